@@ -9,7 +9,7 @@ use crate::{
     process::cpu_time,
 };
 use clap::{Args, ValueEnum};
-use quorate_end_to_end::long_life::{ChurnKind, ChurnWorkload};
+use quorate_end_to_end::churn::{ChurnKind, ChurnWorkload};
 use std::time::{Duration, Instant};
 
 /// The number of rounds in one measured block.

@@ -16,7 +16,7 @@ struct BrokenState {
     alert: &'static str,
     /// The part of the remedy that is given in prose, and the steps that perform that part after the remedy's
     /// commands. `NAMED` is the group or range that the problem names.
-    in_words: (&'static str, &'static [&'static str]),
+    manual_remedy: (&'static str, &'static [&'static str]),
 }
 
 const STATES: [(&str, BrokenState); 13] = [
@@ -31,7 +31,7 @@ const STATES: [(&str, BrokenState); 13] = [
             kind: "quota",
             is_critical: false,
             alert: "QuorateQuotaRunsOut",
-            in_words: ("raise the quota", &["tenant quota test --groups 100"]),
+            manual_remedy: ("raise the quota", &["tenant quota test --groups 100"]),
         },
     ),
     (
@@ -41,7 +41,7 @@ const STATES: [(&str, BrokenState); 13] = [
             kind: "backup_stale",
             is_critical: false,
             alert: "QuorateBackupBehind",
-            in_words: ("Restart the backup service", &["!serve-backups"]),
+            manual_remedy: ("Restart the backup service", &["!serve-backups"]),
         },
     ),
     (
@@ -51,7 +51,7 @@ const STATES: [(&str, BrokenState); 13] = [
             kind: "commands_trap",
             is_critical: false,
             alert: "QuorateGroupsTrap",
-            in_words: ("next successful command", &["submit GROUP time"]),
+            manual_remedy: ("next successful command", &["submit GROUP time"]),
         },
     ),
     (
@@ -61,7 +61,7 @@ const STATES: [(&str, BrokenState); 13] = [
             kind: "frozen",
             is_critical: true,
             alert: "QuorateGroupsFrozen",
-            in_words: ("", &[]),
+            manual_remedy: ("", &[]),
         },
     ),
     (
@@ -75,7 +75,7 @@ const STATES: [(&str, BrokenState); 13] = [
             kind: "timer_trapped",
             is_critical: false,
             alert: "QuorateGroupsTrap",
-            in_words: ("cancels the timer", &["!submit cancel-timer 1"]),
+            manual_remedy: ("cancels the timer", &["!submit cancel-timer 1"]),
         },
     ),
     (
@@ -90,7 +90,7 @@ const STATES: [(&str, BrokenState); 13] = [
             kind: "slice_stuck",
             is_critical: true,
             alert: "QuorateSliceStuck",
-            in_words: ("to a corrected plugin", &["group upgrade NAMED test/ledger-memory@2"]),
+            manual_remedy: ("to a corrected plugin", &["group upgrade NAMED test/ledger-memory@2"]),
         },
     ),
     (
@@ -103,7 +103,7 @@ const STATES: [(&str, BrokenState); 13] = [
             kind: "group_limit",
             is_critical: false,
             alert: "QuorateIdempotencyKeysNearlyFull",
-            in_words: ("", &[]),
+            manual_remedy: ("", &[]),
         },
     ),
     (
@@ -113,7 +113,7 @@ const STATES: [(&str, BrokenState); 13] = [
             kind: "group_limit",
             is_critical: true,
             alert: "QuorateGroupsNearLimit",
-            in_words: ("", &[]),
+            manual_remedy: ("", &[]),
         },
     ),
     (
@@ -128,7 +128,7 @@ const STATES: [(&str, BrokenState); 13] = [
             kind: "consumer_backlog",
             is_critical: true,
             alert: "QuorateStreamNearlyFull",
-            in_words: ("delete it", &["consumer delete GROUP slow"]),
+            manual_remedy: ("delete it", &["consumer delete GROUP slow"]),
         },
     ),
     (
@@ -139,7 +139,7 @@ const STATES: [(&str, BrokenState); 13] = [
             kind: "range_oversized",
             is_critical: false,
             alert: "QuorateRangesOversized",
-            in_words: ("obstacle", &["group shard GROUP --split-size 1MiB"]),
+            manual_remedy: ("obstacle", &["group shard GROUP --split-size 1MiB"]),
         },
     ),
     (
@@ -149,7 +149,7 @@ const STATES: [(&str, BrokenState); 13] = [
             kind: "no_leader",
             is_critical: true,
             alert: "QuorateGroupsWithoutLeader",
-            in_words: ("Start a majority", &["!start"]),
+            manual_remedy: ("Start a majority", &["!start"]),
         },
     ),
     (
@@ -159,7 +159,7 @@ const STATES: [(&str, BrokenState); 13] = [
             kind: "node_failed",
             is_critical: true,
             alert: "QuorateNodeApart",
-            in_words: ("", &["!kill", "!mount", "!start"]),
+            manual_remedy: ("", &["!kill", "!mount", "!start"]),
         },
     ),
     (
@@ -169,7 +169,7 @@ const STATES: [(&str, BrokenState); 13] = [
             kind: "node_unreachable",
             is_critical: true,
             alert: "QuorateNodeDown",
-            in_words: (
+            manual_remedy: (
                 "add a node to take its replicas, then run `quorate node drain 3` and `quorate node remove 3`",
                 &["!add", "node wait 4", "node drain 3", "node remove 3"],
             ),
@@ -178,7 +178,7 @@ const STATES: [(&str, BrokenState); 13] = [
 ];
 
 /// A node that is never started. The backup service serves its metrics at that address.
-const SPARE: u64 = 5;
+const SPARE_NODE: u64 = 5;
 
 /// Runs a command line, or a step that starts with `!`. Returns the process that the step has started, if any.
 async fn perform(cluster: &mut Cluster, name: &str, step: &str) -> Option<BackgroundProcess> {
@@ -202,7 +202,7 @@ async fn perform(cluster: &mut Cluster, name: &str, step: &str) -> Option<Backgr
             let line = "backup run archive --cluster --no-encryption --continuous --metrics-listen";
             let mut command = Command::new(binary());
             command.args(line.split(' ')).args([
-                cluster.node(SPARE).address(),
+                cluster.node(SPARE_NODE).address(),
                 "--server",
                 cluster.node(1).address(),
             ]);
@@ -268,13 +268,13 @@ async fn problems(cluster: &Cluster, name: &str, kind: &str) -> Vec<Value> {
 
 /// Returns whether the alert would fire if the nodes' current metrics lasted for an hour, or `None` without
 /// Prometheus.
-async fn fires(cluster: &Cluster, alert: &str) -> Option<bool> {
+async fn alert_fires(cluster: &Cluster, alert: &str) -> Option<bool> {
     let mut series = Vec::new();
     let members = json(cluster, "node list")["nodes"].take();
     let members = members.as_array().expect("a list").iter().filter_map(|node| node["id"].as_u64());
-    for id in members.chain(cluster.nodes().iter().map(Node::id).filter(|id| *id == SPARE)) {
+    for id in members.chain(cluster.nodes().iter().map(Node::id).filter(|id| *id == SPARE_NODE)) {
         let (address, job) =
-            (cluster.node(id).address(), if id == SPARE { "quorate-backup" } else { "quorate" });
+            (cluster.node(id).address(), if id == SPARE_NODE { "quorate-backup" } else { "quorate" });
         let is_up = TcpStream::connect(address).is_ok();
         let page =
             if is_up { plain_http::send_request(address, "GET /metrics", "", b"").await.body } else { String::new() };
@@ -304,7 +304,7 @@ async fn fires(cluster: &Cluster, alert: &str) -> Option<bool> {
 
 /// The expected report of a broken state that needs a special disk or process. A separate test causes and
 /// repairs that state.
-pub(crate) struct Report {
+pub(crate) struct ExpectedReport {
     /// The group in the tenant `test`, or empty for the problem of a node.
     pub(crate) group: &'static str,
     pub(crate) kind: &'static str,
@@ -313,7 +313,7 @@ pub(crate) struct Report {
     pub(crate) alert: &'static str,
 }
 
-impl Report {
+impl ExpectedReport {
     pub(crate) const fn node_failed(words: &'static str) -> Self {
         Self { group: "", kind: "node_failed", words, alert: "QuorateNodeApart" }
     }
@@ -332,17 +332,17 @@ impl Report {
 }
 
 async fn await_alert(cluster: &Cluster, alert: &str, expected: bool) {
-    wait::until(&format!("{alert} fires: {expected}"), async || match fires(cluster, alert).await {
-        Some(fires) if fires != expected => Err("not yet".to_owned()),
+    wait::until(&format!("{alert} fires: {expected}"), async || match alert_fires(cluster, alert).await {
+        Some(is_firing) if is_firing != expected => Err("not yet".to_owned()),
         _ => Ok(()),
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_is_reported_until_its_remedy_is_carried_out() {
+async fn broken_state_is_reported_until_remedy_is_applied() {
     let mut cluster =
-        Cluster::start_with(Settings { nodes: SPARE, initial_nodes: Some(3), ..Settings::default() }).await;
+        Cluster::start_with(Settings { nodes: SPARE_NODE, initial_nodes: Some(3), ..Settings::default() }).await;
     cluster.upload("faulty").await;
     cluster.upload("kv").await;
     for (name, state) in STATES {
@@ -359,7 +359,7 @@ async fn each_is_reported_until_its_remedy_is_carried_out() {
         .await;
         let remedy = problem["remedy"].as_str().expect("a remedy");
         let printed = run(&cluster, "cluster problems").stdout;
-        assert!(printed.contains(remedy) && remedy.contains(state.in_words.0), "{remedy}\n{printed}");
+        assert!(printed.contains(remedy) && remedy.contains(state.manual_remedy.0), "{remedy}\n{printed}");
         await_alert(&cluster, state.alert, true).await;
 
         // The commands after a condition are the alternative for a permanent loss.
@@ -369,7 +369,7 @@ async fn each_is_reported_until_its_remedy_is_carried_out() {
             assert_eq!(output.code, 0, "{command}: {output:?}");
         }
         let mut services = Vec::new();
-        for step in state.in_words.1 {
+        for step in state.manual_remedy.1 {
             let step = step.replace("NAMED", problem["group"].as_str().unwrap_or_default());
             services.extend(perform(&mut cluster, name, &step).await);
         }
@@ -383,7 +383,7 @@ async fn each_is_reported_until_its_remedy_is_carried_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn creating_and_splitting_a_group_raises_nothing_critical() {
+async fn creating_and_splitting_group_raises_no_critical_problem() {
     let cluster = Cluster::start().await;
     cluster.upload("kv").await;
     let servers = cluster.addresses().join(",");

@@ -1,6 +1,6 @@
 //! Tests that plugins see the token behind each request, on a cluster that requires tokens.
 
-use crate::load::patient;
+use crate::load::long_deadline_client;
 use futures::future::join_all;
 use quorate_client::{Client, Consistency, Outcome, reason};
 use quorate_end_to_end::{Cluster, plain_http::send_request, quorate_in, wait};
@@ -26,7 +26,7 @@ fn token(cluster: &Cluster, name: &str) -> String {
 }
 
 fn client(cluster: &Cluster, name: &str) -> Client {
-    let client = patient(cluster.addresses());
+    let client = long_deadline_client(cluster.addresses());
     client.replace_token(&token(cluster, name)).expect("a token");
     client
 }

@@ -1,7 +1,7 @@
 //! Tests that corrupt or missing database files are detected and reported, and that their data is never
 //! served.
 
-use crate::broken_states::Report;
+use crate::broken_states::ExpectedReport;
 use quorate_end_to_end::{Cluster, Settings, damage, wait};
 use quorate_proto::v1::{Consistency, ReplicaState};
 use std::{
@@ -14,9 +14,9 @@ const VICTIM: u64 = 3;
 const PAIR_COUNT: u64 = 40;
 /// The length of a value in 64-bit words, large enough that the group's entries fill blocks of their own.
 const VALUE_WORDS: u64 = 400;
-const CORRUPT_STATE: Report =
-    Report { group: "", kind: "node_alarm", words: "restart the node", alert: "QuorateStateDamaged" };
-const FAILED_REPLICA: Report = Report {
+const CORRUPT_STATE: ExpectedReport =
+    ExpectedReport { group: "", kind: "node_alarm", words: "restart the node", alert: "QuorateStateDamaged" };
+const FAILED_REPLICA: ExpectedReport = ExpectedReport {
     group: "pairs",
     kind: "replica_failed",
     words: "replace the replica",

@@ -1,6 +1,6 @@
 //! Tests of clusters that use TLS, or switch to it while their clients keep running.
 
-use crate::load::{Load, patient, takes_part};
+use crate::load::{Load, long_deadline_client, wait_until_participating};
 use prost::Message;
 use quorate_client::{Client, ClientConfig, Consistency, Outcome};
 use quorate_end_to_end::{
@@ -73,7 +73,7 @@ async fn restart(cluster: &mut Cluster, id: u64, authorities: Option<&str>) {
     if let Some(authorities) = authorities {
         client.replace_authorities(authorities.as_bytes()).expect("valid CA certificates");
     }
-    takes_part(&client).await;
+    wait_until_participating(&client).await;
 }
 
 /// Runs curl with `arguments` on `address`, and returns its output or its error message. Returns `None` if
@@ -95,13 +95,13 @@ async fn running_cluster_migrates_to_tls_only() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("group", "counter").await;
-    let load = Load::start(patient(cluster.addresses()), "test/group").await;
+    let load = Load::start(long_deadline_client(cluster.addresses()), "test/group").await;
     let certificates = Certificates::generate(&cluster, "certificates");
     let authorities = certificates.authorities();
     certificates.configure(&cluster, "everybody");
     for id in 1..=3 {
         // Nodes with and without TLS coexist, and the clients still use plaintext.
-        load.goes_on().await;
+        load.wait_for_progress().await;
         restart(&mut cluster, id, None).await;
     }
     // The manual tells operators to wait for this metric to reach zero.
@@ -119,12 +119,12 @@ async fn running_cluster_migrates_to_tls_only() {
         for id in 1..=3 {
             let plain = |value: &str| format!("plain = \"{value}\"");
             cluster.node(id).reconfigure(&plain(before), &plain(after));
-            load.goes_on().await;
+            load.wait_for_progress().await;
             restart(&mut cluster, id, Some(&authorities)).await;
         }
     }
-    load.goes_on().await;
-    load.end().await;
+    load.wait_for_progress().await;
+    load.stop_and_verify().await;
 
     let refused = cluster.submit_to(1, "group", "add 1").await.expect_err("plaintext requests are refused");
     assert_eq!(reason_of(&refused), reason::TLS_REQUIRED);
@@ -217,7 +217,7 @@ async fn ca_is_rotated_on_running_cluster() {
     cluster.ready().await;
     cluster.upload("counter").await;
     cluster.create("group", "counter").await;
-    let load = Load::start(patient(proxies.iter().map(Proxy::address)), "test/group").await;
+    let load = Load::start(long_deadline_client(proxies.iter().map(Proxy::address)), "test/group").await;
     let (old, new) = (certificates.authorities(), other.authorities());
     let both = format!("{old}{new}");
     load.client.replace_authorities(both.as_bytes()).expect("valid CA certificates");
@@ -232,7 +232,7 @@ async fn ca_is_rotated_on_running_cluster() {
             .await;
         }
         proxies_to_cut.iter().for_each(Proxy::cut);
-        load.goes_on().await;
+        load.wait_for_progress().await;
     };
     fs::write(certificates.file("authorities.pem"), &both).expect("the file is writable");
     await_reload(&proxies).await;
@@ -257,8 +257,8 @@ async fn ca_is_rotated_on_running_cluster() {
     .await;
     proxies.iter().for_each(Proxy::cut);
     load.client.replace_authorities(new.as_bytes()).expect("valid CA certificates");
-    load.goes_on().await;
-    let sum = load.end().await;
+    load.wait_for_progress().await;
+    let sum = load.stop_and_verify().await;
     cluster.ready().await;
 
     // With all certificates expired and all nodes stopped, new files alone must be enough to bring the
@@ -279,7 +279,7 @@ async fn ca_is_rotated_on_running_cluster() {
         cluster.node_mut(id).start();
     }
     cluster.ready().await;
-    let client = patient(cluster.addresses());
+    let client = long_deadline_client(cluster.addresses());
     client.replace_authorities(certificates.authorities().as_bytes()).expect("valid CA certificates");
     let queried = client.query("test/group", "get", Consistency::Linearizable).await.expect("an answer");
     assert_eq!(queried.outcome, Outcome::Reply(sum.into()));

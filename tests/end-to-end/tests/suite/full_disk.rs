@@ -1,6 +1,6 @@
 //! Tests of a node whose disk is full.
 
-use crate::broken_states::Report;
+use crate::broken_states::ExpectedReport;
 use quorate_end_to_end::{Cluster, Settings, requests, binary, plain_http, say_skipped, wait};
 use quorate_proto::{reason, v1::Consistency};
 use std::{
@@ -139,7 +139,7 @@ async fn full_disk_is_reported_and_node_recovers_when_space_frees() {
         if reason == reason::STORAGE_FULL { Ok(()) } else { Err(format!("the reported reason is {reason:?}")) }
     })
     .await;
-    Report::node_failed("space").wait(&cluster, true).await;
+    ExpectedReport::node_failed("space").wait(&cluster, true).await;
 
     // A node that starts on a full disk also waits for free space.
     cluster.node_mut(VICTIM).kill();
@@ -164,7 +164,7 @@ async fn full_disk_is_reported_and_node_recovers_when_space_frees() {
     .await;
     cluster.ready().await;
     wait_for_health(&cluster, ServingStatus::Serving).await;
-    Report::node_failed("space").wait(&cluster, false).await;
+    ExpectedReport::node_failed("space").wait(&cluster, false).await;
     cluster.assert_replicas_converge("pairs").await;
     for key in 0..acknowledged {
         let request = format!("get key-{key}");

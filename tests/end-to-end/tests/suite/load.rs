@@ -15,9 +15,9 @@ use tokio::task::JoinHandle;
 /// The number of clients that submit concurrently.
 const CLIENTS: usize = 3;
 /// The number of commands that must be applied between two steps of a test.
-const PHASE: u64 = 30;
+const COMMANDS_PER_PHASE: u64 = 30;
 /// The delay between a client's commands, so that the load leaves CPU time for concurrent tests.
-const PAUSE: Duration = Duration::from_millis(25);
+const COMMAND_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Clients that increment a counter in sessions until they are stopped. Each command must be applied exactly
 /// once.
@@ -30,18 +30,18 @@ pub(crate) struct Load {
 }
 
 /// Returns a client whose deadline is as long as a test's wait timeout.
-pub(crate) fn patient(addresses: impl IntoIterator<Item = impl AsRef<str>>) -> Client {
+pub(crate) fn long_deadline_client(addresses: impl IntoIterator<Item = impl AsRef<str>>) -> Client {
     let config = ClientConfig { deadline: wait::WAIT_TIMEOUT, ..ClientConfig::default() };
     Client::lazy(addresses, config).expect("addresses")
 }
 
 /// Waits until the client's only node knows the catalog's leader and reaches all other nodes.
-pub(crate) async fn takes_part(client: &Client) {
+pub(crate) async fn wait_until_participating(client: &Client) {
     wait::until(&format!("{:?} participates in the cluster", client.addresses()), || async {
         let status = client.node_status().await.map_err(|error| error.to_string())?;
         let nodes = client.list_nodes().await.map_err(|error| error.to_string())?.nodes;
-        let takes_part = status.catalog_leader_node != 0 && nodes.iter().all(|node| node.reachable);
-        if takes_part { Ok(()) } else { Err(format!("{nodes:?}")) }
+        let is_participating = status.catalog_leader_node != 0 && nodes.iter().all(|node| node.reachable);
+        if is_participating { Ok(()) } else { Err(format!("{nodes:?}")) }
     })
     .await;
 }
@@ -52,14 +52,14 @@ impl Load {
         let mut load = Self { client, group, applied, stop, clients: Vec::new() };
         for _ in 0..CLIENTS {
             let session = load.client.open_session(group, Duration::from_secs(300)).await;
-            let add = add(session.expect("the session opens"), load.applied.clone(), load.stop.clone());
-            load.clients.push(tokio::spawn(add));
+            let task = run_client(session.expect("the session opens"), load.applied.clone(), load.stop.clone());
+            load.clients.push(tokio::spawn(task));
         }
         load
     }
 
-    pub(crate) async fn goes_on(&self) {
-        let count = self.applied.load(Ordering::Relaxed) + PHASE;
+    pub(crate) async fn wait_for_progress(&self) {
+        let count = self.applied.load(Ordering::Relaxed) + COMMANDS_PER_PHASE;
         wait::until("clients make progress", || async {
             let applied = self.applied.load(Ordering::Relaxed);
             if applied >= count { Ok(()) } else { Err(format!("{applied} of {count}")) }
@@ -69,7 +69,7 @@ impl Load {
 
     /// Stops the clients, asserts that the counter equals the number of acknowledged commands, and returns
     /// that number.
-    pub(crate) async fn end(self) -> String {
+    pub(crate) async fn stop_and_verify(self) -> String {
         self.stop.store(true, Ordering::Relaxed);
         for client in self.clients {
             client.await.expect("every command is applied");
@@ -81,14 +81,14 @@ impl Load {
     }
 }
 
-async fn add(session: Session, applied: Arc<AtomicU64>, stop: Arc<AtomicBool>) {
+async fn run_client(session: Session, applied: Arc<AtomicU64>, stop: Arc<AtomicBool>) {
     while !stop.load(Ordering::Relaxed) {
         let mut command = session.command("add 1").await;
         while let Err(error) = command.submit().await {
             assert!(error.reason == reason::PAUSED || error.outcome_unknown(), "{error}");
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(COMMAND_INTERVAL).await;
         }
         applied.fetch_add(1, Ordering::Relaxed);
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(COMMAND_INTERVAL).await;
     }
 }

@@ -9,82 +9,82 @@ use std::{
     process::{Command, Stdio},
 };
 
-const PACKAGE: &str = "schemathesis==4.32.5";
+const SCHEMATHESIS_PACKAGE: &str = "schemathesis==4.32.5";
 const SEED: &str = "15";
 /// The node that is killed permanently before the requests begin.
-const GONE: u64 = 3;
+const DEAD_NODE: u64 = 3;
 
-fn programs() -> PathBuf {
+fn scripts_directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("programs/openapi")
 }
 
 /// Runs a command and returns its standard output, or an error with all its output if it fails.
 fn run(command: &mut Command) -> Result<String, String> {
     let output = command.stdin(Stdio::null()).output().map_err(|error| format!("{command:?}: {error}"))?;
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     if output.status.success() {
-        return Ok(said);
+        return Ok(stdout);
     }
-    Err(format!("{:?}: {said}{}", command.get_program(), String::from_utf8_lossy(&output.stderr)))
+    Err(format!("{:?}: {stdout}{}", command.get_program(), String::from_utf8_lossy(&output.stderr)))
 }
 
 /// Installs schemathesis into a directory that is cached between runs, and returns its `bin` directory.
 /// Returns the reason if it cannot be installed.
 fn install() -> Result<PathBuf, String> {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(PACKAGE.replace("==", "-"));
-    let done = folder.join("installed");
-    if !done.exists() {
-        run(Command::new("python3").args(["-m", "venv"]).arg(&folder))?;
-        run(Command::new(folder.join("bin/pip")).args(["install", "--quiet", PACKAGE]))?;
-        fs::write(done, "").map_err(|error| error.to_string())?;
+    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(SCHEMATHESIS_PACKAGE.replace("==", "-"));
+    let marker = directory.join("installed");
+    if !marker.exists() {
+        run(Command::new("python3").args(["-m", "venv"]).arg(&directory))?;
+        run(Command::new(directory.join("bin/pip")).args(["install", "--quiet", SCHEMATHESIS_PACKAGE]))?;
+        fs::write(marker, "").map_err(|error| error.to_string())?;
     }
-    Ok(folder.join("bin"))
+    Ok(directory.join("bin"))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_operation_does_what_the_document_says() {
+async fn every_operation_matches_openapi_document() {
     check_operations(&["--phases", "examples,fuzzing", "--max-examples", "3"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "endurance"]
-async fn every_operation_does_what_the_document_says_in_a_long_search() {
+async fn every_operation_matches_openapi_document_in_long_search() {
     check_operations(&["--max-examples", "10"]).await;
 }
 
 /// Checks all operations. `search` holds the schemathesis options that determine how many requests it
 /// generates.
 async fn check_operations(search: &[&str]) {
-    let programs_of_python = match install() {
-        Ok(folder) => folder,
-        Err(why) => return say_skipped("schemathesis", &why),
+    let python_bin = match install() {
+        Ok(directory) => directory,
+        Err(reason) => return say_skipped("schemathesis", &reason),
     };
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("wide", "counter").await;
-    cluster.create_on("lost", "counter", &[1, GONE]).await;
+    cluster.create_on("lost", "counter", &[1, DEAD_NODE]).await;
     cluster.upload("kv").await;
-    let create = format!("group create test/lost-range --plugin test/kv@1 --ordered --nodes {GONE}");
+    let create = format!("group create test/lost-range --plugin test/kv@1 --ordered --nodes {DEAD_NODE}");
     crate::retained_events::json(&cluster, &create);
-    cluster.node_mut(GONE).kill();
+    cluster.node_mut(DEAD_NODE).kill();
     let address = format!("http://{}", cluster.node(1).address());
 
-    let mut successes = Command::new(programs_of_python.join("python"));
-    successes.arg(programs().join("successes.py")).args([&address, &GONE.to_string()]);
+    let mut successes = Command::new(python_bin.join("python"));
+    successes.arg(scripts_directory().join("successes.py")).args([&address, &DEAD_NODE.to_string()]);
     successes.args([component("counter"), component("second-counter")]).current_dir(cluster.directory());
-    let said = run(&mut successes).unwrap_or_else(|error| panic!("{error}"));
-    let told: Value = serde_json::from_str(said.trim()).unwrap_or_else(|error| panic!("{error}: {said}"));
+    let stdout = run(&mut successes).unwrap_or_else(|error| panic!("{error}"));
+    let setup: Value = serde_json::from_str(stdout.trim()).unwrap_or_else(|error| panic!("{error}: {stdout}"));
 
-    let mut made_up = Command::new(programs_of_python.join("schemathesis"));
-    made_up.arg("--config-file").arg(programs().join("schemathesis.toml"));
-    made_up.args(["run", &format!("{address}/openapi.json"), "--checks", "all", "--continue-on-failure"]);
-    made_up.args(search).args(["--seed", SEED, "--generation-database", "none"]);
+    let mut schemathesis = Command::new(python_bin.join("schemathesis"));
+    schemathesis.arg("--config-file").arg(scripts_directory().join("schemathesis.toml"));
+    schemathesis.args(["run", &format!("{address}/openapi.json"), "--checks", "all", "--continue-on-failure"]);
+    schemathesis.args(search).args(["--seed", SEED, "--generation-database", "none"]);
     // These operations stream without end, so they are excluded.
-    made_up.args(["--exclude-operation-id", "watch", "--exclude-operation-id", "watchAudit", "--no-color"]);
-    made_up
-        .args(["--header", &format!("Authorization: Bearer {}", told["token"].as_str().expect("a token"))]);
-    made_up.env("QUORATE_KNOWN", told["known"].to_string());
-    made_up.env("SCHEMATHESIS_HOOKS", "hooks").env("PYTHONPATH", programs());
-    made_up.env("PYTHONDONTWRITEBYTECODE", "1").current_dir(cluster.directory());
-    run(&mut made_up).unwrap_or_else(|error| panic!("{error}"));
+    schemathesis.args(["--exclude-operation-id", "watch", "--exclude-operation-id", "watchAudit", "--no-color"]);
+    schemathesis
+        .args(["--header", &format!("Authorization: Bearer {}", setup["token"].as_str().expect("a token"))]);
+    schemathesis.env("QUORATE_KNOWN", setup["known"].to_string());
+    schemathesis.env("SCHEMATHESIS_HOOKS", "hooks").env("PYTHONPATH", scripts_directory());
+    schemathesis.env("PYTHONDONTWRITEBYTECODE", "1").current_dir(cluster.directory());
+    run(&mut schemathesis).unwrap_or_else(|error| panic!("{error}"));
 }

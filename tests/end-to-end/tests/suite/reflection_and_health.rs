@@ -13,9 +13,9 @@ async fn one_node() -> Cluster {
     Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await
 }
 
-async fn reflect(cluster: &Cluster, ask: MessageRequest) -> MessageResponse {
+async fn reflect(cluster: &Cluster, message_request: MessageRequest) -> MessageResponse {
     let mut client = ServerReflectionClient::new(cluster.channel(1).await);
-    let request = ServerReflectionRequest { host: String::new(), message_request: Some(ask) };
+    let request = ServerReflectionRequest { host: String::new(), message_request: Some(message_request) };
     let mut answers = client
         .server_reflection_info(tokio_stream::iter([request]))
         .await
@@ -26,7 +26,7 @@ async fn reflect(cluster: &Cluster, ask: MessageRequest) -> MessageResponse {
 }
 
 #[tokio::test]
-async fn a_client_without_our_files_can_find_every_service_and_its_methods() {
+async fn reflection_lists_public_services_and_methods() {
     let cluster = one_node().await;
     let MessageResponse::ListServicesResponse(listed) =
         reflect(&cluster, MessageRequest::ListServices(String::new())).await
@@ -42,8 +42,8 @@ async fn a_client_without_our_files_can_find_every_service_and_its_methods() {
         "the peer protocol must not be listed: {services:?}"
     );
 
-    let ask = MessageRequest::FileContainingSymbol("quorate.v1.Commands".to_owned());
-    let MessageResponse::FileDescriptorResponse(files) = reflect(&cluster, ask).await else {
+    let message_request = MessageRequest::FileContainingSymbol("quorate.v1.Commands".to_owned());
+    let MessageResponse::FileDescriptorResponse(files) = reflect(&cluster, message_request).await else {
         panic!("descriptors were expected");
     };
     let methods: Vec<String> = files
@@ -64,7 +64,7 @@ async fn a_client_without_our_files_can_find_every_service_and_its_methods() {
 }
 
 #[tokio::test]
-async fn health_is_told_for_the_node_and_for_each_service() {
+async fn health_is_reported_for_node_and_each_service() {
     let cluster = one_node().await;
     let mut client = HealthClient::new(cluster.channel(1).await);
     for service in ["", "quorate.v1.Commands", "quorate.v1.Groups", "quorate.v1.Nodes", "quorate.v1.Plugins"]

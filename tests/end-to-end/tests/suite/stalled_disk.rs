@@ -1,6 +1,6 @@
 //! Tests of a disk that hangs without returning errors, and of a failed sync.
 
-use crate::broken_states::Report;
+use crate::broken_states::ExpectedReport;
 use quorate_end_to_end::{Cluster, Settings, plain_http, say_skipped, wait};
 use quorate_proto::reason;
 use quorate_volatile_disk::{SyncFault, VolatileDisk};
@@ -63,10 +63,10 @@ async fn leader_with_stalled_disk_transfers_leadership_and_recovers() {
     for _ in 0..8 {
         wait::until("the node describes its replica", async || cluster.replica(VICTIM, "busy").await).await;
     }
-    Report::node_failed("disk").wait(&cluster, true).await;
+    ExpectedReport::node_failed("disk").wait(&cluster, true).await;
 
     drop(frozen);
-    Report::node_failed("disk").wait(&cluster, false).await;
+    ExpectedReport::node_failed("disk").wait(&cluster, false).await;
     wait::until("the node takes part again", async || match readiness(&cluster).await {
         200 => Ok(()),
         status => Err(format!("it is not ready: {status}")),

@@ -26,7 +26,7 @@ impl Systemd {
     }
 
     /// Waits for an assignment and returns all assignments received since the last call.
-    fn until(&self, wanted: &str) -> Vec<String> {
+    fn wait_for(&self, wanted: &str) -> Vec<String> {
         let (mut received, mut buffer) = (Vec::new(), [0; 4096]);
         let deadline = Instant::now() + wait::WAIT_TIMEOUT;
         while !received.iter().any(|assignment| assignment == wanted) {
@@ -39,33 +39,33 @@ impl Systemd {
 
     fn receives_keep_alives(&self) {
         for _ in 0..3 {
-            assert_eq!(self.until("WATCHDOG=1"), ["WATCHDOG=1"]);
+            assert_eq!(self.wait_for("WATCHDOG=1"), ["WATCHDOG=1"]);
         }
     }
 }
 
 #[test]
-fn an_idle_node_without_peers_reports_ready_feeds_the_watchdog_and_reports_stopping() {
+fn idle_node_without_peers_sends_ready_watchdog_and_stopping() {
     let mut cluster = Cluster::prepare(&Settings::default());
     let systemd = Systemd::listen(cluster.directory());
     let node = cluster.node_mut(1);
     node.set_environment(systemd.environment.clone());
     node.start();
 
-    let starting = systemd.until("READY=1");
+    let starting = systemd.wait_for("READY=1");
     assert!(starting.iter().any(|assignment| assignment.starts_with("EXTEND_TIMEOUT_USEC=")), "{starting:?}");
     TcpStream::connect(node.address()).expect("a ready node listens");
     systemd.receives_keep_alives();
 
     // The socket's queue is short, so it is drained while the node stops.
     thread::scope(|scope| {
-        scope.spawn(|| systemd.until("STOPPING=1"));
+        scope.spawn(|| systemd.wait_for("STOPPING=1"));
         assert!(node.terminate().success());
     });
 }
 
 #[test]
-fn a_gateway_without_a_cluster_reports_ready_feeds_the_watchdog_and_reports_stopping() {
+fn gateway_without_cluster_sends_ready_watchdog_and_stopping() {
     // The gateway also listens 1000 ports higher. No other test uses either range.
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
     let port = (13_000..13_500).find(|port| is_free(*port) && is_free(port + 1000)).expect("a free port");
@@ -79,9 +79,9 @@ fn a_gateway_without_a_cluster_reports_ready_feeds_the_watchdog_and_reports_stop
         .stdin(Stdio::piped())
         .spawn()
         .expect("the gateway starts");
-    systemd.until("READY=1");
+    systemd.wait_for("READY=1");
     systemd.receives_keep_alives();
     drop(gateway.stdin.take());
-    systemd.until("STOPPING=1");
+    systemd.wait_for("STOPPING=1");
     assert!(gateway.wait().expect("the gateway exits").success());
 }

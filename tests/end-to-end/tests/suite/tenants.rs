@@ -1,6 +1,6 @@
 //! Tests of tenants, tokens and quotas, and of enabling authentication on a running cluster.
 
-use crate::load::{Load, patient, takes_part};
+use crate::load::{Load, long_deadline_client, wait_until_participating};
 use futures::future::join_all;
 use quorate_client::{ChangeTenantRequest, Client, ClientConfig, Quotas, SecurityStep, TokenRole, Watched};
 use quorate_end_to_end::{Cluster, Output, Settings, requests::reason_of, binary, plain_http::send_request, quorate, wait};
@@ -48,7 +48,7 @@ fn token_secret(cluster: &Cluster, name: &str) -> String {
 
 /// Returns a client for these nodes that authenticates with the named token.
 fn client(cluster: &Cluster, nodes: &[u64], token: &str) -> Client {
-    let client = patient(nodes.iter().map(|id| cluster.node(*id).address()));
+    let client = long_deadline_client(nodes.iter().map(|id| cluster.node(*id).address()));
     client.replace_token(&token_secret(cluster, token)).expect("a token");
     client
 }
@@ -56,10 +56,10 @@ fn client(cluster: &Cluster, nodes: &[u64], token: &str) -> Client {
 /// Kills and restarts a node, and checks that the load makes progress after each step.
 async fn restart_under_load(cluster: &mut Cluster, id: u64, load: &Load) {
     cluster.node_mut(id).kill();
-    load.goes_on().await;
+    load.wait_for_progress().await;
     cluster.node_mut(id).start();
-    takes_part(&client(cluster, &[id], "root")).await;
-    load.goes_on().await;
+    wait_until_participating(&client(cluster, &[id], "root")).await;
+    load.wait_for_progress().await;
 }
 
 /// Waits until a node refuses requests without a token. Panics if the node serves such a request in the
@@ -264,7 +264,7 @@ async fn authentication_is_enabled_under_load_and_survives_restarts() {
     cluster.node_mut(3).start();
     wait_until_token_required(&cluster, 3).await;
     // The command waits for reachable nodes, but only briefly for a node that node 1 has not reached yet.
-    takes_part(&client(&cluster, &[1], "root")).await;
+    wait_until_participating(&client(&cluster, &[1], "root")).await;
     assert_eq!(run(&cluster, "root", &["cluster", "open"]).code, 0);
 
     let writes = ["--role", "write", "--tenant", "test"];
@@ -322,13 +322,13 @@ async fn authentication_is_enabled_under_load_and_survives_restarts() {
         root.change_tenant(change).await.expect("the tenant exists");
         restart_under_load(&mut cluster, round % 3 + 1, &load).await;
     }
-    load.end().await;
+    load.stop_and_verify().await;
     cluster.wait_for_log(1, "clients must authenticate, but nodes need not").await;
 
     // A node with an empty data directory serves no requests until it has reached its peers.
     (1..=3).for_each(|id| cluster.node(id).pause());
     cluster.node_mut(4).start();
-    let anonymous = patient([cluster.node(4).address()]).with_deadline(Duration::from_secs(1));
+    let anonymous = long_deadline_client([cluster.node(4).address()]).with_deadline(Duration::from_secs(1));
     anonymous.query("test/group", "get", quorate_client::Consistency::Local).await.expect_err("no token");
     (1..=3).for_each(|id| cluster.node(id).resume());
     wait_until_token_required(&cluster, 4).await;
@@ -355,7 +355,7 @@ async fn authentication_is_enabled_under_load_and_survives_restarts() {
     .await;
     assert!(!recovered.stdout.contains("quorate_"), "{recovered:?}");
     assert_eq!(error_code(&run(&cluster, "root", &["group", "list"])), reason::TOKEN_INVALID);
-    takes_part(&client(&cluster, &[1], "found")).await;
+    wait_until_participating(&client(&cluster, &[1], "found")).await;
     let opened = run(&cluster, "found", &["cluster", "open"]);
     assert_eq!(opened.code, 0, "{opened:?}");
     assert_eq!(cluster.submit_reply("group", "add 1").await, "4");

@@ -34,12 +34,12 @@ async fn a_destroyed_cluster_is_restored_and_a_bad_command_is_undone() {
     let run = "backup run ARCHIVE --cluster --continuous --poll-interval 1s";
     println!("$ quorate {run} &");
     let archiver = old.spawn(run);
-    workload.archived(&old).await;
+    workload.wait_until_archived(&old).await;
     workload.advance(100).await;
     let bad = old.cluster.submit("pairs", BAD_COMMAND).await.position.expect("a position").index;
     workload.advance(100).await;
     workload.stop().await;
-    workload.archived(&old).await;
+    workload.wait_until_archived(&old).await;
     let [orders, visits] = &workload.models;
     println!(
         "{} commands were acknowledged, and one of them was a mistake",

@@ -115,7 +115,7 @@ impl Scenario {
             }
         }
         self.fixture.ok("backup create ARCHIVE --tenant test");
-        self.workload.archived(&self.fixture).await;
+        self.workload.wait_until_archived(&self.fixture).await;
         self.fixture.ok("backup verify ARCHIVE --replay");
     }
 
@@ -127,7 +127,7 @@ impl Scenario {
         self.workload.start(&self.fixture).await;
         let mut run = self.fixture.spawn(RUN_COMMAND);
         self.workload.advance(5).await;
-        self.workload.archived(&self.fixture).await;
+        self.workload.wait_until_archived(&self.fixture).await;
 
         let until_kill = create_time.max(restore_time);
         let start = async |line: &str, time: Duration| -> BackgroundProcess {
@@ -153,7 +153,7 @@ impl Scenario {
             self.workload.start(&self.fixture).await;
             self.workload.advance(1).await;
             self.workload.stop().await;
-            self.workload.archived(&self.fixture).await;
+            self.workload.wait_until_archived(&self.fixture).await;
             [create, restore, run.terminate().await]
         };
         eprintln!(

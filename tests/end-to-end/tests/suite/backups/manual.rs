@@ -7,7 +7,7 @@ use super::{
 use quorate_end_to_end::{commands_of, component, wait};
 use std::{collections::VecDeque, fs, process::Command};
 
-const PRICE: &str = "query acme/orders 'get price/tea'";
+const PRICE_QUERY: &str = "query acme/orders 'get price/tea'";
 
 /// The commands of a page that have not been run yet.
 struct Page(VecDeque<String>);
@@ -109,7 +109,7 @@ async fn the_disaster_recovery_guide_recovers_from_each_disaster() {
     for (deletion, remedy) in [("", "undelete"), ("--purge", "restore")] {
         old.ok(&format!("group delete acme/orders {deletion}"));
         page.run_through(&old, remedy);
-        assert_eq!(old.ok(PRICE), "4");
+        assert_eq!(old.ok(PRICE_QUERY), "4");
     }
 
     let service =
@@ -128,7 +128,7 @@ async fn the_disaster_recovery_guide_recovers_from_each_disaster() {
 
     page.set("$OLD", &format!("acme/orders~{}", number_after(&replaced, "acme/orders~")));
     page.run_through(&old, "fork");
-    assert_eq!(old.ok(PRICE), "400");
+    assert_eq!(old.ok(PRICE_QUERY), "400");
     put_and_archive(&old, "last").await;
     assert_eq!(service.terminate().await.code, 0);
 
@@ -142,6 +142,6 @@ async fn the_disaster_recovery_guide_recovers_from_each_disaster() {
     }
     drop(old);
     page.finish(&new);
-    new.fails(PRICE, "TOKEN_MISSING");
+    new.fails(PRICE_QUERY, "TOKEN_MISSING");
     assert_eq!(new.ok("query acme/orders 'get last' --token-file shop.token"), "yes");
 }

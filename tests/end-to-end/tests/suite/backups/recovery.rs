@@ -3,7 +3,7 @@
 
 use super::{
     Fixture,
-    run::{LOG_ONLY, archive, logged, start, stop},
+    run::{LOG_ONLY_OPTIONS, archive, wait_for_log, start, stop},
 };
 use quorate_client::{ClientConfig, reason};
 use quorate_end_to_end::{component, say_skipped, wait};
@@ -16,12 +16,12 @@ use std::{
 use tokio::time::sleep;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_is_restored_with_the_settings_that_followed_its_base() {
+async fn restore_applies_settings_changed_after_base() {
     let fixture = Fixture::start(2).await;
     fixture.cluster.upload("counter").await;
     fixture.ok("group create test/count --plugin test/counter@1 --replicas 1");
-    let service = fixture.spawn(&format!("backup run ARCHIVE test/count --poll-interval 100ms {LOG_ONLY}"));
-    logged(&service, "completed a backup", 1).await;
+    let service = fixture.spawn(&format!("backup run ARCHIVE test/count --poll-interval 100ms {LOG_ONLY_OPTIONS}"));
+    wait_for_log(&service, "completed a backup", 1).await;
     let plugin = fs::read(component("second-counter")).expect("the plugin is built");
     fixture.cluster.upload_bytes(1, "test/counter@2", &plugin).await.expect("an upload");
     fixture.ok("group upgrade test/count test/counter@2 --timeout 60s");
@@ -57,7 +57,7 @@ async fn an_empty_cluster_is_restored_with_its_settings() {
 }
 
 #[tokio::test]
-async fn a_cluster_restore_returns_the_group_that_has_the_name() {
+async fn cluster_restore_picks_current_group_for_reused_name() {
     let (source, mut target) = (Fixture::start(1).await.with_groups().await, Fixture::start(1).await);
     for line in [
         "submit test/count 'add 666'",
@@ -75,9 +75,9 @@ async fn a_cluster_restore_returns_the_group_that_has_the_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_idle_moment_is_restored_and_a_corrupt_base_is_passed_over() {
+async fn restore_covers_idle_time_and_skips_corrupt_base() {
     let fixture = Fixture::start(1).await.with_groups().await;
-    let service = start(&fixture, LOG_ONLY).await;
+    let service = start(&fixture, LOG_ONLY_OPTIONS).await;
     archive(&fixture, "pairs", "put color red").await;
     sleep(Duration::from_secs(1)).await;
     let now = Command::new("date").args(["-u", "+%FT%T.%3NZ"]).output().expect("date runs").stdout;
@@ -146,7 +146,7 @@ async fn back_up_twice(fixture: &Fixture) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pruning_frees_space_also_in_a_full_archive() {
+async fn pruning_frees_space_even_in_full_archive() {
     let fixture = Fixture::start(1).await.with_groups().await;
     let volume = Volume::mount(fixture.archive());
     fixture.fails("backup prune ARCHIVE --cluster --keep 1s", reason::BACKUP_NOT_FOUND);
@@ -168,7 +168,7 @@ async fn pruning_frees_space_also_in_a_full_archive() {
 }
 
 #[test]
-fn the_image_and_the_package_bring_ca_certificates() {
+fn image_and_package_include_ca_certificates() {
     let image = include_str!("../../../../../Dockerfile").rsplit("\nFROM ").next().expect("a stage");
     let package = include_str!("../../../../../packaging/debian/control");
     let depends = package.lines().find(|line| line.starts_with("Depends:")).expect("dependencies");

@@ -148,7 +148,7 @@ async fn sessions_and_watches_end(fixture: &Fixture) {
 }
 
 #[tokio::test]
-async fn fencing_tokens_ids_and_revisions_rise_and_overdue_timers_wait() {
+async fn restore_keeps_ids_increasing_and_holds_overdue_timers() {
     let fixture = Fixture::start(1).await;
     for plugin in ["lock", "queue", "config"] {
         fixture.cluster.upload(plugin).await;

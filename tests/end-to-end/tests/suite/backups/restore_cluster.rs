@@ -5,10 +5,10 @@ use quorate_client::{ClientConfig, reason};
 use serde_json::json;
 use std::{fs, os::unix::fs::PermissionsExt};
 
-const RESTORE: &str = "backup restore ARCHIVE --cluster --tokens --admin-token-out admin.token";
+const RESTORE_COMMAND: &str = "backup restore ARCHIVE --cluster --tokens --admin-token-out admin.token";
 
 #[tokio::test]
-async fn a_cluster_is_restored_with_its_tenants_and_tokens_and_the_restore_resumes() {
+async fn cluster_restore_includes_tenants_and_tokens_and_resumes() {
     let source = Fixture::start(1).await.with_groups().await;
     for line in [
         "submit test/pairs 'put color red'",
@@ -37,21 +37,21 @@ async fn a_cluster_is_restored_with_its_tenants_and_tokens_and_the_restore_resum
     // A conflict is found before anything changes.
     target.cluster.upload("kv").await;
     target.ok("group create acme/orders --plugin test/kv@1");
-    target.fails(RESTORE, reason::NAME_TAKEN);
+    target.fails(RESTORE_COMMAND, reason::NAME_TAKEN);
     assert_eq!(client.list_tenants(None).await.expect("a list"), []);
     assert_eq!(client.list_groups(None).await.expect("a list").len(), 1);
     assert!(!target.path("admin.token").exists());
 
     // A killed restore leaves this file behind.
     fs::write(target.path("admin.token"), "").expect("a writable directory");
-    let partial = target.run(&format!("{RESTORE} --partial"));
+    let partial = target.run(&format!("{RESTORE_COMMAND} --partial"));
     assert!(partial.code == 1 && partial.stderr.contains(reason::RESTORE_INCOMPLETE), "{partial:?}");
     let secret = fs::read_to_string(target.path("admin.token")).expect("the admin token");
     assert!(!format!("{partial:?}").contains(secret.trim()));
     assert_eq!(fs::metadata(target.path("admin.token")).expect("a file").permissions().mode() & 0o777, 0o600);
     assert_eq!(target.ok("submit test/pairs 'swap color blue'"), "red");
 
-    let resumed = target.json(&format!("{RESTORE} --replace"));
+    let resumed = target.json(&format!("{RESTORE_COMMAND} --replace"));
     assert_eq!(resumed["skipped"], json!(["test/count", "test/pairs"]));
     assert_eq!(resumed["groups"][0]["plugin"], "test/kv@1");
     assert_eq!(target.ok("query test/pairs 'get color'"), "blue");

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) fn handle(fixture: &Fixture, name: &str) -> GroupHandle {
+pub(super) fn group_handle(fixture: &Fixture, name: &str) -> GroupHandle {
     fixture.cluster.client(ClientConfig::default()).expect("a client").group(name).with_deadline(TIMEOUT)
 }
 
@@ -43,10 +43,10 @@ async fn events_consumers_and_keys_return_to_the_restored_point() {
     let fixture = Fixture::start(3).await.with_groups().await;
     for (name, command) in [("test/pairs", "put color red"), ("test/count", "add 1")] {
         let history = History::record(&fixture, name, command).await;
-        history.is_replayed();
-        history.is_restored_from_the_base_alone().await;
-        history.is_forked_without_consumers().await;
-        history.is_restored_to_an_index_and_back().await;
+        history.check_replay();
+        history.check_restore_from_base().await;
+        history.check_fork_drops_consumers().await;
+        history.check_restore_to_index_and_back().await;
     }
     fixture.ok("backup verify ARCHIVE --replay");
 }
@@ -66,7 +66,7 @@ impl<'a> History<'a> {
     async fn record(fixture: &'a Fixture, name: &'a str, command: &'a str) -> Self {
         let mut this =
             Self { fixture, name, command, base_index: 0, answers: Vec::new(), events: Vec::new() };
-        let group = handle(fixture, name);
+        let group = group_handle(fixture, name);
         fixture.ok(&format!("group keep-events {name} --for 24h"));
         group.create_consumer("billing", true).await.expect("a consumer");
         this.answers = vec![this.submit(name, 0), this.submit(name, 1)];
@@ -110,7 +110,7 @@ impl<'a> History<'a> {
         self.fixture.json(&format!("backup restore ARCHIVE {} --index {index} {options}", self.name))["groups"][0].take()
     }
 
-    fn is_replayed(&self) {
+    fn check_replay(&self) {
         let line = format!("replay ARCHIVE {} --from {}", self.name, self.base_index + 1);
         let (text, cursor) = (self.fixture.ok(&line), &self.events[0].cursor);
         for expected in [
@@ -132,28 +132,28 @@ impl<'a> History<'a> {
         );
     }
 
-    async fn is_restored_from_the_base_alone(&self) {
+    async fn check_restore_from_base(&self) {
         let name = format!("{}-base", self.name);
         assert_eq!(counts(&self.restore(self.base_index, &format!("--as {name} --replicas 1"))), [2, 1, 2]);
-        let pending = read(&handle(self.fixture, &name), WatchStart::Consumer("billing".into()), 2).await;
+        let pending = read(&group_handle(self.fixture, &name), WatchStart::Consumer("billing".into()), 2).await;
         assert_eq!(pending.expect("events"), self.events[..2]);
         self.assert_repeats(&name, 1);
     }
 
-    async fn is_forked_without_consumers(&self) {
+    async fn check_fork_drops_consumers(&self) {
         let name = format!("{}-fork", self.name);
         let report = self.fixture.json(&format!("group fork {} {name} --replicas 1", self.name));
         assert_eq!(counts(&report), [4, 0, 4]);
         assert!(report["warnings"].to_string().contains("billing"), "{report}");
-        let fork = handle(self.fixture, &name);
+        let fork = group_handle(self.fixture, &name);
         assert_eq!(fork.list_consumers().await.expect("a list").consumers, []);
         assert_eq!(read(&fork, WatchStart::Oldest, 4).await.expect("events"), self.events);
         self.assert_repeats(&name, 3);
     }
 
-    async fn is_restored_to_an_index_and_back(&self) {
+    async fn check_restore_to_index_and_back(&self) {
         let Self { fixture, name, events, .. } = self;
-        let (report, group) = (self.restore(self.index(2), "--replace"), handle(fixture, name));
+        let (report, group) = (self.restore(self.index(2), "--replace"), group_handle(fixture, name));
         assert_eq!(counts(&report), [3, 1, 3]);
         self.assert_repeats(name, 2);
         // The undone command runs again, and its event reuses the sequence number of the lost event.
@@ -191,7 +191,7 @@ async fn large_tables_are_restored_within_the_limits_or_refused() {
     for key in 0..8 {
         fixture.ok(&format!("submit test/pairs 'put color red' --idempotency-key order-{key}"));
     }
-    let events = read(&handle(&fixture, "test/pairs"), WatchStart::Oldest, EVENTS).await.expect("events");
+    let events = read(&group_handle(&fixture, "test/pairs"), WatchStart::Oldest, EVENTS).await.expect("events");
     // A lowered limit evicts no key, and must not make the backup unusable.
     fixture.ok("group set test/pairs --limit idempotency_keys_max=2");
     fixture.ok("backup create ARCHIVE test/pairs");
@@ -222,7 +222,7 @@ async fn large_tables_are_restored_within_the_limits_or_refused() {
     fixture.cluster.node_mut(1).kill();
     fixture.cluster.node_mut(1).start();
     assert!(
-        read(&handle(&fixture, "test/copy"), WatchStart::Oldest, EVENTS).await.expect("events") == events
+        read(&group_handle(&fixture, "test/copy"), WatchStart::Oldest, EVENTS).await.expect("events") == events
     );
     fixture
         .fails("submit test/copy 'put color blue' --idempotency-key order-7", reason::IDEMPOTENCY_KEY_REUSED);

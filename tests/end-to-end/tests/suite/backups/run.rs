@@ -5,9 +5,9 @@ use quorate_end_to_end::{BackgroundProcess, Settings, component, plain_http::sen
 use serde_json::Value;
 use std::fs;
 
-const RUN: &str = "backup run ARCHIVE --cluster --poll-interval 100ms --metrics-listen 127.0.0.1:0";
+const RUN_COMMAND: &str = "backup run ARCHIVE --cluster --poll-interval 100ms --metrics-listen 127.0.0.1:0";
 /// Options that archive the log continuously, without scheduled bases that could interfere.
-pub(super) const LOG_ONLY: &str = "--continuous --every 100years";
+pub(super) const LOG_ONLY_OPTIONS: &str = "--continuous --every 100years";
 const SHORT_LOGS: &str = "[snapshots]\nentries = 20\nlog_margin_entries = 0\n";
 
 async fn fixture(nodes: u64, configuration: &str) -> Fixture {
@@ -15,7 +15,7 @@ async fn fixture(nodes: u64, configuration: &str) -> Fixture {
     Fixture::start_with(settings).await.with_groups().await
 }
 
-pub(super) async fn logged(service: &BackgroundProcess, text: &str, times: usize) {
+pub(super) async fn wait_for_log(service: &BackgroundProcess, text: &str, times: usize) {
     wait::until(text, async || {
         (service.log().matches(text).count() >= times).then_some(()).ok_or_else(|| service.log())
     })
@@ -24,8 +24,8 @@ pub(super) async fn logged(service: &BackgroundProcess, text: &str, times: usize
 
 /// Starts a backup service, and waits for its first complete backup.
 pub(super) async fn start(fixture: &Fixture, options: &str) -> BackgroundProcess {
-    let service = fixture.spawn(&format!("{RUN} {options}"));
-    logged(&service, "completed a backup", 1).await;
+    let service = fixture.spawn(&format!("{RUN_COMMAND} {options}"));
+    wait_for_log(&service, "completed a backup", 1).await;
     service
 }
 
@@ -72,11 +72,11 @@ pub(super) async fn archive(fixture: &Fixture, group: &str, command: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_log_stays_complete_through_a_store_outage_a_kill_and_a_stop() {
+async fn archived_log_survives_store_outage_kill_and_stop() {
     let fixture = fixture(1, SHORT_LOGS).await;
     fixture.fails("backup run ARCHIVE --cluster --keep 0s", "must be between");
     fixture.fails("backup run ARCHIVE test/missing", "GROUP_NOT_FOUND");
-    let service = start(&fixture, LOG_ONLY).await;
+    let service = start(&fixture, LOG_ONLY_OPTIONS).await;
     let rules = include_str!("../../../../../observability/alerts.yml");
     let words = rules.split(|character: char| !character.is_ascii_lowercase() && character != '_');
     for name in words.filter(|word| word.starts_with("quorate_backup_")) {
@@ -109,8 +109,8 @@ async fn the_log_stays_complete_through_a_store_outage_a_kill_and_a_stop() {
     service.kill();
     submit(&fixture, "pairs", "put key while-down").await;
     // After the service's first poll, only its final flush archives anything.
-    let service = fixture.spawn(&format!("backup run ARCHIVE --cluster --poll-interval 5min {LOG_ONLY}"));
-    logged(&service, "completed a backup", 1).await;
+    let service = fixture.spawn(&format!("backup run ARCHIVE --cluster --poll-interval 5min {LOG_ONLY_OPTIONS}"));
+    wait_for_log(&service, "completed a backup", 1).await;
     submit(&fixture, "pairs", "put key last").await;
     submit(&fixture, "late", "add 6").await;
     fixture.ok("group delete test/late");
@@ -121,12 +121,12 @@ async fn the_log_stays_complete_through_a_store_outage_a_kill_and_a_stop() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_gap_leads_to_a_new_base_and_a_slow_base_does_not_delay_the_log() {
+async fn gap_triggers_base_and_slow_base_does_not_delay_log() {
     let fixture = fixture(1, &format!("{SHORT_LOGS}[backups]\nexport_bytes_per_second_max = 0\n")).await;
     let index =
         fixture.json("backup create ARCHIVE test/pairs")["groups"][0]["index"].as_u64().expect("an index");
     fixture.cluster.submit_until_compacted("pairs", index + 1, |number| format!("put key {number}")).await;
-    let service = start(&fixture, LOG_ONLY).await;
+    let service = start(&fixture, LOG_ONLY_OPTIONS).await;
     archive(&fixture, "pairs", "put key after-gap").await;
     metric(&service, "quorate_backup_gaps_total", |gaps| gaps == 1.0).await;
     assert_eq!(listed(&fixture, "pairs", "ranges").len(), 2);
@@ -136,7 +136,7 @@ async fn a_gap_leads_to_a_new_base_and_a_slow_base_does_not_delay_the_log() {
     for number in 0..120 {
         submit(&fixture, "pairs", &format!("put key{number} {}", "x".repeat(50_000))).await;
     }
-    stop(start(&fixture, LOG_ONLY).await).await;
+    stop(start(&fixture, LOG_ONLY_OPTIONS).await).await;
     assert_eq!(listed(&fixture, "pairs", "ranges").len(), 2);
 
     // At this rate, the export takes over a minute.
@@ -144,7 +144,7 @@ async fn a_gap_leads_to_a_new_base_and_a_slow_base_does_not_delay_the_log() {
     fixture.ok("node reload 1");
     let service =
         fixture.spawn("backup run ARCHIVE test/pairs --continuous --every 1s --poll-interval 100ms");
-    logged(&service, "started a base", 1).await;
+    wait_for_log(&service, "started a base", 1).await;
     archive(&fixture, "pairs", "put key during-base").await;
     stop(service).await;
     assert_eq!(listed(&fixture, "pairs", "bases").len(), 2, "the third base is unfinished");
@@ -156,8 +156,8 @@ async fn archiving_follows_an_upgrade_a_failover_and_a_recovery() {
     let mut fixture = fixture(3, "").await;
     fixture.cluster.transfer_leadership("count", 3).await;
     // The archive has no catalog, so the new plugin can only be archived through the log.
-    let service = fixture.spawn(&format!("backup run ARCHIVE test/count --poll-interval 100ms {LOG_ONLY}"));
-    logged(&service, "completed a backup", 1).await;
+    let service = fixture.spawn(&format!("backup run ARCHIVE test/count --poll-interval 100ms {LOG_ONLY_OPTIONS}"));
+    wait_for_log(&service, "completed a backup", 1).await;
     let plugin = fs::read(component("second-counter")).expect("the plugin is built");
     fixture.cluster.upload_bytes(1, "test/counter@2", &plugin).await.expect("an upload");
     fixture.ok("group upgrade test/count test/counter@2 --timeout 60s");
@@ -200,14 +200,14 @@ async fn retention_deletes_old_bases_and_keeps_the_newest() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_deleted_tenant_is_restored_from_the_time_that_the_refusal_names() {
+async fn deleted_tenant_restores_from_time_in_error_message() {
     let fixture = fixture(1, "").await;
     fixture.ok("tenant create test");
     submit(&fixture, "pairs", "put key kept").await;
     fixture.ok("backup create ARCHIVE --tenant test");
     fixture.ok("group delete test/count --purge");
-    let service = fixture.spawn(&format!("backup run ARCHIVE --tenant test --poll-interval 5min {LOG_ONLY}"));
-    logged(&service, "completed a backup", 1).await;
+    let service = fixture.spawn(&format!("backup run ARCHIVE --tenant test --poll-interval 5min {LOG_ONLY_OPTIONS}"));
+    wait_for_log(&service, "completed a backup", 1).await;
     fixture.ok("tenant delete test --yes");
     stop(service).await;
 
@@ -220,7 +220,7 @@ async fn a_deleted_tenant_is_restored_from_the_time_that_the_refusal_names() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stop_archives_new_tokens() {
+async fn stopping_service_archives_new_tokens() {
     let (source, mut target) = (Fixture::start(1).await, Fixture::start(1).await);
     source.ok("token create first --role admin --out first.token");
     let service = start(&source, "--every 100years").await;

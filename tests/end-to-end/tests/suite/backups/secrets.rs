@@ -40,7 +40,7 @@ async fn successes_and_mistakes_print_no_secret() {
 
     let run =
         fixture.spawn("backup run ARCHIVE --cluster --continuous --token-file backup.token --log trace");
-    Workload::new().archived(&fixture).await;
+    Workload::new().wait_until_archived(&fixture).await;
     let output = run.terminate().await;
     assert_no_secret(&fixture, &(output.stdout + &output.stderr));
     for line in [

@@ -2,8 +2,8 @@
 
 use super::{
     Fixture,
-    retained::{handle, read},
-    run::{LOG_ONLY, start, stop},
+    retained::{group_handle, read},
+    run::{LOG_ONLY_OPTIONS, start, stop},
 };
 use quorate_client::{GroupHandle, WatchStart};
 use quorate_end_to_end::{Settings, wait};
@@ -45,7 +45,7 @@ fn ranges(fixture: &Fixture, name: &str) -> Vec<String> {
         .collect()
 }
 
-fn time_text(time_ms: u64) -> String {
+fn format_time(time_ms: u64) -> String {
     let instant = format!("--date=@{}.{:03}", time_ms / 1000, time_ms % 1000);
     let time = Command::new("date").args(["-u", &instant, "+%FT%T.%3NZ"]).output().expect("date runs").stdout;
     String::from_utf8_lossy(time.trim_ascii()).into_owned()
@@ -64,7 +64,7 @@ fn back_up(fixture: &Fixture, arguments: &str, range: &str) -> Vec<PathBuf> {
 
 /// Checks that a copy has the first `acknowledged` keys, and that each of its keys is in exactly one range and has
 /// exactly one event and an idempotency record.
-async fn check(fixture: &Fixture, name: &str, acknowledged: usize) {
+async fn check_copy(fixture: &Fixture, name: &str, acknowledged: usize) {
     let mut keys = BTreeSet::new();
     for range in ranges(fixture, name) {
         let scan = fixture.ok(&format!("query {range} 'scan k 1000'"));
@@ -72,7 +72,7 @@ async fn check(fixture: &Fixture, name: &str, acknowledged: usize) {
             assert!(keys.insert(key.to_owned()), "{name} has {key} twice");
         }
     }
-    let group = handle(fixture, name);
+    let group = group_handle(fixture, name);
     for number in 0..KEYS_MAX {
         if keys.contains(&key(number)) {
             assert!(
@@ -90,13 +90,13 @@ async fn check(fixture: &Fixture, name: &str, acknowledged: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_from_the_middle_of_a_split_or_merge_has_every_key_once() {
+async fn copy_during_resharding_has_each_key_once() {
     let configuration = "[resharding]\nslice_bytes = 256\ntime_percent = 1\n".to_owned();
     let fixture = Fixture::start_with(Settings { nodes: 2, configuration, ..Settings::default() }).await;
     fixture.cluster.upload("kv").await;
     fixture.ok("group create test/kv --plugin test/kv@1 --limit event_retention_ms=3600000");
     fixture.ok("consumer create test/kv billing");
-    let group = handle(&fixture, "test/kv");
+    let group = group_handle(&fixture, "test/kv");
     for number in 0..INITIAL_KEYS {
         put(&group, number).await;
     }
@@ -127,18 +127,18 @@ async fn a_copy_from_the_middle_of_a_split_or_merge_has_every_key_once() {
     assert_eq!([&report["consumers"], &report["replicas"]], [1, 2], "{report}");
     assert_eq!(report["retained_events"], report["idempotency_keys"]);
     assert_eq!(fixture.json("group ranges test/restored")["sharding"]["fixed"], true);
-    check(&fixture, "test/restored", before_backup).await;
-    check(&fixture, "test/fork", before_fork).await;
+    check_copy(&fixture, "test/restored", before_backup).await;
+    check_copy(&fixture, "test/fork", before_fork).await;
     assert_eq!(fixture.json("backup status")["backups"][0]["scope"], "test/kv");
     assert!(fixture.ok("backup forget test/kv").contains("no backup"));
     fixture.ok("group delete test/fork --purge");
     fixture.ok("group delete test/restored --purge");
 
-    a_merge_is_restored_to_any_time(&fixture, written.load(Ordering::Relaxed)).await;
-    a_local_backup_is_not_taken_for_current(&fixture);
+    check_merge_restores_to_any_time(&fixture, written.load(Ordering::Relaxed)).await;
+    check_local_backup_may_be_stale(&fixture);
 }
 
-async fn a_merge_is_restored_to_any_time(fixture: &Fixture, acknowledged: usize) {
+async fn check_merge_restores_to_any_time(fixture: &Fixture, acknowledged: usize) {
     wait::until("the split has ended", async || {
         let listed = fixture.json("group ranges test/kv");
         listed["reshardings"][0].is_null().then_some(()).ok_or(listed.to_string())
@@ -147,7 +147,7 @@ async fn a_merge_is_restored_to_any_time(fixture: &Fixture, acknowledged: usize)
     fixture.cluster.upload("counter").await;
     fixture.ok("group create test/count --plugin test/counter@1 --hashed 2");
     fixture.ok("submit test/count --key ada 'add 5'");
-    let (source, service) = (ranges(fixture, "test/kv").remove(0), start(fixture, LOG_ONLY).await);
+    let (source, service) = (ranges(fixture, "test/kv").remove(0), start(fixture, LOG_ONLY_OPTIONS).await);
     fixture.ok("group merge test/kv --at k300");
     stop(service).await;
 
@@ -157,13 +157,13 @@ async fn a_merge_is_restored_to_any_time(fixture: &Fixture, acknowledged: usize)
     let time_ms = serde_json::from_str::<Value>(release).expect("JSON")["operation"]["time_ms"]
         .as_u64()
         .expect(release);
-    let time = time_text(time_ms);
+    let time = format_time(time_ms);
     assert!(
         fixture
             .ok(&format!("backup restore ARCHIVE test/kv --at {time} --as test/midway"))
             .contains("2 ranges")
     );
-    check(fixture, "test/midway", acknowledged).await;
+    check_copy(fixture, "test/midway", acknowledged).await;
 
     // The emptied range still has unacknowledged events, so the restore must skip a newer backup that lacks it.
     for file in back_up(fixture, "test/kv", &source) {
@@ -171,7 +171,7 @@ async fn a_merge_is_restored_to_any_time(fixture: &Fixture, acknowledged: usize)
     }
     let report = fixture.json("backup restore ARCHIVE --tenant test --replace");
     assert_eq!(report["groups"][1]["ranges"], 1, "{report}");
-    check(fixture, "test/kv", acknowledged).await;
+    check_copy(fixture, "test/kv", acknowledged).await;
     assert_eq!(
         fixture.json("consumer list test/kv")["consumers"][0]["pending_events"],
         report["groups"][1]["retained_events"]
@@ -199,7 +199,7 @@ async fn a_merge_is_restored_to_any_time(fixture: &Fixture, acknowledged: usize)
     fixture.fails("backup verify ARCHIVE test/count --replay", "does not cover all keys");
 }
 
-fn a_local_backup_is_not_taken_for_current(fixture: &Fixture) {
+fn check_local_backup_may_be_stale(fixture: &Fixture) {
     fixture.ok("backup create ARCHIVE test/count");
     let value = fixture.ok("submit test/count --key ada 'add 1'");
     let added = back_up(fixture, "test/count --local", &ranges(fixture, "test/count")[0]);
@@ -210,7 +210,7 @@ fn a_local_backup_is_not_taken_for_current(fixture: &Fixture) {
     // might have been stale.
     let marks = added.iter().filter_map(|file| file.to_str()?.split_once("/marks/"));
     let times = marks.filter_map(|(_, name)| name.split('-').nth(1)?.parse::<u64>().ok());
-    let time = time_text(times.max().expect("a mark"));
+    let time = format_time(times.max().expect("a mark"));
     fixture.fails(
         &format!("backup restore ARCHIVE test/count --at {time} --as test/no"),
         "BACKUP_POINT_NOT_COVERED",

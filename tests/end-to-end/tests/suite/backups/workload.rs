@@ -94,7 +94,7 @@ impl Workload {
     }
 
     /// Waits until the archive lists every command that has been acknowledged so far.
-    pub(super) async fn archived(&self, fixture: &Fixture) {
+    pub(super) async fn wait_until_archived(&self, fixture: &Fixture) {
         for (model, target) in self.models.each_ref().map(|model| (model, model.count())) {
             wait::until(&format!("{} is archived", model.group), async || {
                 let output = fixture.run("backup list ARCHIVE --output json");

@@ -1,6 +1,6 @@
 //! Tests of balancing, and of how restarts and disk limits restrict it.
 
-use super::{Fixture, LARGE_DISK, SMALL_DISK, has, is_idle, node, numbers, rests_at, settings, texts};
+use super::{Fixture, LARGE_DISK, SMALL_DISK, has_note, is_idle, node, numbers, is_settled_at, settings, texts};
 use quorate_end_to_end::Settings;
 use serde_json::json;
 
@@ -16,19 +16,19 @@ async fn restarts_move_only_leaders_and_balancing_uses_fewest_moves() {
     for id in [1, 2] {
         assert!(fixture.cluster.node_mut(id).terminate().success());
         fixture.join([id]).await;
-        fixture.ok(&format!("node wait {id}")).await;
+        fixture.run_ok(&format!("node wait {id}")).await;
     }
     fixture.cluster.node_mut(3).kill();
-    fixture.plan_until("the outage is noticed", |plan| node(plan, 3)["health"] == "silent").await;
+    fixture.wait_for_plan("the outage is noticed", |plan| node(plan, 3)["health"] == "silent").await;
     fixture.join([3]).await;
-    let plan = fixture.plan_until("the leaders are balanced", |plan| rests_at(plan, "leaders", &[4, 4, 4, 0])).await;
-    assert!(has(&plan["waits"], "unsettled-nodes"), "{plan}");
+    let plan = fixture.wait_for_plan("the leaders are balanced", |plan| is_settled_at(plan, "leaders", &[4, 4, 4, 0])).await;
+    assert!(has_note(&plan["waits"], "unsettled-nodes"), "{plan}");
     assert_eq!(fixture.history("move").await, json!([]));
 
-    fixture.ok("placement set --settle 0s").await;
+    fixture.run_ok("placement set --settle 0s").await;
     fixture
-        .plan_until("replicas and leaders are balanced", |plan| {
-            rests_at(plan, "replicas", &[9; 4]) && rests_at(plan, "leaders", &[3; 4])
+        .wait_for_plan("replicas and leaders are balanced", |plan| {
+            is_settled_at(plan, "replicas", &[9; 4]) && is_settled_at(plan, "leaders", &[3; 4])
         })
         .await;
     let moves = fixture.history("move").await;
@@ -40,7 +40,7 @@ async fn restarts_move_only_leaders_and_balancing_uses_fewest_moves() {
     fixture.cluster.transfer_leadership("pinned", chosen).await;
     let explain = "placement explain test/pinned";
     fixture
-        .until("the manual transfer is respected", explain, |group| has(&group["problems"], "held-leader"))
+        .poll_until("the manual transfer is respected", explain, |group| has_note(&group["problems"], "held-leader"))
         .await;
 }
 
@@ -51,24 +51,24 @@ async fn replicas_leave_full_disk_and_return_when_space_is_free() {
     fixture.cluster.upload("kv").await;
     let value = "x".repeat(70_000);
     for name in ["a", "b", "c"] {
-        fixture.ok(&format!("group create test/{name} --plugin test/kv@1 --replicas 2")).await;
+        fixture.run_ok(&format!("group create test/{name} --plugin test/kv@1 --replicas 2")).await;
         fixture.cluster.submit(name, &format!("put key {value}")).await;
     }
-    fixture.ok("placement set --settle 0s --cooldown 0s").await;
+    fixture.run_ok("placement set --settle 0s --cooldown 0s").await;
 
     fixture.cluster.node(3).reconfigure(LARGE_DISK, SMALL_DISK);
-    fixture.ok("node reload 3").await;
-    fixture.plan_until("node 3 is empty", |plan| rests_at(plan, "replicas", &[3, 3, 0])).await;
+    fixture.run_ok("node reload 3").await;
+    fixture.wait_for_plan("node 3 is empty", |plan| is_settled_at(plan, "replicas", &[3, 3, 0])).await;
     assert_eq!(texts(&fixture.history("move").await, "rule"), ["disk"; 2]);
     let explained = fixture.json("placement explain test/a").await;
     assert_eq!(explained["nodes"][2]["obstacle"]["name"], "no-room", "{explained}");
     fixture.create("new", "--replicas 2").await;
-    let plan = fixture.plan_until("the driver is idle", is_idle).await;
-    assert!(has(&plan["waits"], "full-disks") && node(&plan, 3)["replicas"] == 0, "{plan}");
+    let plan = fixture.wait_for_plan("the driver is idle", is_idle).await;
+    assert!(has_note(&plan["waits"], "full-disks") && node(&plan, 3)["replicas"] == 0, "{plan}");
 
     fixture.cluster.node(3).reconfigure(SMALL_DISK, LARGE_DISK);
-    fixture.ok("node reload 3").await;
-    fixture.plan_until("node 3 has its share", |plan| rests_at(plan, "replicas", &[3, 3, 2])).await;
+    fixture.run_ok("node reload 3").await;
+    fixture.wait_for_plan("node 3 has its share", |plan| is_settled_at(plan, "replicas", &[3, 3, 2])).await;
     for name in ["a", "b", "c"] {
         assert!(fixture.cluster.query_reply(name, "get key").await == value, "{name} lost its value");
     }

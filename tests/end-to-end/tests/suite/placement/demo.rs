@@ -2,7 +2,7 @@
 
 #![expect(clippy::print_stdout, reason = "the output is the demo")]
 
-use super::{Fixture, has, list, node, rests_at, settings, voters};
+use super::{Fixture, has_note, list, node, is_settled_at, settings, voters};
 use quorate_client::{ClientConfig, Outcome, Session};
 use quorate_end_to_end::wait;
 use serde_json::Value;
@@ -38,20 +38,20 @@ async fn cluster_repairs_and_balances_itself_under_load() {
     println!("\n== Node 1 is killed, and never returns");
     fixture.cluster.node_mut(1).kill();
     wait_and_show_plan(&fixture, "the driver misses node 1", |plan| {
-        node(plan, 1)["health"] != "live" && !has(&plan["waits"], "reports")
+        node(plan, 1)["health"] != "live" && !has_note(&plan["waits"], "reports")
     })
     .await;
     wait_and_show_plan(&fixture, "every group has three live replicas", |plan| {
-        rests_at(plan, "replicas", &[0, 12, 12, 12])
+        is_settled_at(plan, "replicas", &[0, 12, 12, 12])
     })
     .await;
-    fixture.voters_become("quorate/catalog", &[2, 3, 4]).await;
+    fixture.wait_for_voters("quorate/catalog", &[2, 3, 4]).await;
 
     println!("\n== Node 5 joins with an empty disk");
     let repairs = list(&fixture.history("move").await).len();
     fixture.join([5]).await;
     wait_and_show_plan(&fixture, "replicas and leaders are balanced", |plan| {
-        rests_at(plan, "replicas", &[0, 9, 9, 9, 9]) && rests_at(plan, "leaders", &[0, 3, 3, 3, 3])
+        is_settled_at(plan, "replicas", &[0, 9, 9, 9, 9]) && is_settled_at(plan, "leaders", &[0, 3, 3, 3, 3])
     })
     .await;
     let moves = list(&fixture.history("move").await).len() - repairs;
@@ -91,12 +91,12 @@ async fn increment(session: Session, stop: Arc<AtomicBool>) -> u64 {
 
 async fn wait_and_show_plan(fixture: &Fixture, description: &str, condition: impl Fn(&Value) -> bool) {
     let start = Instant::now();
-    fixture.plan_until(description, condition).await;
+    fixture.wait_for_plan(description, condition).await;
     println!("{:.1} s later, {description}.", start.elapsed().as_secs_f64());
     show(fixture, "placement plan").await;
 }
 
 async fn show(fixture: &Fixture, line: &str) {
-    let output = fixture.ok(line).await;
+    let output = fixture.run_ok(line).await;
     println!("$ quorate {line}\n{}{}", output.stderr, output.stdout);
 }

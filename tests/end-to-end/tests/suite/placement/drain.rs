@@ -12,32 +12,32 @@ async fn drain_survives_cli_exit_and_catalog_failover_in_advise_mode() {
         fixture.create(name, &format!("--nodes {nodes}")).await;
         fixture.cluster.submit(name, "add 7").await;
     }
-    fixture.ok("placement pause").await;
-    fixture.refused("node drain 4", "PLACEMENT_PAUSED");
-    fixture.ok("node activate 4").await;
-    fixture.ok("placement resume").await;
+    fixture.run_ok("placement pause").await;
+    fixture.assert_refused("node drain 4", "PLACEMENT_PAUSED");
+    fixture.run_ok("node activate 4").await;
+    fixture.run_ok("placement resume").await;
 
     // One group lacks a quorum, so the drain cannot finish before node 5 returns.
     fixture.cluster.node_mut(5).kill();
     // A hibernating leader would not step down, and the driver would start a move that waits.
     let woken = fixture.cluster.quorate(&["query", "test/blocked", "get", "--timeout", "2s"]);
     assert_ne!(woken.code, 0, "{woken:?}");
-    fixture.plan_until("the quorum is lost", |plan| plan["groups"]["without_quorum"] == 1).await;
+    fixture.wait_for_plan("the quorum is lost", |plan| plan["groups"]["without_quorum"] == 1).await;
     assert_eq!(fixture.history("move").await, json!([]), "the first drain was paused, and then canceled");
     let mut command = Command::new(binary());
     command.args(["node", "drain", "4", "--server", fixture.cluster.node(4).address()]);
     let command = BackgroundProcess::spawn(&mut command, fixture.cluster.directory());
-    fixture.voters_become("test/quick", &[1, 2, 3]).await;
+    fixture.wait_for_voters("test/quick", &[1, 2, 3]).await;
     let output = command.kill();
     assert_eq!(output.code, -1, "the command was still waiting: {output:?}");
 
     let driver = fixture.json("placement plan").await["driver_node"].as_u64().expect("a node");
     fixture.cluster.node_mut(driver).kill();
-    let plan = fixture.plan_until("another driver runs", |plan| plan["driver_node"] != driver).await;
+    let plan = fixture.wait_for_plan("another driver runs", |plan| plan["driver_node"] != driver).await;
     assert!(node(&plan, 4)["state"] == "draining" && node(&plan, 4)["replicas"] == 1, "{plan}");
     fixture.join([5]).await;
     fixture
-        .plan_until("node 4 is empty", |plan| {
+        .wait_for_plan("node 4 is empty", |plan| {
             node(plan, 4)["replicas"] == 0 && list(&plan["moves"]).is_empty()
         })
         .await;
@@ -54,10 +54,10 @@ async fn full_disks_accept_new_groups_but_block_drain() {
     let configuration = format!("[placement]\n{SMALL_DISK}\n");
     let fixture = Fixture::start(Settings { configuration, initial_nodes: Some(1), ..settings(2) }, 2).await;
     fixture.cluster.upload("kv").await;
-    fixture.ok("group create test/data --plugin test/kv@1 --nodes 2").await;
+    fixture.run_ok("group create test/data --plugin test/kv@1 --nodes 2").await;
     fixture.cluster.submit("data", &format!("put key {}", "x".repeat(300_000))).await;
     fixture
-        .plan_until("the size is known", |plan| node(plan, 2)["state_bytes"].as_u64() > Some(300_000))
+        .wait_for_plan("the size is known", |plan| node(plan, 2)["state_bytes"].as_u64() > Some(300_000))
         .await;
     fixture.create("new", "--nodes 1").await;
 
@@ -66,6 +66,6 @@ async fn full_disks_accept_new_groups_but_block_drain() {
         assert!(refused.code == 1 && refused.stderr.contains(text), "{text}: {refused:?}");
     }
     fixture.cluster.node(1).reconfigure(SMALL_DISK, LARGE_DISK);
-    fixture.ok("node reload 1").await;
-    fixture.voters_become("test/data", &[1]).await;
+    fixture.run_ok("node reload 1").await;
+    fixture.wait_for_voters("test/data", &[1]).await;
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 /// Each poll starts a process, which competes with the nodes for CPU time.
 const POLL_INTERVAL: Duration = Duration::from_millis(150);
 /// Errors that an election causes. The commands of these tests are safe to repeat.
-const TRANSIENT: [&str; 3] = ["OUTCOME_UNKNOWN", "NOT_LEADER", "NO_QUORUM"];
+const TRANSIENT_REASONS: [&str; 3] = ["OUTCOME_UNKNOWN", "NOT_LEADER", "NO_QUORUM"];
 const LARGE_DISK: &str = "disk_capacity_bytes = 2147483648";
 const SMALL_DISK: &str = "disk_capacity_bytes = 1048576";
 
@@ -31,11 +31,11 @@ fn settings(nodes: u64) -> Settings {
 impl Fixture {
     /// Starts the first `running` nodes, with a driver that does not wait for them to warm up.
     async fn start(settings: Settings, running: u64) -> Self {
-        let founders = settings.initial_nodes.unwrap_or(settings.nodes);
+        let initial_nodes = settings.initial_nodes.unwrap_or(settings.nodes);
         let mut fixture = Self { cluster: Cluster::start_with(settings).await };
-        fixture.join(founders + 1..=running).await;
+        fixture.join(initial_nodes + 1..=running).await;
         fixture.cluster.upload("counter").await;
-        fixture.ok("placement set --warm-up 0s --settle 1h").await;
+        fixture.run_ok("placement set --warm-up 0s --settle 1h").await;
         fixture
     }
 
@@ -48,11 +48,11 @@ impl Fixture {
         self.cluster.quorate(&line.split_whitespace().chain(["--timeout", "60s"]).collect::<Vec<_>>())
     }
 
-    async fn ok(&self, line: &str) -> Output {
+    async fn run_ok(&self, line: &str) -> Output {
         let output = wait::until(line, async || {
             let output = self.run(line);
             let is_transient =
-                output.code != 0 && TRANSIENT.iter().any(|reason| output.stderr.contains(reason));
+                output.code != 0 && TRANSIENT_REASONS.iter().any(|reason| output.stderr.contains(reason));
             if is_transient { Err(output.stderr) } else { Ok(output) }
         })
         .await;
@@ -61,20 +61,20 @@ impl Fixture {
     }
 
     async fn json(&self, line: &str) -> Value {
-        self.ok(&format!("{line} --output json")).await.json()
+        self.run_ok(&format!("{line} --output json")).await.json()
     }
 
     #[track_caller]
-    fn refused(&self, line: &str, text: &str) {
+    fn assert_refused(&self, line: &str, text: &str) {
         let output = self.run(line);
         assert!(matches!(output.code, 1 | 2) && output.stderr.contains(text), "{line}: {output:?}");
     }
 
     /// Repeats a command until its JSON output satisfies `condition`.
-    async fn until(&self, what: &str, line: &str, holds: impl Fn(&Value) -> bool) -> Value {
-        wait::until(what, async || {
+    async fn poll_until(&self, description: &str, line: &str, condition: impl Fn(&Value) -> bool) -> Value {
+        wait::until(description, async || {
             let output = self.json(line).await;
-            if holds(&output) {
+            if condition(&output) {
                 return Ok(output);
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -85,8 +85,8 @@ impl Fixture {
 
     /// Waits for a plan that satisfies `condition`, and checks that every polled plan respects the limits on
     /// concurrent moves.
-    async fn plan_until(&self, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
-        self.until(what, "placement plan", |plan| {
+    async fn wait_for_plan(&self, description: &str, condition: impl Fn(&Value) -> bool) -> Value {
+        self.poll_until(description, "placement plan", |plan| {
             let targets = numbers(&plan["moves"], "to_node");
             let bound = |name: &str| plan["settings"][name].as_u64().expect("a setting");
             assert!(targets.len() as u64 <= bound("moves_max"), "{plan}");
@@ -94,7 +94,7 @@ impl Fixture {
                 let incoming = targets.iter().filter(|node| *node == target).count();
                 assert!(incoming as u64 <= bound("moves_per_node_max"), "{plan}");
             }
-            holds(plan)
+            condition(plan)
         })
         .await
     }
@@ -105,9 +105,9 @@ impl Fixture {
     }
 
     /// Waits until exactly these nodes are the group's data voters, and no change is in flight.
-    async fn voters_become(&self, group: &str, nodes: &[u64]) {
-        let holds = |group: &Value| voters(group) == nodes && group["change"].is_null();
-        self.until(&format!("{group} is on {nodes:?}"), &format!("group members list {group}"), holds).await;
+    async fn wait_for_voters(&self, group: &str, nodes: &[u64]) {
+        let condition = |group: &Value| voters(group) == nodes && group["change"].is_null();
+        self.poll_until(&format!("{group} is on {nodes:?}"), &format!("group members list {group}"), condition).await;
     }
 
     /// Returns the driver's past decisions with this action, oldest first.
@@ -131,7 +131,7 @@ fn texts<'a>(rows: &'a Value, field: &str) -> Vec<&'a str> {
 }
 
 /// Whether a list of warnings, problems or waits has an item called `name`.
-fn has(notes: &Value, name: &str) -> bool {
+fn has_note(notes: &Value, name: &str) -> bool {
     texts(notes, "name").contains(&name)
 }
 
@@ -151,6 +151,6 @@ fn is_idle(plan: &Value) -> bool {
 }
 
 /// Whether the driver is idle, and each node has this many `replicas` or `leaders`.
-fn rests_at(plan: &Value, field: &str, counts: &[u64]) -> bool {
+fn is_settled_at(plan: &Value, field: &str, counts: &[u64]) -> bool {
     is_idle(plan) && numbers(&plan["nodes"], field) == counts
 }

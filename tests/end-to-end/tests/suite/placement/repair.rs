@@ -1,6 +1,6 @@
 //! Tests of repairs: which failures trigger them, their order, and how they are recorded.
 
-use super::{Fixture, has, list, node, numbers, rests_at, settings, texts};
+use super::{Fixture, has_note, list, node, numbers, is_settled_at, settings, texts};
 use quorate_end_to_end::{Proxy, Settings, plain_http, wait};
 use serde_json::json;
 
@@ -9,27 +9,27 @@ async fn repair_respects_pause_starts_with_weakest_group_and_overrides_spread() 
     let mut fixture = Fixture::start(Settings { zones: vec!["a", "b", "c"], ..settings(4) }, 4).await;
     fixture.create("three-copies", "--nodes 1,2,3 --spread zone --lead zone=c").await;
     fixture.create("two-copies", "--nodes 1,3").await;
-    fixture.ok("group members add test/two-copies --node 2 --witness").await;
+    fixture.run_ok("group members add test/two-copies --node 2 --witness").await;
     for group in ["three-copies", "two-copies"] {
         fixture.cluster.submit(group, "add 7").await;
         fixture.cluster.assert_replicas_converge_on(group, &[1, 3]).await;
     }
-    fixture.ok("placement pause --for 1h").await;
-    fixture.ok("placement set --dead-after 3s --moves-max 1 --moves-per-node-max 1").await;
+    fixture.run_ok("placement pause --for 1h").await;
+    fixture.run_ok("placement set --dead-after 3s --moves-max 1 --moves-per-node-max 1").await;
 
     fixture.cluster.node_mut(3).kill();
     let plan = fixture
-        .plan_until("a repair is due", |plan| texts(&plan["decisions"], "group").contains(&"test/two-copies"))
+        .wait_for_plan("a repair is due", |plan| texts(&plan["decisions"], "group").contains(&"test/two-copies"))
         .await;
-    assert!(has(&plan["waits"], "paused") && plan["groups"]["under_replicated"] == 2, "{plan}");
-    assert!(fixture.ok("node list").await.stdout.contains("placement is paused"));
-    assert!(has(&fixture.json("placement explain test/three-copies").await["problems"], "dead-member"));
+    assert!(has_note(&plan["waits"], "paused") && plan["groups"]["under_replicated"] == 2, "{plan}");
+    assert!(fixture.run_ok("node list").await.stdout.contains("placement is paused"));
+    assert!(has_note(&fixture.json("placement explain test/three-copies").await["problems"], "dead-member"));
     assert_eq!(fixture.history("move").await, json!([]));
 
     // The shorter pause replaces the first one, and expires without a command.
-    fixture.ok("placement pause --for 1s").await;
-    fixture.plan_until("the groups are repaired", |plan| rests_at(plan, "replicas", &[2, 2, 0, 2])).await;
-    fixture.voters_become("quorate/catalog", &[1, 2, 4]).await;
+    fixture.run_ok("placement pause --for 1s").await;
+    fixture.wait_for_plan("the groups are repaired", |plan| is_settled_at(plan, "replicas", &[2, 2, 0, 2])).await;
+    fixture.wait_for_voters("quorate/catalog", &[1, 2, 4]).await;
     let moves = fixture.history("move").await;
     assert_eq!(texts(&moves, "group"), ["test/two-copies", "test/three-copies"]);
     assert_eq!(texts(&moves, "rule"), ["repair"; 2]);
@@ -37,7 +37,7 @@ async fn repair_respects_pause_starts_with_weakest_group_and_overrides_spread() 
     assert_eq!(texts(&moves, "reason"), [reason; 2]);
     let explained = fixture.json("placement explain test/three-copies").await;
     assert!(
-        ["shared-domain", "no-preferred-node"].iter().all(|name| has(&explained["problems"], name)),
+        ["shared-domain", "no-preferred-node"].iter().all(|name| has_note(&explained["problems"], name)),
         "{explained}"
     );
 
@@ -78,7 +78,7 @@ async fn metric_sum(fixture: &Fixture, name: &str, label: &str) -> f64 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_way_partition_moves_no_replica() {
     let mut fixture = Fixture::start(settings(5), 3).await;
-    fixture.ok("group placement quorate/catalog --pin").await;
+    fixture.run_ok("group placement quorate/catalog --pin").await;
     let address = fixture.cluster.node(4).address();
     let proxy = Proxy::start(address).await;
     let behind_proxy = format!("listen = {address:?}\nadvertise = {:?}", proxy.address());
@@ -86,13 +86,13 @@ async fn one_way_partition_moves_no_replica() {
     fixture.join([4, 5]).await;
     fixture.create("partitioned", "--nodes 1,2,4").await;
     fixture.create("control", "--nodes 1,2,5").await;
-    fixture.ok("placement set --dead-after 4s").await;
+    fixture.run_ok("placement set --dead-after 4s").await;
 
     // Node 4 can still connect to the others. Node 5 fails later, so its repair shows that enough time has passed.
     proxy.close();
-    fixture.plan_until("node 4 is silent", |plan| node(plan, 4)["health"] == "silent").await;
+    fixture.wait_for_plan("node 4 is silent", |plan| node(plan, 4)["health"] == "silent").await;
     fixture.cluster.node_mut(5).kill();
-    fixture.voters_become("test/control", &[1, 2, 3]).await;
+    fixture.wait_for_voters("test/control", &[1, 2, 3]).await;
     let plan = fixture.json("placement plan").await;
     assert!(node(&plan, 4)["health"] == "silent" && list(&plan["moves"]).is_empty(), "{plan}");
     assert_eq!(numbers(&fixture.history("move").await, "from_node"), [5]);

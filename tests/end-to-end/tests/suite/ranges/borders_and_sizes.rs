@@ -8,7 +8,7 @@ fn ranges(cluster: &Cluster, group: &str) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn idempotency_keys_and_events_do_not_hide_the_size_of_a_range() {
+async fn range_size_excludes_idempotency_keys_and_events() {
     let mut cluster = cluster(1).await;
     create_kv(&cluster, "keyed", "--ordered --split-size 16KiB --limit event_retention_ms=3600000");
     for key in (0..110).map(|number| format!("k{number:03}")) {
@@ -19,22 +19,22 @@ async fn idempotency_keys_and_events_do_not_hide_the_size_of_a_range() {
             200
         );
     }
-    let has_its_size = async |cluster: &Cluster| {
+    let wait_for_size = async |cluster: &Cluster| {
         wait::until("the range reports the size of its key-value pairs", async || {
             let size = ranges(cluster, "keyed")[0]["size_bytes"].as_u64();
             if (Some(16_384)..Some(22_000)).contains(&size) { Ok(()) } else { Err(format!("{size:?}")) }
         })
         .await;
     };
-    has_its_size(&cluster).await;
+    wait_for_size(&cluster).await;
     cluster.node_mut(1).kill();
     cluster.node_mut(1).start();
     cluster.ready().await;
-    has_its_size(&cluster).await;
+    wait_for_size(&cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_merge_removes_only_the_named_border_and_an_unneeded_range_is_deleted() {
+async fn merge_removes_named_border_and_deletes_emptied_range() {
     let cluster = cluster(1).await;
     create_kv(&cluster, "hashed", "--hashed 4");
     let listed = run(&cluster, "group ranges test/hashed").stdout;

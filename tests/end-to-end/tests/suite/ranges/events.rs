@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 const KEYS: [&str; 4] = ["a", "h", "p", "x"];
 /// The key of the final event, at which `read` stops.
-pub(super) const LAST: &str = "last";
+pub(super) const LAST_KEY: &str = "last";
 
 /// The log index and time of each key's commands, in order.
 type Histories = BTreeMap<String, Vec<(u64, u64)>>;
@@ -24,9 +24,9 @@ async fn write(addresses: Vec<String>, is_done: Arc<AtomicBool>) -> Histories {
     let mut histories = Histories::new();
     for (key, address) in KEYS.iter().cycle().zip(addresses.iter().cycle()) {
         let request = format!("POST /v1/groups/test/feed/commands?key={key}");
-        let told = plain_http::send_request(address, &request, "", format!("put {key} v").as_bytes()).await;
+        let response = plain_http::send_request(address, &request, "", format!("put {key} v").as_bytes()).await;
         let number =
-            |name| told.header(name).and_then(|text| text.parse().ok()).unwrap_or_else(|| panic!("{told:?}"));
+            |name| response.header(name).and_then(|text| text.parse().ok()).unwrap_or_else(|| panic!("{response:?}"));
         histories
             .entry((*key).to_owned())
             .or_default()
@@ -46,7 +46,7 @@ pub(super) async fn read(mut stream: EventStream) -> Vec<Event> {
     let mut events = Vec::new();
     loop {
         match timeout(WAIT_TIMEOUT, stream.next()).await {
-            Ok(Some(Ok(WatchItem::Event(event)))) if event.payload == LAST => return events,
+            Ok(Some(Ok(WatchItem::Event(event)))) if event.payload == LAST_KEY => return events,
             Ok(Some(Ok(WatchItem::Event(event)))) => events.push(event),
             other => panic!("after {} events: {other:?}", events.len()),
         }
@@ -76,7 +76,7 @@ pub(super) async fn watches_and_consumers_receive_every_event_in_order(cluster: 
     }
     is_done.store(true, Ordering::Relaxed);
     let written = writer.await.expect("every command succeeds");
-    group.for_key(LAST).submit(format!("put {LAST} v")).await.expect("applied");
+    group.for_key(LAST_KEY).submit(format!("put {LAST_KEY} v")).await.expect("applied");
 
     assert_eq!(histories(&watcher.await.expect("no gap")), written);
     let consumer = || WatchStart::Consumer("billing".to_owned());
@@ -101,7 +101,7 @@ pub(super) async fn watches_and_consumers_receive_every_event_in_order(cluster: 
     let live = watch(&group, WatchStart::Now).await;
     group.for_key("a").submit("put a v").await.expect("applied");
     json(cluster, "group merge test/feed --at m");
-    group.for_key(LAST).submit(format!("put {LAST} v")).await.expect("applied");
+    group.for_key(LAST_KEY).submit(format!("put {LAST_KEY} v")).await.expect("applied");
     assert!(!live.is_retained());
     assert_eq!(read(live).await.len(), 1);
 }

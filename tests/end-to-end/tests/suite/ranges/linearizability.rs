@@ -52,7 +52,7 @@ fn verdict(checker: &Path, file: &Path, history: &[Value]) -> String {
 }
 
 /// Runs one operation. Clients use sessions, idempotency keys or neither, depending on their ID.
-async fn operate(
+async fn run_operation(
     group: &GroupHandle,
     client: u64,
     kind: &str,
@@ -88,7 +88,7 @@ async fn run_client(group: GroupHandle, client: u64, epoch: Instant, is_done: Ar
         let (kind, key) =
             (["get", "swap", "merge"][usize::from(kind) % 3], KEYS[usize::from(key) % KEYS.len()]);
         history
-            .push(operate(&group, client, kind, key, &format!("c{client}n{}", history.len()), epoch).await);
+            .push(run_operation(&group, client, kind, key, &format!("c{client}n{}", history.len()), epoch).await);
         tokio::time::sleep(THINK_TIME).await;
     }
     history
@@ -133,7 +133,7 @@ fn move_range(cluster: &Cluster, key: &str) {
 async fn histories_are_linearizable() {
     let checker = match checker() {
         Ok(checker) => checker,
-        Err(why) => return say_skipped("Porcupine", &why),
+        Err(skip_reason) => return say_skipped("Porcupine", &skip_reason),
     };
     let rounds: usize =
         env::var("QUORATE_HISTORY_ROUNDS").map_or(1, |rounds| rounds.parse().expect("a number"));
@@ -158,7 +158,7 @@ async fn histories_are_linearizable() {
     for client in clients {
         history.extend(client.await.expect("no operation fails"));
     }
-    group.for_key(events::LAST).submit(format!("put {} v", events::LAST)).await.expect("applied");
+    group.for_key(events::LAST_KEY).submit(format!("put {} v", events::LAST_KEY)).await.expect("applied");
     let watched = events::histories(&watcher.await.expect("the watch survives"));
     assert!(watched.values().all(|events| events.is_sorted_by_key(|(_, time_ms)| time_ms)));
     assert_eq!(
@@ -166,10 +166,10 @@ async fn histories_are_linearizable() {
         events::histories(&events::read(events::watch(&group, WatchStart::Oldest).await).await)
     );
     for key in KEYS {
-        history.push(operate(&group, 0, "get", key, "", epoch).await);
+        history.push(run_operation(&group, 0, "get", key, "", epoch).await);
     }
     for (kind, value) in [("swap", "old"), ("swap", "new"), ("get", "")] {
-        history.push(operate(&group, 0, kind, KEYS[0], value, epoch).await);
+        history.push(run_operation(&group, 0, kind, KEYS[0], value, epoch).await);
     }
     let file = cluster.directory().join("history.json");
     assert!(history.len() > 100, "only {} operations", history.len());

@@ -4,7 +4,7 @@ use super::*;
 use quorate_client::ClientConfig;
 use quorate_proto::v1::ListRangesRequest;
 
-pub(super) async fn commands_accept_the_sharded_name(cluster: &Cluster) {
+pub(super) async fn cli_accepts_sharded_group_name(cluster: &Cluster) {
     create_kv(cluster, "hashed", "--hashed 3 --fixed --split-size 2MiB");
     let lines: Vec<String> = (0..30).map(|number| format!("put k{} {number}", number % 10)).collect();
     let submit = ["submit", "test/hashed", "--lines", "-", "--key-word", "2", "--timeout", "1min"];
@@ -48,9 +48,9 @@ pub(super) async fn commands_accept_the_sharded_name(cluster: &Cluster) {
         json(cluster, &format!("group {command} test/hashed"));
     }
     for key in 0..10 {
-        let told =
+        let response =
             post(cluster, 1, &format!("test/hashed/queries?key=k{key}"), "", &format!("get k{key}")).await;
-        assert_eq!(told.body, (20 + key).to_string());
+        assert_eq!(response.body, (20 + key).to_string());
     }
 }
 
@@ -75,7 +75,7 @@ pub(super) fn bad_options_are_refused(cluster: &Cluster) {
     }
 }
 
-pub(super) async fn a_key_that_is_too_large_stays(cluster: &Cluster) {
+pub(super) async fn oversized_key_is_not_moved(cluster: &Cluster) {
     create_kv(cluster, "large", "--ordered --limit changed_bytes_per_migration_max=65536");
     pad(cluster, "large", &["n"]).await;
     let value = "x".repeat(100_000);

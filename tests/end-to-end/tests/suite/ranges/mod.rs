@@ -84,12 +84,12 @@ async fn requests_reach_their_range() {
     let cluster = cluster(3).await;
     cluster.upload("counter").await;
     run_cases(vec![
-        routing::a_plugin_without_resharding_runs_in_fixed_ranges(&cluster).boxed_local(),
+        routing::plugin_without_resharding_runs_in_fixed_ranges(&cluster).boxed_local(),
         routing::bad_routes_are_refused(&cluster).boxed_local(),
         routing::streams_are_routed_by_the_node(&cluster).boxed_local(),
-        management::commands_accept_the_sharded_name(&cluster).boxed_local(),
+        management::cli_accepts_sharded_group_name(&cluster).boxed_local(),
         async { management::bad_options_are_refused(&cluster) }.boxed_local(),
-        management::a_key_that_is_too_large_stays(&cluster).boxed_local(),
+        management::oversized_key_is_not_moved(&cluster).boxed_local(),
         follow_manual(&cluster).boxed_local(),
     ])
     .await;

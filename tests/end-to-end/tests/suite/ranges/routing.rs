@@ -7,13 +7,13 @@ use quorate_proto::v1::{self, batched_answer, commands_client::CommandsClient, s
 use std::collections::BTreeMap;
 
 /// Each range of `counter` has its own total, which shows where a request went.
-pub(super) async fn a_plugin_without_resharding_runs_in_fixed_ranges(cluster: &Cluster) {
+pub(super) async fn plugin_without_resharding_runs_in_fixed_ranges(cluster: &Cluster) {
     json(cluster, "group create test/sums --plugin test/counter@1 --ordered --split-at g,p --replicas 1");
     for node in 1..=3 {
         for (key, amount) in [("key=", 1), ("key=g", 10), ("key_hex=ff00", 100)] {
-            let told =
+            let response =
                 post(cluster, node, &format!("test/sums/commands?{key}"), "", &format!("add {amount}")).await;
-            assert_eq!(told.body, (node * amount).to_string(), "{told:?}");
+            assert_eq!(response.body, (node * amount).to_string(), "{response:?}");
         }
     }
     for (route, total) in
@@ -26,8 +26,8 @@ pub(super) async fn a_plugin_without_resharding_runs_in_fixed_ranges(cluster: &C
         );
     }
     let middle = range_of(cluster, "sums", "h");
-    let told = post(cluster, 2, "test/sums/queries?key=h", "", "get").await;
-    assert_eq!(told.header("quorate-range"), Some(&*middle["id"].to_string()));
+    let response = post(cluster, 2, "test/sums/queries?key=h", "", "get").await;
+    assert_eq!(response.header("quorate-range"), Some(&*middle["id"].to_string()));
     for target in ["test/sums --key o", "test/sums --key-hex 70 --before", text(&middle["name"])] {
         assert_eq!(run(cluster, &format!("query {target} get")).stdout.trim(), "30", "{target}");
     }
@@ -56,9 +56,9 @@ pub(super) async fn bad_routes_are_refused(cluster: &Cluster) {
                 reason::INVALID_ARGUMENT,
             );
         }
-        let told = post(cluster, 1, &format!("{}/{resource}?key=z", text(&middle["name"])), "", body).await;
-        assert_refused(&told, 409, reason::WRONG_RANGE);
-        assert!(told.body.contains(r#""67""#) && told.body.contains(r#""70""#), "no bounds: {told:?}");
+        let response = post(cluster, 1, &format!("{}/{resource}?key=z", text(&middle["name"])), "", body).await;
+        assert_refused(&response, 409, reason::WRONG_RANGE);
+        assert!(response.body.contains(r#""67""#) && response.body.contains(r#""70""#), "no bounds: {response:?}");
     }
     assert_refused(&post(cluster, 1, "test/sums/sessions", "", "").await, 400, reason::KEY_REQUIRED);
     assert_fails(&cluster.quorate(&["submit", "test/sums", "add 1"]), reason::KEY_REQUIRED);

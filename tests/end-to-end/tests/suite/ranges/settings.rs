@@ -8,14 +8,14 @@ fn ranges(cluster: &Cluster, group: &str) -> Vec<Value> {
         .expect("a list")
 }
 
-async fn acting(nodes: u64) -> Cluster {
+async fn cluster_with_active_driver(nodes: u64) -> Cluster {
     let cluster = Cluster::start_with(Settings { nodes, placement_acts: true, ..Settings::default() }).await;
     cluster.upload("kv").await;
     cluster
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_state_above_lowered_limits_and_quotas_can_split_and_be_forked() {
+async fn state_above_lowered_limits_can_be_split_and_forked() {
     let cluster = cluster(1).await;
     json(&cluster, "tenant create test");
     create_kv(&cluster, "large", "--ordered");
@@ -32,16 +32,16 @@ async fn a_state_above_lowered_limits_and_quotas_can_split_and_be_forked() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_command_changes_the_number_of_replicas_of_all_ranges() {
-    let cluster = acting(3).await;
+async fn one_command_changes_replica_count_of_all_ranges() {
+    let cluster = cluster_with_active_driver(3).await;
     create_kv(&cluster, "grown", "--ordered --split-at m --replicas 1");
     for replicas in [3, 2] {
         json(&cluster, &format!("group placement test/grown --replicas {replicas}"));
         wait::until(&format!("each range has {replicas} replicas"), async || {
             let all = ranges(&cluster, "grown");
-            let has_them =
+            let has_replica_count =
                 |range: &Value| range["nodes"].as_array().is_some_and(|nodes| nodes.len() == replicas);
-            if all.iter().all(has_them) { Ok(()) } else { Err(format!("{all:?}")) }
+            if all.iter().all(has_replica_count) { Ok(()) } else { Err(format!("{all:?}")) }
         })
         .await;
     }
@@ -49,7 +49,7 @@ async fn one_command_changes_the_number_of_replicas_of_all_ranges() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_range_inherits_learners_priorities_and_the_poison_policy_and_stays_pinned() {
+async fn new_range_inherits_settings_and_stays_pinned() {
     let mut cluster = cluster(4).await;
     create_kv(&cluster, "heir", "--nodes 1,2");
     for step in
@@ -63,11 +63,11 @@ async fn a_new_range_inherits_learners_priorities_and_the_poison_policy_and_stay
     wait::until("the new range has the settings", async || {
         let described = json(&cluster, &format!("group describe {new}"));
         let has = |part: &str| described.to_string().contains(part);
-        let is_heir = described["leader_node"] == 2
+        let has_inherited = described["leader_node"] == 2
             && has("\"learner\"")
             && has("\"freeze_after_traps\":7")
             && has(":200");
-        if is_heir { Ok(()) } else { Err(described.to_string()) }
+        if has_inherited { Ok(()) } else { Err(described.to_string()) }
     })
     .await;
 
@@ -84,22 +84,22 @@ async fn a_new_range_inherits_learners_priorities_and_the_poison_policy_and_stay
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn writers_are_throttled_when_a_range_has_twice_its_threshold() {
+async fn writers_are_throttled_at_twice_the_split_size() {
     const SPLIT_BYTES: usize = 2 << 20;
     const VALUE_BYTES: usize = 80_000;
-    let cluster = acting(1).await;
+    let cluster = cluster_with_active_driver(1).await;
     json(&cluster, "tenant create test");
     // The quota blocks the split, so the range is certain to reach the limit.
     json(&cluster, "tenant quota test --groups 1");
     create_kv(&cluster, "flood", &format!("--ordered --split-size {SPLIT_BYTES}B"));
     let value = "x".repeat(VALUE_BYTES);
     for count in 0..4 * SPLIT_BYTES / VALUE_BYTES {
-        let told = post(&cluster, 1, "test/flood/commands", "", &format!("put key-{count} {value}")).await;
-        if told.status != 200 {
-            assert_refused(&told, 429, reason::OVERLOADED);
+        let response = post(&cluster, 1, "test/flood/commands", "", &format!("put key-{count} {value}")).await;
+        if response.status != 200 {
+            assert_refused(&response, 429, reason::OVERLOADED);
             assert!(
-                told.body.contains("throttled") && count >= 2 * SPLIT_BYTES / VALUE_BYTES,
-                "{count}: {told:?}"
+                response.body.contains("throttled") && count >= 2 * SPLIT_BYTES / VALUE_BYTES,
+                "{count}: {response:?}"
             );
             return;
         }
@@ -108,7 +108,7 @@ async fn writers_are_throttled_when_a_range_has_twice_its_threshold() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_typed_http_request_keeps_its_idempotency_key_when_the_ranges_merge() {
+async fn typed_http_request_keeps_idempotency_key_across_merge() {
     let cluster = cluster(1).await;
     cluster.upload("probe-rust").await;
     json(&cluster, "group create test/typed --plugin test/probe-rust@1 --ordered --split-at m");
@@ -123,9 +123,9 @@ async fn a_typed_http_request_keeps_its_idempotency_key_when_the_ranges_merge() 
 
     create_kv(&cluster, "raw", "--replicas 1");
     for (path, command, status) in [("", "put a 1", 200), ("?key=a", "put a 2", 409)] {
-        let told =
+        let response =
             post(&cluster, 1, &format!("test/raw/commands{path}"), "idempotency-key: k\r\n", command).await;
-        assert_eq!(told.status, status, "{told:?}");
+        assert_eq!(response.status, status, "{response:?}");
     }
     let range = text(&range_of(&cluster, "typed", "a")["name"]).to_owned();
     assert_fails(&run(&cluster, &format!("consumer delete {range} billing")), "all ranges");

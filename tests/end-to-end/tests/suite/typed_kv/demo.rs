@@ -22,7 +22,7 @@ const VALUE_BYTES: usize = 1_000;
 const INTERVAL: Duration = Duration::from_millis(100);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_group_spreads_over_five_nodes_and_merges_when_emptied() {
+async fn group_spreads_over_five_nodes_and_merges_when_emptied() {
     println!("\n== Five nodes, and a kv group with one range");
     let fixture =
         Fixture::start(Settings { nodes: NODES, placement_acts: true, ..Settings::default() }).await;
@@ -43,7 +43,7 @@ async fn a_group_spreads_over_five_nodes_and_merges_when_emptied() {
     );
     let pairs: Vec<_> = (0..KEYS).map(|number| (key(number), format!("{number:VALUE_BYTES$}"))).collect();
     kv.put_all(&pairs).await.unwrap();
-    watch(&fixture, "every node holds a range, and no range is too large", |listed| {
+    wait_and_show_ranges(&fixture, "every node holds a range, and no range is too large", |listed| {
         let nodes: BTreeSet<_> = listed.ranges.iter().flat_map(|range| &range.nodes).collect();
         let are_small =
             listed.ranges.iter().all(|range| range.size_bytes.is_some_and(|size| size <= SPLIT_BYTES));
@@ -56,7 +56,7 @@ async fn a_group_spreads_over_five_nodes_and_merges_when_emptied() {
 
     println!("\n== All keys are deleted");
     kv.delete_range("", "").await.unwrap();
-    watch(&fixture, "one range owns all keys again", |listed| {
+    wait_and_show_ranges(&fixture, "one range owns all keys again", |listed| {
         listed.sharding.as_ref().is_some_and(|sharding| sharding.ranges == 1)
     })
     .await;
@@ -86,15 +86,15 @@ async fn count(kv: Kv, mut stopped: oneshot::Receiver<()>) -> u64 {
     }
 }
 
-async fn watch(fixture: &Fixture, what: &str, holds: impl Fn(&ListRangesResponse) -> bool) {
-    let began = Instant::now();
-    wait::until(what, async || {
+async fn wait_and_show_ranges(fixture: &Fixture, description: &str, condition: impl Fn(&ListRangesResponse) -> bool) {
+    let start = Instant::now();
+    wait::until(description, async || {
         sleep(INTERVAL).await;
         let listed = fixture.client.list_ranges(GROUP, true).await.map_err(|error| error.to_string())?;
-        if listed.reshardings.is_empty() && holds(&listed) { Ok(()) } else { Err(format!("{listed:?}")) }
+        if listed.reshardings.is_empty() && condition(&listed) { Ok(()) } else { Err(format!("{listed:?}")) }
     })
     .await;
-    println!("{:.1} s later, {what}.", began.elapsed().as_secs_f64());
+    println!("{:.1} s later, {description}.", start.elapsed().as_secs_f64());
     show(fixture, &format!("group ranges {GROUP}"));
 }
 

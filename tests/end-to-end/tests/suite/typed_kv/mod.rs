@@ -41,7 +41,7 @@ impl Fixture {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_typed_clients_work_across_splits_and_merges() {
+async fn typed_clients_work_across_splits_and_merges() {
     let mut fixture = Fixture::start(Settings { nodes: 1, ..Settings::default() }).await;
     fixture.cluster.upload("lock").await;
     keys::single_keys_in_a_hashed_group(&fixture).await;

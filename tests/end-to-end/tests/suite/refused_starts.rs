@@ -8,7 +8,7 @@ fn settings() -> Settings {
 }
 
 /// Starts a node, asserts that it exits with `code`, and returns its log.
-fn refused(node: &mut Node, code: i32) -> String {
+fn start_expecting_exit(node: &mut Node, code: i32) -> String {
     node.start();
     let (status, log) = node.wait_for_exit();
     assert_eq!(status.code(), Some(code), "{log}");
@@ -16,18 +16,18 @@ fn refused(node: &mut Node, code: i32) -> String {
 }
 
 #[tokio::test]
-async fn the_folder_of_another_node_or_cluster_is_refused() {
+async fn directory_of_other_node_or_cluster_is_refused() {
     let mut cluster = Cluster::start_with(settings()).await;
     let node = cluster.node_mut(1);
     assert!(node.terminate().success());
     node.reconfigure("node = 1", "node = 7");
     node.reconfigure("id = 1", "id = 7");
-    let log = refused(node, 1);
+    let log = start_expecting_exit(node, 1);
     assert!(log.contains("FOLDER_OF_OTHER_NODE"), "{log}");
     node.reconfigure("node = 7", "node = 1");
     node.reconfigure("id = 7", "id = 1");
     node.reconfigure("cluster = \"end-to-end\"", "cluster = \"another\"");
-    let log = refused(node, 1);
+    let log = start_expecting_exit(node, 1);
     assert!(log.contains("FOLDER_OF_OTHER_NODE") && log.contains("another"), "{log}");
     node.reconfigure("cluster = \"another\"", "cluster = \"end-to-end\"");
     node.start();
@@ -35,30 +35,30 @@ async fn the_folder_of_another_node_or_cluster_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_its_folder_is_shown_as_taking_no_part() {
+async fn node_with_lost_directory_is_shown_as_unavailable() {
     let mut cluster = Cluster::start().await;
     let node = cluster.node_mut(3);
     assert!(node.terminate().success());
     fs::remove_dir_all(node.data_directory()).expect("the data directory is removed");
     node.start();
-    let told = wait::until("the node's status shows the lost directory", async || {
+    let output = wait::until("the node's status shows the lost directory", async || {
         let status = cluster.quorate(&["node", "status", "3"]);
         if status.stdout.contains("FOLDER_LOST") { Ok(status) } else { Err(format!("{status:?}")) }
     })
     .await;
-    assert!(told.code == 1 && told.stdout.contains("cure:"), "{told:?}");
-    assert!(!told.stdout.contains("running") && !told.stdout.contains("not in the catalog"), "{told:?}");
+    assert!(output.code == 1 && output.stdout.contains("cure:"), "{output:?}");
+    assert!(!output.stdout.contains("running") && !output.stdout.contains("not in the catalog"), "{output:?}");
     // The other nodes notice when they next try to reach the node.
     wait::until("the node is listed as unavailable", async || {
         let list = cluster.quorate(&["node", "list"]);
-        let said = list.stdout.contains("node 3 is unavailable (FOLDER_LOST)");
-        if said { Ok(()) } else { Err(format!("{list:?}")) }
+        let is_listed = list.stdout.contains("node 3 is unavailable (FOLDER_LOST)");
+        if is_listed { Ok(()) } else { Err(format!("{list:?}")) }
     })
     .await;
 }
 
 #[tokio::test]
-async fn an_address_or_a_folder_in_use_is_refused() {
+async fn address_or_directory_in_use_is_refused() {
     let mut cluster = Cluster::start_with(settings()).await;
     let other = cluster.directory().join("other");
     let configuration = fs::read_to_string(cluster.node(1).config_file()).expect("the configuration");
@@ -79,17 +79,17 @@ async fn an_address_or_a_folder_in_use_is_refused() {
 }
 
 #[tokio::test]
-async fn a_malformed_configuration_is_refused_with_its_line() {
+async fn malformed_configuration_error_names_its_line() {
     let mut cluster = Cluster::prepare(&settings());
     let node = cluster.node_mut(1);
     fs::write(node.config_file(), "cluster = \"c\"\nnode = 1\nfoldre = \"data\"\n")
         .expect("the configuration");
-    let log = refused(node, 2);
+    let log = start_expecting_exit(node, 2);
     assert!(log.contains("CONFIG_INVALID") && log.contains("foldre") && log.contains('3'), "{log}");
 }
 
 #[tokio::test]
-async fn more_instances_than_the_system_has_memory_maps_for_are_refused() {
+async fn instance_limit_above_max_map_count_is_refused() {
     let limit = fs::read_to_string("/proc/sys/vm/max_map_count").map(|limit| limit.trim().parse::<u64>());
     if !matches!(limit, Ok(Ok(..=120_000))) {
         return say_skipped("the limit on memory maps", "vm.max_map_count is unknown, or above 120,000");
@@ -99,12 +99,12 @@ async fn more_instances_than_the_system_has_memory_maps_for_are_refused() {
     let configuration = fs::read_to_string(node.config_file()).expect("the configuration");
     fs::write(node.config_file(), format!("{configuration}\n[limits]\nplugin_instances_max = 30_000\n"))
         .expect("the configuration");
-    let log = refused(node, 2);
+    let log = start_expecting_exit(node, 2);
     assert!(log.contains("CONFIG_INVALID") && log.contains("sysctl -w vm.max_map_count=128192"), "{log}");
 }
 
 #[tokio::test]
-async fn a_folder_of_another_format_version_is_refused() {
+async fn directory_of_other_format_version_is_refused() {
     let mut cluster = Cluster::start_with(settings()).await;
     let node = cluster.node_mut(1);
     assert!(node.terminate().success());
@@ -114,6 +114,6 @@ async fn a_folder_of_another_format_version_is_refused() {
     let after = before.replace(format, "format = 99");
     assert_ne!(before, after, "nothing was replaced");
     fs::write(&identity, after).expect("the file");
-    let log = refused(node, 1);
+    let log = start_expecting_exit(node, 1);
     assert!(log.contains("FOLDER_OF_OTHER_VERSION") && log.contains("99"), "{log}");
 }

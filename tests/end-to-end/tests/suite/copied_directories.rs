@@ -1,10 +1,10 @@
 //! Tests of a second process that runs on a copy of a node's data directory.
 
-use crate::broken_states::Report;
+use crate::broken_states::ExpectedReport;
 use quorate_end_to_end::{Cluster, quorate, wait};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_of_a_data_folder_is_refused_while_the_node_goes_on_and_all_others_show_it() {
+async fn copied_data_directory_is_refused_and_reported() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
@@ -30,7 +30,7 @@ async fn a_copy_of_a_data_folder_is_refused_while_the_node_goes_on_and_all_other
         .await;
     }
     let report =
-        Report { group: "", kind: "node_alarm", words: "a copy of its data", alert: "QuorateNodeRunsTwice" };
+        ExpectedReport { group: "", kind: "node_alarm", words: "a copy of its data", alert: "QuorateNodeRunsTwice" };
     report.wait(&cluster, true).await;
     // The first node to refuse the copy has notified both the copy and the other node, so only one log need
     // contain its address.

@@ -60,19 +60,19 @@ async fn commands_change_state_and_every_node_answers_queries() {
 }
 
 #[tokio::test]
-async fn a_rejection_is_an_answer_and_changes_nothing() {
+async fn rejected_command_changes_nothing() {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
     cluster.submit_reply("count", "add 1").await;
     let rejected = cluster.submit("count", "subtract 2").await.outcome.expect("an outcome");
-    let Some(outcome::Result::Rejection(why)) = rejected.result else { panic!("{rejected:?}") };
-    assert!(String::from_utf8_lossy(&why).contains("cannot subtract 2"), "{why:?}");
+    let Some(outcome::Result::Rejection(message)) = rejected.result else { panic!("{rejected:?}") };
+    assert!(String::from_utf8_lossy(&message).contains("cannot subtract 2"), "{message:?}");
     assert_eq!(cluster.query_reply("count", "get").await, "1");
 }
 
 #[tokio::test]
-async fn a_trap_is_the_commands_outcome_and_the_group_goes_on() {
+async fn group_continues_after_trapped_command() {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
@@ -84,7 +84,7 @@ async fn a_trap_is_the_commands_outcome_and_the_group_goes_on() {
 }
 
 #[tokio::test]
-async fn commands_of_one_stream_enter_the_log_in_their_order() {
+async fn stream_commands_are_applied_in_order() {
     const COMMANDS: u64 = 500;
     let cluster = Cluster::start().await;
     cluster.upload("kv").await;
@@ -109,9 +109,9 @@ async fn commands_of_one_stream_enter_the_log_in_their_order() {
                 return Err(format!("{answer:?}"));
             };
             let position = applied.position.expect("a position");
-            let place = (position.index, position.ordinal);
-            assert!(before < Some(place), "{before:?} came before {place:?}");
-            before = Some(place);
+            let order = (position.index, position.ordinal);
+            assert!(before < Some(order), "{before:?} came before {order:?}");
+            before = Some(order);
         }
         assert!(answers.message().await.expect("the stream ends cleanly").is_none());
         Ok(())
@@ -133,11 +133,11 @@ async fn a_group_is_described_with_every_replica() {
             replicas.push(cluster.replica(node, "count").await?);
         }
         let leader = replicas[0].leader_node;
-        let is_one = leader != 0 && replicas.iter().all(|replica| replica.leader_node == leader);
-        if is_one { Ok(replicas) } else { Err(format!("{replicas:?}")) }
+        let has_one_leader = leader != 0 && replicas.iter().all(|replica| replica.leader_node == leader);
+        if has_one_leader { Ok(replicas) } else { Err(format!("{replicas:?}")) }
     })
     .await;
-    let mut numbers = Vec::new();
+    let mut replica_ids = Vec::new();
     for (node, replica) in (1..).zip(replicas) {
         assert_eq!(replica.node, node);
         assert!(
@@ -145,14 +145,14 @@ async fn a_group_is_described_with_every_replica() {
             "{replica:?}"
         );
         assert_eq!(replica.group_name, "test/count");
-        numbers.push(replica.replica);
+        replica_ids.push(replica.replica);
     }
-    numbers.dedup();
-    assert_eq!(numbers.len(), 3, "each replica has its own ID");
+    replica_ids.dedup();
+    assert_eq!(replica_ids.len(), 3, "each replica has its own ID");
 }
 
 #[tokio::test]
-async fn a_deleted_group_is_gone_and_its_name_is_free() {
+async fn deleted_group_is_removed_and_name_is_reusable() {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
@@ -162,25 +162,25 @@ async fn a_deleted_group_is_gone_and_its_name_is_free() {
         .delete(DeleteGroupRequest { name: "test/count".to_owned(), purge: true })
         .await
         .expect("deleted");
-    let number = deleted.into_inner().id;
+    let group_id = deleted.into_inner().id;
     for node in [1, 2, 3] {
-        let gone = wait::until("the group is gone", || async {
+        let not_found = wait::until("the group is gone", || async {
             match cluster.submit_to(node, "count", "add 1").await {
                 Err(status) if reason_of(&status) == reason::GROUP_NOT_FOUND => Ok(status),
                 other => Err(format!("{other:?}")),
             }
         })
         .await;
-        assert_eq!(gone.code(), tonic::Code::NotFound);
+        assert_eq!(not_found.code(), tonic::Code::NotFound);
         wait::until("its replica is gone", || async {
             let status = cluster.status(node).await?;
-            let left = status.replicas.iter().find(|replica| replica.group == number);
-            left.map_or(Ok(()), |replica| Err(format!("{replica:?}")))
+            let remaining = status.replicas.iter().find(|replica| replica.group == group_id);
+            remaining.map_or(Ok(()), |replica| Err(format!("{replica:?}")))
         })
         .await;
     }
     cluster.create("count", "counter").await;
     assert_eq!(cluster.query_reply("count", "get").await, "0", "the new group does not inherit the old state");
     let groups = client.list(ListGroupsRequest::default()).await.expect("listed").into_inner().groups;
-    assert!(groups.iter().all(|group| group.id != number), "{groups:?}");
+    assert!(groups.iter().all(|group| group.id != group_id), "{groups:?}");
 }

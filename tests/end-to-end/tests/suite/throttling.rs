@@ -1,6 +1,6 @@
 //! Tests that a busy tenant is throttled while a lightly loaded tenant is active.
 
-use crate::load::patient;
+use crate::load::long_deadline_client;
 use futures::future::join_all;
 use quorate_client::{Client, CreateGroupRequest, GroupLimits, Watched};
 use quorate_end_to_end::{Cluster, Settings, requests::reason_of, plain_http::send_request, wait};
@@ -16,7 +16,7 @@ use std::{
     time::Duration,
 };
 
-const GROUPS: [&str; 3] = ["busy/a", "busy/b", "busy/c"];
+const BUSY_GROUPS: [&str; 3] = ["busy/a", "busy/b", "busy/c"];
 /// The fuel that each of the busy tenant's commands burns, which takes a few milliseconds.
 const FUEL: u64 = 10_000_000;
 /// The number of watches, which exceeds the threshold above which a throttled tenant's connections are
@@ -24,25 +24,25 @@ const FUEL: u64 = 10_000_000;
 const WATCHES: usize = 70;
 
 /// Submits commands that exhaust their fuel until `stop` is set. No command may be refused.
-async fn burn(client: Client, group: &str, ends: Arc<AtomicBool>) {
-    while !ends.load(Ordering::Relaxed) {
+async fn burn_fuel(client: Client, group: &str, stop: Arc<AtomicBool>) {
+    while !stop.load(Ordering::Relaxed) {
         client.submit(group, "spin").await.expect("the command traps, and is not refused");
     }
 }
 
 /// Returns the throttling metric of each tenant that is throttled on the first node.
-async fn giving_way(cluster: &Cluster) -> Vec<String> {
+async fn throttled_tenants(cluster: &Cluster) -> Vec<String> {
     let page = send_request(&cluster.addresses()[0], "GET /metrics", "", b"").await.body;
     page.lines().filter_map(|line| line.strip_prefix("quorate_tenant_gives_way")).map(str::to_owned).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_busy_tenant_gives_way_while_another_is_asked_and_loses_nothing_by_it() {
+async fn busy_tenant_is_throttled_without_losing_commands_or_events() {
     let cluster = Cluster::start().await;
     cluster.upload("faulty").await;
     cluster.create("modest", "faulty").await;
-    let [client, watcher] = [(); 2].map(|()| patient(cluster.addresses().iter().map(String::as_str)));
-    for name in GROUPS {
+    let [client, watcher] = [(); 2].map(|()| long_deadline_client(cluster.addresses().iter().map(String::as_str)));
+    for name in BUSY_GROUPS {
         let request = CreateGroupRequest {
             name: name.to_owned(),
             plugin: "test/faulty@1".to_owned(),
@@ -53,44 +53,44 @@ async fn a_busy_tenant_gives_way_while_another_is_asked_and_loses_nothing_by_it(
     }
     let mut watches = Vec::new();
     for _ in 0..WATCHES {
-        watches.push(watcher.watch(GROUPS[0], ["news"]).await.expect("the watch opens"));
+        watches.push(watcher.watch(BUSY_GROUPS[0], ["news"]).await.expect("the watch opens"));
     }
-    let ends = Arc::<AtomicBool>::default();
-    let burning = GROUPS.map(|group| tokio::spawn(burn(client.clone(), group, ends.clone())));
+    let stop = Arc::<AtomicBool>::default();
+    let burners = BUSY_GROUPS.map(|group| tokio::spawn(burn_fuel(client.clone(), group, stop.clone())));
 
     wait::until("the busy tenant is throttled", || async {
         client.submit("test/modest", "time").await.expect("the command is applied");
-        let tenants = giving_way(&cluster).await;
+        let tenants = throttled_tenants(&cluster).await;
         if tenants == ["{tenant=\"busy\"} 1"] { Ok(()) } else { Err(format!("{tenants:?}")) }
     })
     .await;
-    client.submit(GROUPS[0], "emit news first").await.expect("the command is applied");
+    client.submit(BUSY_GROUPS[0], "emit news first").await.expect("the command is applied");
     wait::until("the busy tenant is no longer throttled", || async {
-        let tenants = giving_way(&cluster).await;
+        let tenants = throttled_tenants(&cluster).await;
         if tenants.is_empty() { Ok(()) } else { Err(format!("{tenants:?}")) }
     })
     .await;
-    client.submit(GROUPS[0], "emit news second").await.expect("the command is applied");
+    client.submit(BUSY_GROUPS[0], "emit news second").await.expect("the command is applied");
 
-    ends.store(true, Ordering::Relaxed);
-    join_all(burning).await.into_iter().for_each(|burnt| burnt.expect("all commands were answered"));
+    stop.store(true, Ordering::Relaxed);
+    join_all(burners).await.into_iter().for_each(|result| result.expect("all commands were answered"));
     for mut watch in watches {
         for payload in ["first", "second"] {
-            let told = watch.next().await;
-            assert!(matches!(&told, Some(Ok(Watched::Event(event))) if event.payload == payload), "{told:?}");
+            let received = watch.next().await;
+            assert!(matches!(&received, Some(Ok(Watched::Event(event))) if event.payload == payload), "{received:?}");
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn management_calls_are_paced_only_while_another_tenant_is_active() {
+async fn management_calls_are_limited_only_while_another_tenant_is_active() {
     /// Far more than the burst plus what is admitted within the timeout.
     const CALLS: usize = 60;
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     cluster.upload("counter").await;
     cluster.create("steady", "counter").await;
     let groups = GroupsClient::new(cluster.channel(1).await);
-    let refused_of_flood = async |name: &str| {
+    let flood_refusal = async |name: &str| {
         cluster.submit_reply("steady", "add 1").await;
         let calls = (0..CALLS).map(|_| async {
             let mut request = tonic::Request::new(DeleteGroupRequest { name: name.to_owned(), purge: true });
@@ -102,9 +102,9 @@ async fn management_calls_are_paced_only_while_another_tenant_is_active() {
         refused.map(|error| reason_of(&error)).next()
     };
     let refused = wait::until("another tenant is rate-limited", || async {
-        refused_of_flood("busy/absent").await.ok_or_else(|| "all calls were admitted".to_owned())
+        flood_refusal("busy/absent").await.ok_or_else(|| "all calls were admitted".to_owned())
     })
     .await;
     assert_eq!(refused, reason::OVERLOADED);
-    assert_eq!(refused_of_flood("test/absent").await, None, "the only active tenant is not rate-limited");
+    assert_eq!(flood_refusal("test/absent").await, None, "the only active tenant is not rate-limited");
 }

@@ -5,26 +5,26 @@ use serde_json::Value;
 use std::{fs, io::Write};
 
 /// Returns the JSON output of `node list`, as served by `node`.
-fn listed(cluster: &Cluster, node: u64) -> Result<Value, String> {
+fn node_list(cluster: &Cluster, node: u64) -> Result<Value, String> {
     let output = quorate(cluster.node(node).address(), &["node", "list", "--output", "json"], "");
     if output.code == 0 { Ok(output.json()) } else { Err(format!("{output:?}")) }
 }
 
 /// Waits until `node` reports that the cluster has not bootstrapped because it is waiting for the node
 /// `missing`.
-async fn waits_for(cluster: &Cluster, node: u64, missing: u64) {
+async fn await_missing_node_report(cluster: &Cluster, node: u64, missing: u64) {
     wait::until(&format!("node {node} waits for node {missing}"), || async {
-        let list = listed(cluster, node)?;
+        let list = node_list(cluster, node)?;
         let failure = &list["nodes"][0]["failure"];
         let message = failure["message"].as_str().unwrap_or_default();
-        let is_it = failure["reason"] == "NOT_FOUNDED" && message.contains(cluster.node(missing).address());
-        if is_it { Ok(()) } else { Err(list.to_string()) }
+        let is_waiting = failure["reason"] == "NOT_FOUNDED" && message.contains(cluster.node(missing).address());
+        if is_waiting { Ok(()) } else { Err(list.to_string()) }
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_found_a_cluster_in_whatever_order_they_start() {
+async fn cluster_bootstraps_in_any_start_order() {
     for order in [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]] {
         let mut cluster = Cluster::prepare(&Settings::default());
         order.iter().for_each(|node| cluster.node_mut(*node).start());
@@ -33,12 +33,12 @@ async fn nodes_found_a_cluster_in_whatever_order_they_start() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_cluster_is_founded_before_all_are_there_and_each_node_says_for_whom_it_waits() {
+async fn bootstrap_waits_for_all_nodes_and_names_missing_one() {
     let mut cluster = Cluster::prepare(&Settings::default());
     cluster.node_mut(3).start();
     cluster.node_mut(1).start();
     for node in [1, 3] {
-        waits_for(&cluster, node, 2).await;
+        await_missing_node_report(&cluster, node, 2).await;
     }
     wait::until("listing groups reports that the cluster has not bootstrapped", async || {
         let refused = quorate(cluster.node(1).address(), &["group", "list", "--timeout", "1s"], "");
@@ -46,18 +46,18 @@ async fn no_cluster_is_founded_before_all_are_there_and_each_node_says_for_whom_
         if refused.stderr.contains("NOT_FOUNDED") { Ok(()) } else { Err(format!("{refused:?}")) }
     })
     .await;
-    let probed = async |probe: &str| plain_http::send_request(cluster.node(1).address(), probe, "", b"").await.status;
-    assert_eq!((probed("GET /healthz").await, probed("GET /readyz").await), (200, 503));
+    let probe_status = async |probe: &str| plain_http::send_request(cluster.node(1).address(), probe, "", b"").await.status;
+    assert_eq!((probe_status("GET /healthz").await, probe_status("GET /readyz").await), (200, 503));
 
     cluster.node_mut(3).kill();
     cluster.node_mut(2).start();
-    waits_for(&cluster, 2, 3).await;
+    await_missing_node_report(&cluster, 2, 3).await;
     cluster.node_mut(3).start();
     cluster.ready().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_of_one_grows_to_three_that_all_vote() {
+async fn single_node_cluster_grows_to_three_voters() {
     let settings = Settings { nodes: 3, initial_nodes: Some(1), ..Settings::default() };
     let mut cluster = Cluster::start_with(settings).await;
     cluster.upload("counter").await;
@@ -87,17 +87,17 @@ async fn a_cluster_of_one_grows_to_three_that_all_vote() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_of_two_clusters_of_one_name_keep_apart_and_both_say_so() {
-    let one = |nodes| Cluster::start_with(Settings { nodes, ..Settings::default() });
-    let (there, mut here) = (one(1).await, one(2).await);
-    (1..=2).for_each(|node| here.node_mut(node).kill());
-    here.node(2).reconfigure(here.node(1).address(), there.node(1).address());
-    here.node_mut(2).start();
-    here.wait_for_log(2, "not to this node's cluster; correct").await;
-    there.wait_for_log(1, "it belongs to another cluster of the same name").await;
+async fn clusters_with_same_name_refuse_each_other() {
+    let start_cluster = |nodes| Cluster::start_with(Settings { nodes, ..Settings::default() });
+    let (foreign, mut own) = (start_cluster(1).await, start_cluster(2).await);
+    (1..=2).for_each(|node| own.node_mut(node).kill());
+    own.node(2).reconfigure(own.node(1).address(), foreign.node(1).address());
+    own.node_mut(2).start();
+    own.wait_for_log(2, "not to this node's cluster; correct").await;
+    foreign.wait_for_log(1, "it belongs to another cluster of the same name").await;
 
-    here.node_mut(1).start();
-    here.ready().await;
-    here.upload("counter").await;
-    here.create_on("group", "counter", &[1, 2]).await;
+    own.node_mut(1).start();
+    own.ready().await;
+    own.upload("counter").await;
+    own.create_on("group", "counter", &[1, 2]).await;
 }
