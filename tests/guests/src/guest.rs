@@ -23,7 +23,7 @@ pub struct Guest {
     /// The bodies of `release` and `adopt`.
     resharding: Option<(String, String)>,
     module: String,
-    top: String,
+    component_items: String,
     pages: u32,
 }
 
@@ -43,7 +43,7 @@ impl Guest {
             upgrade: None,
             resharding: None,
             module: String::new(),
-            top: String::new(),
+            component_items: String::new(),
             pages: 1,
         }
     }
@@ -126,8 +126,8 @@ impl Guest {
     }
 
     /// Sets additional definitions for the end of the component.
-    pub fn top(mut self, text: &str) -> Self {
-        self.top = text.into();
+    pub fn component_items(mut self, text: &str) -> Self {
+        self.component_items = text.into();
         self
     }
 
@@ -142,12 +142,12 @@ impl Guest {
         let mut imports = HOST.to_owned();
         let mut lowered = lower("host", &HOST_FUNCTIONS);
         let mut prelude = PRELUDE.to_owned();
-        let mut with = with("host", &HOST_FUNCTIONS);
+        let mut with_clauses = with_clause("host", &HOST_FUNCTIONS);
         if self.store {
             imports += STORE;
             let names = ["get", "put", "delete", "delete-range", "scan"];
             lowered += &lower("store", &names);
-            with += &self::with("store", &names);
+            with_clauses += &with_clause("store", &names);
             prelude = format!(
                 r#"(import "store" "get" (func $get (param i32 i32 i32)))
                 (import "store" "put" (func $put (param i32 i32 i32 i32)))
@@ -159,7 +159,7 @@ impl Guest {
         if self.snapshot || self.resharding.is_some() {
             imports += STREAM;
             lowered += &lower("stream", &["write", "read"]);
-            with += &self::with("stream", &["write", "read"]);
+            with_clauses += &with_clause("stream", &["write", "read"]);
             prelude = format!(
                 r#"(import "stream" "write" (func $write (param i32 i32)))
                 (import "stream" "read" (func $read (param i32 i32))){prelude}"#
@@ -168,13 +168,13 @@ impl Guest {
         if self.caller {
             imports += CALLER;
             lowered += &lower("caller", &["get"]);
-            with += &self::with("caller", &["get"]);
+            with_clauses += &with_clause("caller", &["get"]);
             prelude = format!(r#"(import "caller" "get" (func $caller (param i32))){prelude}{WITH_CALLER}"#);
         }
         if let Some((release, adopt)) = &self.resharding {
             imports += RANGE;
             lowered += &lower("range", &["key", "position", "bounds"]);
-            with += &self::with("range", &["key", "position", "bounds"]);
+            with_clauses += &with_clause("range", &["key", "position", "bounds"]);
             prelude = format!(
                 r#"(import "range" "key" (func $key (param i32)))
                 (import "range" "position" (func $position (param i32 i32 i32)))
@@ -185,7 +185,7 @@ impl Guest {
             );
         }
         let libc = LIBC.replace("PAGES", &self.pages.to_string());
-        let Self { apply, query, save, load, module, top, .. } = self;
+        let Self { apply, query, save, load, module, component_items, .. } = self;
         let callbacks = if self.lifecycle { self.callbacks() } else { String::new() };
         let fired = self.fired.as_deref().map_or_else(String::new, |body| {
             format!(
@@ -210,36 +210,36 @@ impl Guest {
                 (func (export "save") (result i32) (local $i i32) {save})
                 (func (export "load") (result i32) (local $i i32) {load})
                 {callbacks} {fired} {upgrade})
-            (core instance $main (instantiate $Main (with "libc" (instance $libc)) {with}))
-            {exports} {top})"#
+            (core instance $main (instantiate $Main (with "libc" (instance $libc)) {with_clauses}))
+            {exports} {component_items})"#
         )
     }
 
     fn callbacks(&self) -> String {
         let body = &self.callback;
-        let one = |name: &str, which: u32, parameters: &str, pass: &str| {
-            format!(r#"(func (export "{name}") {parameters} (call $callback (i32.const {which}) {pass}))"#)
+        let export = |name: &str, which: u32, parameters: &str, arguments: &str| {
+            format!(r#"(func (export "{name}") {parameters} (call $callback (i32.const {which}) {arguments}))"#)
         };
-        let none = "(i64.const 0)";
+        let zero_i64 = "(i64.const 0)";
         let a = "(local.get $a)";
         let count = "(local.get $count)";
-        let zero = "(i32.const 0)";
+        let zero_i32 = "(i32.const 0)";
         [
             format!(
                 "(func $callback (param $which i32) (param $a i64) (param $b i64) (param $count i32) {body})"
             ),
-            one("leader-start", 0, "(param $a i64)", &format!("{a} {none} {zero}")),
-            one("leader-stop", 1, "(param $a i64)", &format!("{a} {none} {zero}")),
-            one("start-following", 2, "(param $a i64) (param $b i64)", &format!("{a} (local.get $b) {zero}")),
-            one("stop-following", 3, "(param $a i64) (param $b i64)", &format!("{a} (local.get $b) {zero}")),
-            one(
+            export("leader-start", 0, "(param $a i64)", &format!("{a} {zero_i64} {zero_i32}")),
+            export("leader-stop", 1, "(param $a i64)", &format!("{a} {zero_i64} {zero_i32}")),
+            export("start-following", 2, "(param $a i64) (param $b i64)", &format!("{a} (local.get $b) {zero_i32}")),
+            export("stop-following", 3, "(param $a i64) (param $b i64)", &format!("{a} (local.get $b) {zero_i32}")),
+            export(
                 "configuration-committed",
                 4,
                 "(param $a i64) (param $voters i32) (param $count i32) (param i32) (param $learners i32)",
                 &format!("{a} (i64.extend_i32_u (local.get $learners)) {count}"),
             ),
-            one("error", 5, "(param i32) (param $count i32)", &format!("{none} {none} {count}")),
-            one("shutdown", 6, "", &format!("{none} {none} {zero}")),
+            export("error", 5, "(param i32) (param $count i32)", &format!("{zero_i64} {zero_i64} {count}")),
+            export("shutdown", 6, "", &format!("{zero_i64} {zero_i64} {zero_i32}")),
         ]
         .join("\n")
     }
@@ -326,7 +326,7 @@ fn lower(interface: &str, names: &[&str]) -> String {
         .collect()
 }
 
-fn with(interface: &str, names: &[&str]) -> String {
+fn with_clause(interface: &str, names: &[&str]) -> String {
     let names: String =
         names.iter().map(|name| format!(r#"(export "{name}" (func ${interface}-{name}))"#)).collect();
     format!(r#"(with "{interface}" (instance {names}))"#)

@@ -118,7 +118,7 @@ fn nondeterministic_and_unsupported_features_are_refused() {
 
 #[test]
 fn refusal_names_foreign_imports() {
-    let guest = Guest::store().top(r#"(import "acme:clock/now@1.0.0" (instance))"#);
+    let guest = Guest::store().component_items(r#"(import "acme:clock/now@1.0.0" (instance))"#);
     let message = refusal(&guest.bytes()).to_string();
     assert!(
         message.contains("imports \"acme:clock/now@1.0.0\", which quorate:machine@0.1.0 does not provide"),
@@ -130,7 +130,7 @@ fn refusal_names_foreign_imports() {
 fn unsupported_wasi_imports_are_refused_with_advice() {
     let wasi = r#"(import "wasi:keyvalue/store@0.2.3" (instance (export "now" (func))))
         (import "wasi:http/types@0.2.3" (instance))"#;
-    let message = refusal(&Guest::store().top(wasi).bytes()).to_string();
+    let message = refusal(&Guest::store().component_items(wasi).bytes()).to_string();
     assert!(message.contains("\"wasi:keyvalue/store@0.2.3\", \"wasi:http/types@0.2.3\""), "{message}");
     assert!(message.contains("--stub-wasi"), "{message}");
 }
@@ -138,7 +138,7 @@ fn unsupported_wasi_imports_are_refused_with_advice() {
 #[test]
 fn long_foreign_import_list_is_truncated() {
     let imports: String = (0..20).map(|number| format!(r#"(import "f{number}" (func))"#)).collect();
-    let message = refusal(&Guest::store().top(&imports).bytes()).to_string();
+    let message = refusal(&Guest::store().component_items(&imports).bytes()).to_string();
     assert!(message.contains("\"f4\", 15 more,"), "{message}");
 }
 
@@ -151,14 +151,14 @@ fn unknown_imports_of_every_kind_are_refused() {
         r#"(import "a" (type (sub resource)))"#,
         r#"(import "quorate:machine/clock@0.1.0" (instance))"#,
     ] {
-        let refusal = refusal(&Guest::store().top(import).bytes());
+        let refusal = refusal(&Guest::store().component_items(import).bytes());
         assert!(matches!(refusal, PluginRefusal::ForeignImport { .. }), "{import}: {refusal}");
     }
 }
 
 #[test]
 fn value_type_import_is_allowed() {
-    let guest = Guest::store().top(r#"(type $t (enum "a")) (import "level" (type (eq $t)))"#);
+    let guest = Guest::store().component_items(r#"(type $t (enum "a")) (import "level" (type (eq $t)))"#);
     check(&guest.bytes(), &PluginLimits::default()).expect("`use host.{level}` in a world generates such an import");
 }
 
@@ -243,7 +243,7 @@ fn import_type_mismatch_is_refused() {
 #[test]
 fn unknown_exports_are_ignored() {
     // QuickJS adds an extra export.
-    let guest = Guest::store().top(r#"(component $extra) (export "extra" (component $extra))"#);
+    let guest = Guest::store().component_items(r#"(component $extra) (export "extra" (component $extra))"#);
     check(&guest.bytes(), &PluginLimits::default()).expect("extra exports are allowed");
 }
 
@@ -274,7 +274,7 @@ fn every_plugin_limit_is_enforced() {
         ("bytes in one function", PluginLimits { function_bytes_max: 10, ..defaults() }),
         ("nested components", PluginLimits { components_max: 0, ..defaults() }),
     ];
-    let bytes = Guest::store().module("(memory 1) (table 1 funcref)").top("(component)").bytes();
+    let bytes = Guest::store().module("(memory 1) (table 1 funcref)").component_items("(component)").bytes();
     check(&bytes, &defaults()).expect("the plugin is within the default limits");
     for (expected, limits) in cases {
         let refusal = check(&bytes, &limits).expect_err(expected);

@@ -127,7 +127,7 @@ fn plugin_with_many_core_modules_fits_in_pool() {
             )
         })
         .collect();
-    let guest = Guest::store().top(&modules);
+    let guest = Guest::store().component_items(&modules);
     assert_eq!(expect_reply(apply(guest.start().as_mut(), b"x")), "x");
     // Sanity check: the text is a valid component.
     assert!(!wat(&guest.text()).is_empty());

@@ -110,9 +110,9 @@ fn inter_component_calls_require_v1() {
         (component $Inner (core module $M (func (export "f"))) (core instance $m (instantiate $M))
             (func (export "f") (canon lift (core func $m "f"))))
         (instance $inner (instantiate $Inner)) (core func (canon lower (func $inner "f")))"#;
-    let bytes = Guest::store().top(nested).bytes();
+    let bytes = Guest::store().component_items(nested).bytes();
     assert_eq!(newest_execution_version(&Guest::store().bytes()), ExecutionVersion::LATEST);
-    assert_eq!(newest_execution_version(&Guest::store().top("(core func (canon lower (func $query) (memory $libc \"memory\") (realloc (func $libc \"realloc\"))))").bytes()), V1);
+    assert_eq!(newest_execution_version(&Guest::store().component_items("(core func (canon lower (func $query) (memory $libc \"memory\") (realloc (func $libc \"realloc\"))))").bytes()), V1);
     assert_eq!(engine().compile(&bytes).expect("it compiles").execution(), V1);
     let on_v2 = engine().load(&bytes, V2).expect("it compiles");
     let instance = on_v2.start(&group(), &GroupLimits::default()).expect("no fault");

@@ -81,7 +81,7 @@ fn running_out_of_memory_slots_is_a_capacity_fault() {
     let modules: String = (0..17)
         .map(|number| format!("(core module $M{number} (memory 1)) (core instance (instantiate $M{number}))"))
         .collect();
-    let large = engine.compile(&Guest::store().top(&modules).bytes()).expect("compiles");
+    let large = engine.compile(&Guest::store().component_items(&modules).bytes()).expect("compiles");
     let first = start(large.as_ref()).expect("18 of 36 memories");
     let second = start(large.as_ref()).expect("the other 18");
     let fault = start(large.as_ref()).err().expect("no memory slot is left");

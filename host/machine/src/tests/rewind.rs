@@ -174,7 +174,7 @@ fn a_change_of_resource_handles_prevents_reuse() {
             reused,
         );
     }
-    let own = Guest::store().top("(type $own (resource (rep i32))) (core func (canon resource.new $own))");
+    let own = Guest::store().component_items("(type $own (resource (rep i32))) (core func (canon resource.new $own))");
     assert_like_new(&own.bytes(), &three_entries(), 0);
 }
 

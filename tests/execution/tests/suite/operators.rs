@@ -83,14 +83,14 @@ fn function(mnemonic: &str) -> Option<String> {
     };
     let signatures = (0..=3).flat_map(|arity| {
         (0..5_usize.pow(arity))
-            .map(move |number| (0..arity).map(move |place| TYPES[number / 5_usize.pow(place) % 5]))
+            .map(move |number| (0..arity).map(move |index| TYPES[number / 5_usize.pow(index) % 5]))
     });
     let is_valid = |body: &str| {
         let module = wat::parse_str(format!("(module (memory 1) (func (param $at i32) {body}))")).unwrap();
         wasmparser::validate(&module).is_ok()
     };
     let has_result = !rest.starts_with("store") && !["copy", "fill"].contains(&rest);
-    let load = |(place, kind): (usize, &str)| format!("({kind}.load offset={} (local.get $at))", 16 * place);
+    let load = |(index, kind): (usize, &str)| format!("({kind}.load offset={} (local.get $at))", 16 * index);
     let body = signatures
         .map(|operands| {
             format!("({mnemonic} {immediates} {})", operands.enumerate().map(load).collect::<String>())

@@ -14,7 +14,7 @@ use std::{
 };
 
 /// No recursion in the corpus gets this deep.
-const DEPTH_BEYOND_ALL: u64 = 1 << 19;
+const DEPTH_SEARCH_MAX: u64 = 1 << 19;
 /// The time of every command.
 const TIME_MS: u64 = 1_000;
 
@@ -47,13 +47,13 @@ impl Subject {
 
     /// The replicated part of an outcome, as text.
     pub(crate) fn outcome(&self, call: &Call) -> String {
-        let shown = |bytes: &Bytes| match str::from_utf8(bytes) {
+        let format_bytes = |bytes: &Bytes| match str::from_utf8(bytes) {
             Ok(text) if text.len() <= 32 && !text.contains(char::is_control) => format!("{text:?}"),
             _ => short_hash(bytes),
         };
         match &call.outcome {
-            Outcome::Reply(reply) => format!("reply {} fuel {}", shown(reply), call.fuel),
-            Outcome::Rejection(rejection) => format!("rejection {} fuel {}", shown(rejection), call.fuel),
+            Outcome::Reply(reply) => format!("reply {} fuel {}", format_bytes(reply), call.fuel),
+            Outcome::Rejection(rejection) => format!("rejection {} fuel {}", format_bytes(rejection), call.fuel),
             Outcome::Trapped(trap) if self.0.execution().depends_on_engine() => {
                 format!("trap {:?}", trap.kind)
             }
@@ -71,7 +71,7 @@ impl Subject {
                 !is_trap(&self.apply(command, &GroupLimits { fuel_per_command, ..limits.clone() }))
             };
             let budget = if self.0.execution().depends_on_engine() {
-                least(call.fuel + 1, suffices)
+                find_smallest(call.fuel + 1, suffices)
             } else {
                 assert!(
                     !suffices(call.fuel) && suffices(call.fuel + 1),
@@ -97,7 +97,7 @@ impl Subject {
     /// Returns the smallest depth for which the command `command(depth)` traps.
     pub(crate) fn least_trapping_depth(&self, command: impl Fn(u64) -> Vec<u8>) -> u64 {
         let limits = GroupLimits { fuel_per_command: 10_000_000_000, ..GroupLimits::default() };
-        least(DEPTH_BEYOND_ALL, |depth| is_trap(&self.apply(&command(depth), &limits)))
+        find_smallest(DEPTH_SEARCH_MAX, |depth| is_trap(&self.apply(&command(depth), &limits)))
     }
 }
 
@@ -106,13 +106,13 @@ fn is_trap(call: &Call) -> bool {
 }
 
 /// Finds the smallest number from 1 to `max` that satisfies `condition`, by binary search.
-fn least(max: u64, holds: impl Fn(u64) -> bool) -> u64 {
+fn find_smallest(max: u64, condition: impl Fn(u64) -> bool) -> u64 {
     on_plugin_stack(|| {
-        assert!(holds(max), "the condition must hold at {max}");
+        assert!(condition(max), "the condition must hold at {max}");
         let (mut low, mut high) = (1, max);
         while low < high {
             let middle = low.midpoint(high);
-            (low, high) = if holds(middle) { (low, middle) } else { (middle + 1, high) };
+            (low, high) = if condition(middle) { (low, middle) } else { (middle + 1, high) };
         }
         low
     })

@@ -127,7 +127,7 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained_bytes(
             "resources of its own",
-            Guest::store().top(r#"(type $file (resource (rep i32))) (export "file" (type $file))"#).bytes(),
+            Guest::store().component_items(r#"(type $file (resource (rep i32))) (export "file" (type $file))"#).bytes(),
             small_limits(),
             vec![command("a", replies(b"a"))],
         ),

@@ -124,14 +124,14 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         refused!(
             "an export that is there twice",
-            Guest::store().top(r#"(export "quorate:machine/machine@0.1.0" (instance $i-machine))"#).bytes(),
+            Guest::store().component_items(r#"(export "quorate:machine/machine@0.1.0" (instance $i-machine))"#).bytes(),
             Invalid { .. },
             "quorate:machine/machine@0.1.0"
         ),
         refused!(
             "two names that differ only in the case of their letters",
             Guest::store()
-                .top(r#"(component $c) (export "extra" (component $c)) (export "EXTRA" (component $c))"#)
+                .component_items(r#"(component $c) (export "extra" (component $c)) (export "EXTRA" (component $c))"#)
                 .bytes(),
             Invalid { .. },
             "EXTRA"
