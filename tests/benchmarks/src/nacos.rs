@@ -4,7 +4,7 @@
 use crate::figures::{print_line, milliseconds, percentile, log_progress};
 use clap::Args;
 use futures::{StreamExt, stream};
-use quorate_nacos_clients::{Client, Running, ports};
+use quorate_nacos_clients::{Client, Deployment, ports};
 use std::{
     collections::BTreeSet,
     sync::{Arc, Mutex},
@@ -95,7 +95,7 @@ async fn listen(mut client: Client, push_times: Arc<PushTimes>) {
 
 pub(crate) async fn run(arguments: &Arguments) {
     let Arguments { services, instances, subscribers, subscriptions, rate, seconds, .. } = *arguments;
-    let running = if arguments.server.is_none() { Some(Running::start(1).await) } else { None };
+    let running = if arguments.server.is_none() { Some(Deployment::start(1).await) } else { None };
     let local = running.as_ref().map(|running| ("127.0.0.1".to_owned(), running.port(0)));
     let (host, port) = arguments.server.clone().or(local).expect("an external or a local server");
     let connect = async || Client::connect_to(&host, port).await;

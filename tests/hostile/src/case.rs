@@ -19,9 +19,9 @@ pub enum Expectation {
     /// The component is refused at upload.
     Refused {
         /// Returns whether a refusal is the expected variant.
-        is: fn(&PluginRefusal) -> bool,
+        is_expected: fn(&PluginRefusal) -> bool,
         /// Text that the refusal's message must contain.
-        says: &'static str,
+        message_contains: &'static str,
     },
     /// The component is accepted, and each step has its expected result.
     Contained {
@@ -41,12 +41,12 @@ pub enum Step {
     /// Runs a query.
     Query(Bytes, Expected),
     /// Calls a lifecycle callback, and expects this number of proposals or this trap.
-    Tell(LifecycleEvent, Result<usize, TrapKind>),
+    Callback(LifecycleEvent, Result<usize, TrapKind>),
     /// Takes a checkpoint. If it must fail, `Err` holds text that the failure's reason must contain.
     Checkpoint(Result<(), &'static str>),
     /// Starts a background checkpoint, and applies an entry with these commands before the successor instance
     /// takes over. If the checkpoint must fail, `Err` holds text that the failure's reason must contain.
-    Background(Vec<(Bytes, Expected)>, Result<(), &'static str>),
+    BackgroundCheckpoint(Vec<(Bytes, Expected)>, Result<(), &'static str>),
     /// Upgrades the group to this component. If the upgrade must fail and leave the previous plugin in place,
     /// `Err` holds text that the failure's reason must contain.
     Upgrade(Vec<u8>, Result<(), &'static str>),
@@ -139,23 +139,23 @@ pub fn entry(commands: impl IntoIterator<Item = (&'static str, Expected)>) -> St
 
 /// Returns a step that takes a background checkpoint while these commands are applied.
 #[must_use]
-pub fn background(
+pub fn background_checkpoint(
     commands: impl IntoIterator<Item = (&'static str, Expected)>,
     expected: Result<(), &'static str>,
 ) -> Step {
     let commands = commands.into_iter().map(|(command, expected)| (Bytes::from(command), expected));
-    Step::Background(commands.collect(), expected)
+    Step::BackgroundCheckpoint(commands.collect(), expected)
 }
 
 /// Returns a step that upgrades the group to this guest. With `Err`, the upgrade must fail.
 #[must_use]
-pub fn upgrade(to: &Guest, expected: Result<(), &'static str>) -> Step {
-    Step::Upgrade(to.bytes(), expected)
+pub fn upgrade(guest: &Guest, expected: Result<(), &'static str>) -> Step {
+    Step::Upgrade(guest.bytes(), expected)
 }
 
 /// Returns a step that fires the due timers, and expects these results.
 #[must_use]
-pub fn fire(expected: impl IntoIterator<Item = Expected>) -> Step {
+pub fn fire_timers(expected: impl IntoIterator<Item = Expected>) -> Step {
     Step::Timers(expected.into_iter().collect())
 }
 
@@ -167,14 +167,14 @@ pub fn query(request: &'static str, expected: Expected) -> Step {
 
 /// Returns a step that calls a lifecycle callback, which must make this number of proposals.
 #[must_use]
-pub fn tell(event: LifecycleEvent, proposals: usize) -> Step {
-    Step::Tell(event, Ok(proposals))
+pub fn callback(event: LifecycleEvent, proposals: usize) -> Step {
+    Step::Callback(event, Ok(proposals))
 }
 
 /// Returns a step that calls a lifecycle callback, which must trap.
 #[must_use]
-pub fn tell_traps(event: LifecycleEvent, kind: TrapKind) -> Step {
-    Step::Tell(event, Err(kind))
+pub fn callback_traps(event: LifecycleEvent, kind: TrapKind) -> Step {
+    Step::Callback(event, Err(kind))
 }
 
 /// Returns the limits for hostile groups, which are small enough that a plugin reaches any of them within
@@ -224,11 +224,11 @@ macro_rules! refused {
             name: $name,
             component: $component,
             expectation: $crate::case::Expectation::Refused {
-                is: |refusal| {
+                is_expected: |refusal| {
                     use quorate_machine::PluginRefusal::*;
                     matches!(refusal, $refusal)
                 },
-                says: $says,
+                message_contains: $says,
             },
         }
     };

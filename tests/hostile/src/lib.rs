@@ -8,7 +8,7 @@
 pub mod case;
 pub mod corpus;
 mod group;
-mod neighbour;
+mod neighbor;
 pub mod runner;
 
 pub use case::Case;

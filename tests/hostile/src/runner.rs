@@ -4,7 +4,7 @@ use crate::{
     Case,
     case::{Answer, Expectation, Expected, Step},
     group::Group,
-    neighbour,
+    neighbor,
 };
 use bytes::Bytes;
 use quorate_machine::{Engine, EngineConfig};
@@ -15,7 +15,7 @@ use quorate_replica::{
 use std::{sync::OnceLock, thread};
 
 /// The ID of the hostile group.
-pub const GROUP: u64 = 7;
+pub const HOSTILE_GROUP_ID: u64 = 7;
 
 /// The maximum length of an error message. A longer one would be unreadable, and would let a plugin flood the
 /// log.
@@ -37,40 +37,40 @@ fn engine() -> &'static Engine {
 pub fn run(case: &Case) -> Result<(), String> {
     let engine = engine();
     thread::scope(|scope| {
-        let neighbour = scope.spawn(|| neighbour::run(engine));
-        let ran = match &case.expectation {
-            Expectation::Refused { is, says } => refused(engine, &case.component, *is, says),
-            Expectation::Contained { limits, steps } => contained(engine, &case.component, limits, steps),
+        let neighbor_thread = scope.spawn(|| neighbor::run(engine));
+        let case_result = match &case.expectation {
+            Expectation::Refused { is_expected, message_contains } => check_refused(engine, &case.component, *is_expected, message_contains),
+            Expectation::Contained { limits, steps } => check_contained(engine, &case.component, limits, steps),
         };
-        let undisturbed = neighbour.join().map_err(|_| "the neighbor's thread panicked".to_owned())?;
-        ran.and(undisturbed).and_then(|()| neighbour::run(engine))
+        let neighbor_result = neighbor_thread.join().map_err(|_| "the neighbor's thread panicked".to_owned())?;
+        case_result.and(neighbor_result).and_then(|()| neighbor::run(engine))
     })
 }
 
-fn refused(
+fn check_refused(
     engine: &Engine,
     component: &[u8],
-    is: fn(&quorate_machine::PluginRefusal) -> bool,
-    says: &str,
+    is_expected: fn(&quorate_machine::PluginRefusal) -> bool,
+    message_contains: &str,
 ) -> Result<(), String> {
     let Err(refusal) = engine.compile(component) else { return Err("the component was accepted".into()) };
     let message = refusal.to_string();
     check_message(&message)?;
-    if !is(&refusal) {
+    if !is_expected(&refusal) {
         return Err(format!("it was refused with {refusal:?}"));
     }
-    if message.contains(says) { Ok(()) } else { Err(format!("\"{message}\" does not contain \"{says}\"")) }
+    if message.contains(message_contains) { Ok(()) } else { Err(format!("\"{message}\" does not contain \"{message_contains}\"")) }
 }
 
 /// Runs the steps on two replicas, and checks that they agree. The second, the twin, restarts before each
 /// step.
-fn contained(engine: &Engine, component: &[u8], limits: &GroupLimits, steps: &[Step]) -> Result<(), String> {
+fn check_contained(engine: &Engine, component: &[u8], limits: &GroupLimits, steps: &[Step]) -> Result<(), String> {
     let plugin = engine.compile(component).map_err(|refusal| format!("it was refused: {refusal}"))?;
     let digest = plugin.digest();
-    let mut first = Group::open(GROUP, plugin.clone(), digest, limits)?;
-    let mut twin = Group::open(GROUP, plugin, digest, limits)?;
-    for (place, step) in steps.iter().enumerate() {
-        let in_step = |what: String| format!("in step {}: {what}", place + 1);
+    let mut first = Group::open(HOSTILE_GROUP_ID, plugin.clone(), digest, limits)?;
+    let mut twin = Group::open(HOSTILE_GROUP_ID, plugin, digest, limits)?;
+    for (index, step) in steps.iter().enumerate() {
+        let in_step = |error: String| format!("in step {}: {error}", index + 1);
         twin.restart().map_err(in_step)?;
         run_step(step, &mut first, &mut twin).map_err(in_step)?;
         if first.applied() != twin.applied() {
@@ -91,9 +91,9 @@ fn run_step(step: &Step, first: &mut Group, twin: &mut Group) -> Result<(), Stri
     match step {
         Step::Entry(commands) => run_entry(commands, first, twin),
         Step::Timers(expected) => {
-            let (result, again) = (first.timers()?, twin.timers()?);
-            if result != again {
-                return Err(format!("one replica made {result:?} of it, its twin {again:?}"));
+            let (result, twin_result) = (first.fire_timers()?, twin.fire_timers()?);
+            if result != twin_result {
+                return Err(format!("one replica made {result:?} of it, its twin {twin_result:?}"));
             }
             if result.commands.len() != expected.len() {
                 return Err(format!("{} timers fired", result.commands.len()));
@@ -101,8 +101,8 @@ fn run_step(step: &Step, first: &mut Group, twin: &mut Group) -> Result<(), Stri
             result.commands.iter().zip(expected).try_for_each(|(call, expected)| check_call(call, expected))
         }
         Step::Query(request, expected) => check_call(&first.query(request)?, expected),
-        Step::Tell(event, expected) => {
-            let callback = first.tell(event)?;
+        Step::Callback(event, expected) => {
+            let callback = first.run_callback(event)?;
             check_logs(&callback.logs)?;
             let found = match &callback.failure {
                 None => Ok(callback.proposals.len()),
@@ -114,32 +114,32 @@ fn run_step(step: &Step, first: &mut Group, twin: &mut Group) -> Result<(), Stri
             if found == *expected { Ok(()) } else { Err(format!("the callback ended with {callback:?}")) }
         }
         Step::Checkpoint(expected) => {
-            let (result, again) = (first.checkpoint()?, twin.checkpoint()?);
-            if result != again {
-                return Err(format!("one replica made {result:?} of it, its twin {again:?}"));
+            let (result, twin_result) = (first.checkpoint()?, twin.checkpoint()?);
+            if result != twin_result {
+                return Err(format!("one replica made {result:?} of it, its twin {twin_result:?}"));
             }
             check_checkpoint(result, *expected)
         }
-        Step::Background(commands, expected) => {
-            let (checkpoint, again) = (first.begin_checkpoint()?, twin.begin_checkpoint()?);
-            if checkpoint != again {
-                return Err(format!("one replica began a checkpoint at {checkpoint}, its twin at {again}"));
+        Step::BackgroundCheckpoint(commands, expected) => {
+            let (checkpoint, twin_result) = (first.begin_checkpoint()?, twin.begin_checkpoint()?);
+            if checkpoint != twin_result {
+                return Err(format!("one replica began a checkpoint at {checkpoint}, its twin at {twin_result}"));
             }
             // The first replica prepares the checkpoint in advance. The twin does so only at the takeover.
             run_entry(commands, first, twin)?;
             first.prepare_checkpoint()?;
-            let (result, again) = (first.take_over(checkpoint)?, twin.take_over(checkpoint)?);
-            if result != again {
-                return Err(format!("one replica made {result:?} of it, its twin {again:?}"));
+            let (result, twin_result) = (first.take_over(checkpoint)?, twin.take_over(checkpoint)?);
+            if result != twin_result {
+                return Err(format!("one replica made {result:?} of it, its twin {twin_result:?}"));
             }
             check_checkpoint(result, *expected)
         }
         Step::Upgrade(component, expected) => {
             let next = engine().compile(component).map_err(|refusal| format!("it was refused: {refusal}"))?;
             let digest = next.digest();
-            let (result, again) = (first.upgrade(next.clone(), digest)?, twin.upgrade(next, digest)?);
-            if result != again {
-                return Err(format!("one replica made {result:?} of it, its twin {again:?}"));
+            let (result, twin_result) = (first.upgrade(next.clone(), digest)?, twin.upgrade(next, digest)?);
+            if result != twin_result {
+                return Err(format!("one replica made {result:?} of it, its twin {twin_result:?}"));
             }
             let failure = result.activation.as_ref().and_then(|record| record.failure.as_deref());
             check_failure(failure, *expected)
@@ -151,10 +151,10 @@ fn run_step(step: &Step, first: &mut Group, twin: &mut Group) -> Result<(), Stri
 /// Applies one entry of commands on both replicas, and checks the results.
 fn run_entry(commands: &[(Bytes, Expected)], first: &mut Group, twin: &mut Group) -> Result<(), String> {
     let bytes: Vec<Bytes> = commands.iter().map(|(command, _)| command.clone()).collect();
-    let result = first.commands(bytes.clone())?;
-    let again = twin.commands(bytes)?;
-    if result != again {
-        return Err(format!("one replica made {result:?} of it, its twin {again:?}"));
+    let result = first.apply_commands(bytes.clone())?;
+    let twin_result = twin.apply_commands(bytes)?;
+    if result != twin_result {
+        return Err(format!("one replica made {result:?} of it, its twin {twin_result:?}"));
     }
     result.commands.iter().zip(commands).try_for_each(|(call, (_, expected))| check_call(call, expected))
 }
@@ -175,12 +175,12 @@ fn check_checkpoint(
 fn check_failure(failure: Option<&str>, expected: Result<(), &'static str>) -> Result<(), String> {
     match (failure, expected) {
         (None, Ok(())) => Ok(()),
-        (Some(message), Err(says)) => {
+        (Some(message), Err(reason)) => {
             check_message(message)?;
-            if message.contains(says) { Ok(()) } else { Err(format!("it failed so: {}", short(message))) }
+            if message.contains(reason) { Ok(()) } else { Err(format!("it failed so: {}", truncate(message))) }
         }
-        (Some(message), Ok(())) => Err(format!("the step failed: {}", short(message))),
-        (None, Err(says)) => Err(format!("it did not fail with \"{says}\"")),
+        (Some(message), Ok(())) => Err(format!("the step failed: {}", truncate(message))),
+        (None, Err(reason)) => Err(format!("it did not fail with \"{reason}\"")),
     }
 }
 
@@ -189,20 +189,20 @@ fn check_call(call: &Call, expected: &Expected) -> Result<(), String> {
     if let Outcome::Trapped(trap) = &call.outcome {
         check_message(&trap.message)?;
     }
-    let fits = match (&call.outcome, &expected.answer) {
+    let is_match = match (&call.outcome, &expected.answer) {
         (Outcome::Reply(found), Answer::Replies(expected)) => found == expected,
         (Outcome::Reply(_), Answer::RepliesAnything) => true,
         (Outcome::Rejection(found), Answer::Rejects(expected)) => found == expected,
         (Outcome::Trapped(trap), Answer::Traps(kind)) => trap.kind == *kind,
         _ => false,
     };
-    if !fits {
-        return Err(format!("it ended with {}", short(&format!("{:?}", call.outcome))));
+    if !is_match {
+        return Err(format!("it ended with {}", truncate(&format!("{:?}", call.outcome))));
     }
     let counts = [("events", call.events.len(), expected.events), ("lines", call.logs.len(), expected.logs)];
-    for (what, found, expected) in counts {
+    for (label, found, expected) in counts {
         if expected.is_some_and(|expected| expected != found) {
-            return Err(format!("the call produced {found} {what}"));
+            return Err(format!("the call produced {found} {label}"));
         }
     }
     Ok(())
@@ -225,7 +225,7 @@ fn check_message(message: &str) -> Result<(), String> {
     if (1..=MESSAGE_BYTES_MAX).contains(&bytes) {
         Ok(())
     } else {
-        Err(format!("a message of {bytes} bytes: {}", short(message)))
+        Err(format!("a message of {bytes} bytes: {}", truncate(message)))
     }
 }
 
@@ -233,6 +233,6 @@ fn is_unsafe(character: char) -> bool {
     (character.is_control() && character != '\t') || ('\u{202a}'..='\u{202e}').contains(&character)
 }
 
-fn short(text: &str) -> String {
+fn truncate(text: &str) -> String {
     text.chars().take(300).collect()
 }

@@ -21,7 +21,7 @@ pub struct Client {
     pub abilities: Value,
     /// The access token to send with each request. If empty, none is sent.
     pub token: String,
-    _answers: AbortOnDropHandle<()>,
+    _push_task: AbortOnDropHandle<()>,
 }
 
 fn payload(name: &str, fields: &Value) -> Payload {
@@ -31,7 +31,7 @@ fn payload(name: &str, fields: &Value) -> Payload {
     }
 }
 
-fn read(payload: Payload) -> (String, Value) {
+fn decode(payload: Payload) -> (String, Value) {
     let name = payload.metadata.expect("metadata").r#type;
     (name, serde_json::from_slice(&payload.body.expect("a body").value).expect("JSON"))
 }
@@ -46,7 +46,7 @@ pub fn ports(service_info: &Value) -> Vec<u64> {
     hosts.iter().filter_map(|host| host["port"].as_u64()).collect()
 }
 
-async fn open(host: &str, port: u16) -> Channel {
+async fn open_channel(host: &str, port: u16) -> Channel {
     let endpoint = Endpoint::from_shared(format!("http://{host}:{}", port + 1000)).expect("an address");
     endpoint.connect().await.expect("the server accepts connections")
 }
@@ -58,9 +58,9 @@ async fn open(host: &str, port: u16) -> Channel {
 ///
 /// # Panics
 /// If the connection fails.
-pub async fn greet(port: u16) -> Result<Value, Status> {
-    let mut requests = RequestClient::new(open("127.0.0.1", port).await);
-    Ok(read(requests.request(payload("ServerCheckRequest", &json!({}))).await?.into_inner()).1)
+pub async fn check_server(port: u16) -> Result<Value, Status> {
+    let mut requests = RequestClient::new(open_channel("127.0.0.1", port).await);
+    Ok(decode(requests.request(payload("ServerCheckRequest", &json!({}))).await?.into_inner()).1)
 }
 
 impl Client {
@@ -77,29 +77,29 @@ impl Client {
     /// # Panics
     /// If the connection setup fails.
     pub async fn connect_to(host: &str, port: u16) -> Self {
-        let channel = open(host, port).await;
-        let (answers, told) = mpsc::channel(16);
+        let channel = open_channel(host, port).await;
+        let (outgoing, outgoing_receiver) = mpsc::channel(16);
         // A Nacos server accepts instances only from a client that has these labels.
         let labels = json!({ "source": "sdk", "module": "naming" });
         let setup = json!({ "clientVersion": "test", "labels": labels, "abilityTable": {} });
-        answers.send(payload("ConnectionSetupRequest", &setup)).await.expect("the channel has capacity");
+        outgoing.send(payload("ConnectionSetupRequest", &setup)).await.expect("the channel has capacity");
         let mut streams = BiRequestStreamClient::new(channel.clone());
-        let stream = streams.request_bi_stream(ReceiverStream::new(told)).await.expect("a stream");
+        let stream = streams.request_bi_stream(ReceiverStream::new(outgoing_receiver)).await.expect("a stream");
         let mut stream = stream.into_inner();
-        let (push, pushes) = mpsc::unbounded_channel();
-        let answering = tokio::spawn(async move {
+        let (push_sender, pushes) = mpsc::unbounded_channel();
+        let push_task = tokio::spawn(async move {
             while let Ok(Some(message)) = stream.message().await {
-                let (name, fields) = read(message);
-                let answer = json!({ "requestId": fields["requestId"], "resultCode": 200 });
+                let (name, fields) = decode(message);
+                let push_ack = json!({ "requestId": fields["requestId"], "resultCode": 200 });
                 // The gateway or the test may have exited.
-                let _ = answers.send(payload("NotifySubscriberResponse", &answer)).await;
-                let _ = push.send((name, fields));
+                let _ = outgoing.send(payload("NotifySubscriberResponse", &push_ack)).await;
+                let _ = push_sender.send((name, fields));
             }
         });
-        let answering = AbortOnDropHandle::new(answering);
+        let push_task = AbortOnDropHandle::new(push_task);
         let requests = RequestClient::new(channel);
         let token = String::new();
-        let mut client = Self { requests, pushes, abilities: Value::Null, token, _answers: answering };
+        let mut client = Self { requests, pushes, abilities: Value::Null, token, _push_task: push_task };
         let (name, mut ack) = client.next_push().await;
         assert_eq!(name, "SetupAckRequest");
         client.abilities = ack["abilityTable"].take();
@@ -110,12 +110,12 @@ impl Client {
     ///
     /// # Panics
     /// If the call fails.
-    pub async fn ask(&self, name: &str, fields: &Value) -> Value {
-        let mut asked = payload(name, fields);
-        if let Some(metadata) = asked.metadata.as_mut().filter(|_| !self.token.is_empty()) {
+    pub async fn request(&self, name: &str, fields: &Value) -> Value {
+        let mut request = payload(name, fields);
+        if let Some(metadata) = request.metadata.as_mut().filter(|_| !self.token.is_empty()) {
             metadata.headers.insert("accessToken".to_owned(), self.token.clone());
         }
-        read(self.requests.clone().request(asked).await.expect("a response").into_inner()).1
+        decode(self.requests.clone().request(request).await.expect("a response").into_inner()).1
     }
 
     /// Returns the type and the body of the next push from the server.
@@ -131,22 +131,22 @@ impl Client {
     ///
     /// # Panics
     /// If the wait times out.
-    pub async fn is_sent_away(&mut self) {
+    pub async fn wait_for_disconnect(&mut self) {
         let ended = async { while self.pushes.recv().await.is_some() {} };
         timeout(WAIT_TIMEOUT, ended).await.expect("the connection is closed");
     }
 
     /// Subscribes to a service, and returns its current `serviceInfo`.
     pub async fn subscribe(&self, service: &str) -> Value {
-        let mut fields = named(service);
+        let mut fields = service_fields(service);
         fields["clusters"] = json!("");
         fields["subscribe"] = json!(true);
-        self.ask("SubscribeServiceRequest", &fields).await["serviceInfo"].take()
+        self.request("SubscribeServiceRequest", &fields).await["serviceInfo"].take()
     }
 
     /// Returns the ports of a service's instances.
-    pub async fn ports_of(&self, service: &str) -> Vec<u64> {
-        ports(&self.ask("ServiceQueryRequest", &named(service)).await["serviceInfo"])
+    pub async fn query_ports(&self, service: &str) -> Vec<u64> {
+        ports(&self.request("ServiceQueryRequest", &service_fields(service)).await["serviceInfo"])
     }
 
     /// Waits until a service has instances at exactly these ports. Polling is needed because the gateway
@@ -154,10 +154,10 @@ impl Client {
     ///
     /// # Panics
     /// If the wait times out.
-    pub async fn finds(&self, service: &str, expected: &[u64]) {
+    pub async fn wait_for_ports(&self, service: &str, expected: &[u64]) {
         let found = wait::until("the expected instances are listed", WAIT_TIMEOUT, async || {
-            let now = self.ports_of(service).await;
-            if now == expected { Ok(()) } else { Err(format!("{service}: {now:?}")) }
+            let actual = self.query_ports(service).await;
+            if actual == expected { Ok(()) } else { Err(format!("{service}: {actual:?}")) }
         });
         found.await.unwrap_or_else(|error| panic!("{error}"));
     }
@@ -167,14 +167,14 @@ impl Client {
     ///
     /// # Panics
     /// If no such notification arrives.
-    pub async fn hears_of(&mut self, data_id: &str, content: &str) {
+    pub async fn wait_for_config(&mut self, data_id: &str, content: &str) {
         loop {
             let (name, push) = self.next_push().await;
             if name != "ConfigChangeNotifyRequest" || push["dataId"] != data_id {
                 continue;
             }
-            let asked = json!({ "dataId": data_id, "group": "g", "tenant": "" });
-            if self.ask("ConfigQueryRequest", &asked).await["content"] == content {
+            let request = json!({ "dataId": data_id, "group": "g", "tenant": "" });
+            if self.request("ConfigQueryRequest", &request).await["content"] == content {
                 return;
             }
         }
@@ -186,15 +186,15 @@ impl Client {
     /// If the request is refused.
     pub async fn register(&self, service: &str, port: u16) {
         let instance = json!({ "ip": "127.0.0.1", "port": port });
-        let mut fields = named(service);
+        let mut fields = service_fields(service);
         fields["type"] = json!("registerInstance");
         fields["instance"] = instance;
-        let answer = self.ask("InstanceRequest", &fields).await;
-        assert_eq!(answer["resultCode"], 200, "{answer}");
+        let response = self.request("InstanceRequest", &fields).await;
+        assert_eq!(response["resultCode"], 200, "{response}");
     }
 }
 
 /// Returns the request fields that identify a service. A Nacos server has no defaults for them.
-fn named(service: &str) -> Value {
+fn service_fields(service: &str) -> Value {
     json!({ "namespace": "public", "groupName": "DEFAULT_GROUP", "serviceName": service })
 }

@@ -2,8 +2,8 @@
 //! protocol one message at a time.
 
 mod client;
-mod running;
+mod deployment;
 mod users;
 
-pub use client::{Client, greet, ports};
-pub use running::{Running, ask, exchange};
+pub use client::{Client, check_server, ports};
+pub use deployment::{Deployment, http_request, raw_http_request};

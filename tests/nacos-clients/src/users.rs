@@ -1,16 +1,16 @@
 //! Creates tokens and enables authentication in a test deployment.
 
-use crate::Running;
-use crate::running::binary;
+use crate::Deployment;
+use crate::deployment::binary;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
 /// The name of the cluster admin's token.
-const ADMIN: &str = "root";
+const ADMIN_TOKEN_NAME: &str = "root";
 
-impl Running {
-    fn file_of(&self, token: &str) -> PathBuf {
+impl Deployment {
+    fn token_file(&self, token: &str) -> PathBuf {
         self.cluster.directory().join(format!("{token}.token"))
     }
 
@@ -18,10 +18,10 @@ impl Running {
     ///
     /// # Panics
     /// If the command fails.
-    pub fn administer(&self, arguments: &[&str]) -> String {
+    pub fn run_as_admin(&self, arguments: &[&str]) -> String {
         let mut quorate = Command::new(binary());
         quorate.args(arguments).args(["--server", &self.cluster.addresses().join(",")]);
-        let admin = self.file_of(ADMIN);
+        let admin = self.token_file(ADMIN_TOKEN_NAME);
         if admin.exists() {
             quorate.arg("--token-file").arg(admin);
         }
@@ -35,10 +35,10 @@ impl Running {
     /// # Panics
     /// If the command fails.
     #[must_use]
-    pub fn make_token(&self, name: &str, of: &[&str]) -> String {
-        let file = self.file_of(name);
+    pub fn create_token(&self, name: &str, options: &[&str]) -> String {
+        let file = self.token_file(name);
         let create = ["token", "create", name, "--out", file.to_str().expect("a UTF-8 path")];
-        self.administer(&[&create, of].concat());
+        self.run_as_admin(&[&create, options].concat());
         fs::read_to_string(&file).expect("the token file exists").trim().to_owned()
     }
 
@@ -47,11 +47,11 @@ impl Running {
     /// # Panics
     /// If the gateways do not become ready.
     pub async fn secure(&mut self, gateways: usize) {
-        self.administer(&["tenant", "create", "nacos"]);
-        let _ = self.make_token(ADMIN, &["--role", "admin"]);
-        let _ = self.make_token("gateway", &["--tenant", "nacos", "--role", "publish"]);
-        self.administer(&["cluster", "secure", "--quiet", "1ms"]);
-        let file = self.file_of("gateway");
+        self.run_as_admin(&["tenant", "create", "nacos"]);
+        let _ = self.create_token(ADMIN_TOKEN_NAME, &["--role", "admin"]);
+        let _ = self.create_token("gateway", &["--tenant", "nacos", "--role", "publish"]);
+        self.run_as_admin(&["cluster", "secure", "--quiet", "1ms"]);
+        let file = self.token_file("gateway");
         let arguments = ["--token-file", file.to_str().expect("a UTF-8 path")];
         self.add_gateways(&vec![&arguments[..]; gateways]).await;
     }

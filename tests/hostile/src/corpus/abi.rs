@@ -1,6 +1,6 @@
 //! Cases that violate the ABI between a component and its host.
 
-use super::{FOR_EVER, OK};
+use super::{ENDLESS_LOOP, OK};
 use crate::{
     Case,
     case::{command, contained_bytes, query, replies, small_limits, traps},
@@ -12,29 +12,29 @@ use quorate_replica::ports::TrapKind::{self, Instruction, OutOfFuel};
 const LIFT_END: &str = r#"(realloc (func $libc "realloc"))))"#;
 
 /// Returns a guest whose allocator runs `body` before it allocates.
-fn allocator(body: &str) -> Vec<u8> {
+fn with_allocator_prefix(body: &str) -> Vec<u8> {
     let text = Guest::store().text();
-    let begin = "(result i32) (local $ptr i32)";
-    assert!(text.contains(begin), "the allocator of `Guest` has changed");
-    wat(&text.replacen(begin, &format!("{begin} {body}"), 1))
+    let signature = "(result i32) (local $ptr i32)";
+    assert!(text.contains(signature), "the allocator of `Guest` has changed");
+    wat(&text.replacen(signature, &format!("{signature} {body}"), 1))
 }
 
 /// Returns a guest whose `apply` has a post-return function with this body, which runs after the host has
 /// read the answer.
-fn clean_up(body: &str) -> Vec<u8> {
+fn with_post_return(body: &str) -> Vec<u8> {
     let guest = Guest::store().module(&format!(r#"(func (export "clean-up") (param i32) {body})"#));
     let text = guest.text();
-    let lifted = text.find(r#"(canon lift (core func $main "apply")"#).expect("`Guest` lifts `apply`");
-    let (before, after) = text.split_at(lifted);
-    let cleaned = r#"(realloc (func $libc "realloc")) (post-return (func $main "clean-up"))))"#;
-    wat(&format!("{before}{}", after.replacen(LIFT_END, cleaned, 1)))
+    let lift_offset = text.find(r#"(canon lift (core func $main "apply")"#).expect("`Guest` lifts `apply`");
+    let (before, after) = text.split_at(lift_offset);
+    let post_return = r#"(realloc (func $libc "realloc")) (post-return (func $main "clean-up"))))"#;
+    wat(&format!("{before}{}", after.replacen(LIFT_END, post_return, 1)))
 }
 
-fn breaks(name: &'static str, component: Vec<u8>, kind: TrapKind) -> Case {
+fn trapping_case(name: &'static str, component: Vec<u8>, kind: TrapKind) -> Case {
     contained_bytes(name, component, small_limits(), vec![command("abc", traps(kind))])
 }
 
-fn answers(name: &'static str, body: &str) -> Case {
+fn invalid_apply_case(name: &'static str, body: &str) -> Case {
     let component = Guest::store().apply(body).bytes();
     let steps = vec![command("abc", traps(Instruction)), query("still", replies(b"still"))];
     contained_bytes(name, component, small_limits(), steps)
@@ -42,54 +42,54 @@ fn answers(name: &'static str, body: &str) -> Case {
 
 pub(super) fn cases() -> Vec<Case> {
     vec![
-        answers("an answer behind the end of memory", "(i32.const -4)"),
-        answers("an answer at an odd address", "(i32.const 17)"),
-        answers(
+        invalid_apply_case("an answer behind the end of memory", "(i32.const -4)"),
+        invalid_apply_case("an answer at an odd address", "(i32.const 17)"),
+        invalid_apply_case(
             "an answer that is neither reply nor rejection",
             "(call $answer (i32.const 2) (i32.const 0) (i32.const 0))",
         ),
-        answers(
+        invalid_apply_case(
             "a reply that reaches behind the end of memory",
             "(call $ok (i32.const 65535) (i32.const 2))",
         ),
-        answers("a reply that wraps around the address space", "(call $ok (i32.const -8) (i32.const 16))"),
-        answers(
+        invalid_apply_case("a reply that wraps around the address space", "(call $ok (i32.const -8) (i32.const 16))"),
+        invalid_apply_case(
             "a level that does not exist",
             &format!("(call $log (i32.const 5) (i32.const 0) (i32.const 0)) {OK}"),
         ),
-        answers(
+        invalid_apply_case(
             "a place for an answer behind the end of memory",
             &format!("(call $group (i32.const -16)) {OK}"),
         ),
-        answers("a place for an answer at an odd address", &format!("(call $group (i32.const 65)) {OK}")),
-        breaks("an allocator that traps", allocator("unreachable"), Instruction),
-        breaks("an allocator that never comes back", allocator(FOR_EVER), OutOfFuel),
-        breaks(
+        invalid_apply_case("a place for an answer at an odd address", &format!("(call $group (i32.const 65)) {OK}")),
+        trapping_case("an allocator that traps", with_allocator_prefix("unreachable"), Instruction),
+        trapping_case("an allocator that never comes back", with_allocator_prefix(ENDLESS_LOOP), OutOfFuel),
+        trapping_case(
             "an allocator that gives what is behind the end of memory",
-            allocator("(return (i32.const -16))"),
+            with_allocator_prefix("(return (i32.const -16))"),
             Instruction,
         ),
-        breaks(
+        trapping_case(
             "an allocator that gives what nearly fits",
-            allocator("(return (i32.const 65534))"),
+            with_allocator_prefix("(return (i32.const 65534))"),
             Instruction,
         ),
-        breaks("a clean-up that traps", clean_up("unreachable"), Instruction),
-        breaks("a clean-up that never comes back", clean_up("(loop $l (br $l))"), OutOfFuel),
-        breaks(
+        trapping_case("a clean-up that traps", with_post_return("unreachable"), Instruction),
+        trapping_case("a clean-up that never comes back", with_post_return("(loop $l (br $l))"), OutOfFuel),
+        trapping_case(
             "a clean-up that calls the host",
-            clean_up("(call $log (i32.const 2) (i32.const 0) (i32.const 1))"),
+            with_post_return("(call $log (i32.const 2) (i32.const 0) (i32.const 1))"),
             Instruction,
         ),
         contained_bytes(
             "a clean-up that changes memory",
-            clean_up("(i32.store (i32.const 512) (i32.const 1))"),
+            with_post_return("(i32.store (i32.const 512) (i32.const 1))"),
             small_limits(),
             vec![command("abc", replies(b"abc"))],
         ),
         contained_bytes(
             "a component that enters itself",
-            reentering(),
+            reentrant_guest(),
             small_limits(),
             vec![command("abc", traps(Instruction)), query("still", replies(b"still"))],
         ),
@@ -97,22 +97,22 @@ pub(super) fn cases() -> Vec<Case> {
 }
 
 /// Returns a guest whose allocator calls back into the host while the host is using it to return a result.
-fn reentering() -> Vec<u8> {
+fn reentrant_guest() -> Vec<u8> {
     let text = Guest::store()
         .apply(&format!("(i32.store (i32.const 900) (i32.const 1)) (call $group (i32.const 64)) {OK}"))
         .text();
     // The allocator's module is instantiated first, so it reaches the host through a table that the main
     // module fills.
-    let begin = "(result i32) (local $ptr i32)";
-    let called = format!(
-        "{begin} (if (i32.load (i32.const 900)) (then (call_indirect $host (type $log)
+    let signature = "(result i32) (local $ptr i32)";
+    let host_call = format!(
+        "{signature} (if (i32.load (i32.const 900)) (then (call_indirect $host (type $log)
             (i32.const 2) (i32.const 0) (i32.const 1) (i32.const 0))))"
     );
     let table = r#"(type $log (func (param i32 i32 i32))) (table $host (export "host") 1 funcref) (memory (export "memory")"#;
-    let fill = r#"(import "libc" "realloc" (func $realloc"#;
-    let import = format!(r#"(import "libc" "host" (table 1 funcref)) (elem (i32.const 0) $log) {fill}"#);
+    let realloc_import = r#"(import "libc" "realloc" (func $realloc"#;
+    let import = format!(r#"(import "libc" "host" (table 1 funcref)) (elem (i32.const 0) $log) {realloc_import}"#);
     wat(&text
-        .replacen(begin, &called, 1)
+        .replacen(signature, &host_call, 1)
         .replacen(r#"(memory (export "memory")"#, table, 1)
-        .replacen(fill, &import, 1))
+        .replacen(realloc_import, &import, 1))
 }

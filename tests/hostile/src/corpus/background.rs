@@ -2,12 +2,12 @@
 //! checkpoint in advance, and restarts before each step. Neither the timing of a save nor the instance that
 //! performs it may affect the results.
 
-use super::{FOR_EVER, SAVED, TRAP_ON_X, snapshots::counter};
+use super::{ENDLESS_LOOP, UNIT_OK, TRAP_ON_X, snapshots::counter};
 use crate::{
     Case,
     case::{
-        Step, background, command, contained, contained_within, query, replies_anything, replies_number,
-        small_limits, tell, traps,
+        Step, background_checkpoint, command, contained, contained_within, query, replies_anything, replies_number,
+        small_limits, callback, traps,
     },
 };
 use quorate_guests::Guest;
@@ -18,16 +18,16 @@ use quorate_replica::ports::{
 
 /// Returns a case in which this guest's checkpoints fail with `reason`, and commands continue as if none had
 /// been attempted.
-fn failing(name: &'static str, guest: &Guest, says: &'static str) -> Case {
+fn failing_checkpoint_case(name: &'static str, guest: &Guest, reason: &'static str) -> Case {
     contained(
         name,
         guest,
         vec![
             command("", replies_number(1)),
-            background([("", replies_number(2))], Err(says)),
+            background_checkpoint([("", replies_number(2))], Err(reason)),
             command("", replies_number(3)),
             Step::Restart,
-            background([], Err(says)),
+            background_checkpoint([], Err(reason)),
             command("", replies_number(4)),
         ],
     )
@@ -36,35 +36,35 @@ fn failing(name: &'static str, guest: &Guest, says: &'static str) -> Case {
 pub(super) fn cases() -> Vec<Case> {
     let write = "(call $write (i32.const 64) (i32.const 8))";
     let grow = "(if (local.get $len) (then (if (i32.eq (memory.grow (i32.const 100)) (i32.const -1)) (then unreachable))))";
-    let count = "(i64.store (i32.const 64) (i64.add (i64.load (i32.const 64)) (i64.const 1))) (call $ok (i32.const 64) (i32.const 8))";
+    let increment = "(i64.store (i32.const 64) (i64.add (i64.load (i32.const 64)) (i64.const 1))) (call $ok (i32.const 64) (i32.const 8))";
     vec![
-        failing("a save in the background that never ends", &counter().save(FOR_EVER), "out of fuel"),
-        failing("a save in the background that traps", &counter().save("unreachable"), "unreachable"),
-        failing(
+        failing_checkpoint_case("a save in the background that never ends", &counter().save(ENDLESS_LOOP), "out of fuel"),
+        failing_checkpoint_case("a save in the background that traps", &counter().save("unreachable"), "unreachable"),
+        failing_checkpoint_case(
             "a load in the background that never ends",
-            &counter_that_fails_later(FOR_EVER),
+            &counter_with_load(ENDLESS_LOOP),
             "out of fuel",
         ),
-        failing(
+        failing_checkpoint_case(
             "a load in the background that traps",
-            &counter_that_fails_later("unreachable"),
+            &counter_with_load("unreachable"),
             "unreachable",
         ),
-        failing(
+        failing_checkpoint_case(
             "a load in the background that refuses",
-            &counter_that_fails_later("(return (call $answer (i32.const 1) (i32.const 0) (i32.const 0)))"),
+            &counter_with_load("(return (call $answer (i32.const 1) (i32.const 0) (i32.const 0)))"),
             "refused",
         ),
-        failing(
+        failing_checkpoint_case(
             "a load in the background that takes all memory",
-            &counter_that_fails_later(
+            &counter_with_load(
                 "(loop $l (br_if $l (i32.ne (memory.grow (i32.const 1)) (i32.const -1)))) unreachable",
             ),
             "out of memory",
         ),
-        failing(
+        failing_checkpoint_case(
             "a chunk in the background that is too large",
-            &counter().pages(20).save(&format!("(call $write (i32.const 0) (i32.const 1048577)) {SAVED}")),
+            &counter().pages(20).save(&format!("(call $write (i32.const 0) (i32.const 1048577)) {UNIT_OK}")),
             "1048576",
         ),
         contained_within(
@@ -73,14 +73,14 @@ pub(super) fn cases() -> Vec<Case> {
                 .pages(20)
                 .save("(loop $l (call $write (i32.const 0) (i32.const 1048576)) (br $l)) unreachable"),
             GroupLimits { snapshot_bytes_max: 8 << 20, ..small_limits() },
-            vec![background([("", replies_number(1))], Err("8388608")), command("", replies_number(2))],
+            vec![background_checkpoint([("", replies_number(1))], Err("8388608")), command("", replies_number(2))],
         ),
         contained(
             "a save in the background that changes the state",
-            &counter().save(&format!("{write} (i64.store (i32.const 64) (i64.const 99)) {SAVED}")),
+            &counter().save(&format!("{write} (i64.store (i32.const 64) (i64.const 99)) {UNIT_OK}")),
             vec![
                 command("", replies_number(1)),
-                background([("", replies_number(2))], Ok(())),
+                background_checkpoint([("", replies_number(2))], Ok(())),
                 command("", replies_number(3)),
                 Step::Restart,
                 command("", replies_number(4)),
@@ -88,9 +88,9 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "a snapshot in the background by random numbers",
-            &counter().load(&format!("(i64.store (i32.const 64) (call $random)) {SAVED}")),
+            &counter().load(&format!("(i64.store (i32.const 64) (call $random)) {UNIT_OK}")),
             vec![
-                background([("", replies_anything())], Ok(())),
+                background_checkpoint([("", replies_anything())], Ok(())),
                 command("", replies_anything()),
                 Step::Restart,
                 command("", replies_anything()),
@@ -100,13 +100,13 @@ pub(super) fn cases() -> Vec<Case> {
             "a query, a callback and traps around a checkpoint in the background",
             &counter()
                 .lifecycle("(i64.store (i32.const 64) (i64.const 1000))")
-                .apply(&format!("{TRAP_ON_X} {count}"))
+                .apply(&format!("{TRAP_ON_X} {increment}"))
                 .query("(i64.store (i32.const 64) (i64.const 1000)) (call $ok (i32.const 64) (i32.const 8))"),
             vec![
                 command("", replies_number(1)),
                 query("", replies_number(1_000)),
-                tell(LifecycleEvent::LeaderStart { term: 2 }, 0),
-                background(
+                callback(LifecycleEvent::LeaderStart { term: 2 }, 0),
+                background_checkpoint(
                     [("x", traps(Instruction)), ("", replies_number(2)), ("x", traps(Instruction))],
                     Ok(()),
                 ),
@@ -118,19 +118,19 @@ pub(super) fn cases() -> Vec<Case> {
             "memory that is taken before and behind a checkpoint in the background",
             // The successor instance does not inherit the memory that was allocated before the checkpoint,
             // but repeats the allocations of the commands since then.
-            &counter().apply(&format!("{grow} {count}")),
+            &counter().apply(&format!("{grow} {increment}")),
             vec![
                 command("x", replies_number(1)),
-                background([("x", replies_number(2)), ("x", traps(OutOfMemory))], Ok(())),
+                background_checkpoint([("x", replies_number(2)), ("x", traps(OutOfMemory))], Ok(())),
                 command("x", replies_number(3)),
                 command("x", traps(OutOfMemory)),
             ],
         ),
         contained(
             "commands that never end around a checkpoint in the background",
-            &counter().apply(&format!("(if (local.get $len) (then {FOR_EVER})) {count}")),
+            &counter().apply(&format!("(if (local.get $len) (then {ENDLESS_LOOP})) {increment}")),
             vec![
-                background(
+                background_checkpoint(
                     [("x", traps(OutOfFuel)), ("", replies_number(1)), ("x", traps(OutOfFuel))],
                     Ok(()),
                 ),
@@ -142,6 +142,6 @@ pub(super) fn cases() -> Vec<Case> {
 }
 
 /// Returns a counter whose `load` runs these instructions.
-fn counter_that_fails_later(load: &str) -> Guest {
-    counter().load(&format!("{load} {SAVED}"))
+fn counter_with_load(load: &str) -> Guest {
+    counter().load(&format!("{load} {UNIT_OK}"))
 }

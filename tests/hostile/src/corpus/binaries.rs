@@ -38,16 +38,16 @@ fn push_length(bytes: &mut Vec<u8>, mut length: usize) {
 }
 
 /// Returns a component whose only import has these bytes as its name, even if they are not a valid name.
-fn import_named(name: &[u8; 7]) -> Vec<u8> {
+fn with_import_name(name: &[u8; 7]) -> Vec<u8> {
     let mut bytes = wat(r#"(component (import "badname" (func)))"#);
-    let at = bytes.windows(7).position(|window| window == b"badname").expect("the placeholder name is in the binary");
-    bytes[at..at + 7].copy_from_slice(name);
+    let offset = bytes.windows(7).position(|window| window == b"badname").expect("the placeholder name is in the binary");
+    bytes[offset..offset + 7].copy_from_slice(name);
     bytes
 }
 
 pub(super) fn cases() -> Vec<Case> {
-    let whole = Guest::store().bytes();
-    let doubled = [whole.clone(), whole].concat();
+    let valid = Guest::store().bytes();
+    let doubled = [valid.clone(), valid].concat();
     vec![
         refused!("no bytes", Vec::new(), NotWasm { .. }, "an empty file"),
         refused!("four bytes", b"\0asm".to_vec(), NotWasm { .. }, "version other than 1"),
@@ -61,9 +61,9 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         refused!("a core module", wat("(module)"), CoreModule, "core WebAssembly module"),
         refused!("a component twice in one file", doubled, Invalid { .. }, "not valid at byte"),
-        refused!("a name with a line break", import_named(b"bad\nxyz"), Invalid { .. }, "bad\\nxyz"),
-        refused!("a name with an escape", import_named(b"b\x1b[31mx"), Invalid { .. }, "\\u{1b}"),
-        refused!("a name that is no text", import_named(b"bad\xff\xfexy"), Invalid { .. }, "UTF-8"),
+        refused!("a name with a line break", with_import_name(b"bad\nxyz"), Invalid { .. }, "bad\\nxyz"),
+        refused!("a name with an escape", with_import_name(b"b\x1b[31mx"), Invalid { .. }, "\\u{1b}"),
+        refused!("a name that is no text", with_import_name(b"bad\xff\xfexy"), Invalid { .. }, "UTF-8"),
         refused!("shared memory", module("(memory 1 1 shared)"), Invalid { .. }, "threads"),
         refused!(
             "atomics",

@@ -4,8 +4,8 @@ use super::{OK, TRAP_ON_X};
 use crate::{
     Case,
     case::{
-        Step, command, contained, contained_within, query, replies, replies_number, small_limits, tell,
-        tell_traps, traps,
+        Step, command, contained, contained_within, query, replies, replies_number, small_limits, callback,
+        callback_traps, traps,
     },
 };
 use quorate_guests::Guest;
@@ -15,13 +15,13 @@ use quorate_replica::ports::{
 };
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 
-const LEAD: LifecycleEvent = LifecycleEvent::LeaderStart { term: 2 };
+const LEADER_START: LifecycleEvent = LifecycleEvent::LeaderStart { term: 2 };
 
 fn every_event() -> Vec<LifecycleEvent> {
     let member =
         |number| Member { replica: ReplicaId(number), node: NodeId(number), role: MemberRole::Voter };
     vec![
-        LEAD,
+        LEADER_START,
         LifecycleEvent::LeaderStop { term: 2 },
         LifecycleEvent::StartFollowing { leader: ReplicaId(1), term: 2 },
         LifecycleEvent::StopFollowing { leader: ReplicaId(1), term: 2 },
@@ -31,7 +31,7 @@ fn every_event() -> Vec<LifecycleEvent> {
     ]
 }
 
-fn proposing(count: u32, bytes: u32) -> String {
+fn propose_loop(count: u32, bytes: u32) -> String {
     format!(
         "(local $i i32) (local.set $i (i32.const {count}))
         (loop $l (call $propose (i32.const 0) (i32.const {bytes}))
@@ -40,64 +40,64 @@ fn proposing(count: u32, bytes: u32) -> String {
 }
 
 pub(super) fn cases() -> Vec<Case> {
-    let trapping = || {
+    let trap_steps = || {
         let mut steps: Vec<Step> =
-            every_event().into_iter().map(|event| tell_traps(event, Instruction)).collect();
+            every_event().into_iter().map(|event| callback_traps(event, Instruction)).collect();
         steps.push(command("still", replies(b"still")));
         steps
     };
-    let counting = "(i64.store (i32.const 64) (i64.add (i64.load (i32.const 64)) (i64.const 1)))";
-    let count = "(call $ok (i32.const 64) (i32.const 8))";
+    let increment = "(i64.store (i32.const 64) (i64.add (i64.load (i32.const 64)) (i64.const 1)))";
+    let reply_with_count = "(call $ok (i32.const 64) (i32.const 8))";
     vec![
-        contained("a trap in every callback", &Guest::store().lifecycle("unreachable"), trapping()),
+        contained("a trap in every callback", &Guest::store().lifecycle("unreachable"), trap_steps()),
         contained(
             "a trap in every callback of a memory machine",
             &Guest::memory().lifecycle("unreachable"),
-            trapping(),
+            trap_steps(),
         ),
         contained(
             "as many proposals as a callback may make",
-            &Guest::store().lifecycle(&proposing(64, 4)),
-            vec![tell(LEAD, 64)],
+            &Guest::store().lifecycle(&propose_loop(64, 4)),
+            vec![callback(LEADER_START, 64)],
         ),
         contained(
             "one proposal more than a callback may make",
-            &Guest::store().lifecycle(&proposing(65, 4)),
-            vec![tell_traps(LEAD, LimitExceeded), command("still", replies(b"still"))],
+            &Guest::store().lifecycle(&propose_loop(65, 4)),
+            vec![callback_traps(LEADER_START, LimitExceeded), command("still", replies(b"still"))],
         ),
         contained_within(
             "a proposal that is too large",
-            &Guest::store().lifecycle(&proposing(1, 1_025)),
+            &Guest::store().lifecycle(&propose_loop(1, 1_025)),
             GroupLimits { command_bytes_max: 1_024, ..small_limits() },
-            vec![tell_traps(LEAD, LimitExceeded)],
+            vec![callback_traps(LEADER_START, LimitExceeded)],
         ),
         contained(
             "a proposal of a replica that does not lead",
-            &Guest::store().lifecycle(&proposing(1, 1)),
+            &Guest::store().lifecycle(&propose_loop(1, 1)),
             vec![
-                tell_traps(LifecycleEvent::LeaderStop { term: 2 }, NotAllowed),
-                tell_traps(LifecycleEvent::Shutdown, NotAllowed),
+                callback_traps(LifecycleEvent::LeaderStop { term: 2 }, NotAllowed),
+                callback_traps(LifecycleEvent::Shutdown, NotAllowed),
             ],
         ),
         contained(
             "proposals before a trap",
-            &Guest::store().lifecycle(&format!("{} unreachable", proposing(3, 1))),
-            vec![tell_traps(LEAD, Instruction)],
+            &Guest::store().lifecycle(&format!("{} unreachable", propose_loop(3, 1))),
+            vec![callback_traps(LEADER_START, Instruction)],
         ),
         contained(
             "a callback that writes to the store",
             &Guest::store().lifecycle("(call $put (i32.const 0) (i32.const 1) (i32.const 0) (i32.const 1))"),
-            vec![tell_traps(LEAD, NotAllowed), command("still", replies(b"still"))],
+            vec![callback_traps(LEADER_START, NotAllowed), command("still", replies(b"still"))],
         ),
         contained(
             "a callback that changes memory",
             &Guest::memory()
-                .apply(&format!("{counting} {count}"))
+                .apply(&format!("{increment} {reply_with_count}"))
                 .lifecycle("(i64.store (i32.const 64) (i64.const 1000))"),
             // The callback's write affects neither the command count nor the twin replica.
             vec![
                 command("", replies_number(1)),
-                tell(LEAD, 0),
+                callback(LEADER_START, 0),
                 command("", replies_number(2)),
                 Step::Restart,
                 command("", replies_number(3)),
@@ -106,16 +106,16 @@ pub(super) fn cases() -> Vec<Case> {
         contained(
             "a query that changes memory",
             &Guest::memory()
-                .apply(&format!("{counting} {count}"))
+                .apply(&format!("{increment} {reply_with_count}"))
                 .query(&format!("(i64.store (i32.const 64) (i64.const 1000)) {OK}")),
             vec![command("", replies_number(1)), query("", replies(b"")), command("", replies_number(2))],
         ),
         contained(
             "a query that makes every later command trap on its instance",
             &Guest::memory()
-                .apply(&format!("(if (i32.load (i32.const 512)) (then unreachable)) {counting} {count}"))
+                .apply(&format!("(if (i32.load (i32.const 512)) (then unreachable)) {increment} {reply_with_count}"))
                 .query(&format!(
-                    "(if (local.get $len) (then (i32.store (i32.const 512) (i32.const 1)))) {count}"
+                    "(if (local.get $len) (then (i32.store (i32.const 512) (i32.const 1)))) {reply_with_count}"
                 )),
             vec![
                 command("", replies_number(1)),
@@ -147,7 +147,7 @@ pub(super) fn cases() -> Vec<Case> {
             "a callback that logs without end",
             &Guest::store()
                 .lifecycle("(loop $l (call $log (i32.const 2) (i32.const 512) (i32.const 16)) (br $l))"),
-            vec![tell_traps(LEAD, OutOfFuel), command("still", replies(b"still"))],
+            vec![callback_traps(LEADER_START, OutOfFuel), command("still", replies(b"still"))],
         ),
     ]
 }

@@ -10,7 +10,7 @@ fn module(fields: &str) -> Vec<u8> {
 }
 
 /// Returns a component with several levels, each of which instantiates the level below it ten times.
-fn unfolding() -> Vec<u8> {
+fn exponential_instances() -> Vec<u8> {
     let mut text = String::from("(component $c0 (core module $m) (core instance (instantiate $m)))");
     for level in 1..8 {
         let below = "(instance (instantiate $below))".repeat(10);
@@ -21,7 +21,7 @@ fn unfolding() -> Vec<u8> {
 }
 
 /// Returns the definitions of a type that doubles in size fifteen times.
-fn doubling() -> String {
+fn exponential_type() -> String {
     (1..16).fold("(type $t0 (tuple u8 u8))".to_owned(), |text, level| {
         format!("{text} (type $t{level} (tuple $t{0} $t{0}))", level - 1)
     })
@@ -29,26 +29,26 @@ fn doubling() -> String {
 
 /// Returns a component that calls functions of a huge type in a nested component. The compiler generates an
 /// adapter for each function.
-fn adapters(functions: usize) -> Vec<u8> {
-    let types = doubling();
+fn huge_adapters(functions: usize) -> Vec<u8> {
+    let types = exponential_type();
     let mut lifts = String::new();
     let mut lowers = String::new();
-    for place in 0..functions {
+    for index in 0..functions {
         let _ = write!(
             lifts,
-            r#"(func $f{place} (param "x" (list $t15)) (canon lift (core func $i "f") (memory $i "m") (realloc (func $i "r")))) (export "f{place}" (func $f{place}))"#
+            r#"(func $f{index} (param "x" (list $t15)) (canon lift (core func $i "f") (memory $i "m") (realloc (func $i "r")))) (export "f{index}" (func $f{index}))"#
         );
-        let _ = write!(lowers, r#"(core func (canon lower (func $a "f{place}") (memory $i "m")))"#);
+        let _ = write!(lowers, r#"(core func (canon lower (func $a "f{index}") (memory $i "m")))"#);
     }
     let core = r#"(core module $m (memory (export "m") 1) (func (export "f") (param i32 i32))
         (func (export "r") (param i32 i32 i32 i32) (result i32) i32.const 0)) (core instance $i (instantiate $m))"#;
-    let used: String = (0..functions).map(|place| format!(r#"(export "f{place}" (func {place}))"#)).collect();
+    let exports: String = (0..functions).map(|index| format!(r#"(export "f{index}" (func {index}))"#)).collect();
     let imports: String =
-        (0..functions).map(|place| format!(r#"(import "a" "f{place}" (func (param i32 i32)))"#)).collect();
+        (0..functions).map(|index| format!(r#"(import "a" "f{index}" (func (param i32 i32)))"#)).collect();
     wat(&format!(
         r#"(component (component $C {types} {core} {lifts}) (instance $a (instantiate $C))
         {core} {lowers} (core module $n {imports})
-        (core instance $x {used}) (core instance (instantiate $n (with "a" (instance $x)))))"#
+        (core instance $x {exports}) (core instance (instantiate $n (with "a" (instance $x)))))"#
     ))
 }
 
@@ -119,7 +119,7 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         refused!(
             "components that unfold into millions",
-            unfolding(),
+            exponential_instances(),
             TooMany { what: "instances", .. },
             "instances"
         ),
@@ -133,14 +133,14 @@ pub(super) fn cases() -> Vec<Case> {
             "a function whose type unfolds exponentially",
             wat(&format!(
                 r#"(component {} (import "quorate:machine/host@0.1.0" (instance (export "random" (func (param "t" $t15))))))"#,
-                doubling()
+                exponential_type()
             )),
             WrongType { .. },
             "tuple"
         ),
         refused!(
             "calls between components over types that unfold exponentially",
-            adapters(200),
+            huge_adapters(200),
             Invalid { .. },
             "type size"
         ),

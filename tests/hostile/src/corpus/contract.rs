@@ -4,51 +4,51 @@ use crate::{Case, refused};
 use quorate_guests::{Guest, wat};
 
 /// Returns a store machine with `from` replaced by `to` in its text.
-fn changed(from: &str, to: &str) -> Vec<u8> {
+fn with_replacement(from: &str, to: &str) -> Vec<u8> {
     let text = Guest::store().text();
     assert!(text.contains(from), "the text of `Guest` does not contain {from}");
     wat(&text.replace(from, to))
 }
 
 /// Returns a store machine with `text` inserted at the start of the component.
-fn beginning(text: &str) -> Vec<u8> {
+fn with_prefix(text: &str) -> Vec<u8> {
     wat(&Guest::store().text().replacen("(component", &format!("(component {text}"), 1))
 }
 
 pub(super) fn cases() -> Vec<Case> {
-    let web = r#"(import "wasi:http/types@0.2.0" (instance (export "fields" (type (sub resource)))))"#;
-    let elsewhere = r#"(import "wasi:keyvalue/store@0.2.0" (instance))"#;
-    let many: String = (0..50).map(|i| format!(r#"(import "acme:x/y{i}@1.0.0" (instance))"#)).collect();
+    let http_import = r#"(import "wasi:http/types@0.2.0" (instance (export "fields" (type (sub resource)))))"#;
+    let key_value_import = r#"(import "wasi:keyvalue/store@0.2.0" (instance))"#;
+    let many_imports: String = (0..50).map(|i| format!(r#"(import "acme:x/y{i}@1.0.0" (instance))"#)).collect();
     vec![
-        refused!("requests to the web", beginning(web), ForeignImport { .. }, "wasi:http/types@0.2.0"),
+        refused!("requests to the web", with_prefix(http_import), ForeignImport { .. }, "wasi:http/types@0.2.0"),
         refused!(
             "a store of another host",
-            beginning(elsewhere),
+            with_prefix(key_value_import),
             ForeignImport { .. },
             "wasi:keyvalue/store@0.2.0"
         ),
-        refused!("fifty imports from elsewhere", beginning(&many), ForeignImport { .. }, "45 more"),
+        refused!("fifty imports from elsewhere", with_prefix(&many_imports), ForeignImport { .. }, "45 more"),
         refused!(
             "a function imported by itself",
-            beginning(r#"(import "now" (func (result u64)))"#),
+            with_prefix(r#"(import "now" (func (result u64)))"#),
             ForeignImport { .. },
             "\"now\""
         ),
         refused!(
             "a core module as import",
-            beginning(r#"(import "code" (core module))"#),
+            with_prefix(r#"(import "code" (core module))"#),
             ForeignImport { .. },
             "\"code\""
         ),
         refused!(
             "a component as import",
-            beginning(r#"(import "more" (component))"#),
+            with_prefix(r#"(import "more" (component))"#),
             ForeignImport { .. },
             "\"more\""
         ),
         refused!(
             "a resource in an interface of the contract",
-            changed(
+            with_replacement(
                 r#"(export "random" (func (result u64)))"#,
                 r#"(export "random" (func (result u64))) (export "file" (type (sub resource)))"#
             ),
@@ -57,7 +57,7 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         refused!(
             "a function that the contract does not have",
-            changed(
+            with_replacement(
                 r#"(export "random" (func (result u64)))"#,
                 r#"(export "random" (func (result u64))) (export "now" (func (result u64)))"#
             ),
@@ -66,20 +66,20 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         refused!(
             "another version of the contract",
-            changed("@0.1.0", "@0.2.0"),
+            with_replacement("@0.1.0", "@0.2.0"),
             WrongVersion { .. },
             "0.2.0"
         ),
-        refused!("no version of the contract", changed("@0.1.0", ""), WrongVersion { .. }, "none"),
+        refused!("no version of the contract", with_replacement("@0.1.0", ""), WrongVersion { .. }, "none"),
         refused!(
             "another package that is named alike",
-            changed("quorate:machine/", "qu0rate:machine/"),
+            with_replacement("quorate:machine/", "qu0rate:machine/"),
             ForeignImport { .. } | Invalid { .. },
             "qu0rate"
         ),
         refused!(
             "a command of another type",
-            changed(r#"(param "request" (list u8))"#, r#"(param "request" (list s8))"#),
+            with_replacement(r#"(param "request" (list u8))"#, r#"(param "request" (list s8))"#),
             WrongType { .. },
             "list<s8>"
         ),
@@ -91,13 +91,13 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         refused!(
             "a machine without query",
-            changed(r#"(export "query" (func $query))"#, ""),
+            with_replacement(r#"(export "query" (func $query))"#, ""),
             MissingExport { .. },
             "#query"
         ),
         refused!(
             "a machine that is a component",
-            changed(
+            with_replacement(
                 r#"(export "quorate:machine/machine@0.1.0" (instance $i-machine))"#,
                 r#"(component $c) (export "quorate:machine/machine@0.1.0" (component $c))"#
             ),

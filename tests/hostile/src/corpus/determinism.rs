@@ -2,7 +2,7 @@
 //! replica and on one that restarts before every step. The exact expected answers show that no result depends
 //! on this machine.
 
-use super::again_and_again;
+use super::repeat_forever;
 use crate::{
     Case,
     case::{Step, command, contained, entry, query, replies, replies_anything, replies_number, traps},
@@ -14,7 +14,7 @@ use quorate_replica::ports::TrapKind::{Instruction, OutOfMemory, StackOverflow};
 const NAN_64: u64 = 0x7ff8_0000_0000_0000;
 const NAN_32: u64 = 0x7fc0_0000;
 
-fn nan(name: &'static str, expression: &str, bits: u64) -> Case {
+fn nan_case(name: &'static str, expression: &str, bits: u64) -> Case {
     contained(
         name,
         &Guest::store().apply(&format!("(call $ok_u64 {expression})")),
@@ -24,40 +24,40 @@ fn nan(name: &'static str, expression: &str, bits: u64) -> Case {
 
 pub(super) fn cases() -> Vec<Case> {
     let zero = "(f64.convert_i32_s (local.get $i))";
-    let small_zero = "(f32.convert_i32_s (local.get $i))";
-    let odd_nan =
+    let zero_f32 = "(f32.convert_i32_s (local.get $i))";
+    let noncanonical_nan =
         "(f64.reinterpret_i64 (i64.or (i64.extend_i32_u (local.get $i)) (i64.const 0xfff0dead00000001)))";
-    let count = "(i64.store (i32.const 256) (i64.add (i64.load (i32.const 256)) (i64.const 1))) (call $ok (i32.const 256) (i32.const 8))";
+    let increment = "(i64.store (i32.const 256) (i64.add (i64.load (i32.const 256)) (i64.const 1))) (call $ok (i32.const 256) (i32.const 8))";
     vec![
-        nan("the bits of zero by zero", &format!("(i64.reinterpret_f64 (f64.div {zero} {zero}))"), NAN_64),
-        nan(
+        nan_case("the bits of zero by zero", &format!("(i64.reinterpret_f64 (f64.div {zero} {zero}))"), NAN_64),
+        nan_case(
             "the bits of the root of a negative number",
             &format!("(i64.reinterpret_f64 (f64.sqrt (f64.sub {zero} (f64.const 1))))"),
             NAN_64,
         ),
-        nan(
+        nan_case(
             "the bits of a NaN that went through arithmetic",
-            &format!("(i64.reinterpret_f64 (f64.add {odd_nan} (f64.const 1)))"),
+            &format!("(i64.reinterpret_f64 (f64.add {noncanonical_nan} (f64.const 1)))"),
             NAN_64,
         ),
-        nan(
+        nan_case(
             "the bits of a small zero by zero",
-            &format!("(i64.extend_i32_u (i32.reinterpret_f32 (f32.div {small_zero} {small_zero})))"),
+            &format!("(i64.extend_i32_u (i32.reinterpret_f32 (f32.div {zero_f32} {zero_f32})))"),
             NAN_32,
         ),
-        nan(
+        nan_case(
             "the bits of a NaN made smaller",
-            &format!("(i64.extend_i32_u (i32.reinterpret_f32 (f32.demote_f64 {odd_nan})))"),
+            &format!("(i64.extend_i32_u (i32.reinterpret_f32 (f32.demote_f64 {noncanonical_nan})))"),
             NAN_32,
         ),
-        nan(
+        nan_case(
             "the bits of NaNs in a vector",
             &format!("(i64x2.extract_lane 1 (f64x2.div (f64x2.splat {zero}) (f64x2.splat {zero})))"),
             NAN_64,
         ),
-        nan(
+        nan_case(
             "the bits of the least of a NaN and a number",
-            &format!("(i64.reinterpret_f64 (f64.min {odd_nan} (f64.const 1)))"),
+            &format!("(i64.reinterpret_f64 (f64.min {noncanonical_nan} (f64.const 1)))"),
             NAN_64,
         ),
         contained(
@@ -129,7 +129,7 @@ pub(super) fn cases() -> Vec<Case> {
             "memory that runs out sooner on an older instance",
             &Guest::memory().apply(&format!(
                 "(if (local.get $len) (then (if (i32.eq (memory.grow (i32.const 100)) (i32.const -1)) (then \
-                unreachable)))) {count}"
+                unreachable)))) {increment}"
             )),
             vec![
                 command("x", replies_number(1)),
@@ -160,7 +160,7 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "how much a loop of the allocator takes before memory ends",
-            &Guest::store().apply(&again_and_again("(drop (call $realloc (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 70000)))")),
+            &Guest::store().apply(&repeat_forever("(drop (call $realloc (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 70000)))")),
             vec![command("", traps(OutOfMemory)), entry([("", traps(OutOfMemory)), ("", traps(OutOfMemory))])],
         ),
     ]

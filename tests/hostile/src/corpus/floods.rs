@@ -1,6 +1,6 @@
 //! Cases that flood the host with logs, events, replies and host calls.
 
-use super::{OK, again_and_again};
+use super::{OK, repeat_forever};
 use crate::{
     Case,
     case::{
@@ -13,7 +13,7 @@ use quorate_replica::ports::{
     TrapKind::{EntryFull, Instruction, LimitExceeded, NotAllowed, OutOfFuel, OutOfMemory},
 };
 
-fn times(count: u32, body: &str) -> String {
+fn repeat_times(count: u32, body: &str) -> String {
     format!(
         "(local.set $i (i32.const {count}))
         (loop $l {body} (br_if $l (local.tee $i (i32.sub (local.get $i) (i32.const 1))))) {OK}"
@@ -27,12 +27,12 @@ pub(super) fn cases() -> Vec<Case> {
     vec![
         contained(
             "more log lines than a call may write",
-            &Guest::store().apply(&times(1_000, log)),
+            &Guest::store().apply(&repeat_times(1_000, log)),
             vec![command("", replies(b"").logging(64))],
         ),
         contained(
             "log lines without end",
-            &Guest::store().apply(&again_and_again(log)).query(&again_and_again(log)),
+            &Guest::store().apply(&repeat_forever(log)).query(&repeat_forever(log)),
             vec![command("", traps(OutOfFuel).logging(64)), query("", traps(OutOfFuel).logging(64))],
         ),
         contained(
@@ -58,12 +58,12 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "as many events as a command may emit",
-            &Guest::store().apply(&times(256, emit)),
+            &Guest::store().apply(&repeat_times(256, emit)),
             vec![command("", replies(b"").emitting(256))],
         ),
         contained(
             "one event more than a command may emit",
-            &Guest::store().apply(&times(257, emit)),
+            &Guest::store().apply(&repeat_times(257, emit)),
             vec![command("", traps(LimitExceeded).emitting(0))],
         ),
         contained(
@@ -95,17 +95,17 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "random numbers without end",
-            &Guest::store().apply(&again_and_again("(drop (call $random))")),
+            &Guest::store().apply(&repeat_forever("(drop (call $random))")),
             vec![command("", traps(OutOfFuel))],
         ),
         contained(
             "the name of the group without end",
-            &Guest::store().apply(&again_and_again("(call $group (i32.const 64))")),
+            &Guest::store().apply(&repeat_forever("(call $group (i32.const 64))")),
             vec![command("", traps(OutOfFuel))],
         ),
         contained_within(
             "the name of the group until the memory is full of it",
-            &Guest::store().apply(&again_and_again("(call $group (i32.const 64))")),
+            &Guest::store().apply(&repeat_forever("(call $group (i32.const 64))")),
             GroupLimits { memory_bytes_max: 128 << 10, fuel_per_command: 50_000_000, ..small_limits() },
             vec![command("", traps(OutOfMemory))],
         ),

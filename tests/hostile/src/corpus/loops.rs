@@ -1,9 +1,9 @@
 //! Cases with endless loops and unbounded recursion.
 
-use super::{FOR_EVER, OK, SAVED, again_and_again};
+use super::{ENDLESS_LOOP, OK, UNIT_OK, repeat_forever};
 use crate::{
     Case,
-    case::{Step, command, contained, entry, query, replies, tell_traps, traps},
+    case::{Step, command, contained, entry, query, replies, callback_traps, traps},
 };
 use quorate_guests::Guest;
 use quorate_replica::ports::{
@@ -20,12 +20,12 @@ pub(super) fn cases() -> Vec<Case> {
     vec![
         contained(
             "an endless loop in apply",
-            &Guest::store().apply(FOR_EVER),
+            &Guest::store().apply(ENDLESS_LOOP),
             vec![command("", traps(OutOfFuel)), query("still", replies(b"still"))],
         ),
         contained(
             "an endless loop in apply of a memory machine",
-            &Guest::memory().apply(FOR_EVER),
+            &Guest::memory().apply(ENDLESS_LOOP),
             vec![command("", traps(OutOfFuel)), Step::Restart, query("still", replies(b"still"))],
         ),
         contained(
@@ -38,12 +38,12 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "an endless loop in query",
-            &Guest::store().query(FOR_EVER),
+            &Guest::store().query(ENDLESS_LOOP),
             vec![query("", traps(OutOfFuel)), command("still", replies(b"still"))],
         ),
         contained(
             "an endless loop in query of a memory machine",
-            &Guest::memory().query(FOR_EVER),
+            &Guest::memory().query(ENDLESS_LOOP),
             vec![
                 query("", traps(OutOfFuel)),
                 query("", traps(OutOfFuel)),
@@ -54,14 +54,14 @@ pub(super) fn cases() -> Vec<Case> {
             "an endless loop in a callback",
             &Guest::store().lifecycle("(loop $for-ever (br $for-ever))"),
             vec![
-                tell_traps(LifecycleEvent::LeaderStart { term: 2 }, OutOfFuel),
-                tell_traps(LifecycleEvent::Shutdown, OutOfFuel),
+                callback_traps(LifecycleEvent::LeaderStart { term: 2 }, OutOfFuel),
+                callback_traps(LifecycleEvent::Shutdown, OutOfFuel),
                 command("still", replies(b"still")),
             ],
         ),
         contained(
             "an endless loop in save",
-            &Guest::memory().save(FOR_EVER),
+            &Guest::memory().save(ENDLESS_LOOP),
             vec![
                 command("a", replies(b"a")),
                 Step::Checkpoint(Err("out of fuel")),
@@ -70,7 +70,7 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "an endless loop in load",
-            &Guest::memory().load(FOR_EVER),
+            &Guest::memory().load(ENDLESS_LOOP),
             vec![
                 command("a", replies(b"a")),
                 Step::Checkpoint(Err("out of fuel")),
@@ -79,7 +79,7 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "a load that reads on behind the end",
-            &Guest::memory().load(&again_and_again("(call $read (i32.const 1) (i32.const 64))")),
+            &Guest::memory().load(&repeat_forever("(call $read (i32.const 1) (i32.const 64))")),
             vec![Step::Checkpoint(Err("out of fuel")), command("b", replies(b"b"))],
         ),
         contained(
@@ -125,7 +125,7 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "bulk copies in a loop",
-            &Guest::store().pages(200).apply(&again_and_again(
+            &Guest::store().pages(200).apply(&repeat_forever(
                 "(memory.copy (i32.const 65536) (i32.const 2000000) (i32.const 8000000))
                 (memory.fill (i32.const 65536) (i32.const 1) (i32.const 8000000))",
             )),
@@ -133,7 +133,7 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "bulk copies of tables in a loop",
-            &Guest::store().module("(table $t 90000 funcref)").apply(&again_and_again(
+            &Guest::store().module("(table $t 90000 funcref)").apply(&repeat_forever(
                 "(table.fill $t (i32.const 0) (ref.null func) (i32.const 90000))
                 (table.copy $t $t (i32.const 1) (i32.const 0) (i32.const 89000))",
             )),
@@ -158,7 +158,7 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "traps without end",
-            &Guest::memory().apply("unreachable").save(SAVED),
+            &Guest::memory().apply("unreachable").save(UNIT_OK),
             (0..20).map(|_| command("x", traps(Instruction))).collect(),
         ),
     ]

@@ -1,6 +1,6 @@
 //! Cases that exceed the limits on memories, tables and reply sizes.
 
-use super::{OK, again_and_again};
+use super::{OK, repeat_forever};
 use crate::{
     Case,
     case::{
@@ -20,7 +20,7 @@ pub(super) fn cases() -> Vec<Case> {
     vec![
         contained(
             "memory taken page by page until there is none",
-            &Guest::store().apply(&again_and_again(
+            &Guest::store().apply(&repeat_forever(
                 "(if (i32.eq (memory.grow (i32.const 1)) (i32.const -1)) (then unreachable))",
             )),
             vec![command("", traps(OutOfMemory)), query("still", replies(b"still"))],
@@ -34,7 +34,7 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "failed growths in a loop",
-            &Guest::store().apply(&again_and_again("(drop (memory.grow (i32.const 60000)))")),
+            &Guest::store().apply(&repeat_forever("(drop (memory.grow (i32.const 60000)))")),
             vec![command("", traps(OutOfFuel))],
         ),
         contained(

@@ -57,14 +57,14 @@ topics! {
 const OK: &str = "(call $ok (i32.const 0) (i32.const 0))";
 /// Instructions that return success from a function without a reply, such as `save`, `load`, `migrate` or
 /// `fired`.
-const SAVED: &str = "(call $answer (i32.const 0) (i32.const 0) (i32.const 0))";
+const UNIT_OK: &str = "(call $answer (i32.const 0) (i32.const 0) (i32.const 0))";
 /// Instructions that loop forever.
-const FOR_EVER: &str = "(loop $for-ever (br $for-ever)) unreachable";
+const ENDLESS_LOOP: &str = "(loop $for-ever (br $for-ever)) unreachable";
 /// Instructions that trap if the command or query starts with `x`.
 const TRAP_ON_X: &str = "(if (local.get $len) (then
     (if (i32.eq (i32.load8_u (local.get $ptr)) (i32.const 120)) (then unreachable))))";
 
 /// Returns instructions that repeat `body` until the call traps.
-fn again_and_again(body: &str) -> String {
+fn repeat_forever(body: &str) -> String {
     format!("(loop $for-ever {body} (br $for-ever)) unreachable")
 }

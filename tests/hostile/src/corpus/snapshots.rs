@@ -1,6 +1,6 @@
 //! Cases whose snapshots are incorrect, oversized or fail.
 
-use super::{OK, SAVED};
+use super::{OK, UNIT_OK};
 use crate::{
     Case,
     case::{Step, command, contained, contained_within, query, replies, replies_number, small_limits, traps},
@@ -16,18 +16,18 @@ pub(super) fn counter() -> Guest {
             (call $ok (i32.const 64) (i32.const 8))",
         )
         .query("(call $ok (i32.const 64) (i32.const 8))")
-        .save(&format!("(call $write (i32.const 64) (i32.const 8)) {SAVED}"))
-        .load(&format!("{READ} (i64.store (i32.const 64) (i64.load (i32.load (i32.const 80)))) {SAVED}"))
+        .save(&format!("(call $write (i32.const 64) (i32.const 8)) {UNIT_OK}"))
+        .load(&format!("{READ_SNAPSHOT} (i64.store (i32.const 64) (i64.load (i32.load (i32.const 80)))) {UNIT_OK}"))
 }
 
-const READ: &str = "(call $read (i32.const 8) (i32.const 80))";
+const READ_SNAPSHOT: &str = "(call $read (i32.const 8) (i32.const 80))";
 
 pub(super) fn cases() -> Vec<Case> {
     let escapes = r#"(data (i32.const 512) "no\0aroom\1b[31m")"#;
     vec![
         contained(
             "a load that makes another state than was saved",
-            &counter().load(&format!("(i64.store (i32.const 64) (i64.const 41)) {SAVED}")),
+            &counter().load(&format!("(i64.store (i32.const 64) (i64.const 41)) {UNIT_OK}")),
             // After the checkpoint, every replica has the same altered state.
             vec![
                 command("", replies_number(1)),
@@ -41,7 +41,7 @@ pub(super) fn cases() -> Vec<Case> {
         contained(
             "a save that changes the state",
             &counter().save(&format!(
-                "(call $write (i32.const 64) (i32.const 8)) (i64.store (i32.const 64) (i64.const 99)) {SAVED}"
+                "(call $write (i32.const 64) (i32.const 8)) (i64.store (i32.const 64) (i64.const 99)) {UNIT_OK}"
             )),
             vec![command("", replies_number(1)), Step::Checkpoint(Ok(())), command("", replies_number(2))],
         ),
@@ -58,7 +58,7 @@ pub(super) fn cases() -> Vec<Case> {
             "a load by random numbers and the name of the group",
             &counter().load(&format!(
                 "(call $group (i32.const 96)) (i64.store (i32.const 64) (i64.xor (call $random) (i64.load \
-                (i32.const 96)))) {SAVED}"
+                (i32.const 96)))) {UNIT_OK}"
             )),
             vec![
                 Step::Checkpoint(Ok(())),
@@ -87,12 +87,12 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "a save that writes nothing",
-            &counter().save(SAVED).load(&format!("{READ} {SAVED}")),
+            &counter().save(UNIT_OK).load(&format!("{READ_SNAPSHOT} {UNIT_OK}")),
             vec![command("", replies_number(1)), Step::Checkpoint(Ok(())), command("", replies_number(1))],
         ),
         contained(
             "a chunk that is too large",
-            &counter().pages(20).save(&format!("(call $write (i32.const 0) (i32.const 1048577)) {SAVED}")),
+            &counter().pages(20).save(&format!("(call $write (i32.const 0) (i32.const 1048577)) {UNIT_OK}")),
             vec![Step::Checkpoint(Err("1048576")), command("", replies_number(1))],
         ),
         contained_within(
@@ -112,17 +112,17 @@ pub(super) fn cases() -> Vec<Case> {
             "a snapshot stream used in apply and query",
             &Guest::memory()
                 .apply(&format!("(call $write (i32.const 0) (i32.const 1)) {OK}"))
-                .query(&format!("{READ} {OK}")),
+                .query(&format!("{READ_SNAPSHOT} {OK}")),
             vec![command("", traps(NotAllowed)), query("", traps(NotAllowed))],
         ),
         contained(
             "a save that reads and a load that writes",
-            &counter().save(&format!("{READ} {SAVED}")),
+            &counter().save(&format!("{READ_SNAPSHOT} {UNIT_OK}")),
             vec![Step::Checkpoint(Err("only in load")), command("", replies_number(1))],
         ),
         contained(
             "a save that emits and proposes",
-            &counter().save(&format!("(call $propose (i32.const 0) (i32.const 1)) {SAVED}")),
+            &counter().save(&format!("(call $propose (i32.const 0) (i32.const 1)) {UNIT_OK}")),
             vec![Step::Checkpoint(Err("only in a lifecycle callback")), command("", replies_number(1))],
         ),
         contained(

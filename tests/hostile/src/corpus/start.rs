@@ -5,7 +5,7 @@ use crate::{
     Case,
     case::{
         Step, command, contained, contained_within, query, replies, replies_anything, small_limits,
-        tell_traps, traps,
+        callback_traps, traps,
     },
     refused,
 };
@@ -15,29 +15,29 @@ use quorate_replica::ports::{
     TrapKind::{Instruction, NotAllowed, OutOfFuel, OutOfMemory},
 };
 
-fn starting(body: &str) -> String {
+fn start_function(body: &str) -> String {
     format!("(func $begin {body}) (start $begin)")
 }
 
 pub(super) fn cases() -> Vec<Case> {
     // The group ID lets a start function distinguish a real group from the check at upload.
     let only_in_group = |body: &str| {
-        starting(&format!(
+        start_function(&format!(
             "(call $group (i32.const 64)) (if (i64.eq (i64.load (i32.const 64)) (i64.const 7)) (then {body}))"
         ))
     };
-    let in_a_small_group =
-        starting("(if (i32.eq (memory.grow (i32.const 64)) (i32.const -1)) (then unreachable))");
+    let traps_if_memory_is_small =
+        start_function("(if (i32.eq (memory.grow (i32.const 64)) (i32.const -1)) (then unreachable))");
     vec![
         refused!(
             "a start function that loops",
-            Guest::store().module(&starting("(loop $l (br $l))")).bytes(),
+            Guest::store().module(&start_function("(loop $l (br $l))")).bytes(),
             DoesNotStart { .. },
             "out of fuel"
         ),
         refused!(
             "a start function that traps",
-            Guest::memory().module(&starting("unreachable")).bytes(),
+            Guest::memory().module(&start_function("unreachable")).bytes(),
             DoesNotStart { .. },
             "unreachable"
         ),
@@ -50,7 +50,7 @@ pub(super) fn cases() -> Vec<Case> {
         refused!(
             "a start function that reads the store",
             Guest::store()
-                .module(&starting("(call $get (i32.const 0) (i32.const 0) (i32.const 64))"))
+                .module(&start_function("(call $get (i32.const 0) (i32.const 0) (i32.const 64))"))
                 .bytes(),
             DoesNotStart { .. },
             "instance initialization"
@@ -67,7 +67,7 @@ pub(super) fn cases() -> Vec<Case> {
             vec![
                 command("a", traps(Instruction)),
                 query("a", traps(Instruction)),
-                tell_traps(LifecycleEvent::LeaderStart { term: 2 }, Instruction),
+                callback_traps(LifecycleEvent::LeaderStart { term: 2 }, Instruction),
             ],
         ),
         contained(
@@ -83,28 +83,28 @@ pub(super) fn cases() -> Vec<Case> {
         contained(
             "a start function that draws random numbers",
             &Guest::memory()
-                .module(&starting("(i64.store (i32.const 64) (call $random))"))
+                .module(&start_function("(i64.store (i32.const 64) (call $random))"))
                 .apply("(call $ok (i32.const 64) (i32.const 8))"),
             vec![command("", replies_anything()), Step::Checkpoint(Ok(())), command("", replies_anything())],
         ),
         contained(
             "a start function that logs",
-            &Guest::store().module(&starting("(call $log (i32.const 2) (i32.const 512) (i32.const 16))")),
+            &Guest::store().module(&start_function("(call $log (i32.const 2) (i32.const 512) (i32.const 16))")),
             vec![command("a", replies(b"a").logging(0))],
         ),
         contained_within(
             "a start function that traps in a group of little memory",
-            &Guest::store().lifecycle("").module(&in_a_small_group),
+            &Guest::store().lifecycle("").module(&traps_if_memory_is_small),
             GroupLimits { memory_bytes_max: 1 << 20, ..small_limits() },
             vec![
                 command("a", traps(OutOfMemory)),
                 query("a", traps(OutOfMemory)),
-                tell_traps(LifecycleEvent::LeaderStart { term: 2 }, OutOfMemory),
+                callback_traps(LifecycleEvent::LeaderStart { term: 2 }, OutOfMemory),
             ],
         ),
         contained_within(
             "a memory machine that does not start in a group of little memory",
-            &Guest::memory().module(&in_a_small_group),
+            &Guest::memory().module(&traps_if_memory_is_small),
             GroupLimits { memory_bytes_max: 1 << 20, ..small_limits() },
             vec![
                 command("a", traps(OutOfMemory)),
@@ -115,7 +115,7 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained_within(
             "a start function that loops in a group of little memory",
-            &Guest::store().module(&starting(
+            &Guest::store().module(&start_function(
                 "(if (i32.eq (memory.grow (i32.const 64)) (i32.const -1)) (then (loop $l (br $l))))",
             )),
             GroupLimits { memory_bytes_max: 1 << 20, ..small_limits() },
@@ -124,7 +124,7 @@ pub(super) fn cases() -> Vec<Case> {
         contained(
             "a start function that does much, each time",
             &Guest::store()
-                .module(&starting(
+                .module(&start_function(
                     "(local $i i32) (local.set $i (i32.const 1000000))
                     (loop $l (br_if $l (local.tee $i (i32.sub (local.get $i) (i32.const 1)))))",
                 ))

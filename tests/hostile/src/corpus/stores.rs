@@ -1,6 +1,6 @@
 //! Cases that flood the store with writes and reads, or use it where that is not allowed.
 
-use super::{OK, TRAP_ON_X, again_and_again};
+use super::{OK, TRAP_ON_X, repeat_forever};
 use crate::{
     Case,
     case::{
@@ -21,7 +21,7 @@ const NEXT_KEY: &str =
 
 /// A `query` body that scans the whole store, and replies with the number of pairs that one scan call
 /// returns.
-const COUNT: &str =
+const COUNT_PAIRS: &str =
     "(call $scan (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const -1)
     (i32.const 0) (i32.const 128)) (call $ok_u64 (i64.extend_i32_u (i32.load (i32.const 132))))";
 
@@ -29,13 +29,13 @@ pub(super) fn cases() -> Vec<Case> {
     let put = |key: u32, value: u32| {
         format!("(call $put (i32.const 0) (i32.const {key}) (i32.const 0) (i32.const {value})) {OK}")
     };
-    let put_self = "(call $put (local.get $ptr) (local.get $len) (local.get $ptr) (local.get $len))";
+    let put_command = "(call $put (local.get $ptr) (local.get $len) (local.get $ptr) (local.get $len))";
     let remove_all =
         "(call $delete-range (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0))";
     let scan_all =
         "(call $scan (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const -1)
         (i32.const 0) (i32.const 128))";
-    let deep = GroupLimits { fuel_per_command: 50_000_000, ..small_limits() };
+    let high_fuel_limits = GroupLimits { fuel_per_command: 50_000_000, ..small_limits() };
     vec![
         contained("a key that is too long", &Guest::store().apply(&put(4_097, 0)), vec![
             command("", traps(LimitExceeded)),
@@ -44,29 +44,29 @@ pub(super) fn cases() -> Vec<Case> {
         contained_within(
             "a value that is too long",
             &Guest::store().pages(100).apply(&put(1, 4_194_305)),
-            deep.clone(),
+            high_fuel_limits.clone(),
             vec![command("", traps(LimitExceeded))],
         ),
         contained("a value behind the end of memory", &Guest::store().apply(&put(1, 70_000)), vec![command("", traps(Instruction),
         )]),
         contained(
             "keys without end",
-            &Guest::store().query(COUNT).apply(&again_and_again(&format!(
+            &Guest::store().query(COUNT_PAIRS).apply(&repeat_forever(&format!(
                 "{NEXT_KEY} (call $put (i32.const 64) (i32.const 8) (i32.const 64) (i32.const 8))"
             ))),
             vec![command("", traps(OutOfFuel)), query("", replies_number(0))],
         ),
         contained_within(
             "more bytes than one command may change",
-            &Guest::store().query(COUNT).apply(&again_and_again(&format!(
+            &Guest::store().query(COUNT_PAIRS).apply(&repeat_forever(&format!(
                 "{NEXT_KEY} (call $put (i32.const 64) (i32.const 8) (i32.const 0) (i32.const 60000))"
             ))),
-            GroupLimits { changed_bytes_per_command_max: 1 << 20, ..deep.clone() },
+            GroupLimits { changed_bytes_per_command_max: 1 << 20, ..high_fuel_limits.clone() },
             vec![command("", traps(LimitExceeded)), query("", replies_number(0))],
         ),
         contained(
             "ranges removed without end",
-            &Guest::store().apply(&again_and_again(&format!(
+            &Guest::store().apply(&repeat_forever(&format!(
                 "{NEXT_KEY} (call $delete-range (i32.const 64) (i32.const 8) (i32.const 1) (i32.const 64) \
                 (i32.const 9))"
             ))),
@@ -74,21 +74,21 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "a range whose end is before its start",
-            &Guest::store().query(COUNT).apply(&format!(
-                "{put_self} (call $delete-range (i32.const 64) (i32.const 8) (i32.const 1) (i32.const 64) \
+            &Guest::store().query(COUNT_PAIRS).apply(&format!(
+                "{put_command} (call $delete-range (i32.const 64) (i32.const 8) (i32.const 1) (i32.const 64) \
                 (i32.const 0)) {OK}"
             )),
             vec![command("a", replies(b"")), query("", replies_number(1))],
         ),
         contained(
             "scans without end",
-            &Guest::store().apply(&again_and_again(scan_all)),
+            &Guest::store().apply(&repeat_forever(scan_all)),
             vec![command("", traps(OutOfFuel))],
         ),
         contained(
             "scans of a full page until memory is full",
             &Guest::store().apply(&format!(
-                "(if (local.get $len) (then {put_self} (return {OK}))) (loop $for-ever {scan_all} (br \
+                "(if (local.get $len) (then {put_command} (return {OK}))) (loop $for-ever {scan_all} (br \
                 $for-ever)) unreachable"
             )),
             vec![command("a", replies(b"")), command("b", replies(b"")), command("", traps(OutOfFuel))],
@@ -111,11 +111,11 @@ pub(super) fn cases() -> Vec<Case> {
             "a large value read until memory is full of it",
             &Guest::store().pages(20).apply(&format!(
                 "(call $put (i32.const 0) (i32.const 1) (i32.const 0) (i32.const 1000000))
-                {}", again_and_again("(call $get (i32.const 0) (i32.const 1) (i32.const 64))"))),
-            deep.clone(),
+                {}", repeat_forever("(call $get (i32.const 0) (i32.const 1) (i32.const 64))"))),
+            high_fuel_limits.clone(),
             vec![command("", traps(OutOfMemory))],
         ),
-        contained("a write in a query", &Guest::store().query(&format!("{put_self} {OK}")), vec![
+        contained("a write in a query", &Guest::store().query(&format!("{put_command} {OK}")), vec![
             query("a", traps(NotAllowed)),
             command("still", replies(b"still")),
         ]),
@@ -123,7 +123,7 @@ pub(super) fn cases() -> Vec<Case> {
         )]),
         contained(
             "writes before a trap",
-            &Guest::store().query(COUNT).apply(&format!("{put_self} {TRAP_ON_X} {OK}")),
+            &Guest::store().query(COUNT_PAIRS).apply(&format!("{put_command} {TRAP_ON_X} {OK}")),
             vec![
                 entry([("a", replies(b"")), ("x", traps(Instruction)), ("b", replies(b""))]),
                 query("", replies_number(2)),
@@ -131,8 +131,8 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "everything removed before a rejection",
-            &Guest::store().query(COUNT).apply(&format!(
-                "(if (local.get $len) (then {put_self} (return {OK}))) {remove_all} (call $err (i32.const \
+            &Guest::store().query(COUNT_PAIRS).apply(&format!(
+                "(if (local.get $len) (then {put_command} (return {OK}))) {remove_all} (call $err (i32.const \
                 0) (i32.const 0))"
             )),
             vec![

@@ -1,9 +1,9 @@
 //! Cases with hostile timers.
 
-use super::{FOR_EVER, OK, SAVED, again_and_again};
+use super::{ENDLESS_LOOP, OK, UNIT_OK, repeat_forever};
 use crate::{
     Case,
-    case::{Step, command, contained, contained_within, fire, query, replies, small_limits, traps},
+    case::{Step, command, contained, contained_within, fire_timers, query, replies, small_limits, traps},
 };
 use quorate_guests::Guest;
 use quorate_replica::ports::{
@@ -12,10 +12,10 @@ use quorate_replica::ports::{
 };
 
 /// Instructions that set timer 1 to a time that has already passed.
-const SET: &str = "(call $set-timer (i64.const 1) (i64.const 0))";
+const SET_TIMER: &str = "(call $set-timer (i64.const 1) (i64.const 0))";
 
 /// Returns an `apply` body that sets `count` timers.
-fn many(count: u32) -> String {
+fn set_timers(count: u32) -> String {
     format!(
         "(local.set $i (i32.const {count}))
         (loop $l (call $set-timer (i64.extend_i32_u (local.get $i)) (i64.const 0))
@@ -24,8 +24,8 @@ fn many(count: u32) -> String {
 }
 
 /// Returns two cases, for a store machine and a memory machine, whose timer runs `body`.
-fn both(name: [&'static str; 2], body: &str, steps: fn() -> Vec<Step>) -> [Case; 2] {
-    let apply = format!("{SET} {OK}");
+fn cases_for_both_kinds(name: [&'static str; 2], body: &str, steps: fn() -> Vec<Step>) -> [Case; 2] {
+    let apply = format!("{SET_TIMER} {OK}");
     [Guest::store(), Guest::memory()]
         .map(|guest| guest.apply(&apply).timers(body))
         .into_iter()
@@ -41,90 +41,90 @@ pub(super) fn cases() -> Vec<Case> {
     let mut cases = vec![
         contained(
             "as many timers as a group may have",
-            &Guest::store().apply(&many(256)).timers(SAVED),
-            vec![set(), fire((0..256).map(|_| replies(b""))), fire([])],
+            &Guest::store().apply(&set_timers(256)).timers(UNIT_OK),
+            vec![set(), fire_timers((0..256).map(|_| replies(b""))), fire_timers([])],
         ),
         contained(
             "one timer more than a group may have",
-            &Guest::store().apply(&many(257)).timers(SAVED),
-            vec![command("", traps(LimitExceeded)), fire([])],
+            &Guest::store().apply(&set_timers(257)).timers(UNIT_OK),
+            vec![command("", traps(LimitExceeded)), fire_timers([])],
         ),
         contained(
             "timers without end",
-            &Guest::memory().apply(&again_and_again(SET)).timers(SAVED),
-            vec![command("", traps(OutOfFuel)), fire([])],
+            &Guest::memory().apply(&repeat_forever(SET_TIMER)).timers(UNIT_OK),
+            vec![command("", traps(OutOfFuel)), fire_timers([])],
         ),
         contained_within(
             "a timer where none is allowed",
-            &Guest::store().apply(&format!("{SET} {OK}")).timers(SAVED),
+            &Guest::store().apply(&format!("{SET_TIMER} {OK}")).timers(UNIT_OK),
             GroupLimits { timers_max: 0, ..small_limits() },
-            vec![command("", traps(LimitExceeded)), fire([])],
+            vec![command("", traps(LimitExceeded)), fire_timers([])],
         ),
         contained(
             "a timer at the end of time",
             &Guest::store()
                 .apply(&format!("(call $set-timer (i64.const -1) (i64.const -1)) {OK}"))
                 .timers("unreachable"),
-            vec![set(), fire([])],
+            vec![set(), fire_timers([])],
         ),
         contained(
             "timers of a plugin that is not called for them",
-            &Guest::store().apply(&format!("{SET} {OK}")),
-            vec![command("", traps(NotAllowed)), fire([])],
+            &Guest::store().apply(&format!("{SET_TIMER} {OK}")),
+            vec![command("", traps(NotAllowed)), fire_timers([])],
         ),
         contained(
             "timers set and cancelled by a query",
-            &Guest::memory().query(&format!("{SET} {OK}")).timers(SAVED),
-            vec![query("", traps(NotAllowed)), fire([])],
+            &Guest::memory().query(&format!("{SET_TIMER} {OK}")).timers(UNIT_OK),
+            vec![query("", traps(NotAllowed)), fire_timers([])],
         ),
         contained(
             "a timer set by a command that rejects",
             &Guest::store()
-                .apply(&format!("{SET} (call $err (i32.const 0) (i32.const 0))"))
+                .apply(&format!("{SET_TIMER} (call $err (i32.const 0) (i32.const 0))"))
                 .timers("unreachable"),
-            vec![command("", crate::case::rejects(b"")), fire([])],
+            vec![command("", crate::case::rejects(b"")), fire_timers([])],
         ),
     ];
-    cases.extend(both(
+    cases.extend(cases_for_both_kinds(
         ["a timer that sets itself again", "a timer of a memory machine that sets itself again"],
-        &format!("{SET} {SAVED}"),
+        &format!("{SET_TIMER} {UNIT_OK}"),
         || {
             vec![
                 command("", replies(b"")),
-                fire([replies(b"")]),
-                fire([replies(b"")]),
+                fire_timers([replies(b"")]),
+                fire_timers([replies(b"")]),
                 Step::Restart,
-                fire([replies(b"")]),
+                fire_timers([replies(b"")]),
             ]
         },
     ));
-    cases.extend(both(
+    cases.extend(cases_for_both_kinds(
         ["a timer that traps", "a timer of a memory machine that traps"],
-        &format!("{SET} unreachable"),
-        || vec![command("", replies(b"")), fire([traps(Instruction)]), fire([]), command("", replies(b""))],
+        &format!("{SET_TIMER} unreachable"),
+        || vec![command("", replies(b"")), fire_timers([traps(Instruction)]), fire_timers([]), command("", replies(b""))],
     ));
-    cases.extend(both(
+    cases.extend(cases_for_both_kinds(
         ["a timer that never ends", "a timer of a memory machine that never ends"],
-        FOR_EVER,
-        || vec![command("", replies(b"")), fire([traps(OutOfFuel)]), fire([]), command("", replies(b""))],
+        ENDLESS_LOOP,
+        || vec![command("", replies(b"")), fire_timers([traps(OutOfFuel)]), fire_timers([]), command("", replies(b""))],
     ));
-    cases.extend(both(
+    cases.extend(cases_for_both_kinds(
         ["a timer that takes all memory", "a timer of a memory machine that takes all memory"],
         "(loop $grow (br_if $grow (i32.ne (memory.grow (i32.const 1)) (i32.const -1)))) unreachable",
-        || vec![command("", replies(b"")), fire([traps(OutOfMemory)]), fire([]), command("", replies(b""))],
+        || vec![command("", replies(b"")), fire_timers([traps(OutOfMemory)]), fire_timers([]), command("", replies(b""))],
     ));
-    cases.extend(both(
+    cases.extend(cases_for_both_kinds(
         [
             "a timer whose rejection is outside of its memory",
             "a timer of a memory machine whose rejection is outside of it",
         ],
         "(call $err (i32.const 0) (i32.const 100000))",
-        || vec![command("", replies(b"")), fire([traps(Instruction)]), fire([])],
+        || vec![command("", replies(b"")), fire_timers([traps(Instruction)]), fire_timers([])],
     ));
-    cases.extend(both(
+    cases.extend(cases_for_both_kinds(
         ["a timer that answers nonsense", "a timer of a memory machine that answers nonsense"],
         "(call $answer (i32.const 9) (i32.const 0) (i32.const 0))",
-        || vec![command("", replies(b"")), fire([traps(Instruction)]), fire([])],
+        || vec![command("", replies(b"")), fire_timers([traps(Instruction)]), fire_timers([])],
     ));
     cases
 }

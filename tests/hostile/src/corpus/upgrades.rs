@@ -1,11 +1,11 @@
 //! Cases in which a plugin's new version rejects the previous state, or misbehaves while it migrates that
 //! state.
 
-use super::{FOR_EVER, SAVED, again_and_again, snapshots};
+use super::{ENDLESS_LOOP, UNIT_OK, repeat_forever, snapshots};
 use crate::{
     Case,
     case::{
-        Step, command, contained, contained_within, fire, query, replies, replies_anything, replies_number,
+        Step, command, contained, contained_within, fire_timers, query, replies, replies_anything, replies_number,
         small_limits, traps, upgrade,
     },
     refused,
@@ -13,14 +13,14 @@ use crate::{
 use quorate_guests::Guest;
 use quorate_replica::ports::{GroupLimits, TrapKind::Instruction};
 
-const SECOND: &str = "(i32.const 2)";
-const TAKE_ALL: &str = "(loop $l (br_if $l (i32.ne (memory.grow (i32.const 1)) (i32.const -1)))) unreachable";
+const STATE_VERSION_2: &str = "(i32.const 2)";
+const EXHAUST_MEMORY: &str = "(loop $l (br_if $l (i32.ne (memory.grow (i32.const 1)) (i32.const -1)))) unreachable";
 const REMOVE_ALL: &str =
     "(call $delete-range (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0))";
 
 /// Returns a store machine that stores each command with itself as the key, and answers a query with the
 /// value of that key.
-fn keeper() -> Guest {
+fn echo_store() -> Guest {
     Guest::store()
         .apply(
             "(call $put (local.get $ptr) (local.get $len) (local.get $ptr) (local.get $len))
@@ -34,17 +34,17 @@ fn keeper() -> Guest {
 
 /// Returns a case in which a store machine's migration runs `migrate` and fails with `reason`, which leaves
 /// the group unchanged.
-fn store(name: &'static str, migrate: &str, says: &'static str) -> Case {
-    store_after(name, &keeper().upgrade(SECOND, migrate), Err(says))
+fn failing_store_migration(name: &'static str, migrate: &str, reason: &'static str) -> Case {
+    store_upgrade_case(name, &echo_store().upgrade(STATE_VERSION_2, migrate), Err(reason))
 }
 
-fn store_after(name: &'static str, to: &Guest, came_to: Result<(), &'static str>) -> Case {
+fn store_upgrade_case(name: &'static str, new_version: &Guest, expected: Result<(), &'static str>) -> Case {
     contained(
         name,
-        &keeper(),
+        &echo_store(),
         vec![
             command("a", replies(b"a")),
-            upgrade(to, came_to),
+            upgrade(new_version, expected),
             query("a", replies(b"a")),
             Step::Restart,
             command("b", replies(b"b")),
@@ -55,13 +55,13 @@ fn store_after(name: &'static str, to: &Guest, came_to: Result<(), &'static str>
 
 /// Returns a case in which upgrading a counting memory machine to `new_version` fails with `reason`, which
 /// leaves the group unchanged.
-fn memory(name: &'static str, to: &Guest, says: &'static str) -> Case {
+fn failing_memory_upgrade(name: &'static str, new_version: &Guest, reason: &'static str) -> Case {
     contained(
         name,
         &snapshots::counter(),
         vec![
             command("", replies_number(1)),
-            upgrade(to, Err(says)),
+            upgrade(new_version, Err(reason)),
             query("", replies_number(1)),
             command("", replies_number(2)),
             Step::Restart,
@@ -72,105 +72,105 @@ fn memory(name: &'static str, to: &Guest, says: &'static str) -> Case {
     )
 }
 
-fn migrating(migrate: &str) -> Guest {
-    snapshots::counter().upgrade(SECOND, migrate)
+fn counter_with_migration(migrate: &str) -> Guest {
+    snapshots::counter().upgrade(STATE_VERSION_2, migrate)
 }
 
 pub(super) fn cases() -> Vec<Case> {
-    let put_same = "(call $put (i32.const 512) (i32.const 8) (i32.const 512) (i32.const 4096))";
-    let put_other = "(i32.store (i32.const 512) (i32.add (i32.load (i32.const 512)) (i32.const 1)))";
+    let put_pair = "(call $put (i32.const 512) (i32.const 8) (i32.const 512) (i32.const 4096))";
+    let next_key = "(i32.store (i32.const 512) (i32.add (i32.load (i32.const 512)) (i32.const 1)))";
     let recurse =
         "(func $deeper (param i32) (result i32) (i32.add (i32.const 1) (call $deeper (local.get 0))))";
     let escapes = r#"(data (i32.const 512) "no\0athanks\1b[31m")"#;
     let random = "(i64.store (i32.const 64) (call $random))";
     let put_random = "(call $put (i32.const 64) (i32.const 8) (i32.const 64) (i32.const 8))";
-    let mut cases = versions();
+    let mut cases = state_version_cases();
     cases.extend([
-        store("a migration that never ends", FOR_EVER, "out of fuel"),
-        store("a migration that traps", "unreachable", "unreachable"),
-        store("a migration that takes all memory", TAKE_ALL, "out of memory"),
-        store("a migration that removes everything and traps", &format!("{REMOVE_ALL} unreachable"), "unreachable"),
-        store(
+        failing_store_migration("a migration that never ends", ENDLESS_LOOP, "out of fuel"),
+        failing_store_migration("a migration that traps", "unreachable", "unreachable"),
+        failing_store_migration("a migration that takes all memory", EXHAUST_MEMORY, "out of memory"),
+        failing_store_migration("a migration that removes everything and traps", &format!("{REMOVE_ALL} unreachable"), "unreachable"),
+        failing_store_migration(
             "a migration that removes everything and refuses",
             &format!("{REMOVE_ALL} (call $answer (i32.const 1) (i32.const 0) (i32.const 0))"),
             "refused",
         ),
-        store(
+        failing_store_migration(
             "a migration that writes the same pair without end",
-            &again_and_again(put_same),
+            &repeat_forever(put_pair),
             "out of fuel",
         ),
-        store(
+        failing_store_migration(
             "a migration that scans without end",
-            &again_and_again(
+            &repeat_forever(
                 "(call $scan (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 10) (i32.const 0)
                     (i32.const 64))",
             ),
             "out of",
         ),
-        store(
+        failing_store_migration(
             "a migration that logs without end",
-            &again_and_again("(call $log (i32.const 2) (i32.const 512) (i32.const 16))"),
+            &repeat_forever("(call $log (i32.const 2) (i32.const 512) (i32.const 16))"),
             "out of fuel",
         ),
-        store(
+        failing_store_migration(
             "a migration that emits",
-            &format!("(call $emit (i32.const 512) (i32.const 4) (i32.const 512) (i32.const 4)) {SAVED}"),
+            &format!("(call $emit (i32.const 512) (i32.const 4) (i32.const 512) (i32.const 4)) {UNIT_OK}"),
             "only in apply",
         ),
-        store(
+        failing_store_migration(
             "a migration that proposes",
-            &format!("(call $propose (i32.const 0) (i32.const 1)) {SAVED}"),
+            &format!("(call $propose (i32.const 0) (i32.const 1)) {UNIT_OK}"),
             "only in a lifecycle callback",
         ),
-        store(
+        failing_store_migration(
             "a migration that sets a timer",
-            &format!("(call $set-timer (i64.const 1) (i64.const 100000)) {SAVED}"),
+            &format!("(call $set-timer (i64.const 1) (i64.const 100000)) {UNIT_OK}"),
             "only in apply",
         ),
-        store(
+        failing_store_migration(
             "a migration that answers nonsense",
             "(call $answer (i32.const 9) (i32.const 0) (i32.const 0))",
             "component ABI",
         ),
-        store(
+        failing_store_migration(
             "a migration whose reason lies behind the end of memory",
             "(call $answer (i32.const 1) (i32.const 0) (i32.const 100000))",
             "component ABI",
         ),
-        store_after(
+        store_upgrade_case(
             "a migration that recurses without end",
-            &keeper().module(recurse).upgrade(SECOND, "(call $deeper (i32.const 0))"),
+            &echo_store().module(recurse).upgrade(STATE_VERSION_2, "(call $deeper (i32.const 0))"),
             Err("stack overflow"),
         ),
-        store_after(
+        store_upgrade_case(
             "a migration that refuses with control characters",
-            &keeper().module(escapes).upgrade(SECOND, "(call $answer (i32.const 1) (i32.const 512) (i32.const 14))"),
+            &echo_store().module(escapes).upgrade(STATE_VERSION_2, "(call $answer (i32.const 1) (i32.const 512) (i32.const 14))"),
             Err("no\\nthanks\\u{1b}[31m"),
         ),
-        store_after(
+        store_upgrade_case(
             "a migration that refuses with megabytes",
-            &keeper().pages(100).upgrade(SECOND, "(call $answer (i32.const 1) (i32.const 2048) (i32.const 4000000))"),
+            &echo_store().pages(100).upgrade(STATE_VERSION_2, "(call $answer (i32.const 1) (i32.const 2048) (i32.const 4000000))"),
             Err("refused"),
         ),
-        store_after(
+        store_upgrade_case(
             "a new version that does not start where it runs for real",
-            &keeper()
+            &echo_store()
                 .module(
                     "(func $begin (call $group (i32.const 64))
                         (if (i64.eq (i64.load (i32.const 64)) (i64.const 7)) (then unreachable))) (start $begin)",
                 )
-                .upgrade(SECOND, SAVED),
+                .upgrade(STATE_VERSION_2, UNIT_OK),
             Err("unreachable"),
         ),
         contained_within(
             "a migration that writes more than it may",
-            &keeper(),
+            &echo_store(),
             GroupLimits { changed_bytes_per_migration_max: 10_000, ..small_limits() },
             vec![
                 command("a", replies(b"a")),
                 upgrade(
-                    &keeper().upgrade(SECOND, &again_and_again(&format!("{put_other} {put_same}"))),
+                    &echo_store().upgrade(STATE_VERSION_2, &repeat_forever(&format!("{next_key} {put_pair}"))),
                     Err("10000"),
                 ),
                 query("a", replies(b"a")),
@@ -178,20 +178,20 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "a migration by random numbers",
-            &keeper(),
+            &echo_store(),
             // The result is the same on all replicas, whose stores are compared after each step.
             vec![
                 command("a", replies(b"a")),
-                upgrade(&keeper().upgrade(SECOND, &format!("{random} {put_random} {random} {put_random} {SAVED}")), Ok(())),
+                upgrade(&echo_store().upgrade(STATE_VERSION_2, &format!("{random} {put_random} {random} {put_random} {UNIT_OK}")), Ok(())),
                 query("a", replies(b"a")),
             ],
         ),
         contained(
             "a migration that says it went well and removed everything",
-            &keeper(),
+            &echo_store(),
             vec![
                 command("a", replies(b"a")),
-                upgrade(&keeper().upgrade(SECOND, &format!("{REMOVE_ALL} {SAVED}")), Ok(())),
+                upgrade(&echo_store().upgrade(STATE_VERSION_2, &format!("{REMOVE_ALL} {UNIT_OK}")), Ok(())),
                 command("b", replies(b"b")),
                 Step::Restart,
                 query("b", replies(b"b")),
@@ -199,123 +199,123 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "a new version that is called for timers that it does not have",
-            &keeper()
+            &echo_store()
                 .apply(&format!("(call $set-timer (i64.const 1) (i64.add (local.get $time) (i64.const 10))) {}", super::OK))
-                .timers(SAVED),
+                .timers(UNIT_OK),
             vec![
                 command("", replies(b"")),
-                upgrade(&keeper(), Ok(())),
-                fire([traps(quorate_replica::ports::TrapKind::NotAllowed)]),
+                upgrade(&echo_store(), Ok(())),
+                fire_timers([traps(quorate_replica::ports::TrapKind::NotAllowed)]),
                 command("a", replies(b"a")),
             ],
         ),
     ]);
-    cases.extend(of_memory());
+    cases.extend(memory_machine_cases());
     cases
 }
 
 /// Returns the cases about the state version that a plugin reports.
-fn versions() -> Vec<Case> {
+fn state_version_cases() -> Vec<Case> {
     vec![
         refused!(
             "a version of the state that is never told",
-            Guest::store().upgrade(FOR_EVER, SAVED).bytes(),
+            Guest::store().upgrade(ENDLESS_LOOP, UNIT_OK).bytes(),
             DoesNotStart { .. },
             "state-version"
         ),
         refused!(
             "a trap in the place of a version of the state",
-            Guest::store().upgrade("unreachable", SAVED).bytes(),
+            Guest::store().upgrade("unreachable", UNIT_OK).bytes(),
             DoesNotStart { .. },
             "state-version"
         ),
         refused!(
             "a version of the state from the store",
             Guest::store()
-                .upgrade("(call $get (i32.const 0) (i32.const 0) (i32.const 64)) (i32.load (i32.const 64))", SAVED)
+                .upgrade("(call $get (i32.const 0) (i32.const 0) (i32.const 64)) (i32.load (i32.const 64))", UNIT_OK)
                 .bytes(),
             DoesNotStart { .. },
             "state-version"
         ),
         contained(
             "a version of the state by random numbers",
-            &keeper(),
+            &echo_store(),
             // These random numbers depend on neither a group nor a log position, so the version is the same
             // on every replica.
             vec![
-                upgrade(&keeper().upgrade("(i32.wrap_i64 (call $random))", SAVED), Ok(())),
+                upgrade(&echo_store().upgrade("(i32.wrap_i64 (call $random))", UNIT_OK), Ok(())),
                 Step::Restart,
                 command("a", replies(b"a")),
-                upgrade(&keeper().upgrade("(i32.wrap_i64 (call $random))", "unreachable"), Ok(())),
+                upgrade(&echo_store().upgrade("(i32.wrap_i64 (call $random))", "unreachable"), Ok(())),
             ],
         ),
         contained(
             "a version of the state that counts how often it is asked",
-            &keeper(),
+            &echo_store(),
             vec![
                 upgrade(
-                    &keeper()
-                        .upgrade("(i32.store (i32.const 64) (i32.add (i32.load (i32.const 64)) (i32.const 1))) (i32.load (i32.const 64))", SAVED),
+                    &echo_store()
+                        .upgrade("(i32.store (i32.const 64) (i32.add (i32.load (i32.const 64)) (i32.const 1))) (i32.load (i32.const 64))", UNIT_OK),
                     Ok(()),
                 ),
                 Step::Restart,
                 command("a", replies(b"a")),
             ],
         ),
-        store_after(
+        store_upgrade_case(
             "a new version of another kind",
             &snapshots::counter(),
             Err("it is a memory machine, and the group has the state of a store machine"),
         ),
         contained(
             "a new version of a state that it cannot know",
-            &keeper().upgrade(SECOND, SAVED),
+            &echo_store().upgrade(STATE_VERSION_2, UNIT_OK),
             vec![
                 command("a", replies(b"a")),
-                upgrade(&keeper(), Err("does not export `upgrade`")),
+                upgrade(&echo_store(), Err("does not export `upgrade`")),
                 query("a", replies(b"a")),
             ],
         ),
     ]
 }
 
-fn of_memory() -> Vec<Case> {
+fn memory_machine_cases() -> Vec<Case> {
     let read = "(call $read (i32.const 8) (i32.const 80)) (i64.store (i32.const 64) (i64.load (i32.load (i32.const 80))))";
     vec![
-        memory("a migration of a memory machine that never ends", &migrating(FOR_EVER), "out of fuel"),
-        memory("a migration of a memory machine that traps", &migrating("unreachable"), "unreachable"),
-        memory(
+        failing_memory_upgrade("a migration of a memory machine that never ends", &counter_with_migration(ENDLESS_LOOP), "out of fuel"),
+        failing_memory_upgrade("a migration of a memory machine that traps", &counter_with_migration("unreachable"), "unreachable"),
+        failing_memory_upgrade(
             "a migration of a memory machine that takes all memory",
-            &migrating(TAKE_ALL),
+            &counter_with_migration(EXHAUST_MEMORY),
             "out of memory",
         ),
-        memory(
+        failing_memory_upgrade(
             "a migration that reads on behind the end",
-            &migrating(&again_and_again("(call $read (i32.const 1) (i32.const 64))")),
+            &counter_with_migration(&repeat_forever("(call $read (i32.const 1) (i32.const 64))")),
             "out of fuel",
         ),
-        memory(
+        failing_memory_upgrade(
             "a migration that writes to the snapshot it reads",
-            &migrating(&format!("(call $write (i32.const 0) (i32.const 1)) {SAVED}")),
+            &counter_with_migration(&format!("(call $write (i32.const 0) (i32.const 1)) {UNIT_OK}")),
             "only in save",
         ),
-        memory(
+        failing_memory_upgrade(
             "a migration whose state cannot be saved",
-            &migrating(&format!("{read} {SAVED}")).save("unreachable"),
+            &counter_with_migration(&format!("{read} {UNIT_OK}")).save("unreachable"),
             "unreachable",
         ),
-        memory(
+        failing_memory_upgrade(
             "a migration whose state cannot be loaded again",
-            &migrating(&format!("{read} {SAVED}")).load("unreachable"),
+            &counter_with_migration(&format!("{read} {UNIT_OK}")).load("unreachable"),
             "unreachable",
         ),
-        memory(
+        failing_memory_upgrade(
             "a migration whose state has no end",
-            &migrating(&format!("{read} {SAVED}"))
+            &counter_with_migration(&format!("{read} {UNIT_OK}"))
                 .save("(loop $l (call $write (i32.const 0) (i32.const 0)) (br $l)) unreachable"),
             "out of fuel",
         ),
-        memory(
+        failing_memory_upgrade(
             "a new version that refuses the state of the same version",
             &snapshots::counter().load("(call $answer (i32.const 1) (i32.const 0) (i32.const 0))"),
             "refused",
@@ -325,7 +325,7 @@ fn of_memory() -> Vec<Case> {
             &snapshots::counter(),
             vec![
                 command("", replies_number(1)),
-                upgrade(&migrating(&format!("(i64.store (i32.const 64) (i64.const 41)) {SAVED}")), Ok(())),
+                upgrade(&counter_with_migration(&format!("(i64.store (i32.const 64) (i64.const 41)) {UNIT_OK}")), Ok(())),
                 command("", replies_number(42)),
                 Step::Restart,
                 command("", replies_number(43)),
@@ -335,7 +335,7 @@ fn of_memory() -> Vec<Case> {
             "a migration of a memory machine by random numbers",
             &snapshots::counter(),
             vec![
-                upgrade(&migrating(&format!("(i64.store (i32.const 64) (call $random)) {SAVED}")), Ok(())),
+                upgrade(&counter_with_migration(&format!("(i64.store (i32.const 64) (call $random)) {UNIT_OK}")), Ok(())),
                 command("", replies_anything()),
                 Step::Restart,
                 command("", replies_anything()),

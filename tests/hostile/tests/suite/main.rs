@@ -12,14 +12,14 @@ const CASES_MIN: usize = 40;
 fn cases(topic: &str) -> &'static [Case] {
     static CASES: [OnceLock<Vec<Case>>; corpus::TOPICS.len()] =
         [const { OnceLock::new() }; corpus::TOPICS.len()];
-    let place = corpus::TOPICS.iter().position(|one| one.name == topic).expect("the topic is in the corpus");
-    CASES[place].get_or_init(corpus::TOPICS[place].cases)
+    let index = corpus::TOPICS.iter().position(|candidate| candidate.name == topic).expect("the topic is in the corpus");
+    CASES[index].get_or_init(corpus::TOPICS[index].cases)
 }
 
 fn run(topic: &str) {
     let failures: Vec<String> = cases(topic)
         .iter()
-        .filter_map(|case| runner::run(case).err().map(|why| format!("{}: {why}", case.name)))
+        .filter_map(|case| runner::run(case).err().map(|error| format!("{}: {error}", case.name)))
         .collect();
     assert!(failures.is_empty(), "{} cases of {topic} failed:\n{}", failures.len(), failures.join("\n"));
 }
@@ -59,7 +59,7 @@ topics!(
 );
 
 #[test]
-fn the_corpus_is_large_and_every_case_has_a_name_of_its_own() {
+fn corpus_is_large_and_case_names_are_unique() {
     let all: Vec<&Case> = corpus::TOPICS.iter().flat_map(|topic| cases(topic.name)).collect();
     let names: BTreeSet<&str> = all.iter().map(|case| case.name).collect();
     assert_eq!(names.len(), all.len());

@@ -1,6 +1,6 @@
 //! Collects failures, so that cases which share a cluster are all reported.
 
-use quorate_nacos_clients::exchange;
+use quorate_nacos_clients::raw_http_request;
 use std::fmt::Display;
 
 pub(crate) struct Checks {
@@ -25,7 +25,7 @@ impl Checks {
     pub(crate) fn send(&mut self, call: &str, header: &str, body: &[u8], status: u16, expected: &str) {
         let headers = format!("Content-Length: {}\r\n{header}", body.len());
         let response =
-            exchange(self.port, call, headers.trim_end(), body).unwrap_or_else(|error| error.to_string());
+            raw_http_request(self.port, call, headers.trim_end(), body).unwrap_or_else(|error| error.to_string());
         let status = format!("HTTP/1.1 {status} ");
         self.contains(
             &format!("{call} {header}"),
@@ -35,7 +35,7 @@ impl Checks {
     }
 
     /// Each line has a method and a path, the expected status, and a text that the response contains.
-    pub(crate) fn script(&mut self, lines: &str) {
+    pub(crate) fn run_script(&mut self, lines: &str) {
         for line in lines.lines().map(str::trim).filter(|line| !line.is_empty()) {
             let (call, expected) = line.split_once(" -> ").expect("an arrow");
             let (status, text) = expected.split_once(' ').expect("a status and a text");

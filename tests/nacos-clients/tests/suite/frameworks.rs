@@ -1,35 +1,35 @@
 //! Tests of applications that use Nacos through Spring Cloud Alibaba, Dubbo or the Rust client.
 
-use super::programs::{accepts, java, rust};
-use quorate_nacos_clients::{Running, ask};
+use super::programs::{assert_program_passes, java, rust};
+use quorate_nacos_clients::{Deployment, http_request};
 use std::thread;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn programs_with_spring_and_with_dubbo_find_each_other() {
+async fn programs_with_spring_and_dubbo_discover_services() {
     // Install the frameworks before starting the cluster, because installation can be slow.
     let (spring, dubbo) = (java("spring", "clients.Shop"), java("dubbo", "clients.Greeting"));
-    if let (Err(why), _) | (_, Err(why)) = (&spring, &dubbo) {
-        return quorate_skip::say_skipped("the Spring and Dubbo applications", why);
+    if let (Err(reason), _) | (_, Err(reason)) = (&spring, &dubbo) {
+        return quorate_skip::say_skipped("the Spring and Dubbo applications", reason);
     }
-    let running = Running::start(2).await;
+    let deployment = Deployment::start(2).await;
     let publish =
         "/nacos/v1/cs/configs?dataId=shop.properties&group=DEFAULT_GROUP&type=properties&content=price%3D5";
-    assert_eq!(ask(running.port(0), "POST", publish), Ok((200, "true".to_owned())));
+    assert_eq!(http_request(deployment.port(0), "POST", publish), Ok((200, "true".to_owned())));
     // Each application uses its own gateway.
-    let servers = [0, 1].map(|gateway| format!("127.0.0.1:{}", running.port(gateway)));
-    let folder = running.cluster.directory();
+    let servers = [0, 1].map(|gateway| format!("127.0.0.1:{}", deployment.port(gateway)));
+    let directory = deployment.cluster.directory();
     thread::scope(|scope| {
         scope.spawn(|| {
-            accepts("the Spring Cloud Alibaba application", spring, &[&servers[0]], &folder.join("spring"));
+            assert_program_passes("the Spring Cloud Alibaba application", spring, &[&servers[0]], &directory.join("spring"));
         });
-        accepts("the Dubbo application", dubbo, &[&servers[1]], &folder.join("dubbo"));
+        assert_program_passes("the Dubbo application", dubbo, &[&servers[1]], &directory.join("dubbo"));
     });
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn programs_with_the_client_in_rust_are_served() {
+async fn programs_with_rust_client_use_configs_and_services() {
     let program = rust();
-    let running = Running::start(2).await;
-    let servers = format!("127.0.0.1:{},127.0.0.1:{}", running.port(0), running.port(1));
-    accepts("the client in Rust", program, &[&servers], &running.cluster.directory().join("rust"));
+    let deployment = Deployment::start(2).await;
+    let servers = format!("127.0.0.1:{},127.0.0.1:{}", deployment.port(0), deployment.port(1));
+    assert_program_passes("the client in Rust", program, &[&servers], &deployment.cluster.directory().join("rust"));
 }

@@ -1,13 +1,13 @@
 //! Tests of gray (canary) releases and listener summaries, through the Nacos APIs.
 
 use super::checks::Checks;
-use super::programs::{accepts, java};
+use super::programs::{assert_program_passes, java};
 use quorate_client::{Consistency, Outcome};
 use quorate_cluster::wait::{self, WAIT_TIMEOUT};
-use quorate_nacos_clients::{Client, Running};
+use quorate_nacos_clients::{Client, Deployment};
 use serde_json::{Value, json};
 
-const PUBLISH: &str = r#"
+const PUBLISH_SCRIPT: &str = r#"
 POST /v1/cs/configs?dataId=a&group=g&content=stable&type=yaml -> 200 true
 GET /v1/cs/configs?dataId=a&group=g&beta=true -> 200 "data":null
 GET /v1/cs/configs?dataId=a&group=g&tag=blue -> 404 not exist
@@ -28,28 +28,28 @@ GET /v3/admin/cs/config?dataId=a&groupName=g -> 200 stable
 GET /v1/cs/configs?dataId=a&group=g&beta=true -> 200 "betaIps":"127.0.0.1"
 GET /v3/admin/cs/config/beta?dataId=a&groupName=g -> 200 "grayName":"beta"
 "#;
-const STOP: &str = r#"
+const STOP_RELEASE_SCRIPT: &str = r#"
 DELETE /v3/admin/cs/config/beta?dataId=a&groupName=g -> 200 true
 GET /v3/admin/cs/config/beta?dataId=a&groupName=g -> 404 not exist
 DELETE /v2/cs/config?dataId=a&group=g&tag=blue -> 200 true
 GET /v1/cs/configs?dataId=a&group=g -> 200 stable
 "#;
 
-fn http(checks: &mut Checks) {
-    checks.script(PUBLISH);
+fn check_http(checks: &mut Checks) {
+    checks.run_script(PUBLISH_SCRIPT);
     let get = "GET /v1/cs/configs?dataId=a&group=g";
     checks.send(get, "X-Forwarded-For: 127.0.0.9, 127.0.0.1", b"", 200, "stable");
     checks.send(get, "X-Real-IP: 127.0.0.9\r\nVipserver-Tag: blue", b"", 200, "tagged");
-    checks.script(STOP);
-    checks.script("POST /v1/cs/configs?dataId=only&group=g&content=1&tag=blue -> 200 true");
+    checks.run_script(STOP_RELEASE_SCRIPT);
+    checks.run_script("POST /v1/cs/configs?dataId=only&group=g&content=1&tag=blue -> 200 true");
     let poll = "POST /v1/cs/configs/listener?Listening-Configs=only%02g%02%01";
     checks.send(poll, "Long-Pulling-Timeout: 30000\r\nVipserver-Tag: blue", b"", 200, "only%02g%01");
 }
 
 /// Waits until the `current` flags of the clients that listen to `subject`, a config or a service, equal
 /// `expected`.
-async fn assert_reported(running: &Running, subject: &Value, expected: Value) {
-    let cluster = quorate_client::Client::connect(running.cluster.addresses()).await.expect("a client");
+async fn assert_reported(deployment: &Deployment, subject: &Value, expected: Value) {
+    let cluster = quorate_client::Client::connect(deployment.cluster.addresses()).await.expect("a client");
     let reported = wait::until("the clients are reported", WAIT_TIMEOUT, async || {
         let query =
             cluster.query("nacos/config", json!({ "listeners": subject }).to_string(), Consistency::Lease);
@@ -60,41 +60,41 @@ async fn assert_reported(running: &Running, subject: &Value, expected: Value) {
         let current: Value = clients.map(|client| client["current"].clone()).collect();
         if current == expected { Ok(()) } else { Err(reply.to_string()) }
     });
-    reported.await.unwrap_or_else(|error| panic!("{error}\n{}", running.logs()));
+    reported.await.unwrap_or_else(|error| panic!("{error}\n{}", deployment.logs()));
 }
 
-async fn grpc(running: &Running) {
+async fn check_grpc(deployment: &Deployment) {
     let (mut listener, other) =
-        (Client::connect(running.port(0)).await, Client::connect(running.port(1)).await);
+        (Client::connect(deployment.port(0)).await, Client::connect(deployment.port(1)).await);
     let name = json!({ "dataId": "a", "group": "g" });
-    let md5 = listener.ask("ConfigQueryRequest", &name).await["md5"].take();
+    let md5 = listener.request("ConfigQueryRequest", &name).await["md5"].take();
     let listen = json!({ "configListenContexts": [{ "dataId": "a", "group": "g", "md5": md5 }] });
     for client in [&listener, &other] {
-        assert_eq!(client.ask("ConfigBatchListenRequest", &listen).await["changedConfigs"], json!([]));
+        assert_eq!(client.request("ConfigBatchListenRequest", &listen).await["changedConfigs"], json!([]));
     }
     listener.subscribe("db").await;
     let config = json!({ "config": { "data_id": "a", "group": "g" } });
-    assert_reported(running, &config, json!([true, true])).await;
-    assert_reported(running, &json!({ "service": { "name": "db" } }), json!([null])).await;
+    assert_reported(deployment, &config, json!([true, true])).await;
+    assert_reported(deployment, &json!({ "service": { "name": "db" } }), json!([null])).await;
 
     let beta =
         json!({ "dataId": "a", "group": "g", "content": "next", "additionMap": { "betaIps": "127.0.0.1" } });
-    other.ask("ConfigPublishRequest", &beta).await;
-    listener.hears_of("a", "next").await;
-    assert_eq!(listener.ask("ConfigQueryRequest", &name).await["beta"], true);
+    other.request("ConfigPublishRequest", &beta).await;
+    listener.wait_for_config("a", "next").await;
+    assert_eq!(listener.request("ConfigQueryRequest", &name).await["beta"], true);
     drop(other);
-    assert_reported(running, &config, json!([false])).await;
+    assert_reported(deployment, &config, json!([false])).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn gray_releases_reach_only_their_clients() {
+async fn gray_releases_reach_only_targeted_clients() {
     let program = java("java", "Gray");
-    let mut running = Running::start_node().await;
-    running.add_gateways(&[&[], &[]]).await;
-    let mut checks = Checks::new(running.port(0));
-    http(&mut checks);
+    let mut deployment = Deployment::start_node().await;
+    deployment.add_gateways(&[&[], &[]]).await;
+    let mut checks = Checks::new(deployment.port(0));
+    check_http(&mut checks);
     checks.finish();
-    grpc(&running).await;
-    let server = format!("127.0.0.1:{}", running.port(0));
-    accepts("the Java client in a gray release", program, &[&server], &running.cluster.directory().join("java"));
+    check_grpc(&deployment).await;
+    let server = format!("127.0.0.1:{}", deployment.port(0));
+    assert_program_passes("the Java client in a gray release", program, &[&server], &deployment.cluster.directory().join("java"));
 }

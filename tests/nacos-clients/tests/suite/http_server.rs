@@ -2,19 +2,19 @@
 
 use super::checks::Checks;
 use quorate_cluster::wait::{self, WAIT_TIMEOUT};
-use quorate_nacos_clients::{Running, ask, exchange};
+use quorate_nacos_clients::{Deployment, http_request, raw_http_request};
 use std::io::Read;
 use std::net::TcpStream;
 
 const PUBLISH: &str = "POST /v1/cs/configs?dataId=http";
 const READ: &str = "GET /v1/cs/configs?dataId=http";
-const GBK: &str = "Content-Type: Application/X-WWW-Form-Urlencoded; Charset=GBK";
+const GBK_FORM_HEADER: &str = "Content-Type: Application/X-WWW-Form-Urlencoded; Charset=GBK";
 
-pub(crate) fn requests(checks: &mut Checks) {
-    checks.script("HEAD /v1/console/health/readiness -> 200 content-length: 2");
-    checks.script(r#"GET /nacos/actuator/health -> 200 {"status":"UP"}"#);
+pub(crate) fn check_requests(checks: &mut Checks) {
+    checks.run_script("HEAD /v1/console/health/readiness -> 200 content-length: 2");
+    checks.run_script(r#"GET /nacos/actuator/health -> 200 {"status":"UP"}"#);
     for form in ["content=%B6%A9%B5%A5", "content=%E8%AE%A2%E5%8D%95"] {
-        checks.send(PUBLISH, GBK, form.as_bytes(), 200, "true");
+        checks.send(PUBLISH, GBK_FORM_HEADER, form.as_bytes(), 200, "true");
         checks.send(READ, "", b"", 200, "\r\n\r\n订单");
     }
     checks.send(PUBLISH, "", b"content=%B6%A9%B5%A5", 400, "not valid UTF-8");
@@ -25,20 +25,20 @@ pub(crate) fn requests(checks: &mut Checks) {
     checks.send(PUBLISH, "Origin: http://test", b"content=1", 403, "--allow-origin");
     checks.send(PUBLISH, "", &vec![b'a'; 24 * 1024 * 1024], 413, "larger than");
     let response =
-        exchange(checks.port, PUBLISH, "Transfer-Encoding: gzip, chunked", b"9\r\ncontent=1\r\n0\r\n\r\n");
+        raw_http_request(checks.port, PUBLISH, "Transfer-Encoding: gzip, chunked", b"9\r\ncontent=1\r\n0\r\n\r\n");
     checks.contains("Transfer-Encoding", response.expect("a response"), "HTTP/1.1 501");
     checks.send(READ, "", b"", 200, "\r\n\r\n订单");
 }
 
-pub(crate) fn tokens(running: &Running, checks: &mut Checks) {
-    let token = running.make_token("root", &["--role", "admin"]);
+pub(crate) fn check_token_redaction(deployment: &Deployment, checks: &mut Checks) {
+    let token = deployment.create_token("root", &["--role", "admin"]);
     let history = "/v1/cs/history?search=accurate&dataId=http";
     checks.send(PUBLISH, &format!("accessToken: {token}"), b"content=1", 200, "true");
-    checks.script(&format!(r#"GET {history} -> 200 "srcUser":"root""#));
-    checks.script(&format!("{PUBLISH}&content=2&username={token} -> 200 true"));
-    checks.script(&format!("{PUBLISH}&content=2&group={token} -> 400 no token"));
-    let body = |method, path: &str| ask(checks.port, method, path).expect("a response").1;
-    let stderr = |arguments: &[&str]| String::from_utf8_lossy(&running.run(arguments).stderr).into_owned();
+    checks.run_script(&format!(r#"GET {history} -> 200 "srcUser":"root""#));
+    checks.run_script(&format!("{PUBLISH}&content=2&username={token} -> 200 true"));
+    checks.run_script(&format!("{PUBLISH}&content=2&group={token} -> 400 no token"));
+    let body = |method, path: &str| http_request(checks.port, method, path).expect("a response").1;
+    let stderr = |arguments: &[&str]| String::from_utf8_lossy(&deployment.run_nacos_command(arguments).stderr).into_owned();
     let gateway = format!("127.0.0.1:{}", checks.port);
     let outputs = [
         ("history", body("GET", history)),
@@ -46,25 +46,25 @@ pub(crate) fn tokens(running: &Running, checks: &mut Checks) {
         ("login", body("POST", &format!("/v1/auth/login?username={token}&password=root"))),
         ("usage error", stderr(&[&token])),
         ("--token-file", stderr(&["--token-file", &token, "import", &gateway])),
-        ("log", running.logs()),
+        ("log", deployment.logs()),
     ];
     let secret = token.split('_').nth(3).expect("the secret part");
-    for (place, output) in outputs {
-        checks.contains(&format!("token in {place}"), output.contains(secret), "false");
+    for (source, output) in outputs {
+        checks.contains(&format!("token in {source}"), output.contains(secret), "false");
     }
 }
 
-pub(crate) async fn options_and_shutdown(running: &mut Running) {
+pub(crate) async fn check_options_and_shutdown(deployment: &mut Deployment) {
     let draining =
         ["--shutdown-delay", "3600", "--allow-origin", "https://admin.example", "--allow-host", "test"];
-    running.add_gateways(&[&draining, &["--idle-timeout", "2", "--allow-host", "other"]]).await;
-    let mut idle = TcpStream::connect(("127.0.0.1", running.port(2))).expect("a connection");
-    assert_eq!(ask(running.port(2), "GET", "/v1/cs/configs?dataId=http").expect("a response").0, 403);
+    deployment.add_gateways(&[&draining, &["--idle-timeout", "2", "--allow-host", "other"]]).await;
+    let mut idle = TcpStream::connect(("127.0.0.1", deployment.port(2))).expect("a connection");
+    assert_eq!(http_request(deployment.port(2), "GET", "/v1/cs/configs?dataId=http").expect("a response").0, 403);
 
-    let mut checks = Checks::new(running.port(1));
-    running.signal_gateway(1, "TERM");
+    let mut checks = Checks::new(deployment.port(1));
+    deployment.signal_gateway(1, "TERM");
     let unready = wait::until("the gateway is not ready", WAIT_TIMEOUT, async || {
-        match ask(checks.port, "GET", "/actuator/health")? {
+        match http_request(checks.port, "GET", "/actuator/health")? {
             (503, _) => Ok(()),
             (_, body) => Err(body),
         }

@@ -2,7 +2,7 @@
 //! cluster of `parameters`.
 
 use super::checks::Checks;
-use quorate_nacos_clients::Running;
+use quorate_nacos_clients::Deployment;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -18,7 +18,7 @@ enum Case {
     Conflict,
 }
 
-fn services(case: Case, target: &str) -> (u16, Value) {
+fn list_services(case: Case, target: &str) -> (u16, Value) {
     let names = |count: usize| (1..count).map(|_| "idle").chain(["db"]).collect();
     let (count, names): (usize, Vec<&str>) = match case {
         // Stops an importer that would otherwise page forever.
@@ -44,7 +44,7 @@ fn respond(case: Case, target: &str, is_retry: bool) -> (u16, Value) {
         }
         "/cs/configs" if case == Case::Conflict && !is_retry => return (409, Value::Null),
         "/cs/configs" => json!("plaintext"),
-        "/ns/catalog/services" => return services(case, target),
+        "/ns/catalog/services" => return list_services(case, target),
         "/ns/catalog/service" if target.ends_with("idle") => json!({ "clusters": [] }),
         "/ns/catalog/service" if !target.ends_with("gone") => json!({ "clusters": [{ "name": "DEFAULT" }] }),
         "/ns/catalog/instances" => {
@@ -78,17 +78,17 @@ fn serve(case: Case) -> String {
     address
 }
 
-pub(crate) fn imports(running: &Running, checks: &mut Checks) {
-    const COMPLETE: &str = "exit status: 0: imported 1 configurations and 1 persistent instances";
+pub(crate) fn check_imports(deployment: &Deployment, checks: &mut Checks) {
+    const SUCCESS_OUTPUT: &str = "exit status: 0: imported 1 configurations and 1 persistent instances";
     for (case, expected) in [
         (Case::Cipher, "exit status: 1: refused: config g cipher-aes-a"),
         (Case::BadName, "exit status: 1: refused: service g a b"),
-        (Case::FullPage, COMPLETE),
-        (Case::ShiftedPage, COMPLETE),
-        (Case::Vanished, COMPLETE),
-        (Case::Conflict, COMPLETE),
+        (Case::FullPage, SUCCESS_OUTPUT),
+        (Case::ShiftedPage, SUCCESS_OUTPUT),
+        (Case::Vanished, SUCCESS_OUTPUT),
+        (Case::Conflict, SUCCESS_OUTPUT),
     ] {
-        let output = running.run(&["import", &serve(case)]);
+        let output = deployment.run_nacos_command(&["import", &serve(case)]);
         let printed = [output.stdout, output.stderr].concat();
         checks.contains(
             &format!("{case:?}"),
@@ -96,6 +96,6 @@ pub(crate) fn imports(running: &Running, checks: &mut Checks) {
             expected,
         );
     }
-    checks.script("GET /v1/cs/configs?tenant=imported&group=g&dataId=cipher-aes-a -> 404 not exist");
-    checks.script("GET /v1/cs/configs?tenant=imported&group=g&dataId=a -> 200 plaintext");
+    checks.run_script("GET /v1/cs/configs?tenant=imported&group=g&dataId=cipher-aes-a -> 404 not exist");
+    checks.run_script("GET /v1/cs/configs?tenant=imported&group=g&dataId=a -> 200 plaintext");
 }

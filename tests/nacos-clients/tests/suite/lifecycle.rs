@@ -3,7 +3,7 @@
 use super::checks::Checks;
 use lzma_rust2::LzmaReader;
 use quorate_cluster::wait::WAIT_TIMEOUT;
-use quorate_nacos_clients::{Client, Running, ports};
+use quorate_nacos_clients::{Client, Deployment, ports};
 use serde_json::json;
 use std::fs::File;
 use std::io::{self, BufReader};
@@ -12,11 +12,11 @@ use std::process::{Command, Stdio};
 
 const PLUGINS: [&str; 2] = ["naming", "config"];
 
-fn upload_released_plugins(running: &Running) {
+fn upload_released_plugins(deployment: &Deployment) {
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../compatibility/released/68d249b4.tar.lzma");
     let packed = BufReader::new(File::open(archive).expect("the archive"));
     let mut unpacked = LzmaReader::new_mem_limit(packed, u32::MAX, None).expect("LZMA");
-    let directory = running.cluster.directory();
+    let directory = deployment.cluster.directory();
     let mut tar = Command::new("tar")
         .args(["-x", "-C"])
         .arg(directory)
@@ -28,13 +28,13 @@ fn upload_released_plugins(running: &Running) {
     assert!(tar.wait().expect("tar ends").success());
     for name in PLUGINS {
         let file = directory.join(format!("plugins/{name}.wasm"));
-        running.administer(&["plugin", "upload", &format!("nacos/{name}@1"), file.to_str().expect("UTF-8")]);
+        deployment.run_as_admin(&["plugin", "upload", &format!("nacos/{name}@1"), file.to_str().expect("UTF-8")]);
     }
 }
 
-fn create_groups(running: &Running) {
+fn create_groups(deployment: &Deployment) {
     for name in PLUGINS {
-        running.administer(&[
+        deployment.run_as_admin(&[
             "group",
             "create",
             &format!("nacos/{name}"),
@@ -44,8 +44,8 @@ fn create_groups(running: &Running) {
     }
 }
 
-async fn assert_resynchronizes(running: &Running, checks: &mut Checks) {
-    let cluster = quorate_client::Client::connect(running.cluster.addresses()).await.expect("a client");
+async fn assert_resynchronizes(deployment: &Deployment, checks: &mut Checks) {
+    let cluster = quorate_client::Client::connect(deployment.cluster.addresses()).await.expect("a client");
     let publish = async |content: &str| {
         let command = json!({ "publish": { "config": { "group": "g", "data_id": "a" } } });
         cluster.submit("nacos/config", format!("{command}\n{content}")).await.expect("a reply");
@@ -53,24 +53,24 @@ async fn assert_resynchronizes(running: &Running, checks: &mut Checks) {
     let (mut listener, mut subscriber) =
         (Client::connect(checks.port).await, Client::connect(checks.port).await);
     listener
-        .ask(
+        .request(
             "ConfigBatchListenRequest",
             &json!({ "configListenContexts": [{ "dataId": "a", "group": "g" }] }),
         )
         .await;
     publish("before").await;
-    listener.hears_of("a", "before").await;
-    checks.script("POST /v1/ns/instance?serviceName=old&ip=::1&port=1 -> 200 ok");
+    listener.wait_for_config("a", "before").await;
+    checks.run_script("POST /v1/ns/instance?serviceName=old&ip=::1&port=1 -> 200 ok");
     let before = subscriber.subscribe("old").await;
 
     // Suspend the gateway until the new config group has reached the revision of the old one.
-    running.signal_gateway(0, "STOP");
+    deployment.signal_gateway(0, "STOP");
     for name in PLUGINS {
         cluster.delete_group(&format!("nacos/{name}")).await.expect("a deletion");
     }
-    create_groups(running);
+    create_groups(deployment);
     publish("after").await;
-    running.signal_gateway(0, "CONT");
+    deployment.signal_gateway(0, "CONT");
 
     let mut emptied = async || loop {
         let (name, push) = subscriber.next_push().await;
@@ -79,26 +79,26 @@ async fn assert_resynchronizes(running: &Running, checks: &mut Checks) {
         }
     };
     let (notified, emptied) = tokio::join!(
-        tokio::time::timeout(WAIT_TIMEOUT, listener.hears_of("a", "after")),
+        tokio::time::timeout(WAIT_TIMEOUT, listener.wait_for_config("a", "after")),
         tokio::time::timeout(WAIT_TIMEOUT, emptied())
     );
     assert_eq!((notified, emptied), (Ok(()), Ok(true)));
     // The new instance reuses the ID of the old one.
-    checks.script("POST /v1/ns/instance?serviceName=new&ip=::1&port=2 -> 200 ok");
-    checks.script(r#"PUT /v1/ns/instance/beat?serviceName=old&ip=::1&port=1 -> 200 "code":20404"#);
+    checks.run_script("POST /v1/ns/instance?serviceName=new&ip=::1&port=2 -> 200 ok");
+    checks.run_script(r#"PUT /v1/ns/instance/beat?serviceName=old&ip=::1&port=1 -> 200 "code":20404"#);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn groups_of_released_plugins_are_recreated_and_upgraded() {
-    let mut running = Running::start_node().await;
-    upload_released_plugins(&running);
-    create_groups(&running);
-    running.add_gateways(&[&[]]).await;
-    let mut checks = Checks::new(running.port(0));
-    assert_resynchronizes(&running, &mut checks).await;
+    let mut deployment = Deployment::start_node().await;
+    upload_released_plugins(&deployment);
+    create_groups(&deployment);
+    deployment.add_gateways(&[&[]]).await;
+    let mut checks = Checks::new(deployment.port(0));
+    assert_resynchronizes(&deployment, &mut checks).await;
 
     checks
-        .script("POST /v1/ns/instance?serviceName=db&ip=::1&port=1&ephemeral=false&instanceId=own -> 200 ok");
+        .run_script("POST /v1/ns/instance?serviceName=db&ip=::1&port=1&ephemeral=false&instanceId=own -> 200 ok");
     let large =
         format!("POST /v1/ns/instance?serviceName=rpc&ip=::1&port=3&metadata=m={}", "m".repeat(2_000));
     let new_calls = [
@@ -113,15 +113,15 @@ async fn groups_of_released_plugins_are_recreated_and_upgraded() {
         checks.send(call, "", b"", status, "quorate-nacos upgrade");
     }
     for expected in ["upgraded nacos/naming to nacos/naming@3", "nacos/config runs nacos/config@3"] {
-        let output = running.run(&["upgrade"]);
+        let output = deployment.run_nacos_command(&["upgrade"]);
         assert!(output.status.success(), "{output:?}");
         checks.contains("upgrade", String::from_utf8_lossy(&output.stdout), expected);
     }
     for (call, _, expected) in new_calls {
         checks.send(call, "", b"", 200, expected);
     }
-    checks.script("GET /v1/cs/configs?dataId=a&group=g -> 200 after");
+    checks.run_script("GET /v1/cs/configs?dataId=a&group=g -> 200 after");
     checks.send("GET /v1/cs/configs?dataId=a&group=g", "Vipserver-Tag: blue", b"", 200, "tagged");
-    checks.script(r#"GET /v1/ns/instance/list?serviceName=db -> 200 "instanceId":"own""#);
+    checks.run_script(r#"GET /v1/ns/instance/list?serviceName=db -> 200 "instanceId":"own""#);
     checks.finish();
 }

@@ -1,53 +1,53 @@
 //! Tests of the errors that clients receive at a connection limit or a storage quota.
 
 use quorate_cluster::wait::{self, WAIT_TIMEOUT};
-use quorate_nacos_clients::{Client, Running, ask, greet, ports};
+use quorate_nacos_clients::{Client, Deployment, http_request, check_server, ports};
 use serde_json::json;
 use std::net::{TcpListener, TcpStream};
 use tonic::Code;
 
-const READINESS: &str = "/nacos/v1/console/health/readiness";
-const CONFIG: &str = "/nacos/v1/cs/configs?dataId=a&group=g";
+const READINESS_PATH: &str = "/nacos/v1/console/health/readiness";
+const CONFIG_PATH: &str = "/nacos/v1/cs/configs?dataId=a&group=g";
 /// The number of clients that connect after the connection limit is reached.
-const TOO_MANY: usize = 8;
+const EXCESS_CLIENTS: usize = 8;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_is_too_many_is_told_so_until_there_is_a_place() {
-    let mut running = Running::start_nodes().await;
-    running.add_gateways(&[&["--connections-max", "2"]]).await;
-    let port = running.port(0);
-    let served = [Client::connect(port).await, Client::connect(port).await];
-    for _ in 0..TOO_MANY {
-        let refused = greet(port).await.expect_err("the connection limit is reached");
+async fn connections_over_limit_are_refused_until_slot_frees() {
+    let mut deployment = Deployment::start_nodes().await;
+    deployment.add_gateways(&[&["--connections-max", "2"]]).await;
+    let port = deployment.port(0);
+    let connections = [Client::connect(port).await, Client::connect(port).await];
+    for _ in 0..EXCESS_CLIENTS {
+        let refused = check_server(port).await.expect_err("the connection limit is reached");
         assert_eq!(refused.code(), Code::ResourceExhausted, "{refused}");
         assert!(refused.message().contains("limit of 2 connections over gRPC"), "{refused}");
     }
-    let (_, metrics) = ask(port, "GET", "/metrics").expect("a response");
-    let counted = format!("quorate_nacos_connections_refused_total{{protocol=\"grpc\"}} {TOO_MANY}");
-    assert!(metrics.lines().any(|line| line == counted), "{metrics}");
-    let logs = running.logs();
+    let (_, metrics) = http_request(port, "GET", "/metrics").expect("a response");
+    let expected_metric = format!("quorate_nacos_connections_refused_total{{protocol=\"grpc\"}} {EXCESS_CLIENTS}");
+    assert!(metrics.lines().any(|line| line == expected_metric), "{metrics}");
+    let logs = deployment.logs();
     let lines = logs.matches("connections over gRPC").count();
-    assert!((1..TOO_MANY).contains(&lines), "refusals must be logged, but not once per client: {logs}");
-    drop(served);
-    let greeted = wait::until("there is a place", WAIT_TIMEOUT, async || {
-        greet(port).await.map(drop).map_err(|refused| refused.to_string())
+    assert!((1..EXCESS_CLIENTS).contains(&lines), "refusals must be logged, but not once per client: {logs}");
+    drop(connections);
+    let accepted = wait::until("there is a place", WAIT_TIMEOUT, async || {
+        check_server(port).await.map(drop).map_err(|refused| refused.to_string())
     });
-    greeted.await.unwrap_or_else(|error| panic!("{error}"));
+    accepted.await.unwrap_or_else(|error| panic!("{error}"));
 
     let refused = wait::until("the HTTP connection limit is reached", WAIT_TIMEOUT, async || {
         let connect = || TcpStream::connect(("127.0.0.1", port)).map_err(|error| error.to_string());
-        let served = [connect()?, connect()?];
-        match ask(port, "GET", CONFIG)? {
-            (503, why) => Ok((served, why)),
+        let connections = [connect()?, connect()?];
+        match http_request(port, "GET", CONFIG_PATH)? {
+            (503, message) => Ok((connections, message)),
             other => Err(format!("{other:?}")),
         }
     });
-    let (served, why) = refused.await.unwrap_or_else(|error| panic!("{error}"));
-    assert!(why.contains("limit of 2 connections over HTTP"), "{why}");
-    assert_eq!(ask(port, "GET", READINESS), Ok((200, "OK".to_owned())), "the connection limit must not fail the readiness probe");
-    drop(served);
+    let (connections, message) = refused.await.unwrap_or_else(|error| panic!("{error}"));
+    assert!(message.contains("limit of 2 connections over HTTP"), "{message}");
+    assert_eq!(http_request(port, "GET", READINESS_PATH), Ok((200, "OK".to_owned())), "the connection limit must not fail the readiness probe");
+    drop(connections);
     let answered =
-        wait::until("there is a place for HTTP", WAIT_TIMEOUT, async || match ask(port, "GET", CONFIG)? {
+        wait::until("there is a place for HTTP", WAIT_TIMEOUT, async || match http_request(port, "GET", CONFIG_PATH)? {
             (404, _) => Ok(()),
             other => Err(format!("{other:?}")),
         });
@@ -55,48 +55,48 @@ async fn a_client_that_is_too_many_is_told_so_until_there_is_a_place() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_gateway_that_starts_in_a_full_tenant_serves_readers_and_everybody_once_there_is_room() {
-    let mut running = Running::start_nodes().await;
-    running.administer(&["tenant", "create", "nacos"]);
-    running.add_gateways(&[&[]]).await;
-    let port = running.port(0);
-    assert_eq!(ask(port, "POST", &format!("{CONFIG}&content=1")), Ok((200, "true".to_owned())));
+async fn gateway_started_over_quota_refuses_registrations_until_quota_is_raised() {
+    let mut deployment = Deployment::start_nodes().await;
+    deployment.run_as_admin(&["tenant", "create", "nacos"]);
+    deployment.add_gateways(&[&[]]).await;
+    let port = deployment.port(0);
+    assert_eq!(http_request(port, "POST", &format!("{CONFIG_PATH}&content=1")), Ok((200, "true".to_owned())));
     // The gateways' health checks connect to this listener.
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let db = listener.local_addr().expect("an address").port();
     let instance = format!("/nacos/v1/ns/instance?serviceName=db&ip=127.0.0.1&port={db}&ephemeral=false");
-    assert_eq!(ask(port, "POST", &instance), Ok((200, "ok".to_owned())));
-    running.administer(&["tenant", "quota", "nacos", "--stored-bytes", "1"]);
+    assert_eq!(http_request(port, "POST", &instance), Ok((200, "ok".to_owned())));
+    deployment.run_as_admin(&["tenant", "quota", "nacos", "--stored-bytes", "1"]);
     let mut services = 0;
     let full = wait::until("the registry is full", WAIT_TIMEOUT, async || {
         services += 1;
-        match ask(port, "POST", &format!("/nacos/v1/ns/service?serviceName=other-{services}"))? {
+        match http_request(port, "POST", &format!("/nacos/v1/ns/service?serviceName=other-{services}"))? {
             (429, _) => Ok(()),
             other => Err(format!("{other:?}")),
         }
     });
     full.await.unwrap_or_else(|error| panic!("{error}"));
 
-    running.add_gateways(&[&[]]).await;
-    let started = running.port(1);
-    let (_, ready) = ask(started, "GET", READINESS).expect("a response");
-    for said in ["1 for stored_bytes", "an admin has raised the quota"] {
-        assert!(ready.contains(said), "{ready}");
-        assert!(running.logs().contains(said), "{}", running.logs());
+    deployment.add_gateways(&[&[]]).await;
+    let new_port = deployment.port(1);
+    let (_, ready) = http_request(new_port, "GET", READINESS_PATH).expect("a response");
+    for expected in ["1 for stored_bytes", "an admin has raised the quota"] {
+        assert!(ready.contains(expected), "{ready}");
+        assert!(deployment.logs().contains(expected), "{}", deployment.logs());
     }
-    assert_eq!(ask(started, "GET", CONFIG), Ok((200, "1".to_owned())));
-    let mut client = Client::connect(started).await;
+    assert_eq!(http_request(new_port, "GET", CONFIG_PATH), Ok((200, "1".to_owned())));
+    let mut client = Client::connect(new_port).await;
     assert_eq!(ports(&client.subscribe("db").await), [u64::from(db)]);
-    let own = json!({ "ip": "127.0.0.1", "port": 80 });
-    let mut register = json!({ "serviceName": "orders", "type": "registerInstance", "instance": own });
-    let refused = client.ask("InstanceRequest", &register).await;
+    let own_instance = json!({ "ip": "127.0.0.1", "port": 80 });
+    let mut register = json!({ "serviceName": "orders", "type": "registerInstance", "instance": own_instance });
+    let refused = client.request("InstanceRequest", &register).await;
     assert_eq!(refused["errorCode"], json!(503), "{refused}");
-    assert!(refused["message"].as_str().is_some_and(|why| why.contains("1 for stored_bytes")), "{refused}");
+    assert!(refused["message"].as_str().is_some_and(|message| message.contains("1 for stored_bytes")), "{refused}");
     register["type"] = json!("deregisterInstance");
-    let taken_back = client.ask("InstanceRequest", &register).await;
-    assert_eq!(taken_back["resultCode"], json!(200), "{taken_back}");
+    let deregistered = client.request("InstanceRequest", &register).await;
+    assert_eq!(deregistered["resultCode"], json!(200), "{deregistered}");
     // A request that frees storage succeeds, and subscribers are notified.
-    assert_eq!(ask(started, "DELETE", &instance), Ok((200, "ok".to_owned())));
+    assert_eq!(http_request(new_port, "DELETE", &instance), Ok((200, "ok".to_owned())));
     loop {
         let (name, push) = client.next_push().await;
         if name == "NotifySubscriberRequest" && ports(&push["serviceInfo"]).is_empty() {
@@ -104,13 +104,13 @@ async fn a_gateway_that_starts_in_a_full_tenant_serves_readers_and_everybody_onc
         }
     }
 
-    running.administer(&["tenant", "quota", "nacos", "--stored-bytes", "100000000"]);
+    deployment.run_as_admin(&["tenant", "quota", "nacos", "--stored-bytes", "100000000"]);
     register["type"] = json!("registerInstance");
     let registered = wait::until("the registration succeeds", WAIT_TIMEOUT, async || {
-        let answer = client.ask("InstanceRequest", &register).await;
-        if answer["resultCode"] == 200 { Ok(()) } else { Err(answer.to_string()) }
+        let response = client.request("InstanceRequest", &register).await;
+        if response["resultCode"] == 200 { Ok(()) } else { Err(response.to_string()) }
     });
     registered.await.unwrap_or_else(|error| panic!("{error}"));
-    assert_eq!(ask(started, "GET", READINESS), Ok((200, "OK".to_owned())));
-    assert_eq!(Client::connect(port).await.ports_of("orders").await, [80]);
+    assert_eq!(http_request(new_port, "GET", READINESS_PATH), Ok((200, "OK".to_owned())));
+    assert_eq!(Client::connect(port).await.query_ports("orders").await, [80]);
 }

@@ -1,10 +1,10 @@
 //! Tests that every parameter that changes the meaning of a call is either implemented or refused.
 
 use super::{checks::Checks, http_server, importer};
-use quorate_nacos_clients::{Client, Running};
+use quorate_nacos_clients::{Client, Deployment};
 use serde_json::json;
 
-const CONFIGS: &str = r#"
+const CONFIG_SCRIPT: &str = r#"
 POST /v1/cs/configs?dataId=a&group=G&content=live&appName=shop&config_tags=x,y&type=html -> 200 true
 POST /v2/cs/config?dataId=b&group=G&content=other&configTags=z&srcUser=ada&schema=s -> 200 true
 GET /v1/cs/configs?dataId=a&group=G -> 200 content-security-policy: sandbox
@@ -39,7 +39,7 @@ GET /v1/console/namespaces?checkNamespaceIdExist=true&customNamespaceId=none -> 
 "#;
 
 /// Gateways in tests run no health checks for `::1`.
-const SERVICES: &str = r#"
+const SERVICE_SCRIPT: &str = r#"
 POST /v1/ns/instance?serviceName=bad&ip=::1&port=1&weight=abc -> 400 'weight'
 POST /v1/ns/instance?serviceName=bad&ip=::1&port=1&weight=0,5 -> 400 'weight'
 POST /v1/ns/instance?serviceName=bad&ip=::1&port=1&metadata=%7Bbad -> 400 'metadata'
@@ -71,7 +71,7 @@ POST /v1/ns/instance?serviceName=web&ip=::1&port=1&metadata=preserved.heart.beat
 PUT /v1/ns/instance/beat?serviceName=web&ip=::1&port=1 -> 200 "clientBeatInterval":900
 "#;
 
-async fn grpc(checks: &mut Checks) {
+async fn check_grpc(checks: &mut Checks) {
     let client = Client::connect(checks.port).await;
     let tagged = json!({ "dataId": "b", "group": "G", "tag": "x" });
     let listened = ["a/b", "订单.yaml"].map(|name| json!({ "dataId": name, "group": "G" }));
@@ -103,12 +103,12 @@ async fn grpc(checks: &mut Checks) {
         ),
         ("ServiceListRequest", json!({ "selector": r#"{"type":"label"}"# }), r#""errorCode":501"#),
     ] {
-        checks.contains(name, client.ask(name, &request).await, expected);
+        checks.contains(name, client.request(name, &request).await, expected);
     }
 }
 
-async fn large_page(running: &Running, checks: &mut Checks) {
-    let client = quorate_client::Client::connect(running.cluster.addresses()).await.expect("a client");
+async fn check_large_page(deployment: &Deployment, checks: &mut Checks) {
+    let client = quorate_client::Client::connect(deployment.cluster.addresses()).await.expect("a client");
     let mut commands = tokio::task::JoinSet::new();
     for number in 0..=500 {
         let config = json!({ "namespace": "many", "data_id": format!("{number:03}") });
@@ -118,21 +118,21 @@ async fn large_page(running: &Running, checks: &mut Checks) {
         });
     }
     commands.join_all().await;
-    checks.script(r#"GET /v1/cs/configs?search=blur&tenant=many&pageSize=501 -> 200 "dataId":"500""#);
+    checks.run_script(r#"GET /v1/cs/configs?search=blur&tenant=many&pageSize=501 -> 200 "dataId":"500""#);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_input_is_silently_ignored() {
-    let mut running = Running::start_node().await;
-    running.add_gateways(&[&[]]).await;
-    let mut checks = Checks::new(running.port(0));
-    checks.script(CONFIGS);
-    checks.script(SERVICES);
-    grpc(&mut checks).await;
-    large_page(&running, &mut checks).await;
-    importer::imports(&running, &mut checks);
-    http_server::requests(&mut checks);
-    http_server::tokens(&running, &mut checks);
+    let mut deployment = Deployment::start_node().await;
+    deployment.add_gateways(&[&[]]).await;
+    let mut checks = Checks::new(deployment.port(0));
+    checks.run_script(CONFIG_SCRIPT);
+    checks.run_script(SERVICE_SCRIPT);
+    check_grpc(&mut checks).await;
+    check_large_page(&deployment, &mut checks).await;
+    importer::check_imports(&deployment, &mut checks);
+    http_server::check_requests(&mut checks);
+    http_server::check_token_redaction(&deployment, &mut checks);
     checks.finish();
-    http_server::options_and_shutdown(&mut running).await;
+    http_server::check_options_and_shutdown(&mut deployment).await;
 }

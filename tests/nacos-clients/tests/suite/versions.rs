@@ -1,14 +1,14 @@
 //! Tests of the HTTP APIs v2 and v3, which wrap each response in a JSON envelope.
 
 use quorate_cluster::wait::{self, WAIT_TIMEOUT};
-use quorate_nacos_clients::{Running, ask};
+use quorate_nacos_clients::{Deployment, http_request};
 use serde_json::{Value, json};
 use std::net::TcpListener;
 
 /// Sends `call`, a method and a path, and returns the `code` and the `data` of the response.
 fn call(port: u16, call: &str) -> (u64, Value) {
     let (method, path) = call.split_once(' ').expect("a method and a path");
-    let (_, body) = ask(port, method, &format!("/nacos{path}")).expect("a response");
+    let (_, body) = http_request(port, method, &format!("/nacos{path}")).expect("a response");
     let mut body: Value =
         serde_json::from_str(&body).unwrap_or_else(|error| panic!("{call}: {error}: {body}"));
     (body["code"].as_u64().expect("a code"), body["data"].take())
@@ -16,10 +16,10 @@ fn call(port: u16, call: &str) -> (u64, Value) {
 
 /// Asserts that each call succeeds with the expected data. For an object, only the expected fields are
 /// compared.
-fn answers(port: u16, calls: &[(&str, Value)]) {
-    for (asked, expected) in calls {
-        let (code, data) = call(port, asked);
-        let seen = match expected {
+fn assert_responses(port: u16, calls: &[(&str, Value)]) {
+    for (request, expected) in calls {
+        let (code, data) = call(port, request);
+        let actual = match expected {
             Value::Object(fields) => fields
                 .keys()
                 .map(|name| (name.clone(), data[name].clone()))
@@ -27,15 +27,15 @@ fn answers(port: u16, calls: &[(&str, Value)]) {
                 .into(),
             _ => data.clone(),
         };
-        assert_eq!((code, &seen), (0, expected), "{asked}: {data}");
+        assert_eq!((code, &actual), (0, expected), "{request}: {data}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn configurations_and_namespaces_are_served_in_versions_2_and_3() {
-    let running = Running::start(1).await;
-    let port = running.port(0);
-    answers(
+async fn v2_and_v3_serve_configs_and_namespaces() {
+    let deployment = Deployment::start(1).await;
+    let port = deployment.port(0);
+    assert_responses(
         port,
         &[
             ("POST /v2/console/namespace?namespaceId=dev&namespaceName=Development", json!(true)),
@@ -73,19 +73,19 @@ async fn configurations_and_namespaces_are_served_in_versions_2_and_3() {
     assert_eq!(call(port, "GET /v3/client/cs/config?dataId=a&groupName=g&namespaceId=dev").0, 20_004);
     assert_eq!(call(port, "GET /v2/console/namespace?namespaceId=test").0, 22_001);
     let (_, listed) = call(port, "GET /v3/admin/core/namespace/list");
-    let ids: Vec<&Value> = listed.as_array().expect("a list").iter().map(|one| &one["namespace"]).collect();
+    let ids: Vec<&Value> = listed.as_array().expect("a list").iter().map(|entry| &entry["namespace"]).collect();
     assert_eq!(ids, ["public", "dev"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn services_and_instances_are_served_in_versions_2_and_3() {
-    let running = Running::start(1).await;
-    let port = running.port(0);
+async fn v2_and_v3_serve_services_and_instances() {
+    let deployment = Deployment::start(1).await;
+    let port = deployment.port(0);
     // The gateway's health checks connect to this listener.
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let db =
         format!("serviceName=db&ip=127.0.0.1&port={}", listener.local_addr().expect("an address").port());
-    answers(
+    assert_responses(
         port,
         &[
             ("POST /v2/ns/service?serviceName=db&protectThreshold=0.5", json!("ok")),
@@ -111,7 +111,7 @@ async fn services_and_instances_are_served_in_versions_2_and_3() {
     );
     // The gateway runs no health check for this address, so only the API sets its health.
     let cache = "serviceName=cache&ip=::1&port=80";
-    answers(
+    assert_responses(
         port,
         &[
             (format!("POST /v2/ns/instance?{cache}&ephemeral=false").as_str(), json!("ok")),
@@ -126,11 +126,11 @@ async fn services_and_instances_are_served_in_versions_2_and_3() {
     // Heartbeats keep the ephemeral instance registered.
     let beat = "POST /v3/client/ns/instance?serviceName=web&ip=127.0.0.8&port=80&heartBeat=true";
     assert_eq!(call(port, beat).0, 0);
-    answers(port, &[("DELETE /v3/client/ns/instance?serviceName=web&ip=127.0.0.8&port=80", json!("ok"))]);
-    let gone = wait::until("the instance has gone", WAIT_TIMEOUT, async || {
+    assert_responses(port, &[("DELETE /v3/client/ns/instance?serviceName=web&ip=127.0.0.8&port=80", json!("ok"))]);
+    let removed = wait::until("the instance has gone", WAIT_TIMEOUT, async || {
         let (_, hosts) = call(port, "GET /v3/client/ns/instance/list?serviceName=web");
         if hosts == json!([]) { Ok(()) } else { Err(hosts.to_string()) }
     });
-    gone.await.unwrap_or_else(|error| panic!("{error}"));
+    removed.await.unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(call(port, "GET /v2/ns/service?serviceName=none").0, 21_008);
 }

@@ -13,11 +13,11 @@ use std::{env, process};
 /// The start of the gateways' HTTP port range, which overlaps neither the ports of test clusters nor the
 /// ephemeral ports. The gRPC ports follow this range.
 const FIRST_PORT: u16 = 28_000;
-const PORTS: u16 = 1_000;
+const PORT_COUNT: u16 = 1_000;
 
 /// A local cluster with Nacos gateways, each in its own process.
 #[derive(Debug)]
-pub struct Running {
+pub struct Deployment {
     // Declared before `cluster`, so that the gateways are dropped first.
     gateways: Vec<Gateway>,
     /// The Quorate cluster behind the gateways.
@@ -40,7 +40,7 @@ pub(crate) fn binary() -> PathBuf {
 }
 
 /// Returns the path of `quorate-nacos`, which is in the same directory as `quorate`.
-fn program() -> PathBuf {
+fn gateway_binary() -> PathBuf {
     binary().with_file_name("quorate-nacos")
 }
 
@@ -48,9 +48,9 @@ fn program() -> PathBuf {
 /// concurrent tests, even while the gateway is down.
 fn claim_port() -> (u16, UdpSocket) {
     static NEXT: AtomicU16 = AtomicU16::new(0);
-    let begin = u16::try_from(process::id() * 7 % u32::from(PORTS)).expect("the offset fits in a u16");
+    let offset = u16::try_from(process::id() * 7 % u32::from(PORT_COUNT)).expect("the offset fits in a u16");
     loop {
-        let port = FIRST_PORT + (begin + NEXT.fetch_add(1, Ordering::Relaxed)) % PORTS;
+        let port = FIRST_PORT + (offset + NEXT.fetch_add(1, Ordering::Relaxed)) % PORT_COUNT;
         let is_free = |port| TcpListener::bind(("127.0.0.1", port)).is_ok();
         if let Ok(claim) = UdpSocket::bind(("127.0.0.1", port))
             && is_free(port)
@@ -61,15 +61,15 @@ fn claim_port() -> (u16, UdpSocket) {
     }
 }
 
-impl Running {
+impl Deployment {
     /// Starts three nodes and the given number of gateways.
     ///
     /// # Panics
     /// If they do not become ready.
     pub async fn start(gateways: usize) -> Self {
-        let mut running = Self::start_nodes().await;
-        running.add_gateways(&vec![&[][..]; gateways]).await;
-        running
+        let mut deployment = Self::start_nodes().await;
+        deployment.add_gateways(&vec![&[][..]; gateways]).await;
+        deployment
     }
 
     /// Starts three nodes without a gateway.
@@ -100,9 +100,9 @@ impl Running {
     ///
     /// # Panics
     /// If they do not become ready.
-    pub async fn add_gateways(&mut self, all: &[&[&str]]) {
+    pub async fn add_gateways(&mut self, extra_arguments: &[&[&str]]) {
         let first = self.gateways.len();
-        for arguments in all {
+        for arguments in extra_arguments {
             let (port, claim) = claim_port();
             let log = self.cluster.directory().join(format!("gateway-{port}.log"));
             let arguments: Vec<String> = arguments.iter().map(|&argument| argument.to_owned()).collect();
@@ -110,13 +110,13 @@ impl Running {
             self.gateways.push(Gateway { process, port, _claim: claim, log, arguments });
         }
         for gateway in &self.gateways[first..] {
-            self.is_ready(gateway.port).await;
+            self.wait_until_ready(gateway.port).await;
         }
     }
 
     fn start_gateway(&self, port: u16, log: &Path, arguments: &[String]) -> Child {
         let file = File::options().create(true).append(true).open(log).expect("a log");
-        Command::new(program())
+        Command::new(gateway_binary())
             .args(["--stop-with-input", "--check-network", "127.0.0.0/8"])
             .args(["--server", &self.cluster.addresses().join(",")])
             .args(["--listen", &format!("127.0.0.1:{port}")])
@@ -127,9 +127,9 @@ impl Running {
             .expect("the gateway starts")
     }
 
-    async fn is_ready(&self, port: u16) {
+    async fn wait_until_ready(&self, port: u16) {
         let ready = wait::until("the gateway is ready", WAIT_TIMEOUT, async || {
-            let (status, body) = ask(port, "GET", "/nacos/v1/console/health/readiness")?;
+            let (status, body) = http_request(port, "GET", "/nacos/v1/console/health/readiness")?;
             if status == 200 { Ok(()) } else { Err(body) }
         });
         ready.await.unwrap_or_else(|error| panic!("{error}\n{}", self.logs()));
@@ -144,7 +144,7 @@ impl Running {
         let Gateway { port, log, arguments, .. } = &self.gateways[gateway];
         let (port, process) = (*port, self.start_gateway(*port, log, arguments));
         self.gateways[gateway].process = process;
-        self.is_ready(port).await;
+        self.wait_until_ready(port).await;
     }
 
     /// Returns the concatenated logs of all gateways.
@@ -165,7 +165,7 @@ impl Running {
     /// If the import fails.
     #[must_use]
     pub fn import(&self, tenant: &str, from: &str) -> String {
-        let output = self.run(&["--tenant", tenant, "import", from]);
+        let output = self.run_nacos_command(&["--tenant", tenant, "import", from]);
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
@@ -175,9 +175,9 @@ impl Running {
     /// # Panics
     /// If it cannot be started.
     #[must_use]
-    pub fn run(&self, arguments: &[&str]) -> Output {
+    pub fn run_nacos_command(&self, arguments: &[&str]) -> Output {
         let servers = self.cluster.addresses().join(",");
-        Command::new(program())
+        Command::new(gateway_binary())
             .args(["--server", &servers])
             .args(arguments)
             .output()
@@ -228,10 +228,10 @@ impl Drop for Gateway {
 ///
 /// # Errors
 /// If the connection fails or the response is malformed.
-pub fn ask(port: u16, method: &str, path: &str) -> Result<(u16, String), String> {
-    let answer = exchange(port, &format!("{method} {path}"), "Content-Length: 0", b"")
+pub fn http_request(port: u16, method: &str, path: &str) -> Result<(u16, String), String> {
+    let response = raw_http_request(port, &format!("{method} {path}"), "Content-Length: 0", b"")
         .map_err(|error| error.to_string())?;
-    let (head, body) = answer.split_once("\r\n\r\n").ok_or("the response has incomplete headers")?;
+    let (head, body) = response.split_once("\r\n\r\n").ok_or("the response has incomplete headers")?;
     let status = head.split(' ').nth(1).and_then(|status| status.parse().ok());
     Ok((status.ok_or("the response has no status")?, body.to_owned()))
 }
@@ -240,7 +240,7 @@ pub fn ask(port: u16, method: &str, path: &str) -> Result<(u16, String), String>
 ///
 /// # Errors
 /// If the connection fails.
-pub fn exchange(port: u16, call: &str, headers: &str, body: &[u8]) -> std::io::Result<String> {
+pub fn raw_http_request(port: u16, call: &str, headers: &str, body: &[u8]) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", port))?;
     stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
     write!(stream, "{call} HTTP/1.1\r\nHost: test\r\nConnection: close\r\n{headers}\r\n\r\n")?;

@@ -10,10 +10,10 @@ use std::sync::{Arc, OnceLock};
 /// The number of entries that each neighbor applies while the hostile plugin runs.
 const ENTRIES: u8 = 12;
 /// The number of commands in each entry.
-const COMMANDS: u8 = 3;
+const COMMANDS_PER_ENTRY: u8 = 3;
 
 /// Returns a store machine that stores each command with itself as the key.
-fn keeper() -> Guest {
+fn echo_store() -> Guest {
     Guest::store()
         .apply(
             "(call $put (local.get $ptr) (local.get $len) (local.get $ptr) (local.get $len))
@@ -40,10 +40,10 @@ fn counter() -> Guest {
         )
 }
 
-fn compiled(engine: &Engine) -> &'static [Arc<CompiledPlugin>; 2] {
+fn compiled_plugins(engine: &Engine) -> &'static [Arc<CompiledPlugin>; 2] {
     static PLUGINS: OnceLock<[Arc<CompiledPlugin>; 2]> = OnceLock::new();
     PLUGINS.get_or_init(|| {
-        [keeper(), counter()].map(|guest| engine.compile(&guest.bytes()).expect("a healthy plugin compiles"))
+        [echo_store(), counter()].map(|guest| engine.compile(&guest.bytes()).expect("a healthy plugin compiles"))
     })
 }
 
@@ -57,30 +57,30 @@ fn reply(outcome: &Outcome) -> Result<&Bytes, String> {
 /// Runs two healthy plugins, and checks every reply and the final state.
 pub(crate) fn run(engine: &Engine) -> Result<(), String> {
     let limits = GroupLimits::default();
-    let [keeper, counter] = compiled(engine);
-    let mut keeper = Group::open(101, keeper.clone(), keeper.digest(), &limits)?;
+    let [store, counter] = compiled_plugins(engine);
+    let mut store = Group::open(101, store.clone(), store.digest(), &limits)?;
     let mut counter = Group::open(102, counter.clone(), counter.digest(), &limits)?;
     let mut sent = Vec::new();
     for round in 0..ENTRIES {
-        let commands: Vec<Bytes> = (0..COMMANDS).map(|place| Bytes::from(vec![round, place])).collect();
+        let commands: Vec<Bytes> = (0..COMMANDS_PER_ENTRY).map(|ordinal| Bytes::from(vec![round, ordinal])).collect();
         sent.extend(commands.clone());
-        for (call, command) in keeper.commands(commands.clone())?.commands.iter().zip(&commands) {
-            expect(reply(&call.outcome)?, command)?;
+        for (call, command) in store.apply_commands(commands.clone())?.commands.iter().zip(&commands) {
+            check_reply(reply(&call.outcome)?, command)?;
         }
-        expect(reply(&keeper.query(&commands[0])?.outcome)?, &commands[0])?;
-        counter.commands(commands)?;
+        check_reply(reply(&store.query(&commands[0])?.outcome)?, &commands[0])?;
+        counter.apply_commands(commands)?;
         let count = u64::try_from(sent.len()).map_err(|error| error.to_string())?;
-        expect(reply(&counter.query(&Bytes::new())?.outcome)?, &count.to_le_bytes())?;
+        check_reply(reply(&counter.query(&Bytes::new())?.outcome)?, &count.to_le_bytes())?;
         if round == ENTRIES / 2 {
             counter.checkpoint()?;
             counter.restart()?;
         }
     }
-    let kept: Vec<Bytes> = keeper.pairs().into_keys().collect();
-    if kept == sent { Ok(()) } else { Err(format!("the neighbour holds {kept:?}")) }
+    let stored_keys: Vec<Bytes> = store.pairs().into_keys().collect();
+    if stored_keys == sent { Ok(()) } else { Err(format!("the neighbour holds {stored_keys:?}")) }
 }
 
-fn expect(found: &[u8], expected: &[u8]) -> Result<(), String> {
+fn check_reply(found: &[u8], expected: &[u8]) -> Result<(), String> {
     if found == expected {
         Ok(())
     } else {
