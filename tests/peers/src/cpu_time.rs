@@ -19,7 +19,7 @@ pub(crate) fn read(process: u32) -> Result<Threads> {
 }
 
 /// Returns the [kind](thread_kind) of each thread, and the CPU nanoseconds that it used between two readings.
-pub(crate) fn spent<'a>(
+pub(crate) fn used_between<'a>(
     before: &Threads,
     after: &'a Threads,
 ) -> impl Iterator<Item = (&'a str, u64)> + Clone {

@@ -7,13 +7,13 @@ use std::{fmt, str::FromStr};
 
 /// Prints a line of the report.
 #[expect(clippy::print_stdout, reason = "the report is what this program is for")]
-pub(crate) fn line(text: &str) {
+pub(crate) fn print_line(text: &str) {
     println!("{text}");
 }
 
 /// Prints a progress message to standard error.
 #[expect(clippy::print_stderr, reason = "this program speaks to the person who started it")]
-pub(crate) fn say(text: &str) {
+pub(crate) fn print_progress(text: &str) {
     eprintln!("peers: {text}");
 }
 
@@ -29,7 +29,7 @@ pub(crate) struct Figures {
 
 impl Figures {
     /// Corrects the throughput reported by a generator that was suspended half of the time.
-    pub(crate) fn of_half_the_time(self) -> Self {
+    pub(crate) fn corrected_for_suspension(self) -> Self {
         Self { per_second: 2 * self.per_second, ..self }
     }
 }
@@ -60,31 +60,31 @@ pub(crate) fn median(figures: impl IntoIterator<Item = f64>) -> Option<f64> {
 }
 
 /// Formats a figure with thousands separators, or with three significant digits and at most two decimals.
-pub(crate) fn number(figure: f64) -> String {
+pub(crate) fn format_number(figure: f64) -> String {
     let decimals = usize::from(figure < 100.0) + usize::from(figure < 10.0);
     let mut text = format!("{figure:.decimals$}");
     if decimals == 0 {
-        (1..text.len()).rev().skip(2).step_by(3).for_each(|place| text.insert(place, ','));
+        (1..text.len()).rev().skip(2).step_by(3).for_each(|index| text.insert(index, ','));
     }
     text
 }
 
 /// Formats the median, followed by the range if there are several figures.
-pub(crate) fn spread(figures: impl IntoIterator<Item = f64>) -> String {
+pub(crate) fn format_summary(figures: impl IntoIterator<Item = f64>) -> String {
     let mut sorted = Vec::from_iter(figures);
     sorted.sort_by(f64::total_cmp);
-    let Some(median) = median(sorted.iter().copied()).map(number) else { return "-".to_owned() };
+    let Some(median) = median(sorted.iter().copied()).map(format_number) else { return "-".to_owned() };
     match sorted[..] {
-        [least, .., most] => format!("{median} ({} to {})", number(least), number(most)),
+        [min, .., max] => format!("{median} ({} to {})", format_number(min), format_number(max)),
         _ => median,
     }
 }
 
 /// Creates a Markdown table whose first `text_columns` columns are left-aligned.
-pub(crate) fn table(titles: Vec<&str>, names: usize) -> Table {
+pub(crate) fn table(titles: Vec<&str>, text_columns: usize) -> Table {
     let mut table = Table::new();
     table.load_style(ASCII_MARKDOWN).set_content_arrangement(ContentArrangement::Disabled).set_header(titles);
-    table.column_iter_mut().skip(names).for_each(|column| column.set_cell_alignment(CellAlignment::Right));
+    table.column_iter_mut().skip(text_columns).for_each(|column| column.set_cell_alignment(CellAlignment::Right));
     table
 }
 
@@ -93,19 +93,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_are_read_as_they_are_written() {
+    fn figures_round_trip_through_text() {
         let figures = Figures { per_second: 1, p50_us: 2, p99_us: 3, failed: 4 };
         assert_eq!(figures.to_string().parse::<Figures>().expect("figures"), figures);
-        for wrong in ["", "1 2 3", "1 2 3 4 5", "1 2 3 many"] {
-            assert!(wrong.parse::<Figures>().is_err(), "{wrong:?}");
+        for invalid in ["", "1 2 3", "1 2 3 4 5", "1 2 3 many"] {
+            assert!(invalid.parse::<Figures>().is_err(), "{invalid:?}");
         }
     }
 
     #[test]
-    fn the_middle_round_counts_and_the_others_are_shown() {
-        assert_eq!(spread([30.0, 1.0, 2.5]), "2.50 (1.00 to 30.0)");
-        assert_eq!(spread([1_234_567.0, 101.0]), "617,334 (101 to 1,234,567)");
-        assert_eq!(spread([3_000.0]), "3,000");
-        assert_eq!(spread([]), "-");
+    fn summary_shows_median_and_range() {
+        assert_eq!(format_summary([30.0, 1.0, 2.5]), "2.50 (1.00 to 30.0)");
+        assert_eq!(format_summary([1_234_567.0, 101.0]), "617,334 (101 to 1,234,567)");
+        assert_eq!(format_summary([3_000.0]), "3,000");
+        assert_eq!(format_summary([]), "-");
     }
 }

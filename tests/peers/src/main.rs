@@ -42,12 +42,12 @@ async fn main() -> anyhow::Result<()> {
         // cannot be canceled.
         return run(&command).await;
     }
-    let mut ends =
+    let mut signals =
         [signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?, signal(SignalKind::hangup())?];
     tokio::select! {
-        ended = run(&command) => ended,
+        result = run(&command) => result,
         // Dropping the future kills the nodes, including suspended ones, and deletes their directories.
-        _ = select_all(ends.iter_mut().map(|end| Box::pin(end.recv()))) => anyhow::bail!("interrupted"),
+        _ = select_all(signals.iter_mut().map(|listener| Box::pin(listener.recv()))) => anyhow::bail!("interrupted"),
     }
 }
 

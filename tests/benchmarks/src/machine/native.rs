@@ -14,7 +14,7 @@ use std::{
     io::{BufReader, BufWriter, Read, Write},
     sync::Arc,
 };
-use tally::{Cells, Tally};
+use tally::{KeyValueStore, Tally};
 
 /// Returns the native plugin of this kind.
 pub(super) fn plugin(kind: MachineKind) -> Arc<dyn Plugin> {
@@ -90,7 +90,7 @@ struct NativeStore;
 /// Adapts the overlay to the `Cells` interface. Panics on a store fault, which these benchmarks never cause.
 struct OverlayCells(RefCell<Overlay>);
 
-impl Cells for OverlayCells {
+impl KeyValueStore for OverlayCells {
     fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
         self.0.borrow().get(key).expect("no host fault").map(Vec::from)
     }
@@ -104,7 +104,7 @@ impl Cells for OverlayCells {
 impl Instance for NativeStore {
     fn apply(&mut self, _: Position, command: &Bytes, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         let mut cells = OverlayCells(RefCell::new(store));
-        let reply = tally::exchange(&mut cells, command);
+        let reply = tally::replace_value(&mut cells, command);
         Ok((reply_call(reply), cells.0.into_inner()))
     }
 

@@ -1,15 +1,15 @@
 //! `cargo xtask bench peers`: selects the scenarios and their peers, runs them, and reports the results.
 
 mod rounds;
-mod turns;
+mod time_slices;
 mod warm_up;
 
 use crate::{
-    figures::say,
+    figures::print_progress,
     load::Load,
     results::{self, CpuTicks, Results},
     scenario::{self, Bulk, LOAD, Plan, THREADS, selects},
-    systems::{Shape, System},
+    systems::{BenchConfig, System},
 };
 use anyhow::{Result, ensure};
 use clap::{ArgGroup, Args, builder::PossibleValuesParser, value_parser};
@@ -53,7 +53,7 @@ pub(crate) struct Arguments {
     #[arg(long, conflicts_with_all = ["systems", "scenarios", "loads", "baselines", "settings"])]
     publish: bool,
     #[command(flatten)]
-    shape: Shape,
+    shape: BenchConfig,
     #[command(flatten)]
     bulk: Bulk,
 }
@@ -80,11 +80,11 @@ impl Contender<'_> {
         }
     }
 
-    fn shape(self, shape: &Shape) -> Shape {
+    fn config(self, config: &BenchConfig) -> BenchConfig {
         match self {
-            Self::System(_) => shape.clone(),
+            Self::System(_) => config.clone(),
             Self::Baseline(binary) => {
-                Shape { binary: Some(Path::new(".").join(binary)), settings: Vec::new(), ..shape.clone() }
+                BenchConfig { binary: Some(Path::new(".").join(binary)), settings: Vec::new(), ..config.clone() }
             }
         }
     }
@@ -92,19 +92,19 @@ impl Contender<'_> {
 
 /// Runs and reports all selected measurements, even if some fail. Returns an error at the end if any did.
 pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
-    arguments.check()?;
-    let (mut results, begun) = (Results::new(arguments.rounds, arguments.seconds)?, CpuTicks::read()?);
+    arguments.validate()?;
+    let (mut results, initial_ticks) = (Results::new(arguments.rounds, arguments.seconds)?, CpuTicks::read()?);
     results.versions.insert(System::Quorate.title().to_owned(), System::Quorate.build()?);
     for plans in arguments.plans().chunk_by(Plan::shares_cluster_with) {
         for other in arguments.contenders(&plans[0]) {
             let name = format!("{} against {}", plans[0].name, other.title());
-            say(&format!("starting {name}"));
+            print_progress(&format!("starting {name}"));
             let outcome = compare(arguments, plans, other, &mut results).await;
-            results.note(name, outcome);
+            results.ok_or_record(name, outcome);
         }
     }
     measure_alone(arguments, &mut results).await;
-    results.cpu_steal_percent = CpuTicks::read()?.steal_percent_since(&begun);
+    results.cpu_steal_percent = CpuTicks::read()?.steal_percent_since(&initial_ticks);
     results::report(&results, arguments.publish && results.failures.is_empty())?;
     ensure!(results.failures.is_empty(), "could not measure {}", results.failures.join(", "));
     Ok(())
@@ -127,14 +127,14 @@ async fn compare(
 async fn measure_alone(arguments: &Arguments, results: &mut Results) {
     let quorate = Contender::System(System::Quorate);
     for contender in [quorate].into_iter().chain(arguments.baselines()) {
-        let (title, shape) = (contender.title(), contender.shape(&arguments.shape));
+        let (title, config) = (contender.title(), contender.config(&arguments.shape));
         if arguments.runs_alone(THREADS) {
             let seconds = arguments.rounds.saturating_mul(arguments.seconds);
             results
-                .note(format!("{THREADS} of {title}"), scenario::threads::run(&title, &shape, seconds).await);
+                .ok_or_record(format!("{THREADS} of {title}"), scenario::threads::run(&title, &config, seconds).await);
         }
         if arguments.runs_alone(LOAD) {
-            let usage = results.note(format!("{LOAD} of {title}"), arguments.bulk.run(&title, &shape).await);
+            let usage = results.ok_or_record(format!("{LOAD} of {title}"), arguments.bulk.run(&title, &config).await);
             if contender == quorate {
                 results.disk = usage;
             }
@@ -143,7 +143,7 @@ async fn measure_alone(arguments: &Arguments, results: &mut Results) {
 }
 
 impl Arguments {
-    fn check(&self) -> Result<()> {
+    fn validate(&self) -> Result<()> {
         ensure!(
             self.bulk == Bulk::default() || self.runs_alone(LOAD),
             "--megabytes, --replicas and --key-order require --scenario load"
@@ -174,9 +174,9 @@ impl Arguments {
             let mut plans = Plan::selected(&self.scenarios, &self.shape);
             // A scenario that disables a feature on only one side would look like a regression against a
             // baseline.
-            let is_named = |plan: &Plan| self.names(&plan.name) || self.names(plan.section.name());
+            let is_named = |plan: &Plan| self.names_scenario(&plan.name) || self.names_scenario(plan.section.name());
             plans.retain(|plan| {
-                self.baselines.is_empty() || plan.shape.setup.setting.is_none() || is_named(plan)
+                self.baselines.is_empty() || plan.config.setup.setting.is_none() || is_named(plan)
             });
             return plans;
         }
@@ -185,11 +185,11 @@ impl Arguments {
 
     /// Whether a scenario without a peer is selected. With named systems, `all` does not include it.
     fn runs_alone(&self, name: &str) -> bool {
-        self.names(name)
+        self.names_scenario(name)
             || (self.loads.is_empty() && self.systems.is_empty() && selects(&self.scenarios, name))
     }
 
-    fn names(&self, scenario: &str) -> bool {
+    fn names_scenario(&self, scenario: &str) -> bool {
         self.scenarios.iter().any(|named| named == scenario)
     }
 
@@ -218,25 +218,25 @@ mod tests {
     use super::*;
     use clap::{Command, FromArgMatches};
 
-    fn parse(words: &str) -> Result<Arguments> {
+    fn parse(command_line: &str) -> Result<Arguments> {
         let command = Arguments::augment_args(Command::new("compare").no_binary_name(true));
         let arguments =
-            Arguments::from_arg_matches(&command.try_get_matches_from(words.split_whitespace())?)?;
-        arguments.check().map(|()| arguments)
+            Arguments::from_arg_matches(&command.try_get_matches_from(command_line.split_whitespace())?)?;
+        arguments.validate().map(|()| arguments)
     }
 
-    fn comparisons(words: &str) -> Vec<String> {
-        let arguments = parse(words).expect(words);
-        let of_plan = |plan: Plan| {
+    fn comparisons(command_line: &str) -> Vec<String> {
+        let arguments = parse(command_line).expect(command_line);
+        let plan_comparisons = |plan: Plan| {
             let others = arguments.contenders(&plan).into_iter();
             others.map(move |other| format!("{} {}", plan.name, other.title()))
         };
         let alone = [THREADS, LOAD].into_iter().filter(|name| arguments.runs_alone(name));
-        arguments.plans().into_iter().flat_map(of_plan).chain(alone.map(str::to_owned)).collect()
+        arguments.plans().into_iter().flat_map(plan_comparisons).chain(alone.map(str::to_owned)).collect()
     }
 
     #[test]
-    fn scenarios_sections_and_systems_select_the_comparisons() {
+    fn arguments_select_expected_comparisons() {
         assert_eq!(
             comparisons("--scenario go,load,distant"),
             ["wan-50 etcd", "wan-1000 etcd", "go Restate", "load"]
@@ -251,7 +251,7 @@ mod tests {
 
     #[test]
     fn options_that_would_be_ignored_are_refused() {
-        for words in [
+        for command_line in [
             "--scenario unary --groups 2",
             "--connections 2",
             "--scenario unary --load put:callers:1",
@@ -263,10 +263,10 @@ mod tests {
             "dragonboat --load mixed-50:callers:1",
             "restate --load put:callers:1",
         ] {
-            assert!(parse(words).is_err(), "{words}");
+            assert!(parse(command_line).is_err(), "{command_line}");
         }
-        for words in ["--replicas 1", "etcd --load mixed-50:poisson:1 --groups 2"] {
-            parse(words).expect(words);
+        for command_line in ["--replicas 1", "etcd --load mixed-50:poisson:1 --groups 2"] {
+            parse(command_line).expect(command_line);
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Measures two running clusters: throughput in short alternating time slices, and latency one cluster at a
 //! time.
 
-use super::{Arguments, Contender, turns::in_turns, warm_up};
+use super::{Arguments, Contender, time_slices::alternate_during, warm_up};
 use crate::{
-    figures::{Figures, say},
-    load::{Arrival, Timed},
+    figures::{Figures, print_progress},
+    load::{Arrival, TimedLoad},
     results::{Comparison, Round},
     scenario::Plan,
-    systems::{Generator, Started, System},
+    systems::{Generator, RunningSystem, System},
 };
 use anyhow::{Context, Result, ensure};
 use std::mem;
@@ -26,27 +26,27 @@ pub(super) async fn compare(
     comparisons: &mut Vec<Comparison>,
 ) -> Result<()> {
     // Start the clusters sequentially, because building a plugin blocks this thread.
-    let ours = System::Quorate.start(&plans[0].measured_shape()).await.context("cannot start Quorate")?;
-    let theirs = other.system().start(&other.shape(&plans[0].shape)).await;
+    let ours = System::Quorate.start(&plans[0].measured_config()).await.context("cannot start Quorate")?;
+    let theirs = other.system().start(&other.config(&plans[0].config)).await;
     let clusters = [ours, theirs.with_context(|| format!("cannot start {}", other.title()))?];
     // Writeback of preloaded data must not slow the first round.
     rustix::fs::sync();
-    let mut warm_up_min = warm_up::cold_min(&plans[0].shape);
+    let mut warm_up_min = warm_up::cold_min(&plans[0].config);
     for plan in plans {
-        let generators = [clusters[0].generator(&plan.shape)?, clusters[1].generator(&plan.shape)?];
+        let generators = [clusters[0].generator(&plan.config)?, clusters[1].generator(&plan.config)?];
         let mut pair =
             Pair { plan, systems: [System::Quorate, other.system()], clusters: &clusters, generators };
         let mut warm_up_seconds = 0;
         if other.system().has_jit() {
-            let load = other.system().nearest(plan.load);
+            let load = other.system().nearest_supported(plan.load);
             warm_up_seconds =
-                warm_up::until_stable(&mut pair.generators[1], load, mem::take(&mut warm_up_min)).await?;
+                warm_up::run_until_stable(&mut pair.generators[1], load, mem::take(&mut warm_up_min)).await?;
         }
-        pair.together(WARM_UP_SECONDS).await?;
+        pair.run_concurrently(WARM_UP_SECONDS).await?;
         let mut rounds = Vec::new();
         for number in 1..=arguments.rounds {
-            let round = pair.round(arguments, number).await?;
-            say(&format!("{}, round {number} of {}: {round}", plan.name, arguments.rounds));
+            let round = pair.run_round(arguments, number).await?;
+            print_progress(&format!("{}, round {number} of {}: {round}", plan.name, arguments.rounds));
             rounds.push(round);
         }
         comparisons.push(Comparison {
@@ -67,51 +67,51 @@ pub(super) async fn compare(
 struct Pair<'a> {
     plan: &'a Plan,
     systems: [System; 2],
-    clusters: &'a [Started; 2],
+    clusters: &'a [RunningSystem; 2],
     generators: [Generator<'a>; 2],
 }
 
 impl Pair<'_> {
-    async fn round(&mut self, run: &Arguments, number: u32) -> Result<Round> {
+    async fn run_round(&mut self, arguments: &Arguments, number: u32) -> Result<Round> {
         let (paired, latency_seconds) = match self.plan.load.arrival {
-            Arrival::Poisson(rate) => (None, Some(run.seconds.max(SAMPLES_MIN.div_ceil(rate)))),
-            Arrival::Rate(_) => (None, Some(run.seconds)),
+            Arrival::Poisson(rate) => (None, Some(arguments.seconds.max(SAMPLES_MIN.div_ceil(rate)))),
+            Arrival::Rate(_) => (None, Some(arguments.seconds)),
             Arrival::Callers(_) | Arrival::Pipeline(_) => {
-                (Some(self.paired(run.seconds).await?), run.measures_latency().then_some(LATENCY_SECONDS))
+                (Some(self.run_alternating(arguments.seconds).await?), arguments.measures_latency().then_some(LATENCY_SECONDS))
             }
         };
         let Some(seconds) = latency_seconds else { return Ok(Round { paired, alone: None }) };
         let first = number as usize % 2;
-        let mut alone = [self.alone(first, seconds).await?, self.alone(1 - first, seconds).await?];
+        let mut alone = [self.run_alone(first, seconds).await?, self.run_alone(1 - first, seconds).await?];
         alone.rotate_left(first);
         Ok(Round { paired, alone: Some(alone) })
     }
 
-    fn timed(&self, side: usize, seconds: u32) -> Timed {
-        Timed { load: self.systems[side].nearest(self.plan.load), seconds }
+    fn timed_load(&self, side: usize, seconds: u32) -> TimedLoad {
+        TimedLoad { load: self.systems[side].nearest_supported(self.plan.load), seconds }
     }
 
-    async fn together(&mut self, seconds: u32) -> Result<[Figures; 2]> {
-        let (timed, [ours, theirs]) = ([0, 1].map(|side| self.timed(side, seconds)), &mut self.generators);
+    async fn run_concurrently(&mut self, seconds: u32) -> Result<[Figures; 2]> {
+        let (timed, [ours, theirs]) = ([0, 1].map(|side| self.timed_load(side, seconds)), &mut self.generators);
         Ok(tokio::try_join!(ours.run(timed[0]), theirs.run(timed[1]))?.into())
     }
 
     /// Runs both systems in alternating time slices, until each has had `seconds` in total.
-    async fn paired(&mut self, seconds: u32) -> Result<[Figures; 2]> {
+    async fn run_alternating(&mut self, seconds: u32) -> Result<[Figures; 2]> {
         let [ours, theirs] = self.generators.each_ref().map(Generator::processes);
-        let figures = in_turns([&ours, &theirs], self.together(2 * seconds)).await?;
-        Ok(figures.map(Figures::of_half_the_time))
+        let figures = alternate_during([&ours, &theirs], self.run_concurrently(2 * seconds)).await?;
+        Ok(figures.map(Figures::corrected_for_suspension))
     }
 
     /// Loads one system while the other is idle. Fails if replication bypassed the delay proxies.
-    async fn alone(&mut self, side: usize, seconds: u32) -> Result<Figures> {
-        let (shape, timed) = (&self.plan.shape, self.timed(side, seconds));
+    async fn run_alone(&mut self, side: usize, seconds: u32) -> Result<Figures> {
+        let (config, timed) = (&self.plan.config, self.timed_load(side, seconds));
         let before = self.clusters[side].delayed_bytes();
         let figures = self.generators[side].run(timed).await?;
-        if let Some(round_trip) = shape.setup.round_trip {
+        if let Some(round_trip) = config.setup.round_trip {
             let delayed = self.clusters[side].delayed_bytes() - before;
             // Each value goes to two followers.
-            let replicated = 2 * figures.per_second * u64::from(seconds) * u64::from(shape.value_bytes);
+            let replicated = 2 * figures.per_second * u64::from(seconds) * u64::from(config.value_bytes);
             ensure!(delayed >= replicated, "only {delayed} of {replicated} replicated bytes were delayed");
             let median = figures.p50_us;
             ensure!(

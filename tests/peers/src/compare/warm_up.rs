@@ -2,9 +2,9 @@
 
 use crate::{
     cpu_time::{self, Threads},
-    figures::{median, say},
-    load::{LEAD_IN, Load, Timed},
-    systems::{Generator, Shape},
+    figures::{median, print_progress},
+    load::{LEAD_IN, Load, TimedLoad},
+    systems::{Generator, BenchConfig},
 };
 use anyhow::{Result, bail};
 use std::time::{Duration, Instant};
@@ -30,18 +30,18 @@ struct Window {
 }
 
 /// Returns the minimum warm-up time of a cluster that has not run a workload yet.
-pub(super) fn cold_min(shape: &Shape) -> Duration {
-    if shape.setup.ranges.is_some() { COLD_SHARDED_MIN } else { COLD_MIN }
+pub(super) fn cold_min(config: &BenchConfig) -> Duration {
+    if config.setup.ranges.is_some() { COLD_SHARDED_MIN } else { COLD_MIN }
 }
 
 /// Runs the workload for at least `min_duration`, and until its throughput is stable. Returns the elapsed
 /// seconds.
-pub(super) async fn until_stable(generator: &mut Generator<'_>, load: Load, least: Duration) -> Result<u64> {
-    let timed = Timed { load, seconds: u32::try_from((WINDOW - LEAD_IN).as_secs())? };
-    let (begun, processes, mut windows) = (Instant::now(), generator.processes(), Vec::new());
+pub(super) async fn run_until_stable(generator: &mut Generator<'_>, load: Load, min_duration: Duration) -> Result<u64> {
+    let timed = TimedLoad { load, seconds: u32::try_from((WINDOW - LEAD_IN).as_secs())? };
+    let (start, processes, mut windows) = (Instant::now(), generator.processes(), Vec::new());
     let mut before = threads(&processes)?;
-    while begun.elapsed() < least || !is_stable(&windows) {
-        if begun.elapsed() > TIMEOUT {
+    while start.elapsed() < min_duration || !is_stable(&windows) {
+        if start.elapsed() > TIMEOUT {
             bail!("the throughput is not stable after {TIMEOUT:?}");
         }
         let per_second = generator.run(timed).await?.per_second as f64;
@@ -50,17 +50,17 @@ pub(super) async fn until_stable(generator: &mut Generator<'_>, load: Load, leas
         before = after;
     }
     let rates: Vec<_> = windows.iter().map(|window| window.per_second).collect();
-    say(&format!("warmed up in {:.0?}, at these ops/s: {rates:.0?}", begun.elapsed()));
-    Ok(begun.elapsed().as_secs())
+    print_progress(&format!("warmed up in {:.0?}, at these ops/s: {rates:.0?}", start.elapsed()));
+    Ok(start.elapsed().as_secs())
 }
 
 fn threads(processes: &[u32]) -> Result<Threads> {
-    let each = processes.iter().copied().map(cpu_time::read).collect::<Result<Vec<_>>>()?;
-    Ok(each.into_iter().flatten().collect())
+    let per_process = processes.iter().copied().map(cpu_time::read).collect::<Result<Vec<_>>>()?;
+    Ok(per_process.into_iter().flatten().collect())
 }
 
 fn compiler_share(before: &Threads, after: &Threads) -> f64 {
-    let spent = cpu_time::spent(before, after);
+    let spent = cpu_time::used_between(before, after);
     let total: u64 = spent.clone().map(|(_, time)| time).sum();
     let compiling: u64 = spent.filter(|(kind, _)| kind.contains(COMPILER_THREAD)).map(|(_, time)| time).sum();
     compiling as f64 / total.max(1) as f64
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     /// Returns the number of windows after which the warm-up ends, or `None` if it never does.
-    fn length(window: impl Fn(f64) -> (f64, f64)) -> Option<usize> {
+    fn warm_up_length(window: impl Fn(f64) -> (f64, f64)) -> Option<usize> {
         let figures = (0..200).map(|number| window(number.into()));
         let windows =
             Vec::from_iter(figures.map(|(per_second, compiler_share)| Window { per_second, compiler_share }));
@@ -93,17 +93,17 @@ mod tests {
     }
 
     #[test]
-    fn a_warm_up_lasts_until_throughput_is_flat_and_the_compilers_are_idle() {
-        assert_eq!(length(|_| (100.0, 0.0)), Some(WINDOWS_MIN));
-        assert_eq!(length(|number| (100.0, if number < 30.0 { 0.2 } else { 0.01 })), Some(32));
+    fn warm_up_ends_when_throughput_is_flat_and_compilers_idle() {
+        assert_eq!(warm_up_length(|_| (100.0, 0.0)), Some(WINDOWS_MIN));
+        assert_eq!(warm_up_length(|number| (100.0, if number < 30.0 { 0.2 } else { 0.01 })), Some(32));
         // In the end, each window gains only 1%.
-        let slow_rise = length(|number| (40.0 + number.min(60.0), 0.0));
+        let slow_rise = warm_up_length(|number| (40.0 + number.min(60.0), 0.0));
         assert!(slow_rise.is_some_and(|windows| windows > 60), "{slow_rise:?}");
-        assert_eq!(length(|_| (0.0, 0.0)), None);
+        assert_eq!(warm_up_length(|_| (0.0, 0.0)), None);
     }
 
     #[test]
-    fn both_compilers_of_a_jvm_count() {
+    fn compiler_share_includes_c1_and_c2_threads() {
         let threads = |time| -> Threads {
             let names = ["C1 CompilerThre", "C2 CompilerThre", "JRaft-FSMCaller", "GC Thread#0"];
             names.map(|name| (name.into(), (name.to_owned(), time))).into()

@@ -45,7 +45,7 @@ impl Counters {
 }
 
 impl Store for Counters {
-    async fn ask(&self, caller: usize, operation: Operation, key: usize) -> bool {
+    async fn execute(&self, caller: usize, operation: Operation, key: usize) -> bool {
         let is_command = operation == Operation::Put;
         let group = self.groups.as_ref().map(|groups| &groups[key % groups.len()]);
         let (mut request, body) = match (group, is_command) {

@@ -22,19 +22,19 @@ pub(crate) struct Dataset {
 }
 
 impl Dataset {
-    pub(crate) fn keys(self) -> usize {
+    pub(crate) fn key_count(self) -> usize {
         self.random_keys.unwrap_or(KEYS)
     }
 
     /// Returns the number that appears in a key's name.
-    pub(super) fn number(self, key: usize) -> usize {
+    pub(super) fn key_number(self, key: usize) -> usize {
         key + self.ranges.map_or(0, |_| FIRST_SHARDED_KEY)
     }
 
     /// Returns the keys at which the second and later ranges start, if the keys are sharded.
-    pub(crate) fn borders(self) -> Option<Vec<String>> {
+    pub(crate) fn split_keys(self) -> Option<Vec<String>> {
         let ranges = self.ranges?;
-        Some((1..ranges).map(|range| format!("key-{}", self.number(range * self.keys() / ranges))).collect())
+        Some((1..ranges).map(|range| format!("key-{}", self.key_number(range * self.key_count() / ranges))).collect())
     }
 
     /// Returns the key for a caller's operation with this sequence number.
@@ -70,7 +70,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn random_values_differ_and_use_every_byte_that_needs_no_quoting() {
+    fn random_values_differ_and_cover_all_unquoted_bytes() {
         fastrand::seed(1);
         let dataset = Dataset { random_keys: Some(10), ranges: None, value_bytes: 10_000 };
         let command = dataset.put_command(7);

@@ -31,13 +31,13 @@ pub(super) async fn leaders(addresses: &[&str], groups: usize) -> Result<Vec<usi
 
 /// Unary gRPC calls over shared connections.
 #[derive(Clone)]
-pub(super) struct Unary {
+pub(super) struct UnaryClient {
     connections: Arc<[Channel]>,
     group: String,
     dataset: Dataset,
 }
 
-impl Unary {
+impl UnaryClient {
     pub(super) async fn connect(addresses: &[&str], connections: usize, dataset: Dataset) -> Result<Self> {
         let (leader, mut open) = (addresses[leaders(addresses, 1).await?[0]], Vec::new());
         for _ in 0..connections.max(1) {
@@ -47,8 +47,8 @@ impl Unary {
     }
 }
 
-impl Store for Unary {
-    async fn ask(&self, caller: usize, operation: Operation, key: usize) -> bool {
+impl Store for UnaryClient {
+    async fn execute(&self, caller: usize, operation: Operation, key: usize) -> bool {
         let mut client = CommandsClient::new(self.connections[caller % self.connections.len()].clone());
         let group = self.group.clone();
         let outcome = if operation == Operation::Put {
@@ -70,14 +70,14 @@ impl Store for Unary {
 
 /// A client for the `kv` plugin over HTTP/1.1.
 #[derive(Clone)]
-pub(super) struct Http {
+pub(super) struct HttpClient {
     leader: Arc<Pool>,
     commands: Uri,
     queries: Uri,
     dataset: Dataset,
 }
 
-impl Http {
+impl HttpClient {
     pub(super) async fn connect(addresses: &[&str], dataset: Dataset) -> Result<Self> {
         let leader = Arc::new(Pool::new(addresses[leaders(addresses, 1).await?[0]]));
         Ok(Self { leader, commands: path(0, "commands")?, queries: path(0, "queries")?, dataset })
@@ -89,8 +89,8 @@ pub(super) fn path(number: usize, resource: &str) -> Result<Uri> {
     Ok(format!("/v1/groups/{}/{resource}", group(number)).parse()?)
 }
 
-impl Store for Http {
-    async fn ask(&self, _caller: usize, operation: Operation, key: usize) -> bool {
+impl Store for HttpClient {
+    async fn execute(&self, _caller: usize, operation: Operation, key: usize) -> bool {
         let (path, body) = match operation {
             Operation::Put => (&self.commands, self.dataset.put_command(key).into()),
             _ => (&self.queries, format!("get key-{key}").into()),

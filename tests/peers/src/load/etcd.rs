@@ -52,11 +52,11 @@ struct RangeRequest {
 #[derive(Clone, PartialEq, Message)]
 struct RangeResponse {
     #[prost(message, repeated, tag = "2")]
-    pairs: Vec<Pair>,
+    pairs: Vec<KeyValue>,
 }
 
 #[derive(Clone, PartialEq, Message)]
-struct Pair {
+struct KeyValue {
     #[prost(bytes = "bytes", tag = "1")]
     key: Bytes,
     #[prost(bytes = "bytes", tag = "5")]
@@ -101,7 +101,7 @@ impl Store {
         Ok(Self { connections: open.into(), dataset })
     }
 
-    fn put(&self, key: usize) -> PutRequest {
+    fn put_request(&self, key: usize) -> PutRequest {
         let mut value = Vec::new();
         self.dataset.append_value(&mut value);
         PutRequest { key: format!("key-{key}").into(), value: value.into() }
@@ -111,9 +111,9 @@ impl Store {
 /// Writes every key of the dataset, in transactions.
 pub(crate) async fn preload(addresses: &[&str], dataset: Dataset) -> Result<()> {
     let store = Store::connect(addresses, 1, dataset).await?;
-    let transactions = (0..dataset.keys()).step_by(TRANSACTION_PUTS).map(|first| {
-        let keys = (first..dataset.keys()).take(TRANSACTION_PUTS);
-        let success = keys.map(|key| RequestOp { put: Some(store.put(key)) }).collect();
+    let transactions = (0..dataset.key_count()).step_by(TRANSACTION_PUTS).map(|first| {
+        let keys = (first..dataset.key_count()).take(TRANSACTION_PUTS);
+        let success = keys.map(|key| RequestOp { put: Some(store.put_request(key)) }).collect();
         call::<_, ()>(&store.connections[0], "/etcdserverpb.KV/Txn", TxnRequest { success })
     });
     Ok(stream::iter(transactions).buffer_unordered(TRANSACTIONS_IN_FLIGHT).try_collect().await?)
@@ -149,10 +149,10 @@ where
 }
 
 impl generator::Store for Store {
-    async fn ask(&self, caller: usize, operation: Operation, key: usize) -> bool {
+    async fn execute(&self, caller: usize, operation: Operation, key: usize) -> bool {
         let channel = &self.connections[caller % self.connections.len()];
         if operation == Operation::Put {
-            let request = self.put(key);
+            let request = self.put_request(key);
             return call::<_, PutResponse>(channel, "/etcdserverpb.KV/Put", request).await.is_ok();
         }
         let key = Bytes::from(format!("key-{key}"));

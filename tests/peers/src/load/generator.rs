@@ -1,10 +1,10 @@
 //! Runs closed-loop and open-loop workloads against any system that implements `Store`.
 
 use super::{
-    Arrival, Dataset, KEYS, Operation, Timed,
+    Arrival, Dataset, KEYS, Operation, TimedLoad,
     tally::{Period, Tally},
 };
-use crate::figures::line;
+use crate::figures::print_line;
 use anyhow::{Error, Result, ensure};
 use fastrand::Rng;
 use futures::{StreamExt, stream};
@@ -22,20 +22,20 @@ use tokio::{
 /// The number of puts in flight while the keys are first written. With HTTP/1.1, each needs a connection.
 const FILL_IN_FLIGHT: usize = 256;
 /// The offset between the first keys of consecutive callers.
-const STRIDE: usize = 31;
+const KEY_STRIDE: usize = 31;
 /// How long a caller waits after a failure.
-const PAUSE: Duration = Duration::from_millis(100);
+const FAILURE_BACKOFF: Duration = Duration::from_millis(100);
 /// The interval at which an open loop checks for due operations.
-const TICK: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// A client of the system under test.
 pub(super) trait Store: Clone + Send + Sync + 'static {
     /// Executes one operation, and returns whether it succeeded.
-    fn ask(&self, caller: usize, operation: Operation, key: usize) -> impl Future<Output = bool> + Send;
+    fn execute(&self, caller: usize, operation: Operation, key: usize) -> impl Future<Output = bool> + Send;
 
     /// Keeps this many puts in flight: with concurrent callers, unless the protocol has a pipeline.
     fn pipeline(&self, puts: usize, period: Period) -> impl Future<Output = Tally> + Send {
-        closed(self, Operation::Put, puts, period, Rng::with_seed(0))
+        run_closed_loop(self, Operation::Put, puts, period, Rng::with_seed(0))
     }
 
     fn dataset(&self) -> Dataset;
@@ -46,17 +46,17 @@ pub(super) async fn run<S: Store>(seed: u64, connect: impl AsyncFn() -> Result<S
     fill(&connect().await?).await?;
     let mut random = Rng::with_seed(seed);
     let mut loads = BufReader::new(stdin()).lines();
-    while let Some(named) = loads.next_line().await? {
-        let Timed { load, seconds } = named.parse().map_err(Error::msg)?;
+    while let Some(spec) = loads.next_line().await? {
+        let TimedLoad { load, seconds } = spec.parse().map_err(Error::msg)?;
         let (store, random) = (&connect().await?, random.fork());
-        let period = Period::of(seconds);
+        let period = Period::after_lead_in(seconds);
         let tally = match load.arrival {
-            Arrival::Callers(callers) => closed(store, load.operation, callers, period, random).await,
+            Arrival::Callers(callers) => run_closed_loop(store, load.operation, callers, period, random).await,
             Arrival::Pipeline(puts) => store.pipeline(puts, period).await,
-            Arrival::Rate(rate) => open(store, load.operation, rate, period, random).await,
-            Arrival::Poisson(rate) => poisson(store, load.operation, rate, period, random).await,
+            Arrival::Rate(rate) => run_open_loop(store, load.operation, rate, period, random).await,
+            Arrival::Poisson(rate) => run_poisson(store, load.operation, rate, period, random).await,
         };
-        line(&tally.figures().to_string());
+        print_line(&tally.figures().to_string());
     }
     Ok(())
 }
@@ -64,107 +64,107 @@ pub(super) async fn run<S: Store>(seed: u64, connect: impl AsyncFn() -> Result<S
 /// Waits for a leader, then writes the first [`KEYS`] keys, which reach every group, or all keys of a sharded one.
 async fn fill<S: Store>(store: &S) -> Result<()> {
     wait::until("a put succeeds", WAIT_TIMEOUT, async || {
-        if store.ask(0, Operation::Put, 0).await { Ok(()) } else { Err("the put failed".to_owned()) }
+        if store.execute(0, Operation::Put, 0).await { Ok(()) } else { Err("the put failed".to_owned()) }
     })
     .await?;
-    let keys = store.dataset().ranges.map_or(KEYS, |_| store.dataset().keys());
-    let puts = stream::iter(1..keys).map(|key| store.ask(key, Operation::Put, key));
-    let succeeded = puts.buffer_unordered(FILL_IN_FLIGHT).all(async |done| done).await;
+    let keys = store.dataset().ranges.map_or(KEYS, |_| store.dataset().key_count());
+    let puts = stream::iter(1..keys).map(|key| store.execute(key, Operation::Put, key));
+    let succeeded = puts.buffer_unordered(FILL_IN_FLIGHT).all(async |is_ok| is_ok).await;
     ensure!(succeeded, "failed to write all keys");
     Ok(())
 }
 
 /// Runs a closed loop, in which each caller waits for a response before it sends its next operation.
-async fn closed<S: Store>(
+async fn run_closed_loop<S: Store>(
     store: &S,
     operation: Operation,
     callers: usize,
     period: Period,
     mut random: Rng,
 ) -> Tally {
-    let mut running = JoinSet::new();
+    let mut tasks = JoinSet::new();
     for caller in 0..callers {
         let (store, mut random) = (store.clone(), random.fork());
-        running.spawn(async move {
+        tasks.spawn(async move {
             let mut tally = Tally::new(period);
-            for number in caller * STRIDE.. {
-                let begun = Instant::now();
-                if begun >= period.end {
+            for number in caller * KEY_STRIDE.. {
+                let start = Instant::now();
+                if start >= period.end {
                     break;
                 }
                 let key = store.dataset().key(number, &mut random);
-                let done = store.ask(caller, operation.draw(&mut random), key).await;
-                tally.note(begun, Instant::now(), done);
-                if !done {
-                    sleep(PAUSE).await;
+                let succeeded = store.execute(caller, operation.draw(&mut random), key).await;
+                tally.record(start, Instant::now(), succeeded);
+                if !succeeded {
+                    sleep(FAILURE_BACKOFF).await;
                 }
             }
             tally
         });
     }
-    sum(running, period).await
+    merge_tallies(tasks, period).await
 }
 
-pub(super) async fn sum(mut running: JoinSet<Tally>, period: Period) -> Tally {
-    let mut all = Tally::new(period);
-    while let Some(tally) = running.join_next().await {
-        all.add(&tally.expect("no caller panics"));
+pub(super) async fn merge_tallies(mut tasks: JoinSet<Tally>, period: Period) -> Tally {
+    let mut total = Tally::new(period);
+    while let Some(tally) = tasks.join_next().await {
+        total.merge(&tally.expect("no caller panics"));
     }
-    all
+    total
 }
 
 /// Runs an open loop at `rate` operations per second. Latency counts from each operation's intended start, to
 /// avoid coordinated omission.
-async fn open<S: Store>(
+async fn run_open_loop<S: Store>(
     store: &S,
     operation: Operation,
     rate: u32,
     period: Period,
     mut random: Rng,
 ) -> Tally {
-    let (mut tally, mut running) = (Tally::new(period), JoinSet::new());
-    let pause = Duration::from_secs(1) / rate;
+    let (mut tally, mut tasks) = (Tally::new(period), JoinSet::new());
+    let interval = Duration::from_secs(1) / rate;
     for number in 0_u32.. {
-        let due = period.first() + pause * number;
+        let due = period.load_start() + interval * number;
         if due >= period.end {
             break;
         }
         while Instant::now() < due {
-            sleep(TICK).await;
+            sleep(POLL_INTERVAL).await;
         }
-        while let Some(ended) = running.try_join_next() {
-            note(&mut tally, ended);
+        while let Some(completion) = tasks.try_join_next() {
+            record(&mut tally, completion);
         }
-        running.spawn(scheduled(store, operation, number as usize, due, &mut random));
+        tasks.spawn(scheduled_operation(store, operation, number as usize, due, &mut random));
     }
-    while let Some(ended) = running.join_next().await {
-        note(&mut tally, ended);
+    while let Some(completion) = tasks.join_next().await {
+        record(&mut tally, completion);
     }
     tally
 }
 
 /// Runs an open loop with Poisson arrivals. Latency counts from each operation's intended start.
-async fn poisson<S: Store>(
+async fn run_poisson<S: Store>(
     store: &S,
     operation: Operation,
     rate: u32,
     period: Period,
     mut random: Rng,
 ) -> Tally {
-    let (mut tally, mut running) = (Tally::precise(period), JoinSet::new());
-    let times = arrivals(rate, random.fork()).map(|offset| period.first() + offset);
+    let (mut tally, mut tasks) = (Tally::precise(period), JoinSet::new());
+    let times = arrivals(rate, random.fork()).map(|offset| period.load_start() + offset);
     // Tokio's timers round up to a millisecond, which would add latency and group arrivals.
     block_in_place(|| {
         for (number, due) in times.take_while(|due| *due < period.end).enumerate() {
             thread::sleep(due.saturating_duration_since(Instant::now()));
-            running.spawn(scheduled(store, operation, number, due, &mut random));
-            while let Some(ended) = running.try_join_next() {
-                note(&mut tally, ended);
+            tasks.spawn(scheduled_operation(store, operation, number, due, &mut random));
+            while let Some(completion) = tasks.try_join_next() {
+                record(&mut tally, completion);
             }
         }
     });
-    while let Some(ended) = running.join_next().await {
-        note(&mut tally, ended);
+    while let Some(completion) = tasks.join_next().await {
+        record(&mut tally, completion);
     }
     tally
 }
@@ -180,7 +180,7 @@ fn arrivals(rate: u32, mut random: Rng) -> impl Iterator<Item = Duration> {
 
 /// Returns a future that runs one open-loop operation, and yields its intended start, its end and whether it
 /// succeeded.
-fn scheduled<S: Store>(
+fn scheduled_operation<S: Store>(
     store: &S,
     operation: Operation,
     number: usize,
@@ -190,16 +190,16 @@ fn scheduled<S: Store>(
     let (store, operation, key) =
         (store.clone(), operation.draw(random), store.dataset().key(number, random));
     async move {
-        let done = store.ask(number, operation, key).await;
-        (due, Instant::now(), done)
+        let succeeded = store.execute(number, operation, key).await;
+        (due, Instant::now(), succeeded)
     }
 }
 
-type Ended = Result<(Instant, Instant, bool), tokio::task::JoinError>;
+type Completion = Result<(Instant, Instant, bool), tokio::task::JoinError>;
 
-fn note(tally: &mut Tally, ended: Ended) {
-    let (due, ended, done) = ended.expect("no caller panics");
-    tally.note(due, ended, done);
+fn record(tally: &mut Tally, finished: Completion) {
+    let (due, finished, succeeded) = finished.expect("no caller panics");
+    tally.record(due, finished, succeeded);
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 
 mod counters;
 mod dataset;
-mod described;
+mod spec;
 mod direct;
 mod etcd;
 mod generator;
@@ -14,7 +14,7 @@ mod quorate;
 mod tally;
 
 pub(crate) use dataset::Dataset;
-pub(crate) use described::{Arrival, Load, Operation, Timed};
+pub(crate) use spec::{Arrival, Load, Operation, TimedLoad};
 pub(crate) use etcd::preload as preload_etcd;
 pub(crate) use http::Pool;
 pub(crate) use quorate::{group, submit_all};
@@ -76,11 +76,11 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
             generator::run(seed, async || Ok(store.clone())).await
         }
         Protocol::Unary => {
-            generator::run(seed, async || direct::Unary::connect(&addresses, connections, dataset).await)
+            generator::run(seed, async || direct::UnaryClient::connect(&addresses, connections, dataset).await)
                 .await
         }
         Protocol::Http => {
-            generator::run(seed, async || direct::Http::connect(&addresses, dataset).await).await
+            generator::run(seed, async || direct::HttpClient::connect(&addresses, dataset).await).await
         }
         Protocol::Etcd => {
             generator::run(seed, async || etcd::Store::connect(&addresses, connections, dataset).await).await

@@ -2,7 +2,7 @@
 
 use super::{
     Dataset, KEYS, Operation,
-    generator::{self, sum},
+    generator::{self, merge_tallies},
     tally::{Period, Tally},
 };
 use anyhow::{Result, ensure};
@@ -24,7 +24,7 @@ const PIPELINE_BYTES_MAX: usize = 256 << 20;
 /// Commands in flight during a bulk load.
 const BULK_IN_FLIGHT: usize = 1_000;
 /// The maximum staleness of a bounded read.
-const STALENESS: Duration = Duration::from_secs(1);
+const STALENESS_MAX: Duration = Duration::from_secs(1);
 
 /// Returns the name of the benchmark group with this index.
 pub(crate) fn group(number: usize) -> String {
@@ -58,28 +58,28 @@ impl Store {
     }
 
     /// Runs one group's share of a pipelined workload, with `puts` commands in flight.
-    async fn pipe(self, group: usize, puts: usize, period: Period) -> Tally {
+    async fn run_group_pipeline(self, group: usize, puts: usize, period: Period) -> Tally {
         let client = &self.clients[group % self.clients.len()];
         let client = client.with_config(ClientConfig { pipeline_commands_max: puts, ..*client.config() });
-        let (sent, answers) = unbounded_channel();
-        let answered = tokio::spawn(tally(answers, period));
+        let (sender, submissions) = unbounded_channel();
+        let tally_task = tokio::spawn(tally(submissions, period));
         let mut pipeline = client.pipeline(&self.groups[group]);
-        let of_group = (group..KEYS).step_by(self.groups.len()).cycle();
-        for key in of_group {
-            let given = pipeline.submit(self.dataset.put_command(key)).await;
-            let begun = Instant::now();
-            if begun >= period.end {
+        let keys = (group..KEYS).step_by(self.groups.len()).cycle();
+        for key in keys {
+            let enqueued = pipeline.submit(self.dataset.put_command(key)).await;
+            let start = Instant::now();
+            if start >= period.end {
                 break;
             }
-            match given {
-                Ok(submission) => sent.send((begun, submission)).expect("the receiver outlives the sender"),
+            match enqueued {
+                Ok(submission) => sender.send((start, submission)).expect("the receiver outlives the sender"),
                 // A pipeline ends at its first failed command, so open a new one.
                 Err(_) => pipeline = client.pipeline(&self.groups[group]),
             }
         }
-        drop(sent);
+        drop(sender);
         pipeline.finish().await;
-        answered.await.expect("counting does not panic")
+        tally_task.await.expect("counting does not panic")
     }
 }
 
@@ -102,11 +102,11 @@ pub(crate) async fn submit_all(client: &Client, commands: impl Iterator<Item = V
 }
 
 /// Awaits a pipeline's submissions in order, and records their latencies.
-async fn tally(mut answers: UnboundedReceiver<(Instant, Submission)>, period: Period) -> Tally {
+async fn tally(mut submissions: UnboundedReceiver<(Instant, Submission)>, period: Period) -> Tally {
     let mut tally = Tally::new(period);
-    while let Some((begun, submission)) = answers.recv().await {
-        let done = submission.await.is_ok_and(|submitted| is_reply(&submitted.outcome));
-        tally.note(begun, Instant::now(), done);
+    while let Some((start, submission)) = submissions.recv().await {
+        let succeeded = submission.await.is_ok_and(|submitted| is_reply(&submitted.outcome));
+        tally.record(start, Instant::now(), succeeded);
     }
     tally
 }
@@ -116,10 +116,10 @@ fn is_reply(outcome: &Outcome) -> bool {
 }
 
 impl generator::Store for Store {
-    async fn ask(&self, caller: usize, operation: Operation, key: usize) -> bool {
+    async fn execute(&self, caller: usize, operation: Operation, key: usize) -> bool {
         let (client, group) =
             (&self.clients[caller % self.clients.len()], &self.groups[key % self.groups.len()]);
-        let key = self.dataset.number(key);
+        let key = self.dataset.key_number(key);
         let routed = self.dataset.ranges.map(|_| client.group(group).for_key(format!("key-{key}")));
         let consistency = match operation {
             Operation::Put => {
@@ -132,7 +132,7 @@ impl generator::Store for Store {
             }
             Operation::Linearizable | Operation::Mixed(_) => Consistency::Linearizable,
             Operation::Lease => Consistency::Lease,
-            Operation::Bounded => Consistency::Bounded { max_staleness: STALENESS },
+            Operation::Bounded => Consistency::Bounded { max_staleness: STALENESS_MAX },
             Operation::Local => Consistency::Local,
         };
         let request = format!("get key-{key}");
@@ -151,8 +151,8 @@ impl generator::Store for Store {
         let groups = self.groups.len().min(puts);
         let mut running = JoinSet::new();
         for group in 0..groups {
-            running.spawn(self.clone().pipe(group, puts / groups, period));
+            running.spawn(self.clone().run_group_pipeline(group, puts / groups, period));
         }
-        sum(running, period).await
+        merge_tallies(running, period).await
     }
 }

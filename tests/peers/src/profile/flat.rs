@@ -1,7 +1,7 @@
 //! A text profile of all nodes and the load generator. It records no call stacks, so it barely slows them.
 
-use super::end;
-use crate::{cpu_time::thread_kind, figures::line, load::Timed, systems::Generator};
+use super::run_perf;
+use crate::{cpu_time::thread_kind, figures::print_line, load::TimedLoad, systems::Generator};
 use anyhow::{Result, ensure};
 use std::{cmp::Reverse, collections::BTreeMap, fs, path::Path};
 use tempfile::NamedTempFile;
@@ -38,17 +38,17 @@ impl<'a> Sample<'a> {
     }
 }
 
-pub(super) async fn run(generator: &mut Generator<'_>, leader: u32, timed: Timed, file: &Path) -> Result<()> {
+pub(super) async fn run(generator: &mut Generator<'_>, leader: u32, timed: TimedLoad, file: &Path) -> Result<()> {
     let processes = generator.processes();
     let ids: Vec<String> = processes.iter().map(u32::to_string).collect();
     let mut perf = Command::new("perf");
     perf.args(["record", FREQUENCY, "--no-buildid", "--pid", &ids.join(","), "--output"]).arg(file);
     perf.args(["--", "sleep", &timed.seconds.to_string()]);
-    let (figures, ()) = tokio::try_join!(generator.run(timed), end(&mut perf))?;
+    let (figures, ()) = tokio::try_join!(generator.run(timed), run_perf(&mut perf))?;
 
     let (mut perf, script) = (Command::new("perf"), NamedTempFile::new()?);
     perf.args(["script", "--fields=comm,pid,tid,ip,sym,dso", "--input"]).arg(file);
-    end(perf.stdout(script.reopen()?)).await?;
+    run_perf(perf.stdout(script.reopen()?)).await?;
     let script = fs::read_to_string(script)?;
     let samples: Vec<Sample> = script.lines().filter_map(Sample::parse).collect();
     ensure!(!samples.is_empty(), "perf recorded no samples");
@@ -60,8 +60,8 @@ pub(super) async fn run(generator: &mut Generator<'_>, leader: u32, timed: Timed
         process => format!("other node (PID {process})"),
     };
     let (nodes, total) = (|| samples.iter().filter(|sample| !is_generator(sample)), samples.len());
-    line(&format!("{}: {} ops/s, {} failed.", timed.load.title(), figures.per_second, figures.failed));
-    line(&format!("Every share is of all {total} samples."));
+    print_line(&format!("{}: {} ops/s, {} failed.", timed.load.title(), figures.per_second, figures.failed));
+    print_line(&format!("Every share is of all {total} samples."));
     print("Processes", samples.iter().map(role), total, SUMMARY_ROWS);
     print("Node threads", nodes().map(|sample| sample.thread.to_owned()), total, SUMMARY_ROWS);
     print("Node objects", nodes().map(|sample| sample.object.to_owned()), total, SUMMARY_ROWS);
@@ -80,9 +80,9 @@ fn print(title: &str, names: impl Iterator<Item = String>, total: usize, rows: u
     names.for_each(|name| *counts.entry(name).or_default() += 1);
     let mut counts = Vec::from_iter(counts);
     counts.sort_by_key(|(_, count)| Reverse(*count));
-    line(&format!("\n{title}"));
+    print_line(&format!("\n{title}"));
     for (name, count) in counts.into_iter().take(rows) {
-        line(&format!("{:6.2}%  {name}", 100.0 * f64::from(count) / total as f64));
+        print_line(&format!("{:6.2}%  {name}", 100.0 * f64::from(count) / total as f64));
     }
 }
 

@@ -3,10 +3,10 @@
 mod flat;
 
 use crate::{
-    figures::say,
-    load::{Load, Timed},
+    figures::print_progress,
+    load::{Load, TimedLoad},
     scenario::Plan,
-    systems::{Nodes, Shape, System},
+    systems::{Nodes, BenchConfig, System},
 };
 use anyhow::{Context, Result, bail};
 use clap::{Args, value_parser};
@@ -55,35 +55,35 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "FILE", default_value = "quorate.svg")]
     output: PathBuf,
     #[command(flatten)]
-    shape: Shape,
+    shape: BenchConfig,
 }
 
 pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
     check_perf().await?;
-    let (load, shape) = match &arguments.scenario {
+    let (load, config) = match &arguments.scenario {
         Some(name) => {
             let plan = Plan::named(name, &arguments.shape)?;
-            (plan.load, plan.measured_shape())
+            (plan.load, plan.measured_config())
         }
         None => (arguments.load, arguments.shape.clone()),
     };
-    let started = System::Quorate.start(&shape).await?;
+    let started = System::Quorate.start(&config).await?;
     let Nodes::Quorate(quorate) = &started.nodes else { bail!("the started nodes are not Quorate nodes") };
-    let folder = tempfile::tempdir().context("cannot create a temporary directory")?;
-    let samples = arguments.samples.clone().unwrap_or_else(|| folder.path().join("samples"));
-    let timed = Timed { load, seconds: arguments.seconds };
-    let mut generator = started.generator(&shape)?;
-    generator.run(Timed { load, seconds: WARM_UP_SECONDS }).await?;
+    let directory = tempfile::tempdir().context("cannot create a temporary directory")?;
+    let samples = arguments.samples.clone().unwrap_or_else(|| directory.path().join("samples"));
+    let timed = TimedLoad { load, seconds: arguments.seconds };
+    let mut generator = started.generator(&config)?;
+    generator.run(TimedLoad { load, seconds: WARM_UP_SECONDS }).await?;
     let leader = quorate.leader().await?;
     if arguments.flat {
         return flat::run(&mut generator, leader, timed, &samples).await;
     }
-    say(&format!("profiling the leader for {} s: {}", arguments.seconds, load.title()));
+    print_progress(&format!("profiling the leader for {} s: {}", arguments.seconds, load.title()));
     let (figures, ()) = tokio::try_join!(generator.run(timed), record(leader, arguments.seconds, &samples))?;
     drop(generator);
     drop(started);
-    draw(&samples, folder.path(), load, &arguments.output).await?;
-    say(&format!("{} ops/s; wrote the flame graph to {}", figures.per_second, arguments.output.display()));
+    draw_flame_graph(&samples, directory.path(), load, &arguments.output).await?;
+    print_progress(&format!("{} ops/s; wrote the flame graph to {}", figures.per_second, arguments.output.display()));
     Ok(())
 }
 
@@ -111,31 +111,31 @@ async fn record(process: u32, seconds: u32, samples: &Path) -> Result<()> {
     let mut perf = Command::new("perf");
     perf.args(["record", CALL_GRAPH, FREQUENCY]).arg(format!("--pid={process}"));
     perf.arg("--output").arg(samples).args(["--", "sleep", &seconds.to_string()]);
-    end(&mut perf).await
+    run_perf(&mut perf).await
 }
 
 /// Runs `perf` to completion. Its standard error is reported only if it fails.
-async fn end(perf: &mut Command) -> Result<()> {
-    let running = perf.stderr(Stdio::piped()).spawn().context("cannot start perf")?;
-    let ended = running.wait_with_output().await?;
-    if !ended.status.success() {
-        bail!("perf failed with {}: {}", ended.status, String::from_utf8_lossy(&ended.stderr).trim());
+async fn run_perf(perf: &mut Command) -> Result<()> {
+    let child = perf.stderr(Stdio::piped()).spawn().context("cannot start perf")?;
+    let output = child.wait_with_output().await?;
+    if !output.status.success() {
+        bail!("perf failed with {}: {}", output.status, String::from_utf8_lossy(&output.stderr).trim());
     }
     Ok(())
 }
 
 /// Draws the flame graph, with the threads at the bottom and their call stacks above them.
-async fn draw(samples: &Path, folder: &Path, load: Load, output: &Path) -> Result<()> {
-    say("drawing");
-    let (stacks, folded) = (folder.join("stacks"), folder.join("folded"));
+async fn draw_flame_graph(samples: &Path, directory: &Path, load: Load, output: &Path) -> Result<()> {
+    print_progress("drawing");
+    let (stacks, folded) = (directory.join("stacks"), directory.join("folded"));
     let mut perf = Command::new("perf");
     perf.args(["script", "--no-inline", "--input"]).arg(samples).stdout(File::create(&stacks)?);
-    end(&mut perf).await?;
+    run_perf(&mut perf).await?;
     let mut threads = Folder::from(FolderOptions::default());
     threads.collapse(BufReader::new(File::open(&stacks)?), BufWriter::new(File::create(&folded)?))?;
     let mut options = Options::default();
     options.title = format!("Quorate leader: {}", load.title());
-    let picture = File::create(output).with_context(|| format!("cannot write {}", output.display()))?;
-    flamegraph::from_reader(&mut options, BufReader::new(File::open(&folded)?), BufWriter::new(picture))?;
+    let svg = File::create(output).with_context(|| format!("cannot write {}", output.display()))?;
+    flamegraph::from_reader(&mut options, BufReader::new(File::open(&folded)?), BufWriter::new(svg))?;
     Ok(())
 }

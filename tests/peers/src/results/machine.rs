@@ -5,7 +5,7 @@ use std::{fs, thread::available_parallelism};
 
 /// The index of CPU steal among the numbers on the first line of `/proc/stat`. The later numbers are included
 /// in earlier ones.
-const STEAL: usize = 7;
+const STEAL_INDEX: usize = 7;
 
 pub(super) fn describe() -> Result<String> {
     let cpus = fs::read_to_string("/proc/cpuinfo").context("cannot read /proc/cpuinfo")?;
@@ -26,11 +26,11 @@ pub(crate) struct CpuTicks {
 impl CpuTicks {
     pub(crate) fn read() -> Result<Self> {
         let stat = fs::read_to_string("/proc/stat").context("cannot read /proc/stat")?;
-        let ticks = stat.split_whitespace().skip(1).take(STEAL + 1).map(str::parse);
+        let ticks = stat.split_whitespace().skip(1).take(STEAL_INDEX + 1).map(str::parse);
         let ticks: Vec<u64> = ticks.collect::<Result<_, _>>().context("cannot parse /proc/stat")?;
         Ok(Self {
             total: ticks.iter().sum(),
-            steal: *ticks.get(STEAL).context("/proc/stat has no CPU steal")?,
+            steal: *ticks.get(STEAL_INDEX).context("/proc/stat has no CPU steal")?,
         })
     }
 

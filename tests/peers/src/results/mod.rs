@@ -7,7 +7,7 @@ mod tables;
 pub(crate) use machine::CpuTicks;
 
 use crate::{
-    figures::{Figures, line, say},
+    figures::{Figures, print_line, print_progress},
     scenario::Section,
     systems,
 };
@@ -75,9 +75,9 @@ impl Results {
     }
 
     /// Returns the value of `outcome`, or records its failure so that the run can continue.
-    pub(crate) fn note<T>(&mut self, name: String, outcome: Result<T>) -> Option<T> {
+    pub(crate) fn ok_or_record<T>(&mut self, name: String, outcome: Result<T>) -> Option<T> {
         let record = |error| {
-            say(&format!("{name}: {error:#}"));
+            print_progress(&format!("{name}: {error:#}"));
             self.failures.push(name);
         };
         outcome.map_err(record).ok()
@@ -86,18 +86,18 @@ impl Results {
     fn write(&self, path: &Path) -> Result<()> {
         let json = serde_json::to_string_pretty(self)? + "\n";
         fs::write(path, json).with_context(|| format!("cannot write {}", path.display()))?;
-        say(&format!("wrote {}", path.display()));
+        print_progress(&format!("wrote {}", path.display()));
         Ok(())
     }
 }
 
 /// Prints the results. Publishes them if `should_publish` is set, and otherwise writes them to the cache.
-pub(crate) fn report(results: &Results, publishes: bool) -> Result<()> {
+pub(crate) fn report(results: &Results, should_publish: bool) -> Result<()> {
     if !results.comparisons.is_empty() {
-        line(&format!("\n{}\n", tables::everything(results)));
+        print_line(&format!("\n{}\n", tables::full_report(results)));
     }
-    line(&tables::conditions(results));
-    if publishes { page::publish(results) } else { results.write(&systems::cache()?.join("results.json")) }
+    print_line(&tables::conditions(results));
+    if should_publish { page::publish(results) } else { results.write(&systems::cache()?.join("results.json")) }
 }
 
 impl Round {

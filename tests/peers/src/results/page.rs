@@ -8,14 +8,14 @@ use anyhow::{Context, Result};
 use std::fs;
 
 /// This path and the next are relative to this package.
-const RESULTS: &str = "results.json";
-const PAGE: &str = "../../docs/performance.md";
+const RESULTS_PATH: &str = "results.json";
+const PAGE_PATH: &str = "../../docs/performance.md";
 
-const END: &str = "<!-- end -->";
+const END_MARKER: &str = "<!-- end -->";
 
 pub(super) fn publish(results: &Results) -> Result<()> {
-    results.write(&source(RESULTS))?;
-    fs::write(source(PAGE), render(&read(PAGE)?, results)?).context("cannot write the performance page")
+    results.write(&source(RESULTS_PATH))?;
+    fs::write(source(PAGE_PATH), render(&read(PAGE_PATH)?, results)?).context("cannot write the performance page")
 }
 
 fn read(file: &str) -> Result<String> {
@@ -34,8 +34,8 @@ fn render(page: &str, results: &Results) -> Result<String> {
         let start = format!("<!-- results: {name} -->");
         let (before, rest) = page.split_once(&start).with_context(|| format!("the page lacks {start}"))?;
         let (_, after) =
-            rest.split_once(END).with_context(|| format!("the page lacks {END} after {start}"))?;
-        Ok(format!("{before}{start}\n\n{text}\n\n{END}{after}"))
+            rest.split_once(END_MARKER).with_context(|| format!("the page lacks {END_MARKER} after {start}"))?;
+        Ok(format!("{before}{start}\n\n{text}\n\n{END_MARKER}{after}"))
     })
 }
 
@@ -48,11 +48,11 @@ mod tests {
 
     #[test]
     fn the_page_shows_the_published_results() -> Result<()> {
-        let results = serde_json::from_str(&read(RESULTS)?)?;
+        let results = serde_json::from_str(&read(RESULTS_PATH)?)?;
         if env::var_os("QUORATE_WRITE_DOCS").is_some() {
             publish(&results)?;
         }
-        let page = read(PAGE)?;
+        let page = read(PAGE_PATH)?;
         assert!(
             page == render(&page, &results)?,
             "the page is out of date: run this test with QUORATE_WRITE_DOCS=1"
@@ -62,7 +62,7 @@ mod tests {
 
     #[test]
     fn the_page_is_short() -> Result<()> {
-        let words = read(PAGE)?.split_whitespace().count();
+        let words = read(PAGE_PATH)?.split_whitespace().count();
         assert!(words <= WORDS_MAX, "the page has {words} words");
         Ok(())
     }

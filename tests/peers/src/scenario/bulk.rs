@@ -2,10 +2,10 @@
 //! loaded.
 
 use crate::{
-    figures::{line, say, table},
+    figures::{print_line, print_progress, table},
     load::{group, submit_all},
     results::{DiskCost, DiskUsage},
-    systems::{Nodes, Setup, Shape, System},
+    systems::{Nodes, Setup, BenchConfig, System},
 };
 use anyhow::{Context, Result, bail};
 use clap::{Args, ValueEnum, value_parser};
@@ -26,7 +26,7 @@ const DEFAULT_MEGABYTES: u32 = 1_100;
 const KEY_DIGITS: usize = 12;
 const KEY_BYTES: usize = "key-".len() + KEY_DIGITS;
 /// The nodes have settled when their writes and their disk usage change by less than `QUIET_BYTES` for this long.
-const QUIET: Duration = Duration::from_secs(12);
+const QUIET_PERIOD: Duration = Duration::from_secs(12);
 const QUIET_BYTES: u64 = 1_000_000;
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(900);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -54,27 +54,27 @@ pub(crate) struct Bulk {
 }
 
 impl Bulk {
-    pub(crate) async fn run(&self, title: &str, shape: &Shape) -> Result<DiskUsage> {
+    pub(crate) async fn run(&self, title: &str, config: &BenchConfig) -> Result<DiskUsage> {
         let (megabytes, order) =
             (self.megabytes.unwrap_or(DEFAULT_MEGABYTES), self.key_order.unwrap_or_default());
-        say(&format!("loading {megabytes} MB into {title}"));
-        let pairs = megabytes as usize * 1_000_000 / (KEY_BYTES + shape.value_bytes as usize);
+        print_progress(&format!("loading {megabytes} MB into {title}"));
+        let pairs = megabytes as usize * 1_000_000 / (KEY_BYTES + config.value_bytes as usize);
         let mut keys = Vec::from_iter(0..u32::try_from(pairs)?);
         if order == KeyOrder::Random {
-            fastrand::Rng::with_seed(shape.seed).shuffle(&mut keys);
+            fastrand::Rng::with_seed(config.seed).shuffle(&mut keys);
         }
         let setup = Setup { random_keys: Some(pairs), nodes: self.replicas, ..Setup::default() };
-        let shape = Shape { setup, ..shape.clone() };
-        let started = System::Quorate.start(&shape).await?;
+        let config = BenchConfig { setup, ..config.clone() };
+        let started = System::Quorate.start(&config).await?;
         let Nodes::Quorate(quorate) = &started.nodes else { bail!("the nodes are not Quorate nodes") };
 
         let start = Instant::now();
-        let puts = keys.iter().map(|key| shape.dataset().put_command(format_args!("{key:0KEY_DIGITS$}")));
+        let puts = keys.iter().map(|key| config.dataset().put_command(format_args!("{key:0KEY_DIGITS$}")));
         submit_all(&quorate.client, puts).await?;
         let seconds = start.elapsed().as_secs_f64();
-        say(&format!("loaded in {seconds:.0} s; waiting for the nodes to stop writing"));
-        replicated(&quorate.cluster, *keys.last().context("there are no keys")?).await?;
-        let costs = settled(&quorate.cluster).await?;
+        print_progress(&format!("loaded in {seconds:.0} s; waiting for the nodes to stop writing"));
+        wait_until_replicated(&quorate.cluster, *keys.last().context("there are no keys")?).await?;
+        let costs = wait_until_settled(&quorate.cluster).await?;
 
         let mut report = table(
             vec![
@@ -90,7 +90,7 @@ impl Bulk {
         for (node, cost) in quorate.cluster.nodes().iter().zip(&costs) {
             report.add_row([
                 node.id().to_string(),
-                directories(&node.data_directory())?,
+                directory_sizes(&node.data_directory())?,
                 in_megabytes(cost.on_disk),
                 format!("{:.2}", cost.on_disk as f64 / 1e6 / f64::from(megabytes)),
                 in_megabytes(cost.written),
@@ -98,14 +98,14 @@ impl Bulk {
             ]);
         }
         let (order, rate) = (format!("{order:?}").to_lowercase(), pairs as f64 / seconds);
-        line(&format!("\nload, {title}: {megabytes} MB in {pairs} puts, {order} order, {rate:.0} ops/s."));
-        line(&format!("Cancelled writes were deleted before they reached the disk.\n\n{report}"));
+        print_line(&format!("\nload, {title}: {megabytes} MB in {pairs} puts, {order} order, {rate:.0} ops/s."));
+        print_line(&format!("Cancelled writes were deleted before they reached the disk.\n\n{report}"));
         Ok(DiskUsage { megabytes, key_order: order, nodes: costs })
     }
 }
 
 /// Waits until every replica has applied the put of this key.
-async fn replicated(cluster: &Cluster, key: u32) -> Result<()> {
+async fn wait_until_replicated(cluster: &Cluster, key: u32) -> Result<()> {
     for (id, client) in cluster.node_clients() {
         wait::until(&format!("node {id} has the last key"), WAIT_TIMEOUT, async || {
             let read =
@@ -121,7 +121,7 @@ async fn replicated(cluster: &Cluster, key: u32) -> Result<()> {
 }
 
 /// Waits for compactions, snapshots and log purges to finish, and returns each node's cost.
-async fn settled(cluster: &Cluster) -> Result<Vec<DiskCost>> {
+async fn wait_until_settled(cluster: &Cluster) -> Result<Vec<DiskCost>> {
     let start = Instant::now();
     let (mut reference, mut changed) = (costs(cluster)?, start);
     while start.elapsed() < SETTLE_TIMEOUT {
@@ -131,7 +131,7 @@ async fn settled(cluster: &Cluster) -> Result<Vec<DiskCost>> {
             |(a, b): (&DiskCost, &DiskCost)| a.written.abs_diff(b.written) + a.on_disk.abs_diff(b.on_disk);
         if now.iter().zip(&reference).map(change).any(|bytes| bytes >= QUIET_BYTES) {
             (reference, changed) = (now, Instant::now());
-        } else if changed.elapsed() >= QUIET {
+        } else if changed.elapsed() >= QUIET_PERIOD {
             return Ok(now);
         }
     }
@@ -159,12 +159,12 @@ fn counter(io: &str, name: &str) -> Result<u64> {
 /// Returns the disk space of a file or a directory tree. Files that are deleted concurrently count as empty.
 fn allocated_bytes(path: &Path) -> u64 {
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    let below: u64 = entries.map(|entry| allocated_bytes(&entry.path())).sum();
-    below + fs::symlink_metadata(path).map_or(0, |metadata| metadata.blocks() * BLOCK_BYTES)
+    let children_bytes: u64 = entries.map(|entry| allocated_bytes(&entry.path())).sum();
+    children_bytes + fs::symlink_metadata(path).map_or(0, |metadata| metadata.blocks() * BLOCK_BYTES)
 }
 
 /// Formats the size of each subdirectory.
-fn directories(data: &Path) -> Result<String> {
+fn directory_sizes(data: &Path) -> Result<String> {
     let mut sizes = Vec::new();
     for entry in fs::read_dir(data)?.flatten().filter(|entry| entry.path().is_dir()) {
         sizes.push(format!(
@@ -199,7 +199,7 @@ mod tests {
         fs::create_dir_all(data.path().join("state/nested"))?;
         fs::write(data.path().join("state/nested/table"), bytes)?;
         fs::File::create(data.path().join("state/sparse"))?.set_len(50_000_000)?;
-        assert_eq!(directories(data.path())?, "state 2");
+        assert_eq!(directory_sizes(data.path())?, "state 2");
         Ok(())
     }
 }

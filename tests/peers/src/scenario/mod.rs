@@ -9,7 +9,7 @@ pub(crate) use bulk::Bulk;
 
 use crate::{
     load::Load,
-    systems::{Shape, System, setting},
+    systems::{BenchConfig, System, parse_setting},
 };
 use anyhow::{Context, Result};
 use clap::builder::PossibleValue;
@@ -56,38 +56,38 @@ pub(crate) struct Plan {
     pub(crate) title: String,
     pub(crate) section: Section,
     pub(crate) load: Load,
-    pub(crate) shape: Shape,
+    pub(crate) config: BenchConfig,
     pub(crate) peers: &'static [System],
 }
 
 impl Plan {
-    pub(crate) fn named(name: &str, base: &Shape) -> Result<Self> {
+    pub(crate) fn named(name: &str, base: &BenchConfig) -> Result<Self> {
         let plan = plans::all(base).into_iter().find(|plan| plan.name == name);
         plan.with_context(|| format!("no scenario with a peer is named {name:?}"))
     }
 
     /// Returns the plan for a key-value workload given on the command line.
-    pub(crate) fn custom(load: Load, shape: &Shape) -> Self {
-        let (name, title, shape) = (load.to_string(), load.title(), shape.clone());
-        Self { name, title, section: Section::Basic, load, shape, peers: KEY_VALUE_PEERS }
+    pub(crate) fn custom(load: Load, config: &BenchConfig) -> Self {
+        let (name, title, config) = (load.to_string(), load.title(), config.clone());
+        Self { name, title, section: Section::Basic, load, config, peers: KEY_VALUE_PEERS }
     }
 
     /// Returns the plans that any of these names selects, in execution order.
-    pub(crate) fn selected(names: &[String], base: &Shape) -> Vec<Self> {
+    pub(crate) fn selected(names: &[String], base: &BenchConfig) -> Vec<Self> {
         let is_selected = |plan: &Self| selects(names, &plan.name) || selects(names, plan.section.name());
         plans::all(base).into_iter().filter(is_selected).collect()
     }
 
     pub(crate) fn shares_cluster_with(&self, other: &Self) -> bool {
-        let cluster = |plan: &Self| (plan.peers, plan.shape.groups, plan.shape.setup);
+        let cluster = |plan: &Self| (plan.peers, plan.config.groups, plan.config.setup);
         cluster(self) == cluster(other)
     }
 
     /// Returns the configuration of the measured Quorate, which includes the scenario's setting.
-    pub(crate) fn measured_shape(&self) -> Shape {
-        let mut shape = self.shape.clone();
-        shape.settings.extend(shape.setup.setting.map(|text| setting(text).expect("a valid constant")));
-        shape
+    pub(crate) fn measured_config(&self) -> BenchConfig {
+        let mut config = self.config.clone();
+        config.settings.extend(config.setup.setting.map(|text| parse_setting(text).expect("a valid constant")));
+        config
     }
 }
 
@@ -98,12 +98,12 @@ pub(crate) fn selects(names: &[String], name: &str) -> bool {
 
 /// Returns the valid values of `--scenario`.
 pub(crate) fn possible_values() -> Vec<PossibleValue> {
-    let plans = plans::all(&Shape::default());
+    let plans = plans::all(&BenchConfig::default());
     let mut values = vec![PossibleValue::new(ALL).help("Every scenario")];
     for section in Section::ALL {
         values.push(PossibleValue::new(section.name()).help("All scenarios of this section:"));
-        let of_section = plans.iter().filter(|plan| plan.section == section);
-        values.extend(of_section.map(|plan| PossibleValue::new(plan.name.clone()).help(plan.title.clone())));
+        let in_section = plans.iter().filter(|plan| plan.section == section);
+        values.extend(in_section.map(|plan| PossibleValue::new(plan.name.clone()).help(plan.title.clone())));
     }
     values.push(PossibleValue::new(THREADS).help("CPU time by thread in groups-100, without a peer"));
     values.push(

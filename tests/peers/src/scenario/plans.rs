@@ -10,7 +10,7 @@ use crate::{
     },
     systems::{
         Language::{Go, Python, Rust, TypeScript},
-        Setup, Shape,
+        Setup, BenchConfig,
         System::{self, Dragonboat, Etcd, Quorate, Restate, Rheakv, Sofajraft},
     },
 };
@@ -28,35 +28,35 @@ const ROUND_TRIP: Duration = Duration::from_millis(30);
 ///
 /// The latency scenarios come first, because removing a large cluster can stall a virtual machine long enough
 /// to dominate their p99.
-pub(super) fn all(base: &Shape) -> Vec<Plan> {
+pub(super) fn all(base: &BenchConfig) -> Vec<Plan> {
     let sections = [distant(base), typed(base), rewinding(base), basic(base), demanding(base)];
     let mut plans: Vec<Plan> = sections.into_iter().flatten().collect();
     // With a common seed, a scenario would read the keys that the previous one left in the caches.
-    (0..).zip(&mut plans).for_each(|(seed, plan)| plan.shape.seed = seed);
+    (0..).zip(&mut plans).for_each(|(seed, plan)| plan.config.seed = seed);
     plans
 }
 
 fn plans<const N: usize>(
     section: Section,
     peers: &'static [System],
-    rows: [(&str, &str, Load, Shape); N],
+    rows: [(&str, &str, Load, BenchConfig); N],
 ) -> Vec<Plan> {
-    let plan = |(name, title, load, shape): (&str, &str, _, _)| Plan {
+    let plan = |(name, title, load, config): (&str, &str, _, _)| Plan {
         name: name.to_owned(),
         title: title.to_owned(),
         section,
         load,
-        shape,
+        config,
         peers,
     };
     rows.map(plan).into()
 }
 
-fn template(base: &Shape, setup: Setup) -> Shape {
-    Shape { protocol: Typed, setup, ..base.clone() }
+fn template(base: &BenchConfig, setup: Setup) -> BenchConfig {
+    BenchConfig { protocol: Typed, setup, ..base.clone() }
 }
 
-fn typed(base: &Shape) -> Vec<Plan> {
+fn typed(base: &BenchConfig) -> Vec<Plan> {
     let plain = |language| template(base, Setup { template: Some(language), ..Setup::default() });
     let keyed = |language| template(base, Setup { has_idempotency_keys: true, ..plain(language).setup });
     let (add, add_alone) = (Load::new(Put, Callers(64)), Load::new(Put, Callers(1)));
@@ -65,7 +65,7 @@ fn typed(base: &Shape) -> Vec<Plan> {
         ("typescript-1", "TypeScript, 1 caller", add_alone, plain(TypeScript)),
         ("typescript-query", "TypeScript, queries", Load::new(Linearizable, Callers(64)), plain(TypeScript)),
         ("typescript-keyed", "TypeScript, idempotency keys", add, keyed(TypeScript)),
-        ("typescript-groups", "TypeScript, 100 groups", add, Shape { groups: 100, ..plain(TypeScript) }),
+        ("typescript-groups", "TypeScript, 100 groups", add, BenchConfig { groups: 100, ..plain(TypeScript) }),
         ("go", "Go", add, plain(Go)),
         ("python", "Python", add, plain(Python)),
         ("rust", "Rust", add, plain(Rust)),
@@ -76,7 +76,7 @@ fn typed(base: &Shape) -> Vec<Plan> {
 
 /// Measures the cost of instance rewinding. A single caller is the worst case, because each command has its
 /// own entry.
-fn rewinding(base: &Shape) -> Vec<Plan> {
+fn rewinding(base: &BenchConfig) -> Vec<Plan> {
     const NO_SCAN: &str = "limits.plugin_page_scan=false";
     const NO_REWIND: &str = "limits.plugin_rewind=false";
     let with = |language, setting| {
@@ -91,7 +91,7 @@ fn rewinding(base: &Shape) -> Vec<Plan> {
     plans(Section::Rewinding, &[Quorate], rows)
 }
 
-fn basic(base: &Shape) -> Vec<Plan> {
+fn basic(base: &BenchConfig) -> Vec<Plan> {
     let rows = [
         ("put-1", "Put, 1 caller", Put, Callers(1)),
         ("put-64", "Put, 64 callers", Put, Callers(64)),
@@ -104,21 +104,21 @@ fn basic(base: &Shape) -> Vec<Plan> {
     plans(Section::Basic, &[Etcd, Sofajraft, Dragonboat], rows)
 }
 
-fn random_keys(base: &Shape, protocol: Protocol, keys: usize, setup: Setup) -> Shape {
-    Shape { protocol, setup: Setup { random_keys: Some(keys), ..setup }, ..base.clone() }
+fn random_keys(base: &BenchConfig, protocol: Protocol, keys: usize, setup: Setup) -> BenchConfig {
+    BenchConfig { protocol, setup: Setup { random_keys: Some(keys), ..setup }, ..base.clone() }
 }
 
-fn distant(base: &Shape) -> Vec<Plan> {
+fn distant(base: &BenchConfig) -> Vec<Plan> {
     let setup = Setup { round_trip: Some(ROUND_TRIP), ..Setup::default() };
-    let shape = random_keys(base, Unary, WRITTEN_KEYS, setup);
+    let config = random_keys(base, Unary, WRITTEN_KEYS, setup);
     let rows = [
-        ("wan-50", "50 writes per second", Load::new(Put, Poisson(50)), shape.clone()),
-        ("wan-1000", "1,000 writes per second", Load::new(Put, Poisson(1_000)), shape),
+        ("wan-50", "50 writes per second", Load::new(Put, Poisson(50)), config.clone()),
+        ("wan-1000", "1,000 writes per second", Load::new(Put, Poisson(1_000)), config),
     ];
     plans(Section::Distant, &[Etcd], rows)
 }
 
-fn demanding(base: &Shape) -> Vec<Plan> {
+fn demanding(base: &BenchConfig) -> Vec<Plan> {
     let preloaded =
         |protocol| random_keys(base, protocol, PRELOADED_KEYS, Setup { preload: true, ..Setup::default() });
     let empty = |setup| random_keys(base, Protocol::Quorate, WRITTEN_KEYS, setup);
@@ -129,14 +129,14 @@ fn demanding(base: &Shape) -> Vec<Plan> {
         ("http", "50% reads, one HTTP request each", mixed(50), preloaded(Http)),
         ("reads", "95% reads, batching client", mixed(95), preloaded(Protocol::Quorate)),
     ];
-    let clients = Shape { connections: 16, ..empty(Setup::default()) };
-    let groups = |groups| Shape { groups, ..empty(Setup::default()) };
+    let clients = BenchConfig { connections: 16, ..empty(Setup::default()) };
+    let groups = |groups| BenchConfig { groups, ..empty(Setup::default()) };
     let dragonboat = [
         ("groups-100", "Writes to 100 groups", puts(1_000), groups(100)),
         ("groups-1000", "Writes to 1,000 groups", puts(1_000), groups(1_000)),
     ];
     let sharded = empty(Setup { ranges: Some(RANGES), ..Setup::default() });
-    let sharded = Shape { value_bytes: RANGES_VALUE_BYTES, ..sharded };
+    let sharded = BenchConfig { value_bytes: RANGES_VALUE_BYTES, ..sharded };
     let ranges = ("ranges", "90% writes to 24 ranges", Load::new(Mixed(10), Callers(1_000)), sharded);
     [
         plans(Section::Demanding, &[Etcd], etcd),
@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn scenarios_with_the_same_setup_share_a_cluster() {
-        let plans = all(&Shape::default());
+        let plans = all(&BenchConfig::default());
         let names = |plans: &[Plan]| plans.iter().map(|plan| &*plan.name).collect::<Vec<_>>().join(",");
         let shared = plans.chunk_by(Plan::shares_cluster_with).filter(|plans| plans.len() > 1);
         assert!(shared.map(names).eq([
@@ -166,8 +166,8 @@ mod tests {
 
     #[test]
     fn peers_run_the_same_operations_as_quorate() {
-        for plan in all(&Shape::default()).iter().filter(|plan| plan.section != Section::Typed) {
-            let is_same = |peer: &System| peer.supports(plan.load) && peer.nearest(plan.load) == plan.load;
+        for plan in all(&BenchConfig::default()).iter().filter(|plan| plan.section != Section::Typed) {
+            let is_same = |peer: &System| peer.supports(plan.load) && peer.nearest_supported(plan.load) == plan.load;
             assert!(plan.peers.iter().all(is_same), "{}", plan.name);
         }
     }

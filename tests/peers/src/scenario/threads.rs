@@ -5,9 +5,9 @@
 use super::Plan;
 use crate::{
     cpu_time::{self, Threads},
-    figures::{line, say, table},
-    load::{LEAD_IN, Timed},
-    systems::{Nodes, Shape, System},
+    figures::{print_line, print_progress, table},
+    load::{LEAD_IN, TimedLoad},
+    systems::{Nodes, BenchConfig, System},
 };
 use anyhow::{Result, bail, ensure};
 use futures::future::try_join_all;
@@ -19,7 +19,7 @@ use tokio::{
 };
 
 /// The kinds of threads whose work cannot move to another thread.
-const SERIAL: [&str; 2] = ["shard", "log-writer"];
+const SERIAL_THREADS: [&str; 2] = ["shard", "log-writer"];
 /// The time spent in a Raft worker's steps, on whichever thread they ran. Older versions lack this metric.
 const BUSY_METRIC: &str = "quorate_shard_busy_seconds_total{";
 const WARM_UP_SECONDS: u32 = 2;
@@ -36,12 +36,12 @@ struct Usage {
     share_max: f64,
 }
 
-pub(crate) async fn run(title: &str, shape: &Shape, seconds: u32) -> Result<()> {
-    say(&format!("measuring the threads of {title}"));
-    let plan = Plan::named("groups-100", shape)?;
-    let started = System::Quorate.start(&plan.shape).await?;
-    let mut generator = started.generator(&plan.shape)?;
-    generator.run(Timed { load: plan.load, seconds: WARM_UP_SECONDS }).await?;
+pub(crate) async fn run(title: &str, config: &BenchConfig, seconds: u32) -> Result<()> {
+    print_progress(&format!("measuring the threads of {title}"));
+    let plan = Plan::named("groups-100", config)?;
+    let started = System::Quorate.start(&plan.config).await?;
+    let mut generator = started.generator(&plan.config)?;
+    generator.run(TimedLoad { load: plan.load, seconds: WARM_UP_SECONDS }).await?;
     let nodes = started.nodes.processes();
     let Nodes::Quorate(quorate) = &started.nodes else { bail!("the nodes are not Quorate nodes") };
     let read_after = async |delay| {
@@ -51,7 +51,7 @@ pub(crate) async fn run(title: &str, shape: &Shape, seconds: u32) -> Result<()> 
         Ok((threads, metrics.concat()))
     };
     let (figures, (before, metrics_before), (after, metrics_after)) = tokio::try_join!(
-        generator.run(Timed { load: plan.load, seconds }),
+        generator.run(TimedLoad { load: plan.load, seconds }),
         read_after(LEAD_IN),
         read_after(LEAD_IN + Duration::from_secs(seconds.into()))
     )?;
@@ -69,19 +69,19 @@ pub(crate) async fn run(title: &str, shape: &Shape, seconds: u32) -> Result<()> 
             usage.threads.div_ceil(nodes.len()).to_string(),
             per_command(usage.nanoseconds),
             format!("{:.1}%", 100.0 * usage.nanoseconds as f64 / total as f64),
-            if SERIAL.contains(&kind) { format!("{:.1}", usage.share_max.recip()) } else { "-".to_owned() },
+            if SERIAL_THREADS.contains(&kind) { format!("{:.1}", usage.share_max.recip()) } else { "-".to_owned() },
         ]);
     }
-    line(&format!(
+    print_line(&format!(
         "\nthreads, {title}: {} ops/s, {} failed, {} µs of CPU time per command and node.",
         figures.per_second,
         figures.failed,
         per_command(total)
     ));
-    line(&format!("{LEGEND}\n\n{report}"));
-    if let Some(busy) = busiest_shard_seconds(&metrics_before, &metrics_after) {
+    print_line(&format!("{LEGEND}\n\n{report}"));
+    if let Some(busy) = busiest_raft_worker_seconds(&metrics_before, &metrics_after) {
         let cores = total as f64 / 1e9 / nodes.len() as f64 / busy;
-        line(&format!(
+        print_line(&format!(
             "\nBy the elapsed time of its steps, which includes steps on other threads and preemption, the \
              busiest shard saturates at {cores:.1} cores."
         ));
@@ -98,17 +98,17 @@ async fn scrape(address: &str) -> Result<String> {
     Ok(response)
 }
 
-fn busiest_shard_seconds(before: &str, after: &str) -> Option<f64> {
+fn busiest_raft_worker_seconds(before: &str, after: &str) -> Option<f64> {
     let value = |line: &str| line.strip_prefix(BUSY_METRIC)?.rsplit(' ').next()?.parse::<f64>().ok();
-    let shards = before.lines().filter_map(value).zip(after.lines().filter_map(value));
-    shards.map(|(before, after)| after - before).reduce(f64::max)
+    let raft_workers = before.lines().filter_map(value).zip(after.lines().filter_map(value));
+    raft_workers.map(|(before, after)| after - before).reduce(f64::max)
 }
 
 /// Returns the CPU usage of the threads that ran between two readings of all nodes, by kind.
 fn usage<'a>(before: &[Threads], after: &'a [Threads]) -> BTreeMap<&'a str, Usage> {
     let mut kinds = BTreeMap::<_, Usage>::new();
     for (before, after) in before.iter().zip(after) {
-        let spent = cpu_time::spent(before, after);
+        let spent = cpu_time::used_between(before, after);
         let total: u64 = spent.clone().map(|(_, nanoseconds)| nanoseconds).sum();
         for (kind, nanoseconds) in spent.filter(|(_, nanoseconds)| *nanoseconds > 0) {
             let usage = kinds.entry(kind).or_default();
@@ -125,15 +125,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_busiest_shard_is_the_one_whose_counter_grew_most() {
+    fn busiest_raft_worker_has_largest_counter_increase() {
         let metrics =
             |a, b| format!("up 9\n{BUSY_METRIC}shard=\"0\"}} {a}\n{BUSY_METRIC}shard=\"1\"}} {b}\n");
-        assert_eq!(busiest_shard_seconds(&metrics(5.0, 1.0), &metrics(5.5, 3.0)), Some(2.0));
-        assert_eq!(busiest_shard_seconds("up 1", "up 2"), None);
+        assert_eq!(busiest_raft_worker_seconds(&metrics(5.0, 1.0), &metrics(5.5, 3.0)), Some(2.0));
+        assert_eq!(busiest_raft_worker_seconds("up 1", "up 2"), None);
     }
 
     #[test]
-    fn the_busiest_thread_of_a_kind_sets_the_limit() {
+    fn busiest_thread_of_a_kind_sets_the_limit() {
         let node = |threads: &[(&str, u64)]| -> Threads {
             threads.iter().map(|&(name, time)| (name.into(), (name.to_owned(), time))).collect()
         };

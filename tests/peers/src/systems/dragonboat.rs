@@ -1,7 +1,7 @@
 //! Builds and starts dragonboat nodes, which generate their load in-process.
 
 use super::{
-    Nodes, Shape, Started,
+    Nodes, BenchConfig, RunningSystem,
     processes::{NODES, Processes, addresses},
     tools,
 };
@@ -9,7 +9,7 @@ use anyhow::Result;
 use std::{path::PathBuf, process::Command};
 
 /// The index of the first port on which a node accepts workload requests. The Raft ports come first.
-const LOADS: u64 = 1 + NODES;
+const FIRST_LOAD_PORT: u64 = 1 + NODES;
 
 fn binary() -> Result<PathBuf> {
     Ok(tools::cache()?.join("dragonboat"))
@@ -19,21 +19,21 @@ pub(super) fn build() -> Result<String> {
     tools::build_go("go/dragonboat", "github.com/lni/dragonboat/v4", &binary()?)
 }
 
-pub(super) fn start(shape: &Shape) -> Result<Started> {
+pub(super) fn start(config: &BenchConfig) -> Result<RunningSystem> {
     let binary = binary()?;
     // Only scenarios give dragonboat as many groups as Quorate.
-    let groups = if shape.setup.random_keys.is_some() { shape.groups } else { 1 }.to_string();
+    let groups = if config.setup.random_keys.is_some() { config.groups } else { 1 }.to_string();
     let nodes = Processes::start(|ports, number, data| {
         let mut command = Command::new(&binary);
         command.arg("node").arg(data).arg(number.to_string());
-        command.arg(addresses(ports, 1)).arg(addresses(ports, LOADS)).arg(&groups);
+        command.arg(addresses(ports, 1)).arg(addresses(ports, FIRST_LOAD_PORT)).arg(&groups);
         Ok(command)
     })?;
-    let addresses = addresses(nodes.ports(), LOADS);
-    Ok(Started::new(Nodes::Peer(nodes), move |shape| {
+    let addresses = addresses(nodes.ports(), FIRST_LOAD_PORT);
+    Ok(RunningSystem::new(Nodes::Peer(nodes), move |config| {
         let mut load = Command::new(&binary);
-        load.args(["load", &addresses, &shape.value_bytes.to_string(), &groups]);
-        load.arg(shape.setup.random_keys.unwrap_or(0).to_string());
+        load.args(["load", &addresses, &config.value_bytes.to_string(), &groups]);
+        load.arg(config.setup.random_keys.unwrap_or(0).to_string());
         Ok(load)
     }))
 }

@@ -1,7 +1,7 @@
 //! Builds and starts SOFAJRaft, and RheaKV, the key-value store built on it.
 
 use super::{
-    Nodes, Shape, Started,
+    Nodes, BenchConfig, RunningSystem,
     processes::{Processes, addresses},
     tools,
 };
@@ -10,28 +10,28 @@ use std::{fs, process::Command};
 
 /// The JDK packages that Netty and RocksDB access by reflection. Without `--add-opens`, they fall back to
 /// slower paths.
-const OPENED: [&str; 5] = ["java.lang", "java.nio", "java.util", "sun.nio.ch", "jdk.internal.misc"];
+const OPENED_PACKAGES: [&str; 5] = ["java.lang", "java.nio", "java.util", "sun.nio.ch", "jdk.internal.misc"];
 const REMEDY: &str = "install Maven and a JDK 17 or newer, such as Debian's maven and default-jdk-headless";
 
 /// A peer system that is written in Java.
 #[derive(Clone, Copy)]
-pub(super) struct Java {
+pub(super) struct JavaPeer {
     /// The Maven module, which is a directory in `java/`.
     module: &'static str,
-    node: &'static str,
-    load: &'static str,
+    node_class: &'static str,
+    load_class: &'static str,
     /// The file name prefix of the JAR of the library under test.
-    library: &'static str,
+    jar_prefix: &'static str,
 }
 
-pub(super) const SOFAJRAFT: Java =
-    Java { module: "sofajraft", node: "SofaJraftNode", load: "SofaJraftLoad", library: "jraft-core-" };
-pub(super) const RHEAKV: Java =
-    Java { module: "rheakv", node: "RheaKvStore", load: "RheaKvLoad", library: "jraft-rheakv-core-" };
+pub(super) const SOFAJRAFT: JavaPeer =
+    JavaPeer { module: "sofajraft", node_class: "SofaJraftNode", load_class: "SofaJraftLoad", jar_prefix: "jraft-core-" };
+pub(super) const RHEAKV: JavaPeer =
+    JavaPeer { module: "rheakv", node_class: "RheaKvStore", load_class: "RheaKvLoad", jar_prefix: "jraft-rheakv-core-" };
 
-impl Java {
+impl JavaPeer {
     pub(super) fn build(&self) -> Result<String> {
-        crate::figures::say(&format!("building {}: the first build takes a minute", self.module));
+        crate::figures::print_progress(&format!("building {}: the first build takes a minute", self.module));
         tools::run(Command::new("java").arg("--version"), REMEDY)?;
         let mut maven = Command::new("mvn");
         maven.args([
@@ -53,33 +53,33 @@ impl Java {
     fn version(&self) -> Result<String> {
         let files = fs::read_dir(tools::cache()?.join("java").join(self.module).join("lib"))?;
         let names = files.filter_map(|file| file.ok()?.file_name().into_string().ok());
-        let mut libraries = names.filter(|name| name.starts_with(self.library));
-        let library = libraries.next().with_context(|| format!("Maven did not produce {}", self.library))?;
-        Ok(library.trim_start_matches(self.library).trim_end_matches(".jar").to_owned())
+        let mut libraries = names.filter(|name| name.starts_with(self.jar_prefix));
+        let library = libraries.next().with_context(|| format!("Maven did not produce {}", self.jar_prefix))?;
+        Ok(library.trim_start_matches(self.jar_prefix).trim_end_matches(".jar").to_owned())
     }
 
-    fn java(&self, class: &str, shape: &Shape) -> Result<Command> {
+    fn java_command(&self, class: &str, config: &BenchConfig) -> Result<Command> {
         let mut command = Command::new("java");
-        command.args(OPENED.map(|package| format!("--add-opens=java.base/{package}=ALL-UNNAMED")));
-        command.args(shape.dataset().borders().map(|borders| format!("-Dborders={}", borders.join(","))));
+        command.args(OPENED_PACKAGES.map(|package| format!("--add-opens=java.base/{package}=ALL-UNNAMED")));
+        command.args(config.dataset().split_keys().map(|split_keys| format!("-Dborders={}", split_keys.join(","))));
         command.arg("-Dorg.slf4j.simpleLogger.defaultLogLevel=error").arg("--class-path");
         command.arg(tools::cache()?.join("java").join(self.module).join("lib/*"));
         command.arg(format!("quorate.peers.{class}"));
         Ok(command)
     }
 
-    pub(super) fn start(self, shape: &Shape) -> Result<Started> {
+    pub(super) fn start(self, config: &BenchConfig) -> Result<RunningSystem> {
         let nodes = Processes::start(|ports, number, data| {
-            let mut command = self.java(self.node, shape)?;
+            let mut command = self.java_command(self.node_class, config)?;
             command.arg(data).arg(ports.address(number)).arg(addresses(ports, 1));
             Ok(command)
         })?;
         let addresses = addresses(nodes.ports(), 1);
-        Ok(Started::new(Nodes::Peer(nodes), move |shape| {
-            let mut load = self.java(self.load, shape)?;
-            load.arg(&addresses).arg(shape.value_bytes.to_string());
-            if let Some(keys) = shape.setup.random_keys {
-                load.args([keys.to_string(), shape.connections.to_string()]);
+        Ok(RunningSystem::new(Nodes::Peer(nodes), move |config| {
+            let mut load = self.java_command(self.load_class, config)?;
+            load.arg(&addresses).arg(config.value_bytes.to_string());
+            if let Some(keys) = config.setup.random_keys {
+                load.args([keys.to_string(), config.connections.to_string()]);
             }
             Ok(load)
         }))

@@ -8,7 +8,7 @@ mod processes;
 mod proxy;
 mod quorate;
 mod restate;
-mod shape;
+mod config;
 mod tools;
 
 use crate::load::{Arrival, Load, Operation};
@@ -21,7 +21,7 @@ use std::process::Command;
 
 pub(crate) use plugins::Language;
 pub(crate) use processes::Generator;
-pub(crate) use shape::{Setup, Shape, setting};
+pub(crate) use config::{Setup, BenchConfig, parse_setting};
 pub(crate) use tools::{cache, source};
 
 /// A system that can be measured.
@@ -36,13 +36,13 @@ pub(crate) enum System {
 }
 
 /// Builds the command line of a load generator.
-type LoadCommand = Box<dyn Fn(&Shape) -> Result<Command>>;
+type LoadCommand = Box<dyn Fn(&BenchConfig) -> Result<Command>>;
 
 /// A running cluster, and the command for its load generator.
-pub(crate) struct Started {
+pub(crate) struct RunningSystem {
     /// The nodes, which are killed on drop.
     pub(crate) nodes: Nodes,
-    load: LoadCommand,
+    load_command: LoadCommand,
     /// One proxy in front of each node, if traffic between nodes is delayed.
     proxies: Vec<Proxy>,
 }
@@ -63,8 +63,8 @@ impl Nodes {
     /// Returns the highest resident memory of any node, in bytes. Not every system reports which node is the
     /// leader.
     pub(crate) fn memory_bytes(&self) -> Result<u64> {
-        let held = self.processes().into_iter().map(resident_bytes).collect::<Result<Vec<_>>>()?;
-        held.into_iter().max().context("no node is running")
+        let resident = self.processes().into_iter().map(resident_bytes).collect::<Result<Vec<_>>>()?;
+        resident.into_iter().max().context("no node is running")
     }
 }
 
@@ -93,13 +93,13 @@ impl System {
     }
 
     /// Starts three nodes on the loopback interface, with empty data directories.
-    pub(crate) async fn start(self, shape: &Shape) -> Result<Started> {
+    pub(crate) async fn start(self, config: &BenchConfig) -> Result<RunningSystem> {
         match self {
-            Self::Quorate => quorate::start(shape).await,
-            Self::Etcd => etcd::start(shape).await,
-            Self::Sofajraft => java::SOFAJRAFT.start(shape),
-            Self::Rheakv => java::RHEAKV.start(shape),
-            Self::Dragonboat => dragonboat::start(shape),
+            Self::Quorate => quorate::start(config).await,
+            Self::Etcd => etcd::start(config).await,
+            Self::Sofajraft => java::SOFAJRAFT.start(config),
+            Self::Rheakv => java::RHEAKV.start(config),
+            Self::Dragonboat => dragonboat::start(config),
             Self::Restate => restate::start().await,
         }
     }
@@ -122,7 +122,7 @@ impl System {
     }
 
     /// Replaces a kind of read that the system lacks with the next stronger one.
-    pub(crate) fn nearest(self, load: Load) -> Load {
+    pub(crate) fn nearest_supported(self, load: Load) -> Load {
         let operation = match (self, load.operation) {
             (Self::Quorate, operation) => operation,
             (Self::Sofajraft, Operation::Bounded) => Operation::Lease,

@@ -1,7 +1,7 @@
 //! Obtains plugins from the measured binary, as a user would, so that a baseline runs its own SDKs.
 
 use super::tools;
-use crate::figures::say;
+use crate::figures::print_progress;
 use anyhow::{Context, Result};
 use std::{
     fs,
@@ -58,7 +58,7 @@ fn build(binary: &Path, template: Option<Language>, component: &Path) -> Result<
     let Some(language) = template else {
         return run(plugin(&["example", "kv", "--out"]).arg(component));
     };
-    say(&format!("building the typed template for {} with {}", language.flag(), binary.display()));
+    print_progress(&format!("building the typed template for {} with {}", language.flag(), binary.display()));
     let mut new = plugin(&["new", "counters", "--typed", "--lang", language.flag()]);
     // Release 0.3.0 does not contain the Rust SDK.
     let sdk = binary.ancestors().map(|parent| parent.join("guest-sdk/rust")).find(|sdk| sdk.is_dir());

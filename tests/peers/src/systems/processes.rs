@@ -1,7 +1,7 @@
 //! Manages the processes of peer systems and load generators.
 
-use super::{Nodes, Proxy, Shape, Started};
-use crate::{figures::Figures, load::Timed};
+use super::{Nodes, Proxy, BenchConfig, RunningSystem};
+use crate::{figures::Figures, load::TimedLoad};
 use anyhow::{Context, Result, anyhow};
 use quorate_cluster::Ports;
 use std::{
@@ -22,9 +22,9 @@ use tokio::{
 pub(super) const NODES: u64 = 3;
 /// How long a workload may overrun its duration. The nodes must elect a leader first, and a JVM starts
 /// slowly.
-const LOAD_PATIENCE: Duration = Duration::from_secs(120);
+const LOAD_GRACE_PERIOD: Duration = Duration::from_secs(120);
 /// The number of output lines to report from a failed program.
-const LINES_TOLD: usize = 10;
+const LOG_TAIL_LINES: usize = 10;
 
 /// The processes of a peer, with their ports and directories. They are killed when this is dropped.
 ///
@@ -105,17 +105,17 @@ pub(super) fn resident_bytes(process: u32) -> Result<u64> {
 
 /// Returns one address per node, separated by commas, starting at the port index `first`.
 pub(super) fn addresses(ports: &Ports, first: u64) -> String {
-    (first..first + NODES).map(|place| ports.address(place)).collect::<Vec<_>>().join(",")
+    (first..first + NODES).map(|index| ports.address(index)).collect::<Vec<_>>().join(",")
 }
 
 fn last_lines(text: &str) -> String {
     let lines: Vec<&str> = text.lines().collect();
-    lines[lines.len().saturating_sub(LINES_TOLD)..].join("\n")
+    lines[lines.len().saturating_sub(LOG_TAIL_LINES)..].join("\n")
 }
 
-impl Started {
-    pub(super) fn new(nodes: Nodes, load: impl Fn(&Shape) -> Result<Command> + 'static) -> Self {
-        Self { nodes, load: Box::new(load), proxies: Vec::new() }
+impl RunningSystem {
+    pub(super) fn new(nodes: Nodes, load: impl Fn(&BenchConfig) -> Result<Command> + 'static) -> Self {
+        Self { nodes, load_command: Box::new(load), proxies: Vec::new() }
     }
 
     /// Returns the number of bytes that have passed through the delay proxies.
@@ -124,20 +124,20 @@ impl Started {
     }
 
     /// Starts the load generator, which then waits for workloads on its standard input.
-    pub(crate) fn generator(&self, shape: &Shape) -> Result<Generator<'_>> {
+    pub(crate) fn generator(&self, config: &BenchConfig) -> Result<Generator<'_>> {
         let errors = tempfile::tempfile().context("cannot create a temporary file")?;
-        let mut load = tokio::process::Command::from((self.load)(shape)?);
+        let mut load = tokio::process::Command::from((self.load_command)(config)?);
         load.kill_on_drop(true).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone()?);
         let mut process = load.spawn().context("cannot start the load generator")?;
-        let loads = process.stdin.take().context("the load generator has no input")?;
+        let input = process.stdin.take().context("the load generator has no input")?;
         let output = process.stdout.take().context("the load generator has no output")?;
-        Ok(Generator { loads, lines: BufReader::new(output).lines(), process, errors, nodes: &self.nodes })
+        Ok(Generator { input, lines: BufReader::new(output).lines(), process, errors, nodes: &self.nodes })
     }
 }
 
 /// A load generator process, which is killed on drop.
 pub(crate) struct Generator<'a> {
-    loads: ChildStdin,
+    input: ChildStdin,
     lines: Lines<BufReader<ChildStdout>>,
     process: tokio::process::Child,
     errors: File,
@@ -151,28 +151,28 @@ impl Generator<'_> {
     }
 
     /// Runs a workload, and returns its results.
-    pub(crate) async fn run(&mut self, load: Timed) -> Result<Figures> {
-        let patience = Duration::from_secs(u64::from(load.seconds)) + LOAD_PATIENCE;
-        let answer = async {
-            self.loads.write_all(format!("{load}\n").as_bytes()).await?;
+    pub(crate) async fn run(&mut self, load: TimedLoad) -> Result<Figures> {
+        let time_limit = Duration::from_secs(u64::from(load.seconds)) + LOAD_GRACE_PERIOD;
+        let response = async {
+            self.input.write_all(format!("{load}\n").as_bytes()).await?;
             self.lines.next_line().await
         };
-        let figures = match timeout(patience, answer).await {
+        let figures = match timeout(time_limit, response).await {
             Ok(Ok(Some(line))) => line.parse(),
-            Ok(_) => Err(anyhow!("the load generator exited early:\n{}", self.said())),
-            Err(_) => Err(anyhow!("no results after {patience:?}:\n{}", self.said())),
+            Ok(_) => Err(anyhow!("the load generator exited early:\n{}", self.error_output())),
+            Err(_) => Err(anyhow!("no results after {time_limit:?}:\n{}", self.error_output())),
         };
         figures.with_context(|| load.load.title())
     }
 
-    fn said(&mut self) -> String {
+    fn error_output(&mut self) -> String {
         let mut errors = Vec::new();
         // Best effort: a read error only omits the output.
         let _ = self.errors.rewind().and_then(|()| self.errors.read_to_end(&mut errors));
-        let said = last_lines(&String::from_utf8_lossy(&errors));
+        let tail = last_lines(&String::from_utf8_lossy(&errors));
         match self.nodes {
-            Nodes::Quorate(_) => said,
-            Nodes::Peer(nodes) => format!("{said}\n{}", nodes.logs()),
+            Nodes::Quorate(_) => tail,
+            Nodes::Peer(nodes) => format!("{tail}\n{}", nodes.logs()),
         }
     }
 }
@@ -183,16 +183,16 @@ mod tests {
     use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 
     #[test]
-    fn a_process_holds_memory_while_it_runs() {
+    fn resident_bytes_of_running_process_is_positive() {
         assert!(resident_bytes(std::process::id()).expect("this process is running") > 0);
         assert!(resident_bytes(u32::MAX).is_err());
     }
 
     #[test]
-    fn a_process_that_has_ended_holds_none_before_it_is_waited_for() {
+    fn resident_bytes_fails_for_zombie_process() {
         let mut child = Command::new("true").spawn().expect("true");
-        let ended = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-        waitid(WaitId::Pid(Pid::from_child(&child)), ended).expect("the child exits");
+        let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        waitid(WaitId::Pid(Pid::from_child(&child)), options).expect("the child exits");
         assert!(resident_bytes(child.id()).is_err());
         child.wait().expect("the child is reaped");
     }

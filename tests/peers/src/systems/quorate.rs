@@ -1,6 +1,6 @@
 //! Starts a Quorate cluster that runs `kv` or a typed template.
 
-use super::{Nodes, Proxy, Shape, Started, plugins, processes::NODES, tools};
+use super::{Nodes, Proxy, BenchConfig, RunningSystem, plugins, processes::NODES, tools};
 use crate::load::{Protocol, group, submit_all};
 use anyhow::{Context, Result};
 use clap::ValueEnum;
@@ -45,44 +45,44 @@ impl Quorate {
 }
 
 pub(super) fn version() -> Result<String> {
-    let binary = tools::variable("QUORATE_BINARY")?;
+    let binary = tools::path_from_env("QUORATE_BINARY")?;
     let version = tools::run(Command::new(&binary).arg("--version"), "run this with `cargo xtask`")?;
     Ok(version.trim_start_matches("quorate ").to_owned())
 }
 
-pub(super) async fn start(shape: &Shape) -> Result<Started> {
-    let settings = Settings { nodes: shape.setup.nodes.unwrap_or(NODES), ..Settings::default() };
-    let binary = shape.binary.clone().map_or_else(|| tools::variable("QUORATE_BINARY"), Ok)?;
-    let component = plugins::component(&binary, shape.setup.template)?;
+pub(super) async fn start(config: &BenchConfig) -> Result<RunningSystem> {
+    let settings = Settings { nodes: config.setup.nodes.unwrap_or(NODES), ..Settings::default() };
+    let binary = config.binary.clone().map_or_else(|| tools::path_from_env("QUORATE_BINARY"), Ok)?;
+    let component = plugins::component(&binary, config.setup.template)?;
     let mut cluster = Cluster::prepare("peers", &binary, &settings)?;
     for id in 1..=settings.nodes {
-        cluster.node_mut(id).set_environment(shape.settings.clone());
+        cluster.node_mut(id).set_environment(config.settings.clone());
     }
-    let proxies = shape.setup.round_trip.map_or(Ok(Vec::new()), |round_trip| delay(&cluster, round_trip))?;
+    let proxies = config.setup.round_trip.map_or(Ok(Vec::new()), |round_trip| start_delay_proxies(&cluster, round_trip))?;
     cluster.start_initial_nodes()?;
     cluster.ready().await?;
-    let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
-    let client = Client::lazy(cluster.addresses(), config)?;
+    let client_config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
+    let client = Client::lazy(cluster.addresses(), client_config)?;
     client.upload_plugin(PLUGIN, component, |_| {}).await?;
     let replicas = u32::try_from(settings.nodes)?;
     let creates =
-        stream::iter(0..shape.groups as usize).map(|number| create(&client, number, replicas, shape));
+        stream::iter(0..config.groups as usize).map(|number| create_group(&client, number, replicas, config));
     creates.buffer_unordered(CREATES_IN_FLIGHT).try_collect::<()>().await?;
-    if shape.setup.template.is_some() {
-        until_compiled(&cluster).await?;
+    if config.setup.template.is_some() {
+        wait_until_compiled(&cluster).await?;
     }
-    if shape.setup.preload {
-        let dataset = shape.dataset();
-        submit_all(&client, (0..dataset.keys()).map(|key| dataset.put_command(key))).await?;
+    if config.setup.preload {
+        let dataset = config.dataset();
+        submit_all(&client, (0..dataset.key_count()).map(|key| dataset.put_command(key))).await?;
     }
     let addresses = cluster.addresses().join(",");
-    let load = move |shape: &Shape| load_in_rust(shape.protocol, &addresses, shape);
-    Ok(Started { proxies, ..Started::new(Nodes::Quorate(Quorate { cluster, client }), load) })
+    let load = move |config: &BenchConfig| rust_generator_command(config.protocol, &addresses, config);
+    Ok(RunningSystem { proxies, ..RunningSystem::new(Nodes::Quorate(Quorate { cluster, client }), load) })
 }
 
 /// Waits until every node runs the plugin. A group can have a leader while a follower is still compiling a
 /// large plugin.
-async fn until_compiled(cluster: &Cluster) -> Result<()> {
+async fn wait_until_compiled(cluster: &Cluster) -> Result<()> {
     for (id, client) in cluster.node_clients() {
         // A rejection of the empty query also proves that the plugin runs.
         let query =
@@ -93,7 +93,7 @@ async fn until_compiled(cluster: &Cluster) -> Result<()> {
 }
 
 /// Configures the nodes to know each other only by the addresses of delay proxies.
-fn delay(cluster: &Cluster, round_trip: Duration) -> Result<Vec<Proxy>> {
+fn start_delay_proxies(cluster: &Cluster, round_trip: Duration) -> Result<Vec<Proxy>> {
     let mut proxies = Vec::new();
     for node in cluster.nodes() {
         let proxy = Proxy::start("127.0.0.1:0", node.address(), round_trip)?;
@@ -107,14 +107,14 @@ fn delay(cluster: &Cluster, round_trip: Duration) -> Result<Vec<Proxy>> {
     Ok(proxies)
 }
 
-async fn create(client: &Client, number: usize, replicas: u32, shape: &Shape) -> Result<(), ClientError> {
+async fn create_group(client: &Client, number: usize, replicas: u32, config: &BenchConfig) -> Result<(), ClientError> {
     let (name, plugin) = (group(number), PLUGIN.to_owned());
-    let sharding = shape.dataset().borders().map(|borders| ShardingOptions {
+    let sharding = config.dataset().split_keys().map(|split_keys| ShardingOptions {
         partitioning: Partitioning::Ordered.into(),
-        split_at: borders.into_iter().map(Into::into).collect(),
+        split_at: split_keys.into_iter().map(Into::into).collect(),
         ..ShardingOptions::default()
     });
-    let limits = shape.setup.has_idempotency_keys.then(|| GroupLimits {
+    let limits = config.setup.has_idempotency_keys.then(|| GroupLimits {
         idempotency_keys_max: Some(IDEMPOTENCY_KEYS_MAX),
         idempotency_bytes_max: Some(IDEMPOTENCY_BYTES_MAX),
         ..GroupLimits::default()
@@ -133,14 +133,14 @@ async fn create(client: &Client, number: usize, replicas: u32, shape: &Shape) ->
 }
 
 /// Returns the command that runs this program as a load generator.
-pub(super) fn load_in_rust(protocol: Protocol, addresses: &str, shape: &Shape) -> Result<Command> {
+pub(super) fn rust_generator_command(protocol: Protocol, addresses: &str, config: &BenchConfig) -> Result<Command> {
     let mut load = Command::new(env::current_exe().context("cannot locate this executable")?);
-    load.args(["load", "--connections", &shape.connections.to_string()]);
-    load.args(["--groups", &shape.groups.to_string(), "--seed", &shape.seed.to_string()]);
-    load.args(shape.setup.random_keys.map(|keys| format!("--random-keys={keys}")));
-    load.args(shape.setup.ranges.map(|ranges| format!("--ranges={ranges}")));
-    load.args(shape.setup.has_idempotency_keys.then_some("--idempotency-keys"));
+    load.args(["load", "--connections", &config.connections.to_string()]);
+    load.args(["--groups", &config.groups.to_string(), "--seed", &config.seed.to_string()]);
+    load.args(config.setup.random_keys.map(|keys| format!("--random-keys={keys}")));
+    load.args(config.setup.ranges.map(|ranges| format!("--ranges={ranges}")));
+    load.args(config.setup.has_idempotency_keys.then_some("--idempotency-keys"));
     let protocol = protocol.to_possible_value().context("the protocol has no name")?;
-    load.args([protocol.get_name(), addresses, &shape.value_bytes.to_string()]);
+    load.args([protocol.get_name(), addresses, &config.value_bytes.to_string()]);
     Ok(load)
 }

@@ -1,13 +1,13 @@
 //! Three Restate nodes, and one Node.js process that serves `restate/counter.ts`.
 
 use super::{
-    Nodes, Shape, Started,
+    Nodes, BenchConfig, RunningSystem,
     processes::{NODES, Processes, addresses},
-    quorate::load_in_rust,
+    quorate::rust_generator_command,
     tools,
 };
 use crate::{
-    figures::say,
+    figures::print_progress,
     load::{Pool, Protocol},
 };
 use anyhow::{Context, Result};
@@ -25,9 +25,9 @@ use std::{
 };
 
 /// The index of the first peer port. The client ports come first.
-const PEERS: u64 = 1 + NODES;
+const FIRST_PEER_PORT: u64 = 1 + NODES;
 /// The index of the first port of the admin API.
-const ADMIN: u64 = PEERS + NODES;
+const FIRST_ADMIN_PORT: u64 = FIRST_PEER_PORT + NODES;
 
 const SOURCES: [&str; 4] = ["package.json", "package-lock.json", "tsconfig.json", "counter.ts"];
 const SERVER_PACKAGE: &str = "node_modules/@restatedev/restate-server-linux-x64";
@@ -43,7 +43,7 @@ pub(super) fn build() -> Result<String> {
     let (compiled, server) = (directory.join("build/counter.js"), directory.join(SERVER_PACKAGE));
     let is_copied = |file: &&str| fs::read(source.join(file)).ok() == fs::read(directory.join(file)).ok();
     if !(compiled.exists() && server.exists() && SOURCES.iter().all(is_copied)) {
-        say("installing Restate");
+        print_progress("installing Restate");
         fs::remove_dir_all(&directory).ok();
         fs::create_dir_all(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
         for file in SOURCES {
@@ -59,12 +59,12 @@ pub(super) fn build() -> Result<String> {
     Ok(package["version"].as_str().context("Restate's package has no version")?.to_owned())
 }
 
-pub(super) async fn start() -> Result<Started> {
+pub(super) async fn start() -> Result<RunningSystem> {
     let directory = installation()?;
     let mut processes = Processes::start(|ports, number, data| {
         let file = data.with_file_name("restate.toml");
         fs::write(&file, configuration(ports, number, data)?).context("cannot write a configuration file")?;
-        let mut command = until_parent_exits(&directory.join(SERVER_PACKAGE).join("bin/restate-server"));
+        let mut command = command_with_parent_death_signal(&directory.join(SERVER_PACKAGE).join("bin/restate-server"));
         // Keeps Restate's AWS Lambda client from looking for credentials.
         command.env("AWS_EC2_METADATA_DISABLED", "true").args(["--no-logo", "--config-file"]).arg(file);
         Ok(command)
@@ -73,13 +73,13 @@ pub(super) async fn start() -> Result<Started> {
     let service_ports = Ports::claim().context("no free ports are left on 127.0.0.1")?;
     let service_port = port(&service_ports, 1)?;
     processes.spawn("service".to_owned(), |_, _| {
-        let mut command = until_parent_exits(Path::new("node"));
+        let mut command = command_with_parent_death_signal(Path::new("node"));
         command.arg(directory.join("build/counter.js")).arg(service_port.to_string());
         // By default, the SDK logs every invocation.
         command.env("RESTATE_LOGGING", "WARN").env("NODE_ENV", "production");
         Ok(command)
     })?;
-    let admin = Pool::new(&processes.ports().address(ADMIN));
+    let admin = Pool::new(&processes.ports().address(FIRST_ADMIN_PORT));
     let deployment = json!({"uri": format!("http://{}", service_ports.address(1))});
     let registered = wait::until("Restate has registered the counter", WAIT_TIMEOUT, async || {
         let response = admin.send_json(Request::post("/deployments"), deployment.to_string()).await;
@@ -87,27 +87,27 @@ pub(super) async fn start() -> Result<Started> {
     });
     registered.await.with_context(|| processes.logs())?;
     let addresses = addresses(processes.ports(), 1);
-    let load = move |shape: &Shape| load_in_rust(Protocol::Restate, &addresses, shape);
-    Ok(Started::new(Nodes::Peer(processes), load))
+    let load = move |config: &BenchConfig| rust_generator_command(Protocol::Restate, &addresses, config);
+    Ok(RunningSystem::new(Nodes::Peer(processes), load))
 }
 
-fn until_parent_exits(program: &Path) -> Command {
+fn command_with_parent_death_signal(program: &Path) -> Command {
     let mut command = Command::new("setpriv");
     command.arg("--pdeathsig=KILL").arg(program);
     command
 }
 
-fn port(ports: &Ports, place: u64) -> Result<u16> {
-    Ok(ports.address(place).parse::<SocketAddr>()?.port())
+fn port(ports: &Ports, index: u64) -> Result<u16> {
+    Ok(ports.address(index).parse::<SocketAddr>()?.port())
 }
 
 /// Returns a node's configuration. A write is synced on two of three nodes, as in the other systems. On two
 /// cores, three partitions and no journal retention perform better than the defaults.
 fn configuration(ports: &Ports, number: u64, data: &Path) -> Result<String> {
     let port = |first: u64| port(ports, first + number - 1);
-    let (ingress, peers, admin) = (port(1)?, port(PEERS)?, port(ADMIN)?);
+    let (ingress, peers, admin) = (port(1)?, port(FIRST_PEER_PORT)?, port(FIRST_ADMIN_PORT)?);
     // These JSON values are valid TOML too.
-    let urls = json!(Vec::from_iter((PEERS..ADMIN).map(|place| format!("http://{}", ports.address(place)))));
+    let urls = json!(Vec::from_iter((FIRST_PEER_PORT..FIRST_ADMIN_PORT).map(|index| format!("http://{}", ports.address(index)))));
     let (data, is_first) = (serde_json::to_string(data)?, number == 1);
     Ok(format!(
         r#"node-name = "node-{number}"

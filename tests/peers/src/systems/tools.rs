@@ -1,6 +1,6 @@
 //! Runs the build tools of the peer systems, and locates their sources and caches.
 
-use crate::figures::say;
+use crate::figures::print_progress;
 use anyhow::{Context, Result, bail};
 use std::{
     env,
@@ -11,18 +11,18 @@ use std::{
 
 /// Returns the cache directory for downloads and build outputs.
 pub(crate) fn cache() -> Result<PathBuf> {
-    variable("QUORATE_PEERS")
+    path_from_env("QUORATE_PEERS")
 }
 
 /// Returns the path in an environment variable that `cargo xtask` sets.
-pub(super) fn variable(name: &str) -> Result<PathBuf> {
+pub(super) fn path_from_env(name: &str) -> Result<PathBuf> {
     let value = env::var_os(name);
     value.map(PathBuf::from).with_context(|| format!("{name} is not set: run this with `cargo xtask`"))
 }
 
 /// Returns the path of a directory of this package.
-pub(crate) fn source(folder: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)
+pub(crate) fn source(directory: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(directory)
 }
 
 /// Runs a program to completion, and returns its standard output. Its standard error is inherited.
@@ -32,25 +32,25 @@ pub(super) fn run(command: &mut Command, remedy: &str) -> Result<String> {
         Err(error) if error.kind() == ErrorKind::NotFound => bail!("{program} is missing: {remedy}"),
         output => output.with_context(|| format!("cannot start {program}"))?,
     };
-    let said = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+    let stdout = String::from_utf8_lossy(&output.stdout).trim().to_owned();
     if !output.status.success() {
-        say(&said);
+        print_progress(&stdout);
         bail!("{program} failed with {}: see its output", output.status);
     }
-    Ok(said)
+    Ok(stdout)
 }
 
 /// Returns a `go` command that runs in a directory of this package, and downloads modules to the cache.
-fn go(folder: &str, arguments: &[&str]) -> Result<Command> {
+fn go(directory: &str, arguments: &[&str]) -> Result<Command> {
     let mut command = Command::new("go");
-    command.current_dir(source(folder)).args(arguments).env("GOMODCACHE", cache()?.join("go-modules"));
+    command.current_dir(source(directory)).args(arguments).env("GOMODCACHE", cache()?.join("go-modules"));
     Ok(command)
 }
 
 /// Builds a Go program, and returns the version of its dependency `module`.
-pub(super) fn build_go(folder: &str, module: &str, binary: &Path) -> Result<String> {
+pub(super) fn build_go(directory: &str, module: &str, binary: &Path) -> Result<String> {
     const REMEDY: &str = "install Go 1.26 or newer, for example with `cargo xtask setup --go`";
-    say(&format!("building {module}: the first build takes minutes, later builds take seconds"));
-    run(go(folder, &["build", "-modcacherw", "-o"])?.arg(binary).arg("."), REMEDY)?;
-    run(&mut go(folder, &["list", "-m", "-f", "{{.Version}}", module])?, REMEDY)
+    print_progress(&format!("building {module}: the first build takes minutes, later builds take seconds"));
+    run(go(directory, &["build", "-modcacherw", "-o"])?.arg(binary).arg("."), REMEDY)?;
+    run(&mut go(directory, &["list", "-m", "-f", "{{.Version}}", module])?, REMEDY)
 }

@@ -35,7 +35,7 @@ impl Fault {
         })
     }
 
-    pub(crate) fn happen(self, host: &Host) -> Result<Reply, Rejection> {
+    pub(crate) fn trigger(self, host: &Host) -> Result<Reply, Rejection> {
         match self {
             Self::Log(lines) => {
                 for line in 0..lines {
@@ -43,12 +43,12 @@ impl Fault {
                 }
                 Ok(lines.to_string().into())
             }
-            other => other.happen_alone(),
+            other => other.trigger_without_host(),
         }
     }
 
     /// Triggers the fault without a host, so `Log` logs nothing.
-    pub(crate) fn happen_alone(self) -> Result<Reply, Rejection> {
+    pub(crate) fn trigger_without_host(self) -> Result<Reply, Rejection> {
         match self {
             Self::Trap => trap(),
             Self::Spin => spin(),
@@ -76,9 +76,9 @@ fn trap() -> ! {
 }
 
 fn spin() -> ! {
-    let mut turns = 0_u64;
+    let mut iterations = 0_u64;
     loop {
-        turns = black_box(turns.wrapping_add(1));
+        iterations = black_box(iterations.wrapping_add(1));
     }
 }
 

@@ -44,7 +44,7 @@ use std::{io, str};
 thread_local! {
     /// The callbacks that this instance has received. They are not replicated state, and never reach the log
     /// or a snapshot.
-    static SEEN: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
+    static CALLBACKS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
 /// The state machine of the `faulty` plugin.
@@ -59,7 +59,7 @@ impl MemoryMachine for Faulty {
     }
 
     fn apply(&mut self, context: &Context, command: &[u8]) -> Result<Reply, Rejection> {
-        let (verb, rest) = line(command)?;
+        let (verb, rest) = split_verb(command)?;
         match verb {
             "set" => {
                 self.state.text = rest.into();
@@ -69,10 +69,10 @@ impl MemoryMachine for Faulty {
                 let (text, fault) = rest.split_once(' ').unwrap_or((rest, ""));
                 let fault = Fault::parse(fault)?;
                 self.state.text = text.into();
-                fault.happen(context)
+                fault.trigger(context)
             }
             "note" => {
-                self.state.noted.push(rest.into());
+                self.state.notes.push(rest.into());
                 Ok("ok".into())
             }
             "on-leader-start" => {
@@ -92,11 +92,11 @@ impl MemoryMachine for Faulty {
             }
             "set-timer" => {
                 let (id, delay_ms) = rest.split_once(' ').unwrap_or((rest, "0"));
-                context.set_timer(number(id)?, context.time_ms().saturating_add(number(delay_ms)?));
+                context.set_timer(parse_number(id)?, context.time_ms().saturating_add(parse_number(delay_ms)?));
                 Ok("ok".into())
             }
             "cancel-timer" => {
-                context.cancel_timer(number(rest)?);
+                context.cancel_timer(parse_number(rest)?);
                 Ok("ok".into())
             }
             "emit" => {
@@ -109,23 +109,23 @@ impl MemoryMachine for Faulty {
                 let position = context.position();
                 Ok(format!("{} {}", position.index, position.ordinal).into())
             }
-            _ => common(context, verb, rest),
+            _ => handle_common(context, verb, rest),
         }
     }
 
     fn query(&self, host: &Host, request: &[u8]) -> Result<Reply, Rejection> {
-        let (verb, rest) = line(request)?;
+        let (verb, rest) = split_verb(request)?;
         match verb {
             "get" => Ok(self.state.text.as_str().into()),
-            "noted" => Ok(self.state.noted.join("\n").into()),
-            "lifecycle" => Ok(SEEN.with_borrow(|seen| seen.join("\n")).into()),
-            _ => common(host, verb, rest),
+            "noted" => Ok(self.state.notes.join("\n").into()),
+            "lifecycle" => Ok(CALLBACKS.with_borrow(|callbacks| callbacks.join("\n")).into()),
+            _ => handle_common(host, verb, rest),
         }
     }
 
     fn save(&self, snapshot: &mut SnapshotWriter) -> io::Result<()> {
         if !self.state.on_save.is_empty() {
-            let outcome = Fault::parse(&self.state.on_save).and_then(Fault::happen_alone);
+            let outcome = Fault::parse(&self.state.on_save).and_then(Fault::trigger_without_host);
             let text = |rejection: &Rejection| String::from_utf8_lossy(rejection.as_bytes()).into_owned();
             outcome.map_err(|rejection| io::Error::other(text(&rejection)))?;
         }
@@ -138,7 +138,7 @@ impl MemoryMachine for Faulty {
 }
 
 /// Handles the requests that are valid as both commands and queries.
-fn common(host: &Host, verb: &str, rest: &str) -> Result<Reply, Rejection> {
+fn handle_common(host: &Host, verb: &str, rest: &str) -> Result<Reply, Rejection> {
     match verb {
         "random" => Ok([host.random(), host.random()].map(|number| number.to_string()).join(" ").into()),
         "group" => {
@@ -146,15 +146,15 @@ fn common(host: &Host, verb: &str, rest: &str) -> Result<Reply, Rejection> {
             Ok(format!("{} {}", group.id, group.name).into())
         }
         _ => Fault::parse(&if rest.is_empty() { verb.to_owned() } else { format!("{verb} {rest}") })?
-            .happen(host),
+            .trigger(host),
     }
 }
 
-fn number(word: &str) -> Result<u64, Rejection> {
+fn parse_number(word: &str) -> Result<u64, Rejection> {
     word.parse().map_err(|_| format!("not a number: `{word}`").into())
 }
 
-fn line(bytes: &[u8]) -> Result<(&str, &str), Rejection> {
+fn split_verb(bytes: &[u8]) -> Result<(&str, &str), Rejection> {
     let text = str::from_utf8(bytes).map_err(|_| "commands and queries are UTF-8 text")?;
     Ok(text.split_once(' ').unwrap_or((text, "")))
 }
@@ -162,21 +162,21 @@ fn line(bytes: &[u8]) -> Result<(&str, &str), Rejection> {
 impl MemoryTimers for Faulty {
     fn fired(&mut self, context: &Context, id: u64) -> Result<(), Rejection> {
         if self.state.on_timer.is_empty() {
-            self.state.noted.push(format!("timer {id}"));
+            self.state.notes.push(format!("timer {id}"));
             context.emit("timer", id.to_string());
             return Ok(());
         }
         let fault = Fault::parse(&self.state.on_timer)?;
-        fault.happen(context).map(|_| ())
+        fault.trigger(context).map(|_| ())
     }
 }
 
 impl Lifecycle for Faulty {
     fn leader_start(&self, callback: &Callback<Self>, term: u64) {
-        see(callback, format_args!("leader-start {term}"));
+        record_callback(callback, format_args!("leader-start {term}"));
         callback.propose(format!("note leader-start {term}"));
         if !self.state.on_leader_start.is_empty() {
-            match Fault::parse(&self.state.on_leader_start).and_then(|fault| fault.happen(callback)) {
+            match Fault::parse(&self.state.on_leader_start).and_then(|fault| fault.trigger(callback)) {
                 Ok(reply) => callback.debug(format_args!("{reply:?}")),
                 Err(rejection) => callback.error(format_args!("{rejection:?}")),
             }
@@ -184,15 +184,15 @@ impl Lifecycle for Faulty {
     }
 
     fn leader_stop(&self, callback: &Callback<Self>, term: u64) {
-        see(callback, format_args!("leader-stop {term}"));
+        record_callback(callback, format_args!("leader-stop {term}"));
     }
 
     fn start_following(&self, callback: &Callback<Self>, leader: u64, term: u64) {
-        see(callback, format_args!("start-following {leader} {term}"));
+        record_callback(callback, format_args!("start-following {leader} {term}"));
     }
 
     fn stop_following(&self, callback: &Callback<Self>, leader: u64, term: u64) {
-        see(callback, format_args!("stop-following {leader} {term}"));
+        record_callback(callback, format_args!("stop-following {leader} {term}"));
     }
 
     fn configuration_committed(
@@ -202,21 +202,21 @@ impl Lifecycle for Faulty {
         voters: &[u64],
         learners: &[u64],
     ) {
-        see(callback, format_args!("configuration-committed {index} {voters:?} {learners:?}"));
+        record_callback(callback, format_args!("configuration-committed {index} {voters:?} {learners:?}"));
     }
 
     fn error(&self, callback: &Callback<Self>, message: &str) {
-        see(callback, format_args!("error {message}"));
+        record_callback(callback, format_args!("error {message}"));
     }
 
     fn shutdown(&self, callback: &Callback<Self>) {
-        see(callback, "shutdown");
+        record_callback(callback, "shutdown");
     }
 }
 
-fn see(host: &Host, what: impl Display) {
-    host.info(format_args!("lifecycle: {what}"));
-    SEEN.with_borrow_mut(|seen| seen.push(what.to_string()));
+fn record_callback(host: &Host, description: impl Display) {
+    host.info(format_args!("lifecycle: {description}"));
+    CALLBACKS.with_borrow_mut(|callbacks| callbacks.push(description.to_string()));
 }
 
 quorate_guest::export_memory_machine!(Faulty, lifecycle, timers);

@@ -8,7 +8,7 @@ fn faulty() -> MemoryHarness<Faulty> {
 }
 
 #[test]
-fn it_keeps_a_text_so_that_a_test_can_see_what_a_fault_left() {
+fn stored_text_shows_whether_fault_was_rolled_back() {
     let mut faulty = faulty();
     let _ = faulty.apply("set one two");
     assert_eq!(faulty.query("get").reply_text(), "one two");
@@ -20,7 +20,7 @@ fn it_keeps_a_text_so_that_a_test_can_see_what_a_fault_left() {
 }
 
 #[test]
-fn faults_of_a_size_have_that_size() {
+fn sized_faults_use_the_requested_size() {
     let mut faulty = faulty();
     assert_eq!(faulty.apply("allocate 100000").reply_text(), "100000");
     assert_eq!(faulty.apply("huge-reply 1000").reply().len(), 1000);
@@ -32,7 +32,7 @@ fn faults_of_a_size_have_that_size() {
 }
 
 #[test]
-fn events_are_emitted_as_told() {
+fn emit_command_emits_events() {
     let mut faulty = faulty();
     let _ = faulty.apply("emit topic a payload");
     let _ = faulty.apply("emit bare");
@@ -42,7 +42,7 @@ fn events_are_emitted_as_told() {
 }
 
 #[test]
-fn it_tells_what_the_host_tells_it() {
+fn reports_group_position_time_and_random_numbers() {
     let mut faulty = faulty().in_group(4, "team/four");
     assert_eq!(faulty.apply("group").reply_text(), "4 team/four");
     assert_eq!(faulty.apply("position").reply_text(), "3 0");
@@ -54,7 +54,7 @@ fn it_tells_what_the_host_tells_it() {
 }
 
 #[test]
-fn callbacks_are_seen_by_the_instance_and_noted_in_the_log_by_the_leader() {
+fn callbacks_are_recorded_and_leader_start_is_replicated() {
     let mut faulty = faulty();
     for event in [
         LifecycleEvent::StartFollowing { leader: 3, term: 1 },
@@ -67,9 +67,9 @@ fn callbacks_are_seen_by_the_instance_and_noted_in_the_log_by_the_leader() {
     ] {
         faulty.tell(&event);
     }
-    let seen = "start-following 3 1\nstop-following 3 1\nleader-start 2\nconfiguration-committed 5 [1, 2] []\n\
+    let expected = "start-following 3 1\nstop-following 3 1\nleader-start 2\nconfiguration-committed 5 [1, 2] []\n\
                 leader-stop 2\nerror disk\nshutdown";
-    assert_eq!(faulty.query("lifecycle").reply_text(), seen);
+    assert_eq!(faulty.query("lifecycle").reply_text(), expected);
     assert_eq!(faulty.query("noted").reply_text(), "");
     let _ = faulty.apply_proposals();
     assert_eq!(faulty.query("noted").reply_text(), "leader-start 2");
@@ -77,7 +77,7 @@ fn callbacks_are_seen_by_the_instance_and_noted_in_the_log_by_the_leader() {
 
 #[test]
 #[should_panic(expected = "told to")]
-fn a_callback_misbehaves_when_told_to() {
+fn leader_start_triggers_configured_fault() {
     let mut faulty = faulty();
     let _ = faulty.apply("on-leader-start panic told to");
     faulty.tell(&LifecycleEvent::LeaderStart { term: 1 });
@@ -85,14 +85,14 @@ fn a_callback_misbehaves_when_told_to() {
 
 #[test]
 #[should_panic(expected = "no room")]
-fn saving_fails_when_told_to() {
+fn save_triggers_configured_fault() {
     let mut faulty = faulty();
     let _ = faulty.apply("on-save reject no room");
     faulty.save();
 }
 
 #[test]
-fn all_of_its_state_survives_saving_and_loading() {
+fn state_survives_save_and_load() {
     let mut faulty = faulty();
     for command in ["set text", "note a", "note", "on-leader-start log 1"] {
         assert_eq!(faulty.apply(command).reply_text(), "ok");
@@ -105,7 +105,7 @@ fn all_of_its_state_survives_saving_and_loading() {
 }
 
 #[test]
-fn what_is_unknown_is_rejected() {
+fn unknown_requests_are_rejected() {
     let mut faulty = faulty();
     for command in ["", "dance", "on-save dance", "set-and text"] {
         assert!(faulty.apply(command).rejection_text().starts_with("unknown `"), "{command}");
@@ -114,7 +114,7 @@ fn what_is_unknown_is_rejected() {
 }
 
 #[test]
-fn a_timer_notes_itself_or_misbehaves() {
+fn timer_adds_note_or_triggers_configured_fault() {
     let mut faulty = faulty();
     for command in ["set-timer 1 100", "set-timer 2 100", "cancel-timer 2", "set-timer 3 200"] {
         assert_eq!(faulty.apply(command).reply_text(), "ok");

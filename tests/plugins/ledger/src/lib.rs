@@ -17,7 +17,7 @@ use quorate_guest::{
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read, Write};
 
-const TIMER: u64 = 0;
+const EXPIRY_TIMER_ID: u64 = 0;
 const NEVER: u64 = u64::MAX;
 
 #[derive(Clone)]
@@ -31,21 +31,21 @@ impl Account {
     const NEW: Self = Self { total: 0, deadline_ms: NEVER, padding: 0 };
 
     /// Writes the account, and returns the number of bytes written.
-    fn write(&self, position: &[u8], to: &mut impl Write) -> io::Result<u64> {
+    fn write(&self, position: &[u8], writer: &mut impl Write) -> io::Result<u64> {
         let header =
             [self.total, self.deadline_ms, self.padding, position.len() as u64].map(u64::to_be_bytes);
-        io::copy(&mut header.as_flattened().chain(position).chain(io::repeat(0).take(self.padding)), to)
+        io::copy(&mut header.as_flattened().chain(position).chain(io::repeat(0).take(self.padding)), writer)
     }
 
-    fn read(from: &mut impl BufRead) -> io::Result<Option<(Vec<u8>, Self)>> {
-        if from.fill_buf()?.is_empty() {
+    fn read(reader: &mut impl BufRead) -> io::Result<Option<(Vec<u8>, Self)>> {
+        if reader.fill_buf()?.is_empty() {
             return Ok(None);
         }
         let (mut header, mut position) = ([[0; 8]; 4], Vec::new());
-        from.read_exact(header.as_flattened_mut())?;
+        reader.read_exact(header.as_flattened_mut())?;
         let [total, deadline_ms, padding, length] = header.map(u64::from_be_bytes);
-        from.by_ref().take(length).read_to_end(&mut position)?;
-        io::copy(&mut from.take(padding), &mut io::sink())?;
+        reader.by_ref().take(length).read_to_end(&mut position)?;
+        io::copy(&mut reader.take(padding), &mut io::sink())?;
         Ok(Some((position, Self { total, deadline_ms, padding })))
     }
 }
@@ -55,19 +55,19 @@ pub struct Ledger(BTreeMap<Vec<u8>, Account>);
 
 impl Ledger {
     /// Writes all accounts.
-    pub fn write(&self, to: &mut impl Write) -> io::Result<()> {
-        self.0.iter().try_for_each(|(position, account)| account.write(position, to).map(drop))
+    pub fn write(&self, writer: &mut impl Write) -> io::Result<()> {
+        self.0.iter().try_for_each(|(position, account)| account.write(position, writer).map(drop))
     }
 
     /// Reads accounts until the input ends.
-    pub fn read(from: &mut impl BufRead) -> io::Result<Self> {
-        std::iter::from_fn(|| Account::read(from).transpose()).collect::<Result<_, _>>().map(Self)
+    pub fn read(reader: &mut impl BufRead) -> io::Result<Self> {
+        std::iter::from_fn(|| Account::read(reader).transpose()).collect::<Result<_, _>>().map(Self)
     }
 
     fn set_timer(&self, context: &Context) {
         match self.0.values().map(|account| account.deadline_ms).min() {
-            None | Some(NEVER) => context.cancel_timer(TIMER),
-            Some(deadline_ms) => context.set_timer(TIMER, deadline_ms),
+            None | Some(NEVER) => context.cancel_timer(EXPIRY_TIMER_ID),
+            Some(deadline_ms) => context.set_timer(EXPIRY_TIMER_ID, deadline_ms),
         }
     }
 }
@@ -185,7 +185,7 @@ impl MemoryResharding for Ledger {
             }
             has_deadline |= account.deadline_ms != NEVER && key != b"!untimed";
             // Add to an existing total, so that tests can detect a slice that is adopted twice.
-            account.total += self.0.get(&position).map_or(0, |present| present.total);
+            account.total += self.0.get(&position).map_or(0, |existing| existing.total);
             self.0.insert(position, account);
         }
         if has_deadline {

@@ -15,10 +15,10 @@ use state::{LeaderChange, State};
 use std::io::{self, Read, Write};
 
 /// The prefix of a snapshot. The first version has none.
-const MARK: &[u8; 6] = b"second";
+const MAGIC: &[u8; 6] = b"second";
 
 /// The counter value that makes the migration panic.
-const TRAPS_AT: u64 = 13;
+const MIGRATION_TRAP_VALUE: u64 = 13;
 
 /// The state machine of the second version of `counter`.
 #[derive(Debug, Default)]
@@ -53,14 +53,14 @@ impl MemoryMachine for SecondCounter {
     }
 
     fn save(&self, snapshot: &mut SnapshotWriter) -> io::Result<()> {
-        snapshot.write_all(MARK)?;
+        snapshot.write_all(MAGIC)?;
         self.state.write(snapshot)
     }
 
     fn load(snapshot: &mut SnapshotReader) -> io::Result<Self> {
-        let mut mark = [0; MARK.len()];
-        snapshot.read_exact(&mut mark)?;
-        if mark != *MARK {
+        let mut magic = [0; MAGIC.len()];
+        snapshot.read_exact(&mut magic)?;
+        if magic != *MAGIC {
             return Err(io::Error::other("this is not the state of the second version"));
         }
         Ok(Self { state: State::read(snapshot)? })
@@ -81,7 +81,7 @@ impl MemoryUpgrade for SecondCounter {
             return Err(io::Error::other("only the first version is known"));
         }
         let state = State::read(snapshot)?;
-        assert!(state.value != TRAPS_AT, "a migration that traps, as asked");
+        assert!(state.value != MIGRATION_TRAP_VALUE, "a migration that traps, as asked");
         Ok(Self { state })
     }
 }

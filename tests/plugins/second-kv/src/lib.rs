@@ -75,8 +75,8 @@ impl StoreUpgrade for SecondKv {
         if store.bounds().contains(&store.position_of(b"migrated-from")) {
             store.put(key, from.to_string());
         }
-        let traps = store.get(keys::entry(&layout::slot(store, b"trap-migrate"))).is_some();
-        assert!(!traps, "a migration that traps, as asked");
+        let should_trap = store.get(keys::entry(&layout::slot(store, b"trap-migrate"))).is_some();
+        assert!(!should_trap, "a migration that traps, as asked");
         Ok(())
     }
 }

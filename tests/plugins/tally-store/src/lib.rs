@@ -1,15 +1,15 @@
 //! A store machine that does almost no work, for benchmarks.
 
 use quorate_guest::{Context, Host, Rejection, Reply, Store, StoreMachine, StoreView};
-use tally::Cells;
+use tally::KeyValueStore;
 
 /// Runs the `tally` workload with its state in the store.
 #[derive(Debug, Default)]
 pub struct TallyStore;
 
-struct StoreCells<'a>(&'a mut Store);
+struct StoreAdapter<'a>(&'a mut Store);
 
-impl Cells for StoreCells<'_> {
+impl KeyValueStore for StoreAdapter<'_> {
     fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
         self.0.get(key)
     }
@@ -21,7 +21,7 @@ impl Cells for StoreCells<'_> {
 
 impl StoreMachine for TallyStore {
     fn apply(&self, _context: &Context, store: &mut Store, command: &[u8]) -> Result<Reply, Rejection> {
-        Ok(tally::exchange(&mut StoreCells(store), command).into())
+        Ok(tally::replace_value(&mut StoreAdapter(store), command).into())
     }
 
     fn query(&self, _host: &Host, _store: &StoreView, _request: &[u8]) -> Result<Reply, Rejection> {

@@ -17,7 +17,7 @@ const KEY_BYTES: usize = 8;
 #[derive(Debug, Default)]
 pub struct Tally {
     count: u64,
-    kept: Vec<Vec<u8>>,
+    retained: Vec<Vec<u8>>,
 }
 
 impl Tally {
@@ -28,25 +28,25 @@ impl Tally {
     pub fn apply(&mut self, command: &[u8]) -> Vec<u8> {
         assert!(!command.starts_with(TRAP), "as the command asks");
         if command.starts_with(KEEP) {
-            self.kept.push(command.to_vec());
+            self.retained.push(command.to_vec());
         }
         self.count += 1;
-        let mut answer = Vec::with_capacity(16);
-        answer.extend_from_slice(&self.count.to_le_bytes());
-        answer.extend_from_slice(&sum(command).to_le_bytes());
-        answer
+        let mut reply = Vec::with_capacity(16);
+        reply.extend_from_slice(&self.count.to_le_bytes());
+        reply.extend_from_slice(&sum(command).to_le_bytes());
+        reply
     }
 
     /// Writes the state.
     ///
     /// # Errors
     /// If the writer fails.
-    pub fn save(&self, to: &mut impl Write) -> io::Result<()> {
-        to.write_all(&self.count.to_le_bytes())?;
-        for kept in &self.kept {
-            let length = u32::try_from(kept.len()).map_err(|_| ErrorKind::InvalidData)?;
-            to.write_all(&length.to_le_bytes())?;
-            to.write_all(kept)?;
+    pub fn save(&self, writer: &mut impl Write) -> io::Result<()> {
+        writer.write_all(&self.count.to_le_bytes())?;
+        for retained in &self.retained {
+            let length = u32::try_from(retained.len()).map_err(|_| ErrorKind::InvalidData)?;
+            writer.write_all(&length.to_le_bytes())?;
+            writer.write_all(retained)?;
         }
         Ok(())
     }
@@ -55,25 +55,25 @@ impl Tally {
     ///
     /// # Errors
     /// If the reader fails or the state is truncated.
-    pub fn load(from: &mut impl Read) -> io::Result<Self> {
+    pub fn load(reader: &mut impl Read) -> io::Result<Self> {
         let mut count = [0; 8];
-        from.read_exact(&mut count)?;
-        let mut state = Self { count: u64::from_le_bytes(count), kept: Vec::new() };
+        reader.read_exact(&mut count)?;
+        let mut state = Self { count: u64::from_le_bytes(count), retained: Vec::new() };
         loop {
             let mut length = [0; 4];
-            match from.read_exact(&mut length) {
+            match reader.read_exact(&mut length) {
                 Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(state),
                 read => read?,
             }
-            let mut kept = vec![0; usize::try_from(u32::from_le_bytes(length)).unwrap_or(usize::MAX)];
-            from.read_exact(&mut kept)?;
-            state.kept.push(kept);
+            let mut retained = vec![0; usize::try_from(u32::from_le_bytes(length)).unwrap_or(usize::MAX)];
+            reader.read_exact(&mut retained)?;
+            state.retained.push(retained);
         }
     }
 }
 
 /// The key-value storage of the store machine.
-pub trait Cells {
+pub trait KeyValueStore {
     /// Returns the value of a key, if it exists.
     fn get(&self, key: &[u8]) -> Option<Vec<u8>>;
     /// Sets the value of a key.
@@ -85,12 +85,12 @@ pub trait Cells {
 ///
 /// # Panics
 /// If the command starts with [`TRAP`].
-pub fn exchange(cells: &mut impl Cells, command: &[u8]) -> Vec<u8> {
+pub fn replace_value(store: &mut impl KeyValueStore, command: &[u8]) -> Vec<u8> {
     assert!(!command.starts_with(TRAP), "as the command asks");
     let (key, value) = command.split_at_checked(KEY_BYTES).unwrap_or((command, &[]));
-    let before = cells.get(key).map_or(0, |value| value.len());
-    cells.put(key, value);
-    before.to_le_bytes().to_vec()
+    let previous_length = store.get(key).map_or(0, |value| value.len());
+    store.put(key, value);
+    previous_length.to_le_bytes().to_vec()
 }
 
 /// Sums the bytes, eight words per iteration, so that the fuel metering of each iteration does not dominate
@@ -114,7 +114,7 @@ mod tests {
 
     struct Map(BTreeMap<Vec<u8>, Vec<u8>>);
 
-    impl Cells for Map {
+    impl KeyValueStore for Map {
         fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
             self.0.get(key).cloned()
         }
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_that_is_saved_counts_on() {
+    fn loaded_state_continues_counting() {
         let mut tally = Tally::default();
         tally.apply(b"one");
         tally.apply(b"keep this");
@@ -133,14 +133,14 @@ mod tests {
         tally.save(&mut saved).expect("writing to a vector cannot fail");
         let mut loaded = Tally::load(&mut saved.as_slice()).expect("the state is complete");
         assert_eq!(loaded.apply(b"two"), tally.apply(b"two"));
-        assert_eq!(loaded.kept, [b"keep this".to_vec()]);
+        assert_eq!(loaded.retained, [b"keep this".to_vec()]);
         assert!(Tally::load(&mut &saved[..saved.len() - 1]).is_err(), "a truncated state must not load");
     }
 
     #[test]
-    fn an_exchange_tells_how_long_the_value_was() {
-        let mut cells = Map(BTreeMap::new());
-        assert_eq!(exchange(&mut cells, b"12345678abc"), 0_usize.to_le_bytes());
-        assert_eq!(exchange(&mut cells, b"12345678"), 3_usize.to_le_bytes());
+    fn replace_value_returns_previous_length() {
+        let mut store = Map(BTreeMap::new());
+        assert_eq!(replace_value(&mut store, b"12345678abc"), 0_usize.to_le_bytes());
+        assert_eq!(replace_value(&mut store, b"12345678"), 3_usize.to_le_bytes());
     }
 }

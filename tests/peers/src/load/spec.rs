@@ -3,7 +3,7 @@
 use std::{fmt, str::FromStr};
 
 /// The maximum number of callers, or of pipelined commands in flight.
-const AT_A_TIME_MAX: u32 = 10_000;
+const CONCURRENCY_MAX: u32 = 10_000;
 /// The maximum rate of an open loop, in operations per second.
 const RATE_MAX: u32 = 1_000_000;
 
@@ -45,7 +45,7 @@ pub(crate) struct Load {
 
 /// A workload and its measured duration in seconds, written as `put:callers:64:10`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Timed {
+pub(crate) struct TimedLoad {
     pub(crate) load: Load,
     pub(crate) seconds: u32,
 }
@@ -136,17 +136,17 @@ impl FromStr for Load {
                  mixed-PERCENT"
             )
         })?;
-        let up_to = |most: u32| {
-            let number = number.parse::<u32>().ok().filter(|number| (1..=most).contains(number));
-            number.ok_or_else(|| format!("{arrival}:{} is not between 1 and {most}", parts[2]))
+        let parse_up_to = |max: u32| {
+            let number = number.parse::<u32>().ok().filter(|number| (1..=max).contains(number));
+            number.ok_or_else(|| format!("{arrival}:{} is not between 1 and {max}", parts[2]))
         };
-        let at_a_time = || up_to(AT_A_TIME_MAX).map(|number| number as usize);
+        let concurrency = || parse_up_to(CONCURRENCY_MAX).map(|number| number as usize);
         let arrival = match arrival {
-            "callers" => Arrival::Callers(at_a_time()?),
-            "pipeline" if operation == Operation::Put => Arrival::Pipeline(at_a_time()?),
+            "callers" => Arrival::Callers(concurrency()?),
+            "pipeline" if operation == Operation::Put => Arrival::Pipeline(concurrency()?),
             "pipeline" => return Err("only puts can be pipelined".to_owned()),
-            "rate" => Arrival::Rate(up_to(RATE_MAX)?),
-            "poisson" => Arrival::Poisson(up_to(RATE_MAX)?),
+            "rate" => Arrival::Rate(parse_up_to(RATE_MAX)?),
+            "poisson" => Arrival::Poisson(parse_up_to(RATE_MAX)?),
             _ => {
                 return Err(format!("unknown mode {arrival:?}: expected callers, pipeline, rate or poisson"));
             }
@@ -155,13 +155,13 @@ impl FromStr for Load {
     }
 }
 
-impl fmt::Display for Timed {
+impl fmt::Display for TimedLoad {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{}:{}", self.load, self.seconds)
     }
 }
 
-impl FromStr for Timed {
+impl FromStr for TimedLoad {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -176,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mix_has_its_share_of_reads() {
+    fn mixed_workload_has_requested_read_percentage() {
         let mut random = fastrand::Rng::with_seed(1);
         for (percent, expected) in [(0, 0..=0), (95, 9_430..=9_570), (100, 10_000..=10_000)] {
             let drawn = (0..10_000).map(|_| Operation::Mixed(percent).draw(&mut random));
@@ -186,16 +186,16 @@ mod tests {
     }
 
     #[test]
-    fn loads_are_read_as_they_are_written() {
+    fn workloads_round_trip_through_text() {
         for text in
             ["put:callers:64:10", "put:pipeline:1000:1", "lease:rate:1000000:3", "mixed-95:poisson:50:2"]
         {
-            assert_eq!(text.parse::<Timed>().expect(text).to_string(), text);
+            assert_eq!(text.parse::<TimedLoad>().expect(text).to_string(), text);
         }
     }
 
     #[test]
-    fn what_is_no_load_is_refused_with_a_reason() {
+    fn invalid_workloads_are_refused_with_reason() {
         for (text, reason) in [
             ("put:callers", "three parts"),
             ("get:callers:1", "expected put"),

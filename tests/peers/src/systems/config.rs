@@ -7,7 +7,7 @@ use std::{ffi::OsString, path::PathBuf, time::Duration};
 
 /// Options shared by all workloads.
 #[derive(Clone, Default, Args)]
-pub(crate) struct Shape {
+pub(crate) struct BenchConfig {
     /// The size of a value, in bytes
     #[arg(long, default_value_t = 256, value_parser = value_parser!(u32).range(1..=1_000_000))]
     pub(crate) value_bytes: u32,
@@ -18,7 +18,7 @@ pub(crate) struct Shape {
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u32).range(1..=1_000))]
     pub(crate) groups: u32,
     /// Set a configuration key of the Quorate nodes, but not of baselines. Can be repeated
-    #[arg(long = "set", value_name = "SECTION.KEY=VALUE", value_parser = setting)]
+    #[arg(long = "set", value_name = "SECTION.KEY=VALUE", value_parser = parse_setting)]
     pub(crate) settings: Vec<(String, OsString)>,
     /// Replaces `QUORATE_BINARY`.
     #[arg(skip)]
@@ -54,7 +54,7 @@ pub(crate) struct Setup {
     pub(crate) setting: Option<&'static str>,
 }
 
-impl Shape {
+impl BenchConfig {
     pub(crate) fn dataset(&self) -> Dataset {
         Dataset {
             random_keys: self.setup.random_keys,
@@ -65,7 +65,7 @@ impl Shape {
 }
 
 /// Converts `section.key=value` to the environment variable that sets the key.
-pub(crate) fn setting(text: &str) -> Result<(String, OsString), &'static str> {
+pub(crate) fn parse_setting(text: &str) -> Result<(String, OsString), &'static str> {
     const EXPECTED: &str = "expected SECTION.KEY=VALUE, such as snapshots.entries=50000";
     let (name, value) = text.split_once('=').ok_or(EXPECTED)?;
     let (section, key) = name.split_once('.').ok_or(EXPECTED)?;
@@ -80,10 +80,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_setting_becomes_an_environment_variable() {
-        assert_eq!(setting("limits.a_b=x.y=z"), Ok(("QUORATE_CONFIG_LIMITS__A_B".into(), "x.y=z".into())));
+    fn setting_becomes_environment_variable() {
+        assert_eq!(parse_setting("limits.a_b=x.y=z"), Ok(("QUORATE_CONFIG_LIMITS__A_B".into(), "x.y=z".into())));
         for invalid in ["limits.a", "a=1.5", ".a=1", "limits.=1"] {
-            assert!(setting(invalid).is_err(), "{invalid}");
+            assert!(parse_setting(invalid).is_err(), "{invalid}");
         }
     }
 }

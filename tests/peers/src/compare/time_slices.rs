@@ -12,24 +12,24 @@ use tokio::time::interval;
 
 /// Far below every system's election timeout. Two seconds are a multiple of two slices, so each system runs
 /// for exactly half of a workload.
-const TURN: Duration = Duration::from_millis(200);
+const TIME_SLICE: Duration = Duration::from_millis(200);
 
 /// A guard that keeps processes suspended until it is dropped.
-struct Stopped(Vec<Pid>);
+struct Suspended(Vec<Pid>);
 
-impl Stopped {
+impl Suspended {
     fn new(processes: &[u32]) -> Result<Self> {
-        let mut stopped = Self(Vec::new());
+        let mut suspended = Self(Vec::new());
         for process in processes {
             let process = Pid::from_raw(i32::try_from(*process)?).context("invalid process ID 0")?;
             kill_process(process, Signal::STOP).context("a process has exited")?;
-            stopped.0.push(process);
+            suspended.0.push(process);
         }
-        Ok(stopped)
+        Ok(suspended)
     }
 }
 
-impl Drop for Stopped {
+impl Drop for Suspended {
     fn drop(&mut self) {
         for process in &self.0 {
             // If the process has exited, the code that collects its results reports that.
@@ -40,19 +40,19 @@ impl Drop for Stopped {
 
 /// Alternates between the processes of two systems until `work` completes. All processes resume when the
 /// future completes or is dropped.
-pub(super) async fn in_turns<T>(systems: [&[u32]; 2], work: impl Future<Output = Result<T>>) -> Result<T> {
+pub(super) async fn alternate_during<T>(systems: [&[u32]; 2], work: impl Future<Output = Result<T>>) -> Result<T> {
     tokio::select! {
-        done = work => done,
+        result = work => result,
         Err(error) = alternate(systems) => Err(error),
     }
 }
 
 async fn alternate(mut systems: [&[u32]; 2]) -> Result<Infallible> {
-    let (mut turns, mut _waiting) = (interval(TURN), None);
+    let (mut ticker, mut _suspended) = (interval(TIME_SLICE), None);
     loop {
-        turns.tick().await;
+        ticker.tick().await;
         // The assignment suspends one system before dropping the old guard resumes the other.
-        _waiting = Some(Stopped::new(systems[1])?);
+        _suspended = Some(Suspended::new(systems[1])?);
         systems.reverse();
     }
 }
@@ -65,46 +65,46 @@ mod tests {
     use tokio::process::{Child, Command};
 
     /// Spawns a process that runs until its `Child` is dropped, and returns it with its PID.
-    fn process() -> (Child, u32) {
+    fn spawn_process() -> (Child, u32) {
         let child = Command::new("cat").stdin(Stdio::piped()).kill_on_drop(true).spawn().expect("cat");
-        let number = child.id().expect("the process is running");
-        (child, number)
+        let pid = child.id().expect("the process is running");
+        (child, pid)
     }
 
-    async fn until_stopped<const N: usize>(processes: [u32; N], wanted: [bool; N]) -> Result<()> {
+    async fn wait_until_stopped<const N: usize>(processes: [u32; N], expected: [bool; N]) -> Result<()> {
         let is_stopped = |process| {
             fs::read_to_string(format!("/proc/{process}/status")).expect("the process exists").contains("(stopped)")
         };
         until("the expected processes are suspended", WAIT_TIMEOUT, async || {
             let found = processes.map(is_stopped);
-            if found == wanted { Ok(()) } else { Err(format!("{found:?}")) }
+            if found == expected { Ok(()) } else { Err(format!("{found:?}")) }
         })
         .await?;
         Ok(())
     }
 
     #[tokio::test]
-    async fn all_processes_of_one_system_stand_while_the_other_runs_and_none_afterwards() {
-        let children = [(); 4].map(|()| process());
-        let all = children.each_ref().map(|(_, number)| *number);
-        let seen = async {
-            for first_stands in [false, true, false] {
-                until_stopped(all, [first_stands, first_stands, !first_stands, !first_stands]).await?;
+    async fn systems_alternate_and_all_resume_afterwards() {
+        let children = [(); 4].map(|()| spawn_process());
+        let all = children.each_ref().map(|(_, pid)| *pid);
+        let observe = async {
+            for is_first_stopped in [false, true, false] {
+                wait_until_stopped(all, [is_first_stopped, is_first_stopped, !is_first_stopped, !is_first_stopped]).await?;
             }
             Ok(())
         };
-        in_turns([&all[..2], &all[2..]], seen).await.expect("the systems alternate");
-        until_stopped(all, [false; 4]).await.expect("all processes resume");
+        alternate_during([&all[..2], &all[2..]], observe).await.expect("the systems alternate");
+        wait_until_stopped(all, [false; 4]).await.expect("all processes resume");
     }
 
     #[tokio::test]
-    async fn a_process_that_is_gone_ends_the_turns_and_leaves_nobody_standing() {
-        let children = [(); 2].map(|()| process());
-        let [one, other] = children.each_ref().map(|(_, number)| *number);
+    async fn exited_process_fails_alternation_and_resumes_the_rest() {
+        let children = [(); 2].map(|()| spawn_process());
+        let [first, second] = children.each_ref().map(|(_, pid)| *pid);
         // Above Linux's maximum PID.
-        let gone = 1 << 23;
-        let ended = in_turns([&[one, gone], &[other]], pending::<Result<()>>()).await;
-        assert_eq!(ended.expect_err("the missing process is detected").to_string(), "a process has exited");
-        until_stopped([one, other], [false; 2]).await.expect("all processes resume");
+        let missing_pid = 1 << 23;
+        let result = alternate_during([&[first, missing_pid], &[second]], pending::<Result<()>>()).await;
+        assert_eq!(result.expect_err("the missing process is detected").to_string(), "a process has exited");
+        wait_until_stopped([first, second], [false; 2]).await.expect("all processes resume");
     }
 }
