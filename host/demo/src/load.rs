@@ -222,7 +222,7 @@ mod tests {
             unknown_policy: UnknownOutcomePolicy::Count,
         };
         let result = load.run(clients).await;
-        (result, load.outcomes, group.given())
+        (result, load.outcomes, group.accepted())
     }
 
     #[tokio::test]

@@ -113,12 +113,12 @@ impl Counter {
     }
 
     /// Stores the incremented counter, and returns the event to emit.
-    fn increment(self, state: &mut Overlay, range: &RangeState, at: Bytes) -> Event {
+    fn increment(self, state: &mut Overlay, range: &RangeState, key_position: Bytes) -> Event {
         let count = self.count + 1;
-        let topic = String::from_utf8_lossy(range.partitioning.key_at(&at)).into();
+        let topic = String::from_utf8_lossy(range.partitioning.key_at(&key_position)).into();
         let value = [&count.to_be_bytes()[..], &self.deadline_ms.to_be_bytes(), &vec![0; self.padding_bytes]]
             .concat();
-        state.put(at, value.into()).expect("the value is within the limits");
+        state.put(key_position, value.into()).expect("the value is within the limits");
         Event { topic, payload: count.to_string().into() }
     }
 }
@@ -142,8 +142,8 @@ fn pairs(state: &Overlay) -> Vec<(Bytes, Bytes)> {
     }
 }
 
-fn encode_pair(data: &mut Vec<u8>, (at, value): &(Bytes, Bytes)) {
-    for part in [at, value] {
+fn encode_pair(data: &mut Vec<u8>, (key_position, value): &(Bytes, Bytes)) {
+    for part in [key_position, value] {
         data.put_u64(part.len() as u64);
         data.put_slice(part);
     }
@@ -154,11 +154,11 @@ fn read_pairs(state: &mut Overlay, source: &mut dyn Read) -> Result<(), HostFaul
     source.read_to_end(&mut data)?;
     let mut data = Bytes::from(data);
     while !data.is_empty() {
-        let [at, value] = [(); 2].map(|()| {
+        let [key_position, value] = [(); 2].map(|()| {
             let length = usize::try_from(data.get_u64()).expect("a length");
             data.split_to(length)
         });
-        state.put(at, value).expect("the value is within the limits");
+        state.put(key_position, value).expect("the value is within the limits");
     }
     Ok(())
 }
@@ -174,7 +174,7 @@ fn rejection() -> Call {
 impl Counters {
     /// Runs a state-changing call, and updates the timer. The fuel depends on the range's bounds, so that a
     /// rebuild that passes different bounds to the plugin diverges.
-    fn change(
+    fn run_mutation(
         &mut self,
         mut store: Overlay,
         call: impl FnOnce(&mut Overlay, &RangeState) -> Result<Call, HostFault>,
@@ -188,8 +188,8 @@ impl Counters {
     }
 
     fn take_position(&mut self, request: &Bytes) -> Option<Bytes> {
-        let named = || Some(request.slice(request.iter().position(|byte| *byte == b'@')? + 1..));
-        let key = self.route.take().map(|route| route.key).or_else(named)?;
+        let key_in_request = || Some(request.slice(request.iter().position(|byte| *byte == b'@')? + 1..));
+        let key = self.route.take().map(|route| route.key).or_else(key_in_request)?;
         Some(self.range.partitioning.position(&key))
     }
 }
@@ -209,11 +209,11 @@ impl Instance for Counters {
         command: &Bytes,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        let (at, command) =
+        let (key_position, command) =
             (self.take_position(command).unwrap_or_default(), String::from_utf8_lossy(command));
-        self.change(store, |state, range| {
+        self.run_mutation(store, |state, range| {
             let mut counter =
-                state.get(&at).expect("the store is readable").map(Counter::decode).unwrap_or_default();
+                state.get(&key_position).expect("the store is readable").map(Counter::decode).unwrap_or_default();
             let mut words = command.split(' ');
             match (words.next(), words.next().and_then(|number| number.parse::<usize>().ok())) {
                 (Some("add"), _) => {}
@@ -221,17 +221,17 @@ impl Instance for Counters {
                 (Some("pad"), Some(bytes)) => counter.padding_bytes = bytes,
                 _ => return Ok(rejection()),
             }
-            let event = counter.increment(state, range, at);
+            let event = counter.increment(state, range, key_position);
             Ok(reply(event.payload.clone(), vec![event]))
         })
     }
 
     fn fired(&mut self, position: Position, _: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
-        self.change(store, |state, range| {
-            let counters = pairs(state).into_iter().map(|(at, value)| (at, Counter::decode(value)));
+        self.run_mutation(store, |state, range| {
+            let counters = pairs(state).into_iter().map(|(key_position, value)| (key_position, Counter::decode(value)));
             let due = counters.filter(|(_, counter)| (1..=position.time_ms).contains(&counter.deadline_ms));
             let events =
-                due.map(|(at, counter)| Counter { deadline_ms: 0, ..counter }.increment(state, range, at));
+                due.map(|(key_position, counter)| Counter { deadline_ms: 0, ..counter }.increment(state, range, key_position));
             Ok(reply(Bytes::new(), events.collect()))
         })
     }
@@ -245,9 +245,9 @@ impl Instance for Counters {
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
         let flaw = self.flaw;
-        self.change(store, |state, range| {
+        self.run_mutation(store, |state, range| {
             let (mut data, mut border) = (Vec::new(), Bytes::copy_from_slice(floor));
-            for pair in pairs(state).into_iter().take_while(|(at, _)| at.as_ref() >= floor) {
+            for pair in pairs(state).into_iter().take_while(|(key_position, _)| key_position.as_ref() >= floor) {
                 encode_pair(&mut data, &pair);
                 if data.len() >= bytes as usize {
                     border = pair.0;
@@ -272,7 +272,7 @@ impl Instance for Counters {
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
         let flaw = self.flaw;
-        self.change(store, |state, _| {
+        self.run_mutation(store, |state, _| {
             if flaw != Some(Flaw::AdoptIgnores) {
                 read_pairs(state, &mut source)?;
             }
@@ -284,12 +284,12 @@ impl Instance for Counters {
     }
 
     fn query(&mut self, _: Position, request: &Bytes, store: Arc<dyn StoreView>) -> Result<Call, HostFault> {
-        let Some(at) = self.take_position(request) else {
+        let Some(key_position) = self.take_position(request) else {
             return Ok(reply(self.range.bounds.to_string().into(), Vec::new()));
         };
         let value = match &self.memory {
-            Some(memory) => memory.get(&at).expect("memory is readable"),
-            None => store.get(&at)?,
+            Some(memory) => memory.get(&key_position).expect("memory is readable"),
+            None => store.get(&key_position)?,
         };
         Ok(reply(value.map(Counter::decode).unwrap_or_default().count.to_string().into(), Vec::new()))
     }
@@ -323,11 +323,11 @@ impl Instance for Counters {
 
     fn migrate_memory(
         &mut self,
-        at: Position,
+        position: Position,
         _: u32,
         source: Box<dyn Read + Send>,
     ) -> Result<Result<(), CallFailure>, HostFault> {
-        self.load(at, source)
+        self.load(position, source)
     }
 
     fn lifecycle(

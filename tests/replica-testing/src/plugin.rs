@@ -70,7 +70,7 @@ impl NativePlugin {
 
     /// Returns the same plugin with another execution version.
     #[must_use]
-    pub fn on(self, execution: ExecutionVersion) -> Self {
+    pub fn with_execution(self, execution: ExecutionVersion) -> Self {
         Self { execution, ..self }
     }
 }
@@ -112,28 +112,28 @@ impl Plugin for NativePlugin {
             heap: Heap::default(),
             logs: Vec::new(),
             caller: None,
-            is_dead: false,
+            has_trapped: false,
         }))
     }
 }
 
 /// The base fuel cost of every call.
-const CALL_FUEL: u64 = 100;
+const BASE_CALL_FUEL: u64 = 100;
 /// The upper bound on the extra fuel that a call consumes depending on the heap's layout.
 const HEAP_FUEL_MAX: u64 = 97;
 
 #[derive(Default)]
 struct Heap {
     /// A hash of all earlier calls, which models the allocator's state.
-    shape: u64,
-    taken_bytes: u64,
+    layout: u64,
+    allocated_bytes: u64,
 }
 
 impl Heap {
     /// Mixes a call's input into the layout, which changes the fuel of later calls.
-    fn touch(&mut self, by: &[u8]) {
-        for byte in by {
-            self.shape = self.shape.wrapping_mul(31).wrapping_add(u64::from(*byte) + 1);
+    fn touch(&mut self, input: &[u8]) {
+        for byte in input {
+            self.layout = self.layout.wrapping_mul(31).wrapping_add(u64::from(*byte) + 1);
         }
     }
 }
@@ -147,7 +147,7 @@ struct NativeInstance {
     logs: Vec<LogLine>,
     /// The caller of the next command or query.
     caller: Option<Caller>,
-    is_dead: bool,
+    has_trapped: bool,
 }
 
 /// Access to the numbers, which are either in memory or in the store.
@@ -157,13 +157,13 @@ enum Numbers<'a> {
 }
 
 /// The reason why a call did not produce a reply.
-enum End {
+enum CallError {
     Rejected(String),
     Trapped(Trap),
     Fault(HostFault),
 }
 
-impl From<StoreError> for End {
+impl From<StoreError> for CallError {
     fn from(error: StoreError) -> Self {
         match error {
             StoreError::Limit { .. } => trap(TrapKind::LimitExceeded, &error.to_string()),
@@ -172,19 +172,19 @@ impl From<StoreError> for End {
     }
 }
 
-fn trap(kind: TrapKind, message: &str) -> End {
-    End::Trapped(Trap { kind, message: message.to_owned() })
+fn trap(kind: TrapKind, message: &str) -> CallError {
+    CallError::Trapped(Trap { kind, message: message.to_owned() })
 }
 
 impl Numbers<'_> {
-    fn get(&self, name: &str) -> Result<i64, End> {
+    fn get(&self, name: &str) -> Result<i64, CallError> {
         match self {
             Self::Memory(numbers) => Ok(numbers.get(name).copied().unwrap_or(0)),
             Self::Store(overlay) => number(overlay.get(name.as_bytes())?.as_ref()),
         }
     }
 
-    fn set(&mut self, name: &str, number: i64) -> Result<(), End> {
+    fn set(&mut self, name: &str, number: i64) -> Result<(), CallError> {
         match self {
             Self::Memory(numbers) => drop(numbers.insert(name.to_owned(), number)),
             Self::Store(overlay) => {
@@ -194,7 +194,7 @@ impl Numbers<'_> {
         Ok(())
     }
 
-    fn remove(&mut self, name: &str) -> Result<(), End> {
+    fn remove(&mut self, name: &str) -> Result<(), CallError> {
         match self {
             Self::Memory(numbers) => drop(numbers.remove(name)),
             Self::Store(overlay) => overlay.delete(Bytes::copy_from_slice(name.as_bytes()))?,
@@ -202,7 +202,7 @@ impl Numbers<'_> {
         Ok(())
     }
 
-    fn clear(&mut self) -> Result<(), End> {
+    fn clear(&mut self) -> Result<(), CallError> {
         match self {
             Self::Memory(numbers) => numbers.clear(),
             Self::Store(overlay) => overlay.delete_range(KeyRange::all())?,
@@ -211,16 +211,16 @@ impl Numbers<'_> {
     }
 }
 
-fn number(text: Option<&Bytes>) -> Result<i64, End> {
+fn number(text: Option<&Bytes>) -> Result<i64, CallError> {
     let Some(text) = text else { return Ok(0) };
     std::str::from_utf8(text)
         .ok()
         .and_then(|text| text.parse().ok())
-        .ok_or_else(|| End::Fault(HostFault::from_message("the store contains a value that the plugin never wrote")))
+        .ok_or_else(|| CallError::Fault(HostFault::from_message("the store contains a value that the plugin never wrote")))
 }
 
 /// The fuel and the side effects of a call in progress.
-struct Running<'a> {
+struct CallContext<'a> {
     heap: &'a mut Heap,
     limits: &'a GroupLimits,
     budget: u64,
@@ -230,40 +230,40 @@ struct Running<'a> {
     logs: Vec<LogLine>,
 }
 
-impl<'a> Running<'a> {
+impl<'a> CallContext<'a> {
     fn new(heap: &'a mut Heap, limits: &'a GroupLimits, budget: u64, input: &[u8]) -> Self {
-        let fuel = CALL_FUEL + heap.shape % HEAP_FUEL_MAX;
+        let fuel = BASE_CALL_FUEL + heap.layout % HEAP_FUEL_MAX;
         heap.touch(input);
         Self { heap, limits, budget, fuel, events: Vec::new(), timers: TimerChanges::new(), logs: Vec::new() }
     }
 
-    fn burn(&mut self, fuel: u64) -> Result<(), End> {
+    fn consume_fuel(&mut self, fuel: u64) -> Result<(), CallError> {
         self.fuel = self.fuel.saturating_add(fuel);
         if self.fuel > self.budget { Err(trap(TrapKind::OutOfFuel, "all fuel consumed")) } else { Ok(()) }
     }
 
-    fn take(&mut self, bytes: u64) -> Result<(), End> {
-        self.heap.taken_bytes = self.heap.taken_bytes.saturating_add(bytes);
-        if self.heap.taken_bytes > self.limits.memory_bytes_max {
+    fn allocate(&mut self, bytes: u64) -> Result<(), CallError> {
+        self.heap.allocated_bytes = self.heap.allocated_bytes.saturating_add(bytes);
+        if self.heap.allocated_bytes > self.limits.memory_bytes_max {
             return Err(trap(TrapKind::OutOfMemory, "the memory may not grow"));
         }
         Ok(())
     }
 
-    fn end(self, ended: Result<Bytes, End>) -> Result<Call, HostFault> {
+    fn finish(self, result: Result<Bytes, CallError>) -> Result<Call, HostFault> {
         let (fuel, logs) = (self.fuel, self.logs);
-        Ok(match ended {
+        Ok(match result {
             Ok(reply) => {
                 let (events, timers) = (self.events, self.timers);
                 Call { fuel, events, timers, logs, ..Call::from_outcome(Outcome::Reply(reply)) }
             }
-            Err(End::Rejected(why)) => {
-                Call { fuel, logs, timers: self.timers, ..Call::from_outcome(Outcome::Rejection(why.into())) }
+            Err(CallError::Rejected(reason)) => {
+                Call { fuel, logs, timers: self.timers, ..Call::from_outcome(Outcome::Rejection(reason.into())) }
             }
-            Err(End::Trapped(trap)) => {
+            Err(CallError::Trapped(trap)) => {
                 Call { fuel: self.budget, logs, timers: self.timers, ..Call::from_outcome(Outcome::Trapped(trap)) }
             }
-            Err(End::Fault(fault)) => return Err(fault),
+            Err(CallError::Fault(fault)) => return Err(fault),
         })
     }
 }
@@ -272,26 +272,26 @@ fn words(input: &Bytes) -> Vec<&str> {
     std::str::from_utf8(input).unwrap_or_default().split(' ').collect()
 }
 
-fn parse<T: std::str::FromStr>(word: &str) -> Result<T, End> {
-    word.parse().map_err(|_| End::Rejected(format!("{word:?} is not a number")))
+fn parse<T: std::str::FromStr>(word: &str) -> Result<T, CallError> {
+    word.parse().map_err(|_| CallError::Rejected(format!("{word:?} is not a number")))
 }
 
-fn bytes_of(count: &str) -> Result<Bytes, End> {
+fn filler_bytes(count: &str) -> Result<Bytes, CallError> {
     Ok(vec![b'x'; parse(count)?].into())
 }
 
-fn command(
-    running: &mut Running<'_>,
+fn run_command(
+    context: &mut CallContext<'_>,
     numbers: &mut Numbers<'_>,
     position: Position,
     words: &[&str],
-) -> Result<Bytes, End> {
-    running.burn(0)?;
+) -> Result<Bytes, CallError> {
+    context.consume_fuel(0)?;
     match words {
         ["add", name, amount] => {
             let amount: i64 = parse(amount)?;
             let sum = numbers.get(name)?.checked_add(amount);
-            let sum = sum.ok_or_else(|| End::Rejected("the sum does not fit".to_owned()))?;
+            let sum = sum.ok_or_else(|| CallError::Rejected("the sum does not fit".to_owned()))?;
             numbers.set(name, sum)?;
             Ok(sum.to_string().into())
         }
@@ -303,37 +303,37 @@ fn command(
             if let Numbers::Store(_) = numbers {
                 numbers.set("rejected", 1)?;
             }
-            running.events.push(Event { topic: "rejected".into(), payload: Bytes::new() });
-            Err(End::Rejected("as asked".into()))
+            context.events.push(Event { topic: "rejected".into(), payload: Bytes::new() });
+            Err(CallError::Rejected("as asked".into()))
         }
         ["trap"] => {
             numbers.clear()?;
             numbers.set("trapped", 1)?;
             Err(trap(TrapKind::Instruction, "unreachable executed"))
         }
-        ["burn", fuel] => running.burn(parse(fuel)?).map(|()| Bytes::new()),
-        ["take", bytes] => running.take(parse(bytes)?).map(|()| Bytes::new()),
+        ["burn", fuel] => context.consume_fuel(parse(fuel)?).map(|()| Bytes::new()),
+        ["take", bytes] => context.allocate(parse(bytes)?).map(|()| Bytes::new()),
         ["reply", bytes] => {
             numbers.set("replied", 1)?;
-            bytes_of(bytes)
+            filler_bytes(bytes)
         }
         ["emit", topic, bytes] => {
             numbers.set("emitted", 1)?;
-            running.events.push(Event { topic: (*topic).into(), payload: bytes_of(bytes)? });
+            context.events.push(Event { topic: (*topic).into(), payload: filler_bytes(bytes)? });
             Ok(Bytes::new())
         }
         ["emit-times", name] => {
             let event = Event { topic: (*name).into(), payload: Bytes::new() };
-            running.events.extend((0..numbers.get(name)?).map(|_| event.clone()));
+            context.events.extend((0..numbers.get(name)?).map(|_| event.clone()));
             Ok(Bytes::new())
         }
         ["log", text] => {
-            running.logs.push(LogLine { level: LogLevel::Info, message: (*text).to_owned() });
+            context.logs.push(LogLine { level: LogLevel::Info, message: (*text).to_owned() });
             Ok(Bytes::new())
         }
         ["get-at", name] => Ok(format!("{} at {}", numbers.get(name)?, position.index).into()),
         ["time"] => Ok(position.time_ms.to_string().into()),
-        ["timer" | "timer-and-reject" | "cancel", ..] => timers::command(running, position, words),
+        ["timer" | "timer-and-reject" | "cancel", ..] => timers::run_command(context, position, words),
         ["break-save"] => numbers.set("break-save", 1).map(|()| Bytes::new()),
         ["break-load"] => numbers.set("break-load", 1).map(|()| Bytes::new()),
         [name @ ("break-migrate" | "refuse-migrate" | "half-load")] => {
@@ -343,35 +343,35 @@ fn command(
             numbers.remove("break-save")?;
             numbers.remove("break-load").map(|()| Bytes::new())
         }
-        _ => Err(End::Rejected("no such command".into())),
+        _ => Err(CallError::Rejected("no such command".into())),
     }
 }
 
-fn query(running: &mut Running<'_>, numbers: &BTreeMap<String, i64>, words: &[&str]) -> Result<Bytes, End> {
-    running.burn(0)?;
+fn query(context: &mut CallContext<'_>, numbers: &BTreeMap<String, i64>, words: &[&str]) -> Result<Bytes, CallError> {
+    context.consume_fuel(0)?;
     match words {
         ["get", name] => Ok(numbers.get(*name).copied().unwrap_or(0).to_string().into()),
         ["sum"] => {
             Ok(numbers.values().fold(0_i64, |sum, number| sum.wrapping_add(*number)).to_string().into())
         }
-        ["burn", fuel] => running.burn(parse(fuel)?).map(|()| Bytes::new()),
-        ["take", bytes] => running.take(parse(bytes)?).map(|()| Bytes::new()),
+        ["burn", fuel] => context.consume_fuel(parse(fuel)?).map(|()| Bytes::new()),
+        ["take", bytes] => context.allocate(parse(bytes)?).map(|()| Bytes::new()),
         ["trap"] => Err(trap(TrapKind::Instruction, "unreachable executed")),
-        _ => Err(End::Rejected("no such query".into())),
+        _ => Err(CallError::Rejected("no such query".into())),
     }
 }
 
 impl NativeInstance {
     /// Fails if the instance has trapped, because a real engine never reenters such an instance.
-    fn enter(&self) -> Result<(), HostFault> {
-        if self.is_dead {
+    fn ensure_not_trapped(&self) -> Result<(), HostFault> {
+        if self.has_trapped {
             return Err(HostFault::from_message("an instance was called after it trapped"));
         }
         Ok(())
     }
 
     /// Replaces `$caller` in the input. The caller also affects fuel, so a replay that loses it diverges.
-    fn read_caller(&mut self, input: &Bytes) -> Bytes {
+    fn substitute_caller(&mut self, input: &Bytes) -> Bytes {
         let Some(caller) = self.caller.take() else { return input.clone() };
         self.heap.touch(caller.name().as_bytes());
         str::from_utf8(input)
@@ -415,17 +415,17 @@ impl Instance for NativeInstance {
         command_bytes: &Bytes,
         mut store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        self.enter()?;
-        let command_bytes = &self.read_caller(command_bytes);
-        let mut running =
-            Running::new(&mut self.heap, &self.limits, self.limits.fuel_per_command, command_bytes);
+        self.ensure_not_trapped()?;
+        let command_bytes = &self.substitute_caller(command_bytes);
+        let mut context =
+            CallContext::new(&mut self.heap, &self.limits, self.limits.fuel_per_command, command_bytes);
         let mut numbers = match self.kind {
             MachineKind::Memory => Numbers::Memory(&mut self.numbers),
             MachineKind::Store => Numbers::Store(&mut store),
         };
-        let ended = command(&mut running, &mut numbers, position, &words(command_bytes));
-        let call = running.end(ended)?;
-        self.is_dead = matches!(call.outcome, Outcome::Trapped(_));
+        let result = run_command(&mut context, &mut numbers, position, &words(command_bytes));
+        let call = context.finish(result)?;
+        self.has_trapped = matches!(call.outcome, Outcome::Trapped(_));
         Ok((call, store))
     }
 
@@ -435,48 +435,48 @@ impl Instance for NativeInstance {
         id: u64,
         mut store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        self.enter()?;
+        self.ensure_not_trapped()?;
         let budget = self.limits.fuel_per_command;
-        let mut running = Running::new(&mut self.heap, &self.limits, budget, &id.to_le_bytes());
+        let mut context = CallContext::new(&mut self.heap, &self.limits, budget, &id.to_le_bytes());
         let mut numbers = match self.kind {
             MachineKind::Memory => Numbers::Memory(&mut self.numbers),
             MachineKind::Store => Numbers::Store(&mut store),
         };
-        let ended = timers::fired(&mut running, &mut numbers, position, id);
-        let call = running.end(ended)?;
-        self.is_dead = matches!(call.outcome, Outcome::Trapped(_));
+        let result = timers::fired(&mut context, &mut numbers, position, id);
+        let call = context.finish(result)?;
+        self.has_trapped = matches!(call.outcome, Outcome::Trapped(_));
         Ok((call, store))
     }
 
     fn query(
         &mut self,
-        _at: Position,
+        _position: Position,
         request: &Bytes,
         store: Arc<dyn StoreView>,
     ) -> Result<Call, HostFault> {
-        self.enter()?;
+        self.ensure_not_trapped()?;
         let numbers = self.all_numbers(store.as_ref())?;
-        let request = &self.read_caller(request);
-        let mut running = Running::new(&mut self.heap, &self.limits, self.limits.fuel_per_query, request);
-        let ended = query(&mut running, &numbers, &words(request));
-        let call = running.end(ended)?;
-        self.is_dead = matches!(call.outcome, Outcome::Trapped(_));
+        let request = &self.substitute_caller(request);
+        let mut context = CallContext::new(&mut self.heap, &self.limits, self.limits.fuel_per_query, request);
+        let result = query(&mut context, &numbers, &words(request));
+        let call = context.finish(result)?;
+        self.has_trapped = matches!(call.outcome, Outcome::Trapped(_));
         Ok(call)
     }
 
     fn save(
         &mut self,
-        _at: Position,
+        _position: Position,
         mut sink: Box<dyn Write + Send>,
     ) -> Result<Result<(), CallFailure>, HostFault> {
-        self.enter()?;
+        self.ensure_not_trapped()?;
         self.heap.touch(b"save");
         self.log("saving");
         for (name, number) in &self.numbers {
             writeln!(sink, "{name} {number}")?;
         }
         if self.numbers.contains_key("break-save") {
-            self.is_dead = true;
+            self.has_trapped = true;
             let trap = Trap { kind: TrapKind::Instruction, message: "broken as asked".into() };
             return Ok(Err(CallFailure::Trapped(trap)));
         }
@@ -485,10 +485,10 @@ impl Instance for NativeInstance {
 
     fn load(
         &mut self,
-        _at: Position,
+        _position: Position,
         mut source: Box<dyn Read + Send>,
     ) -> Result<Result<(), CallFailure>, HostFault> {
-        self.enter()?;
+        self.ensure_not_trapped()?;
         let mut text = String::new();
         source.read_to_string(&mut text)?;
         self.heap.touch(text.as_bytes());
@@ -511,11 +511,11 @@ impl Instance for NativeInstance {
 
     fn migrate_store(
         &mut self,
-        _at: Position,
+        _position: Position,
         from: u32,
         mut store: Overlay,
     ) -> Result<(Result<(), CallFailure>, Overlay), HostFault> {
-        self.enter()?;
+        self.ensure_not_trapped()?;
         self.log("migrating");
         let mut numbers = BTreeMap::new();
         let pairs = store
@@ -538,22 +538,22 @@ impl Instance for NativeInstance {
 
     fn migrate_memory(
         &mut self,
-        at: Position,
+        position: Position,
         from: u32,
         source: Box<dyn Read + Send>,
     ) -> Result<Result<(), CallFailure>, HostFault> {
-        let loaded = self.load(at, source)?;
+        let loaded = self.load(position, source)?;
         self.log("migrating");
         Ok(loaded.and_then(|()| migrate(&mut self.numbers, from)))
     }
 
     fn lifecycle(
         &mut self,
-        _at: Position,
+        _position: Position,
         event: &LifecycleEvent,
         store: Arc<dyn StoreView>,
     ) -> Result<Callback, HostFault> {
-        self.enter()?;
+        self.ensure_not_trapped()?;
         let numbers = self.all_numbers(store.as_ref())?;
         self.heap.touch(b"lifecycle");
         let mut callback = Callback::default();
@@ -563,7 +563,7 @@ impl Instance for NativeInstance {
             callback.proposals.push(format!("add leaders {term}").into());
         }
         if numbers.contains_key("break-lifecycle") {
-            self.is_dead = true;
+            self.has_trapped = true;
             callback.failure = Some(Trap { kind: TrapKind::Instruction, message: "broken as asked".into() });
         }
         Ok(callback)

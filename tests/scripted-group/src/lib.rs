@@ -22,15 +22,15 @@ use tonic::{
 /// reply to `held`, and all later ones, wait for `release_held`.
 #[derive(Clone, Default)]
 pub struct ScriptedGroup {
-    given: Arc<Mutex<Vec<String>>>,
-    held: Arc<Held>,
+    accepted: Arc<Mutex<Vec<String>>>,
+    held: Arc<HoldSignals>,
 }
 
 /// Synchronizes a test with the command `held`.
 #[derive(Default)]
-struct Held {
-    came: Notify,
-    is_allowed: Notify,
+struct HoldSignals {
+    arrived: Notify,
+    released: Notify,
 }
 
 impl ScriptedGroup {
@@ -55,24 +55,24 @@ impl ScriptedGroup {
     /// # Panics
     /// If the lock is poisoned.
     #[must_use]
-    pub fn given(&self) -> Vec<String> {
-        self.given.lock().expect("the lock is not poisoned").clone()
+    pub fn accepted(&self) -> Vec<String> {
+        self.accepted.lock().expect("the lock is not poisoned").clone()
     }
 
     /// Waits for the command `held` to arrive, and then releases its reply.
-    pub async fn allow_held(&self) {
-        self.held.came.notified().await;
-        self.held.is_allowed.notify_one();
+    pub async fn release_held(&self) {
+        self.held.arrived.notified().await;
+        self.held.released.notify_one();
     }
 
-    fn submit(&self, command: Bytes, broken: &mut bool) -> Answered {
+    fn submit(&self, command: Bytes, has_failed: &mut bool) -> Answered {
         let kind = match &command[..] {
-            _ if *broken => errors::BEHIND_FAILURE,
+            _ if *has_failed => errors::BEHIND_FAILURE,
             b"full" => errors::OVERLOADED,
             b"large" => errors::COMMAND_TOO_LARGE,
-            given => {
-                self.given.lock().expect("the lock is not poisoned").push(String::from_utf8_lossy(given).into_owned());
-                if given != b"lost" {
+            text => {
+                self.accepted.lock().expect("the lock is not poisoned").push(String::from_utf8_lossy(text).into_owned());
+                if text != b"lost" {
                     let result = Some(v1::outcome::Result::Reply(command));
                     let outcome = Some(v1::Outcome { result, fuel: 5 });
                     let position = Some(v1::Position::default());
@@ -82,7 +82,7 @@ impl ScriptedGroup {
             }
         };
         // An invalid command does not fail the commands after it.
-        *broken |= kind.code != Some(StatusCode::INVALID_ARGUMENT);
+        *has_failed |= kind.code != Some(StatusCode::INVALID_ARGUMENT);
         Answered::Failure(failure(kind))
     }
 }
@@ -98,7 +98,7 @@ fn failure(kind: &ErrorKind) -> v1::Failure {
 }
 
 /// Returns the error for the methods that this mock does not implement.
-fn unasked<T>() -> Result<T, Status> {
+fn unsupported<T>() -> Result<T, Status> {
     Err(Status::unimplemented("this mock only implements SubmitStream"))
 }
 
@@ -112,62 +112,62 @@ impl commands_server::Commands for ScriptedGroup {
         &self,
         requests: Request<Streaming<v1::SubmitStreamRequest>>,
     ) -> Result<Response<Self::SubmitStreamStream>, Status> {
-        let (group, mut broken) = (self.clone(), false);
-        let answers = requests.into_inner().then(move |request| {
+        let (group, mut has_failed) = (self.clone(), false);
+        let responses = requests.into_inner().then(move |request| {
             let is_held = request.as_ref().is_ok_and(|request| request.command == "held");
-            let answer = request.map(|v1::SubmitStreamRequest { sequence, command, .. }| {
-                let result = Some(group.submit(command, &mut broken));
+            let response = request.map(|v1::SubmitStreamRequest { sequence, command, .. }| {
+                let result = Some(group.submit(command, &mut has_failed));
                 v1::SubmitStreamResponse { sequence, result }
             });
             let held = group.held.clone();
             async move {
                 if is_held {
-                    held.came.notify_one();
-                    held.is_allowed.notified().await;
+                    held.arrived.notify_one();
+                    held.released.notified().await;
                 }
-                answer
+                response
             }
         });
-        Ok(Response::new(answers.boxed()))
+        Ok(Response::new(responses.boxed()))
     }
 
     async fn batch(
         &self,
         _: Request<Streaming<v1::BatchRequest>>,
     ) -> Result<Response<Self::BatchStream>, Status> {
-        unasked()
+        unsupported()
     }
 
     async fn submit(&self, _: Request<v1::SubmitRequest>) -> Result<Response<v1::SubmitResponse>, Status> {
-        unasked()
+        unsupported()
     }
 
     async fn open_session(
         &self,
         _: Request<v1::OpenSessionRequest>,
     ) -> Result<Response<v1::OpenSessionResponse>, Status> {
-        unasked()
+        unsupported()
     }
 
     async fn keep_session(
         &self,
         _: Request<v1::KeepSessionRequest>,
     ) -> Result<Response<v1::KeepSessionResponse>, Status> {
-        unasked()
+        unsupported()
     }
 
     async fn close_session(
         &self,
         _: Request<v1::CloseSessionRequest>,
     ) -> Result<Response<v1::CloseSessionResponse>, Status> {
-        unasked()
+        unsupported()
     }
 
     async fn query(&self, _: Request<v1::QueryRequest>) -> Result<Response<v1::QueryResponse>, Status> {
-        unasked()
+        unsupported()
     }
 
     async fn watch(&self, _: Request<v1::WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
-        unasked()
+        unsupported()
     }
 }

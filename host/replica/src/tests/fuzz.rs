@@ -65,7 +65,7 @@ fn fuzz(kind: MachineKind) -> Fuzz {
         command,
         query,
         harmless_query,
-        questions: names.iter().map(|name| format!("get {name}").into()).collect(),
+        final_queries: names.iter().map(|name| format!("get {name}").into()).collect(),
     }
 }
 
@@ -86,7 +86,7 @@ fn store_replicas_with_different_histories_agree() {
 fn query_on_the_apply_instance_is_detected() {
     for kind in KINDS {
         for seed in 0..SEEDS {
-            let result = fuzz(kind).run_with_queries_on_the_apply_instance(seed);
+            let result = fuzz(kind).run_with_misplaced_queries(seed);
             assert!(result.is_err(), "{kind} machine, seed {seed}");
         }
     }

@@ -24,7 +24,7 @@ fn order(number: u64, execution: Option<ExecutionVersion>, limits: &[(&str, u64)
 }
 
 fn compile(host: &Host, execution: ExecutionVersion) {
-    host.disk.plugins.add(PluginDigest::of(b"native"), Arc::new(NativePlugin::new(host.kind).on(execution)));
+    host.disk.plugins.add(PluginDigest::of(b"native"), Arc::new(NativePlugin::new(host.kind).with_execution(execution)));
 }
 
 /// Creates a replica on execution version 1, whose node has compiled the plugin for every execution version.
@@ -157,7 +157,7 @@ impl Interceptor for CommandCount {
 fn on_version_2_every_trap_of_a_used_store_instance_is_retried() {
     for (execution, calls) in [(ExecutionVersion::V1, 2), (ExecutionVersion::V2, 3)] {
         let count = CommandCount::default();
-        let plugin = Arc::new(NativePlugin::new(MachineKind::Store).on(execution));
+        let plugin = Arc::new(NativePlugin::new(MachineKind::Store).with_execution(execution));
         let plugin = Arc::new(InterceptedPlugin { plugin, interceptor: count.clone() });
         let mut replica = InMemoryReplica::open(plugin, PluginDigest::of(b"native"), limits()).unwrap();
         replica.append(commands_entry(&["add a 1", "trap"])).unwrap();

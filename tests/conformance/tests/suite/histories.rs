@@ -152,14 +152,14 @@ fn balance_fuzz(subject: PluginUnderTest, entries: u64) -> Fuzz {
         entries,
         command: balance_command,
         query: balance_query,
-        harmless: balance_query,
-        questions: to_bytes(&["get", "leaders"]),
+        harmless_query: balance_query,
+        final_queries: to_bytes(&["get", "leaders"]),
     }
 }
 
 fn dictionary_fuzz(subject: PluginUnderTest, entries: u64) -> Fuzz {
     let final_queries = to_bytes(&["scan k", "scan n"]);
-    Fuzz { command: dictionary_command, query: dictionary_query, harmless: dictionary_query, questions: final_queries, ..balance_fuzz(subject, entries) }
+    Fuzz { command: dictionary_command, query: dictionary_query, harmless_query: dictionary_query, final_queries, ..balance_fuzz(subject, entries) }
 }
 
 /// The `faulty` plugin with tight fuel and memory limits, so that whether a command succeeds depends on
@@ -177,7 +177,7 @@ fn faulty_fuzz() -> Fuzz {
     };
     let subject = PluginUnderTest { limits, ..component("faulty.wasm") };
     let final_queries = to_bytes(&["get", "noted"]);
-    Fuzz { command: faulty_command, query: faulty_query, harmless: harmless_faulty_query, questions: final_queries, ..balance_fuzz(subject, ENTRIES) }
+    Fuzz { command: faulty_command, query: faulty_query, harmless_query: harmless_faulty_query, final_queries, ..balance_fuzz(subject, ENTRIES) }
 }
 
 /// A store machine with a tight memory limit.
@@ -191,8 +191,8 @@ fn cells_fuzz() -> Fuzz {
         variant: Some(engine_without_rewinding().compile(&component).unwrap()),
         command: cells_command,
         query,
-        harmless: harmless_query,
-        questions: to_bytes(&[""]),
+        harmless_query,
+        final_queries: to_bytes(&[""]),
         ..balance_fuzz(subject, ENTRIES)
     }
 }
@@ -286,7 +286,7 @@ fn query_on_apply_instance_is_detected() {
     ];
     for (label, fuzz) in all {
         for seed in 0..SEEDS {
-            let divergence = fuzz.run_with_queries_on_the_apply_instance(seed).err();
+            let divergence = fuzz.run_with_misplaced_queries(seed).err();
             let divergence = divergence.unwrap_or_else(|| panic!("{label}, seed {seed}: no divergence was detected"));
             assert!(
                 divergence.contains("made of entry") || divergence.contains("gave different outcomes"),

@@ -23,10 +23,10 @@ impl Background {
         };
         // An obsolete checkpoint may fail, because the snapshot and the log that it needs may have been
         // deleted.
-        let is_under_way = replica.checkpoint_in_progress().is_some_and(|(index, _)| index == work.index());
+        let is_current = replica.checkpoint_in_progress().is_some_and(|(index, _)| index == work.index());
         match work.run() {
             Ok(prepared) => self.prepared = Some(prepared),
-            Err(met) if is_under_way => return Err(met),
+            Err(fault) if is_current => return Err(fault),
             Err(_) => {}
         }
         Ok("prepare a checkpoint")

@@ -29,14 +29,14 @@ impl Interceptor for MisplacedQueries {
     fn before(
         &self,
         request: CallKind,
-        at: Position,
+        position: Position,
         instance: &mut dyn Instance,
     ) -> Result<Position, HostFault> {
         if matches!(request, CallKind::Command)
             && let Some(query) = self.take()
         {
-            instance.query(at, &query, Arc::new(EmptyView))?;
+            instance.query(position, &query, Arc::new(EmptyView))?;
         }
-        Ok(at)
+        Ok(position)
     }
 }

@@ -36,9 +36,9 @@ pub struct Fuzz {
     /// Generates a random query for an observer. It may trap or exhaust its fuel.
     pub query: fn(&mut Random) -> Bytes,
     /// Generates a random query that is harmless unless it runs on the apply instance.
-    pub harmless: fn(&mut Random) -> Bytes,
+    pub harmless_query: fn(&mut Random) -> Bytes,
     /// The queries that compare the replicas' states at the end.
-    pub questions: Vec<Bytes>,
+    pub final_queries: Vec<Bytes>,
 }
 
 /// The results of a successful fuzz run.
@@ -64,7 +64,7 @@ impl Fuzz {
     ///
     /// # Errors
     /// See [`Fuzz::run`].
-    pub fn run_with_queries_on_the_apply_instance(&self, seed: u64) -> Result<FuzzReport, String> {
+    pub fn run_with_misplaced_queries(&self, seed: u64) -> Result<FuzzReport, String> {
         run::Run::new(self, seed)?.run(true)
     }
 }

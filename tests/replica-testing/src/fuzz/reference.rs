@@ -11,7 +11,7 @@ pub(super) struct Reference(BTreeMap<u64, (EntryResult, AppliedPoint)>);
 impl Reference {
     pub(super) fn check(
         &mut self,
-        who: usize,
+        replica_index: usize,
         result: &EntryResult,
         applied: &AppliedPoint,
     ) -> Result<(), String> {
@@ -19,7 +19,7 @@ impl Reference {
         let (first, point) = self.0.entry(index).or_insert_with(|| (result.clone(), applied.clone()));
         if (&*first, &*point) != (result, applied) {
             return Err(format!(
-                "replica {who} made of entry {index}: {result:?} at {applied:?}, and the first one: \
+                "replica {replica_index} made of entry {index}: {result:?} at {applied:?}, and the first one: \
                 {first:?} at {point:?}"
             ));
         }

@@ -26,46 +26,46 @@ pub(super) struct Run<'a> {
     actions: BTreeMap<&'static str, u64>,
 }
 
-fn met(who: usize) -> impl Fn(ReplicaFault) -> String {
-    move |fault| format!("replica {who}: {fault}")
+fn describe_fault(replica_index: usize) -> impl Fn(ReplicaFault) -> String {
+    move |fault| format!("replica {replica_index}: {fault}")
 }
 
 impl<'a> Run<'a> {
     pub(super) fn new(fuzz: &'a Fuzz, seed: u64) -> Result<Self, String> {
         let mut random = Random::new(seed);
-        let log = log(fuzz, &mut random);
+        let log = random_log(fuzz, &mut random);
         let replicas = (0..REPLICAS).map(|number| FuzzedReplica::open(fuzz, number, REPLICAS));
         let replicas = replicas.collect::<Result<_, _>>().map_err(|fault| fault.to_string())?;
         Ok(Self { fuzz, replicas, log, reference: Reference::default(), random, actions: BTreeMap::new() })
     }
 
-    pub(super) fn run(mut self, misplace: bool) -> Result<FuzzReport, String> {
+    pub(super) fn run(mut self, misplace_queries: bool) -> Result<FuzzReport, String> {
         let mut steps = 0;
         while self.replicas.iter().any(|replica| replica.memory.index() < self.fuzz.entries + 1) {
             steps += 1;
             if steps > STEPS_PER_ENTRY_MAX * self.fuzz.entries {
                 return Err("the replicas make no progress".into());
             }
-            let who = self.random.below_usize(self.replicas.len());
-            let done = self.step(who, misplace)?;
-            *self.actions.entry(done).or_default() += 1;
+            let replica_index = self.random.below_usize(self.replicas.len());
+            let action = self.step(replica_index, misplace_queries)?;
+            *self.actions.entry(action).or_default() += 1;
         }
         self.compare_states()?;
         Ok(FuzzReport { results: self.reference.into_results(), actions: self.actions })
     }
 
     /// Performs a random action on a replica, and returns the name of the action.
-    fn step(&mut self, who: usize, misplace: bool) -> Result<&'static str, String> {
+    fn step(&mut self, replica_index: usize, misplace_queries: bool) -> Result<&'static str, String> {
         let action = self.random.below(40);
-        let Some(replica) = self.replicas.get_mut(who) else { return Ok("nothing") };
+        let Some(replica) = self.replicas.get_mut(replica_index) else { return Ok("nothing") };
         Ok(match action {
             0 => {
-                self.restart(who)?;
+                self.restart(replica_index)?;
                 "restart"
             }
             1 => {
                 replica.memory.disk.state.crash();
-                self.restart(who)?;
+                self.restart(replica_index)?;
                 "lose commits"
             }
             2 => {
@@ -77,78 +77,78 @@ impl<'a> Run<'a> {
                 "evict"
             }
             4 => {
-                if replica.take_snapshot().map_err(met(who))? {
+                if replica.take_snapshot().map_err(describe_fault(replica_index))? {
                     "take a snapshot"
                 } else {
                     "find no snapshot to take"
                 }
             }
-            5 => self.install_snapshot(who)?,
+            5 => self.install_snapshot(replica_index)?,
             6..=12 => {
-                let draw = if misplace { self.fuzz.harmless } else { self.fuzz.query };
+                let draw = if misplace_queries { self.fuzz.harmless_query } else { self.fuzz.query };
                 let query = draw(&mut self.random);
-                if misplace {
+                if misplace_queries {
                     replica.misplaced.set(Some(query));
                 } else {
-                    replica.memory.query(&query).map_err(met(who))?;
+                    replica.memory.query(&query).map_err(describe_fault(replica_index))?;
                 }
                 "query"
             }
             13 | 14 => {
-                let event = event(&mut self.random);
-                replica.memory.run_callback(&event).map_err(met(who))?;
+                let event = random_event(&mut self.random);
+                replica.memory.run_callback(&event).map_err(describe_fault(replica_index))?;
                 "call back"
             }
             15 => {
                 replica.memory.observer = replica.memory.replica.observer();
                 "evict an observer"
             }
-            16..=18 => replica.background.step(&mut replica.memory.replica).map_err(met(who))?,
+            16..=18 => replica.background.step(&mut replica.memory.replica).map_err(describe_fault(replica_index))?,
             _ => {
-                self.apply(who)?;
+                self.apply(replica_index)?;
                 "apply"
             }
         })
     }
 
     /// Reopens a replica, and replays a random number of the entries that it had applied before.
-    fn restart(&mut self, who: usize) -> Result<(), String> {
-        let patience = self.random.below(2 * self.fuzz.entries);
-        let Some(replica) = self.replicas.get_mut(who) else { return Ok(()) };
+    fn restart(&mut self, replica_index: usize) -> Result<(), String> {
+        let replay_limit = self.random.below(2 * self.fuzz.entries);
+        let Some(replica) = self.replicas.get_mut(replica_index) else { return Ok(()) };
         let before = replica.memory.index();
         // A pending query should only run before a command's first execution, not during a replay.
         replica.misplaced.set(None);
-        replica.memory.reopen().map_err(met(who))?;
-        for _ in 0..patience {
-            if self.replicas.get(who).is_none_or(|replica| replica.memory.index() >= before) {
+        replica.memory.reopen().map_err(describe_fault(replica_index))?;
+        for _ in 0..replay_limit {
+            if self.replicas.get(replica_index).is_none_or(|replica| replica.memory.index() >= before) {
                 break;
             }
-            self.apply(who)?;
+            self.apply(replica_index)?;
         }
         Ok(())
     }
 
-    fn apply(&mut self, who: usize) -> Result<(), String> {
-        let Some(replica) = self.replicas.get_mut(who) else { return Ok(()) };
+    fn apply(&mut self, replica_index: usize) -> Result<(), String> {
+        let Some(replica) = self.replicas.get_mut(replica_index) else { return Ok(()) };
         // The first entry of a group has index 2.
-        let place = usize::try_from(replica.memory.index().saturating_sub(1)).unwrap_or(usize::MAX);
-        let Some(entry) = self.log.get(place) else { return Ok(()) };
-        let result = replica.apply(entry).map_err(met(who))?;
-        self.reference.check(who, &result, replica.memory.replica.applied())
+        let offset = usize::try_from(replica.memory.index().saturating_sub(1)).unwrap_or(usize::MAX);
+        let Some(entry) = self.log.get(offset) else { return Ok(()) };
+        let result = replica.apply(entry).map_err(describe_fault(replica_index))?;
+        self.reference.check(replica_index, &result, replica.memory.replica.applied())
     }
 
-    fn install_snapshot(&mut self, who: usize) -> Result<&'static str, String> {
+    fn install_snapshot(&mut self, replica_index: usize) -> Result<&'static str, String> {
         let from = self.random.below_usize(self.replicas.len());
-        let theirs = self.replicas.get(from).map(|replica| replica.memory.disk.snapshots.clone());
-        let (Some(theirs), Some(replica)) = (theirs, self.replicas.get_mut(who)) else {
+        let source_snapshots = self.replicas.get(from).map(|replica| replica.memory.disk.snapshots.clone());
+        let (Some(source_snapshots), Some(replica)) = (source_snapshots, self.replicas.get_mut(replica_index)) else {
             return Ok("nothing");
         };
-        let Some(index) = replica.memory.install_newest(&theirs).map_err(met(who))? else {
+        let Some(index) = replica.memory.install_newest(&source_snapshots).map_err(describe_fault(replica_index))? else {
             return Ok("find no snapshot to install");
         };
         match self.reference.point(index) {
             Some(point) if point != replica.memory.replica.applied() => {
-                Err(format!("replica {who} installed another state at entry {index}"))
+                Err(format!("replica {replica_index} installed another state at entry {index}"))
             }
             _ => Ok("install a snapshot"),
         }
@@ -158,29 +158,29 @@ impl<'a> Run<'a> {
     /// final queries.
     fn compare_states(&mut self) -> Result<(), String> {
         let mut states = Vec::new();
-        for (who, replica) in self.replicas.iter_mut().enumerate() {
+        for (replica_index, replica) in self.replicas.iter_mut().enumerate() {
             let memory = &mut replica.memory;
             memory.observer = memory.replica.observer();
-            let answers =
-                self.fuzz.questions.iter().map(|question| memory.query(question).map(|call| call.outcome));
-            let answers = answers.collect::<Result<Vec<_>, _>>().map_err(met(who))?;
-            states.push((memory.replica.applied().clone(), memory.disk.state.pairs(), answers));
+            let outcomes =
+                self.fuzz.final_queries.iter().map(|query| memory.query(query).map(|call| call.outcome));
+            let outcomes = outcomes.collect::<Result<Vec<_>, _>>().map_err(describe_fault(replica_index))?;
+            states.push((memory.replica.applied().clone(), memory.disk.state.pairs(), outcomes));
         }
         match states.windows(2).position(|pair| pair.first() != pair.last()) {
-            Some(place) => Err(format!("replicas {place} and {} hold different states", place + 1)),
+            Some(offset) => Err(format!("replicas {offset} and {} hold different states", offset + 1)),
             None => Ok(()),
         }
     }
 }
 
-fn log(fuzz: &Fuzz, random: &mut Random) -> Vec<CommittedEntry> {
-    let (mut begun, mut time_ms) = (0, 1_000);
+fn random_log(fuzz: &Fuzz, random: &mut Random) -> Vec<CommittedEntry> {
+    let (mut last_checkpoint, mut time_ms) = (0, 1_000);
     let mut log = Vec::new();
-    for place in 0..fuzz.entries {
+    for offset in 0..fuzz.entries {
         time_ms += random.below(MILLISECONDS_PER_ENTRY_MAX);
-        let entry = CommittedEntry { index: place + 2, term: 1, body: body(fuzz, random, time_ms, begun) };
+        let entry = CommittedEntry { index: offset + 2, term: 1, body: random_body(fuzz, random, time_ms, last_checkpoint) };
         if matches!(entry.body, EntryBody::BackgroundCheckpoint { .. }) {
-            begun = entry.index;
+            last_checkpoint = entry.index;
         }
         log.push(entry);
     }
@@ -189,12 +189,12 @@ fn log(fuzz: &Fuzz, random: &mut Random) -> Vec<CommittedEntry> {
 
 /// Generates a random entry body. `last_checkpoint` is the index at which the last background checkpoint
 /// started.
-fn body(fuzz: &Fuzz, random: &mut Random, time_ms: u64, begun: u64) -> EntryBody {
+fn random_body(fuzz: &Fuzz, random: &mut Random, time_ms: u64, last_checkpoint: u64) -> EntryBody {
     match random.below(17) {
         0 => EntryBody::Checkpoint { time_ms },
         14 => EntryBody::BackgroundCheckpoint { time_ms },
         // Some takeovers are duplicates, or refer to a checkpoint that a later one has made obsolete.
-        15 | 16 => EntryBody::TakeOver { time_ms, checkpoint: begun },
+        15 | 16 => EntryBody::TakeOver { time_ms, checkpoint: last_checkpoint },
         1 if random.below(2) == 0 => EntryBody::ComputeDigest { time_ms },
         1 => EntryBody::Empty,
         2 | 3 => EntryBody::Timers { time_ms },
@@ -207,7 +207,7 @@ fn body(fuzz: &Fuzz, random: &mut Random, time_ms: u64, begun: u64) -> EntryBody
     }
 }
 
-fn event(random: &mut Random) -> LifecycleEvent {
+fn random_event(random: &mut Random) -> LifecycleEvent {
     let (term, leader) = (1 + random.below(3), ReplicaId(2));
     match random.below(8) {
         0 | 1 => LifecycleEvent::LeaderStart { term },

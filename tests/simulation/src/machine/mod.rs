@@ -52,7 +52,7 @@ pub(crate) struct SimulatedPlugin {
 impl SimulatedPlugin {
     fn new(kind: MachineKind, version: u32, execution: ExecutionVersion, versions: &PluginVersions) -> Self {
         Self {
-            plugin: NativePlugin::new(kind).on(execution),
+            plugin: NativePlugin::new(kind).with_execution(execution),
             counters: versions.uses_counter_plugin.then(|| CounterPlugin { flaw: Some(PLUGIN_FLAW), ..CounterPlugin::new(kind) }),
             cost_version: versions.forced_execution.unwrap_or(execution),
             version,

@@ -12,7 +12,7 @@ async fn submit_scripted(text: &str) -> (Reporter, Vec<String>) {
     let (group, address) = ScriptedGroup::serve().await;
     let config = ClientConfig { deadline: Duration::from_millis(500), ..ClientConfig::default() };
     let reporter = reporter(address, config, text, future::pending::<()>()).await;
-    (reporter, group.given())
+    (reporter, group.accepted())
 }
 
 /// Submits the lines to `address` until `interrupted` completes, and returns the reporter.
@@ -42,8 +42,8 @@ async fn interruption_drains_in_flight_commands_and_names_resume_line() {
     // The interruption occurs while this command and later ones are in flight.
     "held".clone_into(&mut lines[2]);
     let (group, address) = ScriptedGroup::serve().await;
-    let reporter = reporter(address, ClientConfig::default(), &lines.join("\n"), group.allow_held()).await;
-    let received = group.given();
+    let reporter = reporter(address, ClientConfig::default(), &lines.join("\n"), group.release_held()).await;
+    let received = group.accepted();
     assert!((3..3000).contains(&received.len()), "{}", received.len());
     assert_eq!(received, lines[..received.len()]);
     assert_eq!((reporter.summary.replies, reporter.summary.commands), (received.len() as u64, received.len() as u64));
