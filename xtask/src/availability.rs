@@ -46,7 +46,7 @@ pub(crate) fn unavailable(why: impl Into<String>) -> Error {
 pub(crate) fn or_skip(what: &str, result: Result<()>) -> Result<()> {
     match result {
         Err(error) if error.is::<Unavailable>() => {
-            quorate_skip::say_skipped(what, &format!("{error:#}"));
+            quorate_skip::report_skipped(what, &format!("{error:#}"));
             Ok(())
         }
         result => result,

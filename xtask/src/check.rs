@@ -54,7 +54,7 @@ fn dependencies(deny: &Path) -> Result<()> {
     if advisories_are_reachable() {
         checks.push("advisories");
     } else {
-        quorate_skip::say_skipped("the security advisory check", "github.com/rustsec is unreachable");
+        quorate_skip::report_skipped("the security advisory check", "github.com/rustsec is unreachable");
     }
     for manifest in workspaces::all() {
         let mut command = Command::new(deny);

@@ -162,7 +162,7 @@ mod tests {
     fn mismatch_between_source_and_manifest_exports_is_refused() {
         let node = match Node::find() {
             Ok(node) => node,
-            Err(error) => return quorate_skip::say_skipped("plugins in JavaScript", &error.to_string()),
+            Err(error) => return quorate_skip::report_skipped("plugins in JavaScript", &error.to_string()),
         };
         let assert_error_contains = |exports: &[Export], source: &str, words: [&str; 2]| {
             let message = export_error(&node, exports, source);

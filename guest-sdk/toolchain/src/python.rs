@@ -192,7 +192,7 @@ mod tests {
     fn mismatch_between_source_and_manifest_exports_is_refused() {
         let python = match Python::find() {
             Ok(python) => python,
-            Err(error) => return quorate_skip::say_skipped("plugins in Python", &error.to_string()),
+            Err(error) => return quorate_skip::report_skipped("plugins in Python", &error.to_string()),
         };
         let machine = |method: &str| {
             format!("from quorate.memory import MemoryMachine\n\nclass Sum(MemoryMachine):\n    {method}\n")
@@ -219,7 +219,7 @@ mod tests {
     fn invalid_return_value_or_unawaited_coroutine_fails_the_call() {
         let python = match Python::find() {
             Ok(python) => python,
-            Err(error) => return quorate_skip::say_skipped("plugins in Python", &error.to_string()),
+            Err(error) => return quorate_skip::report_skipped("plugins in Python", &error.to_string()),
         };
         let directory = tempfile::tempdir().unwrap();
         let source = "from quorate.store import *\n\

@@ -180,7 +180,7 @@ mod tests {
     #[test]
     fn short_slice_is_not_inherited_and_ends_when_deprioritized() {
         let Some(default_slice) = current_slice_ns().filter(|_| supports_custom_slices()) else {
-            return quorate_skip::say_skipped("short time slices", "they need Linux 6.12 or later");
+            return quorate_skip::report_skipped("short time slices", "they need Linux 6.12 or later");
         };
         let (short, spawned, lowered, lowest) = thread::spawn(|| {
             use_short_slices();

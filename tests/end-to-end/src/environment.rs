@@ -1,6 +1,6 @@
 //! Locates the binaries and plugins that `cargo xtask test` builds and passes in environment variables.
 
-use quorate_skip::say_skipped;
+use quorate_skip::report_skipped;
 use std::{env, fs, path::PathBuf, process::Command};
 
 fn required_path(name: &str) -> PathBuf {
@@ -38,7 +38,7 @@ fn plugins_directory() -> PathBuf {
 pub fn skip_if_unbuildable(language: &str) -> bool {
     let reason = fs::read_to_string(plugins_directory().join(format!("{language}.skipped")));
     if let Ok(reason) = &reason {
-        say_skipped(&format!("plugins in {language}"), reason);
+        report_skipped(&format!("plugins in {language}"), reason);
     }
     reason.is_ok()
 }
@@ -64,11 +64,11 @@ fn optional_program(program: &str, variable: &str, version_flag: &str) -> Option
         Ok(output) if output.status.success() => Some(Command::new(path)),
         // An unpacked program may lack a shared library.
         Ok(output) => {
-            say_skipped(program, &String::from_utf8_lossy(&output.stderr));
+            report_skipped(program, &String::from_utf8_lossy(&output.stderr));
             None
         }
         Err(reason) => {
-            say_skipped(program, &reason.to_string());
+            report_skipped(program, &reason.to_string());
             None
         }
     }

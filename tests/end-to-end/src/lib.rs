@@ -34,6 +34,6 @@ pub use environment::{binary, component, nginx, prometheus, skip_if_unbuildable}
 pub use proxy::Proxy;
 pub use quorate::{Output, quorate, quorate_in, run_in};
 pub use quorate_cluster::{Node, Settings};
-pub use quorate_skip::say_skipped;
+pub use quorate_skip::report_skipped;
 pub use snapshot_files::snapshot_indexes;
 pub use walkthrough::{Walkthrough, commands_of, pages};

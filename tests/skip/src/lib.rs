@@ -8,14 +8,14 @@ use std::io::{self, Write};
 const PREFIX: &str = "SKIPPED: ";
 
 /// Reports that `subject` is not tested on this machine, with the reason.
-pub fn say_skipped(what: &str, why: &str) {
-    let line = format!("{PREFIX}{what}: {}\n", why.trim().replace('\n', " "));
+pub fn report_skipped(subject: &str, reason: &str) {
+    let line = format!("{PREFIX}{subject}: {}\n", reason.trim().replace('\n', " "));
     // `eprintln!` would not work, because `cargo test` hides its output when a test passes.
     let _ = io::stderr().write_all(line.as_bytes());
 }
 
 /// Extracts the reports of [`report_skipped`] from the standard error of a test.
-pub fn reports(stderr: &str) -> impl Iterator<Item = &str> {
+pub fn parse_reports(stderr: &str) -> impl Iterator<Item = &str> {
     // A child process may have left an unfinished line.
     stderr.lines().filter_map(|line| Some(line.split_once(PREFIX)?.1))
 }

@@ -17,7 +17,7 @@ pub(crate) struct Content {
     synced_pages: BTreeMap<usize, Box<[u8; PAGE_BYTES]>>,
     synced_length: usize,
     /// The whole file as of the last sync, if it has been truncated since.
-    before_shortened: Option<Vec<u8>>,
+    before_truncation: Option<Vec<u8>>,
 }
 
 impl Content {
@@ -38,7 +38,7 @@ impl Content {
         let end = offset + written.len();
         for page in offset / PAGE_BYTES..end.div_ceil(PAGE_BYTES) {
             let Self { bytes, synced_pages, .. } = self;
-            synced_pages.entry(page).or_insert_with(|| page_of(bytes, page));
+            synced_pages.entry(page).or_insert_with(|| copy_page(bytes, page));
         }
         if end > self.bytes.len() {
             self.bytes.resize(end, 0);
@@ -48,8 +48,8 @@ impl Content {
 
     pub(crate) fn set_length(&mut self, length: usize) {
         if length < self.bytes.len() {
-            if self.before_shortened.is_none() {
-                self.before_shortened = Some(self.synced());
+            if self.before_truncation.is_none() {
+                self.before_truncation = Some(self.synced_bytes());
             }
             self.synced_pages.retain(|page, _| page * PAGE_BYTES < length);
             if let Some(page) = self.synced_pages.get_mut(&(length / PAGE_BYTES)) {
@@ -64,14 +64,14 @@ impl Content {
     pub(crate) fn sync(&mut self) {
         self.synced_pages.clear();
         self.synced_length = self.bytes.len();
-        self.before_shortened = None;
+        self.before_truncation = None;
     }
 
     /// Returns the content as of the last sync, without the part that has been truncated since.
-    fn synced(&self) -> Vec<u8> {
+    fn synced_bytes(&self) -> Vec<u8> {
         let mut bytes = self.bytes.clone();
         for (page, synced) in &self.synced_pages {
-            put_sectors(&mut bytes, *page, synced, u8::MAX);
+            restore_sectors(&mut bytes, *page, synced, u8::MAX);
         }
         bytes.resize(self.synced_length, 0);
         bytes
@@ -79,7 +79,7 @@ impl Content {
 
     /// Reverts all unsynced changes, or a random subset if `random` is given. Returns the number of pages
     /// that lost data.
-    pub(crate) fn lose(&mut self, random: Option<&mut Random>) -> usize {
+    pub(crate) fn lose_unsynced(&mut self, random: Option<&mut Random>) -> usize {
         let lost = match random {
             None => self.lose_all(),
             Some(random) => self.lose_some(random),
@@ -91,13 +91,13 @@ impl Content {
 
     fn lose_all(&mut self) -> usize {
         let lost = self.synced_pages.len();
-        self.bytes = self.before_shortened.take().unwrap_or_else(|| self.synced());
+        self.bytes = self.before_truncation.take().unwrap_or_else(|| self.synced_bytes());
         lost
     }
 
     fn lose_some(&mut self, random: &mut Random) -> usize {
         // Truncation is atomic.
-        if self.before_shortened.is_some() && random.one_in(2) {
+        if self.before_truncation.is_some() && random.one_in(2) {
             return self.lose_all();
         }
         // The new length can survive without the data, which then reads as zeros, and vice versa.
@@ -114,9 +114,9 @@ impl Content {
                 0 | 1 => 0,
                 2 => u8::MAX,
                 3 => u8::MAX << random.up_to(7),
-                _ => random.number().to_le_bytes()[0],
+                _ => random.next_u64().to_le_bytes()[0],
             };
-            put_sectors(&mut self.bytes, page, &synced, sectors);
+            restore_sectors(&mut self.bytes, page, &synced, sectors);
             lost += usize::from(sectors != 0);
         }
         self.bytes.truncate(length);
@@ -125,20 +125,20 @@ impl Content {
 }
 
 /// Returns a copy of a page of the file, padded with zeros.
-fn page_of(bytes: &[u8], page: usize) -> Box<[u8; PAGE_BYTES]> {
+fn copy_page(bytes: &[u8], page: usize) -> Box<[u8; PAGE_BYTES]> {
     let mut content = Box::new([0; PAGE_BYTES]);
-    let there = bytes.get(page * PAGE_BYTES..).unwrap_or_default();
-    let length = there.len().min(PAGE_BYTES);
-    content[..length].copy_from_slice(&there[..length]);
+    let available = bytes.get(page * PAGE_BYTES..).unwrap_or_default();
+    let length = available.len().min(PAGE_BYTES);
+    content[..length].copy_from_slice(&available[..length]);
     content
 }
 
 /// Copies the sectors that the bit mask `sectors` selects from `content` into a page of the file, without
 /// extending the file.
-fn put_sectors(bytes: &mut [u8], page: usize, content: &[u8; PAGE_BYTES], sectors: u8) {
-    let place = bytes.get_mut(page * PAGE_BYTES..).unwrap_or_default();
-    for (number, (to, from)) in place.chunks_mut(SECTOR_BYTES).zip(content.chunks(SECTOR_BYTES)).enumerate() {
-        if (sectors >> number) & 1 == 1 {
+fn restore_sectors(bytes: &mut [u8], page: usize, content: &[u8; PAGE_BYTES], sectors: u8) {
+    let target = bytes.get_mut(page * PAGE_BYTES..).unwrap_or_default();
+    for (sector, (to, from)) in target.chunks_mut(SECTOR_BYTES).zip(content.chunks(SECTOR_BYTES)).enumerate() {
+        if (sectors >> sector) & 1 == 1 {
             to.copy_from_slice(&from[..to.len()]);
         }
     }
@@ -156,25 +156,25 @@ mod tests {
     }
 
     #[test]
-    fn what_was_synced_is_never_lost() {
+    fn synced_data_is_never_lost() {
         for seed in 0..200 {
             let mut file = content(&[1; 5000]);
             file.write(5000, &[2; 9000]);
-            file.lose(Some(&mut Random::new(seed)));
+            file.lose_unsynced(Some(&mut Random::new(seed)));
             assert!(file.length() >= 5000 && file.read(0, 5000) == [1; 5000], "seed {seed}");
             assert!(file.read(5000, 9000).iter().all(|byte| [0, 2].contains(byte)), "seed {seed}");
         }
     }
 
     #[test]
-    fn what_was_not_synced_is_lost_in_every_way() {
-        let after = |seed| {
+    fn unsynced_data_is_lost_in_varied_patterns() {
+        let after_power_cut = |seed| {
             let mut file = content(&[1; 100]);
             file.write(100, &[2; 8092]);
-            file.lose(Some(&mut Random::new(seed)));
+            file.lose_unsynced(Some(&mut Random::new(seed)));
             file
         };
-        let any = |holds: fn(&Content) -> bool| (0..1000).any(|seed| holds(&after(seed)));
+        let any = |predicate: fn(&Content) -> bool| (0..1000).any(|seed| predicate(&after_power_cut(seed)));
         assert!(any(|file| file.length() == 100), "no seed loses everything");
         assert!(any(|file| file.length() == 8192 && file.read(100, 8092) == [2; 8092]), "nothing");
         assert!(any(|file| file.length() == 8192 && file.read(100, 8092) == [0; 8092]), "no seed loses the data but keeps the length");
@@ -183,14 +183,14 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_was_made_shorter_is_as_before_or_shorter() {
+    fn unsynced_truncation_is_atomic() {
         let mut seen = [false; 2];
         for seed in 0..50 {
             let mut file = content(&[1; 5000]);
             file.write(10, &[2; 10]);
             file.set_length(15);
             file.set_length(20);
-            file.lose(Some(&mut Random::new(seed)));
+            file.lose_unsynced(Some(&mut Random::new(seed)));
             let is_long = file.length() == 5000;
             assert!(
                 if is_long { file.read(0, 5000) == [1; 5000] } else { file.length() <= 20 },
@@ -202,7 +202,7 @@ mod tests {
         let mut file = content(&[1; 5000]);
         file.set_length(0);
         file.write(0, &[3; 10]);
-        file.lose(None);
+        file.lose_unsynced(None);
         assert_eq!(file.read(0, 6000), [1; 5000]);
     }
 }

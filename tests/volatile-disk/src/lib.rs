@@ -20,9 +20,9 @@ mod requests;
 mod tree;
 mod wire;
 
-pub use tree::Lost;
+pub use tree::LostChanges;
 
-use files::Files;
+use files::FileSelector;
 use random::Random;
 use requests::Disk;
 use std::{
@@ -58,9 +58,9 @@ pub enum SyncFault {
 #[derive(Debug)]
 pub struct VolatileDisk {
     // Declared first, so that the disk is unmounted before its directory is deleted.
-    mounted: Option<Mounted>,
+    mounted: Option<Mount>,
     disk: Arc<Mutex<Disk>>,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl VolatileDisk {
@@ -69,17 +69,17 @@ impl VolatileDisk {
     /// # Errors
     /// If mounting is not permitted or FUSE is unavailable.
     pub fn mount() -> io::Result<Self> {
-        let folder = TempDir::with_prefix("quorate-volatile-disk-")?;
-        let owner = fs::metadata(folder.path())?;
+        let directory = TempDir::with_prefix("quorate-volatile-disk-")?;
+        let owner = fs::metadata(directory.path())?;
         let disk = Arc::new(Mutex::new(Disk::new([owner.uid(), owner.gid()])));
-        let mounted = Some(Mounted::new(folder.path(), disk.clone())?);
-        Ok(Self { mounted, disk, folder })
+        let mounted = Some(Mount::new(directory.path(), disk.clone())?);
+        Ok(Self { mounted, disk, directory })
     }
 
     /// Returns the mount point.
     #[must_use]
     pub fn path(&self) -> &Path {
-        self.folder.path()
+        self.directory.path()
     }
 
     /// Makes all writes durable, as a kernel's periodic writeback does within about 30 seconds.
@@ -108,7 +108,7 @@ impl VolatileDisk {
         fault: SyncFault,
     ) -> io::Result<()> {
         let mut disk = self.disk();
-        disk.sync_fault = Some((Files::new(&disk.tree, directory, extension)?, fault));
+        disk.sync_fault = Some((FileSelector::new(&disk.tree, directory, extension)?, fault));
         Ok(())
     }
 
@@ -125,7 +125,7 @@ impl VolatileDisk {
     /// If there is no such file.
     pub fn write_back_last(&self, directory: &Path, extension: &'static str) -> io::Result<()> {
         let tree = &mut self.disk().tree;
-        let files = Files::new(tree, directory, extension)?;
+        let files = FileSelector::new(tree, directory, extension)?;
         let last = files.list(tree).last().ok_or(io::ErrorKind::NotFound)?;
         Ok(tree.sync(last).and_then(|()| tree.sync(files.directory))?)
     }
@@ -133,8 +133,8 @@ impl VolatileDisk {
     /// Blocks all requests to the disk until the guard is dropped. The kernel still serves data from its
     /// caches.
     #[must_use]
-    pub fn freeze(&self) -> Frozen<'_> {
-        Frozen(self.disk())
+    pub fn freeze(&self) -> FreezeGuard<'_> {
+        FreezeGuard(self.disk())
     }
 
     /// Discards the unsynced changes that `loss` selects, and remounts the disk. All processes that used the
@@ -142,7 +142,7 @@ impl VolatileDisk {
     ///
     /// # Errors
     /// If remounting fails.
-    pub fn restore_power(&mut self, loss: Loss) -> io::Result<Lost> {
+    pub fn restore_power(&mut self, loss: Loss) -> io::Result<LostChanges> {
         let mut random = match loss {
             Loss::Everything => None,
             Loss::Seeded(seed) => Some(Random::new(seed)),
@@ -150,11 +150,11 @@ impl VolatileDisk {
         let lost = {
             let mut disk = self.disk();
             disk.has_power = true;
-            disk.tree.lose(random.as_mut())
+            disk.tree.lose_unsynced(random.as_mut())
         };
         // Remount to drop the kernel's caches.
         self.mounted = None;
-        self.mounted = Some(Mounted::new(self.folder.path(), self.disk.clone())?);
+        self.mounted = Some(Mount::new(self.directory.path(), self.disk.clone())?);
         Ok(lost)
     }
 
@@ -165,15 +165,15 @@ impl VolatileDisk {
 
 /// A guard that blocks all requests to the disk. Processes that wait for the disk cannot even be killed.
 #[derive(Debug)]
-pub struct Frozen<'a>(#[expect(dead_code, reason = "requests wait for the lock")] MutexGuard<'a, Disk>);
+pub struct FreezeGuard<'a>(#[expect(dead_code, reason = "requests wait for the lock")] MutexGuard<'a, Disk>);
 
 #[derive(Debug)]
-struct Mounted {
+struct Mount {
     path: PathBuf,
-    answering: Option<JoinHandle<()>>,
+    server_thread: Option<JoinHandle<()>>,
 }
 
-impl Mounted {
+impl Mount {
     fn new(path: &Path, disk: Arc<Mutex<Disk>>) -> io::Result<Self> {
         let device = File::options().read(true).write(true).open("/dev/fuse")?;
         let owner = fs::metadata(path)?;
@@ -186,21 +186,21 @@ impl Mounted {
         if !output.status.success() {
             return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
         }
-        let answer = move || requests::answer_all(&device, &disk);
-        let answering = thread::Builder::new().name("volatile-disk".to_owned()).spawn(answer)?;
-        Ok(Self { path: path.to_owned(), answering: Some(answering) })
+        let serve = move || requests::serve(&device, &disk);
+        let server_thread = thread::Builder::new().name("volatile-disk".to_owned()).spawn(serve)?;
+        Ok(Self { path: path.to_owned(), server_thread: Some(server_thread) })
     }
 }
 
-impl Drop for Mounted {
+impl Drop for Mount {
     fn drop(&mut self) {
-        let unmount = |how: &[&str]| {
-            let output = Command::new("umount").args(how).arg(&self.path).output();
+        let unmount = |flags: &[&str]| {
+            let output = Command::new("umount").args(flags).arg(&self.path).output();
             output.is_ok_and(|output| output.status.success())
         };
         if unmount(&[]) {
             // Unmounting ends the server thread. If it panicked, the panic has already been printed.
-            let _ = self.answering.take().map(JoinHandle::join);
+            let _ = self.server_thread.take().map(JoinHandle::join);
         } else {
             // The mount is still in use. The thread exits when its last user does.
             unmount(&["--lazy"]);

@@ -38,9 +38,9 @@ pub(crate) mod operation {
 }
 
 /// A cursor over the unread part of a request.
-pub(crate) struct Fields<'a>(pub(crate) &'a [u8]);
+pub(crate) struct FieldReader<'a>(pub(crate) &'a [u8]);
 
-impl<'a> Fields<'a> {
+impl<'a> FieldReader<'a> {
     pub(crate) fn bytes<const LENGTH: usize>(&mut self) -> [u8; LENGTH] {
         let (field, rest) = self.0.split_first_chunk().expect("the kernel sends well-formed requests");
         self.0 = rest;

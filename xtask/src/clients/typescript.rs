@@ -128,7 +128,7 @@ fn test(workspace: &Workspace, server: &Server) -> Result<()> {
         Ok(path) => {
             tests.env(CHROMIUM, path);
         }
-        Err(why) => quorate_skip::say_skipped("the TypeScript client in a browser", &format!("{why:#}")),
+        Err(why) => quorate_skip::report_skipped("the TypeScript client in a browser", &format!("{why:#}")),
     }
     cargo::run(server.provide(&mut tests))
 }

@@ -43,7 +43,7 @@ fn the_tarball_unpacks_to_usr_local() {
 #[test]
 fn the_debian_package_declares_its_version_libraries_and_configuration() {
     if !debian::has_tools() {
-        return quorate_skip::say_skipped("the Debian package", "dpkg-dev is not installed");
+        return quorate_skip::report_skipped("the Debian package", "dpkg-dev is not installed");
     }
     let (build, out) = (build(), TempDir::new().unwrap());
     let (package, root) = (debian::build(&build, out.path()).unwrap(), out.path().join("root"));

@@ -32,7 +32,7 @@ impl Summary {
                 name: format!("{} {}", attribute("classname")?, attribute("name")?),
                 seconds: attribute("time")?.parse().context("a test has an invalid time")?,
                 has_failed: child("failure").or(child("error")).is_some(),
-                skipped: quorate_skip::reports(stderr).map(str::to_owned).collect(),
+                skipped: quorate_skip::parse_reports(stderr).map(str::to_owned).collect(),
             });
         }
         self.tests.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));

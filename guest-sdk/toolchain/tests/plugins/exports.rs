@@ -2,7 +2,7 @@
 
 use crate::failures::build_with_source;
 use crate::repository;
-use quorate_skip::say_skipped;
+use quorate_skip::report_skipped;
 use quorate_toolchain::{
     BuildError, ComponentError, ToolchainError, build_plugin, c, go, javascript, python,
 };
@@ -18,7 +18,7 @@ pub(crate) fn try_build(
     files: &[(&str, &str)],
 ) -> Option<Result<Vec<u8>, BuildError>> {
     if let Err(error) = check_toolchain() {
-        say_skipped(&format!("plugins in {language}"), &error.to_string());
+        report_skipped(&format!("plugins in {language}"), &error.to_string());
         return None;
     }
     let directory = tempfile::tempdir().unwrap();

@@ -160,7 +160,7 @@ pub(super) fn revert_to_backing(pages: &mut [u8]) -> io::Result<()> {
 mod tests {
     use super::*;
     use memmap2::MmapOptions;
-    use quorate_skip::say_skipped;
+    use quorate_skip::report_skipped;
 
     const PAGES: usize = 1_000;
 
@@ -183,7 +183,7 @@ mod tests {
         for may_scan in [false, true] {
             let map = PageMap::open(may_scan).expect("Linux has a page map");
             if may_scan && !map.uses_scan {
-                return say_skipped("the page scan", "it needs Linux 6.7");
+                return report_skipped("the page scan", "it needs Linux 6.7");
             }
             let (mut memory, modified) = partly_modified(map.page_bytes);
             assert!(modified.len() > 2 * scan::REGIONS_MAX, "the scan must resume");
@@ -205,7 +205,7 @@ mod tests {
             let position = memory.as_ptr().addr() / map.page_bytes * entry.len();
             map.file.read_exact_at(&mut entry, position as u64).expect("the page map is readable");
             if u64::from_ne_bytes(entry) & SWAPPED == 0 {
-                return say_skipped("swapped pages", "this machine does not swap");
+                return report_skipped("swapped pages", "this machine does not swap");
             }
             assert_eq!(map.private_pages(&memory).expect("the page map is readable"), modified);
         }

@@ -94,7 +94,7 @@ fn running_out_of_memory_slots_is_a_capacity_fault() {
 #[test]
 fn instance_stays_within_memory_map_estimate() {
     let Ok(before) = fs::read_to_string("/proc/self/maps") else {
-        return quorate_skip::say_skipped("memory maps", "/proc/self/maps cannot be read");
+        return quorate_skip::report_skipped("memory maps", "/proc/self/maps cannot be read");
     };
     let engine = engine(256, LONG_WAIT);
     let guest = Guest::memory().apply("(drop (memory.grow (i32.const 3))) (call $ok_u64 (i64.const 0))");

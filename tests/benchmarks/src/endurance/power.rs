@@ -44,7 +44,7 @@ pub(super) async fn run(arguments: &Arguments) -> bool {
              {} more cuts reordered the write-ahead files during a flush",
             start.elapsed().as_secs(),
             stats.lost.pages,
-            stats.lost.names,
+            stats.lost.directory_changes,
             stats.acknowledged,
             stats.after_state_sync,
             stats.during_flush

@@ -2,7 +2,7 @@
 
 use futures::future::join_all;
 use quorate_client_conformance::Driver;
-use quorate_end_to_end::say_skipped;
+use quorate_end_to_end::report_skipped;
 use std::{env, sync::Arc};
 use tokio::process::Command;
 
@@ -26,7 +26,7 @@ fn command(kind: &str, name: &str) -> Option<Command> {
         Err(_) => Vec::new(),
     };
     let Some((program, arguments)) = words.split_first() else {
-        say_skipped(&format!("the {name} client's {kind}"), &format!("{variable} names no program"));
+        report_skipped(&format!("the {name} client's {kind}"), &format!("{variable} names no program"));
         return None;
     };
     let mut command = Command::new(program);

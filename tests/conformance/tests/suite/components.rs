@@ -3,7 +3,7 @@
 use quorate_machine::{CodeCacheConfig, CompiledPlugin, Engine, EngineConfig};
 use quorate_replica::ports::GroupLimits;
 use quorate_script::{Script, Step, PluginUnderTest};
-use quorate_skip::say_skipped;
+use quorate_skip::report_skipped;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -43,7 +43,7 @@ pub(crate) fn subject(language: &str, name: &str) -> Option<PluginUnderTest> {
 /// Returns the component `NAME.wasm`, or `None` if its language is skipped.
 pub(crate) fn component_unless_skipped(language: &str, name: &str) -> Option<PluginUnderTest> {
     if let Ok(reason) = fs::read_to_string(directory().join(format!("{language}.skipped"))) {
-        say_skipped(name, &reason);
+        report_skipped(name, &reason);
         return None;
     }
     Some(component(&format!("{name}.wasm")))

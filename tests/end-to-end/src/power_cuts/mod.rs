@@ -5,7 +5,7 @@ mod state;
 use crate::{Cluster, Settings, wait};
 use quorate_client::{Client, ClientConfig, Outcome, Session};
 use quorate_proto::reason;
-use quorate_volatile_disk::{Loss, Lost, VolatileDisk};
+use quorate_volatile_disk::{Loss, LostChanges, VolatileDisk};
 use std::{
     io,
     ops::RangeInclusive,
@@ -50,7 +50,7 @@ pub struct PowerCutReport {
     /// The number of acknowledged commands, each of which was applied exactly once.
     pub acknowledged: u64,
     /// The unsynced data that the disk discarded, summed over all cuts.
-    pub lost: Lost,
+    pub lost: LostChanges,
     /// Cuts that waited until a node had recent commands in neither its log nor a snapshot, only in its state database.
     pub after_state_sync: u64,
     /// Additional cuts that interrupted a memtable flush, and reordered the write-ahead files.
@@ -184,7 +184,7 @@ impl PowerCutCluster {
     ///
     /// # Panics
     /// If the disk cannot be mounted again.
-    pub fn cut_power(&mut self, loss: Loss) -> Lost {
+    pub fn cut_power(&mut self, loss: Loss) -> LostChanges {
         self.disk.cut_power();
         let nodes = self.cluster.nodes().len() as u64;
         (1..=nodes).for_each(|node| self.cluster.node_mut(node).kill());
@@ -290,7 +290,7 @@ pub async fn rounds(nodes: u64, cuts: u64, seed: u64, mut on_cut: impl FnMut(u64
         }
         let lost = cluster.cut_power(Loss::Seeded(drawn));
         report.lost.pages += lost.pages;
-        report.lost.names += lost.names;
+        report.lost.directory_changes += lost.directory_changes;
         on_cut(cut);
     }
     cluster.ready().await;

@@ -1,6 +1,6 @@
 //! Tests of certificates and keys issued by OpenSSL, as an operator's own CA would issue them.
 
-use quorate_end_to_end::{Cluster, Output, Settings, say_skipped, wait};
+use quorate_end_to_end::{Cluster, Output, Settings, report_skipped, wait};
 use quorate_tls::{Certificates, PlaintextPolicy, PublicCertificate, Role, TlsSettings};
 use quorate_types::NodeId;
 use std::{
@@ -27,7 +27,7 @@ struct Setup(Cluster);
 impl Setup {
     fn new() -> Option<Self> {
         if Command::new("openssl").arg("version").output().is_err() {
-            say_skipped("certificates from OpenSSL", "openssl is not installed");
+            report_skipped("certificates from OpenSSL", "openssl is not installed");
             return None;
         }
         let configuration =

@@ -1,6 +1,6 @@
 //! Tests of `quorate demo`, which starts its own node processes.
 
-use quorate_end_to_end::{binary, say_skipped, wait};
+use quorate_end_to_end::{binary, report_skipped, wait};
 use serde_json::Value;
 use std::{
     fs,
@@ -147,7 +147,7 @@ fn shell(line: &str) -> String {
 #[tokio::test]
 async fn suggested_commands_work_while_demo_runs() {
     if shell("curl --version").is_empty() {
-        return say_skipped("the commands that the demo suggests", "curl is not installed");
+        return report_skipped("the commands that the demo suggests", "curl is not installed");
     }
     let demo = Demo::new();
     let mut child = demo.start(&["--increments", "1000000"]);

@@ -83,7 +83,7 @@ fn curl(authorities: &Path, arguments: &[&str], address: &str) -> Option<Result<
     command.args(["--silent", "--show-error", "--max-time", "60", "--cacert"]).arg(authorities);
     let output = command.args(arguments).arg(address).output();
     if let Err(error) = &output {
-        quorate_end_to_end::say_skipped("requests with curl", &error.to_string());
+        quorate_end_to_end::report_skipped("requests with curl", &error.to_string());
     }
     let output = output.ok()?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();

@@ -1,7 +1,7 @@
 //! Tests of a node whose disk is full.
 
 use crate::broken_states::ExpectedReport;
-use quorate_end_to_end::{Cluster, Settings, requests, binary, plain_http, say_skipped, wait};
+use quorate_end_to_end::{Cluster, Settings, requests, binary, plain_http, report_skipped, wait};
 use quorate_proto::{reason, v1::Consistency};
 use std::{
     fs::{self, File},
@@ -77,7 +77,7 @@ async fn full_disk_is_reported_and_node_recovers_when_space_frees() {
     let mut cluster = Cluster::prepare(&Settings::default());
     let data = cluster.node(VICTIM).data_directory();
     let Some(_disk) = SmallDisk::mount(&data) else {
-        return say_skipped("a full disk", "no file system can be mounted here");
+        return report_skipped("a full disk", "no file system can be mounted here");
     };
     let installed = cluster.directory().join("quorate-installed");
     // Copied by another process: a file that this one has open for writing during a fork cannot be executed.

@@ -1,6 +1,6 @@
 //! Tests of HTTP protocol details that proxies and unusual clients depend on.
 
-use quorate_end_to_end::{Cluster, Settings, plain_http::send_request, say_skipped, wait};
+use quorate_end_to_end::{Cluster, Settings, plain_http::send_request, report_skipped, wait};
 use std::{fs, future::poll_fn, process::Command};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -86,7 +86,7 @@ async fn a_client_can_finish_sending_a_refused_body() {
     curl.args(["--data-binary", &format!("@{}", file.display())]);
     match curl.arg(format!("http://{}/quorate.v1.Groups/List", cluster.node(1).address())).output() {
         Ok(output) => assert!(output.status.success() && output.stdout.ends_with(b"}413"), "{output:?}"),
-        Err(error) => say_skipped("curl", &error.to_string()),
+        Err(error) => report_skipped("curl", &error.to_string()),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Tests that `/openapi.json` matches what nodes really accept and return, with requests that schemathesis
 //! generates from it.
 
-use quorate_end_to_end::{Cluster, component, say_skipped};
+use quorate_end_to_end::{Cluster, component, report_skipped};
 use serde_json::Value;
 use std::{
     fs,
@@ -57,7 +57,7 @@ async fn every_operation_matches_openapi_document_in_long_search() {
 async fn check_operations(search: &[&str]) {
     let python_bin = match install() {
         Ok(directory) => directory,
-        Err(reason) => return say_skipped("schemathesis", &reason),
+        Err(reason) => return report_skipped("schemathesis", &reason),
     };
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;

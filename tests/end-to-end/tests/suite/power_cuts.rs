@@ -2,7 +2,7 @@
 
 use quorate_end_to_end::{
     power_cuts::{self, PowerCutCluster},
-    say_skipped,
+    report_skipped,
 };
 use quorate_volatile_disk::Loss;
 use std::io;
@@ -13,7 +13,7 @@ const CUTS: u64 = 8;
 /// Returns `None`, and reports the test as skipped, if this machine cannot mount the file system that
 /// simulates power failures.
 fn skip_if_unmountable<T>(result: io::Result<T>) -> Option<T> {
-    result.inspect_err(|error| say_skipped("power cuts", &error.to_string())).ok()
+    result.inspect_err(|error| report_skipped("power cuts", &error.to_string())).ok()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,6 +1,6 @@
 //! Tests that a node refuses to start with a wrong data directory, address or configuration.
 
-use quorate_end_to_end::{Cluster, Node, Settings, say_skipped, wait};
+use quorate_end_to_end::{Cluster, Node, Settings, report_skipped, wait};
 use std::fs;
 
 fn settings() -> Settings {
@@ -92,7 +92,7 @@ async fn malformed_configuration_error_names_its_line() {
 async fn instance_limit_above_max_map_count_is_refused() {
     let limit = fs::read_to_string("/proc/sys/vm/max_map_count").map(|limit| limit.trim().parse::<u64>());
     if !matches!(limit, Ok(Ok(..=120_000))) {
-        return say_skipped("the limit on memory maps", "vm.max_map_count is unknown, or above 120,000");
+        return report_skipped("the limit on memory maps", "vm.max_map_count is unknown, or above 120,000");
     }
     let mut cluster = Cluster::prepare(&settings());
     let node = cluster.node_mut(1);

@@ -1,7 +1,7 @@
 //! Tests of a disk that hangs without returning errors, and of a failed sync.
 
 use crate::broken_states::ExpectedReport;
-use quorate_end_to_end::{Cluster, Settings, plain_http, say_skipped, wait};
+use quorate_end_to_end::{Cluster, Settings, plain_http, report_skipped, wait};
 use quorate_proto::reason;
 use quorate_volatile_disk::{SyncFault, VolatileDisk};
 
@@ -23,7 +23,7 @@ async fn readiness(cluster: &Cluster) -> u16 {
 async fn leader_with_stalled_disk_transfers_leadership_and_recovers() {
     let disk = match VolatileDisk::mount() {
         Ok(disk) => disk,
-        Err(error) => return say_skipped("a disk that stalls", &error.to_string()),
+        Err(error) => return report_skipped("a disk that stalls", &error.to_string()),
     };
     let mut cluster = Cluster::prepare(&Settings::default());
     let node = cluster.node(VICTIM);
@@ -81,7 +81,7 @@ async fn leader_with_stalled_disk_transfers_leadership_and_recovers() {
 async fn failed_state_sync_advises_restart_and_loses_nothing() {
     let disk = match VolatileDisk::mount() {
         Ok(disk) => disk,
-        Err(error) => return say_skipped("a sync that fails", &error.to_string()),
+        Err(error) => return report_skipped("a sync that fails", &error.to_string()),
     };
     let mut cluster = Cluster::prepare(&Settings { nodes: 1, ..Settings::default() });
     let (node, data) = (cluster.node(1), disk.path().join("data"));

@@ -85,7 +85,7 @@ fn javascript_behaves_as_recorded() {
 fn python_behaves_as_recorded() {
     let built = PathBuf::from(env::var_os("QUORATE_PLUGINS").expect("run `cargo xtask test`"));
     if let Ok(reason) = fs::read_to_string(built.join("python.skipped")) {
-        return quorate_skip::say_skipped("the corpus in Python", &reason);
+        return quorate_skip::report_skipped("the corpus in Python", &reason);
     }
     let component = fs::read(built.join("python-corpus.wasm")).unwrap();
     run(&component, |results, version| {

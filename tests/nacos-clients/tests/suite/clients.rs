@@ -4,7 +4,7 @@
 use super::programs::{ProgramCommand, go, java, python, print_status};
 use quorate_cluster::wait::{self, WAIT_TIMEOUT};
 use quorate_nacos_clients::{Deployment, http_request};
-use quorate_skip::say_skipped;
+use quorate_skip::report_skipped;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
@@ -24,7 +24,7 @@ impl Program {
         let mut command = match program_command {
             Ok(command) => command,
             Err(reason) => {
-                say_skipped(&format!("the client in {name}"), &reason);
+                report_skipped(&format!("the client in {name}"), &reason);
                 return None;
             }
         };

@@ -9,7 +9,7 @@ async fn programs_with_spring_and_dubbo_discover_services() {
     // Install the frameworks before starting the cluster, because installation can be slow.
     let (spring, dubbo) = (java("spring", "clients.Shop"), java("dubbo", "clients.Greeting"));
     if let (Err(reason), _) | (_, Err(reason)) = (&spring, &dubbo) {
-        return quorate_skip::say_skipped("the Spring and Dubbo applications", reason);
+        return quorate_skip::report_skipped("the Spring and Dubbo applications", reason);
     }
     let deployment = Deployment::start(2).await;
     let publish =

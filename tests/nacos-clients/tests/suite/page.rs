@@ -44,7 +44,7 @@ async fn the_calls_of_the_page_are_answered() {
     let calls: Vec<&str> = page.lines().filter(|line| line.starts_with("curl ")).collect();
     assert_eq!(calls.len(), EXPECTED_RESPONSES.len(), "{calls:?}");
     if let Some(port) = PORTS.into_iter().find(|port| TcpListener::bind(("127.0.0.1", *port)).is_err()) {
-        return quorate_skip::say_skipped("quorate dev --nacos", &format!("port {port} is in use"));
+        return quorate_skip::report_skipped("quorate dev --nacos", &format!("port {port} is in use"));
     }
     let binary = PathBuf::from(env::var_os("QUORATE_BINARY").expect("`cargo xtask test` runs these tests"));
     let settings = Settings { nodes: 1, ..Settings::default() };

@@ -134,7 +134,7 @@ pub(crate) fn rust() -> ProgramCommand {
 pub(crate) fn assert_program_passes(name: &str, command: ProgramCommand, arguments: &[&str], directory: &Path) {
     let mut program = match command {
         Ok(program) => program,
-        Err(reason) => return quorate_skip::say_skipped(name, &reason),
+        Err(reason) => return quorate_skip::report_skipped(name, &reason),
     };
     fs::create_dir(directory).expect("the directory is created");
     let run = program.args(arguments).arg(directory).current_dir(directory).stdin(Stdio::null()).output();

@@ -41,7 +41,7 @@ impl Release {
         let path = path.filter(|path| path.exists());
         if path.is_none() {
             let reason = "it is not built; `cargo xtask test` needs the git history and the toolchain for that";
-            quorate_skip::say_skipped(&format!("{file} of release {}", self.commit()), reason);
+            quorate_skip::report_skipped(&format!("{file} of release {}", self.commit()), reason);
         }
         path
     }

@@ -10,7 +10,7 @@ fn assert_listed(language: &str) {
     let variable = format!("QUORATE_SURFACE_{language}").to_uppercase();
     let Ok(line) = env::var(&variable) else {
         let reason = format!("{variable} is not set, because the library could not be installed");
-        return quorate_skip::say_skipped(&format!("the API in {language}"), &reason);
+        return quorate_skip::report_skipped(&format!("the API in {language}"), &reason);
     };
     let line: Vec<String> = serde_json::from_str(&line).expect("a JSON array of strings");
     let output = Command::new(&line[0]).args(&line[1..]).output().expect("the program starts");

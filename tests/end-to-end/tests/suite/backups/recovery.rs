@@ -6,7 +6,7 @@ use super::{
     run::{LOG_ONLY_OPTIONS, archive, wait_for_log, start, stop},
 };
 use quorate_client::{ClientConfig, reason};
-use quorate_end_to_end::{component, say_skipped, wait};
+use quorate_end_to_end::{component, report_skipped, wait};
 use std::{
     fs,
     path::PathBuf,
@@ -156,7 +156,7 @@ async fn pruning_frees_space_even_in_full_archive() {
     assert_eq!([fixture.objects("/base/").len(), fixture.objects("/chunks/").len()], [2, chunks / 2]);
     fixture.ok("backup verify ARCHIVE");
     if volume.is_none() {
-        return say_skipped("a full archive", "this user may not mount a file system");
+        return report_skipped("a full archive", "this user may not mount a file system");
     }
 
     stop(start(&fixture, "--every 100years --keep 30d").await).await;

@@ -1,7 +1,7 @@
 //! Runs a real S3 server on loopback: SeaweedFS, with static credentials and without telemetry.
 
 use quorate_cluster::Ports;
-use quorate_end_to_end::{BackgroundProcess, plain_http, say_skipped, wait};
+use quorate_end_to_end::{BackgroundProcess, plain_http, report_skipped, wait};
 use serde_json::json;
 use std::{env, fs, path::PathBuf, process::Command};
 use tempfile::TempDir;
@@ -48,7 +48,7 @@ impl S3Server {
     pub(super) async fn start(test: &str) -> Option<Self> {
         // `PATH` is not searched, because another version may have other listeners or telemetry.
         let Some(programs) = env::var_os("QUORATE_SEAWEEDFS") else {
-            say_skipped(test, "no S3 server: QUORATE_SEAWEEDFS is not set");
+            report_skipped(test, "no S3 server: QUORATE_SEAWEEDFS is not set");
             return None;
         };
         let directory = TempDir::with_prefix("quorate-s3-").expect("a temporary directory");

@@ -3,7 +3,7 @@
 
 use super::*;
 use quorate_client::{Consistency, GroupHandle, Outcome, WatchStart};
-use quorate_end_to_end::say_skipped;
+use quorate_end_to_end::report_skipped;
 use serde_json::json as object;
 use std::{
     env,
@@ -133,7 +133,7 @@ fn move_range(cluster: &Cluster, key: &str) {
 async fn histories_are_linearizable() {
     let checker = match checker() {
         Ok(checker) => checker,
-        Err(skip_reason) => return say_skipped("Porcupine", &skip_reason),
+        Err(skip_reason) => return report_skipped("Porcupine", &skip_reason),
     };
     let rounds: usize =
         env::var("QUORATE_HISTORY_ROUNDS").map_or(1, |rounds| rounds.parse().expect("a number"));
