@@ -1,6 +1,6 @@
 //! Distinguishes a missing toolchain or an unreachable registry, which skip a language, from failures.
 
-use crate::cargo::{Shown, say};
+use crate::cargo::{CommandLine, print_progress};
 use anyhow::{Context, Error, Result, bail};
 use std::{fmt, process::Command};
 
@@ -38,15 +38,15 @@ impl fmt::Display for Unavailable {
 impl std::error::Error for Unavailable {}
 
 /// Creates an error that skips a check or a test. `reason` names the missing prerequisite.
-pub(crate) fn unavailable(why: impl Into<String>) -> Error {
-    Unavailable(why.into()).into()
+pub(crate) fn unavailable(reason: impl Into<String>) -> Error {
+    Unavailable(reason.into()).into()
 }
 
 /// Reports `subject` as skipped if `result` is an [`Unavailable`] error, and returns any other error.
-pub(crate) fn or_skip(what: &str, result: Result<()>) -> Result<()> {
+pub(crate) fn or_skip(subject: &str, result: Result<()>) -> Result<()> {
     match result {
         Err(error) if error.is::<Unavailable>() => {
-            quorate_skip::report_skipped(what, &format!("{error:#}"));
+            quorate_skip::report_skipped(subject, &format!("{error:#}"));
             Ok(())
         }
         result => result,
@@ -60,7 +60,7 @@ pub(crate) fn require(tool: &str, command: &mut Command, minimum: (u32, u32)) ->
         return Err(unavailable(format!("{needed}, but it is not installed")));
     };
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    let found = version(&text).with_context(|| format!("{} printed no version: {text}", Shown(command)))?;
+    let found = version(&text).with_context(|| format!("{} printed no version: {text}", CommandLine(command)))?;
     if found < minimum {
         return Err(unavailable(format!("{needed}, but {}.{} is installed", found.0, found.1)));
     }
@@ -79,15 +79,15 @@ fn version(text: &str) -> Option<(u32, u32)> {
 /// Runs a command that downloads dependencies, and skips the language if the registry is unreachable. A wrong version
 /// or checksum is a failure. The command must not run tests, whose output could contain network errors of their own.
 pub(crate) fn download(command: &mut Command) -> Result<()> {
-    say(&Shown(command).to_string());
-    let output = command.output().with_context(|| format!("cannot start {}", Shown(command)))?;
+    print_progress(&CommandLine(command).to_string());
+    let output = command.output().with_context(|| format!("cannot start {}", CommandLine(command)))?;
     if output.status.success() {
         return Ok(());
     }
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     match text.lines().find(|line| NETWORK_ERRORS.iter().any(|error| line.to_lowercase().contains(error))) {
         Some(line) => Err(unavailable(format!("the package registry is unreachable: {}", line.trim()))),
-        None => bail!("{} failed with {}:\n{text}", Shown(command), output.status),
+        None => bail!("{} failed with {}:\n{text}", CommandLine(command), output.status),
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::{
     cargo::{self, cargo},
     clients::{Libraries, Server},
-    console, place, plugins, release, setup, unpacked,
+    console, paths, plugins, release, setup, unpacked,
 };
 use anyhow::Result;
 use std::process::Command;
@@ -12,7 +12,7 @@ use std::process::Command;
 pub(crate) const DASHBOARD: &str = "dashboard";
 
 /// The Cargo arguments that build the server and the benchmark program.
-const BUILT: [&str; 8] = [
+const BUILD_ARGUMENTS: [&str; 8] = [
     "--locked",
     "--package",
     "quorate-server",
@@ -25,22 +25,22 @@ const BUILT: [&str; 8] = [
 
 /// Builds the benchmark program and runs it with `arguments`. See its `--help`.
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
-    setup::ready()?;
+    setup::ensure_dependencies()?;
     let components = plugins::prebuilt().map_or_else(plugins::build, Ok)?;
     // Measurements use the release profile. For the dashboard image, the debug build that tests use is
     // enough.
     let is_measured = arguments.first().is_none_or(|first| first != DASHBOARD);
     let (profile, binary, program) = if is_measured {
         (
-            [&["--release"], &release::WITH_LINES[..]].concat(),
-            place::released_binary("quorate")?,
-            place::released_benchmarks()?,
+            [&["--release"], &release::WITH_LINE_TABLES[..]].concat(),
+            paths::release_binary("quorate")?,
+            paths::release_benchmarks()?,
         )
     } else {
-        (Vec::new(), place::binary()?, place::benchmarks()?)
+        (Vec::new(), paths::binary()?, paths::benchmarks()?)
     };
     let needs_drivers = arguments.first().is_some_and(|first| first == "clients");
-    let mut build = cargo("build", &BUILT)?;
+    let mut build = cargo("build", &BUILD_ARGUMENTS)?;
     if needs_drivers {
         build.args(["--package", "quorate-client-conformance", "--example", "quorate-rust-driver"]);
     }
@@ -51,7 +51,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let mut program = Command::new(program);
     program.args(arguments).env("QUORATE_BINARY", binary).env("QUORATE_PLUGINS", components);
     if needs_drivers {
-        let rust = serde_json::to_string(&[place::released_binary("examples/quorate-rust-driver")?])?;
+        let rust = serde_json::to_string(&[paths::release_binary("examples/quorate-rust-driver")?])?;
         program.env("QUORATE_DRIVER_RUST", rust).envs(Libraries::all().install()?);
     }
     if !is_measured {

@@ -1,6 +1,6 @@
 //! Runs Cargo and other programs, and prints their command lines.
 
-use crate::{place, rocksdb};
+use crate::{paths, rocksdb};
 use anyhow::{Context, Result, bail};
 use std::{
     env,
@@ -12,13 +12,13 @@ use std::{
 
 /// The environment variable that points the RocksDB crate to a prebuilt library, so that it does not compile
 /// its own.
-const ROCKSDB_FOLDER: &str = "ROCKSDB_LIB_DIR";
+const ROCKSDB_LIB_DIR_VARIABLE: &str = "ROCKSDB_LIB_DIR";
 
 /// The prefixes of the environment variables that `cargo run` sets to describe the xtask package itself.
-const OF_OWN_PACKAGE: [&str; 2] = ["CARGO_MANIFEST_", "CARGO_PKG_"];
+const PACKAGE_VARIABLE_PREFIXES: [&str; 2] = ["CARGO_MANIFEST_", "CARGO_PKG_"];
 
 /// The duration of a command is printed only if it reaches this threshold.
-const TOLD_FROM: Duration = Duration::from_secs(20);
+const SLOW_COMMAND_THRESHOLD: Duration = Duration::from_secs(20);
 
 /// Returns a Cargo command for this workspace, with the target directory in the cache and a prebuilt RocksDB.
 pub(crate) fn cargo(subcommand: &str, arguments: &[&str]) -> Result<Command> {
@@ -38,20 +38,20 @@ pub(crate) fn tool(program: &Path) -> Result<Command> {
 }
 
 fn with_rocksdb(mut command: Command) -> Result<Command> {
-    if env::var_os(ROCKSDB_FOLDER).is_none() {
-        command.env(ROCKSDB_FOLDER, rocksdb::library()?).env("ROCKSDB_STATIC", "1");
+    if env::var_os(ROCKSDB_LIB_DIR_VARIABLE).is_none() {
+        command.env(ROCKSDB_LIB_DIR_VARIABLE, rocksdb::library()?).env("ROCKSDB_STATIC", "1");
     }
     Ok(command)
 }
 
 fn in_checkout(program: &OsStr) -> Result<Command> {
     let mut command = Command::new(program);
-    command.current_dir(place::checkout()).env("CARGO_TARGET_DIR", place::target()?);
+    command.current_dir(paths::checkout()).env("CARGO_TARGET_DIR", paths::target()?);
     // The build script of `ring` reruns whenever one of these variables changes. If it inherited xtask's
     // values, `ring` and its dependents would be rebuilt after each plain `cargo test`, and for each checkout
     // that shares the target directory.
     for (name, _) in env::vars_os() {
-        if name.to_str().is_some_and(|name| OF_OWN_PACKAGE.iter().any(|begin| name.starts_with(begin))) {
+        if name.to_str().is_some_and(|name| PACKAGE_VARIABLE_PREFIXES.iter().any(|prefix| name.starts_with(prefix))) {
             command.env_remove(name);
         }
     }
@@ -64,36 +64,36 @@ fn in_checkout(program: &OsStr) -> Result<Command> {
 /// them.
 pub(crate) fn build_server() -> Result<()> {
     let mut command = cargo("build", &["--locked", "--package", "quorate-server"])?;
-    say("building the server: the first build takes 5 to 14 minutes on 2 cores, later builds take seconds");
+    print_progress("building the server: the first build takes 5 to 14 minutes on 2 cores, later builds take seconds");
     run(&mut command)
 }
 
 /// Prints a command and runs it to completion. Fails if it exits with an error.
 pub(crate) fn run(command: &mut Command) -> Result<()> {
-    say(&format!("{}", Shown(command)));
-    let begun = Instant::now();
-    let status = command.status().with_context(|| format!("cannot start {}", Shown(command)))?;
+    print_progress(&format!("{}", CommandLine(command)));
+    let start = Instant::now();
+    let status = command.status().with_context(|| format!("cannot start {}", CommandLine(command)))?;
     if !status.success() {
-        bail!("{} failed with {status}", Shown(command));
+        bail!("{} failed with {status}", CommandLine(command));
     }
-    if begun.elapsed() >= TOLD_FROM {
-        say(&format!("finished in {} s", begun.elapsed().as_secs()));
+    if start.elapsed() >= SLOW_COMMAND_THRESHOLD {
+        print_progress(&format!("finished in {} s", start.elapsed().as_secs()));
     }
     Ok(())
 }
 
 /// Runs a program that must succeed, and returns its standard output.
 pub(crate) fn output(command: &mut Command) -> Result<String> {
-    let output = command.output().with_context(|| format!("cannot start {}", Shown(command)))?;
+    let output = command.output().with_context(|| format!("cannot start {}", CommandLine(command)))?;
     if !output.status.success() {
-        bail!("{} failed: {}", Shown(command), String::from_utf8_lossy(&output.stderr).trim());
+        bail!("{} failed: {}", CommandLine(command), String::from_utf8_lossy(&output.stderr).trim());
     }
-    String::from_utf8(output.stdout).with_context(|| format!("{} printed invalid UTF-8", Shown(command)))
+    String::from_utf8(output.stdout).with_context(|| format!("{} printed invalid UTF-8", CommandLine(command)))
 }
 
 /// Runs git in the checkout, and returns its standard output.
 pub(crate) fn git(arguments: &[&str]) -> Result<String> {
-    output(Command::new("git").args(arguments).current_dir(place::checkout()))
+    output(Command::new("git").args(arguments).current_dir(paths::checkout()))
 }
 
 /// Returns whether a program runs and exits successfully. Its output is discarded.
@@ -103,14 +103,14 @@ pub(crate) fn succeeds(command: &mut Command) -> bool {
 
 /// Prints a progress message to standard error.
 #[expect(clippy::print_stderr, reason = "progress messages are for the user")]
-pub(crate) fn say(line: &str) {
+pub(crate) fn print_progress(line: &str) {
     eprintln!("xtask: {line}");
 }
 
 /// Displays a command line.
-pub(crate) struct Shown<'a>(pub(crate) &'a Command);
+pub(crate) struct CommandLine<'a>(pub(crate) &'a Command);
 
-impl std::fmt::Display for Shown<'_> {
+impl std::fmt::Display for CommandLine<'_> {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let program = Path::new(self.0.get_program());
         write!(formatter, "{}", program.file_name().unwrap_or(program.as_os_str()).to_string_lossy())?;

@@ -3,8 +3,8 @@
 use crate::{
     cargo::{self, cargo},
     clients::Libraries,
-    components, console, place, setup, tools,
-    workspaces::{self, cargo_on},
+    components, console, paths, setup, tools,
+    workspaces::{self, cargo_for},
 };
 use anyhow::Result;
 use std::{path::Path, process::Command, thread};
@@ -16,24 +16,24 @@ const DENY_WARNINGS: &str = "-Dwarnings";
 pub(crate) fn run() -> Result<()> {
     workspaces::format(&["--check"])?;
     components::check()?;
-    setup::ready()?;
+    setup::ensure_dependencies()?;
     for manifest in workspaces::all() {
         let arguments = ["--locked", "--workspace", "--all-targets", "--", DENY_WARNINGS];
-        cargo::run(cargo_on(manifest, "clippy", &arguments)?.env("CARGO_TERM_PROGRESS_WHEN", "never"))?;
+        cargo::run(cargo_for(manifest, "clippy", &arguments)?.env("CARGO_TERM_PROGRESS_WHEN", "never"))?;
     }
     // Install cargo-deny concurrently. Rustdoc leaves a core idle, because only one crate at a time can write
     // the search index.
     let deny = thread::scope(|scope| {
-        let deny = scope.spawn(|| tools::pinned("cargo-deny", CARGO_DENY_VERSION));
-        documentation()?;
+        let deny = scope.spawn(|| tools::install_pinned("cargo-deny", CARGO_DENY_VERSION));
+        check_documentation()?;
         deny.join().expect("installing does not panic")
     })?;
-    dependencies(&deny)?;
+    check_dependencies(&deny)?;
     console::check()?;
     Libraries::all().check()
 }
 
-fn documentation() -> Result<()> {
+fn check_documentation() -> Result<()> {
     let arguments = ["--locked", "--workspace", "--no-deps", "--document-private-items"];
     let mut command = cargo("doc", &arguments)?;
     // With the environment that `cargo clippy` sets, Cargo reuses clippy's metadata instead of checking every crate again.
@@ -47,7 +47,7 @@ fn documentation() -> Result<()> {
     cargo::run(command.env("RUSTDOCFLAGS", DENY_WARNINGS))
 }
 
-fn dependencies(deny: &Path) -> Result<()> {
+fn check_dependencies(deny: &Path) -> Result<()> {
     let mut checks = vec!["bans", "licenses", "sources"];
     // The advisory database is a Git repository that must be fetched, so this check is skipped if it is
     // unreachable.
@@ -58,7 +58,7 @@ fn dependencies(deny: &Path) -> Result<()> {
     }
     for manifest in workspaces::all() {
         let mut command = Command::new(deny);
-        command.current_dir(place::checkout()).args(["--manifest-path", manifest, "--locked"]);
+        command.current_dir(paths::checkout()).args(["--manifest-path", manifest, "--locked"]);
         cargo::run(command.args(["check", "--config", "deny.toml"]).args(&checks))?;
     }
     Ok(())

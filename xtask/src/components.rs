@@ -7,7 +7,7 @@
 
 use crate::{
     cargo::{self, plain_cargo},
-    place, plugins,
+    paths, plugins,
 };
 use anyhow::{Context, Result, ensure};
 use sha2::{Digest, Sha256};
@@ -33,9 +33,9 @@ const TEST_MODULES: [&str; 2] = ["tests", "testing"];
 /// Rebuilds every stale component.
 pub(crate) fn rebuild() -> Result<()> {
     for (package, component) in stale()? {
-        let path = place::checkout().join(component);
+        let path = paths::checkout().join(component);
         plugins::build_one(&format!("plugins/{package}"), &path)?;
-        let stamp = stamp(place::checkout(), component, &dependencies(package)?)?;
+        let stamp = stamp(paths::checkout(), component, &dependencies(package)?)?;
         fs::write(path.with_extension("stamp"), stamp)
             .with_context(|| format!("cannot stamp {component}"))?;
     }
@@ -54,7 +54,7 @@ pub(crate) fn check() -> Result<()> {
 }
 
 fn stale() -> Result<Vec<(&'static str, &'static str)>> {
-    let root = place::checkout();
+    let root = paths::checkout();
     let mut stale = Vec::new();
     for (package, component) in BUILT_IN {
         let recorded = fs::read_to_string(root.join(component).with_extension("stamp")).ok();

@@ -2,7 +2,7 @@
 
 use crate::{
     cargo::{self, succeeds},
-    place,
+    paths,
 };
 use anyhow::{Context, Result};
 use std::{fs, path::PathBuf, process::Command};
@@ -10,8 +10,8 @@ use std::{fs, path::PathBuf, process::Command};
 const INSTALLERS: [&str; 3] = ["micromamba", "mamba", "conda"];
 
 /// Installs a package unless it is cached, and returns the directory of its programs.
-pub(crate) fn programs(package: &str, version: &str) -> Result<PathBuf> {
-    let cache = place::cache()?;
+pub(crate) fn install(package: &str, version: &str) -> Result<PathBuf> {
+    let cache = paths::cache()?;
     let directory = cache.join(format!("{package}-{version}"));
     if !directory.exists() {
         let installer = INSTALLERS.into_iter().find(|name| succeeds(Command::new(name).arg("--version")));

@@ -5,9 +5,9 @@ use crate::{
     cargo,
     clients::{
         Server,
-        typescript::{CHROMIUM, chromium, npm, ready},
+        typescript::{CHROMIUM_VARIABLE, chromium, npm, check_toolchain},
     },
-    place, stamp,
+    paths, stamp,
 };
 use anyhow::{Context, Result};
 use clap::ValueEnum;
@@ -35,8 +35,8 @@ pub(crate) fn check() -> Result<()> {
     let check = || {
         // This script generates one of the inputs of the check.
         cargo::run(&mut script("types")?)?;
-        let inputs = ["console", "console/dist"].map(|path| place::checkout().join(path));
-        stamp::if_changed(&place::cache()?.join("console-check.stamp"), inputs, || {
+        let inputs = ["console", "console/dist"].map(|path| paths::checkout().join(path));
+        stamp::run_if_changed(&paths::cache()?.join("console-check.stamp"), inputs, || {
             cargo::run(&mut script("check")?)
         })
     };
@@ -56,8 +56,8 @@ pub(crate) fn bench(server: &Server, arguments: &[String]) -> Result<()> {
 
 /// Installs the dependencies if the lock file has changed, and returns the command for a script of `package.json`.
 fn script(name: &str) -> Result<Command> {
-    ready()?;
-    let directory = place::checkout().join("console");
+    check_toolchain()?;
+    let directory = paths::checkout().join("console");
     let lock =
         fs::read(directory.join("package-lock.json")).context("cannot read the console's lock file")?;
     let stamp = directory.join("node_modules/.installed-lock.json");
@@ -70,10 +70,10 @@ fn script(name: &str) -> Result<Command> {
 
 fn browser_script(name: &str, server: &Server) -> Result<Command> {
     let mut command = script(name)?;
-    let browser = chromium().map_err(|why| unavailable(format!("{why:#}")))?;
+    let browser = chromium().map_err(|reason| unavailable(format!("{reason:#}")))?;
     server
-        .provide(&mut command)
-        .env(CHROMIUM, browser)
-        .env("QUORATE_COMPILED", place::cache()?.join("compiled"));
+        .set_environment(&mut command)
+        .env(CHROMIUM_VARIABLE, browser)
+        .env("QUORATE_COMPILED", paths::cache()?.join("compiled"));
     Ok(command)
 }

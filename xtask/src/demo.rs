@@ -1,6 +1,6 @@
 //! `cargo xtask demo`: runs the demo scenarios on real processes with real input.
 
-use crate::{cargo, place, plugins, released, seaweedfs, setup};
+use crate::{cargo, paths, plugins, released, seaweedfs, setup};
 use anyhow::Result;
 use std::process::Command;
 
@@ -9,56 +9,56 @@ const END_TO_END: &str = "quorate-end-to-end";
 /// Runs the selected demo. The default one needs only the server binary, which embeds its plugins and its
 /// input.
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
-    setup::ready_for_server()?;
+    setup::ensure_server_dependencies()?;
     cargo::build_server()?;
     match arguments {
-        [subject] if subject == "nacos" => clients_of_nacos(),
+        [subject] if subject == "nacos" => nacos(),
         [subject] if subject == "upgrade" => upgrade(),
         [subject] if subject == "restore" => restore(),
         [subject] if subject == "heal" => heal(),
         [subject] if subject == "ranges" => ranges(),
-        _ => cargo::run(Command::new(place::binary()?).arg("demo").args(arguments)),
+        _ => cargo::run(Command::new(paths::binary()?).arg("demo").args(arguments)),
     }
 }
 
 /// Runs the tests in which published Nacos client libraries use the gateway, including during node failures,
 /// with their output.
-fn clients_of_nacos() -> Result<()> {
+fn nacos() -> Result<()> {
     let package = ["--locked", "--package", "quorate-nacos-clients", "--test", "suite"];
     let test = [&package[..], &["programs_with", "--", "--nocapture"]].concat();
-    cargo::run(cargo::cargo("test", &test)?.env("QUORATE_BINARY", place::binary()?))
+    cargo::run(cargo::cargo("test", &test)?.env("QUORATE_BINARY", paths::binary()?))
 }
 
 /// Runs the test of a rolling upgrade from the previous release, with its output.
 fn upgrade() -> Result<()> {
-    let mut test = test_of("quorate-compatibility", "rolling_upgrade::demo::")?;
+    let mut test = test_command("quorate-compatibility", "rolling_upgrade::demo::")?;
     released::provide(released::PREVIOUS, &mut test)?;
     cargo::run(&mut test)
 }
 
 /// Runs the end-to-end test of a disaster recovery, with its output.
 fn restore() -> Result<()> {
-    let mut test = test_of(END_TO_END, "backups::demo::")?;
+    let mut test = test_command(END_TO_END, "backups::demo::")?;
     seaweedfs::provide_or_skip(&mut test);
     cargo::run(&mut test)
 }
 
 /// Runs the end-to-end test in which a cluster repairs and balances itself, with its output.
 fn heal() -> Result<()> {
-    cargo::run(&mut test_of(END_TO_END, "placement::demo::")?)
+    cargo::run(&mut test_command(END_TO_END, "placement::demo::")?)
 }
 
 /// Runs the end-to-end test in which a sharded group grows and shrinks, with its output.
 fn ranges() -> Result<()> {
-    cargo::run(&mut test_of(END_TO_END, "typed_kv::demo::")?)
+    cargo::run(&mut test_command(END_TO_END, "typed_kv::demo::")?)
 }
 
-fn test_of(package: &str, filter: &str) -> Result<Command> {
-    setup::ready()?;
+fn test_command(package: &str, filter: &str) -> Result<Command> {
+    setup::ensure_dependencies()?;
     plugins::build_only("counter")?;
     let components = plugins::build_only("kv")?;
     let mut test = cargo::cargo("test", &["--locked", "--package", package, "--test", "suite"])?;
     test.args([filter, "--", "--nocapture"]);
-    test.env("QUORATE_BINARY", place::binary()?).env("QUORATE_PLUGINS", components);
+    test.env("QUORATE_BINARY", paths::binary()?).env("QUORATE_PLUGINS", components);
     Ok(test)
 }

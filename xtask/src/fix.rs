@@ -2,15 +2,15 @@
 
 use crate::{
     cargo, setup,
-    workspaces::{self, cargo_on},
+    workspaces::{self, cargo_for},
 };
 use anyhow::Result;
 
 pub(crate) fn run() -> Result<()> {
-    setup::ready()?;
+    setup::ensure_dependencies()?;
     for manifest in workspaces::all() {
         let arguments = ["--fix", "--allow-dirty", "--workspace", "--all-targets"];
-        cargo::run(&mut cargo_on(manifest, "clippy", &arguments)?)?;
+        cargo::run(&mut cargo_for(manifest, "clippy", &arguments)?)?;
     }
     workspaces::format(&[])
 }

@@ -1,8 +1,8 @@
 //! `cargo xtask fuzz`: runs the parsers under libFuzzer. See `tests/fuzz/README.md`.
 
 use crate::{
-    cargo::{self, cargo, say},
-    place, setup, tools,
+    cargo::{self, cargo, print_progress},
+    paths, setup, tools,
 };
 use anyhow::{Context, Result, bail, ensure};
 use std::{
@@ -61,10 +61,10 @@ pub(crate) fn run(Arguments { targets, seconds, input, no_run }: Arguments) -> R
     }
     let names = TARGETS.iter().map(|(name, ..)| *name);
     let names = names.filter(|name| targets.is_empty() || targets.iter().any(|target| target == name));
-    say(&format!("fuzzing for {seconds} s; logs are in {}", fuzzer.directory.display()));
+    print_progress(&format!("fuzzing for {seconds} s; logs are in {}", fuzzer.directory.display()));
     let failures = thread::scope(|scope| {
         let fuzz = move |name: &'static str| {
-            fuzzer.fuzz(name, seconds).inspect_err(|error| say(&format!("{name}: {error:#}"))).is_ok()
+            fuzzer.fuzz(name, seconds).inspect_err(|error| print_progress(&format!("{name}: {error:#}"))).is_ok()
         };
         let runs: Vec<_> = names.map(|name| scope.spawn(move || fuzz(name))).collect();
         runs.into_iter().map(|run| usize::from(!run.join().unwrap_or(false))).sum::<usize>()
@@ -81,7 +81,7 @@ struct Fuzzer {
 
 impl Fuzzer {
     fn build() -> Result<Self> {
-        setup::ready_for_server()?;
+        setup::ensure_server_dependencies()?;
         // Unlike RUSTFLAGS, a workspace wrapper leaves the dependencies of the ordinary build reusable.
         cargo::run(
             cargo("build", &["--locked", "--lib", "--keep-going"])?
@@ -89,7 +89,7 @@ impl Fuzzer {
                 .env("RUSTC_WORKSPACE_WRAPPER", sources().join("instrument")),
         )?;
         let cargo_fuzz = tools::find_or_install("cargo-fuzz", CARGO_FUZZ_VERSION)?;
-        let fuzzer = Self { cargo_fuzz, directory: place::cache()?.join("fuzz") };
+        let fuzzer = Self { cargo_fuzz, directory: paths::cache()?.join("fuzz") };
         fuzzer.write_package()?;
         cargo::run(&mut fuzzer.command("build")?)?;
         Ok(fuzzer)
@@ -122,7 +122,7 @@ impl Fuzzer {
         let mut command = Command::new(&self.cargo_fuzz);
         command.args([subcommand, "--dev", "--sanitizer", "none", "--fuzz-dir"]).arg(&self.directory);
         command.env("CARGO_TARGET_DIR", self.directory.join("target"));
-        command.env("QUORATE_FUZZ_LIBRARIES", place::target()?.join("debug"));
+        command.env("QUORATE_FUZZ_LIBRARIES", paths::target()?.join("debug"));
         Ok(command)
     }
 
@@ -140,7 +140,7 @@ impl Fuzzer {
         let status = command.env("TMPDIR", temporary.path()).stdout(log.try_clone()?).stderr(log).status()?;
         let log = String::from_utf8_lossy(&fs::read(&path)?).into_owned();
         if status.success() {
-            say(&format!("{name}: {}", log.lines().rfind(|line| line.contains("DONE")).unwrap_or("done")));
+            print_progress(&format!("{name}: {}", log.lines().rfind(|line| line.contains("DONE")).unwrap_or("done")));
             return Ok(());
         }
         match log.lines().find_map(|line| line.split_once("Test unit written to ")) {
@@ -156,5 +156,5 @@ impl Fuzzer {
 }
 
 fn sources() -> PathBuf {
-    place::checkout().join("tests/fuzz")
+    paths::checkout().join("tests/fuzz")
 }

@@ -11,7 +11,7 @@ pub(crate) struct Language {
     pub(crate) title: &'static str,
     /// The Debian packages that are needed to build plugins in this language.
     pub(crate) packages: &'static [&'static str],
-    ready: fn() -> Result<(), ToolchainError>,
+    check_toolchain: fn() -> Result<(), ToolchainError>,
 }
 
 /// All supported plugin languages.
@@ -20,28 +20,28 @@ pub(crate) const ALL: [Language; 5] = [
         name: "rust",
         title: "Rust",
         packages: &rust::DEBIAN_PACKAGES,
-        ready: || rust::Toolchain::find(Path::new(".")).map(|_| ()),
+        check_toolchain: || rust::Toolchain::find(Path::new(".")).map(|_| ()),
     },
-    Language { name: "c", title: "C", packages: &c::DEBIAN_PACKAGES, ready: c::check_toolchain },
+    Language { name: "c", title: "C", packages: &c::DEBIAN_PACKAGES, check_toolchain: c::check_toolchain },
     Language {
         name: "js",
         title: "JavaScript",
         packages: &javascript::DEBIAN_PACKAGES,
-        ready: javascript::check_toolchain,
+        check_toolchain: javascript::check_toolchain,
     },
-    Language { name: "python", title: "Python", packages: &python::DEBIAN_PACKAGES, ready: python::check_toolchain },
+    Language { name: "python", title: "Python", packages: &python::DEBIAN_PACKAGES, check_toolchain: python::check_toolchain },
     Language {
         name: "go",
         title: "Go",
         // Go is installed only on request, with `setup --go`, because Debian's version is often too old.
         packages: &[],
-        ready: go::check_toolchain,
+        check_toolchain: go::check_toolchain,
     },
 ];
 
 impl Language {
     /// Checks that this machine can build plugins in the language. The error is a one-line reason.
-    pub(crate) fn ready(&self) -> Result<(), String> {
-        (self.ready)().map_err(|error| error.to_string().replace('\n', " "))
+    pub(crate) fn check_toolchain(&self) -> Result<(), String> {
+        (self.check_toolchain)().map_err(|error| error.to_string().replace('\n', " "))
     }
 }

@@ -10,7 +10,7 @@ mod clients;
 mod components;
 mod conda;
 mod console;
-mod cores;
+mod parallel;
 mod demo;
 mod docs;
 mod fix;
@@ -19,7 +19,7 @@ mod go;
 mod languages;
 mod package;
 mod peers;
-mod place;
+mod paths;
 mod plugins;
 mod release;
 mod released;
@@ -138,11 +138,11 @@ fn main() -> anyhow::Result<()> {
         },
         Command::Profile { arguments } => peers::run("profile", &arguments),
         Command::Endurance { arguments } => {
-            let on_nodes = || bench::run(&[&["endurance".to_owned()], &arguments[..]].concat());
+            let run_on_cluster = || bench::run(&[&["endurance".to_owned()], &arguments[..]].concat());
             match arguments.split_first() {
                 Some((first, names)) if first == "tests" => test::endurance(names),
-                Some(_) => on_nodes(),
-                None => test::endurance(&[]).and(on_nodes()),
+                Some(_) => run_on_cluster(),
+                None => test::endurance(&[]).and(run_on_cluster()),
             }
         }
         Command::Dashboard => bench::run(&[bench::DASHBOARD.to_owned()]),

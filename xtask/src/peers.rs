@@ -1,9 +1,9 @@
 //! `cargo xtask bench peers` and `cargo xtask profile`: builds and runs the harness in `tests/peers`.
 
 use crate::{
-    cargo::{self, say},
-    go, place, release, setup,
-    workspaces::{PEERS, cargo_on},
+    cargo::{self, print_progress},
+    go, paths, release, setup,
+    workspaces::{PEERS, cargo_for},
 };
 use anyhow::{Context, Result};
 use std::{
@@ -15,45 +15,45 @@ use std::{
 };
 
 /// The environment variable that selects an existing `quorate` binary instead of building one.
-const BINARY: &str = "QUORATE_BINARY";
+const BINARY_VARIABLE: &str = "QUORATE_BINARY";
 
 /// Builds the harness, and runs its subcommand `command` with `arguments`. See its `--help`.
 pub(crate) fn run(command: &str, arguments: &[String]) -> Result<()> {
-    cargo::run(&mut cargo_on(PEERS, "build", &["--locked", "--release", "--example", "peers"])?)?;
-    let mut peers = Command::new(place::peers()?);
+    cargo::run(&mut cargo_for(PEERS, "build", &["--locked", "--release", "--example", "peers"])?)?;
+    let mut peers = Command::new(paths::peers()?);
     peers.arg(command).args(arguments);
     if arguments.iter().any(|argument| ["-h", "--help"].contains(&argument.as_str())) {
         return cargo::run(&mut peers);
     }
-    setup::ready()?;
-    setup::languages();
-    let cache = place::cache()?.join("peers");
+    setup::ensure_dependencies()?;
+    setup::install_language_dependencies();
+    let cache = paths::cache()?.join("peers");
     // Avoid the system's temporary directory, which may be a tmpfs, where syncs cost nothing.
     let data = cache.join("data");
     fs::create_dir_all(&data).with_context(|| format!("cannot create {}", data.display()))?;
-    let quorate = quorate()?;
+    let quorate = quorate_binary()?;
     cargo::run(
         peers
-            .env(BINARY, quorate)
+            .env(BINARY_VARIABLE, quorate)
             .env("QUORATE_PEERS", &cache)
             .env("TMPDIR", &data)
-            .env("PATH", path_with(&go::programs()?)?),
+            .env("PATH", path_with(&go::bin_directory()?)?),
     )
 }
 
 /// Returns the binary to measure: an optimized release build, unless `QUORATE_BINARY` is set.
-fn quorate() -> Result<PathBuf> {
-    if let Some(binary) = env::var_os(BINARY) {
-        say(&format!("measuring {}, set by {BINARY}", binary.display()));
+fn quorate_binary() -> Result<PathBuf> {
+    if let Some(binary) = env::var_os(BINARY_VARIABLE) {
+        print_progress(&format!("measuring {}, set by {BINARY_VARIABLE}", binary.display()));
         return Ok(binary.into());
     }
     release::run()?;
-    Ok(place::release()?.join("quorate"))
+    Ok(paths::release()?.join("quorate"))
 }
 
 /// Returns `PATH` with `directory` appended.
-fn path_with(folder: &Path) -> Result<OsString> {
+fn path_with(directory: &Path) -> Result<OsString> {
     let path = env::var_os("PATH").unwrap_or_default();
-    env::join_paths(env::split_paths(&path).chain([folder.to_owned()]))
+    env::join_paths(env::split_paths(&path).chain([directory.to_owned()]))
         .context("cannot add a directory that contains a colon to PATH")
 }

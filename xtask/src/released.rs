@@ -2,8 +2,8 @@
 
 use crate::{
     availability::unavailable,
-    cargo::{self, git, say, succeeds},
-    languages, place, plugins,
+    cargo::{self, git, print_progress, succeeds},
+    languages, paths, plugins,
 };
 use anyhow::{Context, Result, ensure};
 use std::{
@@ -19,13 +19,13 @@ pub(crate) const PREVIOUS: &str = "650fa76b";
 pub(crate) const ALL: [&str; 3] = [PREVIOUS, "68d249b4", "b854ea1"];
 
 /// The environment variable that names the directory with `COMMIT/quorate` for each built release.
-const VARIABLE: &str = "QUORATE_RELEASES";
+const RELEASES_VARIABLE: &str = "QUORATE_RELEASES";
 
 /// Builds a release unless it is cached, and makes it available to `tests`.
 ///
 /// Fails with [`crate::availability::Unavailable`] if the git history lacks the commit, except in CI.
 pub(crate) fn provide(commit: &str, tests: &mut Command) -> Result<()> {
-    let releases = place::cache()?.join("released");
+    let releases = paths::cache()?.join("released");
     let directory = releases.join(commit);
     fs::create_dir_all(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
     let lock = File::create(directory.join("lock")).context("cannot create the release's build lock")?;
@@ -36,15 +36,15 @@ pub(crate) fn provide(commit: &str, tests: &mut Command) -> Result<()> {
     if commit == PREVIOUS {
         build_probes(&directory)?;
     }
-    tests.env(VARIABLE, releases);
+    tests.env(RELEASES_VARIABLE, releases);
     Ok(())
 }
 
 /// Builds the typed probes of the previous release with that release's own toolchain and SDKs.
 fn build_probes(directory: &Path) -> Result<()> {
-    for (language, source, name) in plugins::TYPED {
+    for (language, source, name) in plugins::TYPED_PLUGINS {
         let component = directory.join(format!("{name}.wasm"));
-        let is_ready = || languages::ALL.iter().any(|known| known.name == language && known.ready().is_ok());
+        let is_ready = || languages::ALL.iter().any(|known| known.name == language && known.check_toolchain().is_ok());
         if !component.exists() && is_ready() {
             let mut build = Command::new(directory.join("quorate"));
             let source = unpack(PREVIOUS, directory)?.join(source);
@@ -62,10 +62,10 @@ fn build_server(commit: &str, directory: &Path) -> Result<()> {
     // Copy before unpacking, so that the sources are newer than every copied file.
     create_atomically(&target, copy_dependencies)?;
     let source = unpack(commit, directory)?;
-    say(&format!("building the server at {commit} (once, 3 to 15 minutes on 2 cores)"));
+    print_progress(&format!("building the server at {commit} (once, 3 to 15 minutes on 2 cores)"));
     let arguments = ["--locked", "--package", "quorate-server", "--bin", "quorate"];
     let mut build = cargo::cargo("build", &arguments)?;
-    if rocksdb_of(&source)? != rocksdb_of(place::checkout())? {
+    if rocksdb_version(&source)? != rocksdb_version(paths::checkout())? {
         build.env_remove("ROCKSDB_LIB_DIR").env_remove("ROCKSDB_STATIC");
     }
     build.current_dir(&source).env("CARGO_TARGET_DIR", &target).env("CARGO_INCREMENTAL", "0");
@@ -81,13 +81,13 @@ fn build_server(commit: &str, directory: &Path) -> Result<()> {
 /// checkouts only by their versions and modification times.
 fn copy_dependencies(target: &Path) -> Result<()> {
     for part in ["debug/.fingerprint", "debug/build", "debug/deps"] {
-        let (from, to) = (place::target()?.join(part), target.join(part));
+        let (from, to) = (paths::target()?.join(part), target.join(part));
         fs::create_dir_all(&to).with_context(|| format!("cannot create {}", to.display()))?;
         let paths = fs::read_dir(from).into_iter().flatten().flatten().map(|entry| entry.path());
-        let is_own =
+        let is_local_crate =
             |path: &Path| path.file_name().is_some_and(|name| name.to_string_lossy().contains("quorate"));
         let is_executable = |path: &Path| path.is_file() && path.extension().is_none();
-        let paths: Vec<_> = paths.filter(|path| !is_own(path) && !is_executable(path)).collect();
+        let paths: Vec<_> = paths.filter(|path| !is_local_crate(path) && !is_executable(path)).collect();
         for paths in paths.chunks(1_000) {
             let mut copy = Command::new("cp");
             ensure!(succeeds(copy.arg("-a").args(paths).arg(&to)), "cannot copy files to {}", to.display());
@@ -99,9 +99,9 @@ fn copy_dependencies(target: &Path) -> Result<()> {
 /// Returns the full hash of a commit.
 fn resolve(commit: &str) -> Result<String> {
     let Ok(hash) = git(&["rev-parse", "--verify", &format!("{commit}^{{commit}}")]) else {
-        let why = format!("commit {commit} was not found; fetch the full git history");
-        ensure!(env::var_os("CI").is_none(), why);
-        return Err(unavailable(why));
+        let reason = format!("commit {commit} was not found; fetch the full git history");
+        ensure!(env::var_os("CI").is_none(), reason);
+        return Err(unavailable(reason));
     };
     Ok(hash.trim().to_owned())
 }
@@ -112,7 +112,7 @@ fn unpack(commit: &str, directory: &Path) -> Result<PathBuf> {
     create_atomically(&source, |source| {
         resolve(commit)?;
         let mut archive = Command::new("git");
-        archive.args(["archive", "--format=tar", commit]).current_dir(place::checkout());
+        archive.args(["archive", "--format=tar", commit]).current_dir(paths::checkout());
         let mut archive = archive.stdout(Stdio::piped()).spawn().context("cannot start git")?;
         let files = archive.stdout.take().context("cannot capture the output of git")?;
         // `--touch` makes the sources newer than any local crate among the copied dependencies.
@@ -136,7 +136,7 @@ fn create_atomically(directory: &Path, fill: impl FnOnce(&Path) -> Result<()>) -
 }
 
 /// Returns the version line of RocksDB's crate in the lock file of a checkout.
-fn rocksdb_of(checkout: &Path) -> Result<Option<String>> {
+fn rocksdb_version(checkout: &Path) -> Result<Option<String>> {
     let lock = fs::read_to_string(checkout.join("Cargo.lock")).context("cannot read a lock file")?;
     let mut lines = lock.lines().skip_while(|line| *line != "name = \"librocksdb-sys\"");
     Ok(lines.nth(1).map(str::to_owned))

@@ -1,7 +1,7 @@
 //! `cargo xtask setup`: installs the system packages that builds require.
 
 use crate::{
-    cargo::{self, say, succeeds},
+    cargo::{self, print_progress, succeeds},
     go, languages,
 };
 use anyhow::{Result, bail};
@@ -18,46 +18,46 @@ const PACKAGES: [(&str, &str); 2] = [
 
 /// Installs the missing dependencies of the server and of Rust plugins with apt. Without root, fails with the
 /// command to run.
-pub(crate) fn ready() -> Result<()> {
+pub(crate) fn ensure_dependencies() -> Result<()> {
     let mut missing = missing_for_server();
     missing.extend(quorate_toolchain::rust::missing_packages());
     install(&missing)
 }
 
 /// Installs the missing dependencies of the server only.
-pub(crate) fn ready_for_server() -> Result<()> {
+pub(crate) fn ensure_server_dependencies() -> Result<()> {
     install(&missing_for_server())
 }
 
 fn missing_for_server() -> Vec<&'static str> {
-    PACKAGES.iter().filter(|(_, shown_by)| !is_there(shown_by)).map(|&(package, _)| package).collect()
+    PACKAGES.iter().filter(|(_, indicator)| !is_available(indicator)).map(|&(package, _)| package).collect()
 }
 
 /// Installs the missing dependencies of every plugin language, if possible. A failure only causes that
 /// language to be skipped.
-pub(crate) fn languages() {
+pub(crate) fn install_language_dependencies() {
     for language in languages::ALL {
-        if language.ready().is_ok() {
+        if language.check_toolchain().is_ok() {
             continue;
         }
         let missing: Vec<&str> =
-            language.packages.iter().copied().filter(|package| !installed(package)).collect();
+            language.packages.iter().copied().filter(|package| !is_installed(package)).collect();
         if let Err(error) = install(&missing) {
-            say(&format!("plugins in {} cannot be built: {error:#}", language.title));
+            print_progress(&format!("plugins in {} cannot be built: {error:#}", language.title));
         }
     }
 }
 
 /// Installs the given Debian packages, unless they are installed already.
 pub(crate) fn ensure_installed(packages: &[&str]) -> Result<()> {
-    install(&packages.iter().copied().filter(|package| !installed(package)).collect::<Vec<_>>())
+    install(&packages.iter().copied().filter(|package| !is_installed(package)).collect::<Vec<_>>())
 }
 
-fn is_there(shown_by: &str) -> bool {
-    succeeds(Command::new(shown_by).arg("--version")) || installed(shown_by)
+fn is_available(indicator: &str) -> bool {
+    succeeds(Command::new(indicator).arg("--version")) || is_installed(indicator)
 }
 
-fn installed(package: &str) -> bool {
+fn is_installed(package: &str) -> bool {
     Command::new("dpkg-query")
         .args(["--show", "--showformat=${Status}", package])
         .output()
@@ -72,15 +72,15 @@ fn install(packages: &[&str]) -> Result<()> {
     if !is_root() {
         bail!("these packages are missing; run: sudo {line}");
     }
-    say(&format!("installing {}", packages.join(", ")));
-    update()?;
+    print_progress(&format!("installing {}", packages.join(", ")));
+    update_package_lists()?;
     let mut install = Command::new("apt-get");
     install.args(["install", "--yes", "--quiet", "--no-install-recommends"]).args(packages);
     cargo::run(install.env("DEBIAN_FRONTEND", "noninteractive"))
 }
 
 /// Runs `apt-get update`, which requires root.
-pub(crate) fn update() -> Result<()> {
+pub(crate) fn update_package_lists() -> Result<()> {
     cargo::run(Command::new("apt-get").args(["update", "--quiet"]))
 }
 
@@ -90,16 +90,16 @@ pub(crate) fn is_root() -> bool {
 
 /// Runs `cargo xtask setup`. `with_go` also installs Go.
 pub(crate) fn run(with_go: bool) -> Result<()> {
-    ready()?;
-    languages();
+    ensure_dependencies()?;
+    install_language_dependencies();
     if with_go {
         go::install()?;
     }
     for language in languages::ALL {
-        if let Err(why) = language.ready() {
-            say(&format!("plugins in {} cannot be built here: {why}", language.title));
+        if let Err(reason) = language.check_toolchain() {
+            print_progress(&format!("plugins in {} cannot be built here: {reason}", language.title));
         }
     }
-    say("all build dependencies are installed");
+    print_progress("all build dependencies are installed");
     Ok(())
 }

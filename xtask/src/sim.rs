@@ -2,7 +2,7 @@
 
 use crate::{
     cargo::{self, plain_cargo},
-    place,
+    paths,
 };
 use anyhow::Result;
 use std::process::Command;
@@ -10,12 +10,12 @@ use std::process::Command;
 /// Builds the simulator and runs it with `arguments`. See its `--help`.
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     build()?;
-    cargo::run(Command::new(place::simulation()?).args(arguments))
+    cargo::run(Command::new(paths::simulation()?).args(arguments))
 }
 
 /// The crates in which simulations spend their time, which are rebuilt with optimization. All others are
 /// shared with the test build.
-const OPTIMISED: [&str; 9] = [
+const OPTIMIZED_CRATES: [&str; 9] = [
     "quorate-catalog",
     "quorate-consensus",
     "quorate-node-planted",
@@ -28,10 +28,10 @@ const OPTIMISED: [&str; 9] = [
 ];
 
 fn build() -> Result<()> {
-    let optimised = OPTIMISED
+    let optimized = OPTIMIZED_CRATES
         .iter()
         .flat_map(|name| ["--config".to_owned(), format!("profile.dev.package.{name}.opt-level=3")]);
     // Select the whole workspace, so that dependencies have the same features as in the test build.
     let example = ["--locked", "--workspace", "--example", "simulation"];
-    cargo::run(plain_cargo("build", &example)?.args(optimised))
+    cargo::run(plain_cargo("build", &example)?.args(optimized))
 }

@@ -25,7 +25,7 @@ const IGNORED: [&str; 9] = [
 
 /// Runs `work`, unless the file `stamp` records that it last succeeded with the same content of `inputs`, which are files
 /// or directories.
-pub(crate) fn if_changed(
+pub(crate) fn run_if_changed(
     stamp: &Path,
     inputs: impl IntoIterator<Item = PathBuf>,
     work: impl FnOnce() -> Result<()>,

@@ -1,8 +1,8 @@
 //! Finds or installs the Cargo tools that xtask runs.
 
 use crate::{
-    cargo::{self, plain_cargo, say},
-    conda, place,
+    cargo::{self, plain_cargo, print_progress},
+    conda, paths,
 };
 use anyhow::Result;
 use std::{path::PathBuf, process::Command};
@@ -13,21 +13,21 @@ pub(crate) fn find_or_install(name: &str, version: &str) -> Result<PathBuf> {
 }
 
 /// Returns exactly this version of a tool: conda-forge's build if it can be installed, and otherwise one from source.
-pub(crate) fn pinned(name: &str, version: &str) -> Result<PathBuf> {
-    conda::programs(name, version).map(|programs| programs.join(name)).or_else(|why| {
-        say(&format!("using {name} from crates.io, because conda-forge's build is unavailable: {why:#}"));
+pub(crate) fn install_pinned(name: &str, version: &str) -> Result<PathBuf> {
+    conda::install(name, version).map(|programs| programs.join(name)).or_else(|error| {
+        print_progress(&format!("using {name} from crates.io, because conda-forge's build is unavailable: {error:#}"));
         build(name, version)
     })
 }
 
 fn build(name: &str, version: &str) -> Result<PathBuf> {
-    let root = place::cache()?.join("tools").join(format!("{name}-{version}"));
+    let root = paths::cache()?.join("tools").join(format!("{name}-{version}"));
     let binary = root.join("bin").join(name);
     if !binary.exists() {
         cargo::run(
             plain_cargo("install", &[name, "--locked", "--version", version, "--root"])?
                 .arg(&root)
-                .env("CARGO_TARGET_DIR", place::cache()?.join("tools-target"))
+                .env("CARGO_TARGET_DIR", paths::cache()?.join("tools-target"))
                 // Optimizing the tool would take longer than it ever runs.
                 .env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0")
                 .env("CARGO_PROFILE_RELEASE_LTO", "off"),

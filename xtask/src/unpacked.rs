@@ -3,7 +3,7 @@
 
 use crate::{
     cargo::{self, succeeds},
-    place, setup,
+    paths, setup,
 };
 use anyhow::{Context, Result};
 use std::{fs, path::Path, process::Command};
@@ -44,24 +44,24 @@ impl Package {
         if self.programs.iter().all(|program| succeeds(Command::new(program).arg(self.version_flag))) {
             return Ok(());
         }
-        let folder = place::cache()?.join(self.name);
-        if !folder.exists() {
-            unpack(self.name, &folder)?;
+        let directory = paths::cache()?.join(self.name);
+        if !directory.exists() {
+            unpack(self.name, &directory)?;
         }
-        command.env(self.variable, folder.join(self.directory));
+        command.env(self.variable, directory.join(self.directory));
         Ok(())
     }
 }
 
-fn unpack(name: &str, folder: &Path) -> Result<()> {
-    let cache = place::cache()?;
+fn unpack(name: &str, directory: &Path) -> Result<()> {
+    let cache = paths::cache()?;
     fs::create_dir_all(&cache).with_context(|| format!("cannot create {}", cache.display()))?;
     let work = tempfile::tempdir_in(&cache).context("cannot create a temporary directory")?;
     let download =
         || cargo::run(Command::new("apt-get").args(["download", "--quiet", name]).current_dir(work.path()));
     // The package lists may be missing or outdated.
     download().or_else(|error| {
-        if setup::is_root() { setup::update().and_then(|()| download()) } else { Err(error) }
+        if setup::is_root() { setup::update_package_lists().and_then(|()| download()) } else { Err(error) }
     })?;
     let mut files = fs::read_dir(work.path())?.filter_map(|file| Some(file.ok()?.path()));
     let package = files.find(|file| file.extension().is_some_and(|extension| extension == "deb"));
@@ -73,5 +73,5 @@ fn unpack(name: &str, folder: &Path) -> Result<()> {
             .arg(&unpacked),
     )?;
     // Rename last, so that the cache never contains a partial extraction.
-    fs::rename(&unpacked, folder).with_context(|| format!("cannot create {}", folder.display()))
+    fs::rename(&unpacked, directory).with_context(|| format!("cannot create {}", directory.display()))
 }

@@ -4,7 +4,7 @@
 
 use crate::{
     cargo::{self, cargo, plain_cargo},
-    place,
+    paths,
 };
 use anyhow::Result;
 use std::process::Command;
@@ -12,7 +12,7 @@ use std::process::Command;
 /// The manifest of the main workspace.
 pub(crate) const MAIN: &str = "Cargo.toml";
 /// The manifests of the plugin workspaces, and of the typed Rust SDK with its probe.
-pub(crate) const OF_PLUGINS: [&str; 5] = [
+pub(crate) const PLUGINS: [&str; 5] = [
     "plugins/Cargo.toml",
     "tests/plugins/Cargo.toml",
     "guest-sdk/rust-typed/Cargo.toml",
@@ -25,17 +25,17 @@ pub(crate) const PEERS: &str = "tests/peers/Cargo.toml";
 
 /// Returns the manifests of all workspaces.
 pub(crate) fn all() -> impl Iterator<Item = &'static str> {
-    [MAIN].into_iter().chain(OF_PLUGINS).chain([PEERS])
+    [MAIN].into_iter().chain(PLUGINS).chain([PEERS])
 }
 
 /// Returns a Cargo command for the workspace of `manifest`. The main workspace has its own target directory,
 /// because the others enable different features of their dependencies.
-pub(crate) fn cargo_on(manifest: &str, subcommand: &str, arguments: &[&str]) -> Result<Command> {
+pub(crate) fn cargo_for(manifest: &str, subcommand: &str, arguments: &[&str]) -> Result<Command> {
     let mut command = if manifest == MAIN {
         cargo(subcommand, &[])?
     } else {
         let mut command = plain_cargo(subcommand, &["--manifest-path", manifest])?;
-        command.env("CARGO_TARGET_DIR", place::other_target()?);
+        command.env("CARGO_TARGET_DIR", paths::secondary_target()?);
         command
     };
     command.args(arguments);
@@ -46,9 +46,9 @@ pub(crate) fn cargo_on(manifest: &str, subcommand: &str, arguments: &[&str]) -> 
 /// also follows path dependencies into other workspaces, so every file would be read five times.
 pub(crate) fn format(arguments: &[&str]) -> Result<()> {
     for manifest in all() {
-        let manifest = place::checkout().join(manifest);
-        let folder = manifest.parent().expect("a manifest has a parent directory");
-        cargo::run(plain_cargo("fmt", arguments)?.current_dir(folder))?;
+        let manifest = paths::checkout().join(manifest);
+        let directory = manifest.parent().expect("a manifest has a parent directory");
+        cargo::run(plain_cargo("fmt", arguments)?.current_dir(directory))?;
     }
     Ok(())
 }

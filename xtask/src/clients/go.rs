@@ -8,7 +8,7 @@ use super::{
 use crate::{
     availability::{download, require},
     cargo::run,
-    place,
+    paths,
 };
 use anyhow::{Context, Result, ensure};
 use std::{
@@ -20,12 +20,12 @@ use std::{
 };
 
 pub(super) const LANGUAGE: Language =
-    Language { name: "go", ready, check, install, surface, test, generate: Some(generate) };
+    Language { name: "go", check_toolchain, check, install, api_listing_command, test, generate: Some(generate) };
 
 /// The `go` directive of the module.
 const VERSION_MIN: (u32, u32) = (1, 26);
 /// The package of the generated code.
-const GENERATED: &str = "quoratev1";
+const GENERATED_PACKAGE: &str = "quoratev1";
 /// The typed SDK's probe, which also contains the SDK's tests.
 const PROBE: &str = "tests/typed/go";
 const SDK: &str = "guest-sdk/go";
@@ -35,7 +35,7 @@ const PROTOS: [&str; 6] = ["commands", "consumers", "groups", "plugins", "quorat
 fn program(name: impl AsRef<OsStr>, directory: &Path) -> Command {
     let mut command = Command::new(name);
     let path = env::var_os("PATH").unwrap_or_default();
-    if let Ok(path) = env::join_paths(crate::go::programs().into_iter().chain(env::split_paths(&path))) {
+    if let Ok(path) = env::join_paths(crate::go::bin_directory().into_iter().chain(env::split_paths(&path))) {
         command.env("PATH", path);
     }
     // Without cgo, the first build is faster and needs no C compiler.
@@ -49,20 +49,20 @@ fn go(directory: &Path, arguments: &[&str]) -> Command {
     command
 }
 
-fn ready() -> Result<()> {
+fn check_toolchain() -> Result<()> {
     require("Go", &mut go(Path::new("/"), &["version"]), VERSION_MIN)
 }
 
 fn check(workspace: &Workspace) -> Result<()> {
-    let checkout = place::checkout();
+    let checkout = paths::checkout();
     let inputs = [workspace.source.clone(), workspace::protos(), checkout.join(SDK), checkout.join(PROBE)];
-    workspace.if_changed("check", &inputs, || run_checks(workspace))
+    workspace.run_if_changed("check", &inputs, || run_checks(workspace))
 }
 
 fn run_checks(workspace: &Workspace) -> Result<()> {
     let source = workspace.copy_sources()?;
     let directories = ["clients/go", SDK, PROBE];
-    let format = program("gofmt", place::checkout())
+    let format = program("gofmt", paths::checkout())
         .args(["-s", "-d"])
         .args(directories)
         .output()
@@ -75,7 +75,7 @@ fn run_checks(workspace: &Workspace) -> Result<()> {
     );
     download(&mut go(&source, &["mod", "download"]))?;
     let tools = build_tools(workspace)?;
-    workspace::ensure_fresh(&run_generator(workspace, &tools)?, &workspace.source.join(GENERATED))?;
+    workspace::ensure_fresh(&run_generator(workspace, &tools)?, &workspace.source.join(GENERATED_PACKAGE))?;
     let lint = |module: &Path, packages: &[&str]| {
         run(go(module, &["vet"]).args(packages))?;
         run(program(tools.join("staticcheck"), module).args(packages))
@@ -98,10 +98,10 @@ fn run_checks(workspace: &Workspace) -> Result<()> {
 
 /// Returns the modules of the probe and of a project created from the typed template.
 fn typed_plugins(workspace: &Workspace) -> Result<[PathBuf; 2]> {
-    let (sdk, project) = (place::checkout().join(SDK), workspace.cache.join("template"));
+    let (sdk, project) = (paths::checkout().join(SDK), workspace.cache.join("template"));
     workspace::mirror(&sdk.join("template/typed"), &project)?;
     workspace::mirror(&sdk.join("quorate"), &project.join("quorate"))?;
-    Ok([place::checkout().join(PROBE), project])
+    Ok([paths::checkout().join(PROBE), project])
 }
 
 /// Builds the tools that `tools/go.mod` pins, and returns their directory.
@@ -125,7 +125,7 @@ fn run_generator(workspace: &Workspace, tools: &Path) -> Result<PathBuf> {
 
 fn generate(workspace: &Workspace) -> Result<()> {
     let generated = run_generator(workspace, &build_tools(workspace)?)?;
-    workspace::mirror(&generated, &workspace.source.join(GENERATED))
+    workspace::mirror(&generated, &workspace.source.join(GENERATED_PACKAGE))
 }
 
 /// Builds the driver and the quickstart in a new module that depends on the library, as the README describes.
@@ -133,7 +133,7 @@ fn install(workspace: &Workspace) -> Result<Vec<Client>> {
     let source = workspace.copy_sources()?;
     let (module, bin) = (workspace.cache.join("application"), workspace.cache.join("bin"));
     download(&mut go(&source, &["mod", "download"]))?;
-    workspace.if_changed("install", &["."], || {
+    workspace.run_if_changed("install", &["."], || {
         workspace::recreate(&module)?;
         workspace::mirror(&source.join("internal/driver"), &module.join("driver"))?;
         workspace::mirror(&source.join("examples/quickstart"), &module.join("quickstart"))?;
@@ -149,12 +149,12 @@ fn install(workspace: &Workspace) -> Result<Vec<Client>> {
     Ok(vec![Client { name: "go", driver: line("driver"), quickstart: line("quickstart") }])
 }
 
-fn surface(workspace: &Workspace) -> Result<Vec<OsString>> {
+fn api_listing_command(workspace: &Workspace) -> Result<Vec<OsString>> {
     let (source, program) = (workspace.copy_sources()?, workspace.cache.join("bin/surface"));
-    workspace.if_changed("surface", &["tools"], || {
+    workspace.run_if_changed("surface", &["tools"], || {
         run(go(&source.join("tools"), &["build", "-buildvcs=false", "-o"]).arg(&program).arg("./surface"))
     })?;
-    Ok(vec![program.into(), place::checkout().into()])
+    Ok(vec![program.into(), paths::checkout().into()])
 }
 
 fn test(workspace: &Workspace, server: &Server) -> Result<()> {
@@ -164,5 +164,5 @@ fn test(workspace: &Workspace, server: &Server) -> Result<()> {
         run(&mut go(&module, &arguments))?;
     }
     let mut tests = go(&workspace.cache.join("application"), &arguments);
-    run(server.provide(tests.arg("quorate/client/...")))
+    run(server.set_environment(tests.arg("quorate/client/...")))
 }

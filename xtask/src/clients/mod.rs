@@ -6,7 +6,7 @@ mod python;
 pub(crate) mod typescript;
 mod workspace;
 
-use crate::{availability::or_skip, cargo, place, plugins, setup};
+use crate::{availability::or_skip, cargo, paths, plugins, setup};
 use anyhow::{Context, Result, ensure};
 use clap::{Args, ValueEnum};
 use std::{
@@ -24,14 +24,14 @@ struct Language {
     /// The directory in `clients/`, and the module that defines these tasks.
     name: &'static str,
     /// Verifies the toolchain. Runs before any other task.
-    ready: fn() -> Result<()>,
+    check_toolchain: fn() -> Result<()>,
     /// Checks formatting, lints, types and generated code.
     check: fn(&Workspace) -> Result<()>,
     /// Builds the package, and installs it outside the checkout.
     install: fn(&Workspace) -> Result<Vec<Client>>,
     /// Returns the command that lists the public API of the library, of a generated client and of the guest
     /// SDK. Requires `install`.
-    surface: fn(&Workspace) -> Result<Vec<OsString>>,
+    api_listing_command: fn(&Workspace) -> Result<Vec<OsString>>,
     /// Runs the library's own tests, after `install`.
     test: fn(&Workspace, &Server) -> Result<()>,
     /// Rewrites the generated code in the checkout, if there is any.
@@ -61,19 +61,19 @@ const VECTORS: &str = "tests/typed/vectors.json";
 impl Server {
     /// Uses `QUORATE_BINARY` and `QUORATE_PLUGINS` if they are set, and builds the rest.
     pub(crate) fn find_or_build() -> Result<Self> {
-        let given = |name| env::var_os(name).filter(|value| !value.is_empty()).map(path::absolute);
-        let binary = match given("QUORATE_BINARY") {
+        let from_env = |name| env::var_os(name).filter(|value| !value.is_empty()).map(path::absolute);
+        let binary = match from_env("QUORATE_BINARY") {
             Some(binary) => binary?,
             None => {
-                setup::ready_for_server()?;
+                setup::ensure_server_dependencies()?;
                 cargo::build_server()?;
-                place::binary()?
+                paths::binary()?
             }
         };
-        let plugins = match given("QUORATE_PLUGINS") {
+        let plugins = match from_env("QUORATE_PLUGINS") {
             Some(plugins) => plugins?,
             None => {
-                setup::ready()?;
+                setup::ensure_dependencies()?;
                 plugins::build()?
             }
         };
@@ -82,11 +82,11 @@ impl Server {
         Ok(Self { binary, plugins })
     }
 
-    pub(crate) fn provide<'a>(&self, command: &'a mut Command) -> &'a mut Command {
+    pub(crate) fn set_environment<'a>(&self, command: &'a mut Command) -> &'a mut Command {
         command
             .env("QUORATE_BINARY", &self.binary)
             .env("QUORATE_PLUGINS", &self.plugins)
-            .env("QUORATE_VECTORS", place::checkout().join(VECTORS))
+            .env("QUORATE_VECTORS", paths::checkout().join(VECTORS))
     }
 }
 
@@ -162,7 +162,7 @@ impl Libraries {
                     ("QUICKSTART", client.name, client.quickstart),
                 ]);
             }
-            lines.push(("SURFACE", language.name, (language.surface)(workspace)?));
+            lines.push(("SURFACE", language.name, (language.api_listing_command)(workspace)?));
             for (kind, name, line) in lines.into_iter().filter(|(.., line)| !line.is_empty()) {
                 let words: Option<Vec<_>> = line.iter().map(|word| word.to_str()).collect();
                 let words = words.context("the path of the cache directory is not valid UTF-8")?;
@@ -185,7 +185,7 @@ impl Libraries {
     fn for_each(&mut self, mut task: impl FnMut(&Language, &Workspace) -> Result<()>) -> Result<()> {
         let mut failures = Vec::new();
         self.available.retain(|language| {
-            let result = (language.ready)().and_then(|()| task(language, &Workspace::new(language.name)?));
+            let result = (language.check_toolchain)().and_then(|()| task(language, &Workspace::new(language.name)?));
             let (name, succeeded) = (format!("clients/{}", language.name), result.is_ok());
             failures.extend(or_skip(&name, result).err().map(|error| format!("{name}: {error:#}")));
             succeeded

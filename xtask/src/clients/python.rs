@@ -7,7 +7,7 @@ use super::{
 use crate::{
     availability::{download, require, unavailable},
     cargo::{run, succeeds},
-    place,
+    paths,
 };
 use anyhow::{Context, Result};
 use std::{
@@ -18,12 +18,12 @@ use std::{
 };
 
 pub(super) const LANGUAGE: Language =
-    Language { name: "python", ready, check, install, surface, test, generate: Some(generate) };
+    Language { name: "python", check_toolchain, check, install, api_listing_command, test, generate: Some(generate) };
 
 /// The environment with the linters, the code generator and the build backend.
-const TOOLS: &str = "dev";
+const TOOLS_VENV: &str = "dev";
 /// The environment with only the wheel, its dependencies and pytest.
-const INSTALLED: &str = "test";
+const TEST_VENV: &str = "test";
 /// The annotated parts of the guest SDK, relative to its directory.
 const SDK_SOURCES: [&str; 11] = [
     "quorate/_host.py",
@@ -40,7 +40,7 @@ const SDK_SOURCES: [&str; 11] = [
 ];
 const SDK_TEMPLATE: &str = "template/typed";
 
-fn ready() -> Result<()> {
+fn check_toolchain() -> Result<()> {
     require("Python", Command::new("python3").arg("--version"), (3, 11))?;
     if !succeeds(Command::new("python3").args(["-c", "import ensurepip, venv"])) {
         return Err(unavailable("Python's venv module is not installed (on Debian, install python3-venv)"));
@@ -49,13 +49,13 @@ fn ready() -> Result<()> {
 }
 
 fn check(workspace: &Workspace) -> Result<()> {
-    let others = ["guest-sdk/python", "tests/typed/python"].map(|path| place::checkout().join(path));
+    let others = ["guest-sdk/python", "tests/typed/python"].map(|path| paths::checkout().join(path));
     let inputs = [&[workspace.source.clone(), workspace::protos()], &others[..]].concat();
-    workspace.if_changed("check", &inputs, || run_checks(workspace))
+    workspace.run_if_changed("check", &inputs, || run_checks(workspace))
 }
 
 fn run_checks(workspace: &Workspace) -> Result<()> {
-    let (tools, copy) = (environment(workspace, TOOLS)?, workspace.copy_sources()?);
+    let (tools, copy) = (environment(workspace, TOOLS_VENV)?, workspace.copy_sources()?);
     run(python(&tools, &workspace.source).args(["tools/generate.py", "--check"]))?;
     run(python(&tools, &copy).args(["-m", "ruff", "format", "--check"]))?;
     run(python(&tools, &copy).args(["-m", "ruff", "check"]))?;
@@ -82,21 +82,21 @@ fn check_sdk(workspace: &Workspace, tools: &Path) -> Result<()> {
 
 /// Runs a tool in the guest SDK's directory, without writing bytecode to the checkout.
 fn sdk_tool(interpreter: &Path, module: &str) -> Command {
-    let mut command = python(interpreter, &place::checkout().join("guest-sdk/python"));
+    let mut command = python(interpreter, &paths::checkout().join("guest-sdk/python"));
     command.args(["-B", "-m", module]);
     command
 }
 
 fn generate(workspace: &Workspace) -> Result<()> {
-    run(python(&environment(workspace, TOOLS)?, &workspace.source).arg("tools/generate.py"))
+    run(python(&environment(workspace, TOOLS_VENV)?, &workspace.source).arg("tools/generate.py"))
 }
 
 fn install(workspace: &Workspace) -> Result<Vec<Client>> {
-    let (installed, copy) = (environment(workspace, INSTALLED)?, workspace.copy_sources()?);
-    workspace.if_changed("wheel", &["pyproject.toml", "README.md", "src", "tools"], || {
+    let (installed, copy) = (environment(workspace, TEST_VENV)?, workspace.copy_sources()?);
+    workspace.run_if_changed("wheel", &["pyproject.toml", "README.md", "src", "tools"], || {
         let dist = copy.join("dist");
         workspace::recreate(&dist)?;
-        run(python(&environment(workspace, TOOLS)?, &copy).args([
+        run(python(&environment(workspace, TOOLS_VENV)?, &copy).args([
             "-m",
             "hatchling",
             "build",
@@ -117,22 +117,22 @@ fn install(workspace: &Workspace) -> Result<Vec<Client>> {
     ])
 }
 
-fn surface(workspace: &Workspace) -> Result<Vec<OsString>> {
+fn api_listing_command(workspace: &Workspace) -> Result<Vec<OsString>> {
     let script = workspace.source.join("tools/surface.py");
-    Ok(vec![environment(workspace, INSTALLED)?.into(), "-IB".into(), script.into()])
+    Ok(vec![environment(workspace, TEST_VENV)?.into(), "-IB".into(), script.into()])
 }
 
 fn test(workspace: &Workspace, server: &Server) -> Result<()> {
-    let (installed, copy) = (environment(workspace, INSTALLED)?, workspace.copy_sources()?);
+    let (installed, copy) = (environment(workspace, TEST_VENV)?, workspace.copy_sources()?);
     run(sdk_tool(&installed, "pytest").args(["--quiet", "-p", "no:cacheprovider"]))?;
-    run(server.provide(python(&installed, &copy).args(["-m", "pytest", "--quiet"])))
+    run(server.set_environment(python(&installed, &copy).args(["-m", "pytest", "--quiet"])))
 }
 
 /// Creates or updates a virtual environment from its pinned requirements, and returns its interpreter.
 fn environment(workspace: &Workspace, name: &str) -> Result<PathBuf> {
     let (directory, requirements) = (workspace.cache.join(name), format!("tools/requirements-{name}.txt"));
     let interpreter = directory.join("bin/python");
-    workspace.if_changed(name, &[&requirements], || {
+    workspace.run_if_changed(name, &[&requirements], || {
         run(Command::new("python3").args(["-m", "venv"]).arg(&directory))?;
         download(pip_install(&interpreter, &workspace.source).args(["--requirement", &requirements]))
     })?;

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     availability::{download, require},
-    cargo, place, setup,
+    cargo, paths, setup,
 };
 use anyhow::{Context, Result};
 use std::{
@@ -22,16 +22,16 @@ use std::{
 };
 
 pub(super) const LANGUAGE: Language =
-    Language { name: "typescript", ready, check, install, surface, test, generate: None };
+    Language { name: "typescript", check_toolchain, check, install, api_listing_command, test, generate: None };
 
 /// The environment variable with the path of the browser.
-pub(crate) const CHROMIUM: &str = "QUORATE_CHROMIUM";
+pub(crate) const CHROMIUM_VARIABLE: &str = "QUORATE_CHROMIUM";
 /// The application in the cache that depends on the packed library.
 const APPLICATION: &str = "application";
 /// The development dependencies that the tests import.
 const TEST_TOOLS: [&str; 2] = ["esbuild", "playwright-core"];
 
-pub(crate) fn ready() -> Result<()> {
+pub(crate) fn check_toolchain() -> Result<()> {
     // ESLint needs a later version than the library does.
     require("Node.js", Command::new("node").arg("--version"), (20, 19))?;
     require("npm", Command::new("npm").arg("--version"), (10, 0))
@@ -47,10 +47,10 @@ pub(crate) fn npm(directory: &Path, arguments: &[&str]) -> Command {
 /// Type-checks and compiles a copy of the sources, and returns its directory.
 fn build(workspace: &Workspace) -> Result<PathBuf> {
     let source = workspace.copy_sources()?;
-    workspace.if_changed("tools", &["package.json", "package-lock.json"], || {
+    workspace.run_if_changed("tools", &["package.json", "package-lock.json"], || {
         download(&mut npm(&source, &["ci"]))
     })?;
-    workspace.if_changed("build", &["."], || {
+    workspace.run_if_changed("build", &["."], || {
         // tsc does not remove the output of deleted sources.
         workspace::recreate(&source.join("dist"))?;
         workspace::recreate(&source.join("cjs/dist"))?;
@@ -72,7 +72,7 @@ fn share_tools(workspace: &Workspace, directory: &Path) -> Result<()> {
 
 fn check(workspace: &Workspace) -> Result<()> {
     let source = build(workspace)?;
-    workspace.if_changed("lint", &["."], || cargo::run(&mut npm(&source, &["run", "lint"])))?;
+    workspace.run_if_changed("lint", &["."], || cargo::run(&mut npm(&source, &["run", "lint"])))?;
     sdk::check(workspace)?;
     restate::check(workspace)
 }
@@ -80,7 +80,7 @@ fn check(workspace: &Workspace) -> Result<()> {
 fn install(workspace: &Workspace) -> Result<Vec<Client>> {
     let source = build(workspace)?;
     let application = workspace.cache.join(APPLICATION);
-    workspace.if_changed("install", &["."], || {
+    workspace.run_if_changed("install", &["."], || {
         let packed = workspace.cache.join("packed");
         workspace::recreate(&packed)?;
         cargo::run(npm(&source, &["pack"]).arg("--pack-destination").arg(&packed))?;
@@ -107,7 +107,7 @@ fn install(workspace: &Workspace) -> Result<Vec<Client>> {
     }])
 }
 
-fn surface(workspace: &Workspace) -> Result<Vec<OsString>> {
+fn api_listing_command(workspace: &Workspace) -> Result<Vec<OsString>> {
     let source = build(workspace)?;
     Ok(vec![
         "node".into(),
@@ -123,14 +123,14 @@ fn test(workspace: &Workspace, server: &Server) -> Result<()> {
     tests.current_dir(workspace.cache.join(APPLICATION));
     tests.args(["--test", "--test-reporter=spec"]);
     tests.args(["node", "batch", "browser", "typed", "tutorial"].map(|name| format!("test/{name}.test.js")));
-    tests.env("QUORATE_CHECKOUT", place::checkout());
+    tests.env("QUORATE_CHECKOUT", paths::checkout());
     match chromium() {
         Ok(path) => {
-            tests.env(CHROMIUM, path);
+            tests.env(CHROMIUM_VARIABLE, path);
         }
-        Err(why) => quorate_skip::report_skipped("the TypeScript client in a browser", &format!("{why:#}")),
+        Err(reason) => quorate_skip::report_skipped("the TypeScript client in a browser", &format!("{reason:#}")),
     }
-    cargo::run(server.provide(&mut tests))
+    cargo::run(server.set_environment(&mut tests))
 }
 
 /// Finds Chromium, and installs Debian's package if there is none.
@@ -139,9 +139,9 @@ pub(crate) fn chromium() -> Result<PathBuf> {
         let directories = env::var_os("PATH")?;
         env::split_paths(&directories).map(|directory| directory.join("chromium")).find(|path| path.is_file())
     };
-    if let Some(path) = env::var_os(CHROMIUM).map(PathBuf::from).or_else(on_path) {
+    if let Some(path) = env::var_os(CHROMIUM_VARIABLE).map(PathBuf::from).or_else(on_path) {
         return Ok(path);
     }
     setup::ensure_installed(&["chromium"])?;
-    on_path().with_context(|| format!("chromium is not on PATH; set {CHROMIUM}"))
+    on_path().with_context(|| format!("chromium is not on PATH; set {CHROMIUM_VARIABLE}"))
 }

@@ -3,7 +3,7 @@
 pub(super) use crate::stamp::write;
 
 use crate::{
-    place,
+    paths,
     stamp::{self, read_tree},
 };
 use anyhow::{Context, Result, ensure};
@@ -23,9 +23,9 @@ pub(super) struct Workspace {
 
 impl Workspace {
     pub(super) fn new(language: &str) -> Result<Self> {
-        let cache = place::cache()?.join("clients").join(language);
+        let cache = paths::cache()?.join("clients").join(language);
         fs::create_dir_all(&cache).with_context(|| format!("cannot create {}", cache.display()))?;
-        Ok(Self { source: place::checkout().join("clients").join(language), cache })
+        Ok(Self { source: paths::checkout().join("clients").join(language), cache })
     }
 
     /// Updates the copy of the sources in the cache, and returns its directory.
@@ -39,22 +39,22 @@ impl Workspace {
     ///
     /// Inputs are files or directories, absolute or relative to [`Self::source`]. The code of these tasks is always an
     /// input, because it pins tool versions and flags.
-    pub(super) fn if_changed(
+    pub(super) fn run_if_changed(
         &self,
         step: &str,
         inputs: &[impl AsRef<Path>],
         work: impl FnOnce() -> Result<()>,
     ) -> Result<()> {
         let name = self.source.file_name().unwrap_or_default();
-        let tasks = place::checkout().join("xtask/src/clients").join(name).with_extension("rs");
+        let tasks = paths::checkout().join("xtask/src/clients").join(name).with_extension("rs");
         let inputs = inputs.iter().map(|input| self.source.join(input)).chain([tasks]);
-        stamp::if_changed(&self.cache.join(format!("{step}.stamp")), inputs, work)
+        stamp::run_if_changed(&self.cache.join(format!("{step}.stamp")), inputs, work)
     }
 }
 
 /// Returns the import root of the API's `.proto` files.
 pub(super) fn protos() -> PathBuf {
-    place::checkout().join("proto/proto")
+    paths::checkout().join("proto/proto")
 }
 
 /// Synchronizes the directory `to` with `from`. Unchanged files and build output are left alone, so builds in
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_drops_deleted_sources_and_keeps_build_output() {
+    fn copy_drops_deleted_sources_and_keeps_build_output() {
         let root = tempfile::tempdir().unwrap();
         let workspace = workspace(root.path());
         write(&workspace.source.join("src/old"), "1").unwrap();
@@ -113,13 +113,13 @@ mod tests {
     }
 
     #[test]
-    fn a_step_runs_again_after_a_change_or_a_failure() {
+    fn step_reruns_after_change_or_failure() {
         let root = tempfile::tempdir().unwrap();
         let workspace = workspace(root.path());
         let runs = |content: &str, succeeds: bool| {
             write(&workspace.source.join("file"), content).unwrap();
             let mut ran = false;
-            let result = workspace.if_changed("step", &["."], || {
+            let result = workspace.run_if_changed("step", &["."], || {
                 ran = true;
                 succeeds.then_some(()).context("failed")
             });

@@ -4,7 +4,7 @@ mod book;
 #[cfg(test)]
 mod tests;
 
-use crate::{cargo, place, tools};
+use crate::{cargo, paths, tools};
 use anyhow::{Context, Result};
 use std::{fs, process::Command};
 
@@ -13,7 +13,7 @@ const MDBOOK_VERSION: &str = "0.5.2";
 
 pub(crate) fn run() -> Result<()> {
     let staging = tempfile::tempdir()?;
-    for (path, content) in book::assemble(place::checkout())? {
+    for (path, content) in book::assemble(paths::checkout())? {
         let path = staging.path().join("src").join(path);
         fs::create_dir_all(path.parent().expect("the file is below the staging directory"))?;
         fs::write(path, content)?;
@@ -22,9 +22,9 @@ pub(crate) fn run() -> Result<()> {
     fs::write(staging.path().join("manual.css"), include_str!("manual.css"))?;
 
     let mdbook = tools::find_or_install("mdbook", MDBOOK_VERSION)?;
-    let site = place::manual()?;
+    let site = paths::manual()?;
     cargo::run(Command::new(mdbook).arg("build").arg(staging.path()).arg("--dest-dir").arg(&site))
         .with_context(|| format!("cannot build the manual, which is written for mdBook {MDBOOK_VERSION}"))?;
-    cargo::say(&format!("open {}", site.join("index.html").display()));
+    cargo::print_progress(&format!("open {}", site.join("index.html").display()));
     Ok(())
 }

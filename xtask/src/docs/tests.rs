@@ -1,7 +1,7 @@
 //! Tests of the manual's table of contents and link rewriting.
 
 use super::book::{assemble, extension, files_below};
-use crate::place;
+use crate::paths;
 use anyhow::Result;
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -20,8 +20,8 @@ const NOT_IN_THE_MANUAL: [&str; 8] = [
 
 #[test]
 fn every_page_is_in_the_summary() {
-    let book = assemble(place::checkout()).expect("every link resolves");
-    let mut missing = files_below(place::checkout(), Path::new("")).expect("the repository is readable");
+    let book = assemble(paths::checkout()).expect("every link resolves");
+    let mut missing = files_below(paths::checkout(), Path::new("")).expect("the repository is readable");
     missing.retain(|file| {
         extension(file) == "md"
             && !book.contains_key(file)

@@ -4,7 +4,7 @@ use super::{
     Build, PROGRAMS, output, source,
     tree::{CONFIGURATION, Layout, Tree, read},
 };
-use crate::{cargo::succeeds, place};
+use crate::{cargo::succeeds, paths};
 use anyhow::{Context, Result};
 use std::{
     env, fs,
@@ -30,7 +30,7 @@ pub(super) fn build(build: &Build, out: &Path) -> Result<PathBuf> {
         ("@ARCHITECTURE@", architecture.clone()),
         ("@MAINTAINER@", maintainer()),
         ("@DATE@", shell(&format!("date --utc --rfc-email --date=@{}", build.timestamp))?),
-        ("@LIBRARIES@", libraries(&tree)?),
+        ("@LIBRARIES@", library_dependencies(&tree)?),
     ];
 
     for (file, path) in CONFIGURATION {
@@ -38,12 +38,12 @@ pub(super) fn build(build: &Build, out: &Path) -> Result<PathBuf> {
     }
     tree.copy(&source("debian/lintian-overrides"), "usr/share/lintian/overrides/quorate")?;
     tree.copy(&source("debian/copyright"), &format!("{DOCUMENTATION}/copyright"))?;
-    tree.copy(&place::checkout().join("CHANGELOG.md"), &format!("{DOCUMENTATION}/NEWS"))?;
-    tree.write(&format!("{DOCUMENTATION}/changelog"), &fill("debian/changelog", &values)?)?;
+    tree.copy(&paths::checkout().join("CHANGELOG.md"), &format!("{DOCUMENTATION}/NEWS"))?;
+    tree.write(&format!("{DOCUMENTATION}/changelog"), &render_template("debian/changelog", &values)?)?;
     shell(&format!("gzip -9 --no-name usr/share/man/man1/* {DOCUMENTATION}/changelog {DOCUMENTATION}/NEWS"))?;
 
     values.push(("@INSTALLED_KIB@", shell("du --summarize --apparent-size -k . | cut -f1")?));
-    tree.write("DEBIAN/control", &fill("debian/control", &values)?)?;
+    tree.write("DEBIAN/control", &render_template("debian/control", &values)?)?;
     tree.write("DEBIAN/conffiles", &CONFIGURATION.map(|(_, path)| format!("/etc/{path}\n")).concat())?;
     tree.write("DEBIAN/md5sums", &shell("find usr -type f | LC_ALL=C sort | xargs md5sum")?)?;
     for script in ["postinst", "prerm", "postrm"] {
@@ -68,7 +68,7 @@ fn maintainer() -> String {
 }
 
 /// Returns the packages with the shared libraries that the programs need, in the syntax of `Depends`.
-fn libraries(tree: &Tree) -> Result<String> {
+fn library_dependencies(tree: &Tree) -> Result<String> {
     // dpkg-shlibdeps only runs in a directory that looks like a source package.
     tree.write("debian/control", "")?;
     let programs = PROGRAMS.map(|program| format!("usr/bin/{program}"));
@@ -79,7 +79,7 @@ fn libraries(tree: &Tree) -> Result<String> {
 }
 
 /// Reads a template from `packaging/` and replaces its placeholders.
-fn fill(template: &str, values: &[(&str, String)]) -> Result<String> {
+fn render_template(template: &str, values: &[(&str, String)]) -> Result<String> {
     let text = read(&source(template))?;
     Ok(values.iter().fold(text, |text, (placeholder, value)| text.replace(placeholder, value.trim())))
 }

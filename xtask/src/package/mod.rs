@@ -7,8 +7,8 @@ mod tests;
 mod tree;
 
 use crate::{
-    cargo::{self, say},
-    place, release, setup,
+    cargo::{self, print_progress},
+    paths, release, setup,
 };
 use anyhow::{Context, Result, ensure};
 use clap::Args;
@@ -54,19 +54,19 @@ pub(crate) fn run(arguments: Arguments) -> Result<()> {
     }
     let binaries = match arguments.binaries {
         Some(binaries) => binaries,
-        None => release::run().and_then(|()| place::release())?,
+        None => release::run().and_then(|()| paths::release())?,
     };
     let build = Build::new(&binaries)?;
-    let out = path::absolute(arguments.out.map_or_else(place::packages, Ok)?)?;
+    let out = path::absolute(arguments.out.map_or_else(paths::packages, Ok)?)?;
     fs::create_dir_all(&out).with_context(|| format!("cannot create {}", out.display()))?;
 
-    say(&format!("wrote {}", tarball::build(&build, &out)?.display()));
+    print_progress(&format!("wrote {}", tarball::build(&build, &out)?.display()));
     if !debian::has_tools() {
-        say("SKIPPED: the Debian package, because dpkg-shlibdeps (package dpkg-dev) is not installed");
+        print_progress("SKIPPED: the Debian package, because dpkg-shlibdeps (package dpkg-dev) is not installed");
         return Ok(());
     }
     let package = debian::build(&build, &out)?;
-    say(&format!("wrote {}", package.display()));
+    print_progress(&format!("wrote {}", package.display()));
     if arguments.verify {
         cargo::run(Command::new(source("verify.sh")).arg(&package))?;
     }
@@ -98,12 +98,12 @@ impl Build {
 
 /// Returns `SOURCE_DATE_EPOCH` or the time of the last commit, so that packages are reproducible.
 fn timestamp() -> Result<u64> {
-    if let Ok(given) = env::var("SOURCE_DATE_EPOCH") {
-        return given
+    if let Ok(value) = env::var("SOURCE_DATE_EPOCH") {
+        return value
             .parse()
-            .with_context(|| format!("SOURCE_DATE_EPOCH is {given:?}, not a number of seconds"));
+            .with_context(|| format!("SOURCE_DATE_EPOCH is {value:?}, not a number of seconds"));
     }
-    match output(Command::new("git").args(["log", "-1", "--format=%ct"]).current_dir(place::checkout())) {
+    match output(Command::new("git").args(["log", "-1", "--format=%ct"]).current_dir(paths::checkout())) {
         Ok(committed) => Ok(committed.trim().parse()?),
         Err(_) => Ok(SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs()),
     }
@@ -111,7 +111,7 @@ fn timestamp() -> Result<u64> {
 
 /// Returns the path of a file in `packaging/`.
 fn source(name: &str) -> PathBuf {
-    place::checkout().join("packaging").join(name)
+    paths::checkout().join("packaging").join(name)
 }
 
 /// Runs a program and returns its standard output. The error includes its standard error.

@@ -4,7 +4,7 @@ use super::{
     Build, output, source,
     tree::{CONFIGURATION, Layout, Tree},
 };
-use crate::place;
+use crate::paths;
 use anyhow::Result;
 use std::{
     env::consts::{ARCH, OS},
@@ -23,7 +23,7 @@ pub(super) fn build(build: &Build, out: &Path) -> Result<PathBuf> {
         tree.copy(&source(file), &format!("{name}/share/quorate/etc/{path}"))?;
     }
     for file in ["CHANGELOG.md", "LICENSE"] {
-        tree.copy(&place::checkout().join(file), &format!("{name}/share/doc/quorate/{file}"))?;
+        tree.copy(&paths::checkout().join(file), &format!("{name}/share/doc/quorate/{file}"))?;
     }
     tree.normalize_modes()?;
 

@@ -29,7 +29,7 @@ fn assert_complete(build: &Build, top: &Path, prefix: &str) {
 }
 
 #[test]
-fn the_tarball_unpacks_to_usr_local() {
+fn tarball_unpacks_to_usr_local() {
     let (build, out) = (build(), TempDir::new().unwrap());
     let tarball = tarball::build(&build, out.path()).unwrap();
     output(Command::new("tar").args(["--strip-components=1", "-xf"]).arg(tarball).current_dir(&out)).unwrap();
@@ -41,7 +41,7 @@ fn the_tarball_unpacks_to_usr_local() {
 }
 
 #[test]
-fn the_debian_package_declares_its_version_libraries_and_configuration() {
+fn debian_package_declares_version_libraries_and_configuration() {
     if !debian::has_tools() {
         return quorate_skip::report_skipped("the Debian package", "dpkg-dev is not installed");
     }

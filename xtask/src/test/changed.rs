@@ -1,8 +1,8 @@
 //! Selects the tests that a change can affect. A path that no rule covers selects all tests.
 
 use crate::{
-    cargo::{self, git, plain_cargo, say},
-    place,
+    cargo::{self, git, plain_cargo, print_progress},
+    paths,
 };
 use anyhow::{Context, Result};
 use serde_json::Value;
@@ -12,27 +12,27 @@ use std::{
 };
 
 /// The tests that check the repository as a whole, such as its links, architecture and manifests.
-const REPOSITORY: &str = "binary_id(=xtask::suite)";
+const REPOSITORY_TESTS: &str = "binary_id(=xtask::suite)";
 /// The tests that read all Markdown pages, or all packaging files.
-const OF_ALL_DATA: &str =
+const ALL_DATA_TESTS: &str =
     "test(=pages::no_page_shows_commands_that_nobody_runs) | (package(=xtask) & test(/^(docs|package)::/))";
 /// The tests that start the server.
-const ON_NODES: &str = "package(/^quorate-(benchmarks|client-conformance|compatibility|end-to-end|nacos-clients)$/) | \
+const SERVER_TESTS: &str = "package(/^quorate-(benchmarks|client-conformance|compatibility|end-to-end|nacos-clients)$/) | \
                         test(/^test::suites::(console|.*_client)$/) | (package(=xtask) & test(/^package::/))";
 /// The tests of the client library `LANGUAGE`. `quorate-schema` is included because its tests compare the
 /// generated clients.
-const OF_CLIENT: &str = "test(=test::suites::LANGUAGE_client) | package(/^quorate-(client-conformance|schema)$/) | \
+const CLIENT_TESTS: &str = "test(=test::suites::LANGUAGE_client) | package(/^quorate-(client-conformance|schema)$/) | \
                          (package(=quorate-compatibility) & test(/^libraries::/))";
 
 /// Packages that can affect any test, because they build the plugins or run the tests.
 const GLOBAL_PACKAGES: [&str; 4] = ["quorate-guest", "quorate-toolchain", "quorate-values", "xtask"];
 /// The directories whose files are read only by tests that name them, and by [`ALL_DATA_TESTS`].
-const DATA: [&str; 3] = ["docs/", "observability/", "packaging/"];
+const DATA_DIRECTORIES: [&str; 3] = ["docs/", "observability/", "packaging/"];
 /// Packages whose sources another package compiles with `#[path]`.
 const SHARED_SOURCES: [(&str, &str); 2] =
     [("quorate-node", "quorate-node-planted"), ("quorate-replica-testing", "quorate-replica")];
 
-pub(super) struct Affected {
+pub(super) struct AffectedTests {
     /// A filterset for nextest.
     pub(super) filter: String,
     /// False if the filterset is known to select none of [`super::SYSTEM_TESTS`].
@@ -40,7 +40,7 @@ pub(super) struct Affected {
 }
 
 /// Selects the tests that the changes since `revision` can affect. Returns `None` if nothing has changed.
-pub(super) fn select(revision: Option<&str>) -> Result<Option<Affected>> {
+pub(super) fn select(revision: Option<&str>) -> Result<Option<AffectedTests>> {
     let upstream = || git(&["merge-base", "HEAD", "@{upstream}"]).unwrap_or_else(|_| "HEAD".to_owned());
     let base = revision.map_or_else(upstream, str::to_owned);
     let tracked = git(&["diff", "-z", "--name-only", "--no-renames", "--end-of-options", base.trim(), "--"])?;
@@ -49,14 +49,14 @@ pub(super) fn select(revision: Option<&str>) -> Result<Option<Affected>> {
     if paths.is_empty() {
         return Ok(None);
     }
-    say(&format!("files that differ from {}: {}", base.trim(), paths.len()));
+    print_progress(&format!("files that differ from {}: {}", base.trim(), paths.len()));
     let workspace = Workspace::read()?;
     let mut filters = BTreeSet::new();
     for path in paths {
         filters.extend(workspace.affected_by(path));
     }
     let has_system_tests = filters.iter().any(|filter| !workspace.selects_only_unit_tests(filter));
-    Ok(Some(Affected { filter: Vec::from_iter(filters).join(" | "), has_system_tests }))
+    Ok(Some(AffectedTests { filter: Vec::from_iter(filters).join(" | "), has_system_tests }))
 }
 
 struct Package {
@@ -75,8 +75,8 @@ impl Workspace {
         let metadata: Value = serde_json::from_str(&metadata)?;
         let package = |package: &Value| {
             let directory = Path::new(package["manifest_path"].as_str()?).parent()?;
-            let directory = format!("{}/", directory.strip_prefix(place::checkout()).ok()?.display());
-            let names = package["dependencies"].as_array()?.iter().filter_map(|one| one["name"].as_str());
+            let directory = format!("{}/", directory.strip_prefix(paths::checkout()).ok()?.display());
+            let names = package["dependencies"].as_array()?.iter().filter_map(|dependency| dependency["name"].as_str());
             let dependencies = names.map(str::to_owned).collect();
             Some((package["name"].as_str()?.to_owned(), Package { directory, dependencies }))
         };
@@ -90,7 +90,7 @@ impl Workspace {
             .0
             .iter()
             .filter_map(|(name, package)| Some((&**name, path.strip_prefix(&package.directory)?)));
-        owners.min_by_key(|(_, within)| within.len())
+        owners.min_by_key(|(_, relative_path)| relative_path.len())
     }
 
     /// Returns a package and its transitive dependents.
@@ -109,37 +109,37 @@ impl Workspace {
     }
 
     fn affected_by(&self, path: &str) -> BTreeSet<String> {
-        let is_data = path.ends_with(".md") || DATA.iter().any(|directory| path.starts_with(directory));
-        let mut filters = BTreeSet::from([REPOSITORY.to_owned()]);
+        let is_data = path.ends_with(".md") || DATA_DIRECTORIES.iter().any(|directory| path.starts_with(directory));
+        let mut filters = BTreeSet::from([REPOSITORY_TESTS.to_owned()]);
         if is_data {
-            filters.insert(OF_ALL_DATA.to_owned());
+            filters.insert(ALL_DATA_TESTS.to_owned());
         }
         // The Markdown files of templates are embedded in the server, so they count as sources.
         if !is_data || path.contains("/template/") {
-            filters.extend(self.depending_on(path));
+            filters.extend(self.tests_depending_on(path));
         }
         for reader in readers(path) {
             filters.extend(
                 self.owner(&reader)
-                    .map_or_else(|| self.depending_on(&reader), |_| vec![self.tests_in(&reader)]),
+                    .map_or_else(|| self.tests_depending_on(&reader), |_| vec![self.tests_in(&reader)]),
             );
         }
         filters
     }
 
     /// Returns filters for the tests whose code or programs include a source file.
-    fn depending_on(&self, path: &str) -> Vec<String> {
+    fn tests_depending_on(&self, path: &str) -> Vec<String> {
         let client = path.strip_prefix("clients/").and_then(|rest| rest.split_once('/'));
         match (self.owner(path), client) {
-            (_, Some((language, _))) => vec![OF_CLIENT.replace("LANGUAGE", language)],
+            (_, Some((language, _))) => vec![CLIENT_TESTS.replace("LANGUAGE", language)],
             (None, _) if path.starts_with("console/") => {
                 vec!["test(=test::suites::console)".to_owned(), package("quorate-api")]
             }
-            (Some((_, within)), _) if is_test(within) => vec![self.tests_in(path)],
+            (Some((_, relative_path)), _) if is_test(relative_path) => vec![self.tests_in(path)],
             (Some((name, _)), _) if !GLOBAL_PACKAGES.contains(&name) => {
                 let dependents = self.dependents(name);
                 let suites = [
-                    ("quorate-server", ON_NODES),
+                    ("quorate-server", SERVER_TESTS),
                     ("quorate-client", "test(=test::suites::documentation_examples)"),
                 ];
                 let suites = suites.into_iter().filter(|(needed, _)| dependents.contains(needed));
@@ -156,8 +156,8 @@ impl Workspace {
     /// Returns a filter for the tests of the file's package, or only of its module if it is part of a suite
     /// and no other module uses it.
     fn tests_in(&self, path: &str) -> String {
-        let Some((name, within)) = self.owner(path) else { return "all()".to_owned() };
-        let module = within.strip_prefix("tests/suite/").and_then(|rest| rest.split(['/', '.']).next());
+        let Some((name, relative_path)) = self.owner(path) else { return "all()".to_owned() };
+        let module = relative_path.strip_prefix("tests/suite/").and_then(|rest| rest.split(['/', '.']).next());
         let is_self_contained = |module: &&str| {
             let (suite, own) =
                 (format!("{}tests/suite/", self.0[name].directory), format!("/suite/{module}"));
@@ -181,7 +181,7 @@ impl Workspace {
     fn selects_only_unit_tests(&self, filter: &str) -> bool {
         let is_product =
             |package: &Package| !["tests/", "xtask/"].iter().any(|top| package.directory.starts_with(top));
-        filter == REPOSITORY
+        filter == REPOSITORY_TESTS
             || self.0.iter().any(|(name, found)| is_product(found) && filter == package(name))
     }
 }
@@ -191,8 +191,8 @@ fn package(name: &str) -> String {
 }
 
 /// Returns whether a path within a package is compiled only into that package's tests.
-fn is_test(within: &str) -> bool {
-    within.split('/').any(|part| part == "tests" || part == "tests.rs")
+fn is_test(relative_path: &str) -> bool {
+    relative_path.split('/').any(|part| part == "tests" || part == "tests.rs")
 }
 
 /// Returns the source files that have a string literal ending with the last two components of `path`.
@@ -221,33 +221,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_selects_the_tests_that_it_can_affect_and_not_others() {
+    fn change_selects_only_affected_tests() {
         let workspace = Workspace::read().unwrap();
         let cases: [(&str, &[&str], &[&str]); 11] = [
             (
                 "host/node/src/lib.rs",
-                &["=quorate-node)", "=quorate-runtime)", "=quorate-simulation)", ON_NODES],
+                &["=quorate-node)", "=quorate-runtime)", "=quorate-simulation)", SERVER_TESTS],
                 &["=quorate-consensus)"],
             ),
             (
                 "host/api/src/lib.rs",
-                &["=quorate-server)", ON_NODES],
+                &["=quorate-server)", SERVER_TESTS],
                 &["=quorate-runtime)", "=quorate-simulation)"],
             ),
-            ("host/consensus/src/tests/node.rs", &["=quorate-consensus)"], &["=quorate-node)", ON_NODES]),
+            ("host/consensus/src/tests/node.rs", &["=quorate-consensus)"], &["=quorate-node)", SERVER_TESTS]),
             ("tests/replica-testing/src/lib.rs", &["=quorate-replica)"], &[]),
-            ("tests/end-to-end/tests/suite/witnesses.rs", &["^witnesses::"], &[ON_NODES]),
+            ("tests/end-to-end/tests/suite/witnesses.rs", &["^witnesses::"], &[SERVER_TESTS]),
             ("tests/end-to-end/tests/suite/load.rs", &["=quorate-end-to-end)"], &["^load::"]),
-            ("docs/reference/errors.md", &["=quorate-proto)", OF_ALL_DATA, REPOSITORY], &[ON_NODES]),
+            ("docs/reference/errors.md", &["=quorate-proto)", ALL_DATA_TESTS, REPOSITORY_TESTS], &[SERVER_TESTS]),
             ("docs/tutorial.md", &["typescript_client"], &["go_client"]),
-            ("clients/go/client.go", &["go_client", "client-conformance"], &["java_client", ON_NODES]),
+            ("clients/go/client.go", &["go_client", "client-conformance"], &["java_client", SERVER_TESTS]),
             ("plugins/kv/src/lib.rs", &["all()"], &[]),
             ("an/unknown/file", &["all()"], &[]),
         ];
-        for (path, selected, left_out) in cases {
+        for (path, selected, excluded) in cases {
             let filter = Vec::from_iter(workspace.affected_by(path)).join(" | ");
             assert!(selected.iter().all(|part| filter.contains(part)), "{path}: {filter}");
-            assert!(!left_out.iter().any(|part| filter.contains(part)), "{path}: {filter}");
+            assert!(!excluded.iter().any(|part| filter.contains(part)), "{path}: {filter}");
             assert_eq!(filter.contains("all()"), selected == ["all()"], "{path}: {filter}");
         }
     }

@@ -9,9 +9,9 @@ mod summary;
 
 use crate::{
     availability::or_skip,
-    cargo::{self, cargo, say},
+    cargo::{self, cargo, print_progress},
     clients::{Libraries, Server, typescript},
-    place, plugins, released, seaweedfs, setup, tools, unpacked,
+    paths, plugins, released, seaweedfs, setup, tools, unpacked,
 };
 use anyhow::{Context, Result, ensure};
 use clap::Args;
@@ -20,7 +20,7 @@ use summary::Summary;
 
 const NEXTEST_VERSION: &str = "0.9.132";
 /// The path of nextest's JUnit report, as set in `.config/nextest.toml`.
-const REPORT: &str = "target/nextest/default/junit.xml";
+const REPORT_PATH: &str = "target/nextest/default/junit.xml";
 
 /// Overrides the number of concurrent tests.
 const THREADS_VARIABLE: &str = "NEXTEST_TEST_THREADS";
@@ -30,11 +30,11 @@ const TESTS_PER_CORE: usize = 2;
 
 /// A filterset of the tests that need more than their own binary: the server, built plugins, client libraries
 /// or other tools.
-const SYSTEM: &str = "(package(/^quorate-(benchmarks|client-conformance|compatibility|conformance|end-to-end|execution|\
+const SYSTEM_TESTS: &str = "(package(/^quorate-(benchmarks|client-conformance|compatibility|conformance|end-to-end|execution|\
                       nacos-clients)$/) | binary_id(=xtask::example/xtask) | binary_id(=quorate-toolchain::plugins))";
 /// A filterset of the tests that run earlier releases. Those for releases before the previous one are ignored
 /// by default.
-const RELEASED: &str =
+const RELEASE_TESTS: &str =
     "(package(=quorate-compatibility) & test(/^(data::unfinalized|released_nodes|rolling_upgrade)::/))";
 
 #[derive(Args)]
@@ -54,20 +54,20 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let mut run = Run { names: &arguments.names, summary: Summary::default() };
     if let Some(revision) = &arguments.changed {
         let Some(affected) = changed::select(revision.as_deref())? else {
-            say("nothing has changed; to include commits, use --changed=REVISION");
+            print_progress("nothing has changed; to include commits, use --changed=REVISION");
             return Ok(());
         };
         build()?;
         // Run the quick tests first, and stop if one fails.
-        let quick = format!("({}) - {SYSTEM}", affected.filter);
+        let quick = format!("({}) - {SYSTEM_TESTS}", affected.filter);
         if run.nextest(&mut nextest()?, &quick, "default")? && affected.has_system_tests {
-            say("the affected unit tests have passed; continuing with the tests on real nodes and plugins");
-            let system = format!("({}) & {SYSTEM}", affected.filter);
+            print_progress("the affected unit tests have passed; continuing with the tests on real nodes and plugins");
+            let system = format!("({}) & {SYSTEM_TESTS}", affected.filter);
             run.nextest(&mut prepare(&[released::PREVIOUS])?, &system, "default")?;
         }
     } else if arguments.released {
         build()?;
-        run.nextest(&mut prepare(&released::ALL)?, RELEASED, "all")?;
+        run.nextest(&mut prepare(&released::ALL)?, RELEASE_TESTS, "all")?;
     } else {
         build()?;
         run.nextest(&mut prepare(&[released::PREVIOUS])?, "all()", "default")?;
@@ -79,7 +79,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
 pub(crate) fn endurance(names: &[String]) -> Result<()> {
     let mut run = Run { names, summary: Summary::default() };
     build()?;
-    run.nextest(&mut prepare(&[])?, &format!("not {RELEASED}"), "only")?;
+    run.nextest(&mut prepare(&[])?, &format!("not {RELEASE_TESTS}"), "only")?;
     run.finish()
 }
 
@@ -91,7 +91,7 @@ struct Run<'a> {
 impl Run<'_> {
     /// Runs the tests that match a filterset, and returns whether none has failed. `ignored` is nextest's `--run-ignored`.
     fn nextest(&mut self, nextest: &mut Command, filter: &str, ignored: &str) -> Result<bool> {
-        let report = place::checkout().join(REPORT);
+        let report = paths::checkout().join(REPORT_PATH);
         fs::remove_file(&report).ok();
         nextest.args(["--filterset", filter, "--run-ignored", ignored]).args(self.names);
         let status = nextest.status().context("cannot start nextest")?;
@@ -112,14 +112,14 @@ impl Run<'_> {
 
 /// Builds the server and the tests in one command, so that neither waits for the other with an idle core.
 fn build() -> Result<()> {
-    setup::ready()?;
+    setup::ensure_dependencies()?;
     let mut command = cargo("build", &["--locked", "--workspace", "--bins", "--tests"])?;
-    say("building the server and the tests: the first build takes 15 to 30 minutes on 2 cores");
+    print_progress("building the server and the tests: the first build takes 15 to 30 minutes on 2 cores");
     cargo::run(command.args(["--example", "quorate-rust-driver", "--example", "quorate-rust-quickstart"]))
 }
 
 fn nextest() -> Result<Command> {
-    let mut command = cargo::tool(&tools::pinned("cargo-nextest", NEXTEST_VERSION)?)?;
+    let mut command = cargo::tool(&tools::install_pinned("cargo-nextest", NEXTEST_VERSION)?)?;
     command.args(["nextest", "run", "--locked", "--workspace", "--tests", "--no-tests=pass"]);
     if env::var_os(THREADS_VARIABLE).is_none() {
         let cores = available_parallelism().map_or(1, usize::from);
@@ -131,19 +131,19 @@ fn nextest() -> Result<Command> {
 /// Builds or installs the prerequisites of [`SYSTEM_TESTS`], and returns a nextest command that provides
 /// them. A test whose prerequisite is unavailable reports itself as skipped.
 fn prepare(releases: &[&str]) -> Result<Command> {
-    setup::languages();
+    setup::install_language_dependencies();
     let mut tests = nextest()?;
-    let server = Server { binary: place::binary()?, plugins: plugins::build()? };
-    server.provide(&mut tests).envs(Libraries::all().install()?);
+    let server = Server { binary: paths::binary()?, plugins: plugins::build()? };
+    server.set_environment(&mut tests).envs(Libraries::all().install()?);
     // Share a cache of compiled plugins, because hundreds of nodes run the same few.
-    tests.env("QUORATE_COMPILED", place::cache()?.join("compiled"));
+    tests.env("QUORATE_COMPILED", paths::cache()?.join("compiled"));
     for package in [unpacked::PROMETHEUS, unpacked::NGINX] {
-        package.provide(&mut tests).unwrap_or_else(|why| say(&format!("{why:#}")));
+        package.provide(&mut tests).unwrap_or_else(|error| print_progress(&format!("{error:#}")));
     }
     seaweedfs::provide_or_skip(&mut tests);
     // Two suites need Chromium, and would otherwise install it concurrently.
-    if let Err(why) = typescript::ready().and_then(|()| typescript::chromium()) {
-        say(&format!("cannot test in a browser: {why:#}"));
+    if let Err(error) = typescript::check_toolchain().and_then(|()| typescript::chromium()) {
+        print_progress(&format!("cannot test in a browser: {error:#}"));
     }
     for &commit in releases {
         or_skip(&format!("release {commit}"), released::provide(commit, &mut tests))?;

@@ -4,7 +4,7 @@ use crate::{
     cargo::{self, cargo},
     clients::{Libraries, Server},
     console, sim,
-    workspaces::{self, cargo_on},
+    workspaces::{self, cargo_for},
 };
 use anyhow::{Result, ensure};
 use std::env;
@@ -47,14 +47,14 @@ fn console() -> Result<()> {
 /// Runs the native tests of the plugins and of the typed Rust SDK.
 #[test]
 fn plugin_workspaces() -> Result<()> {
-    let test = |manifest| cargo::run(&mut cargo_on(manifest, "test", &["--locked", "--workspace"])?);
-    workspaces::OF_PLUGINS.into_iter().try_for_each(test)
+    let test = |manifest| cargo::run(&mut cargo_for(manifest, "test", &["--locked", "--workspace"])?);
+    workspaces::PLUGINS.into_iter().try_for_each(test)
 }
 
 /// Runs the tests of the `bench peers` harness, and checks the tables that it generates.
 #[test]
 fn peers_harness() -> Result<()> {
-    cargo::run(&mut cargo_on(workspaces::PEERS, "test", &["--locked"])?)
+    cargo::run(&mut cargo_for(workspaces::PEERS, "test", &["--locked"])?)
 }
 
 /// Runs the doctests, which nextest does not support.

@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use std::{collections::BTreeSet, fmt};
 
 /// How many of the slowest tests are listed.
-const SLOWEST: usize = 15;
+const SLOWEST_COUNT: usize = 15;
 
 struct Test {
     name: String,
@@ -35,7 +35,7 @@ impl Summary {
                 skipped: quorate_skip::parse_reports(stderr).map(str::to_owned).collect(),
             });
         }
-        self.tests.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));
+        self.tests.sort_by(|left, right| right.seconds.total_cmp(&left.seconds));
         Ok(())
     }
 
@@ -54,7 +54,7 @@ impl fmt::Display for Summary {
         let (passed, skipped): (Vec<_>, Vec<_>) =
             others.into_iter().partition(|test| test.skipped.is_empty());
         writeln!(out, "\nSlowest tests:")?;
-        for test in self.tests.iter().take(SLOWEST) {
+        for test in self.tests.iter().take(SLOWEST_COUNT) {
             writeln!(out, "{:>7.1} s  {}", test.seconds, test.name)?;
         }
         for (title, tests) in [("Skipped, in whole or in part", &skipped), ("Failed", &failed)] {
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_test_that_lacks_a_prerequisite_is_listed_as_skipped_instead_of_passed() {
+    fn test_without_prerequisite_counts_as_skipped() {
         let report = r#"<testsuites><testsuite>
             <testcase classname="a" name="quick" time="0.1"><system-err>3 skipped</system-err></testcase>
             <testcase classname="a" name="go" time="2"><system-err>log

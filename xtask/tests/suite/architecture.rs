@@ -8,18 +8,18 @@ use std::{
     process::Command,
 };
 
-type Arrows = BTreeMap<String, BTreeSet<String>>;
+type DependencyGraph = BTreeMap<String, BTreeSet<String>>;
 
 pub(crate) fn checkout() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask/ is inside the checkout")
 }
 
 /// Parses the lines `crate → dependencies` of ARCHITECTURE.md.
-fn drawn() -> Arrows {
+fn documented_dependencies() -> DependencyGraph {
     let page = fs::read_to_string(checkout().join("ARCHITECTURE.md")).expect("ARCHITECTURE.md is readable");
     let lines = page.lines().filter_map(|line| line.split_once('→'));
-    let named = |names: &str| names.split_whitespace().map(str::to_owned).collect();
-    lines.map(|(name, names)| (name.trim().to_owned(), named(names))).collect()
+    let parse_names = |names: &str| names.split_whitespace().map(str::to_owned).collect();
+    lines.map(|(name, names)| (name.trim().to_owned(), parse_names(names))).collect()
 }
 
 /// Returns the packages of this workspace from `cargo metadata`.
@@ -34,19 +34,19 @@ fn packages() -> Vec<Value> {
 }
 
 /// Returns the dependencies that the manifests declare, for the documented crates and all crates in `host/`.
-fn declared(drawn: &Arrows) -> Arrows {
-    let short =
+fn declared_dependencies(documented: &DependencyGraph) -> DependencyGraph {
+    let short_name =
         |value: &Value| value.as_str().and_then(|name| name.strip_prefix("quorate-")).map(str::to_owned);
     let packages = packages();
-    let arrows = packages.iter().filter_map(|package| {
+    let edges = packages.iter().filter_map(|package| {
         let dependencies = package["dependencies"].as_array()?.iter();
         // Only dev and build dependencies have a kind.
-        let named =
-            dependencies.filter(|named| named["kind"].is_null()).filter_map(|named| short(&named["name"]));
-        let name = short(&package["name"])?;
-        (drawn.contains_key(&name) || is_under("host", package)).then(|| (name, named.collect()))
+        let dependency =
+            dependencies.filter(|dependency| dependency["kind"].is_null()).filter_map(|dependency| short_name(&dependency["name"]));
+        let name = short_name(&package["name"])?;
+        (documented.contains_key(&name) || is_under("host", package)).then(|| (name, dependency.collect()))
     });
-    arrows.collect()
+    edges.collect()
 }
 
 /// Returns whether the manifest of a package is below this directory of the repository.
@@ -56,9 +56,9 @@ fn is_under(directory: &str, package: &Value) -> bool {
 }
 
 #[test]
-fn the_picture_of_the_crates_is_what_their_manifests_say() {
-    let drawn = drawn();
-    assert_eq!(drawn, declared(&drawn), "left: ARCHITECTURE.md, right: the manifests");
+fn documented_dependencies_match_manifests() {
+    let documented = documented_dependencies();
+    assert_eq!(documented, declared_dependencies(&documented), "left: ARCHITECTURE.md, right: the manifests");
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn product_crates_export_no_test_support() {
 }
 
 /// Restricted libraries, each with the host crates that may depend on it.
-const WALLS: [(&str, &[&str]); 6] = [
+const RESTRICTED_LIBRARIES: [(&str, &[&str]); 6] = [
     ("raft", &["consensus"]),
     ("rocksdb", &["storage"]),
     ("wasmtime", &["machine"]),
@@ -119,26 +119,26 @@ const WALLS: [(&str, &[&str]); 6] = [
 ];
 
 #[test]
-fn each_library_is_named_only_behind_its_wall() {
+fn restricted_libraries_are_used_only_by_allowed_crates() {
     for package in packages() {
         let name =
             package["name"].as_str().and_then(|name| name.strip_prefix("quorate-")).unwrap_or_default();
         let dependencies = package["dependencies"].as_array().into_iter().flatten();
-        for dependency in dependencies.filter(|named| named["kind"].is_null()) {
-            let wall = WALLS.iter().find(|(library, _)| dependency["name"] == *library);
-            let may = wall.is_none_or(|(_, may)| may.contains(&name));
-            assert!(may || !is_under("host", &package), "{name} must not depend on {}", dependency["name"]);
+        for dependency in dependencies.filter(|entry| entry["kind"].is_null()) {
+            let restriction = RESTRICTED_LIBRARIES.iter().find(|(library, _)| dependency["name"] == *library);
+            let allowed = restriction.is_none_or(|(_, allowed)| allowed.contains(&name));
+            assert!(allowed || !is_under("host", &package), "{name} must not depend on {}", dependency["name"]);
         }
     }
 }
 
 /// The crates that do no I/O, read no clock, draw no randomness and own no thread.
-const PURE: [&str; 5] = ["consensus", "replica", "catalog", "placement", "node"];
+const PURE_CRATES: [&str; 5] = ["consensus", "replica", "catalog", "placement", "node"];
 
 /// Returns the Rust source files below a directory, except `tests` modules.
-pub(crate) fn sources(folder: &Path) -> Vec<PathBuf> {
+pub(crate) fn sources(directory: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).expect("the source directory exists") {
+    for entry in fs::read_dir(directory).expect("the source directory exists") {
         let path = entry.expect("the directory is readable").path();
         if path.file_stem().is_some_and(|name| name == "tests") {
             continue;
@@ -157,17 +157,17 @@ pub(crate) fn read(source: &Path) -> String {
 }
 
 /// Returns the source files below a directory that contain one of these identifiers.
-fn sources_with(words: &[&str], folder: &Path) -> Vec<PathBuf> {
-    let has_one = |path: &PathBuf| {
+fn sources_with(words: &[&str], directory: &Path) -> Vec<PathBuf> {
+    let contains_word = |path: &PathBuf| {
         let source = read(path);
-        let mut named = source.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
-        named.any(|word| words.contains(&word))
+        let mut identifiers = source.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+        identifiers.any(|word| words.contains(&word))
     };
-    sources(folder).into_iter().filter(has_one).collect()
+    sources(directory).into_iter().filter(contains_word).collect()
 }
 
 /// Identifiers that indicate the use of files, sockets, clocks, randomness or threads.
-const IMPURE: [&str; 11] = [
+const IMPURE_IDENTIFIERS: [&str; 11] = [
     "File",
     "HashMap",
     "Instant",
@@ -182,27 +182,27 @@ const IMPURE: [&str; 11] = [
 ];
 
 #[test]
-fn pure_crates_reach_nothing_outside() {
-    for directory in PURE.map(|name| format!("host/{name}")).into_iter().chain(["backup/plan".to_owned()]) {
+fn pure_crates_use_no_io_clock_randomness_or_threads() {
+    for directory in PURE_CRATES.map(|name| format!("host/{name}")).into_iter().chain(["backup/plan".to_owned()]) {
         let sources = checkout().join(directory).join("src");
-        let impure = sources_with(&IMPURE, &sources);
+        let impure = sources_with(&IMPURE_IDENTIFIERS, &sources);
         assert!(impure.is_empty(), "{impure:?}");
     }
 }
 
 /// The crates whose types are subject to `METHODS_MAX`.
-const DIVIDED: [&str; 2] = ["node", "runtime"];
+const METHOD_LIMITED_CRATES: [&str; 2] = ["node", "runtime"];
 /// The maximum number of inherent methods per type. A type with more has too many responsibilities.
 const METHODS_MAX: usize = 25;
 
 /// Returns the name of the type in an `impl` header, or `None` for a trait implementation.
-fn type_of(header: &str) -> Option<&str> {
+fn inherent_impl_type(header: &str) -> Option<&str> {
     let mut depth = 0;
-    let is_behind_generics = |letter: char| {
+    let is_after_generics = |letter: char| {
         depth += i32::from(letter == '<') - i32::from(letter == '>');
         depth == 0 && letter == ' '
     };
-    let (_, name) = header.split_once(is_behind_generics).filter(|_| !header.contains(" for "))?;
+    let (_, name) = header.split_once(is_after_generics).filter(|_| !header.contains(" for "))?;
     name.split(|letter: char| !letter.is_alphanumeric() && letter != '_').next()
 }
 
@@ -213,13 +213,13 @@ fn is_method(line: &str) -> bool {
 }
 
 /// Returns the number of methods of each type below a directory, and the files that define them.
-fn methods(folder: &Path) -> BTreeMap<String, (usize, BTreeSet<PathBuf>)> {
+fn count_methods(directory: &Path) -> BTreeMap<String, (usize, BTreeSet<PathBuf>)> {
     let mut types = BTreeMap::<String, (usize, BTreeSet<PathBuf>)>::new();
-    for path in sources(folder) {
+    for path in sources(directory) {
         // In formatted code, a top-level `impl` starts and ends in the first column.
         for block in read(&path).split("\nimpl").skip(1) {
             let Some((header, body)) = block.split_once("{\n") else { continue };
-            let Some(name) = type_of(header) else { continue };
+            let Some(name) = inherent_impl_type(header) else { continue };
             let (count, files) = types.entry(name.to_owned()).or_default();
             *count += body.lines().take_while(|line| *line != "}").filter(|line| is_method(line)).count();
             files.insert(path.clone());
@@ -229,9 +229,9 @@ fn methods(folder: &Path) -> BTreeMap<String, (usize, BTreeSet<PathBuf>)> {
 }
 
 #[test]
-fn each_type_of_a_node_does_one_thing() {
-    for name in DIVIDED {
-        let types = methods(&checkout().join("host").join(name).join("src"));
+fn node_and_runtime_types_respect_method_limit() {
+    for name in METHOD_LIMITED_CRATES {
+        let types = count_methods(&checkout().join("host").join(name).join("src"));
         assert!(types.values().any(|(count, _)| *count > 1), "found no methods in {name}");
         let too_large: Vec<_> = types.iter().filter(|(_, (count, _))| *count > METHODS_MAX).collect();
         assert!(too_large.is_empty(), "more than {METHODS_MAX} methods: {too_large:#?}");

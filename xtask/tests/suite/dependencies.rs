@@ -10,7 +10,7 @@ use std::{
 };
 
 /// The pairs of a package and a dependency that its own sources never mention.
-const CALLED_BY_NO_SOURCE: [(&str, &str); 6] = [
+const ALLOWED_UNUSED: [(&str, &str); 6] = [
     // Used by generated code.
     ("quorate-nacos", "prost"),
     ("quorate-nacos", "tonic-prost"),
@@ -27,18 +27,18 @@ fn list(value: &Value) -> impl Iterator<Item = &Value> {
 
 /// Removes from `names` every identifier that appears in a Rust source file below the directory. This is
 /// cheaper than collecting the millions of words in the sources.
-fn remove_named(folder: &Path, names: &mut BTreeMap<String, &str>) {
-    for entry in fs::read_dir(folder).expect("the target's directory exists") {
+fn remove_mentioned(directory: &Path, names: &mut BTreeMap<String, &str>) {
+    for entry in fs::read_dir(directory).expect("the target's directory exists") {
         if names.is_empty() {
             return;
         }
         let path = entry.expect("the directory is readable").path();
         if path.is_dir() {
-            remove_named(&path, names);
+            remove_mentioned(&path, names);
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             let source = fs::read_to_string(&path).expect("the source file is readable UTF-8");
-            let is_of_word = |letter: char| letter.is_alphanumeric() || letter == '_';
-            for word in source.split(|letter| !is_of_word(letter)) {
+            let is_identifier_char = |letter: char| letter.is_alphanumeric() || letter == '_';
+            for word in source.split(|letter| !is_identifier_char(letter)) {
                 names.remove(word);
             }
         }
@@ -46,14 +46,14 @@ fn remove_named(folder: &Path, names: &mut BTreeMap<String, &str>) {
 }
 
 #[test]
-fn every_dependency_is_called() {
+fn every_dependency_is_used() {
     let output = Command::new(env!("CARGO"))
         .args(["metadata", "--no-deps", "--offline", "--format-version", "1"])
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .output()
         .expect("cargo runs");
     let metadata: Value = serde_json::from_slice(&output.stdout).expect("cargo prints JSON");
-    let mut uncalled = BTreeSet::new();
+    let mut unused = BTreeSet::new();
     for package in list(&metadata["packages"]) {
         let mut names = BTreeMap::new();
         for dependency in list(&package["dependencies"]) {
@@ -62,10 +62,10 @@ fn every_dependency_is_called() {
         }
         for target in list(&package["targets"]) {
             let source = Path::new(target["src_path"].as_str().expect("a target has a source"));
-            remove_named(source.parent().expect("a source file has a parent directory"), &mut names);
+            remove_mentioned(source.parent().expect("a source file has a parent directory"), &mut names);
         }
         let package = package["name"].as_str().expect("a package has a name");
-        uncalled.extend(names.into_values().map(|name| (package, name)));
+        unused.extend(names.into_values().map(|name| (package, name)));
     }
-    assert_eq!(uncalled, BTreeSet::from(CALLED_BY_NO_SOURCE));
+    assert_eq!(unused, BTreeSet::from(ALLOWED_UNUSED));
 }

@@ -11,9 +11,9 @@ use std::{
 };
 
 /// Returns the manifests below a directory, excluding hidden directories and build output.
-fn manifests(folder: &Path) -> BTreeSet<PathBuf> {
+fn manifests(directory: &Path) -> BTreeSet<PathBuf> {
     let mut found = BTreeSet::new();
-    for entry in fs::read_dir(folder).expect("the directory exists") {
+    for entry in fs::read_dir(directory).expect("the directory exists") {
         let path = entry.expect("the directory is readable").path();
         let name = path.file_name().and_then(OsStr::to_str).unwrap_or_default();
         if name == "Cargo.toml" {
@@ -41,7 +41,7 @@ fn text(value: &Value) -> &str {
 }
 
 #[test]
-fn one_package_has_binaries() {
+fn only_server_package_has_binaries() {
     let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask/ is inside the checkout");
     let mut unread = manifests(checkout);
     let mut binaries = BTreeSet::new();

@@ -6,14 +6,14 @@ use std::{
 };
 
 /// The name of template directories, which are skipped. Their links resolve only after they have been copied.
-const TEMPLATES: &str = "template";
+const TEMPLATE_DIRECTORY: &str = "template";
 
-fn pages(folder: &Path, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).expect("the directory is readable") {
+fn collect_pages(directory: &Path, found: &mut Vec<PathBuf>) {
+    for entry in fs::read_dir(directory).expect("the directory is readable") {
         let path = entry.expect("the directory is readable").path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        if path.is_dir() && !name.starts_with('.') && !["target", "node_modules", TEMPLATES].contains(&name) {
-            pages(&path, found);
+        if path.is_dir() && !name.starts_with('.') && !["target", "node_modules", TEMPLATE_DIRECTORY].contains(&name) {
+            collect_pages(&path, found);
         } else if path.extension().is_some_and(|extension| extension == "md") {
             found.push(path);
         }
@@ -33,11 +33,11 @@ fn prose(page: &str) -> impl Iterator<Item = &str> {
 /// Returns the URL fragment of a heading.
 fn anchor(heading: &str) -> String {
     let heading = heading.trim_start_matches('#').trim().to_lowercase();
-    let kept = heading.chars().filter(|letter| letter.is_alphanumeric() || " -_".contains(*letter));
-    kept.map(|letter| if letter == ' ' { '-' } else { letter }).collect()
+    let retained = heading.chars().filter(|letter| letter.is_alphanumeric() || " -_".contains(*letter));
+    retained.map(|letter| if letter == ' ' { '-' } else { letter }).collect()
 }
 
-fn leads_somewhere(page: &Path, link: &str) -> bool {
+fn resolves(page: &Path, link: &str) -> bool {
     let (file, heading) = link.split_once('#').unwrap_or((link, ""));
     let target = if file.is_empty() { page.to_owned() } else { page.with_file_name(file) };
     if heading.is_empty() || target.extension().is_none_or(|extension| extension != "md") {
@@ -48,15 +48,15 @@ fn leads_somewhere(page: &Path, link: &str) -> bool {
 }
 
 #[test]
-fn every_link_leads_somewhere() {
+fn every_local_link_resolves() {
     let mut found = Vec::new();
-    pages(&Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), &mut found);
+    collect_pages(&Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), &mut found);
     let mut dead = Vec::new();
     for page in found {
         let text = fs::read_to_string(&page).expect("the page is readable UTF-8");
         let text = prose(&text).collect::<Vec<_>>().join("\n");
-        let links = text.split("](").skip(1).filter_map(|behind| behind.split(')').next());
-        let dead_links = links.filter(|link| !link.starts_with("http") && !leads_somewhere(&page, link));
+        let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        let dead_links = links.filter(|link| !link.starts_with("http") && !resolves(&page, link));
         dead.extend(dead_links.map(|link| format!("{}: {link}", page.display())));
     }
     assert!(dead.is_empty(), "{}", dead.join("\n"));

@@ -7,4 +7,4 @@ mod install;
 mod layers;
 mod links;
 mod planted;
-mod unrun;
+mod disabled_tests;

@@ -26,38 +26,38 @@ fn text(value: &Value) -> &str {
 }
 
 #[test]
-fn the_server_is_built_of_no_package_with_planted_bugs() {
+fn server_does_not_depend_on_planted_packages() {
     let metadata = metadata();
     let names: BTreeMap<&str, &str> =
         list(&metadata["packages"]).map(|package| (text(&package["id"]), text(&package["name"]))).collect();
-    let needs: BTreeMap<&str, Vec<&str>> = list(&metadata["resolve"]["nodes"])
+    let dependency_ids: BTreeMap<&str, Vec<&str>> = list(&metadata["resolve"]["nodes"])
         .map(|node| (text(&node["id"]), list(&node["dependencies"]).map(text).collect()))
         .collect();
-    let packages_of = |root: &str| {
-        let mut waiting: Vec<&str> =
+    let transitive_packages = |root: &str| {
+        let mut pending: Vec<&str> =
             names.iter().filter(|(_, name)| **name == root).map(|(id, _)| *id).collect();
         let mut found = BTreeSet::new();
-        while let Some(id) = waiting.pop() {
+        while let Some(id) = pending.pop() {
             if found.insert(names[id]) {
-                waiting.extend(&needs[id]);
+                pending.extend(&dependency_ids[id]);
             }
         }
         found
     };
-    let has_bugs = |root: &str| packages_of(root).iter().any(|name| name.ends_with("-planted"));
+    let has_bugs = |root: &str| transitive_packages(root).iter().any(|name| name.ends_with("-planted"));
     assert!(has_bugs("quorate-simulation"), "the simulator must depend on a planted package");
     assert!(!has_bugs("quorate-server"));
 }
 
 #[test]
-fn both_packages_of_one_source_have_the_same_dependencies() {
+fn node_and_planted_node_have_same_dependencies() {
     let metadata = metadata();
     let dependencies = |name: &str| {
         let package =
             list(&metadata["packages"]).find(|package| package["name"] == name).expect("the package exists");
-        let named =
-            list(&package["dependencies"]).map(|named| (text(&named["name"]), named["kind"].to_string()));
-        named.collect::<BTreeSet<_>>()
+        let entry =
+            list(&package["dependencies"]).map(|entry| (text(&entry["name"]), entry["kind"].to_string()));
+        entry.collect::<BTreeSet<_>>()
     };
     assert_eq!(dependencies("quorate-node"), dependencies("quorate-node-planted"));
 }

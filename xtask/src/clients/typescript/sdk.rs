@@ -1,7 +1,7 @@
 //! The typed guest SDK and the plugins that use it, which share the client's compiler and linters.
 
 use super::{Workspace, download, npm, share_tools, workspace};
-use crate::{cargo, clients::VECTORS, place, stamp};
+use crate::{cargo, clients::VECTORS, paths, stamp};
 use anyhow::{Context, Result};
 use std::{fs, path::PathBuf};
 
@@ -15,7 +15,7 @@ const SOURCES: [&str; 3] = ["guest-sdk/js", "tests/typed/typescript", "examples/
 pub(super) fn check(workspace: &Workspace) -> Result<()> {
     let copy = prepare(workspace)?;
     let inputs = [copy.clone(), workspace.source.join("package-lock.json")];
-    workspace.if_changed("sdk-check", &inputs, || cargo::run(&mut npm(&copy, &["run", "check"])))
+    workspace.run_if_changed("sdk-check", &inputs, || cargo::run(&mut npm(&copy, &["run", "check"])))
 }
 
 pub(super) fn test(workspace: &Workspace) -> Result<()> {
@@ -24,7 +24,7 @@ pub(super) fn test(workspace: &Workspace) -> Result<()> {
 
 /// Copies the sources to the cache, installs their packages, and returns the root of the copy.
 pub(super) fn prepare(workspace: &Workspace) -> Result<PathBuf> {
-    let (checkout, copy) = (place::checkout(), workspace.cache.join("sdk/checkout"));
+    let (checkout, copy) = (paths::checkout(), workspace.cache.join("sdk/checkout"));
     // Do not use `mirror`, which would remove the sources while another test reads them.
     for (path, content) in stamp::read_tree(&checkout.join(ROOT))? {
         if !fs::read(copy.join(&path)).is_ok_and(|copied| copied == content) {
@@ -37,6 +37,6 @@ pub(super) fn prepare(workspace: &Workspace) -> Result<PathBuf> {
     workspace::write(&copy.join(VECTORS), vectors)?;
 
     share_tools(workspace, &workspace.cache.join("sdk"))?;
-    workspace.if_changed("sdk-tools", &[checkout.join(ROOT)], || download(&mut npm(&copy, &["ci"])))?;
+    workspace.run_if_changed("sdk-tools", &[checkout.join(ROOT)], || download(&mut npm(&copy, &["ci"])))?;
     Ok(copy)
 }

@@ -30,7 +30,7 @@ pub(crate) fn target() -> Result<PathBuf> {
 }
 
 /// Returns the target directory that the workspaces other than the main one share.
-pub(crate) fn other_target() -> Result<PathBuf> {
+pub(crate) fn secondary_target() -> Result<PathBuf> {
     Ok(cache()?.join("plugins-target"))
 }
 
@@ -40,7 +40,7 @@ pub(crate) fn binary() -> Result<PathBuf> {
 }
 
 /// Returns the path of a binary built with the `release` profile.
-pub(crate) fn released_binary(name: &str) -> Result<PathBuf> {
+pub(crate) fn release_binary(name: &str) -> Result<PathBuf> {
     Ok(target()?.join("release").join(name))
 }
 
@@ -50,13 +50,13 @@ pub(crate) fn benchmarks() -> Result<PathBuf> {
 }
 
 /// Returns the path of the release build of `benchmarks`.
-pub(crate) fn released_benchmarks() -> Result<PathBuf> {
+pub(crate) fn release_benchmarks() -> Result<PathBuf> {
     Ok(target()?.join("release/examples/benchmarks"))
 }
 
 /// Returns the path of the `peers` harness.
 pub(crate) fn peers() -> Result<PathBuf> {
-    Ok(other_target()?.join("release/examples/peers"))
+    Ok(secondary_target()?.join("release/examples/peers"))
 }
 
 /// Returns the path of the simulator.

@@ -5,18 +5,18 @@ use std::{collections::VecDeque, sync::Mutex, thread};
 
 /// Runs `work` on each item, starting them in order, with one thread per core. After a failure, no further
 /// item is started.
-pub(crate) fn on_all_cores<T: Send>(things: Vec<T>, work: impl Fn(T) -> Result<()> + Sync) -> Result<()> {
-    let waiting = Mutex::new(VecDeque::from(things));
-    let queue = || waiting.lock().expect("the lock is not poisoned");
-    let work_on = || -> Result<()> {
+pub(crate) fn for_each_parallel<T: Send>(items: Vec<T>, work: impl Fn(T) -> Result<()> + Sync) -> Result<()> {
+    let pending = Mutex::new(VecDeque::from(items));
+    let queue = || pending.lock().expect("the lock is not poisoned");
+    let worker = || -> Result<()> {
         loop {
-            let Some(thing) = queue().pop_front() else { return Ok(()) };
-            work(thing).inspect_err(|_| queue().clear())?;
+            let Some(item) = queue().pop_front() else { return Ok(()) };
+            work(item).inspect_err(|_| queue().clear())?;
         }
     };
     thread::scope(|scope| {
         let cores = thread::available_parallelism().map_or(1, usize::from);
-        let threads: Vec<_> = (0..cores).map(|_| scope.spawn(work_on)).collect();
+        let threads: Vec<_> = (0..cores).map(|_| scope.spawn(worker)).collect();
         threads.into_iter().try_for_each(|thread| thread.join().expect("the worker does not panic"))
     })
 }
