@@ -1,4 +1,4 @@
-// Mirrors gateways/nacos/src/division.rs, which decides where a namespace is stored.
+// Mirrors gateways/nacos/src/partitioning.rs, which decides where a namespace is stored.
 import type { Group } from "../api/types";
 import { fromText } from "../bytes";
 import { crc32c } from "./crc";

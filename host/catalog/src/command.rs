@@ -22,7 +22,7 @@ pub struct CatalogCommand {
     pub actor: String,
     pub change: Change,
     /// The client on whose behalf the change is made. `None` if a node acts on its own, or for a client
-    /// without a token while the cluster is below [`Level::NOTED`].
+    /// without a token while the cluster is below [`Level::ROLE_CHANGES`].
     pub requester: Option<Requester>,
 }
 

@@ -26,7 +26,7 @@ pub enum PlacementChange {
     EditGroup { name: GroupName, edit: GroupPlacementEdit },
     /// Closes a node to new replicas, and asks the driver to empty it. Setting the node's status ends the drain.
     Drain { node: NodeId, concurrent_moves_max: u32 },
-    /// Like [`Change::ChangeOwnVoters`](crate::Change::ChangeOwnVoters), but does not pin the voters. It follows the
+    /// Like [`Change::ChangeCatalogVoters`](crate::Change::ChangeCatalogVoters), but does not pin the voters. It follows the
     /// nodes' configuration, so the driver's mode and pause do not apply.
     GrowCatalogVoters { voters: Vec<NodeId>, changes: u64 },
     /// Accepts or rejects each decision, in order. See [`CatalogReply::Decided`](crate::CatalogReply::Decided).

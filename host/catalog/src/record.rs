@@ -419,7 +419,7 @@ pub struct AuditRecord {
     /// A human-readable description of the change.
     pub description: String,
     /// The client on whose behalf the change was made. `None` if a node acted on its own, or for a client
-    /// without a token while the cluster was below `Level::NOTED`.
+    /// without a token while the cluster was below `Level::ROLE_CHANGES`.
     pub requester: Option<Requester>,
     /// The affected tenant. Empty if there is none, or if the change has no requester and is not a placement
     /// decision.

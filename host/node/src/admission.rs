@@ -33,7 +33,7 @@ pub fn admit_peer(catalog: &CatalogState, local_cluster: Option<&ClusterIdentity
     if local_cluster.is_some_and(|local_cluster| cluster.is_some_and(|other| other != local_cluster.id)) {
         return Admission::OtherCluster;
     }
-    // A cluster has an ID only if all its nodes support `Level::NAMED`. The data directory shows this before
+    // A cluster has an ID only if all its nodes support `Level::CLUSTER_ID`. The data directory shows this before
     // the catalog has been read.
     let level = if local_cluster.is_some() { catalog.level().max(Level::CLUSTER_ID) } else { catalog.level() };
     // Checked first, because an older node that is refused for its data directory stops participating, even

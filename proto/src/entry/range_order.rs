@@ -50,7 +50,7 @@ pub struct Release {
     pub bytes: u32,
     /// Whether the slice may take all remaining positions, as in a merge.
     pub may_empty: bool,
-    /// See [`Slice::is_exempt`]. Recorded in the log, because nodes before level 17 enforce the limits.
+    /// See [`Slice::is_exempt_from_limits`]. Recorded in the log, because nodes before level 17 enforce the limits.
     pub is_exempt: bool,
 }
 

@@ -15,7 +15,7 @@ use std::{
 const REPOSITORY_TESTS: &str = "binary_id(=xtask::suite)";
 /// The tests that read all Markdown pages, or all packaging files.
 const ALL_DATA_TESTS: &str =
-    "test(=pages::no_page_shows_commands_that_nobody_runs) | (package(=xtask) & test(/^(docs|package)::/))";
+    "test(=pages::every_page_with_commands_is_tested) | (package(=xtask) & test(/^(docs|package)::/))";
 /// The tests that start the server.
 const SERVER_TESTS: &str = "package(/^quorate-(benchmarks|client-conformance|compatibility|end-to-end|nacos-clients)$/) | \
                         test(/^test::suites::(console|.*_client)$/) | (package(=xtask) & test(/^package::/))";

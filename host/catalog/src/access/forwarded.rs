@@ -116,7 +116,7 @@ impl CatalogState {
             Change::ChangeMembers { name, .. } => (Action::ChangeMembers, ResourceScope::Group(name)),
             Change::DeleteGroup { name } => (Action::DeleteGroup, ResourceScope::Group(name)),
             Change::Access(change) => return self.access_action(change),
-            // `ChangeOwnVoters` is also proposed by nodes that were added to the cluster's configuration.
+            // `ChangeCatalogVoters` is also proposed by nodes that were added to the cluster's configuration.
             Change::RegisterNode { .. }
             | Change::RecordPrepared { .. }
             | Change::RecordActivation { .. }

@@ -131,7 +131,7 @@ impl CatalogState {
         if self.was_removed(id) {
             return Err(CatalogError::NodeRemoved { node: id });
         }
-        // From `Level::NAMED` on, nodes may swap addresses or take over that of a dead node, because their
+        // From `Level::CLUSTER_ID` on, nodes may swap addresses or take over that of a dead node, because their
         // data directories identify them.
         let is_taken = |node: &&Node| node.address == address && node.id != id;
         if let Some(other) = self.nodes().find(is_taken).filter(|_| self.level() < Level::CLUSTER_ID) {

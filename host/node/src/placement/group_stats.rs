@@ -88,7 +88,7 @@ impl GroupStats {
         self.groups.get(&group)
     }
 
-    /// See [`Reported::leader`].
+    /// See [`ReportedGroup::leader`].
     pub(super) fn leader(&self, group: GroupId, liveness: &Liveness) -> Option<(u64, NodeId)> {
         self.group(group)?.leader(liveness)
     }

@@ -100,7 +100,7 @@ impl ReplicaManager {
             }
         };
         match &opened {
-            // `Lacks` is not a failure: the controller passes the missing plugin with the next attempt.
+            // `PluginMissing` is not a failure: the controller passes the missing plugin with the next attempt.
             Ok(()) | Err(ReplicaOpenError::PluginMissing(_)) => {}
             Err(error) => {
                 tracing::warn!(group = %name, %replica, %error, "failed to start replica");

@@ -87,7 +87,7 @@ impl Instance for NativeMemory {
 
 struct NativeStore;
 
-/// Adapts the overlay to the `Cells` interface. Panics on a store fault, which these benchmarks never cause.
+/// Adapts the overlay to the `KeyValueStore` interface. Panics on a store fault, which these benchmarks never cause.
 struct OverlayCells(RefCell<Overlay>);
 
 impl KeyValueStore for OverlayCells {

@@ -27,7 +27,7 @@ const LIVE_KEYS: u64 = 5;
 /// The store operations of one command, given the index of its entry.
 type Step = fn(&mut Overlay, u64);
 
-/// Appends a key after all others, and deletes the first key if there are more than [`WAITING`].
+/// Appends a key after all others, and deletes the first key if there are more than [`LIVE_KEYS`].
 fn queue(store: &mut Overlay, index: u64) {
     store.put(key(index.to_be_bytes()), key("waits")).unwrap();
     let first = store.scan(&ScanRange { limit: 1, ..ScanRange::everything() }).unwrap();

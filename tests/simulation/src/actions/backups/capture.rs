@@ -1,4 +1,4 @@
-//! A `quorate backup run` process. The product's [`Follower`] and [`Schedule`] make its decisions.
+//! A `quorate backup run` process. The product's [`HistoryFollower`] and [`Schedule`] make its decisions.
 
 use super::history_of;
 use crate::{
