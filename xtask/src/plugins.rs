@@ -38,8 +38,8 @@ pub(crate) const TYPED_PLUGINS: [(&str, &str, &str); 4] = [
 
 /// The sources of the toolchain, which every build depends on.
 const TOOLCHAIN_INPUTS: [&str; 8] = [
-    "guest-sdk/toolchain/src",
-    "guest-sdk/toolchain/Cargo.toml",
+    "tools/toolchain/src",
+    "tools/toolchain/Cargo.toml",
     "guest-sdk/go/toolchain",
     "guest-sdk/js/toolchain",
     "guest-sdk/python/toolchain",

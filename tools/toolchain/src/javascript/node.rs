@@ -20,7 +20,7 @@ const NODE_MAJOR_MIN: u32 = 18;
 const NPM_SETTINGS: &str = ".npmrc";
 
 macro_rules! embedded {
-    ($($name:literal,)*) => { &[$(($name, include_str!(concat!("../../../js/toolchain/", $name)))),*] };
+    ($($name:literal,)*) => { &[$(($name, include_str!(concat!("../../../../guest-sdk/js/toolchain/", $name)))),*] };
 }
 
 /// The name and contents of each file of the JavaScript build tools.
@@ -140,8 +140,8 @@ fn parse_major_version(version: &str) -> Option<u32> {
 mod tests {
     use super::*;
 
-    const PACKAGE: &str = include_str!("../../../js/toolchain/package.json");
-    const LOCK: &str = include_str!("../../../js/toolchain/package-lock.json");
+    const PACKAGE: &str = include_str!("../../../../guest-sdk/js/toolchain/package.json");
+    const LOCK: &str = include_str!("../../../../guest-sdk/js/toolchain/package-lock.json");
 
     #[test]
     fn node_major_version_is_parsed() {

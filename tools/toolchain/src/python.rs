@@ -21,13 +21,13 @@ pub const DEBIAN_PACKAGES: [&str; 2] = ["python3", "python3-venv"];
 /// The plugin's main source file.
 const MAIN_FILE: &str = "machine.py";
 /// The entry module, which checks the plugin against quorate.toml and implements the component's exports.
-const ENTRY_SOURCE: &str = include_str!("../../python/toolchain/entry.py");
+const ENTRY_SOURCE: &str = include_str!("../../../guest-sdk/python/toolchain/entry.py");
 const ENTRY_MODULE: &str = "quorate_entry";
 /// A Python module that embeds the data that the standard library would load from files, and formats
 /// tracebacks. The entry module imports it.
-const SANDBOX_SOURCE: &str = include_str!("../../python/toolchain/sandbox.py");
+const SANDBOX_SOURCE: &str = include_str!("../../../guest-sdk/python/toolchain/sandbox.py");
 /// The pinned requirements, with checksums.
-const REQUIREMENTS: &str = include_str!("../../python/toolchain/requirements.txt");
+const REQUIREMENTS: &str = include_str!("../../../guest-sdk/python/toolchain/requirements.txt");
 /// The oldest minor version of Python 3 that componentize-py supports.
 const PYTHON_MINOR_MIN: u32 = 9;
 /// Part of the cache key. Increment it when the build procedure changes, to invalidate cached components.
@@ -181,7 +181,7 @@ mod tests {
             retry_timers: false,
             directory: directory.path().into(),
         };
-        let sdk = Path::new(env!("CARGO_MANIFEST_DIR")).join("../python");
+        let sdk = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../guest-sdk/python");
         let mut command = clean_command(&python.path);
         // `-B` keeps Python from writing bytecode files into the SDK's directory.
         command.args(["-B", "-"]).env("PYTHONPATH", env::join_paths([directory.path(), sdk.as_path()]).unwrap());
@@ -258,7 +258,7 @@ for command, expected in {
     assert expected in found, (command, found)
 assert "returned instead of raised" in outcome(Timers().fired, 0)
 "#;
-        let sdk = Path::new(env!("CARGO_MANIFEST_DIR")).join("../python");
+        let sdk = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../guest-sdk/python");
         let mut command = clean_command(&python.path);
         command.args(["-B", "-"]).env("PYTHONPATH", env::join_paths([directory.path(), sdk.as_path()]).unwrap());
         run_with_input(&mut command, &(entry_source(&plugin) + checks)).unwrap();

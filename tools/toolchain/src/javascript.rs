@@ -137,7 +137,7 @@ mod tests {
         let write = |name: &str, text: &str| fs::write(directory.path().join(name), text).unwrap();
         write("package.json", r#"{ "type": "module" }"#);
         write("machine.js", source);
-        write("exports.js", include_str!("../../js/toolchain/runtime/exports.js"));
+        write("exports.js", include_str!("../../../guest-sdk/js/toolchain/runtime/exports.js"));
         let entry = format!(
             "import {{ checkExports }} from './exports.js'; import * as plugin from './machine.js';\n\
              checkExports(plugin, {}, 'machine.js');",
@@ -151,7 +151,7 @@ mod tests {
             _ => format!("{line}\n"),
         };
         for name in ["core.js", "store.js"] {
-            let sdk = Path::new(env!("CARGO_MANIFEST_DIR")).join("../js/quorate").join(name);
+            let sdk = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../guest-sdk/js/quorate").join(name);
             let text: String = fs::read_to_string(sdk).unwrap().lines().map(stub_host_import).collect();
             write(&format!("quorate/{name}"), &text);
         }
