@@ -180,7 +180,7 @@ impl Workspace {
     /// Returns whether a filter selects only a package that needs no server or plugins.
     fn selects_only_unit_tests(&self, filter: &str) -> bool {
         let is_product =
-            |package: &Package| !["tests/", "xtask/"].iter().any(|top| package.directory.starts_with(top));
+            |package: &Package| !["benchmarks/", "tests/", "xtask/"].iter().any(|top| package.directory.starts_with(top));
         filter == REPOSITORY_TESTS
             || self.0.iter().any(|(name, found)| is_product(found) && filter == package(name))
     }

@@ -83,13 +83,14 @@ fn the_server_links_nothing_under_tests() {
     };
     assert!(!linked("host").is_empty(), "cargo tree shows no local paths: {tree}");
     assert_eq!(linked("tests"), BTreeSet::new());
+    assert_eq!(linked("benchmarks"), BTreeSet::new());
 }
 
 /// The guest SDK is exempt: its test harness is a released interface for plugin authors.
 #[test]
 fn product_crates_export_no_test_support() {
     for package in packages() {
-        if is_under("tests", &package) || package["name"] == "quorate-guest" {
+        if is_under("tests", &package) || is_under("benchmarks", &package) || package["name"] == "quorate-guest" {
             continue;
         }
         let manifest = Path::new(package["manifest_path"].as_str().expect("a package has a manifest"));
