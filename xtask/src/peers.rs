@@ -1,4 +1,4 @@
-//! `cargo xtask bench peers` and `cargo xtask profile`: builds and runs the harness in `tests/peers`.
+//! `cargo xtask bench peers` and `cargo xtask profile`: builds and runs the harness in `benchmarks/peers`.
 
 use crate::{
     cargo::{self, print_progress},

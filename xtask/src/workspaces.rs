@@ -21,7 +21,7 @@ pub(crate) const PLUGINS: [&str; 5] = [
 ];
 
 /// The manifest of the benchmark that compares Quorate with other systems.
-pub(crate) const PEERS: &str = "tests/peers/Cargo.toml";
+pub(crate) const PEERS: &str = "benchmarks/peers/Cargo.toml";
 
 /// Returns the manifests of all workspaces.
 pub(crate) fn all() -> impl Iterator<Item = &'static str> {

@@ -4,7 +4,7 @@ use super::{Workspace, download, npm, share_tools, workspace};
 use crate::{cargo, paths};
 use anyhow::Result;
 
-const SOURCE: &str = "tests/peers/restate";
+const SOURCE: &str = "benchmarks/peers/restate";
 
 pub(super) fn check(workspace: &Workspace) -> Result<()> {
     let (source, parent) = (paths::checkout().join(SOURCE), workspace.cache.join("restate"));

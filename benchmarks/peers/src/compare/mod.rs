@@ -49,7 +49,7 @@ pub(crate) struct Arguments {
     /// With --baseline, also measure the latency of throughput workloads, which adds 4 seconds per round
     #[arg(long, requires = "baselines")]
     latency: bool,
-    /// Run all scenarios and, if all succeed, replace tests/peers/results.json and regenerate the tables of docs/performance.md
+    /// Run all scenarios and, if all succeed, replace benchmarks/peers/results.json and regenerate the tables of docs/performance.md
     #[arg(long, conflicts_with_all = ["systems", "scenarios", "loads", "baselines", "settings"])]
     publish: bool,
     #[command(flatten)]
