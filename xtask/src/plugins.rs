@@ -15,13 +15,13 @@ const RUST_PLUGINS: [(&str, &str); 14] = [
     ("plugins/kv", "kv"),
     ("plugins/lock", "lock"),
     ("plugins/queue", "queue"),
-    ("tests/plugins/faulty", "faulty"),
-    ("tests/plugins/ledger-memory", "ledger-memory"),
-    ("tests/plugins/ledger-store", "ledger-store"),
-    ("tests/plugins/tally-memory", "tally-memory"),
-    ("tests/plugins/tally-store", "tally-store"),
-    ("tests/plugins/second-counter", "second-counter"),
-    ("tests/plugins/second-kv", "second-kv"),
+    ("tests/support/plugins/faulty", "faulty"),
+    ("tests/support/plugins/ledger-memory", "ledger-memory"),
+    ("tests/support/plugins/ledger-store", "ledger-store"),
+    ("tests/support/plugins/tally-memory", "tally-memory"),
+    ("tests/support/plugins/tally-store", "tally-store"),
+    ("tests/support/plugins/second-counter", "second-counter"),
+    ("tests/support/plugins/second-kv", "second-kv"),
     ("examples/plugins/greeter", "greeter"),
 ];
 
@@ -50,7 +50,7 @@ const TOOLCHAIN_INPUTS: [&str; 8] = [
 /// The workspaces and SDKs that plugins in Rust share.
 const RUST_INPUTS: [&str; 6] = [
     "plugins",
-    "tests/plugins",
+    "tests/support/plugins",
     "examples/plugins/rust",
     "guest-sdk/rust",
     "guest-sdk/rust-typed",

@@ -14,7 +14,7 @@ pub(crate) const MAIN: &str = "Cargo.toml";
 /// The manifests of the plugin workspaces, and of the typed Rust SDK with its probe.
 pub(crate) const PLUGINS: [&str; 5] = [
     "plugins/Cargo.toml",
-    "tests/plugins/Cargo.toml",
+    "tests/support/plugins/Cargo.toml",
     "guest-sdk/rust-typed/Cargo.toml",
     "examples/plugins/greeter/Cargo.toml",
     "examples/plugins/rust/Cargo.toml",

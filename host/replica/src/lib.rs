@@ -34,7 +34,7 @@ mod store_snapshot;
 mod tail;
 // A dev-dependency would link a second copy of this crate, whose types differ from those under test.
 #[cfg(test)]
-#[path = "../../../tests/replica-testing/src/lib.rs"]
+#[path = "../../../tests/support/replica-testing/src/lib.rs"]
 pub mod testing;
 #[cfg(test)]
 mod tests;

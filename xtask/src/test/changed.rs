@@ -235,7 +235,7 @@ mod tests {
                 &["=quorate-runtime)", "=quorate-simulation)"],
             ),
             ("host/consensus/src/tests/node.rs", &["=quorate-consensus)"], &["=quorate-node)", SERVER_TESTS]),
-            ("tests/replica-testing/src/lib.rs", &["=quorate-replica)"], &[]),
+            ("tests/support/replica-testing/src/lib.rs", &["=quorate-replica)"], &[]),
             ("tests/end-to-end/tests/suite/witnesses.rs", &["^witnesses::"], &[SERVER_TESTS]),
             ("tests/end-to-end/tests/suite/load.rs", &["=quorate-end-to-end)"], &["^load::"]),
             ("docs/reference/errors.md", &["=quorate-proto)", ALL_DATA_TESTS, REPOSITORY_TESTS], &[SERVER_TESTS]),

@@ -4,7 +4,7 @@ use crate::replica::{TestReplica, rejection, reply, trap};
 use quorate_replica::CheckpointResult;
 use quorate_replica::ports::{GroupLimits, LifecycleEvent, LogLevel, TrapKind};
 
-const FAULTY: &str = "tests/plugins/faulty";
+const FAULTY: &str = "tests/support/plugins/faulty";
 
 #[test]
 fn panic_message_is_logged() {

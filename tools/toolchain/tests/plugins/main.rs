@@ -68,7 +68,7 @@ fn plugin(directory: &str) -> TestPlugin {
 fn kind_and_interfaces_match_the_export_macro() {
     for (directory, kind, has_lifecycle, has_timers) in [
         ("plugins/counter", MachineKind::Memory, true, false),
-        ("tests/plugins/faulty", MachineKind::Memory, true, true),
+        ("tests/support/plugins/faulty", MachineKind::Memory, true, true),
         ("plugins/kv", MachineKind::Store, true, true),
         ("plugins/lock", MachineKind::Store, false, true),
         ("plugins/queue", MachineKind::Store, false, true),
@@ -89,7 +89,7 @@ fn plugins_are_small_and_contain_no_local_paths() {
     let repository = repository().canonicalize().unwrap();
     for (directory, bytes_max) in [
         ("plugins/counter", 100_000),
-        ("tests/plugins/faulty", 100_000),
+        ("tests/support/plugins/faulty", 100_000),
         ("examples/plugins/greeter", 100_000),
         // These plugins include the code for resharding.
         ("plugins/kv", 175_000),

@@ -87,7 +87,7 @@ fn largest_batch_of_lease_expiries_fits_default_limits() {
 
 #[test]
 fn memory_machine_timers_survive_checkpoint_and_restart() {
-    let mut faulty = TestReplica::start("tests/plugins/faulty");
+    let mut faulty = TestReplica::start("tests/support/plugins/faulty");
     faulty.apply_entry(["set-timer 1 100", "set-timer 2 200", "set-timer 3 300"]);
     assert_eq!(faulty.advance_time(100)[0].events[0].payload, "1");
     faulty.apply("set-and x trap");
@@ -108,7 +108,7 @@ fn faulty_timer_has_the_same_outcome_as_a_command() {
         ("allocate 2000000000", TrapKind::OutOfMemory),
         ("huge-rejection 5000000", TrapKind::LimitExceeded),
     ] {
-        let mut faulty = TestReplica::start_with("tests/plugins/faulty", limits.clone());
+        let mut faulty = TestReplica::start_with("tests/support/plugins/faulty", limits.clone());
         faulty.apply(format!("on-timer {fault}"));
         faulty.apply("set-timer 1 100");
         let calls = faulty.advance_time(100);
@@ -118,7 +118,7 @@ fn faulty_timer_has_the_same_outcome_as_a_command() {
         assert_eq!(reply(&faulty.apply("set after")), "ok", "{fault}");
         let _ = faulty.restart();
     }
-    let mut faulty = TestReplica::start("tests/plugins/faulty");
+    let mut faulty = TestReplica::start("tests/support/plugins/faulty");
     faulty.apply_entry(["on-timer reject no", "set-timer 1 100"]);
     assert_eq!(rejection(&faulty.advance_time(100)[0]), "no");
 }
@@ -126,7 +126,7 @@ fn faulty_timer_has_the_same_outcome_as_a_command() {
 #[test]
 fn command_exceeding_timer_limit_traps() {
     let limits = GroupLimits { timers_max: 1, ..GroupLimits::default() };
-    let mut faulty = TestReplica::start_with("tests/plugins/faulty", limits);
+    let mut faulty = TestReplica::start_with("tests/support/plugins/faulty", limits);
     let calls = faulty.apply_entry(["set-timer 1 100", "set-timer 2 100", "cancel-timer 1", "set-timer 2 100"]);
     assert_eq!(trap(&calls[1]).kind, TrapKind::LimitExceeded);
     assert_eq!(reply(&calls[3]), "ok");

@@ -1,9 +1,9 @@
 //! A second version of `counter`, for upgrade tests. It behaves like `counter`, but has a different snapshot
 //! format and migrates the old one.
 
-#[path = "../../../../plugins/counter/src/command.rs"]
+#[path = "../../../../../plugins/counter/src/command.rs"]
 mod command;
-#[path = "../../../../plugins/counter/src/state.rs"]
+#[path = "../../../../../plugins/counter/src/state.rs"]
 mod state;
 
 use command::{Command, Query};

@@ -1,23 +1,23 @@
 //! A second version of `kv`, for upgrade tests. It behaves like `kv`, and its migration adds the key
 //! `migrated-from`.
 
-#[path = "../../../../plugins/kv/src/apply.rs"]
+#[path = "../../../../../plugins/kv/src/apply.rs"]
 mod apply;
-#[path = "../../../../plugins/kv/src/command.rs"]
+#[path = "../../../../../plugins/kv/src/command.rs"]
 mod command;
-#[path = "../../../../plugins/kv/src/expiry.rs"]
+#[path = "../../../../../plugins/kv/src/expiry.rs"]
 mod expiry;
-#[path = "../../../../plugins/kv/src/keys.rs"]
+#[path = "../../../../../plugins/kv/src/keys.rs"]
 mod keys;
-#[path = "../../../../plugins/kv/src/layout.rs"]
+#[path = "../../../../../plugins/kv/src/layout.rs"]
 mod layout;
-#[path = "../../../../plugins/kv/src/leaders.rs"]
+#[path = "../../../../../plugins/kv/src/leaders.rs"]
 mod leaders;
-#[path = "../../../../plugins/kv/src/pages.rs"]
+#[path = "../../../../../plugins/kv/src/pages.rs"]
 mod pages;
-#[path = "../../../../plugins/kv/src/query.rs"]
+#[path = "../../../../../plugins/kv/src/query.rs"]
 mod query;
-#[path = "../../../../plugins/kv/src/resharding.rs"]
+#[path = "../../../../../plugins/kv/src/resharding.rs"]
 mod resharding;
 
 use command::Command;
