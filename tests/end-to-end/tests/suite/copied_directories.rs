@@ -1,6 +1,6 @@
 //! Tests of a second process that runs on a copy of a node's data directory.
 
-use crate::broken_states::ExpectedReport;
+use crate::monitoring::broken_states::ExpectedReport;
 use quorate_end_to_end::{Cluster, quorate, wait};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

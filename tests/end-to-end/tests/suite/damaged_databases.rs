@@ -1,7 +1,7 @@
 //! Tests that corrupt or missing database files are detected and reported, and that their data is never
 //! served.
 
-use crate::broken_states::ExpectedReport;
+use crate::monitoring::broken_states::ExpectedReport;
 use quorate_end_to_end::{Cluster, Settings, damage, wait};
 use quorate_proto::v1::{Consistency, ReplicaState};
 use std::{

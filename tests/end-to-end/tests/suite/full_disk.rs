@@ -1,6 +1,6 @@
 //! Tests of a node whose disk is full.
 
-use crate::broken_states::ExpectedReport;
+use crate::monitoring::broken_states::ExpectedReport;
 use quorate_end_to_end::{Cluster, Settings, requests, binary, plain_http, report_skipped, wait};
 use quorate_proto::{reason, v1::Consistency};
 use std::{

@@ -1,6 +1,6 @@
 //! Tests of a disk that hangs without returning errors, and of a failed sync.
 
-use crate::broken_states::ExpectedReport;
+use crate::monitoring::broken_states::ExpectedReport;
 use quorate_end_to_end::{Cluster, Settings, plain_http, report_skipped, wait};
 use quorate_proto::reason;
 use quorate_volatile_disk::{SyncFault, VolatileDisk};

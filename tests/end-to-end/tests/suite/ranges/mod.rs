@@ -10,7 +10,7 @@ mod operations;
 mod routing;
 mod settings;
 
-use crate::retained_events::{assert_fails, handle, json, run};
+use crate::api::retained_events::{assert_fails, handle, json, run};
 use futures::{FutureExt, future::LocalBoxFuture};
 use quorate_end_to_end::{
     Cluster, Settings, Walkthrough, component,

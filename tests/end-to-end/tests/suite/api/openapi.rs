@@ -65,7 +65,7 @@ async fn check_operations(search: &[&str]) {
     cluster.create_on("lost", "counter", &[1, DEAD_NODE]).await;
     cluster.upload("kv").await;
     let create = format!("group create test/lost-range --plugin test/kv@1 --ordered --nodes {DEAD_NODE}");
-    crate::retained_events::json(&cluster, &create);
+    crate::api::retained_events::json(&cluster, &create);
     cluster.node_mut(DEAD_NODE).kill();
     let address = format!("http://{}", cluster.node(1).address());
 

@@ -18,7 +18,7 @@ use std::{
 };
 use tokio::{net::TcpStream, task::block_in_place};
 
-const PAGE: &str = include_str!("../../../../docs/operate/load-balancer.md");
+const PAGE: &str = include_str!("../../../../../docs/operate/load-balancer.md");
 /// The clients' address, which differs from the proxy's.
 const CLIENT_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
 const SESSIONS: usize = 4;

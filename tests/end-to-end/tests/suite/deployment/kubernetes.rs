@@ -17,7 +17,7 @@ use tempfile::TempDir;
 use tokio::net::TcpStream;
 use yaml_rust2::{Yaml, YamlLoader};
 
-const MANIFEST: &str = include_str!("../../../../packaging/kubernetes/quorate.yaml");
+const MANIFEST: &str = include_str!("../../../../../packaging/kubernetes/quorate.yaml");
 const NAMESPACE: &str = "prod";
 /// The zone label of the first pod. The other pods have none.
 const ZONE: &str = "europe-west1-b";

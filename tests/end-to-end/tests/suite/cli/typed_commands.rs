@@ -41,7 +41,7 @@ async fn start() -> Cluster {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn methods_are_called_by_name() {
     let cluster = start().await;
-    let vectors: Value = serde_json::from_str(include_str!("../../../typed/vectors.json")).expect("JSON");
+    let vectors: Value = serde_json::from_str(include_str!("../../../../typed/vectors.json")).expect("JSON");
     for vector in vectors["valid"].as_array().expect("a list") {
         let text = vector["json"].as_str().map_or_else(|| vector["json"].to_string(), str::to_owned);
         // A command line cannot contain NUL.

@@ -1,6 +1,6 @@
 //! Tests of idempotency keys through the command line, HTTP and the Rust client.
 
-use crate::retained_events::{assert_fails, cluster, crash, handle, json, run};
+use crate::api::retained_events::{assert_fails, cluster, crash, handle, json, run};
 use futures::future::try_join_all;
 use quorate_end_to_end::{Cluster, Output, plain_http, wait};
 use quorate_proto::reason;

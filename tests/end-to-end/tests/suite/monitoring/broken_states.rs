@@ -1,7 +1,7 @@
 //! Tests that each broken state appears as a problem and as an alert, and that the printed remedy resolves
 //! it.
 
-use crate::retained_events::{handle, json, run};
+use crate::api::retained_events::{handle, json, run};
 use quorate_end_to_end::{
     BackgroundProcess, Cluster, Node, Settings, binary, component, plain_http, prometheus, wait,
 };

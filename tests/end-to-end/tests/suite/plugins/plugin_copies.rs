@@ -1,6 +1,6 @@
 //! Tests that published plugins outlive the nodes that received their upload.
 
-use crate::retained_events::json;
+use crate::api::retained_events::json;
 use quorate_end_to_end::{Cluster, Settings};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

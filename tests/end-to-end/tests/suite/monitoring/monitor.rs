@@ -1,7 +1,7 @@
 //! Tests of the cluster-wide views and the server-side fork, through one node of a cluster that requires
 //! tokens.
 
-use crate::retained_events::{json, run};
+use crate::api::retained_events::{json, run};
 use quorate_end_to_end::{Cluster, component, plain_http::send_request, wait};
 use serde_json::{Value, json};
 

@@ -1,0 +1,6 @@
+//! The command line and the demo.
+
+mod basic_workflow;
+mod command_line;
+mod demo;
+mod typed_commands;

@@ -1,0 +1,9 @@
+//! Plugins on a cluster: publishing, callbacks, timers, logs and upgrades.
+
+mod lifecycle;
+mod plugin_copies;
+mod plugin_logs;
+mod refused_plugins;
+mod shadow_runs;
+mod timers;
+mod upgrades;
