@@ -236,7 +236,7 @@ mod tests {
             ),
             ("host/consensus/src/tests/node.rs", &["=quorate-consensus)"], &["=quorate-node)", SERVER_TESTS]),
             ("tests/support/replica-testing/src/lib.rs", &["=quorate-replica)"], &[]),
-            ("tests/end-to-end/tests/suite/witnesses.rs", &["^witnesses::"], &[SERVER_TESTS]),
+            ("tests/end-to-end/tests/suite/faults/kills.rs", &["^faults::"], &[SERVER_TESTS]),
             ("tests/end-to-end/tests/suite/load.rs", &["=quorate-end-to-end)"], &["^load::"]),
             ("docs/reference/errors.md", &["=quorate-proto)", ALL_DATA_TESTS, REPOSITORY_TESTS], &[SERVER_TESTS]),
             ("docs/tutorial.md", &["typescript_client"], &["go_client"]),

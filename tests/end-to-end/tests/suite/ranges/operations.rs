@@ -1,7 +1,7 @@
 //! Tests of splits and merges combined with upgrades, quotas, the placement driver, crashes and recoveries.
 
 use super::*;
-use crate::{recovery::recover, api::retained_events::crash};
+use crate::{groups::recovery::recover, api::retained_events::crash};
 use quorate_client::{Consistency, Outcome};
 
 const KEYS: [&str; 8] = ["b", "e", "h", "k", "n", "q", "t", "w"];
