@@ -77,7 +77,8 @@ impl BackupError {
 
     /// Attributes the error to a base, if it concerns a corrupt or missing object.
     pub(crate) fn in_base(self, history: &HistoryId, base: BaseName) -> Self {
-        let recovery_hint = self.is_lost_object().then(|| RecoveryHint::AvoidBase(history.clone(), base).into());
+        let recovery_hint =
+            self.is_lost_object().then(|| RecoveryHint::AvoidBase(history.clone(), base).into());
         Self { recovery_hint, ..self }
     }
 

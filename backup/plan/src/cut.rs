@@ -169,7 +169,8 @@ fn ranges(timelines: &BTreeMap<GroupId, Timeline>) -> Vec<CutRange> {
         let ownership = timeline.current();
         let returns_outgoing =
             ownership.outgoing.as_ref().is_some_and(|outgoing| !is_adopted(outgoing, ownership.slice));
-        let bounds = if returns_outgoing { ownership.bounds_with_outgoing() } else { ownership.bounds.clone() };
+        let bounds =
+            if returns_outgoing { ownership.bounds_with_outgoing() } else { ownership.bounds.clone() };
         CutRange { group, index: timeline.last, bounds, returns_outgoing }
     });
     let mut ranges: Vec<_> = ranges.collect();

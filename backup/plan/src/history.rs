@@ -1,6 +1,6 @@
 //! Computes the restorable ranges of one history (one group's log in one epoch) from its archived objects.
 
-use crate::{BaseName, HistoryId, LogName, Mark, HistoryPart, Target};
+use crate::{BaseName, HistoryId, HistoryPart, LogName, Mark, Target};
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
 /// The archived objects of one history.
@@ -108,8 +108,12 @@ impl History {
             if ranges.last().is_some_and(|range| base.index <= range.last) {
                 continue;
             }
-            let mut range =
-                RestorableRange { first: base.index, last: base.index, from_ms: base.time_ms, until_ms: base.time_ms };
+            let mut range = RestorableRange {
+                first: base.index,
+                last: base.index,
+                from_ms: base.time_ms,
+                until_ms: base.time_ms,
+            };
             while let Some(log) = logs.next_if(|log| log.first <= range.last + 1) {
                 range.last = range.last.max(log.last);
                 range.until_ms = range.until_ms.max(log.time_ms);

@@ -43,7 +43,9 @@ impl Inventory {
             ObjectName::Catalog(cluster, scope, time) => {
                 _ = self.catalogs.entry((cluster, scope)).or_default().insert(time);
             }
-            ObjectName::Run(cluster, scope, retention_ms) => _ = self.runs.insert((cluster, scope, retention_ms)),
+            ObjectName::Run(cluster, scope, retention_ms) => {
+                _ = self.runs.insert((cluster, scope, retention_ms))
+            }
             ObjectName::Plugin(cluster, tenant, digest) => _ = self.plugins.insert((cluster, tenant, digest)),
             ObjectName::Part(id, part) => {
                 self.histories.entry(id).or_insert_with_key(|id| History::new(id.clone())).add(part, bytes);

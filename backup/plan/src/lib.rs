@@ -6,8 +6,8 @@
 pub mod cut;
 pub mod follow;
 mod history;
-mod name_owners;
 mod inventory;
+mod name_owners;
 mod names;
 mod resolve;
 pub mod restore;
@@ -20,7 +20,7 @@ mod tests;
 
 pub use history::{History, RestorableRange};
 pub use inventory::{Inventory, UnarchivedRange};
-pub use names::{BaseName, ChunkName, HistoryId, LogName, Mark, ObjectName, HistoryPart};
+pub use names::{BaseName, ChunkName, HistoryId, HistoryPart, LogName, Mark, ObjectName};
 pub use resolve::{ResolveError, Selector, Target, format_time};
 pub use retention::{BACKUP_DURATION_MS_MAX, GRACE_MS, is_past_grace};
 pub use scope::Scope;

@@ -30,12 +30,7 @@ impl Inventory {
 
     /// Returns the last group with this name that has a base from `time_ms` or earlier.
     #[must_use]
-    pub fn last_archived_owner(
-        &self,
-        cluster: ClusterId,
-        name: &GroupName,
-        time_ms: u64,
-    ) -> Option<GroupId> {
+    pub fn last_archived_owner(&self, cluster: ClusterId, name: &GroupName, time_ms: u64) -> Option<GroupId> {
         self.histories_in(&Scope::Group(name.clone()))
             .filter(|history| history.id.cluster == cluster)
             .filter(|history| history.bases.iter().any(|base| base.time_ms <= time_ms))

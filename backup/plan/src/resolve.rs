@@ -117,7 +117,8 @@ impl Inventory {
         let chosen = match target {
             // A recovered group's first state dates from before the recovery, when the earlier epoch was still serving.
             Target::Time(time) | Target::Before(time) => matches.into_iter().max_by_key(|(history, _)| {
-                let point = if target == Target::Before(time) { history.archived_time_before(time) } else { None };
+                let point =
+                    if target == Target::Before(time) { history.archived_time_before(time) } else { None };
                 (point, history.id.group, Reverse(history.id.epoch))
             }),
             _ => matches.into_iter().next_back(),
@@ -155,10 +156,11 @@ impl Inventory {
         target: Target,
     ) -> Result<ClusterId, ResolveError> {
         let (mut matches, mut error) = (Vec::new(), ResolveError::NotFound(scope.clone(), None));
-        for (id, _) in
-            self.catalogs.keys().filter(|(id, catalog_scope)| catalog_scope == scope && cluster.is_none_or(|selected| selected == *id))
-        {
-            match nearest_range(self.histories_in(scope).filter(|history| history.id.cluster == *id), target) {
+        for (id, _) in self.catalogs.keys().filter(|(id, catalog_scope)| {
+            catalog_scope == scope && cluster.is_none_or(|selected| selected == *id)
+        }) {
+            match nearest_range(self.histories_in(scope).filter(|history| history.id.cluster == *id), target)
+            {
                 Some(range) if range.distance(target) > 0 => {
                     error = ResolveError::NotCovered(scope.clone(), target, range);
                 }
@@ -173,7 +175,10 @@ impl Inventory {
     }
 }
 
-fn nearest_range<'a>(histories: impl Iterator<Item = &'a History>, target: Target) -> Option<RestorableRange> {
+fn nearest_range<'a>(
+    histories: impl Iterator<Item = &'a History>,
+    target: Target,
+) -> Option<RestorableRange> {
     histories.flat_map(History::ranges).min_by_key(|range| range.distance(target))
 }
 

@@ -175,7 +175,8 @@ mod tests {
             ((1, 0), Some(3), None, 1, (3, 0)),
             ((0, 0), None, None, 0, (1, 0)),
         ] {
-            let voters = VoterCounts { replicas: source.0, witnesses: source.1 }.fit(replicas, witnesses, nodes);
+            let voters =
+                VoterCounts { replicas: source.0, witnesses: source.1 }.fit(replicas, witnesses, nodes);
             assert_eq!((voters.replicas, voters.witnesses), expected, "{source:?} on {nodes} nodes");
         }
     }

@@ -3,7 +3,7 @@
 //! A plan is a sequence of steps. The objects of one step may be deleted in any order, but only after all earlier steps.
 //! Wherever the deletion stops, every listed range can be restored, and nothing appears to be lost.
 
-use crate::{BaseName, History, HistoryId, Inventory, LogName, HistoryPart, Scope};
+use crate::{BaseName, History, HistoryId, HistoryPart, Inventory, LogName, Scope};
 use quorate_types::ClusterId;
 
 /// The maximum duration of a backup. A backup that takes longer is abandoned, because pruning does not
@@ -24,7 +24,9 @@ impl Inventory {
     #[must_use]
     pub fn cutoff_ms(&self, cluster: ClusterId, scope: &Scope, retention_ms: u64, now_ms: u64) -> u64 {
         let runs = self.runs.iter().filter(|(id, run_scope, _)| *id == cluster && run_scope.includes(scope));
-        now_ms.saturating_sub(runs.map(|(.., period_ms)| period_ms.unwrap_or(u64::MAX)).fold(retention_ms, u64::max))
+        now_ms.saturating_sub(
+            runs.map(|(.., period_ms)| period_ms.unwrap_or(u64::MAX)).fold(retention_ms, u64::max),
+        )
     }
 
     /// The time of the catalog snapshot that was current at `time_ms`.
@@ -98,7 +100,9 @@ impl History {
         let logs = self.logs.iter().filter(|log| match log.export_ms {
             None => log.last <= oldest_base.index,
             // The oldest required base has its own copy of the entries up to its `end`.
-            Some(taken_ms) => log.last <= oldest_base.end && !is_kept(taken_ms) && !self.is_in_flight(log, now_ms),
+            Some(taken_ms) => {
+                log.last <= oldest_base.end && !is_kept(taken_ms) && !self.is_in_flight(log, now_ms)
+            }
         });
         let marks = self.marks.iter().filter(|mark| {
             mark.index < oldest_base.index

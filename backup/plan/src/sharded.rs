@@ -1,6 +1,6 @@
 //! Finds the times at which a sharded group may be restorable, and the ranges that it had at those times.
 
-use crate::{BaseName, History, Inventory, HistoryPart, RestorableRange, ResolveError, Selector, Target};
+use crate::{BaseName, History, HistoryPart, Inventory, ResolveError, RestorableRange, Selector, Target};
 use quorate_types::{ClusterId, GroupId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -113,7 +113,8 @@ impl<'a> RangeHistories<'a> {
                 .map(|mark| mark.time_ms)
                 .filter(|_| !self.has_exact_time());
             let times = marks.filter(|time| limit.is_none_or(|limit| *time <= limit)).chain(limit);
-            instants.extend(times.map(|time_ms| ShardedInstant { time_ms, sharded: history.id.logical_group() }));
+            instants
+                .extend(times.map(|time_ms| ShardedInstant { time_ms, sharded: history.id.logical_group() }));
         }
         instants.into_iter().rev().filter(|instant| Some(*instant) >= self.unsharded).collect()
     }
@@ -122,7 +123,8 @@ impl<'a> RangeHistories<'a> {
     #[must_use]
     pub fn is_local(&self, ShardedInstant { time_ms, sharded }: ShardedInstant) -> bool {
         self.histories.iter().any(|history| {
-            history.id.logical_group() == sharded && history.local_marks.iter().any(|mark| mark.time_ms == time_ms)
+            history.id.logical_group() == sharded
+                && history.local_marks.iter().any(|mark| mark.time_ms == time_ms)
         })
     }
 
@@ -131,13 +133,21 @@ impl<'a> RangeHistories<'a> {
     ///
     /// # Errors
     /// Fails if an object that covers the instant is lost.
-    pub fn ranges_at(&self, ShardedInstant { time_ms, sharded }: ShardedInstant) -> Result<Vec<ArchivedRange<'a>>, ResolveError> {
+    pub fn ranges_at(
+        &self,
+        ShardedInstant { time_ms, sharded }: ShardedInstant,
+    ) -> Result<Vec<ArchivedRange<'a>>, ResolveError> {
         let mut archived = BTreeMap::new();
-        for history in self.histories.iter().copied().filter(|history| history.id.logical_group() == sharded) {
+        for history in self.histories.iter().copied().filter(|history| history.id.logical_group() == sharded)
+        {
             match self.span_at(history, time_ms)? {
                 // If two epochs cover the time, the earlier one was still serving, as for unsharded groups.
                 Some(span) => _ = archived.entry(history.id.group).or_insert((history, span)),
-                None if history.lag_intervals.iter().any(|&(own_ms, newest_ms)| own_ms < time_ms && time_ms <= newest_ms) => {
+                None if history
+                    .lag_intervals
+                    .iter()
+                    .any(|&(own_ms, newest_ms)| own_ms < time_ms && time_ms <= newest_ms) =>
+                {
                     return Ok(Vec::new());
                 }
                 None => {}
@@ -184,7 +194,8 @@ mod tests {
         let cluster = "1".repeat(32).parse().unwrap();
         let history = HistoryId { cluster, name, group, epoch: 0, sharded: is_range.then_some(GroupId(1)) };
         let base = BaseName { index: time_ms, time_ms, end: time_ms, taken_ms: time_ms, state_bytes: 0 };
-        for part in [HistoryPart::Base(base), HistoryPart::Mark(Mark { index: time_ms, time_ms: marked_ms })] {
+        for part in [HistoryPart::Base(base), HistoryPart::Mark(Mark { index: time_ms, time_ms: marked_ms })]
+        {
             inventory.add(ObjectName::parse(&history.object(part).to_string()).unwrap(), 0);
         }
         history
@@ -193,8 +204,9 @@ mod tests {
     fn instants(inventory: &Inventory, target: Target) -> Vec<(u64, Vec<u64>)> {
         let ranges =
             inventory.range_histories(None, &Selector::new("a/kv".parse().unwrap(), target)).unwrap();
-        let ids =
-            |instant| ranges.ranges_at(instant).unwrap().iter().map(|range| range.history.id.group.0).collect();
+        let ids = |instant| {
+            ranges.ranges_at(instant).unwrap().iter().map(|range| range.history.id.group.0).collect()
+        };
         ranges.candidate_instants().into_iter().map(|instant| (instant.time_ms, ids(instant))).collect()
     }
 
@@ -249,7 +261,8 @@ mod tests {
         let cluster = back_up(&mut inventory, 1, true, 10, 50).cluster;
         let (sharded, group) = (GroupId(1), GroupId(2));
         inventory.unarchived.push((cluster, crate::UnarchivedRange { sharded, group, created_ms: 20 }, 50));
-        let absent = |time_ms| inventory.unarchived_range(cluster, ShardedInstant { time_ms, sharded }, &[sharded]);
+        let absent =
+            |time_ms| inventory.unarchived_range(cluster, ShardedInstant { time_ms, sharded }, &[sharded]);
         assert_eq!([19, 20, 50, 51].map(absent), [None, Some(group), Some(group), None]);
     }
 

@@ -4,7 +4,7 @@
 //! therefore has the same restorable ranges as the full history, but cannot be used to read or delete the
 //! log.
 
-use crate::{History, Inventory, LogName, ObjectName, HistoryPart};
+use crate::{History, HistoryPart, Inventory, LogName, ObjectName};
 
 impl Inventory {
     /// Like [`add`](Self::add), but merges the names of consecutive log objects, which may arrive in any order.

@@ -64,7 +64,10 @@ fn sample() -> Vec<HistoryPart> {
 #[test]
 fn names_round_trip_and_foreign_files_are_ignored() {
     let id = id(1, 7, 2);
-    let parts = [HistoryPart::Chunk(ChunkName { taken_ms: 1, id: u64::MAX }), HistoryPart::Retired { time_ms: 1, id: 2 }];
+    let parts = [
+        HistoryPart::Chunk(ChunkName { taken_ms: 1, id: u64::MAX }),
+        HistoryPart::Retired { time_ms: 1, id: 2 },
+    ];
     let others = [
         ObjectName::Format(id.cluster, Scope::Cluster),
         ObjectName::Catalog(id.cluster, Scope::Tenant(id.tenant()), 5),
@@ -131,7 +134,10 @@ fn targets_resolve_across_groups_epochs_and_clusters() {
     assert_eq!(orders(Target::Time(80)), Ok(id(1, 1, 0)));
     assert_eq!(orders(Target::Time(91)), Ok(id(1, 1, 1)));
     assert!(matches!(orders(Target::Index(8)), Err(ResolveError::Ambiguous(_))));
-    assert!(matches!(orders(Target::Time(121)), Err(ResolveError::NotCovered(_, _, RestorableRange { last: 12, .. }))));
+    assert!(matches!(
+        orders(Target::Time(121)),
+        Err(ResolveError::NotCovered(_, _, RestorableRange { last: 12, .. }))
+    ));
     assert_eq!(resolve(&inventory, "acme/orders~1", Target::Latest), Ok(id(1, 1, 1)));
     assert!(matches!(resolve(&inventory, "acme/other", Target::Latest), Err(ResolveError::NotFound(..))));
 
@@ -195,7 +201,8 @@ fn the_longest_overlapping_retention_applies() {
 
 #[test]
 fn stale_base_does_not_make_pruned_entries_appear_lost() {
-    let stale = HistoryPart::Base(BaseName { index: 37, time_ms: 370, end: 37, taken_ms: 500, state_bytes: 1 });
+    let stale =
+        HistoryPart::Base(BaseName { index: 37, time_ms: 370, end: 37, taken_ms: 500, state_bytes: 1 });
     assert_eq!(history(&[stale, base(42, 42), log(42, 43)]).missing_spans(), []);
     assert_eq!(history(&[base(37, 37), base(42, 42), log(42, 43)]).missing_spans(), [38..=41]);
 }

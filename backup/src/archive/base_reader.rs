@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     Result,
-    plan::{BaseName, History, HistoryId, Inventory, ObjectName, HistoryPart},
+    plan::{BaseName, History, HistoryId, HistoryPart, Inventory, ObjectName},
 };
 use bytes::Bytes;
 use quorate_proto::v1::{ExportDescription, LogPosition};

@@ -223,7 +223,8 @@ fn with_new_groups(mut catalog: Catalog, mut later: Catalog) -> Catalog {
     });
     let successors: BTreeMap<_, _> = later.groups.iter().filter_map(logical_identity).collect();
     catalog.groups.retain(|group| {
-        logical_identity(group).is_none_or(|(name, id)| successors.get(name).is_none_or(|successor| *successor == id))
+        logical_identity(group)
+            .is_none_or(|(name, id)| successors.get(name).is_none_or(|successor| *successor == id))
     });
     catalog.paused_groups.extend(later.paused_groups.iter().filter(|id| !known.contains(id)));
     catalog.groups.extend(later.groups);

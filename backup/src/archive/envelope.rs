@@ -115,8 +115,8 @@ fn associated_data(header: &[u8], name: &ObjectName) -> Vec<u8> {
 /// Derives an object's cipher. The random salt gives each object its own key, so the nonce can be constant
 /// and the number of objects is unlimited.
 fn cipher(key: &Key, header: &[u8]) -> (LessSafeKey, Nonce) {
-    let key =
-        UnboundKey::new(&AES_256_GCM, &key.derive(b"object:", &header[SALT_RANGE])).expect("the key has 256 bits");
+    let key = UnboundKey::new(&AES_256_GCM, &key.derive(b"object:", &header[SALT_RANGE]))
+        .expect("the key has 256 bits");
     (LessSafeKey::new(key), Nonce::assume_unique_for_key([0; 12]))
 }
 

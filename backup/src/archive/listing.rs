@@ -6,7 +6,10 @@ use super::{
 };
 use crate::{
     BackupError, Result,
-    plan::{BaseName, History, HistoryId, Inventory, ObjectName, HistoryPart, RestorableRange, Scope, Selector, Target},
+    plan::{
+        BaseName, History, HistoryId, HistoryPart, Inventory, ObjectName, RestorableRange, Scope, Selector,
+        Target,
+    },
 };
 use quorate_proto::{entry::EntryBody, errors};
 use quorate_types::{ClusterId, GroupId};
@@ -56,8 +59,10 @@ impl Archive {
         add_marks(&mut inventory);
         // A listing is not atomic: it can show a new object and miss the one that was written just before.
         for _ in 0..RELISTINGS_MAX {
-            let suspects: Vec<_> =
-                inventory.histories.extract_if(.., |_, history| !history.missing_spans().is_empty()).collect();
+            let suspects: Vec<_> = inventory
+                .histories
+                .extract_if(.., |_, history| !history.missing_spans().is_empty())
+                .collect();
             for (id, _) in suspects {
                 self.list(id.prefix(), |name, size| inventory.add(name, size)).await?;
             }
@@ -82,7 +87,9 @@ impl Archive {
                 Err(error) if is_damage(&error) => continue,
                 base => base?.description.group.unwrap_or_default(),
             };
-            times.extend((group.created_ms > 0).then_some(((id.cluster, id.logical_group()), group.created_ms)));
+            times.extend(
+                (group.created_ms > 0).then_some(((id.cluster, id.logical_group()), group.created_ms)),
+            );
         }
         Ok(times)
     }
@@ -128,7 +135,12 @@ impl Archive {
         self.cluster
     }
 
-    pub(crate) async fn index_at(&self, history: &History, range: RestorableRange, time_ms: u64) -> Result<u64> {
+    pub(crate) async fn index_at(
+        &self,
+        history: &History,
+        range: RestorableRange,
+        time_ms: u64,
+    ) -> Result<u64> {
         if time_ms >= range.until_ms {
             return Ok(range.last);
         }
@@ -185,7 +197,9 @@ impl Archive {
         inventory: &mut Inventory,
     ) -> Result<()> {
         let mut prefixes = vec![scope.prefix(cluster)];
-        for enclosing in iter::successors(scope.parent(), Scope::parent).filter(|enclosing| limit.includes(enclosing)) {
+        for enclosing in
+            iter::successors(scope.parent(), Scope::parent).filter(|enclosing| limit.includes(enclosing))
+        {
             prefixes.push(format!("{}/runs", enclosing.prefix(cluster)));
             if enclosing != Scope::Cluster {
                 prefixes.push(format!("{}/catalog", enclosing.prefix(cluster)));

@@ -189,7 +189,9 @@ impl Bucket {
         let reloaded = Self { file, ..self.clone() };
         // A half-written file that lacks its endpoint must not send the backup to another store.
         if reloaded.builder()?.destination() != self.builder()?.destination() {
-            return Err(bad_credentials_file("it now names another endpoint, region or account, which needs a restart"));
+            return Err(bad_credentials_file(
+                "it now names another endpoint, region or account, which needs a restart",
+            ));
         }
         Ok(Some(reloaded))
     }

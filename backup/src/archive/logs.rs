@@ -3,7 +3,7 @@
 use super::{Archive, envelope::corrupt, objects::is_damage, wire};
 use crate::{
     BackupError, Result,
-    plan::{History, HistoryId, LogName, Mark, HistoryPart, ResolveError},
+    plan::{History, HistoryId, HistoryPart, LogName, Mark, ResolveError},
 };
 use bytes::{Bytes, BytesMut};
 use quorate_proto::{
@@ -64,7 +64,8 @@ impl Archive {
         let times = entries.entries.iter().filter_map(|entry| EntryBody::peek_time_ms(&entry.data));
         let (last, time_ms) =
             (previous.index + entries.entries.len() as u64, times.fold(previous.time_ms, u64::max));
-        let name = history.object(HistoryPart::Log(LogName { first: entries.first, last, time_ms, export_ms }));
+        let name =
+            history.object(HistoryPart::Log(LogName { first: entries.first, last, time_ms, export_ms }));
         let bytes =
             self.put_message(&name, &wire::Log { entries: Some(entries), digest: digest.clone() }).await?;
         Ok((LogPosition { epoch: history.epoch, index: last, term, time_ms, digest }, bytes))

@@ -35,7 +35,7 @@ mod wire {
 
 pub use base_reader::{Base, StateReader};
 pub use base_writer::{BaseSummary, BaseWriter, history_of};
-pub(crate) use catalogs::{without_volatile_fields, logical_identity};
+pub(crate) use catalogs::{logical_identity, without_volatile_fields};
 pub use key::Key;
 pub use listing::RestorePoint;
 pub use location::Credentials;
@@ -104,7 +104,8 @@ impl Archive {
 
     fn new(store: Store, key: Option<Key>) -> Self {
         let buffers = Arc::new(Semaphore::new(chunker::BUFFERS_IN_FLIGHT_MAX));
-        let shared = SharedState { store, key, buffers, prepared: Mutex::default(), catalogs: Mutex::default() };
+        let shared =
+            SharedState { store, key, buffers, prepared: Mutex::default(), catalogs: Mutex::default() };
         Self { shared: Arc::new(shared), cluster: None }
     }
 

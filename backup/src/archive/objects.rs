@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     BackupError, RecoveryHint, Result,
-    plan::{ObjectName, HistoryPart, Scope},
+    plan::{HistoryPart, ObjectName, Scope},
 };
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, stream};
@@ -186,8 +186,10 @@ pub(super) fn check_level(subject: impl Display, level: u32) -> Result<()> {
     if Level(level) <= Level::SUPPORTED_MAX {
         return Ok(());
     }
-    let message =
-        format!("{subject} has format level {level}, but this release reads up to level {}", Level::SUPPORTED_MAX);
+    let message = format!(
+        "{subject} has format level {level}, but this release reads up to level {}",
+        Level::SUPPORTED_MAX
+    );
     Err(BackupError::new(errors::ARCHIVE_FORMAT_UNSUPPORTED, message))
 }
 

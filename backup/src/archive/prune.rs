@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     Result,
-    plan::{History, HistoryId, Inventory, ObjectName, HistoryPart, Scope, is_past_grace},
+    plan::{History, HistoryId, HistoryPart, Inventory, ObjectName, Scope, is_past_grace},
 };
 use quorate_proto::v1::ExportCatalogResponse;
 use std::collections::BTreeSet;
@@ -61,7 +61,10 @@ impl Archive {
         self.list_scope(cluster, scope, &Scope::Cluster, &mut inventory).await?;
         inventory.runs.retain(|(_, other_scope, _)| !retention.overrides_service || other_scope != scope);
         let retention_ms = retention.retention_ms;
-        let longer = inventory.runs.iter().filter(|(.., period_ms)| period_ms.is_none_or(|period_ms| period_ms > retention_ms));
+        let longer = inventory
+            .runs
+            .iter()
+            .filter(|(.., period_ms)| period_ms.is_none_or(|period_ms| period_ms > retention_ms));
         let mut warnings: Vec<_> = longer
             .map(|(_, other_scope, period_ms)| {
                 let record = ObjectName::Run(cluster, other_scope.clone(), *period_ms);
@@ -75,10 +78,11 @@ impl Archive {
         let mut objects = 0;
         // The listing for `tenant/name~ID` includes all groups with that name, so filter by ID.
         let selected_group = if let Scope::Group(name) = scope { name.detached_id() } else { None };
-        for (id, history) in
-            inventory.histories.iter().filter(|(id, _)| selected_group.is_none_or(|selected_group| id.logical_group() == selected_group))
-        {
-            let cutoff_ms = inventory.cutoff_ms(cluster, &Scope::Group(id.name.clone()), retention_ms, now_ms);
+        for (id, history) in inventory.histories.iter().filter(|(id, _)| {
+            selected_group.is_none_or(|selected_group| id.logical_group() == selected_group)
+        }) {
+            let cutoff_ms =
+                inventory.cutoff_ms(cluster, &Scope::Group(id.name.clone()), retention_ms, now_ms);
             let pruned = async {
                 let exists = is_partial
                     || existing.contains(&id.group.0)
@@ -93,14 +97,20 @@ impl Archive {
             }
         }
         let mut expired = Vec::new();
-        for ((_, other_scope), times) in
-            inventory.catalogs.iter().filter(|((_, other_scope), _)| selected_group.is_none() && scope.includes(other_scope))
+        for ((_, other_scope), times) in inventory
+            .catalogs
+            .iter()
+            .filter(|((_, other_scope), _)| selected_group.is_none() && scope.includes(other_scope))
         {
             let cutoff_ms = inventory.cutoff_ms(cluster, other_scope, retention_ms, now_ms);
             // A group's last snapshot is of no use once its backups have expired.
-            let is_orphan = matches!(other_scope, Scope::Group(_)) && inventory.histories_in(other_scope).next().is_none();
-            let current =
-                if is_orphan { Some(cutoff_ms) } else { inventory.catalog_at(cluster, other_scope, cutoff_ms) };
+            let is_orphan = matches!(other_scope, Scope::Group(_))
+                && inventory.histories_in(other_scope).next().is_none();
+            let current = if is_orphan {
+                Some(cutoff_ms)
+            } else {
+                inventory.catalog_at(cluster, other_scope, cutoff_ms)
+            };
             expired.extend(
                 times
                     .range(..current.unwrap_or(0))
@@ -156,7 +166,8 @@ impl Archive {
             // chunks.
             Err(error) if error.is_lost_object() => Ok(()),
             manifest => {
-                let retired = HistoryPart::Retired { time_ms: now_ms, id: u64::from_le_bytes(random_bytes()?) };
+                let retired =
+                    HistoryPart::Retired { time_ms: now_ms, id: u64::from_le_bytes(random_bytes()?) };
                 self.put(&history.object(retired), manifest?.into()).await.map(drop)
             }
         }
@@ -164,7 +175,9 @@ impl Archive {
 
     async fn collect_garbage(&self, history: &HistoryId, now_ms: u64) -> Result<u64> {
         let mut garbage = self.list_parts(history, "chunks").await?;
-        garbage.retain(|part, _| matches!(part, HistoryPart::Chunk(chunk) if is_past_grace(chunk.taken_ms, now_ms)));
+        garbage.retain(
+            |part, _| matches!(part, HistoryPart::Chunk(chunk) if is_past_grace(chunk.taken_ms, now_ms)),
+        );
         // Listing in this order ensures that a manifest that another process is retiring is seen at least
         // once.
         for directory in ["base", "retired"] {
@@ -173,7 +186,8 @@ impl Archive {
                     garbage.insert(part, size);
                     continue;
                 }
-                let manifest = none_if_missing(self.get_message::<wire::Manifest>(&history.object(part)).await)?;
+                let manifest =
+                    none_if_missing(self.get_message::<wire::Manifest>(&history.object(part)).await)?;
                 // The listing is out of date. The next call collects the garbage.
                 let Some(manifest) = manifest else { return Ok(0) };
                 for chunk in manifest.chunks() {

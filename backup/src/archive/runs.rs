@@ -52,8 +52,10 @@ impl Archive {
         }
         self.write_run(record).await?;
         earlier.runs.retain(|(.., period_ms)| *period_ms != record.retention_ms);
-        let replaced =
-            earlier.runs.into_iter().map(|(cluster, scope, period_ms)| ObjectName::Run(cluster, scope, period_ms));
+        let replaced = earlier
+            .runs
+            .into_iter()
+            .map(|(cluster, scope, period_ms)| ObjectName::Run(cluster, scope, period_ms));
         self.delete(replaced.collect()).await.map(drop)
     }
 

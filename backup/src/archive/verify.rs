@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     BackupError, Progress, Result, Task, Unit,
-    plan::{History, HistoryId, Inventory, ObjectName, HistoryPart, ResolveError, Scope},
+    plan::{History, HistoryId, HistoryPart, Inventory, ObjectName, ResolveError, Scope},
 };
 use futures::{StreamExt, stream};
 use quorate_proto::{errors, v1::GroupPhase};
@@ -134,11 +134,14 @@ impl Verifier<'_> {
     /// has a backup.
     async fn verify_catalogs(&mut self, inventory: &Inventory, scope: &Scope) -> Result<()> {
         let mut expected = BTreeMap::new();
-        for ((cluster, catalog_scope), times) in inventory.catalogs.iter().filter(|((_, catalog_scope), _)| scope.includes(catalog_scope)) {
+        for ((cluster, catalog_scope), times) in
+            inventory.catalogs.iter().filter(|((_, catalog_scope), _)| scope.includes(catalog_scope))
+        {
             // The last snapshot of a deleted tenant outlives its groups.
             let newest = times.last().copied().max(inventory.catalog_at(*cluster, scope, u64::MAX));
             for time in times {
-                let Some(catalog) = self.check_listed(self.archive.get_catalog(*cluster, catalog_scope, *time).await)?
+                let Some(catalog) =
+                    self.check_listed(self.archive.get_catalog(*cluster, catalog_scope, *time).await)?
                 else {
                     continue;
                 };

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     BackupError, Unit,
     archive::history_of,
-    plan::{HistoryId, Mark, HistoryPart, follow::Position},
+    plan::{HistoryId, HistoryPart, Mark, follow::Position},
 };
 use quorate_client::ExportPart;
 use quorate_proto::{errors, v1::ExportRequest};
@@ -95,15 +95,20 @@ impl Capture {
             let message = format!("group {} was replaced or recovered during the backup", group.name);
             return Err(TransferError::Node(BackupError::new(errors::BACKUP_INCOMPLETE, message)));
         }
-        let state =
-            description.state.as_ref().ok_or_else(|| TransferError::Node(malformed("the export has no position")))?;
+        let state = description
+            .state
+            .as_ref()
+            .ok_or_else(|| TransferError::Node(malformed("the export has no position")))?;
         on_start(from_wire(state));
 
         let tenant = history.tenant();
         let task = self.progress.task(&group.name, Unit::Bytes, Some(description.state_bytes_estimate));
         self.store_plugins(address, &tenant, &description.plugins).await?;
-        let mut writer =
-            self.archive.begin_base(description, taken_ms, !options.full).await.map_err(TransferError::Archive)?;
+        let mut writer = self
+            .archive
+            .begin_base(description, taken_ms, !options.full)
+            .await
+            .map_err(TransferError::Archive)?;
         let end = loop {
             let written = match export.next().await.map_err(TransferError::node)? {
                 ExportPart::Header(bytes) => writer.write_header(&bytes).await,
@@ -123,7 +128,10 @@ impl Capture {
         // A local export may be stale, and a deleted group's name may belong to another group by now.
         let time_ms = if options.local || group.is_deleted { end.time_ms.min(taken_ms) } else { taken_ms };
         let mark = HistoryPart::Mark(Mark { index: end.index, time_ms });
-        self.archive.write_mark_with_ranges(&history, mark, &group.ranges).await.map_err(TransferError::Archive)?;
+        self.archive
+            .write_mark_with_ranges(&history, mark, &group.ranges)
+            .await
+            .map_err(TransferError::Archive)?;
         let (state_bytes, uploaded_bytes) = (summary.state_bytes, summary.uploaded_bytes);
         Ok(ExportedBase { history, end: from_wire(&end), taken_ms, node, state_bytes, uploaded_bytes })
     }

@@ -3,7 +3,7 @@
 use super::{
     Capture, ExportedBase, SMALL_REQUESTS_MAX,
     base::BaseRequest,
-    view::{ClusterClock, SourceGroup, CatalogView, ViewOptions},
+    view::{CatalogView, ClusterClock, SourceGroup, ViewOptions},
 };
 use crate::{
     BackupError, Progress, Unit,
@@ -62,7 +62,9 @@ pub async fn create(
     options: &ExportOptions,
     progress: &Progress,
 ) -> Result<BackupResult, BackupError> {
-    let view = CatalogView::read(client, scope, ViewOptions { with_access_control: true, local: options.local }).await?;
+    let view =
+        CatalogView::read(client, scope, ViewOptions { with_access_control: true, local: options.local })
+            .await?;
     let mut groups: Vec<_> = match scope {
         Scope::Group(name) => vec![(view.group(name)?, None)],
         _ => view.groups.iter().filter(|group| !group.is_deleted).map(|group| (group, None)).collect(),
@@ -101,7 +103,9 @@ pub async fn create(
     };
     let record = async |groups: &BTreeMap<GroupName, GroupOutcome>| {
         if !options.local && !has_failure(groups) {
-            capture.report_backup(RecordBackupRequest { archived_until_ms: polled_ms, ..Default::default() }).await;
+            capture
+                .report_backup(RecordBackupRequest { archived_until_ms: polled_ms, ..Default::default() })
+                .await;
         }
     };
     if matches!(scope, Scope::Group(_)) {
@@ -114,13 +118,17 @@ pub async fn create(
 
     let mut catalog = view.catalog;
     // A long backup must not fail because a group or a plugin was deleted meanwhile.
-    if let Ok(current_view) = capture.read_view(ViewOptions { with_access_control: false, local: options.local }).await {
+    if let Ok(current_view) =
+        capture.read_view(ViewOptions { with_access_control: false, local: options.local }).await
+    {
         catalog.plugins.retain(|plugin| current_view.catalog.plugins.contains(plugin));
         for (name, outcome) in &mut groups {
             if matches!(outcome, GroupOutcome::Failed(_)) && current_view.group(name).is_err() {
                 *outcome = GroupOutcome::Deleted;
                 let name = name.to_string();
-                catalog.groups.retain(|group| logical_identity(group).is_none_or(|(logical_name, _)| logical_name != name));
+                catalog.groups.retain(|group| {
+                    logical_identity(group).is_none_or(|(logical_name, _)| logical_name != name)
+                });
             }
         }
     }
@@ -143,7 +151,9 @@ pub async fn export_group(
     progress: &Progress,
 ) -> Result<(), BackupError> {
     let scope = Scope::Group(name.clone());
-    let view = CatalogView::read(client, &scope, ViewOptions { with_access_control: false, local: options.local }).await?;
+    let view =
+        CatalogView::read(client, &scope, ViewOptions { with_access_control: false, local: options.local })
+            .await?;
     let group = view.group(name)?;
     let capture = Capture::prepare(client, archive, &scope, &view, progress).await?;
     let capture = Capture { rewrites_plugins: options.full, ..capture };

@@ -64,12 +64,17 @@ impl Capture {
             _ = unresponsive.wait_for(|nodes| nodes.contains(&node)) => Err(group.unreachable_error()),
             read = self.read_batch(address, group, after) => read,
         };
-        let Some(Batch { entries, end }) = read.map_err(TransferError::Node)? else { return Ok(FetchResult::Gap) };
+        let Some(Batch { entries, end }) = read.map_err(TransferError::Node)? else {
+            return Ok(FetchResult::Gap);
+        };
         self.store_plugins(address, &group.history.tenant(), &entries.plugins).await?;
         let fetched = if end.is_some() { FetchResult::CaughtUp } else { FetchResult::Partial };
         let digest = end.unwrap_or_default().digest;
-        let stored =
-            self.archive.write_log(&group.history, after, entries, digest).await.map_err(TransferError::Archive)?;
+        let stored = self
+            .archive
+            .write_log(&group.history, after, entries, digest)
+            .await
+            .map_err(TransferError::Archive)?;
         Ok(fetched(from_wire(&stored)))
     }
 

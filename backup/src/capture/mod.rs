@@ -18,7 +18,7 @@ pub use base::ExportedBase;
 pub use create::{BackupResult, ExportOptions, GroupOutcome, create, export_group};
 pub use metrics::Metrics;
 pub use prune::prune;
-pub use run::{ServiceOptions, BackupService};
+pub use run::{BackupService, ServiceOptions};
 
 use crate::{
     BackupError, Progress,

@@ -44,7 +44,9 @@ impl Capture {
         for (node, result) in join_all(calls).await {
             match result {
                 Ok(node_responses) => {
-                    node_responses.into_iter().for_each(|response| responses.entry(response.group).or_default().push((node, response)));
+                    node_responses.into_iter().for_each(|response| {
+                        responses.entry(response.group).or_default().push((node, response))
+                    });
                 }
                 Err(error) => {
                     if !self.unresponsive.borrow().contains(&node) {

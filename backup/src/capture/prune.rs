@@ -23,7 +23,9 @@ pub async fn prune(
     let view = CatalogView::read(client, scope, ViewOptions::default()).await?;
     let (archive, catalog) = (archive.for_cluster(view.cluster), view.retention_catalog());
     let inventory = archive.inventory(scope).await?;
-    if inventory.histories.is_empty() && !inventory.catalogs.keys().any(|(_, catalog_scope)| scope.includes(catalog_scope)) {
+    if inventory.histories.is_empty()
+        && !inventory.catalogs.keys().any(|(_, catalog_scope)| scope.includes(catalog_scope))
+    {
         let message = format!("the archive has no backup of {scope} from cluster {}", view.cluster);
         return Err(BackupError::new(errors::BACKUP_NOT_FOUND, message));
     }

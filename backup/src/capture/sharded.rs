@@ -7,12 +7,12 @@ use super::{
     Capture, ExportOptions, GroupOutcome, SMALL_REQUESTS_MAX,
     base::BaseRequest,
     from_wire,
-    view::{ClusterClock, SourceGroup, CatalogView, ViewOptions},
+    view::{CatalogView, ClusterClock, SourceGroup, ViewOptions},
 };
 use crate::{
     BackupError, Result,
     plan::{
-        HistoryId, Inventory, Mark, HistoryPart,
+        HistoryId, HistoryPart, Inventory, Mark,
         follow::{FetchResult, Poll, Position},
     },
 };
@@ -61,7 +61,8 @@ impl Capture {
         let backup = ShardedBackup { capture: self, inventory, options, holder, archived: Mutex::default() };
         let mut failing_since = None;
         for _ in 0..ROUNDS_MAX {
-            let view = self.read_view(ViewOptions { with_access_control: false, local: options.local }).await?;
+            let view =
+                self.read_view(ViewOptions { with_access_control: false, local: options.local }).await?;
             match backup.run_round(&view, sharded).await {
                 Ok(Some(outcomes)) => return Ok(outcomes),
                 Ok(None) => failing_since = None,
@@ -122,7 +123,8 @@ impl ShardedBackup<'_> {
             let mark = Mark { index: end.index, time_ms };
             // A newer entry in another range does not prove that a replica read with `--local` was current at
             // that time.
-            let mark = if self.options.local { HistoryPart::LocalMark(mark) } else { HistoryPart::Mark(mark) };
+            let mark =
+                if self.options.local { HistoryPart::LocalMark(mark) } else { HistoryPart::Mark(mark) };
             self.capture.archive.write_mark_with_ranges(&range.history, mark, &range.ranges).await?;
             outcomes.push((range.name.clone(), outcome));
         }

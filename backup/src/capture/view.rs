@@ -143,7 +143,11 @@ impl CatalogView {
         (&ours.tenants, &ours.plugins, &ours.paused_groups, ours.security)
             != (&theirs.tenants, &theirs.plugins, &theirs.paused_groups, theirs.security)
             || (&ours.settings, &ours.versions) != (&theirs.settings, &theirs.versions)
-            || ours.groups.iter().map(without_volatile_fields).ne(theirs.groups.iter().map(without_volatile_fields))
+            || ours
+                .groups
+                .iter()
+                .map(without_volatile_fields)
+                .ne(theirs.groups.iter().map(without_volatile_fields))
     }
 }
 

@@ -110,8 +110,9 @@ impl ReplayContext {
     /// Downloads and compiles an archived plugin, if necessary.
     pub(crate) fn plugin(&self, code: CodeId) -> Result<Arc<dyn Plugin>, BackupError> {
         let id = &self.history.id;
-        self.compiler
-            .get_or_compile(code, || self.wait(self.archive.read_plugin(id.cluster, &id.tenant(), code.plugin))?)
+        self.compiler.get_or_compile(code, || {
+            self.wait(self.archive.read_plugin(id.cluster, &id.tenant(), code.plugin))?
+        })
     }
 
     /// Warns once if `code` may behave differently here than on the engine that `recorded` the history.

@@ -94,7 +94,12 @@ fn replay_state(
 }
 
 impl ImportableState {
-    fn new(base: &DecodedBase, summary: StateSummary, reference: Option<String>, source: StateSource) -> Self {
+    fn new(
+        base: &DecodedBase,
+        summary: StateSummary,
+        reference: Option<String>,
+        source: StateSource,
+    ) -> Self {
         let description = base.stored.description.clone();
         let in_base =
             description.plugins.iter().find(|plugin| plugin.digest[..] == summary.plugin.as_bytes()[..]);

@@ -64,7 +64,9 @@ impl History for Spool {
     fn entries(&self, first: u64, last: u64, bytes_max: u64) -> Result<Vec<CommittedEntry>, HostFault> {
         let extent = self.extent();
         if first <= extent.after || last > extent.after + extent.entries {
-            return Err(HostFault::from_message(format!("entries {first} to {last} are not in the scratch log")));
+            return Err(HostFault::from_message(format!(
+                "entries {first} to {last} are not in the scratch log"
+            )));
         }
         let (mut entries, mut bytes) = (Vec::new(), 0);
         for index in first..=last {

@@ -76,14 +76,18 @@ async fn build_archive(options: &ReplayOptions, corruption: Corruption) -> (Arch
         let put = |value| EntryBody::commands(index, [Bytes::from(format!("put key-{index} {value}"))]);
         let previous = position(&group);
         group.append(put("right")).unwrap();
-        let data = put(if corruption == Corruption::Command && index == 4 { "wrong" } else { "right" }).encode();
+        let data =
+            put(if corruption == Corruption::Command && index == 4 { "wrong" } else { "right" }).encode();
         let entries = v1::LogEntries {
             first: index,
             entries: vec![v1::ExportedEntry { term: 1, data }],
             plugins: Vec::new(),
         };
-        let digest =
-            if corruption == Corruption::Digest && index == 2 { vec![0; 32].into() } else { position(&group).digest };
+        let digest = if corruption == Corruption::Digest && index == 2 {
+            vec![0; 32].into()
+        } else {
+            position(&group).digest
+        };
         archive.write_log(&id, &previous, entries, digest).await.unwrap();
         if index == 3 {
             let mut state = pairs(&group);
@@ -125,7 +129,8 @@ async fn assert_damaged_base_and_bad_digest_are_skipped(options: &ReplayOptions)
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_consistent_history_is_verified_and_restored() {
     let [scratch, cache] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let code_cache = CodeCacheConfig { directory: cache.path().join("code"), owner: None, bytes_max: u64::MAX };
+    let code_cache =
+        CodeCacheConfig { directory: cache.path().join("code"), owner: None, bytes_max: u64::MAX };
     let options = ReplayOptions {
         scratch: Some(scratch.path().to_owned()),
         code_cache: Some(code_cache),

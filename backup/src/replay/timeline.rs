@@ -6,7 +6,7 @@ use crate::{
     archive::Archive,
     plan::{
         BaseName, History,
-        cut::{KeyOwnership, TimelineStep, Timeline},
+        cut::{KeyOwnership, Timeline, TimelineStep},
         sharded::ArchivedRange,
     },
 };

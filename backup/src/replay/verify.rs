@@ -73,7 +73,11 @@ fn verify_range(
 
 /// Whether the replayed state equals the base byte for byte. The rolling digest covers only changes, so it
 /// would miss a state that was corrupted on the exporting node.
-fn matches_base(context: &ReplayContext, replay: &Replay<'_>, base: &DecodedBase) -> Result<bool, BackupError> {
+fn matches_base(
+    context: &ReplayContext,
+    replay: &Replay<'_>,
+    base: &DecodedBase,
+) -> Result<bool, BackupError> {
     let replayer = &replay.machine.replayer;
     let Some(mut state) = replayer.exported_state()? else { return Ok(false) };
     let label = format!("comparing {} at index {}", context.history.id.name, replay.index());

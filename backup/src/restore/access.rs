@@ -61,7 +61,8 @@ impl Restorer {
                 let (paused, shares_plugins) = (Some(tenant.paused), Some(tenant.shares_plugins));
                 plan.flags.push(ChangeTenantRequest { paused, shares_plugins, ..change.clone() });
             }
-            let [current_quotas, archived] = [current, tenant].map(|tenant| tenant.quotas.clone().unwrap_or_default());
+            let [current_quotas, archived] =
+                [current, tenant].map(|tenant| tenant.quotas.clone().unwrap_or_default());
             plan.has_group_quota |= current_quotas.groups_max.is_some();
             if current_quotas != archived && may_change("quotas", current_quotas == Quotas::default()) {
                 plan.quotas.push(ChangeTenantRequest { quotas: Some(archived), ..change });

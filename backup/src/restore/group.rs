@@ -12,7 +12,7 @@ use crate::{
     BackupError,
     archive::{Archive, RestorePoint},
     limits,
-    plan::{Inventory, Scope, Selector, Target, restore::rollback_targets, format_time},
+    plan::{Inventory, Scope, Selector, Target, format_time, restore::rollback_targets},
     replay::{ImportableState, fallback_warning, older_base, state_at},
 };
 use bytes::Bytes;
@@ -167,7 +167,14 @@ impl Restorer {
             return Err(refused(message, "restore an earlier point, with --at or --index"));
         }
         let (request, _) = self
-            .cancellable(self.prepare_import(&mut plugins, archive, plan, point, &state, &mut restored.warnings))
+            .cancellable(self.prepare_import(
+                &mut plugins,
+                archive,
+                plan,
+                point,
+                &state,
+                &mut restored.warnings,
+            ))
             .await?;
 
         // Not cancellable: only the response names the group that an abort must delete.
@@ -232,8 +239,12 @@ impl Restorer {
     ) -> Result<(BeginImportRequest, SourceRecord), BackupError> {
         let history = &point.history;
         let summary = &state.summary;
-        let settings =
-            retained::raise_exceeded_limits(&summary.tables, &summary.settings, &self.options.settings, warnings);
+        let settings = retained::raise_exceeded_limits(
+            &summary.tables,
+            &summary.settings,
+            &self.options.settings,
+            warnings,
+        );
         let settings = limits::apply_overrides(&settings, &self.options.settings)?;
         if summary.tables.keys.has_owners() && plan.name.tenant() != history.id.name.tenant() {
             warnings.push(

@@ -167,7 +167,9 @@ impl Restorer {
         let (mut plans, mut seen) = (Vec::new(), BTreeSet::new());
         let (cluster, target) = (parse(&catalog.cluster)?, request.target);
         for group in &catalog.groups {
-            let Some((text, id)) = logical_identity(group).filter(|identity| seen.insert(*identity)) else { continue };
+            let Some((text, id)) = logical_identity(group).filter(|identity| seen.insert(*identity)) else {
+                continue;
+            };
             let name: GroupName = parse(text)?;
             // A backup of only this group or its tenant may be newer than the snapshot.
             let successor = inventory
@@ -256,7 +258,10 @@ impl Restorer {
 }
 
 /// Drops the records of other tenants. A tenant can write its own part of an archive, which an admin may restore.
-fn restrict_to_tenant(mut catalog: ExportCatalogResponse, tenant: Option<&TenantName>) -> ExportCatalogResponse {
+fn restrict_to_tenant(
+    mut catalog: ExportCatalogResponse,
+    tenant: Option<&TenantName>,
+) -> ExportCatalogResponse {
     if let Some(tenant) = tenant {
         let is_own = |name: &str| name.split('/').next() == Some(tenant.as_str());
         catalog.tenants.retain(|tenant| is_own(&tenant.name));

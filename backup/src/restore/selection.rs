@@ -7,8 +7,8 @@ use crate::{
     plan::{
         HistoryId, Inventory, Scope, Selector, Target,
         cut::{self, CutRange, Timeline},
-        sharded::{ArchivedRange, ShardedInstant},
         format_time,
+        sharded::{ArchivedRange, ShardedInstant},
     },
     replay::{ReplayOptions, read_timeline},
 };
@@ -206,11 +206,16 @@ impl StateResolver<'_> {
 
     /// Returns a range that existed at `time_ms` but is not in `archived_ranges`. A cut cannot detect a
     /// missing range that has no keys.
-    async fn absent_range(self, archived_ranges: &[ArchivedRange<'_>], time_ms: u64) -> Result<Option<GroupId>> {
+    async fn absent_range(
+        self,
+        archived_ranges: &[ArchivedRange<'_>],
+        time_ms: u64,
+    ) -> Result<Option<GroupId>> {
         let mut absent = BTreeSet::<GroupId>::new();
         for archived_range in archived_ranges {
             if let Some(mark) = archived_range.mark_for(time_ms) {
-                absent.extend(self.archive.read_mark_ranges(&archived_range.history.id, mark, time_ms).await?);
+                absent
+                    .extend(self.archive.read_mark_ranges(&archived_range.history.id, mark, time_ms).await?);
             }
         }
         for archived_range in archived_ranges {
@@ -231,17 +236,28 @@ impl StateResolver<'_> {
             let key = (archived_range.history.id.clone(), archived_range.base.index);
             if !cache.contains_key(&key) {
                 let last = archive
-                    .index_at(archived_range.history, archived_range.span, target.time_ms().unwrap_or(u64::MAX))
+                    .index_at(
+                        archived_range.history,
+                        archived_range.span,
+                        target.time_ms().unwrap_or(u64::MAX),
+                    )
                     .await?;
-                cache.insert(key.clone(), read_timeline(archive, archived_range, last, self.replay, self.progress).await?);
+                cache.insert(
+                    key.clone(),
+                    read_timeline(archive, archived_range, last, self.replay, self.progress).await?,
+                );
             }
             timelines.insert(archived_range.history.id.group, cache[&key].clone());
         }
         let point = |cut_range: CutRange| {
-            let &ArchivedRange { history, span, .. } =
-                archived_ranges.iter().find(|archived_range| archived_range.history.id.group == cut_range.group)?;
+            let &ArchivedRange { history, span, .. } = archived_ranges
+                .iter()
+                .find(|archived_range| archived_range.history.id.group == cut_range.group)?;
             let base = history.base_for(cut_range.index)?;
-            Some((RestorePoint { history: history.clone(), range: span, base, index: cut_range.index }, cut_range))
+            Some((
+                RestorePoint { history: history.clone(), range: span, base, index: cut_range.index },
+                cut_range,
+            ))
         };
         Ok(cut::latest(timelines).and_then(|cut| {
             let time_ms = cut.omitted_from_ms.map_or(time_ms, |omitted_ms| omitted_ms.min(time_ms));

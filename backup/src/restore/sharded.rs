@@ -13,7 +13,7 @@ use super::{
 use crate::{
     BackupError, Result,
     archive::{Archive, RestorePoint},
-    plan::cut::{KeyOwnership, CutRange},
+    plan::cut::{CutRange, KeyOwnership},
     replay::ImportableState,
 };
 use quorate_proto::{
@@ -87,7 +87,8 @@ impl Restorer {
             if !has_keys && state.summary.tables.events.as_ref().is_none_or(|events| events.count() == 0) {
                 continue;
             }
-            let (import, record) = self.prepare_import(plugins, archive, plan, point, &state, warnings).await?;
+            let (import, record) =
+                self.prepare_import(plugins, archive, plan, point, &state, warnings).await?;
             // Measure the state in advance. Exceeding the quota would purge the replaced group, so that the
             // restore could not be undone.
             while self.options.replace

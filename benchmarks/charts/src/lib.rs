@@ -107,8 +107,10 @@ type DrawResult = Result<(), DrawingAreaErrorKind<io::Error>>;
 /// If a chart does not fit into its bounds.
 #[must_use]
 pub fn draw(charts: &[(Bounds, Chart)]) -> String {
-    let end = |edge: fn(&Bounds) -> i32| charts.iter().map(|(bounds, _)| edge(bounds)).max().unwrap_or_default();
-    let (right, bottom) = (end(|bounds| bounds.left + bounds.width), end(|bounds| bounds.top + bounds.height));
+    let end =
+        |edge: fn(&Bounds) -> i32| charts.iter().map(|(bounds, _)| edge(bounds)).max().unwrap_or_default();
+    let (right, bottom) =
+        (end(|bounds| bounds.left + bounds.width), end(|bounds| bounds.top + bounds.height));
     let size = (right.unsigned_abs(), bottom.unsigned_abs());
     let mut svg = String::new();
     draw_all(&SVGBackend::with_string(&mut svg, size).into_drawing_area(), charts)
@@ -158,7 +160,10 @@ impl Chart {
                 Scale::covering(&self.y, points().map(|(_, y)| y)),
             )?;
         let mut mesh = chart.configure_mesh();
-        mesh.x_labels(TICK_LABELS_MAX).y_labels(TICK_LABELS_MAX).max_light_lines(0).label_style((FONT, TEXT_SIZE));
+        mesh.x_labels(TICK_LABELS_MAX)
+            .y_labels(TICK_LABELS_MAX)
+            .max_light_lines(0)
+            .label_style((FONT, TEXT_SIZE));
         if !self.x.name.is_empty() {
             mesh.x_desc(&self.x.name);
         }
@@ -195,8 +200,11 @@ mod tests {
     #[test]
     fn curves_have_legend_entries_markers_and_gaps() {
         let points = vec![(1.0, 1.0), (2.0, 10.0), (3.0, f64::NAN), (4.0, 100.0), (5.0, 1_000.0)];
-        let curve =
-            |name: &str| Curve { name: name.to_owned(), points: points.clone(), has_markers: name.is_empty() };
+        let curve = |name: &str| Curve {
+            name: name.to_owned(),
+            points: points.clone(),
+            has_markers: name.is_empty(),
+        };
         for is_logarithmic in [false, true] {
             let chart = Chart {
                 title: "What it costs".to_owned(),
@@ -210,7 +218,11 @@ mod tests {
                 assert!(svg.contains(text), "{text:?} is missing: {svg}");
             }
             let strokes = |color: &str| svg.matches(&format!("stroke=\"{color}\"")).count();
-            assert_eq!((strokes("#0072B2"), strokes("#D55E00")), (3, 2), "the named curve also appears in the legend: {svg}");
+            assert_eq!(
+                (strokes("#0072B2"), strokes("#D55E00")),
+                (3, 2),
+                "the named curve also appears in the legend: {svg}"
+            );
             let markers =
                 ["#0072B2", "#D55E00"].map(|color| svg.matches(&format!("fill=\"{color}\"")).count());
             assert_eq!(markers, [0, 4], "only the second curve has markers: {svg}");

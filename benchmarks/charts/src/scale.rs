@@ -27,9 +27,7 @@ impl Scale {
         let (min, max) = values
             .chain(axis.included_values.iter().copied())
             .filter(is_plottable)
-            .fold((f64::INFINITY, f64::NEG_INFINITY), |(min, max), value| {
-                (min.min(value), max.max(value))
-            });
+            .fold((f64::INFINITY, f64::NEG_INFINITY), |(min, max), value| (min.min(value), max.max(value)));
         let range = if min < max {
             min..max
         } else if axis.is_logarithmic {

@@ -34,7 +34,8 @@ impl Unit {
             Self::Fraction => return format!("{} %", format_decimal(number * 100.0)),
         };
         let mut prefixes = LARGE_PREFIXES.iter().chain([&(1.0, "")]).chain(small_prefixes);
-        let (factor, prefix) = prefixes.find(|(factor, _)| number.abs() >= factor * ROUNDING_TOLERANCE).unwrap_or(&(1.0, ""));
+        let (factor, prefix) =
+            prefixes.find(|(factor, _)| number.abs() >= factor * ROUNDING_TOLERANCE).unwrap_or(&(1.0, ""));
         format!("{} {prefix}{unit}", format_decimal(number / factor)).trim_end().to_owned()
     }
 }

@@ -1,7 +1,7 @@
 //! Benchmarks idle groups: creation time, CPU and memory while they hibernate, and wake-up latency.
 
 use crate::{
-    figures::{print_line, milliseconds, percentile, ratio, log_progress},
+    figures::{log_progress, milliseconds, percentile, print_line, ratio},
     groups, process,
 };
 use clap::{Args, ValueEnum};
@@ -77,7 +77,9 @@ pub(crate) async fn run(arguments: &Arguments) {
     groups::create(&client, &format!("test/{}@1", machine.plugin()), names).await;
     let created = start.elapsed();
     let group_count = usize::try_from(arguments.groups).expect("the group count fits in usize");
-    let all_running = wait_for_counts(&client, &cluster, "replicas are running", |counts| counts.running >= group_count).await;
+    let all_running =
+        wait_for_counts(&client, &cluster, "replicas are running", |counts| counts.running >= group_count)
+            .await;
     let ready = start.elapsed();
     let creation_cores: Vec<String> =
         cpu().iter().zip(&cpu_before).map(|(now, before)| cores(*now - *before, ready)).collect();
@@ -92,7 +94,10 @@ pub(crate) async fn run(arguments: &Arguments) {
     if !all_running {
         return print_line("not all replicas started; skipping the remaining measurements");
     }
-    let all_hibernating = wait_for_counts(&client, &cluster, "replicas are hibernating", |counts| counts.hibernating >= group_count).await;
+    let all_hibernating = wait_for_counts(&client, &cluster, "replicas are hibernating", |counts| {
+        counts.hibernating >= group_count
+    })
+    .await;
     if !all_hibernating {
         print_line("not all replicas are hibernating; the following results include active ones");
     }
@@ -106,9 +111,14 @@ pub(crate) async fn run(arguments: &Arguments) {
     let kib_per_replica: Vec<String> = resident()
         .iter()
         .zip(&baseline_bytes)
-        .map(|(now, before)| format!("{:.1}", now.saturating_sub(*before) as f64 / 1024.0 / group_count as f64))
+        .map(|(now, before)| {
+            format!("{:.1}", now.saturating_sub(*before) as f64 / 1024.0 / group_count as f64)
+        })
         .collect();
-    print_line(&format!("memory per hibernating replica on each node, in KiB: {} (goal: 16)", kib_per_replica.join(", ")));
+    print_line(&format!(
+        "memory per hibernating replica on each node, in KiB: {} (goal: 16)",
+        kib_per_replica.join(", ")
+    ));
     measure_wake_latency(&client, machine, arguments.groups).await;
 }
 
@@ -131,20 +141,31 @@ pub(crate) async fn counts(client: &Client, cluster: &Cluster) -> ReplicaCounts 
         let idle = || status.replicas.iter().filter(|replica| replica.group_name.starts_with("test/idle-"));
         let running = idle().filter(|replica| replica.applied > 0).count();
         let hibernating = idle().filter(|replica| replica.asleep).count();
-        counts = ReplicaCounts { running: counts.running.min(running), hibernating: counts.hibernating.min(hibernating) };
+        counts = ReplicaCounts {
+            running: counts.running.min(running),
+            hibernating: counts.hibernating.min(hibernating),
+        };
     }
     counts
 }
 
 /// Polls the replica counts until `is_done` accepts them. Returns `false` after `WAIT_TIMEOUT`.
-async fn wait_for_counts(client: &Client, cluster: &Cluster, description: &str, is_done: impl Fn(&ReplicaCounts) -> bool) -> bool {
+async fn wait_for_counts(
+    client: &Client,
+    cluster: &Cluster,
+    description: &str,
+    is_done: impl Fn(&ReplicaCounts) -> bool,
+) -> bool {
     let start = Instant::now();
     loop {
         let counts = counts(client, cluster).await;
         if is_done(&counts) {
             return true;
         }
-        log_progress(&format!("waiting until all {description}: {} running, {} hibernating", counts.running, counts.hibernating));
+        log_progress(&format!(
+            "waiting until all {description}: {} running, {} hibernating",
+            counts.running, counts.hibernating
+        ));
         if start.elapsed() > WAIT_TIMEOUT {
             return false;
         }

@@ -3,7 +3,7 @@
 //! All measured work runs in the program that `QUORATE_BINARY` names, so this benchmark may be a debug build.
 
 use crate::{
-    figures::{percentile, log_progress},
+    figures::{log_progress, percentile},
     table::Table,
 };
 use clap::Args;

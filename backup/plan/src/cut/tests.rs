@@ -138,7 +138,8 @@ fn cut_excludes_key_moves_through_range_with_lagging_log() {
         steps: Vec::from_iter(next.map(|ownership| TimelineStep { index: 5, time_ms: 5, ownership })),
         last: 9,
     };
-    let released = KeyOwnership { outgoing: Some((GroupId(2), bounds(4..KEYS))), ..ownership(bounds(0..4), 2) };
+    let released =
+        KeyOwnership { outgoing: Some((GroupId(2), bounds(4..KEYS))), ..ownership(bounds(0..4), 2) };
     let timelines = [
         timeline(released, Some(ownership(bounds(0..4), 2))),
         timeline(ownership(Bounds::empty(), 0), None),

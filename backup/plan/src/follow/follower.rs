@@ -160,7 +160,12 @@ impl HistoryFollower {
             && confirmed.is_none_or(|confirmed| confirmed.index > after.index)
         {
             let sources = poll.sources_after(after.index);
-            actions.extend(self.start_fetch(PendingFetch { after, sources, goal: confirmed, polled_ms: now_ms }));
+            actions.extend(self.start_fetch(PendingFetch {
+                after,
+                sources,
+                goal: confirmed,
+                polled_ms: now_ms,
+            }));
         }
         let holds_log = self.is_continuous && self.log.is_none();
         let is_due = holds_log || self.base.is_none_or(|base| base.time_ms < due_ms);

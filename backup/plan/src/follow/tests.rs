@@ -10,7 +10,13 @@ fn position(index: u64) -> Position {
 
 /// Builds a replica's report. Node 1 is the leader.
 fn report(node: u64, index: u64) -> PositionReport {
-    PositionReport { node: NodeId(node), epoch: 0, applied: position(index), is_current: true, is_leader: node == 1 }
+    PositionReport {
+        node: NodeId(node),
+        epoch: 0,
+        applied: position(index),
+        is_current: true,
+        is_leader: node == 1,
+    }
 }
 
 fn poll(reports: &[PositionReport]) -> Poll {
@@ -78,7 +84,10 @@ fn backup_is_incomplete_until_lost_base_is_replaced() {
         assert_eq!((follower.restorable(), schedule.next_catalog_write([&follower], 910)), (None, None));
         assert_eq!(follower.on_poll(&leader_at(10), 920, 900), [export(is_continuous)]);
         follower.on_export_finished(position(10), 920);
-        assert_eq!(schedule.next_catalog_write([&follower], 930), Some(CatalogWrite { completes_ms: Some(920) }));
+        assert_eq!(
+            schedule.next_catalog_write([&follower], 930),
+            Some(CatalogWrite { completes_ms: Some(920) })
+        );
     }
 }
 
@@ -166,12 +175,14 @@ fn failed_exports_back_off() {
 
 #[test]
 fn bases_are_written_before_catalog_and_pruning() {
-    let (mut schedule, healthy, mut new) = (Schedule::new(100, 150), follower_with_base(false), HistoryFollower::new(false));
+    let (mut schedule, healthy, mut new) =
+        (Schedule::new(100, 150), follower_with_base(false), HistoryFollower::new(false));
     new.on_poll(&leader_at(5), 150, 100);
     assert_eq!(schedule.next_catalog_write([&healthy, &new], 150), None);
 
     new.on_export_failed(160);
-    let partial = schedule.next_catalog_write([&healthy, &new], 160).expect("the healthy group needs its catalog");
+    let partial =
+        schedule.next_catalog_write([&healthy, &new], 160).expect("the healthy group needs its catalog");
     schedule.catalog_written(partial);
     assert!(!schedule.take_pruning_due());
 
@@ -187,7 +198,8 @@ fn bases_are_written_before_catalog_and_pruning() {
 
 #[test]
 fn future_entry_timestamp_does_not_hide_lag() {
-    let (mut follower, ahead) = (follower_with_base(true), |index| Position { time_ms: 3_600_000, ..position(index) });
+    let (mut follower, ahead) =
+        (follower_with_base(true), |index| Position { time_ms: 3_600_000, ..position(index) });
     follower.on_poll(&leader_at(30), 200, 0);
     follower.on_fetch_finished(FetchResult::Partial(ahead(20)));
     assert_eq!(follower.restorable(), mark(20, 100));

@@ -1,10 +1,12 @@
 //! Tracks the groups of a backup service, and executes the actions that each group's `HistoryFollower`
 //! returns.
 
-use super::{Event, BackupService};
+use super::{BackupService, Event};
 use crate::{
     Result,
-    capture::{ExportOptions, ExportedBase, SMALL_REQUESTS_MAX, base::BaseRequest, from_wire, view::SourceGroup},
+    capture::{
+        ExportOptions, ExportedBase, SMALL_REQUESTS_MAX, base::BaseRequest, from_wire, view::SourceGroup,
+    },
     plan::{
         HistoryId, Mark,
         follow::{Action, FetchResult, HistoryFollower, Position},
@@ -195,7 +197,9 @@ impl BackupService {
     pub(super) fn on_fetch_finished(&mut self, history: &HistoryId, result: Result<FetchResult>) {
         let Some(group) = self.groups.get_mut(history) else { return };
         let was_failing = mem::replace(&mut group.is_fetch_failing, result.is_err());
-        if let Some(action) = group.follower.on_fetch_finished(*result.as_ref().unwrap_or(&FetchResult::Failed)) {
+        if let Some(action) =
+            group.follower.on_fetch_finished(*result.as_ref().unwrap_or(&FetchResult::Failed))
+        {
             self.execute(history, action);
         }
         match result {

@@ -1,7 +1,7 @@
 //! Performs the backup service's work that concerns all groups: writing its progress record and the catalog,
 //! pruning, and reporting the lag.
 
-use super::{Event, BackupService, groups::TrackedGroup};
+use super::{BackupService, Event, groups::TrackedGroup};
 use crate::{
     Result,
     archive::{PruneResult, Retention, RunRecord},
@@ -125,7 +125,8 @@ impl BackupService {
     pub(super) fn publish_lag(&mut self) {
         let lag = Duration::from_millis(self.view.clock.now_ms().saturating_sub(self.archived_until_ms()));
         self.metrics.set_lag(lag);
-        let may_warn = self.published.last_lag_warning.is_none_or(|last| last.elapsed() >= LAG_WARNING_INTERVAL);
+        let may_warn =
+            self.published.last_lag_warning.is_none_or(|last| last.elapsed() >= LAG_WARNING_INTERVAL);
         if lag > self.options.lag_limit() && may_warn {
             self.published.last_lag_warning = Some(Instant::now());
             tracing::warn!("the archive is behind: {}", self.describe_lag());
@@ -167,7 +168,8 @@ impl BackupService {
         if is_fresh || self.published.is_writing_record || self.is_stopping {
             return;
         }
-        (self.published.last_record, self.published.is_writing_record) = (Some((Instant::now(), indexes)), true);
+        (self.published.last_record, self.published.is_writing_record) =
+            (Some((Instant::now(), indexes)), true);
         let write = self.write_record(record);
         self.tasks.spawn(async { Event::RecordWritten(write.await) });
     }
@@ -203,7 +205,9 @@ impl BackupService {
         }
         let followers =
             self.groups.values().filter(|group| !group.source.is_deleted).map(|group| &group.follower);
-        let Some(write) = self.schedule.next_catalog_write(followers, self.view.clock.now_ms()) else { return };
+        let Some(write) = self.schedule.next_catalog_write(followers, self.view.clock.now_ms()) else {
+            return;
+        };
         // A complete backup must not rely on objects that were written earlier, because they may have been
         // deleted.
         let is_complete = write.completes_ms.is_some();
@@ -213,7 +217,8 @@ impl BackupService {
             if is_complete {
                 capture.archive.clear_write_cache().await;
             }
-            let catalog = capture.read_view(ViewOptions { with_access_control: true, local: false }).await?.catalog;
+            let catalog =
+                capture.read_view(ViewOptions { with_access_control: true, local: false }).await?.catalog;
             capture.store_catalog(&catalog, &archived).await?;
             Ok(catalog.plugins)
         };

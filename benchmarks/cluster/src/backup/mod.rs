@@ -7,7 +7,7 @@ mod lag;
 mod setup;
 
 use crate::{
-    figures::{percentile, ratio, log_progress},
+    figures::{log_progress, percentile, ratio},
     snapshot::{load::Load, write_source_file},
     table::{Goal, Table},
 };

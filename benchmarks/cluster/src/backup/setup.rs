@@ -131,8 +131,8 @@ impl Setup {
         let usage =
             self.measure(&format!("restore archive {GROUP} --as test/copy --scratch . {options}")).await;
         for query in ["scan key- 1", "reverse-scan key- 1"] {
-            let is_equal =
-                self.cluster.query_reply("copy", query).await == self.cluster.query_reply("pairs", query).await;
+            let is_equal = self.cluster.query_reply("copy", query).await
+                == self.cluster.query_reply("pairs", query).await;
             assert!(is_equal, "the restored group answers `{query}` differently");
         }
         let deleted = self.cluster.quorate(&["group", "delete", "test/copy", "--purge"]);

@@ -7,7 +7,7 @@ use super::{
     order, ratios, retained,
 };
 use crate::{
-    figures::{median, log_progress, format_spread},
+    figures::{format_spread, log_progress, median},
     process::cpu_time,
     table::{Goal, Table, microseconds},
 };

@@ -7,7 +7,7 @@ use super::{
     order, ratios,
 };
 use crate::{
-    figures::{print_line, median, log_progress, format_spread},
+    figures::{format_spread, log_progress, median, print_line},
     table::{Goal, Table},
 };
 use quorate_client_conformance::Client;
@@ -80,7 +80,10 @@ pub(super) async fn run(arguments: &Arguments) {
     let mut all = Vec::new();
     for variant in VARIANTS {
         let Some(driver) = drivers::start(variant.driver).await else {
-            print_line(&format!("{}: skipped, because QUORATE_DRIVER_{} is not set", variant.name, variant.driver));
+            print_line(&format!(
+                "{}: skipped, because QUORATE_DRIVER_{} is not set",
+                variant.name, variant.driver
+            ));
             continue;
         };
         log_progress(&format!("warming up {}", variant.name));

@@ -2,7 +2,7 @@
 
 use super::{Arguments, CALLERS, order, ratios, retained};
 use crate::{
-    figures::{milliseconds, log_progress, format_spread},
+    figures::{format_spread, log_progress, milliseconds},
     load::{Loop, Round, Subject},
     table::Table,
 };

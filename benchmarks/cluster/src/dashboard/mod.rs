@@ -5,7 +5,7 @@ mod load;
 mod panels;
 mod prometheus;
 
-use crate::figures::{print_line, log_progress};
+use crate::figures::{log_progress, print_line};
 use prometheus::Prometheus;
 use quorate_end_to_end::{Cluster, wait};
 use std::{
@@ -34,7 +34,10 @@ pub(crate) async fn run() {
     .await;
 
     let start = now();
-    log_progress(&format!("node {KILLED_NODE} will be killed and restarted; running for {} s", 3 * PHASE_DURATION.as_secs()));
+    log_progress(&format!(
+        "node {KILLED_NODE} will be killed and restarted; running for {} s",
+        3 * PHASE_DURATION.as_secs()
+    ));
     sleep(PHASE_DURATION).await;
     cluster.node_mut(KILLED_NODE).kill();
     sleep(PHASE_DURATION).await;

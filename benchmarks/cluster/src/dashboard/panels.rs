@@ -1,6 +1,6 @@
 //! Draws the panels of a Grafana dashboard as SVG, without Grafana.
 
-use quorate_charts::{Axis, Chart, Curve, Bounds, Unit};
+use quorate_charts::{Axis, Bounds, Chart, Curve, Unit};
 use serde_json::Value;
 
 /// The size of a cell in Grafana's layout grid, in pixels.
@@ -20,13 +20,18 @@ pub(super) fn draw(dashboard: &[u8], start: u64, end: u64, query: impl Fn(&str) 
         let targets = panel["targets"].as_array().expect("a panel has expressions").iter();
         Chart {
             title: text(&panel["title"]).to_owned(),
-            x: Axis { unit: Unit::Seconds, included_values: vec![0.0, (end - start) as f64], ..Axis::default() },
+            x: Axis {
+                unit: Unit::Seconds,
+                included_values: vec![0.0, (end - start) as f64],
+                ..Axis::default()
+            },
             y: Axis { unit: unit(panel), included_values: vec![0.0], ..Axis::default() },
             curves: targets.flat_map(|target| curves(target, start as f64, &query)).collect(),
         }
     };
     // Rows are only headings, so their space stays empty.
-    let charts = panels.filter(|panel| panel["type"] != "row").map(|panel| (panel_bounds(panel), chart(panel)));
+    let charts =
+        panels.filter(|panel| panel["type"] != "row").map(|panel| (panel_bounds(panel), chart(panel)));
     quorate_charts::draw(&charts.collect::<Vec<_>>())
 }
 
