@@ -1,6 +1,6 @@
 //! Benchmarks failover: the time from killing a node to the next acknowledged command.
 
-use crate::figures::{print_line, percentile, ratio, log_progress};
+use crate::figures::{log_progress, percentile, print_line, ratio};
 use clap::Args;
 use quorate_end_to_end::kills::{self, ELECTION_TIMEOUT, Kill};
 use std::time::Duration;
@@ -40,7 +40,8 @@ pub(crate) async fn run(arguments: &Arguments) {
 }
 
 fn report(name: &str, kills: &[Kill], was_leader: bool) {
-    let pauses: Vec<Duration> = kills.iter().filter(|kill| kill.was_leader == was_leader).map(|kill| kill.downtime).collect();
+    let pauses: Vec<Duration> =
+        kills.iter().filter(|kill| kill.was_leader == was_leader).map(|kill| kill.downtime).collect();
     let [median, worst] = [50, 100].map(|percent| ratio(percentile(&pauses, percent), ELECTION_TIMEOUT));
     print_line(&format!("  {name}: {} times, median {median:.2}, worst {worst:.2}", pauses.len()));
 }

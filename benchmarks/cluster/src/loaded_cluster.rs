@@ -90,7 +90,8 @@ impl LoadedCluster {
         callers: Callers,
         value_bytes: usize,
     ) -> Self {
-        let mut cluster = Cluster::prepare("load", binary, settings).expect("the cluster's directories are created");
+        let mut cluster =
+            Cluster::prepare("load", binary, settings).expect("the cluster's directories are created");
         cluster.start_initial_nodes().expect("the nodes start");
         cluster.ready().await.expect("the cluster becomes ready");
         let in_flight = match callers {
@@ -128,7 +129,12 @@ impl LoadedCluster {
             usage.cpu = usage.cpu.saturating_sub(before.cpu);
             usage.switches = usage.switches.saturating_sub(before.switches);
         }
-        Measurement { elapsed, latencies, entries: self.applied_index().await.saturating_sub(entries), threads }
+        Measurement {
+            elapsed,
+            latencies,
+            entries: self.applied_index().await.saturating_sub(entries),
+            threads,
+        }
     }
 
     fn next_command(&mut self) -> String {
@@ -196,7 +202,9 @@ impl LoadedCluster {
         let mut all = BTreeMap::<String, ThreadUsage>::new();
         let nodes = self.cluster.nodes().iter().filter_map(Node::process);
         let node_threads = nodes.flat_map(process::thread_usage);
-        let own = process::thread_usage(std::process::id()).into_values().map(|usage| (CLIENT_THREADS.to_owned(), usage));
+        let own = process::thread_usage(std::process::id())
+            .into_values()
+            .map(|usage| (CLIENT_THREADS.to_owned(), usage));
         for (name, usage) in node_threads.chain(own) {
             let sum = all.entry(name).or_default();
             sum.cpu += usage.cpu;

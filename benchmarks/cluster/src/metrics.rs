@@ -1,7 +1,7 @@
 //! Measures the overhead of metrics: CPU time per command, and the cost of scraping a node with many groups.
 
 use crate::{
-    figures::{print_line, milliseconds, percentile, log_progress, format_spread},
+    figures::{format_spread, log_progress, milliseconds, percentile, print_line},
     groups,
     loaded_cluster::{Callers, LoadedCluster},
 };
@@ -55,7 +55,8 @@ async fn measure_command_overhead(arguments: &Arguments) {
     let mut nodes = Vec::new();
     for configuration in ["", "[limits]\nmetrics_of_requests = false\n"] {
         let callers = Callers::ClosedLoop(arguments.callers);
-        let mut loaded = LoadedCluster::start_with(&one_node(configuration), &binary(), callers, VALUE_BYTES).await;
+        let mut loaded =
+            LoadedCluster::start_with(&one_node(configuration), &binary(), callers, VALUE_BYTES).await;
         loaded.run(WARM_UP).await;
         nodes.push(loaded);
     }
@@ -66,7 +67,10 @@ async fn measure_command_overhead(arguments: &Arguments) {
         // Alternate which node goes first.
         for turn in 0..2 {
             let index = (round + turn) % 2;
-            cpu_us[index] = nodes[index].run(Duration::from_secs(arguments.seconds.max(1))).await.node_cpu_us_per_command();
+            cpu_us[index] = nodes[index]
+                .run(Duration::from_secs(arguments.seconds.max(1)))
+                .await
+                .node_cpu_us_per_command();
         }
         with.push(cpu_us[0]);
         without.push(cpu_us[1]);
@@ -104,8 +108,11 @@ async fn measure_scrapes(groups: usize) {
     print_line(&format!(
         "a scrape of a node with {groups} groups: {median:.1} ms, at most {max:.1} ms (goal: 100), {bytes} bytes"
     ));
-    let [during_scrapes, baseline] = [during_scrapes, baseline].map(|latencies| milliseconds(percentile(&latencies, 99)));
-    print_line(&format!("p99 command latency: {during_scrapes:.1} ms during scrapes, {baseline:.1} ms without"));
+    let [during_scrapes, baseline] =
+        [during_scrapes, baseline].map(|latencies| milliseconds(percentile(&latencies, 99)));
+    print_line(&format!(
+        "p99 command latency: {during_scrapes:.1} ms during scrapes, {baseline:.1} ms without"
+    ));
 }
 
 /// Submits commands from one caller until `work` completes, and returns their latencies.

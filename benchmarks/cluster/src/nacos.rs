@@ -1,7 +1,7 @@
 //! Measures the time from registering an instance to its push to subscribers, over the Nacos protocol. It can
 //! also measure a real Nacos server.
 
-use crate::figures::{print_line, milliseconds, percentile, log_progress};
+use crate::figures::{log_progress, milliseconds, percentile, print_line};
 use clap::Args;
 use futures::{StreamExt, stream};
 use quorate_nacos_clients::{Client, Deployment, ports};
@@ -71,7 +71,8 @@ impl PushTimes {
     }
 
     fn record_push(&self, port: u16) {
-        let registered = self.registered_at.lock().expect("not poisoned")[usize::from(port - FIRST_MEASURED_PORT)];
+        let registered =
+            self.registered_at.lock().expect("not poisoned")[usize::from(port - FIRST_MEASURED_PORT)];
         self.latencies.lock().expect("not poisoned").push(registered.elapsed());
     }
 }

@@ -76,7 +76,9 @@ pub(crate) fn thread_usage(process: u32) -> BTreeMap<String, ThreadUsage> {
     let mut by_name = BTreeMap::<String, ThreadUsage>::new();
     let tasks = fs::read_dir(format!("/proc/{process}/task")).expect("the process is running");
     for task in tasks.filter_map(Result::ok) {
-        let Some((name, cpu)) = read_name_and_cpu_time(&task.path().join("stat").to_string_lossy()) else { continue };
+        let Some((name, cpu)) = read_name_and_cpu_time(&task.path().join("stat").to_string_lossy()) else {
+            continue;
+        };
         let name = name.trim_end_matches(|last: char| last.is_ascii_digit()).trim_end_matches('-');
         let usage = by_name.entry(name.to_owned()).or_default();
         usage.cpu += cpu;
@@ -97,7 +99,8 @@ fn switches(task: &Path) -> Option<u64> {
 /// Returns the bytes that a process has caused to be written to storage.
 pub(crate) fn written_bytes(process: u32) -> u64 {
     let io_stats = fs::read_to_string(format!("/proc/{process}/io")).expect("the process is running");
-    let written = io_stats.lines().find_map(|line| line.strip_prefix("write_bytes: ")).expect("a write_bytes line");
+    let written =
+        io_stats.lines().find_map(|line| line.strip_prefix("write_bytes: ")).expect("a write_bytes line");
     written.parse().expect("a number")
 }
 

@@ -1,7 +1,7 @@
 //! Measures whether two tenants that both saturate the nodes share them according to their weights,
 //! regardless of how many groups each has.
 
-use crate::figures::{print_line, log_progress, format_spread};
+use crate::figures::{format_spread, log_progress, print_line};
 use clap::Args;
 use quorate_client::{ChangeTenantRequest, Client, ClientConfig, CreateGroupRequest, GroupLimits, Quotas};
 use quorate_end_to_end::Cluster;
@@ -51,10 +51,11 @@ pub(crate) async fn run(arguments: &Arguments) {
     cluster.upload("faulty").await;
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
     let client = Client::connect_with(cluster.addresses(), config).await.expect("the client connects");
-    let completed = [("first", arguments.groups), ("second", arguments.fewer_groups)].map(|(tenant, groups)| {
-        let completed = Arc::<AtomicU64>::default();
-        (tenant, groups, completed)
-    });
+    let completed =
+        [("first", arguments.groups), ("second", arguments.fewer_groups)].map(|(tenant, groups)| {
+            let completed = Arc::<AtomicU64>::default();
+            (tenant, groups, completed)
+        });
     let mut callers = JoinSet::new();
     for (tenant, groups, completed) in &completed {
         client.create_tenant(tenant).await.expect("the tenant is created");
@@ -87,12 +88,17 @@ pub(crate) async fn run(arguments: &Arguments) {
         let fair_share = f64::from(*weight) / f64::from(DEFAULT_WEIGHT + weight);
         let mut relative_shares = Vec::new();
         for _ in 0..arguments.rounds.max(1) {
-            let before = [&completed[0].2, &completed[1].2].map(|completed| completed.load(Ordering::Relaxed));
+            let before =
+                [&completed[0].2, &completed[1].2].map(|completed| completed.load(Ordering::Relaxed));
             sleep(Duration::from_secs(arguments.seconds.max(1))).await;
-            let [first, second] = [0, 1].map(|index| (completed[index].2.load(Ordering::Relaxed) - before[index]) as f64);
+            let [first, second] =
+                [0, 1].map(|index| (completed[index].2.load(Ordering::Relaxed) - before[index]) as f64);
             relative_shares.push(second / (first + second).max(1.0) / fair_share);
         }
-        print_line(&format!("  weights {DEFAULT_WEIGHT} and {weight}: {} (goal: 0.9 to 1.1)", format_spread(&relative_shares, 2)));
+        print_line(&format!(
+            "  weights {DEFAULT_WEIGHT} and {weight}: {} (goal: 0.9 to 1.1)",
+            format_spread(&relative_shares, 2)
+        ));
     }
     callers.shutdown().await;
 }

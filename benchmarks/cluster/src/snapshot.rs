@@ -7,7 +7,7 @@
 pub(crate) mod load;
 
 use crate::{
-    figures::{print_line, milliseconds, percentile, ratio, log_progress},
+    figures::{log_progress, milliseconds, percentile, print_line, ratio},
     large_state,
 };
 use clap::Args;
@@ -61,7 +61,8 @@ pub(crate) async fn run(arguments: &Arguments) {
     log_progress("copying");
     let while_copying = load();
     let from = original.clone();
-    let copying = tokio::task::spawn_blocking(move || (0..COPIES).map(|_| time_copy(&from)).sum::<Duration>());
+    let copying =
+        tokio::task::spawn_blocking(move || (0..COPIES).map(|_| time_copy(&from)).sum::<Duration>());
     copying.await.expect("the copy task does not panic");
     let while_copying = while_copying.finish().await;
     fs::remove_file(&original).expect("the source file is removed");
@@ -116,7 +117,8 @@ fn print_phase(label: &str, measured: &Measurements) {
     let [p50, p99, worst] =
         [50, 99, 100].map(|percent| milliseconds(percentile(&measured.commands, percent)));
     let [sync_p50, sync_p99] = [50, 99].map(|percent| milliseconds(percentile(&measured.syncs, percent)));
-    let [wake_p50, wake_p99] = [50, 99].map(|percent| milliseconds(percentile(&measured.wakeup_delays, percent)));
+    let [wake_p50, wake_p99] =
+        [50, 99].map(|percent| milliseconds(percentile(&measured.wakeup_delays, percent)));
     print_line(&format!(
         "{label}: {} commands, p50 {p50:.1} ms, p99 {p99:.1} ms, worst {worst:.1} ms; concurrent small \
          write with fsync: p50 {sync_p50:.1} ms, p99 {sync_p99:.1} ms; thread wake-up delay: p50 \

@@ -4,7 +4,7 @@
 //! be compared with the current build, in alternating rounds.
 
 use crate::{
-    figures::{print_line, milliseconds, percentile, log_progress},
+    figures::{log_progress, milliseconds, percentile, print_line},
     loaded_cluster::{Callers, LoadedCluster, Measurement},
 };
 use clap::Args;
@@ -56,7 +56,11 @@ pub(crate) async fn run(arguments: &Arguments) {
         clusters.rotate_right(first);
     }
     for (binary, _, measured) in &clusters {
-        print_line(&format!("\n{}, {callers:?}, values of {} bytes", binary.display(), arguments.value_bytes));
+        print_line(&format!(
+            "\n{}, {callers:?}, values of {} bytes",
+            binary.display(),
+            arguments.value_bytes
+        ));
         report(measured);
     }
 }

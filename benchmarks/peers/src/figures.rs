@@ -84,7 +84,10 @@ pub(crate) fn format_summary(figures: impl IntoIterator<Item = f64>) -> String {
 pub(crate) fn table(titles: Vec<&str>, text_columns: usize) -> Table {
     let mut table = Table::new();
     table.load_style(ASCII_MARKDOWN).set_content_arrangement(ContentArrangement::Disabled).set_header(titles);
-    table.column_iter_mut().skip(text_columns).for_each(|column| column.set_cell_alignment(CellAlignment::Right));
+    table
+        .column_iter_mut()
+        .skip(text_columns)
+        .for_each(|column| column.set_cell_alignment(CellAlignment::Right));
     table
 }
 

@@ -5,7 +5,7 @@
 //! reason, the measure is the node's CPU time, and each figure is a median.
 
 use crate::{
-    figures::{print_line, percentile, ratio, log_progress},
+    figures::{log_progress, percentile, print_line, ratio},
     process::cpu_time,
 };
 use clap::{Args, ValueEnum};
@@ -65,7 +65,9 @@ struct Measurements {
 
 /// Returns `false` if a group has slowed down or grown too much.
 pub(super) async fn run(arguments: &Arguments) -> bool {
-    let workloads = arguments.only.map_or(vec![Workload::Queue, Workload::Lock, Workload::Sessions], |workload| vec![workload]);
+    let workloads = arguments
+        .only
+        .map_or(vec![Workload::Queue, Workload::Lock, Workload::Sessions], |workload| vec![workload]);
     let mut passed = true;
     for workload in workloads {
         let (name, life) = match workload {
@@ -148,8 +150,7 @@ mod tests {
     use super::*;
 
     fn measurements([first, last]: [u64; 2], stored_bytes: [u64; 2]) -> Measurements {
-        let block =
-            |seconds| Block { cpu: Duration::from_secs(seconds), elapsed: Duration::from_secs(1) };
+        let block = |seconds| Block { cpu: Duration::from_secs(seconds), elapsed: Duration::from_secs(1) };
         Measurements {
             rounds: 100 * BLOCK_ROUNDS,
             first: vec![block(first); 5],

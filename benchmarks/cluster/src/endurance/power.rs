@@ -1,6 +1,6 @@
 //! Simulates many power cuts under load, and checks that no acknowledged command is lost.
 
-use crate::figures::{print_line, log_progress};
+use crate::figures::{log_progress, print_line};
 use clap::Args;
 use quorate_end_to_end::power_cuts;
 use std::time::Instant;

@@ -9,12 +9,12 @@ mod node;
 pub(crate) use node::{NodeArguments, run_node};
 
 use crate::{
-    figures::{self, print_line, milliseconds, percentile, log_progress},
+    figures::{self, log_progress, milliseconds, percentile, print_line},
     loaded_cluster::{Callers, LoadedCluster},
     process,
 };
 use clap::Args;
-use node::{LeaderConnection, BaselineNodes};
+use node::{BaselineNodes, LeaderConnection};
 use quorate_end_to_end::binary;
 use std::time::{Duration, Instant};
 
@@ -48,7 +48,8 @@ struct RoundResult {
 
 pub(crate) async fn run(arguments: &Arguments) {
     let callers = arguments.callers.max(1);
-    let mut cluster = LoadedCluster::start(&binary(), Callers::ClosedLoop(callers), arguments.value_bytes).await;
+    let mut cluster =
+        LoadedCluster::start(&binary(), Callers::ClosedLoop(callers), arguments.value_bytes).await;
     cluster.run(WARM_UP).await;
     let nodes = BaselineNodes::start();
     let mut leader = nodes.connect();
@@ -57,7 +58,9 @@ pub(crate) async fn run(arguments: &Arguments) {
     let (mut floor, mut quorate) = (Vec::new(), Vec::new());
     for round in 0..arguments.rounds {
         log_progress(&format!("round {} of {}", round + 1, arguments.rounds));
-        floor.push(tokio::task::block_in_place(|| measure_baseline(&nodes, &mut leader, &message, callers, time)));
+        floor.push(tokio::task::block_in_place(|| {
+            measure_baseline(&nodes, &mut leader, &message, callers, time)
+        }));
         let measured = cluster.run(time).await;
         let node_threads = measured.threads.iter().filter(|(name, _)| *name != "(client)");
         let cpu = node_threads.map(|(_, used)| used.cpu).sum::<Duration>();
@@ -67,7 +70,10 @@ pub(crate) async fn run(arguments: &Arguments) {
             cpu_us: cpu.as_secs_f64() * 1e6 / measured.latencies.len().max(1) as f64,
         });
     }
-    print_line(&format!("{callers} callers, values of {} bytes; medians of all rounds", arguments.value_bytes));
+    print_line(&format!(
+        "{callers} callers, values of {} bytes; medians of all rounds",
+        arguments.value_bytes
+    ));
     let floor = report("baseline (messages and fsyncs only)", &floor);
     let quorate = report("Quorate", &quorate);
     print_line(&format!("Quorate reaches {:.2} of the baseline's throughput", quorate / floor));
@@ -75,7 +81,13 @@ pub(crate) async fn run(arguments: &Arguments) {
 
 /// Measures the baseline for `time`. Sends the commands of all callers as one message, and the next when it
 /// is acknowledged.
-fn measure_baseline(nodes: &BaselineNodes, leader: &mut LeaderConnection, message: &[u8], callers: usize, time: Duration) -> RoundResult {
+fn measure_baseline(
+    nodes: &BaselineNodes,
+    leader: &mut LeaderConnection,
+    message: &[u8],
+    callers: usize,
+    time: Duration,
+) -> RoundResult {
     let cpu = || nodes.processes().map(process::cpu_time).sum::<Duration>();
     let (before, start, mut latencies) = (cpu(), Instant::now(), Vec::new());
     while start.elapsed() < time {
@@ -93,7 +105,8 @@ fn measure_baseline(nodes: &BaselineNodes, leader: &mut LeaderConnection, messag
 
 /// Prints the medians over all rounds, and returns the median throughput in commands per second.
 fn report(label: &str, rounds: &[RoundResult]) -> f64 {
-    let median = |figure: fn(&RoundResult) -> f64| figures::median(&rounds.iter().map(figure).collect::<Vec<_>>());
+    let median =
+        |figure: fn(&RoundResult) -> f64| figures::median(&rounds.iter().map(figure).collect::<Vec<_>>());
     let per_second = median(|round| round.per_second);
     print_line(&format!(
         "  {label}: {per_second:.0} commands/s, p50 {:.2} ms, {:.1} µs of node CPU time per command",

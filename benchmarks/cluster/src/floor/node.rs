@@ -38,7 +38,9 @@ pub(crate) struct NodeArguments {
 /// Runs a baseline process, which serves a single connection until it closes.
 pub(crate) fn run_node(arguments: &NodeArguments) {
     let mut file = File::create(&arguments.file).expect("the file is created");
-    (0..FILE_BYTES / CHUNK_BYTES).try_for_each(|_| file.write_all(&[0; CHUNK_BYTES])).expect("the file is filled with zeros");
+    (0..FILE_BYTES / CHUNK_BYTES)
+        .try_for_each(|_| file.write_all(&[0; CHUNK_BYTES]))
+        .expect("the file is filled with zeros");
     file.sync_all().expect("the file is synced");
     let mut written = FILE_BYTES;
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");

@@ -45,7 +45,8 @@ pub(super) fn largest_state(nodes: u64) -> Dimension {
 }
 
 fn state_size_dimension(title: String, sizes: &[u64], nodes: u64) -> Dimension {
-    let settings = sizes.iter().map(|state_bytes| Setting { nodes, state_bytes: *state_bytes, ..BASE_SETTING });
+    let settings =
+        sizes.iter().map(|state_bytes| Setting { nodes, state_bytes: *state_bytes, ..BASE_SETTING });
     Dimension {
         title,
         unit: Unit::Bytes,
@@ -76,7 +77,9 @@ pub(super) fn defaults() -> [Dimension; 5] {
             unit: Unit::Count,
             value_of: |setting| setting.groups as f64,
             // 1,000 callers keep all groups busy. At each step, the callers per group drop to a tenth.
-            settings: [1, 10, 100, 1_000].map(|groups| Setting { callers: 1_000, groups, ..BASE_SETTING }).to_vec(),
+            settings: [1, 10, 100, 1_000]
+                .map(|groups| Setting { callers: 1_000, groups, ..BASE_SETTING })
+                .to_vec(),
         },
         Dimension {
             title: "Value size".into(),
@@ -107,8 +110,15 @@ mod tests {
         let factors = [[10, 1, 1, 1], [10, 10, 1, 1], [1, 10, 1, 1], [1, 1, 10, 1], [1, 1, 1, 10]];
         for (dimension, factors) in defaults().iter().zip(factors) {
             for pair in dimension.settings.windows(2) {
-                assert_eq!((dimension.value_of)(&pair[1]), (dimension.value_of)(&pair[0]) * 10.0, "{}", dimension.title);
-                for ((before, after), factors) in sizes(&pair[0]).into_iter().zip(sizes(&pair[1])).zip(factors) {
+                assert_eq!(
+                    (dimension.value_of)(&pair[1]),
+                    (dimension.value_of)(&pair[0]) * 10.0,
+                    "{}",
+                    dimension.title
+                );
+                for ((before, after), factors) in
+                    sizes(&pair[0]).into_iter().zip(sizes(&pair[1])).zip(factors)
+                {
                     assert_eq!(after, before * f64::from(factors), "{}", dimension.title);
                 }
             }

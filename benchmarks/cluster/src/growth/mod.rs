@@ -7,7 +7,7 @@ mod dimension;
 mod picture;
 
 use crate::{
-    figures::{print_line, median, log_progress, format_spread},
+    figures::{format_spread, log_progress, median, print_line},
     large_state,
     load::{self, Loop, Shape},
     process,

@@ -2,7 +2,7 @@
 
 use super::{Dimension, SettingResults};
 use crate::figures::median;
-use quorate_charts::{Axis, Chart, Curve, Bounds, Unit};
+use quorate_charts::{Axis, Bounds, Chart, Curve, Unit};
 
 /// The size of a chart, in pixels.
 const WIDTH: i32 = 250;
@@ -16,9 +16,12 @@ type Metric = fn(&SettingResults) -> f64;
 /// Draws the throughput and memory of each setting, as SVG.
 pub(super) fn draw(measured: &[(Dimension, Vec<SettingResults>)]) -> String {
     let throughput = Axis { name: "commands/s".to_owned(), is_logarithmic: true, ..Axis::default() };
-    let memory = Axis { name: "memory".to_owned(), unit: Unit::Bytes, included_values: vec![0.0], ..Axis::default() };
-    let rows: [(Axis, Metric); 2] =
-        [(throughput, |figures| median(&figures.per_second)), (memory, |figures| median(&figures.resident_bytes))];
+    let memory =
+        Axis { name: "memory".to_owned(), unit: Unit::Bytes, included_values: vec![0.0], ..Axis::default() };
+    let rows: [(Axis, Metric); 2] = [
+        (throughput, |figures| median(&figures.per_second)),
+        (memory, |figures| median(&figures.resident_bytes)),
+    ];
     let mut charts = Vec::new();
     for (row, (mut y, metric)) in (0..).zip(rows) {
         // All charts of a metric share the same y-axis, so that they can be compared.

@@ -8,7 +8,7 @@ mod round;
 mod turns;
 
 use crate::{
-    figures::{print_line, format_spread},
+    figures::{format_spread, print_line},
     groups,
 };
 use clap::Args;

@@ -1,7 +1,7 @@
 //! Runs the same load on two variants in alternating rounds, so that noise on the machine affects both.
 
 use super::round::{Loop, Round, Subject};
-use crate::figures::{print_line, milliseconds, log_progress, format_spread};
+use crate::figures::{format_spread, log_progress, milliseconds, print_line};
 use std::time::Duration;
 
 /// The duration of the warm-up rounds, which are not measured.
@@ -52,7 +52,9 @@ pub(crate) fn print_rounds(sides: &[Side<'_>; 2], rounds: &[Vec<Round>; 2]) {
 }
 
 fn print_side(label: &str, rounds: &[Round]) {
-    let figure = |metric: fn(&Round) -> f64, digits| format_spread(&rounds.iter().map(metric).collect::<Vec<_>>(), digits);
+    let figure = |metric: fn(&Round) -> f64, digits| {
+        format_spread(&rounds.iter().map(metric).collect::<Vec<_>>(), digits)
+    };
     print_line(&format!(
         "  {label}: {} commands/s; p50 {} ms, p99 {} ms; CPU time per command: client {} µs, nodes {} µs; \
          commands per entry: {}",

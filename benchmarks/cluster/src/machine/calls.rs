@@ -4,7 +4,7 @@ use super::{
     Subjects,
     driver::{Driver, commands},
 };
-use crate::table::{Goal, Table, microseconds, format_microseconds};
+use crate::table::{Goal, Table, format_microseconds, microseconds};
 use std::time::Duration;
 
 /// The commands per sample. A sample is usually short enough to run without preemption.
@@ -34,14 +34,19 @@ pub(super) fn measure(subjects: &Subjects, rounds: u32) -> Table {
         let commands = commands(per_entry, bytes);
         let mut best = [Duration::MAX; 2];
         for _ in 0..rounds * SAMPLES_PER_ROUND {
-            let times =
-                [&mut native, &mut component].map(|driver| driver.time_per_command(total / per_entry, &commands));
+            let times = [&mut native, &mut component]
+                .map(|driver| driver.time_per_command(total / per_entry, &commands));
             best = [best[0].min(times[0]), best[1].min(times[1])];
         }
         let [native, component] = best.map(microseconds);
         let overhead = component - native;
         let label = format!("{}, {bytes} B, {per_entry} per entry", subject.name);
-        table.row_with_goal([label, format_microseconds(native), format_microseconds(component)], overhead, format_microseconds(overhead), goal);
+        table.row_with_goal(
+            [label, format_microseconds(native), format_microseconds(component)],
+            overhead,
+            format_microseconds(overhead),
+            goal,
+        );
     }
     table
 }

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     figures::ratio,
-    table::{Goal, Table, microseconds, format_microseconds},
+    table::{Goal, Table, format_microseconds, microseconds},
 };
 use bytes::Bytes;
 use quorate_machine::Engine;

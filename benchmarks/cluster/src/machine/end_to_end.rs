@@ -73,8 +73,11 @@ impl InProcessNode {
         let reference = format!("{}@1", group_name(subject));
         let uploaded = self.client.upload_plugin(&reference, subject.bytes.clone(), |_| {}).await;
         uploaded.expect("the plugin is published");
-        let request =
-            CreateGroupRequest { name: group_name(subject), plugin: reference, ..CreateGroupRequest::default() };
+        let request = CreateGroupRequest {
+            name: group_name(subject),
+            plugin: reference,
+            ..CreateGroupRequest::default()
+        };
         self.client.create_group(request).await.expect("a group");
     }
 
@@ -126,7 +129,8 @@ pub(super) async fn measure(subjects: &Subjects, rounds: u32, load_ms: u64) -> T
         (&subjects.floor, Goal::None),
     ];
     let natives = cases.map(|(subject, _)| (subject.component.digest(), subject.native.clone())).to_vec();
-    let nodes = [InProcessNode::start(Some(Arc::new(NativeLoader(natives)))).await, InProcessNode::start(None).await];
+    let nodes =
+        [InProcessNode::start(Some(Arc::new(NativeLoader(natives)))).await, InProcessNode::start(None).await];
     for node in &nodes {
         for (subject, _) in cases {
             node.create(subject).await;
@@ -154,7 +158,12 @@ pub(super) async fn measure(subjects: &Subjects, rounds: u32, load_ms: u64) -> T
         let ratio = ratios[ratios.len() / 2];
         let label = format!("{}, {COMMAND_BYTES} B, {IN_FLIGHT} in flight", subject.name);
         let ratio_text = format!("{ratio:.2}");
-        table.row_with_goal([label, format!("{:.0}", best[0]), format!("{:.0}", best[1])], ratio, ratio_text, goal);
+        table.row_with_goal(
+            [label, format!("{:.0}", best[0]), format!("{:.0}", best[1])],
+            ratio,
+            ratio_text,
+            goal,
+        );
     }
     for node in nodes {
         node.stop().await;

@@ -4,7 +4,7 @@ use super::{
     Subject, Subjects, component, config_with_cache,
     driver::{Driver, commands, group, single_command},
 };
-use crate::table::{Table, microseconds, format_microseconds};
+use crate::table::{Table, format_microseconds, microseconds};
 use quorate_machine::{CodeOrigin, Engine};
 use quorate_replica::ports::{GroupLimits, Outcome, Plugin};
 use std::time::{Duration, Instant};
@@ -16,7 +16,8 @@ const COMMANDS_SINCE_CHECKPOINT: usize = 1_000;
 
 pub(super) fn measure(subjects: &Subjects, rounds: u32) -> Table {
     let mut table = Table::new("Instances and compiled code", &["what", "best"]);
-    let mut row = |label: String, elapsed: Duration| table.row([label, format_microseconds(microseconds(elapsed))]);
+    let mut row =
+        |label: String, elapsed: Duration| table.row([label, format_microseconds(microseconds(elapsed))]);
     for subject in [&subjects.store, &subjects.memory] {
         let label = format!("obtain and release an instance: {} machine", subject.kind);
         row(label, best_of(rounds, || time_instantiation(subject)));
@@ -73,7 +74,8 @@ pub(super) fn compile_and_load(bytes: &[u8], rounds: u32) -> (Duration, Duration
     let (mut compiled, mut loaded) = (Duration::MAX, Duration::MAX);
     for _ in 0..rounds {
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let engine = Engine::new(&config_with_cache(&directory.path().join("code"))).expect("the engine starts");
+        let engine =
+            Engine::new(&config_with_cache(&directory.path().join("code"))).expect("the engine starts");
         let time_compile = |origin| {
             let start = Instant::now();
             let plugin = engine.compile(bytes).expect("the component compiles");

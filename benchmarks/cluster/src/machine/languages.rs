@@ -5,7 +5,7 @@ use super::{
     driver::{Driver, group},
     instances::compile_and_load,
 };
-use crate::table::{Table, microseconds, format_microseconds};
+use crate::table::{Table, format_microseconds, microseconds};
 use bytes::Bytes;
 use quorate_machine::Engine;
 use quorate_replica::ports::{GroupLimits, Plugin};

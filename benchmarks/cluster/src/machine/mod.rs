@@ -13,7 +13,7 @@ mod snapshots;
 mod typed;
 
 use crate::{
-    figures::{print_line, log_progress},
+    figures::{log_progress, print_line},
     table::Table,
 };
 use clap::Args;

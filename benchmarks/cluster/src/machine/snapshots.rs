@@ -37,7 +37,12 @@ pub(super) fn measure(subjects: &Subjects, mebibytes: usize, rounds: u32) -> Tab
 }
 
 /// Returns the best save time and the best load time.
-fn best_times(plugin: &dyn Plugin, mebibytes: usize, value_bytes: usize, rounds: u32) -> (Duration, Duration) {
+fn best_times(
+    plugin: &dyn Plugin,
+    mebibytes: usize,
+    value_bytes: usize,
+    rounds: u32,
+) -> (Duration, Duration) {
     let limits = GroupLimits { memory_bytes_max: 1 << 30, ..GroupLimits::default() };
     let checkpoint = Position { index: 10, ..Position::default() };
     let new_instance = || plugin.start(&group(), &limits).expect("the instance starts");
@@ -54,7 +59,10 @@ fn best_times(plugin: &dyn Plugin, mebibytes: usize, value_bytes: usize, rounds:
     for _ in 0..rounds.min(ROUNDS_MAX) {
         let sink = Sink::default();
         let start = Instant::now();
-        instance.save(checkpoint, Box::new(sink.clone())).expect("no host fault").expect("the state is saved");
+        instance
+            .save(checkpoint, Box::new(sink.clone()))
+            .expect("no host fault")
+            .expect("the state is saved");
         saved = saved.min(start.elapsed());
         let content = std::mem::take(&mut *sink.0.lock().expect("not poisoned"));
         loaded = loaded.min(time_load(new_instance(), checkpoint, content));
@@ -64,7 +72,10 @@ fn best_times(plugin: &dyn Plugin, mebibytes: usize, value_bytes: usize, rounds:
 
 fn time_load(mut instance: Box<dyn Instance>, position: Position, content: Vec<u8>) -> Duration {
     let start = Instant::now();
-    instance.load(position, Box::new(Cursor::new(content))).expect("no host fault").expect("the state is loaded");
+    instance
+        .load(position, Box::new(Cursor::new(content)))
+        .expect("no host fault")
+        .expect("the state is loaded");
     start.elapsed()
 }
 

@@ -25,10 +25,12 @@ pub(super) fn measure() -> Table {
             table.row([language.into(), "skipped".into()]);
             continue;
         }
-        let plugin =
-            engine.compile(&component(&format!("probe-{}", language.to_lowercase()))).expect("the component compiles");
+        let plugin = engine
+            .compile(&component(&format!("probe-{}", language.to_lowercase())))
+            .expect("the component compiles");
         let digest = plugin.checked().digest;
-        let mut replica = InMemoryReplica::open(plugin, digest, GroupLimits::default()).expect("the replica opens");
+        let mut replica =
+            InMemoryReplica::open(plugin, digest, GroupLimits::default()).expect("the replica opens");
         let mut apply = |method, args| {
             let entry = EntryBody::commands(1, [request(method, &args)]);
             fuel(&replica.append(entry).expect("no host fault").commands[0])

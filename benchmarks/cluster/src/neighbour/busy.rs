@@ -75,7 +75,8 @@ impl BusyTenant {
         let runtime = builder.build().expect("the runtime starts");
         let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
         let client = Client::lazy(addresses.clone(), config).expect("valid addresses");
-        let group_names = |kind: &str| (0..groups / 2).map(|number| format!("busy/{kind}-{number}")).collect();
+        let group_names =
+            |kind: &str| (0..groups / 2).map(|number| format!("busy/{kind}-{number}")).collect();
         let busy = Self {
             runtime,
             client,

@@ -7,14 +7,14 @@ mod load;
 pub(crate) mod program;
 mod steady;
 
-use crate::figures::{print_line, milliseconds, ratio, log_progress, format_spread};
+use crate::figures::{format_spread, log_progress, milliseconds, print_line, ratio};
 use busy::{BusyTenant, RunningLoad};
 use clap::Args;
 use load::Load;
-use program::{UsageRate, ClusterUsage};
+use program::{ClusterUsage, UsageRate};
 use quorate_end_to_end::{Cluster, Settings};
 use std::time::{Duration, Instant};
-use steady::{Schedule, Round, SteadyTenant};
+use steady::{Round, Schedule, SteadyTenant};
 use tokio::time::sleep;
 
 /// The time that a workload gets to reach full speed.
@@ -101,11 +101,16 @@ pub(crate) async fn run(arguments: &Arguments) {
 }
 
 fn report(load: Load, all @ [idle, with_neighbor, program]: [&[Round]; 3], throughput_fraction: f64) {
-    let p99_spread =
-        |rounds: &[Round]| format_spread(&rounds.iter().map(|round| milliseconds(round.p99)).collect::<Vec<_>>(), 1);
+    let p99_spread = |rounds: &[Round]| {
+        format_spread(&rounds.iter().map(|round| milliseconds(round.p99)).collect::<Vec<_>>(), 1)
+    };
     let relative_to = |others: &[Round]| {
         format_spread(
-            &with_neighbor.iter().zip(others).map(|(loaded, reference)| ratio(loaded.p99, reference.p99)).collect::<Vec<_>>(),
+            &with_neighbor
+                .iter()
+                .zip(others)
+                .map(|(loaded, reference)| ratio(loaded.p99, reference.p99))
+                .collect::<Vec<_>>(),
             1,
         )
     };
@@ -118,8 +123,9 @@ fn report(load: Load, all @ [idle, with_neighbor, program]: [&[Round]; 3], throu
         relative_to(idle),
         relative_to(program)
     ));
-    let medians = all
-        .map(|rounds| format_spread(&rounds.iter().map(|round| milliseconds(round.median)).collect::<Vec<_>>(), 1));
+    let medians = all.map(|rounds| {
+        format_spread(&rounds.iter().map(|round| milliseconds(round.median)).collect::<Vec<_>>(), 1)
+    });
     print_line(&format!("    median latency in ms, in the same order: {}", medians.join(", ")));
     let seconds = |count: fn(&Round) -> usize| all.map(|rounds| rounds.iter().map(count).sum::<usize>());
     let (excluded, disturbed) = (seconds(|round| round.excluded), seconds(|round| round.disturbed));

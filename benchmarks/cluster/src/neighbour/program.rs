@@ -59,7 +59,10 @@ impl ClusterUsage {
         let mut syncs = 0.0;
         for address in cluster.addresses() {
             let page = send_request(&address, "GET /metrics", "", b"").await.body;
-            let line = page.lines().find_map(|line| line.strip_prefix(SYNC_COUNT_SERIES)).expect("the node exports its sync count");
+            let line = page
+                .lines()
+                .find_map(|line| line.strip_prefix(SYNC_COUNT_SERIES))
+                .expect("the node exports its sync count");
             syncs += line.trim().parse::<f64>().expect("a number");
         }
         Self {

@@ -4,7 +4,7 @@
 use super::{Arguments, Goals};
 use crate::{
     density,
-    figures::{print_line, milliseconds, ratio, log_progress},
+    figures::{log_progress, milliseconds, print_line, ratio},
     groups, process,
 };
 use quorate_client::ClientConfig;

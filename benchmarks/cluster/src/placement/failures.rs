@@ -77,7 +77,10 @@ pub(super) async fn kill_zone(fleet: &mut Fleet, goals: &mut Goals) {
     sleep(FAILOVER_TIME + fleet.round_duration()).await;
     load.finish(goals).await.report("from the failure on", killed..Instant::now());
     let probes = join_all(fleet.names.iter().map(|name| fleet.client.submit(name, "put probe 1"))).await;
-    goals.require_zero("groups that cannot commit a command", probes.iter().filter(|probe| probe.is_err()).count());
+    goals.require_zero(
+        "groups that cannot commit a command",
+        probes.iter().filter(|probe| probe.is_err()).count(),
+    );
     goals.require(
         "the driver runs in another zone",
         fleet.wait_for_plan(|plan| zone(plan.driver_node) != zone(driver)).await,

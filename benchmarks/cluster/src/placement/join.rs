@@ -22,8 +22,9 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
     let load = fleet.load("join").await;
     let start = Instant::now();
     fleet.cluster.node_mut(SPARE_NODE).start();
-    let has_started =
-        fleet.wait_for_plan(|plan| plan.nodes.iter().any(|node| node.id == SPARE_NODE && node.replicas > 0)).await;
+    let has_started = fleet
+        .wait_for_plan(|plan| plan.nodes.iter().any(|node| node.id == SPARE_NODE && node.replicas > 0))
+        .await;
     let ended = if has_started { fleet.wait_until_idle().await } else { None };
     goals.require("the decisions cease", ended.is_some());
     let ended = ended.unwrap_or_else(Instant::now);
@@ -32,7 +33,12 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
     let after = fleet.groups().await;
     for (label, counts) in [("replicas", replicas(&after)), ("leaders", leader_counts(&fleet).await)] {
         let label = format!("{label} per node {counts:?}, largest deviation from the mean in %");
-        goals.require_at_most(&label, deviation_percent(&counts, |count| *count as u64), TOLERANCE_PERCENT as f64, 1);
+        goals.require_at_most(
+            &label,
+            deviation_percent(&counts, |count| *count as u64),
+            TOLERANCE_PERCENT as f64,
+            1,
+        );
     }
     let changes = |groups: &[Group]| groups.iter().map(|group| group.changes).sum::<u64>();
     let (moves, fewest) = (changes(&after) - changes(&before), fewest_moves(&replicas(&before)));

@@ -1,7 +1,7 @@
 //! An open-loop load whose acknowledged commands can be verified afterwards.
 
 use super::Goals;
-use crate::figures::{print_line, milliseconds, percentile};
+use crate::figures::{milliseconds, percentile, print_line};
 use futures::{StreamExt, stream};
 use quorate_client::{Client, Consistency};
 use std::{

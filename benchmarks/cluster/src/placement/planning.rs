@@ -1,7 +1,7 @@
 //! Times the planner on the simulator's model of a large cluster, and on a model a tenth of that size.
 
 use super::{Arguments, Goals};
-use crate::figures::{print_line, milliseconds, ratio};
+use crate::figures::{milliseconds, print_line, ratio};
 use quorate_simulation::large_cluster::measure;
 
 pub(super) fn run(arguments: &Arguments, goals: &mut Goals) {
@@ -9,7 +9,9 @@ pub(super) fn run(arguments: &Arguments, goals: &mut Goals) {
     print_line(&format!("Planning for {nodes} nodes and {groups} groups"));
     let (small, large) = match (measure(nodes / 10, groups / 10), measure(nodes, groups)) {
         (Ok(small), Ok(large)) => (small, large),
-        (Err(error), _) | (_, Err(error)) => return goals.require(&format!("the model failed: {error}"), false),
+        (Err(error), _) | (_, Err(error)) => {
+            return goals.require(&format!("the model failed: {error}"), false);
+        }
     };
     for (small, large) in small.timings.iter().zip(&large.timings) {
         print_line(&format!(
@@ -35,5 +37,10 @@ pub(super) fn run(arguments: &Arguments, goals: &mut Goals) {
         10.0,
         1,
     );
-    goals.require_at_most("  leaders, largest deviation from the mean in %", join.leader_deviation_percent, 10.0, 1);
+    goals.require_at_most(
+        "  leaders, largest deviation from the mean in %",
+        join.leader_deviation_percent,
+        10.0,
+        1,
+    );
 }

@@ -7,7 +7,7 @@ mod queues;
 mod tokens;
 
 use crate::{
-    figures::{print_line, log_progress, format_spread},
+    figures::{format_spread, log_progress, print_line},
     load::{self, Loop, Round, Shape, Side, Subject},
 };
 use clap::{Args, value_parser};
@@ -82,7 +82,8 @@ impl Arguments {
         let kind = Loop::Closed { callers: self.callers.into() };
         let time = Duration::from_secs(1) / u32::from(TURNS_PER_SECOND);
         let turns_per_round = usize::from(self.seconds * TURNS_PER_SECOND);
-        let turns = load::run_alternating(sides, kind, usize::from(self.rounds) * turns_per_round, time).await;
+        let turns =
+            load::run_alternating(sides, kind, usize::from(self.rounds) * turns_per_round, time).await;
         let rounds = turns.map(|turns| turns.chunks(turns_per_round).map(Round::from_parts).collect());
         let batching = if self.alone { "unbatched" } else { "batched" };
         print_line(&format!("{kind}, {}, {batching}; median (min to max):", self.shape));

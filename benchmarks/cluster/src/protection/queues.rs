@@ -41,7 +41,9 @@ fn time_fair_queue(queue: &mut FairQueue<usize>) -> Duration {
     // The tenants that are running on other threads. Each tenant is checked against them before it gets
     // another turn.
     let running: [usize; 2] = black_box([0, 1]);
-    let is_eligible = |tenant: usize| running.iter().filter(|running_tenant| **running_tenant == tenant).count() < CONCURRENCY_PER_TENANT;
+    let is_eligible = |tenant: usize| {
+        running.iter().filter(|running_tenant| **running_tenant == tenant).count() < CONCURRENCY_PER_TENANT
+    };
     let start = Instant::now();
     let mut last_charge = start;
     for _ in 0..ITEMS_PER_SAMPLE {

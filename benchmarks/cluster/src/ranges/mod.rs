@@ -81,8 +81,12 @@ struct Nodes {
 
 impl Nodes {
     async fn start(arguments: &Arguments, nodes: u64, placement_acts: bool) -> Self {
-        let mut cluster =
-            Cluster::prepare(&Settings { nodes, initial_nodes: Some(3), placement_acts, ..Settings::default() });
+        let mut cluster = Cluster::prepare(&Settings {
+            nodes,
+            initial_nodes: Some(3),
+            placement_acts,
+            ..Settings::default()
+        });
         for id in 1..=nodes {
             let node = cluster.node_mut(id);
             arguments.variables.iter().for_each(|(name, value)| node.set_variable_for_binary(name, value));
@@ -123,7 +127,10 @@ impl Nodes {
 }
 
 /// Returns a sharding whose ranges the driver neither splits nor merges, with borders at these key numbers.
-fn fixed_sharding(partitioning: Partitioning, borders: impl IntoIterator<Item = u64>) -> Option<ShardingOptions> {
+fn fixed_sharding(
+    partitioning: Partitioning,
+    borders: impl IntoIterator<Item = u64>,
+) -> Option<ShardingOptions> {
     Some(ShardingOptions {
         partitioning: partitioning.into(),
         split_at: borders.into_iter().map(key).collect(),

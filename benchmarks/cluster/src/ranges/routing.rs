@@ -3,7 +3,7 @@
 
 use super::{Arguments, Nodes, fixed_sharding, key, put};
 use crate::{
-    figures::{print_line, median, log_progress},
+    figures::{log_progress, median, print_line},
     goals::Goals,
     process::CpuTimer,
     table::microseconds,
@@ -48,10 +48,14 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
     for (name, sharding) in [
         ("unrouted", None),
         ("control", None),
-        ("ordered", fixed_sharding(Partitioning::Ordered, (1..RANGES).map(|range| u64::from(range) * KEYS_PER_RANGE))),
+        (
+            "ordered",
+            fixed_sharding(Partitioning::Ordered, (1..RANGES).map(|range| u64::from(range) * KEYS_PER_RANGE)),
+        ),
         (
             "hashed",
-            fixed_sharding(Partitioning::Hashed, []).map(|options| ShardingOptions { ranges: RANGES, ..options }),
+            fixed_sharding(Partitioning::Hashed, [])
+                .map(|options| ShardingOptions { ranges: RANGES, ..options }),
         ),
     ] {
         let (is_routed, group) = (sharding.is_some(), nodes.create(name, sharding).await);

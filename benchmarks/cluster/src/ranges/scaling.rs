@@ -2,7 +2,7 @@
 
 use super::{Arguments, DEADLINE, Nodes, fixed_sharding, put};
 use crate::{
-    figures::{print_line, log_progress},
+    figures::{log_progress, print_line},
     goals::Goals,
     process::CpuTimer,
     table::microseconds,

@@ -5,7 +5,7 @@ use super::{
     split_load::{self, KEYS_PER_MIB, Operation},
 };
 use crate::{
-    figures::{print_line, milliseconds, percentile, log_progress},
+    figures::{log_progress, milliseconds, percentile, print_line},
     goals::Goals,
     process::resident_bytes,
 };
@@ -39,7 +39,9 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
     let call = |caller| split_load::run_caller(kv.clone(), caller, arguments.callers, keys, stop.clone());
     let callers: JoinSet<_> = (0..arguments.callers).map(call).collect();
     let baseline_time = BASELINE_PERIODS * period;
-    log_progress(&format!("split: warming up for {period:?}, and measuring the baseline for {baseline_time:?}"));
+    log_progress(&format!(
+        "split: warming up for {period:?}, and measuring the baseline for {baseline_time:?}"
+    ));
     sleep(period + baseline_time).await;
     let started_at = Instant::now();
     let (is_split, growth_bytes) = split(&nodes, group.name(), keys / 2, arguments).await;
@@ -95,12 +97,15 @@ async fn split(nodes: &Nodes, name: &str, middle: u64, arguments: &Arguments) ->
 
 /// Prints the operations that overlap a period. Returns their rate per second, and the highest latency in milliseconds.
 fn report(label: &str, operations: &[Operation], period: Range<Instant>) -> (f64, f64) {
-    let overlapping =
-        operations.iter().filter(|each| each.started_at < period.end && each.started_at + each.latency >= period.start);
+    let overlapping = operations
+        .iter()
+        .filter(|each| each.started_at < period.end && each.started_at + each.latency >= period.start);
     let latencies: Vec<_> = overlapping.map(|each| each.latency).collect();
     let rate = latencies.len() as f64 / (period.end - period.start).as_secs_f64();
     let [p50, p99, max] = [50, 99, 100].map(|percent| milliseconds(percentile(&latencies, percent)));
-    print_line(&format!("  {label}: {rate:.0} operations/s, p50 {p50:.1} ms, p99 {p99:.1} ms, max {max:.0} ms"));
+    print_line(&format!(
+        "  {label}: {rate:.0} operations/s, p50 {p50:.1} ms, p99 {p99:.1} ms, max {max:.0} ms"
+    ));
     (rate, max)
 }
 

@@ -46,7 +46,11 @@ pub(super) async fn fill(kv: &Kv, keys: u64) {
         let pairs: Vec<_> = numbers.clone().map(|number| (key(number), value(number, 0))).collect();
         kv.put_all(&pairs).await.expect("the data is written");
         if numbers.end.is_multiple_of(PROGRESS_KEYS) || numbers.end == keys {
-            log_progress(&format!("split: loaded {} MiB in {:.0?}", numbers.end / KEYS_PER_MIB, started_at.elapsed()));
+            log_progress(&format!(
+                "split: loaded {} MiB in {:.0?}",
+                numbers.end / KEYS_PER_MIB,
+                started_at.elapsed()
+            ));
         }
     };
     stream::iter(0..keys / FILL_BATCH_KEYS).for_each_concurrent(FILL_IN_FLIGHT, write).await;

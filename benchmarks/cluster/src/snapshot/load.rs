@@ -70,7 +70,9 @@ impl Load {
         let mut file = File::create(directory.join("synced")).expect("the probe file is created");
         let sync = move || {
             let started = Instant::now();
-            file.write_all(&[7; SYNCED_BYTES]).and_then(|()| file.sync_data()).expect("the probe write succeeds");
+            file.write_all(&[7; SYNCED_BYTES])
+                .and_then(|()| file.sync_data())
+                .expect("the probe write succeeds");
             let elapsed = started.elapsed();
             thread::sleep(SYNC_INTERVAL);
             elapsed

@@ -83,9 +83,11 @@ impl Contender<'_> {
     fn config(self, config: &BenchConfig) -> BenchConfig {
         match self {
             Self::System(_) => config.clone(),
-            Self::Baseline(binary) => {
-                BenchConfig { binary: Some(Path::new(".").join(binary)), settings: Vec::new(), ..config.clone() }
-            }
+            Self::Baseline(binary) => BenchConfig {
+                binary: Some(Path::new(".").join(binary)),
+                settings: Vec::new(),
+                ..config.clone()
+            },
         }
     }
 }
@@ -93,7 +95,8 @@ impl Contender<'_> {
 /// Runs and reports all selected measurements, even if some fail. Returns an error at the end if any did.
 pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
     arguments.validate()?;
-    let (mut results, initial_ticks) = (Results::new(arguments.rounds, arguments.seconds)?, CpuTicks::read()?);
+    let (mut results, initial_ticks) =
+        (Results::new(arguments.rounds, arguments.seconds)?, CpuTicks::read()?);
     results.versions.insert(System::Quorate.title().to_owned(), System::Quorate.build()?);
     for plans in arguments.plans().chunk_by(Plan::shares_cluster_with) {
         for other in arguments.contenders(&plans[0]) {
@@ -130,11 +133,14 @@ async fn measure_alone(arguments: &Arguments, results: &mut Results) {
         let (title, config) = (contender.title(), contender.config(&arguments.shape));
         if arguments.runs_alone(THREADS) {
             let seconds = arguments.rounds.saturating_mul(arguments.seconds);
-            results
-                .ok_or_record(format!("{THREADS} of {title}"), scenario::threads::run(&title, &config, seconds).await);
+            results.ok_or_record(
+                format!("{THREADS} of {title}"),
+                scenario::threads::run(&title, &config, seconds).await,
+            );
         }
         if arguments.runs_alone(LOAD) {
-            let usage = results.ok_or_record(format!("{LOAD} of {title}"), arguments.bulk.run(&title, &config).await);
+            let usage =
+                results.ok_or_record(format!("{LOAD} of {title}"), arguments.bulk.run(&title, &config).await);
             if contender == quorate {
                 results.disk = usage;
             }
@@ -174,7 +180,8 @@ impl Arguments {
             let mut plans = Plan::selected(&self.scenarios, &self.shape);
             // A scenario that disables a feature on only one side would look like a regression against a
             // baseline.
-            let is_named = |plan: &Plan| self.names_scenario(&plan.name) || self.names_scenario(plan.section.name());
+            let is_named =
+                |plan: &Plan| self.names_scenario(&plan.name) || self.names_scenario(plan.section.name());
             plans.retain(|plan| {
                 self.baselines.is_empty() || plan.config.setup.setting.is_none() || is_named(plan)
             });

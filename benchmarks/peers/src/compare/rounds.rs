@@ -76,9 +76,10 @@ impl Pair<'_> {
         let (paired, latency_seconds) = match self.plan.load.arrival {
             Arrival::Poisson(rate) => (None, Some(arguments.seconds.max(SAMPLES_MIN.div_ceil(rate)))),
             Arrival::Rate(_) => (None, Some(arguments.seconds)),
-            Arrival::Callers(_) | Arrival::Pipeline(_) => {
-                (Some(self.run_alternating(arguments.seconds).await?), arguments.measures_latency().then_some(LATENCY_SECONDS))
-            }
+            Arrival::Callers(_) | Arrival::Pipeline(_) => (
+                Some(self.run_alternating(arguments.seconds).await?),
+                arguments.measures_latency().then_some(LATENCY_SECONDS),
+            ),
         };
         let Some(seconds) = latency_seconds else { return Ok(Round { paired, alone: None }) };
         let first = number as usize % 2;
@@ -92,7 +93,8 @@ impl Pair<'_> {
     }
 
     async fn run_concurrently(&mut self, seconds: u32) -> Result<[Figures; 2]> {
-        let (timed, [ours, theirs]) = ([0, 1].map(|side| self.timed_load(side, seconds)), &mut self.generators);
+        let (timed, [ours, theirs]) =
+            ([0, 1].map(|side| self.timed_load(side, seconds)), &mut self.generators);
         Ok(tokio::try_join!(ours.run(timed[0]), theirs.run(timed[1]))?.into())
     }
 

@@ -40,7 +40,10 @@ impl Drop for Suspended {
 
 /// Alternates between the processes of two systems until `work` completes. All processes resume when the
 /// future completes or is dropped.
-pub(super) async fn alternate_during<T>(systems: [&[u32]; 2], work: impl Future<Output = Result<T>>) -> Result<T> {
+pub(super) async fn alternate_during<T>(
+    systems: [&[u32]; 2],
+    work: impl Future<Output = Result<T>>,
+) -> Result<T> {
     tokio::select! {
         result = work => result,
         Err(error) = alternate(systems) => Err(error),
@@ -73,7 +76,9 @@ mod tests {
 
     async fn wait_until_stopped<const N: usize>(processes: [u32; N], expected: [bool; N]) -> Result<()> {
         let is_stopped = |process| {
-            fs::read_to_string(format!("/proc/{process}/status")).expect("the process exists").contains("(stopped)")
+            fs::read_to_string(format!("/proc/{process}/status"))
+                .expect("the process exists")
+                .contains("(stopped)")
         };
         until("the expected processes are suspended", WAIT_TIMEOUT, async || {
             let found = processes.map(is_stopped);
@@ -89,7 +94,11 @@ mod tests {
         let all = children.each_ref().map(|(_, pid)| *pid);
         let observe = async {
             for is_first_stopped in [false, true, false] {
-                wait_until_stopped(all, [is_first_stopped, is_first_stopped, !is_first_stopped, !is_first_stopped]).await?;
+                wait_until_stopped(
+                    all,
+                    [is_first_stopped, is_first_stopped, !is_first_stopped, !is_first_stopped],
+                )
+                .await?;
             }
             Ok(())
         };

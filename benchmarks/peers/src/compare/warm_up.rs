@@ -4,7 +4,7 @@ use crate::{
     cpu_time::{self, Threads},
     figures::{median, print_progress},
     load::{LEAD_IN, Load, TimedLoad},
-    systems::{Generator, BenchConfig},
+    systems::{BenchConfig, Generator},
 };
 use anyhow::{Result, bail};
 use std::time::{Duration, Instant};
@@ -36,7 +36,11 @@ pub(super) fn cold_min(config: &BenchConfig) -> Duration {
 
 /// Runs the workload for at least `min_duration`, and until its throughput is stable. Returns the elapsed
 /// seconds.
-pub(super) async fn run_until_stable(generator: &mut Generator<'_>, load: Load, min_duration: Duration) -> Result<u64> {
+pub(super) async fn run_until_stable(
+    generator: &mut Generator<'_>,
+    load: Load,
+    min_duration: Duration,
+) -> Result<u64> {
     let timed = TimedLoad { load, seconds: u32::try_from((WINDOW - LEAD_IN).as_secs())? };
     let (start, processes, mut windows) = (Instant::now(), generator.processes(), Vec::new());
     let mut before = threads(&processes)?;

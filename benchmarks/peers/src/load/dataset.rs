@@ -34,7 +34,11 @@ impl Dataset {
     /// Returns the keys at which the second and later ranges start, if the keys are sharded.
     pub(crate) fn split_keys(self) -> Option<Vec<String>> {
         let ranges = self.ranges?;
-        Some((1..ranges).map(|range| format!("key-{}", self.key_number(range * self.key_count() / ranges))).collect())
+        Some(
+            (1..ranges)
+                .map(|range| format!("key-{}", self.key_number(range * self.key_count() / ranges)))
+                .collect(),
+        )
     }
 
     /// Returns the key for a caller's operation with this sequence number.

@@ -51,7 +51,9 @@ pub(super) async fn run<S: Store>(seed: u64, connect: impl AsyncFn() -> Result<S
         let (store, random) = (&connect().await?, random.fork());
         let period = Period::after_lead_in(seconds);
         let tally = match load.arrival {
-            Arrival::Callers(callers) => run_closed_loop(store, load.operation, callers, period, random).await,
+            Arrival::Callers(callers) => {
+                run_closed_loop(store, load.operation, callers, period, random).await
+            }
             Arrival::Pipeline(puts) => store.pipeline(puts, period).await,
             Arrival::Rate(rate) => run_open_loop(store, load.operation, rate, period, random).await,
             Arrival::Poisson(rate) => run_poisson(store, load.operation, rate, period, random).await,

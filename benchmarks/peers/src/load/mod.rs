@@ -5,19 +5,19 @@
 
 mod counters;
 mod dataset;
-mod spec;
 mod direct;
 mod etcd;
 mod generator;
 mod http;
 mod quorate;
+mod spec;
 mod tally;
 
 pub(crate) use dataset::Dataset;
-pub(crate) use spec::{Arrival, Load, Operation, TimedLoad};
 pub(crate) use etcd::preload as preload_etcd;
 pub(crate) use http::Pool;
 pub(crate) use quorate::{group, submit_all};
+pub(crate) use spec::{Arrival, Load, Operation, TimedLoad};
 pub(crate) use tally::LEAD_IN;
 
 use anyhow::Result;
@@ -76,8 +76,10 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
             generator::run(seed, async || Ok(store.clone())).await
         }
         Protocol::Unary => {
-            generator::run(seed, async || direct::UnaryClient::connect(&addresses, connections, dataset).await)
-                .await
+            generator::run(seed, async || {
+                direct::UnaryClient::connect(&addresses, connections, dataset).await
+            })
+            .await
         }
         Protocol::Http => {
             generator::run(seed, async || direct::HttpClient::connect(&addresses, dataset).await).await

@@ -44,7 +44,11 @@ impl Tally {
 
     /// Creates a tally with a resolution of 0.1%, for comparing latencies.
     pub(super) fn precise(period: Period) -> Self {
-        Self { period, latencies_us: Histogram::new(SIGNIFICANT_DIGITS + 1).expect("a valid precision"), failed: 0 }
+        Self {
+            period,
+            latencies_us: Histogram::new(SIGNIFICANT_DIGITS + 1).expect("a valid precision"),
+            failed: 0,
+        }
     }
 
     /// Records an operation, unless it ended outside the measurement period.

@@ -38,7 +38,12 @@ impl<'a> Sample<'a> {
     }
 }
 
-pub(super) async fn run(generator: &mut Generator<'_>, leader: u32, timed: TimedLoad, file: &Path) -> Result<()> {
+pub(super) async fn run(
+    generator: &mut Generator<'_>,
+    leader: u32,
+    timed: TimedLoad,
+    file: &Path,
+) -> Result<()> {
     let processes = generator.processes();
     let ids: Vec<String> = processes.iter().map(u32::to_string).collect();
     let mut perf = Command::new("perf");

@@ -6,7 +6,7 @@ use crate::{
     figures::print_progress,
     load::{Load, TimedLoad},
     scenario::Plan,
-    systems::{Nodes, BenchConfig, System},
+    systems::{BenchConfig, Nodes, System},
 };
 use anyhow::{Context, Result, bail};
 use clap::{Args, value_parser};
@@ -83,7 +83,11 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
     drop(generator);
     drop(started);
     draw_flame_graph(&samples, directory.path(), load, &arguments.output).await?;
-    print_progress(&format!("{} ops/s; wrote the flame graph to {}", figures.per_second, arguments.output.display()));
+    print_progress(&format!(
+        "{} ops/s; wrote the flame graph to {}",
+        figures.per_second,
+        arguments.output.display()
+    ));
     Ok(())
 }
 
@@ -91,8 +95,10 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
 async fn check_perf() -> Result<()> {
     match Command::new("perf").arg("--version").output().await {
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            bail!("perf is missing: install the package linux-perf (Debian) or linux-tools-generic \
-                 (Ubuntu)")
+            bail!(
+                "perf is missing: install the package linux-perf (Debian) or linux-tools-generic \
+                 (Ubuntu)"
+            )
         }
         output => output.context("cannot start perf")?,
     };

@@ -97,7 +97,11 @@ pub(crate) fn report(results: &Results, should_publish: bool) -> Result<()> {
         print_line(&format!("\n{}\n", tables::full_report(results)));
     }
     print_line(&tables::conditions(results));
-    if should_publish { page::publish(results) } else { results.write(&systems::cache()?.join("results.json")) }
+    if should_publish {
+        page::publish(results)
+    } else {
+        results.write(&systems::cache()?.join("results.json"))
+    }
 }
 
 impl Round {

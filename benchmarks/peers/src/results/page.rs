@@ -15,7 +15,8 @@ const END_MARKER: &str = "<!-- end -->";
 
 pub(super) fn publish(results: &Results) -> Result<()> {
     results.write(&source(RESULTS_PATH))?;
-    fs::write(source(PAGE_PATH), render(&read(PAGE_PATH)?, results)?).context("cannot write the performance page")
+    fs::write(source(PAGE_PATH), render(&read(PAGE_PATH)?, results)?)
+        .context("cannot write the performance page")
 }
 
 fn read(file: &str) -> Result<String> {
@@ -33,8 +34,9 @@ fn render(page: &str, results: &Results) -> Result<String> {
     sections.into_iter().chain(others).try_fold(page.to_owned(), |page, (name, text)| {
         let start = format!("<!-- results: {name} -->");
         let (before, rest) = page.split_once(&start).with_context(|| format!("the page lacks {start}"))?;
-        let (_, after) =
-            rest.split_once(END_MARKER).with_context(|| format!("the page lacks {END_MARKER} after {start}"))?;
+        let (_, after) = rest
+            .split_once(END_MARKER)
+            .with_context(|| format!("the page lacks {END_MARKER} after {start}"))?;
         Ok(format!("{before}{start}\n\n{text}\n\n{END_MARKER}{after}"))
     })
 }

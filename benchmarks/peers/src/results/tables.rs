@@ -2,7 +2,7 @@
 
 use super::{Comparison, DiskCost, Results, Round};
 use crate::{
-    figures::{median, format_number, format_summary, table},
+    figures::{format_number, format_summary, median, table},
     scenario::Section,
 };
 
@@ -20,7 +20,8 @@ const THROUGHPUT: Column = ("Operations per second", |entry| entry.medians(Round
 const THROUGHPUT_ALONE: Column = ("Operations per second", |entry| entry.medians(Round::per_second_alone));
 const P50: Column = ("p50, ms", |entry| entry.medians(Round::p50_ms));
 const P99: Column = ("p99, ms", |entry| entry.medians(Round::p99_ms));
-const MEMORY: Column = ("Memory, MB", |entry| format_pair(entry.memory_bytes.map(|bytes| format_number(bytes as f64 / 1e6))));
+const MEMORY: Column =
+    ("Memory, MB", |entry| format_pair(entry.memory_bytes.map(|bytes| format_number(bytes as f64 / 1e6))));
 
 /// The workloads of [`Section::Basic`] whose absolute figures the page shows.
 const BASIC_DETAILS: [&str; 2] = ["put-1", "put-256"];
@@ -94,7 +95,8 @@ fn ratio_matrix(comparisons: &[&Comparison]) -> String {
     let others = distinct(|entry| &entry.other);
     let mut table = table([&[WORKLOAD.0], &others[..]].concat(), 1);
     for title in distinct(|entry| &entry.title) {
-        let find = |other: &&str| comparisons.iter().find(|entry| entry.title == title && entry.other == *other);
+        let find =
+            |other: &&str| comparisons.iter().find(|entry| entry.title == title && entry.other == *other);
         let ratios =
             others.iter().map(|other| find(other).map_or_else(|| "-".to_owned(), |entry| RATIO.1(entry)));
         table.add_row([title.to_owned()].into_iter().chain(ratios));
@@ -105,8 +107,9 @@ fn ratio_matrix(comparisons: &[&Comparison]) -> String {
 pub(super) fn disk(results: &Results) -> String {
     let mut table = table(vec!["Loaded", "On disk per replica, GB", "Written per replica, GB"], 1);
     if let Some(usage) = &results.disk {
-        let gigabytes =
-            |bytes: fn(&DiskCost) -> u64| format_summary(usage.nodes.iter().map(|node| bytes(node) as f64 / 1e9));
+        let gigabytes = |bytes: fn(&DiskCost) -> u64| {
+            format_summary(usage.nodes.iter().map(|node| bytes(node) as f64 / 1e9))
+        };
         let loaded = format!("{} MB in {} key order", format_number(usage.megabytes.into()), usage.key_order);
         table.add_row([loaded, gigabytes(|node| node.on_disk), gigabytes(|node| node.written)]);
     }

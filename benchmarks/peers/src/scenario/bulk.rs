@@ -5,7 +5,7 @@ use crate::{
     figures::{print_line, print_progress, table},
     load::{group, submit_all},
     results::{DiskCost, DiskUsage},
-    systems::{Nodes, Setup, BenchConfig, System},
+    systems::{BenchConfig, Nodes, Setup, System},
 };
 use anyhow::{Context, Result, bail};
 use clap::{Args, ValueEnum, value_parser};
@@ -98,7 +98,9 @@ impl Bulk {
             ]);
         }
         let (order, rate) = (format!("{order:?}").to_lowercase(), pairs as f64 / seconds);
-        print_line(&format!("\nload, {title}: {megabytes} MB in {pairs} puts, {order} order, {rate:.0} ops/s."));
+        print_line(&format!(
+            "\nload, {title}: {megabytes} MB in {pairs} puts, {order} order, {rate:.0} ops/s."
+        ));
         print_line(&format!("Cancelled writes were deleted before they reached the disk.\n\n{report}"));
         Ok(DiskUsage { megabytes, key_order: order, nodes: costs })
     }

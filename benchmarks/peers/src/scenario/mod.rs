@@ -86,7 +86,9 @@ impl Plan {
     /// Returns the configuration of the measured Quorate, which includes the scenario's setting.
     pub(crate) fn measured_config(&self) -> BenchConfig {
         let mut config = self.config.clone();
-        config.settings.extend(config.setup.setting.map(|text| parse_setting(text).expect("a valid constant")));
+        config
+            .settings
+            .extend(config.setup.setting.map(|text| parse_setting(text).expect("a valid constant")));
         config
     }
 }

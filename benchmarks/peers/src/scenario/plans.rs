@@ -9,8 +9,9 @@ use crate::{
         Protocol::{self, Http, Typed, Unary},
     },
     systems::{
+        BenchConfig,
         Language::{Go, Python, Rust, TypeScript},
-        Setup, BenchConfig,
+        Setup,
         System::{self, Dragonboat, Etcd, Quorate, Restate, Rheakv, Sofajraft},
     },
 };
@@ -65,7 +66,12 @@ fn typed(base: &BenchConfig) -> Vec<Plan> {
         ("typescript-1", "TypeScript, 1 caller", add_alone, plain(TypeScript)),
         ("typescript-query", "TypeScript, queries", Load::new(Linearizable, Callers(64)), plain(TypeScript)),
         ("typescript-keyed", "TypeScript, idempotency keys", add, keyed(TypeScript)),
-        ("typescript-groups", "TypeScript, 100 groups", add, BenchConfig { groups: 100, ..plain(TypeScript) }),
+        (
+            "typescript-groups",
+            "TypeScript, 100 groups",
+            add,
+            BenchConfig { groups: 100, ..plain(TypeScript) },
+        ),
         ("go", "Go", add, plain(Go)),
         ("python", "Python", add, plain(Python)),
         ("rust", "Rust", add, plain(Rust)),
@@ -167,7 +173,8 @@ mod tests {
     #[test]
     fn peers_run_the_same_operations_as_quorate() {
         for plan in all(&BenchConfig::default()).iter().filter(|plan| plan.section != Section::Typed) {
-            let is_same = |peer: &System| peer.supports(plan.load) && peer.nearest_supported(plan.load) == plan.load;
+            let is_same =
+                |peer: &System| peer.supports(plan.load) && peer.nearest_supported(plan.load) == plan.load;
             assert!(plan.peers.iter().all(is_same), "{}", plan.name);
         }
     }

@@ -7,7 +7,7 @@ use crate::{
     cpu_time::{self, Threads},
     figures::{print_line, print_progress, table},
     load::{LEAD_IN, TimedLoad},
-    systems::{Nodes, BenchConfig, System},
+    systems::{BenchConfig, Nodes, System},
 };
 use anyhow::{Result, bail, ensure};
 use futures::future::try_join_all;
@@ -69,7 +69,11 @@ pub(crate) async fn run(title: &str, config: &BenchConfig, seconds: u32) -> Resu
             usage.threads.div_ceil(nodes.len()).to_string(),
             per_command(usage.nanoseconds),
             format!("{:.1}%", 100.0 * usage.nanoseconds as f64 / total as f64),
-            if SERIAL_THREADS.contains(&kind) { format!("{:.1}", usage.share_max.recip()) } else { "-".to_owned() },
+            if SERIAL_THREADS.contains(&kind) {
+                format!("{:.1}", usage.share_max.recip())
+            } else {
+                "-".to_owned()
+            },
         ]);
     }
     print_line(&format!(
