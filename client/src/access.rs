@@ -2,7 +2,8 @@
 
 use crate::{
     AuditRecord, ChangeTenantRequest, Client, ClientError, CreateTokenRequest, CreateTokenResponse,
-    GetSecurityResponse, Refusal, SecurityStep, Tenant, Token, TokenRole, attempt::Attempt, retry::RetryPolicy,
+    GetSecurityResponse, Refusal, SecurityStep, Tenant, Token, TokenRole, attempt::Attempt,
+    retry::RetryPolicy,
 };
 use quorate_proto::v1::{
     ChangeTokenRequest, CreateTenantRequest, DeleteTenantRequest, GetCallerRequest, GetSecurityRequest,

@@ -100,8 +100,11 @@ impl TryFrom<v1::SubmitResponse> for Submitted {
 
     fn try_from(response: v1::SubmitResponse) -> Result<Self, ClientError> {
         // The command was applied even if the response is unreadable, so the error must not invite a retry.
-        let unrecognized =
-            || ClientError::response_lost("the node's response has no result that this client version recognizes");
+        let unrecognized = || {
+            ClientError::response_lost(
+                "the node's response has no result that this client version recognizes",
+            )
+        };
         let position = response.position.ok_or_else(unrecognized)?;
         let (outcome, fuel) = decode_outcome(response.outcome).ok_or_else(unrecognized)?;
         Ok(Self { position, outcome, fuel, repeated: response.repeated })

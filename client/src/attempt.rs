@@ -2,13 +2,13 @@
 
 use crate::{
     Client, ClientConfig, ClientError,
+    attempt_error::{AttemptError, IntoAttemptError},
     batch::{CommandOrQuery, PendingResponse},
+    boxed::run_boxed,
     connections::Connection,
     credentials::AuthenticatedChannel,
-    attempt_error::{AttemptError, IntoAttemptError},
     reason,
     retry::{RetryDecision, RetryPolicy, Route, quorum_wait_timed_out},
-    boxed::run_boxed,
 };
 use futures::future::select_all;
 use quorate_proto::v1::{
@@ -66,14 +66,26 @@ pub(crate) struct Attempt {
 
 impl Attempt {
     pub(crate) fn new(connection: Arc<Connection>, time_left: Duration, client: &Client) -> Self {
-        Self { connection, time_left, config: *client.config(), trace: client.trace().cloned(), pending: None }
+        Self {
+            connection,
+            time_left,
+            config: *client.config(),
+            trace: client.trace().cloned(),
+            pending: None,
+        }
     }
 
     /// Sends the request on the node's shared batch stream, and waits for the answer. Returns `None` if the
     /// node does not support batching, in which case it has not seen the request and a unary call is needed.
-    pub(crate) async fn send_batched(&mut self, make_request: impl Fn() -> CommandOrQuery) -> Option<Result<Answer, AttemptError>> {
+    pub(crate) async fn send_batched(
+        &mut self,
+        make_request: impl Fn() -> CommandOrQuery,
+    ) -> Option<Result<Answer, AttemptError>> {
         let Self { connection, time_left, config, trace, pending } = self;
-        connection.batches.call(pending.take(), make_request, trace.as_ref(), *time_left, config.attempt_time_min).await
+        connection
+            .batches
+            .call(pending.take(), make_request, trace.as_ref(), *time_left, config.attempt_time_min)
+            .await
     }
 
     /// Returns the node's address.
@@ -214,7 +226,9 @@ impl Client {
             if let Some(group) = call.group {
                 self.leaders().invalidate(group, &silent_address);
             }
-            if call.retry_policy != RetryPolicy::Read || self.addresses().iter().all(|address| *address == silent_address) {
+            if call.retry_policy != RetryPolicy::Read
+                || self.addresses().iter().all(|address| *address == silent_address)
+            {
                 return std::future::pending().await;
             }
             let start_hedge = |(position, route)| {
@@ -284,7 +298,8 @@ impl Client {
             let result = match first_attempt.take() {
                 Some(FirstAttempt { connection, pending, .. }) => {
                     let time_left = self.attempt_timeout(call, budget).saturating_sub(started.elapsed());
-                    let attempt = Attempt { pending: Some(pending), ..Attempt::new(connection, time_left, self) };
+                    let attempt =
+                        Attempt { pending: Some(pending), ..Attempt::new(connection, time_left, self) };
                     self.await_attempt(attempt, call, &run).await
                 }
                 None => self.attempt(&address, call, budget, &run).await,
@@ -297,7 +312,10 @@ impl Client {
                 // The node exhausted this attempt's timeout, but the call still has time for a retry.
                 Err(AttemptError::Reported(error))
                     if error.reason == reason::DEADLINE_EXCEEDED
-                        && matches!(call.retry_policy, RetryPolicy::Deduplicated | RetryPolicy::FastIdempotent)
+                        && matches!(
+                            call.retry_policy,
+                            RetryPolicy::Deduplicated | RetryPolicy::FastIdempotent
+                        )
                         && self.attempt_timeout(call, budget) < budget.min(now.elapsed() * 2) =>
                 {
                     AttemptError::Unsent(error)

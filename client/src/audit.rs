@@ -65,7 +65,8 @@ impl AuditWatch {
     pub async fn next(&mut self) -> Result<Audited, ClientError> {
         loop {
             let next = self.messages.message().await;
-            let next = next.map_err(|status| AttemptError::from_status(&self.address, &status).into_error())?;
+            let next =
+                next.map_err(|status| AttemptError::from_status(&self.address, &status).into_error())?;
             let next =
                 next.ok_or_else(|| ClientError::unreachable(&self.address, "the node closed the watch"))?;
             match next.message {

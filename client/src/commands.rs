@@ -1,7 +1,8 @@
 //! The client's basic methods for submitting commands and running queries.
 
 use crate::{
-    Client, ClientError, Consistency, Queried, Submitted, attempt::Call, ranges::wire_route, retry::RetryPolicy,
+    Client, ClientError, Consistency, Queried, Submitted, attempt::Call, ranges::wire_route,
+    retry::RetryPolicy,
 };
 use bytes::Bytes;
 use quorate_proto::v1::{QueryRequest, QueryResponse, SubmitRequest};

@@ -3,13 +3,13 @@
 use crate::{
     ClientConfig, ClientError,
     batch::BatchStream,
+    boxed::run_boxed,
     credentials::{AuthenticatedChannel, Credentials, TokenSource},
     error::{describe, root_cause},
-    last_contact::LastContact,
     key_support::KeySupport,
-    boxed::run_boxed,
+    last_contact::LastContact,
 };
-use quorate_tls::{RootCertificates, Connector, is_certificate_refused};
+use quorate_tls::{Connector, RootCertificates, is_certificate_refused};
 use rustc_hash::FxHashMap;
 use std::{
     error::Error,
@@ -95,7 +95,8 @@ impl Connections {
             Some(connection) => {
                 // Only the connection may be broken, not the node, so leave time to open a new one.
                 let timeout = config.connect_timeout.min(response_timeout);
-                let probed = run_boxed(|| with_timeout(address, timeout, probe(address, &connection.channel))).await;
+                let probed =
+                    run_boxed(|| with_timeout(address, timeout, probe(address, &connection.channel))).await;
                 probed.inspect_err(|_| self.evict(address, &connection))?;
                 connection
             }

@@ -44,8 +44,8 @@ pub(crate) struct Credentials {
 impl Credentials {
     /// Sets the trusted CA certificates from PEM data, which enables TLS for new connections.
     pub(crate) fn set_authorities(&self, authorities: &[u8]) -> Result<(), ClientError> {
-        let parsed =
-            RootCertificates::from_pem(authorities).map_err(|error| ClientError::invalid(error.to_string()))?;
+        let parsed = RootCertificates::from_pem(authorities)
+            .map_err(|error| ClientError::invalid(error.to_string()))?;
         *self.authorities.write().unwrap_or_else(PoisonError::into_inner) = Some(parsed);
         Ok(())
     }
@@ -117,8 +117,12 @@ mod tests {
     fn token_is_sent_with_each_call_but_never_printed() {
         let credentials = Credentials::default();
         let sent_header = || {
-            let request = credentials.clone().call(Request::new(())).expect("the interceptor accepts the request");
-            request.metadata().get("authorization").map(|value| value.to_str().expect("an ASCII header").to_owned())
+            let request =
+                credentials.clone().call(Request::new(())).expect("the interceptor accepts the request");
+            request
+                .metadata()
+                .get("authorization")
+                .map(|value| value.to_str().expect("an ASCII header").to_owned())
         };
         assert_eq!(sent_header(), None);
         for token in ["quorate_1\n", "quorate_2"] {

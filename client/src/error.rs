@@ -1,6 +1,6 @@
 //! Defines `ClientError`, and builds it from node responses and transport failures.
 
-use crate::retry::{NOT_READY_REASONS, NODE_FAULT_REASONS};
+use crate::retry::{NODE_FAULT_REASONS, NOT_READY_REASONS};
 use quorate_proto::{
     errors::{self, ErrorKind},
     reason, v1,
@@ -78,12 +78,17 @@ impl ClientError {
             reason::SESSION_WINDOW_FULL,
         ];
         self.is_transport_error
-            || NOT_READY_REASONS.iter().chain(&NODE_FAULT_REASONS).chain(&others).any(|reason| self.reason == *reason)
+            || NOT_READY_REASONS
+                .iter()
+                .chain(&NODE_FAULT_REASONS)
+                .chain(&others)
+                .any(|reason| self.reason == *reason)
     }
 
     /// Returns the retry delay that the node requested, or zero if it specified none.
     pub(crate) fn retry_after(&self) -> Duration {
-        let delay_ms = self.metadata.get(reason::metadata::RETRY_AFTER_MS).and_then(|delay_ms| delay_ms.parse().ok());
+        let delay_ms =
+            self.metadata.get(reason::metadata::RETRY_AFTER_MS).and_then(|delay_ms| delay_ms.parse().ok());
         delay_ms.map_or(Duration::ZERO, Duration::from_millis)
     }
 
@@ -133,21 +138,23 @@ impl ClientError {
 
     /// Creates an `OUTCOME_UNKNOWN` error for a request whose response was lost.
     pub(crate) fn response_lost(detail: &str) -> Self {
-        Self::new(errors::OUTCOME_UNKNOWN, format!("the outcome of the request is unknown: {detail}")).with_explanation(
-            "the connection or the node failed, or was too slow, after the request was sent",
-            "check the state before retrying, or make the operation idempotent",
-        )
+        Self::new(errors::OUTCOME_UNKNOWN, format!("the outcome of the request is unknown: {detail}"))
+            .with_explanation(
+                "the connection or the node failed, or was too slow, after the request was sent",
+                "check the state before retrying, or make the operation idempotent",
+            )
     }
 
     /// Creates an `OUTCOME_UNKNOWN` error for a session command whose response was lost, and whose retry
     /// failed with `last`.
     pub(crate) fn unresolved(last: &Self) -> Self {
         let detail = format!("the retry failed: {}", last.message);
-        Self { metadata: last.metadata.clone(), misroute: last.misroute, ..Self::response_lost(&detail) }.with_explanation(
-            "a response was lost, and no node could report the command's outcome in time",
-            "retry with the same sequence number while the session is open; after it has ended, check \
+        Self { metadata: last.metadata.clone(), misroute: last.misroute, ..Self::response_lost(&detail) }
+            .with_explanation(
+                "a response was lost, and no node could report the command's outcome in time",
+                "retry with the same sequence number while the session is open; after it has ended, check \
              the state",
-        )
+            )
     }
 
     /// Replaces the remedy if the outcome is unknown.
@@ -165,17 +172,19 @@ impl ClientError {
     }
 
     pub(crate) fn entry_full() -> Self {
-        Self::new(errors::OVERLOADED, "the command did not run, because its log entry was full").with_explanation(
-            "earlier commands in the entry reached the group's `entry_output_bytes_max`",
-            "try again, or raise the limit with `quorate group set`",
-        )
+        Self::new(errors::OVERLOADED, "the command did not run, because its log entry was full")
+            .with_explanation(
+                "earlier commands in the entry reached the group's `entry_output_bytes_max`",
+                "try again, or raise the limit with `quorate group set`",
+            )
     }
 
     pub(crate) fn unsupported(address: &str, feature: &str) -> Self {
-        Self::new(errors::NOT_FINALIZED, format!("the node at {address} does not support {feature}")).with_explanation(
-            "the node runs a release before 0.3.0",
-            "upgrade all nodes, and then run `quorate cluster finalize`",
-        )
+        Self::new(errors::NOT_FINALIZED, format!("the node at {address} does not support {feature}"))
+            .with_explanation(
+                "the node runs a release before 0.3.0",
+                "upgrade all nodes, and then run `quorate cluster finalize`",
+            )
     }
 
     pub(crate) fn closed() -> Self {

@@ -6,11 +6,11 @@
 
 use crate::{
     Client, ClientError,
-    attempt::{Attempt, FirstAttempt, Call},
-    batch::{CommandOrQuery, REQUEST_BYTES_MAX},
+    attempt::{Attempt, Call, FirstAttempt},
     attempt_error::AttemptError,
-    key_support,
+    batch::{CommandOrQuery, REQUEST_BYTES_MAX},
     boxed::run_boxed,
+    key_support,
 };
 use quorate_proto::v1::{
     Outcome, QueryRequest, QueryResponse, SubmitRequest, SubmitResponse, TrapKind,
@@ -134,13 +134,22 @@ impl Client {
             };
             pending.put_back(other);
         }
-        run_boxed(|| self.continue_call(call, started, first_attempt, |attempt| self.run_attempt(call, attempt, &request)))
-            .await
+        run_boxed(|| {
+            self.continue_call(call, started, first_attempt, |attempt| {
+                self.run_attempt(call, attempt, &request)
+            })
+        })
+        .await
     }
 
     /// Sends the first attempt immediately. Returns `None` if it would first have to find the leader,
     /// connect, or wait.
-    fn try_send_now(&self, call: Call<'_>, request: impl BatchableRequest, now: Instant) -> Option<FirstAttempt> {
+    fn try_send_now(
+        &self,
+        call: Call<'_>,
+        request: impl BatchableRequest,
+        now: Instant,
+    ) -> Option<FirstAttempt> {
         if !self.can_batch(&request)
             || self.needs_key_check(&request)
             || call.deadline < self.config().attempt_time_min

@@ -12,12 +12,14 @@ impl Client {
     /// Fails if the source does not exist or the name is in use. If the response to the first call is lost, that call
     /// returns `OUTCOME_UNKNOWN` and is not retried.
     pub async fn fork_group(&self, request: ForkGroupRequest) -> Result<ForkGroupResponse, ClientError> {
-        let retry_policy = if request.operation.is_empty() { RetryPolicy::AtMostOnce } else { RetryPolicy::Idempotent };
+        let retry_policy =
+            if request.operation.is_empty() { RetryPolicy::AtMostOnce } else { RetryPolicy::Idempotent };
         let run = |attempt: Attempt| {
             let request = attempt.request(request.clone());
             async move {
                 let response = attempt.forks().fork(request).await;
-                response.map_err(|status| AttemptError::from_feature_status(attempt.address(), &status, "forks"))
+                response
+                    .map_err(|status| AttemptError::from_feature_status(attempt.address(), &status, "forks"))
             }
         };
         Ok(self.call(self.any_node_call(retry_policy), run).await?.into_inner())

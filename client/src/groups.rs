@@ -2,8 +2,8 @@
 
 use crate::{
     ChangeMembersRequest, Client, ClientError, CreateGroupRequest, DescribeGroupResponse, Group,
-    PlacementNote, SnapshotGroupResponse, TransferGroupResponse, attempt::Attempt, connections::normalize_address,
-    retry::RetryPolicy,
+    PlacementNote, SnapshotGroupResponse, TransferGroupResponse, attempt::Attempt,
+    connections::normalize_address, retry::RetryPolicy,
 };
 use quorate_proto::v1::{
     CancelUpgradeRequest, CheckpointMode, CreateGroupResponse, DescribeGroupRequest, ListGroupsRequest,
@@ -48,7 +48,10 @@ impl Client {
         };
         let CreateGroupResponse { group, warnings } =
             self.call(self.any_node_call(RetryPolicy::AtMostOnce), run).await?.into_inner();
-        Ok((group.ok_or_else(|| ClientError::response_lost("the node's response contains no group"))?, warnings))
+        Ok((
+            group.ok_or_else(|| ClientError::response_lost("the node's response contains no group"))?,
+            warnings,
+        ))
     }
 
     /// Lists all groups, or only those of `tenant`, sorted by name.

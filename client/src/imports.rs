@@ -1,8 +1,8 @@
 //! The `Imports` service, which creates groups from exported states.
 
 use crate::{
-    Client, ClientError, attempt::Attempt, connections::normalize_address, attempt_error::AttemptError, retry::RetryPolicy,
-    transfer::IDLE_TIMEOUT,
+    Client, ClientError, attempt::Attempt, attempt_error::AttemptError, connections::normalize_address,
+    retry::RetryPolicy, transfer::IDLE_TIMEOUT,
 };
 use bytes::Bytes;
 use quorate_proto::v1::{
@@ -153,7 +153,11 @@ impl Client {
             let request = attempt.request(FinishImportRequest { name: name.to_owned() });
             async move { ImportsClient::new(attempt.channel()).finish(request).await }
         };
-        Ok(self.pinned_to(&normalize_address(address)?).call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner())
+        Ok(self
+            .pinned_to(&normalize_address(address)?)
+            .call(self.any_node_call(RetryPolicy::Idempotent), run)
+            .await?
+            .into_inner())
     }
 
     /// Restores tokens with their IDs and secrets. Repeating the call has no effect.

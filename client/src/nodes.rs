@@ -1,8 +1,8 @@
 //! Client calls that list, inspect and manage nodes.
 
 use crate::{
-    Client, ClientError, ListNodesResponse, NodeStatusResponse, attempt::Attempt, connections::normalize_address,
-    groups::PAGE_SIZE, retry::RetryPolicy,
+    Client, ClientError, ListNodesResponse, NodeStatusResponse, attempt::Attempt,
+    connections::normalize_address, groups::PAGE_SIZE, retry::RetryPolicy,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use quorate_proto::v1::{
@@ -114,7 +114,11 @@ impl Client {
             async move { attempt.nodes().reload(request).await }
         };
         // A second reload would report that nothing changed.
-        Ok(self.pinned_to(&normalize_address(address)?).call(self.any_node_call(RetryPolicy::AtMostOnce), run).await?.into_inner())
+        Ok(self
+            .pinned_to(&normalize_address(address)?)
+            .call(self.any_node_call(RetryPolicy::AtMostOnce), run)
+            .await?
+            .into_inner())
     }
 
     /// Fetches the remaining pages of a node's status, and appends their replicas.

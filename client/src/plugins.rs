@@ -62,7 +62,8 @@ impl Client {
             let request = attempt.request(futures::stream::iter(parts));
             async move { attempt.plugins().upload(request).await }
         };
-        let call = Call { deadline: self.config().upload_deadline, ..self.any_node_call(RetryPolicy::Idempotent) };
+        let call =
+            Call { deadline: self.config().upload_deadline, ..self.any_node_call(RetryPolicy::Idempotent) };
         let response = self.call(call, run).await?.into_inner();
         response.plugin.ok_or_else(|| ClientError::unexpected("the node's response contains no plugin"))
     }

@@ -1,7 +1,8 @@
 //! The client call that recovers a group after quorum loss.
 
 use crate::{
-    Client, ClientError, RecoverGroupResponse, attempt::Attempt, connections::normalize_address, retry::RetryPolicy,
+    Client, ClientError, RecoverGroupResponse, attempt::Attempt, connections::normalize_address,
+    retry::RetryPolicy,
 };
 use quorate_proto::v1::RecoverGroupRequest;
 

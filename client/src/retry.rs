@@ -1,6 +1,6 @@
 //! Chooses the node for each attempt of a call, and decides whether and when to retry after a failure.
 
-use crate::{Client, ClientError, connections::normalize_address, attempt_error::AttemptError, reason};
+use crate::{Client, ClientError, attempt_error::AttemptError, connections::normalize_address, reason};
 use quorate_types::Backoff;
 use std::{mem, time::Duration};
 
@@ -77,8 +77,13 @@ const TIME_RESERVE_DIVISOR: u32 = 5;
 /// Returns whether a node used up the attempt's time waiting for a quorum. The remaining time was reserved
 /// for its response: another attempt would hardly succeed, and if it timed out, the command's outcome would
 /// be unknown.
-pub(crate) fn quorum_wait_timed_out(error: &ClientError, attempt_time: Duration, time_left: Duration) -> bool {
-    matches!(error.reason.as_str(), reason::NO_QUORUM | reason::RIGHTS_OUTDATED) && time_left <= attempt_time / TIME_RESERVE_DIVISOR
+pub(crate) fn quorum_wait_timed_out(
+    error: &ClientError,
+    attempt_time: Duration,
+    time_left: Duration,
+) -> bool {
+    matches!(error.reason.as_str(), reason::NO_QUORUM | reason::RIGHTS_OUTDATED)
+        && time_left <= attempt_time / TIME_RESERVE_DIVISOR
 }
 
 /// The retry state of one call: the node to try next, the backoffs, and what earlier attempts revealed.
@@ -143,7 +148,11 @@ impl<'a> Route<'a> {
     ) -> Vec<Self> {
         let start = client.start_index();
         (start..start.saturating_add(client.addresses().len()))
-            .map(|address_index| Self { leader: None, address_index, ..Self::new(client, group, retry_policy) })
+            .map(|address_index| Self {
+                leader: None,
+                address_index,
+                ..Self::new(client, group, retry_policy)
+            })
             .filter(|route| route.address() != first)
             .collect()
     }
@@ -197,9 +206,15 @@ impl<'a> Route<'a> {
     /// Returns the more informative of two consecutive errors. A timeout or an unreachable node does not hide
     /// an earlier `NO_QUORUM`. Any other earlier error may come from a node that only redirected the call, or
     /// was skipped.
-    pub(crate) fn more_informative_error(&self, previous: Option<ClientError>, error: ClientError) -> ClientError {
-        let is_unresponsive = matches!(error.reason.as_str(), reason::DEADLINE_EXCEEDED | reason::UNREACHABLE);
-        let is_no_quorum = |previous: &ClientError| self.deadline_error(previous.clone()).reason == reason::NO_QUORUM;
+    pub(crate) fn more_informative_error(
+        &self,
+        previous: Option<ClientError>,
+        error: ClientError,
+    ) -> ClientError {
+        let is_unresponsive =
+            matches!(error.reason.as_str(), reason::DEADLINE_EXCEEDED | reason::UNREACHABLE);
+        let is_no_quorum =
+            |previous: &ClientError| self.deadline_error(previous.clone()).reason == reason::NO_QUORUM;
         previous.filter(|previous| is_unresponsive && is_no_quorum(previous)).unwrap_or(error)
     }
 
@@ -253,7 +268,10 @@ impl<'a> Route<'a> {
                 self.is_leaderless = leader.is_none();
                 // Ignore a leader hint that is malformed or names the responding node itself, which would
                 // cause a loop.
-                match leader.and_then(|leader| normalize_address(leader).ok()).filter(|leader| leader != address) {
+                match leader
+                    .and_then(|leader| normalize_address(leader).ok())
+                    .filter(|leader| leader != address)
+                {
                     Some(leader) => self.redirect(leader),
                     None => {
                         self.skip_node(address);
@@ -261,7 +279,9 @@ impl<'a> Route<'a> {
                     }
                 }
             }
-            reason::SESSION_WINDOW_FULL if self.retry_policy == RetryPolicy::Deduplicated && !self.may_be_applied => {
+            reason::SESSION_WINDOW_FULL
+                if self.retry_policy == RetryPolicy::Deduplicated && !self.may_be_applied =>
+            {
                 self.window_refusals += 1;
                 if self.window_refusals < WINDOW_REFUSALS_MAX {
                     RetryDecision::Retry(self.backoff.next_delay().max(error.retry_after()))
@@ -273,7 +293,9 @@ impl<'a> Route<'a> {
             reason::OVERLOADED | reason::SESSION_WINDOW_FULL => {
                 RetryDecision::Retry(self.backoff.next_delay().max(error.retry_after()))
             }
-            reason::RANGE_MOVING => RetryDecision::Retry(self.moving_backoff.next_delay().max(error.retry_after())),
+            reason::RANGE_MOVING => {
+                RetryDecision::Retry(self.moving_backoff.next_delay().max(error.retry_after()))
+            }
             reason::TOKEN_INVALID if !mem::replace(&mut self.token_refused, true) => {
                 RetryDecision::Retry(Duration::ZERO)
             }
@@ -345,12 +367,16 @@ mod tests {
 
     #[test]
     fn no_retry_in_time_reserved_for_response() {
-        let error_with = |reason: &str| ClientError { reason: reason.to_owned(), ..ClientError::unexpected("") };
+        let error_with =
+            |reason: &str| ClientError { reason: reason.to_owned(), ..ClientError::unexpected("") };
         let timed_out = |reason, left_ms| {
             quorum_wait_timed_out(&error_with(reason), Duration::from_secs(5), Duration::from_millis(left_ms))
         };
         assert!(timed_out(reason::NO_QUORUM, 550));
-        assert!(!timed_out(reason::NO_QUORUM, 4_900), "the node failed immediately, so another node may succeed");
+        assert!(
+            !timed_out(reason::NO_QUORUM, 4_900),
+            "the node failed immediately, so another node may succeed"
+        );
         assert!(!timed_out(reason::NOT_LEADER, 550), "a leader may just have been elected");
     }
 }

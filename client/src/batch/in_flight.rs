@@ -77,7 +77,11 @@ impl Responder {
 impl Drop for Responder {
     fn drop(&mut self) {
         if self.sender.is_some() {
-            self.notify(Notification::Answer(Err(if self.is_sent { NoAnswer::Lost } else { NoAnswer::Unsent })));
+            self.notify(Notification::Answer(Err(if self.is_sent {
+                NoAnswer::Lost
+            } else {
+                NoAnswer::Unsent
+            })));
         }
     }
 }
@@ -126,7 +130,8 @@ impl InFlight {
     pub(super) fn deliver(&self, answers: Vec<BatchedAnswer>) {
         let mut answered = Vec::with_capacity(answers.len());
         if let Some(responders) = self.lock().as_mut() {
-            let take_responder = |answer: BatchedAnswer| Some((responders.remove(&answer.sequence)?, answer.result));
+            let take_responder =
+                |answer: BatchedAnswer| Some((responders.remove(&answer.sequence)?, answer.result));
             answered.extend(answers.into_iter().filter_map(take_responder));
             self.had_single_caller.store(answered.len() == 1 && responders.is_empty(), Ordering::Relaxed);
         }
@@ -167,10 +172,9 @@ mod tests {
     fn single_caller_hint_requires_one_answer_and_no_other_waiter() {
         let had_single_caller = |sent: &[u64], answered: &[u64]| {
             let in_flight = InFlight::default();
-            assert!(
-                in_flight
-                    .register(sent.iter().map(|sequence| (*sequence, Responder::new(oneshot::channel().0))).collect())
-            );
+            assert!(in_flight.register(
+                sent.iter().map(|sequence| (*sequence, Responder::new(oneshot::channel().0))).collect()
+            ));
             in_flight.deliver(
                 answered.iter().map(|sequence| BatchedAnswer { sequence: *sequence, result: None }).collect(),
             );

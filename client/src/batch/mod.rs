@@ -4,18 +4,22 @@
 //! everything that is queued. Callers that were woken by the same response thus share a message, while a
 //! single caller is not delayed.
 
+mod in_flight;
 mod outgoing;
 mod reminders;
-mod in_flight;
 mod send_queue;
 
-use crate::{ClientError, credentials::AuthenticatedChannel, attempt_error::AttemptError, last_contact::LastContact};
+use crate::{
+    ClientError, attempt_error::AttemptError, credentials::AuthenticatedChannel, last_contact::LastContact,
+};
+use in_flight::{InFlight, NoAnswer, Notification, RequestResult, Responder};
 use quorate_proto::{
     batch::UNANSWERED_MAX,
     v1::{QueryRequest, SubmitRequest, batched_answer, commands_client::CommandsClient},
 };
 use quorate_types::TraceContext;
 use reminders::Reminders;
+use send_queue::{RequestSender, SendQueue};
 use std::{
     error::Error,
     sync::{
@@ -29,8 +33,6 @@ use tokio::{
     time::{Instant, timeout},
 };
 use tonic::{Code, Status};
-use in_flight::{RequestResult, NoAnswer, Responder, InFlight, Notification};
-use send_queue::{RequestSender, SendQueue};
 
 /// The maximum payload of a batched request. A larger request is sent as a unary call, so that it does not
 /// delay others.
@@ -58,7 +60,8 @@ impl QueuedRequest {
     /// Returns a command for this group, and the receiver of its caller's notifications.
     fn for_group(group: usize) -> (Self, oneshot::Receiver<Notification>) {
         let (sender, receiver) = oneshot::channel();
-        let request = CommandOrQuery::Submit(SubmitRequest { group: group.to_string(), ..SubmitRequest::default() });
+        let request =
+            CommandOrQuery::Submit(SubmitRequest { group: group.to_string(), ..SubmitRequest::default() });
         (Self { request, trace: None, timeout: Duration::ZERO, responder: Responder::new(sender) }, receiver)
     }
 }
@@ -178,18 +181,22 @@ impl BatchStream {
         let mut answer = pending.answer().await;
         if matches!(answer, Err(NoAnswer::Unsent)) && !self.is_unsupported() {
             // The stream ended before the request was sent, so retry once on a new stream.
-            answer = self.send_with_permit(pending.permit, make_request(), trace, time_left, None).answer().await;
+            answer =
+                self.send_with_permit(pending.permit, make_request(), trace, time_left, None).answer().await;
         }
         let failed = match answer {
-            Ok(batched_answer::Result::Failure(failure)) => AttemptError::Reported(ClientError::from_failure(failure)),
+            Ok(batched_answer::Result::Failure(failure)) => {
+                AttemptError::Reported(ClientError::from_failure(failure))
+            }
             Ok(answer) => return Some(Ok(answer)),
             Err(NoAnswer::Unsent) if self.is_unsupported() => return None,
             Err(NoAnswer::Unsent) => {
                 AttemptError::Unsent(ClientError::unreachable(&self.address, "the stream was closed"))
             }
-            Err(NoAnswer::Lost) => {
-                AttemptError::Lost(ClientError::unreachable(&self.address, "the client's runtime has stopped"))
-            }
+            Err(NoAnswer::Lost) => AttemptError::Lost(ClientError::unreachable(
+                &self.address,
+                "the client's runtime has stopped",
+            )),
             Err(NoAnswer::StreamFailed(failed)) => failed,
         };
         Some(Err(failed))
@@ -204,7 +211,8 @@ impl BatchStream {
         remind_by: Option<Instant>,
     ) -> PendingResponse {
         let (sender, receiver) = oneshot::channel();
-        let queued = QueuedRequest { request, trace: trace.cloned(), timeout, responder: Responder::new(sender) };
+        let queued =
+            QueuedRequest { request, trace: trace.cloned(), timeout, responder: Responder::new(sender) };
         let mut stream = self.stream.lock().unwrap_or_else(PoisonError::into_inner);
         let returned = match &*stream {
             None => Some(queued),
@@ -226,7 +234,10 @@ impl BatchStream {
     fn open(&self, first: QueuedRequest) -> OpenStream {
         let (send_queue, in_flight) = (Arc::<SendQueue>::default(), Arc::default());
         send_queue.with_all(|queued| queued.push_back(first));
-        let open = OpenStream { requests: RequestSender::new(&send_queue), reminders: Reminders::new(&send_queue, &in_flight) };
+        let open = OpenStream {
+            requests: RequestSender::new(&send_queue),
+            reminders: Reminders::new(&send_queue, &in_flight),
+        };
         // The task must not capture `self`, so that the stream ends when the connection is dropped.
         let (address, channel) = (self.address.clone(), self.channel.clone());
         let (last_contact, is_unsupported) = (self.last_contact.clone(), self.is_unsupported.clone());

@@ -2,7 +2,7 @@
 
 use super::{
     CommandOrQuery, QueuedRequest,
-    in_flight::{Responder, InFlight},
+    in_flight::{InFlight, Responder},
     send_queue::SendQueue,
 };
 use futures::{Stream, stream};
@@ -98,7 +98,9 @@ impl MessageBuilder {
             if bytes > 0 && bytes + size > MESSAGE_BYTES_MAX {
                 break;
             }
-            let Some(QueuedRequest { request, trace, timeout, responder }) = queued.pop_front() else { break };
+            let Some(QueuedRequest { request, trace, timeout, responder }) = queued.pop_front() else {
+                break;
+            };
             if responder.is_closed() {
                 continue;
             }

@@ -83,7 +83,7 @@ mod tests {
     use super::*;
     use crate::batch::{
         QueuedRequest,
-        in_flight::{Responder, Notification},
+        in_flight::{Notification, Responder},
     };
     use quorate_proto::v1::BatchedAnswer;
     use std::time::Duration;
@@ -151,7 +151,11 @@ mod tests {
         let (stream, (sender, sent)) = (Stream::new(), oneshot::channel());
         assert!(stream.in_flight.register(vec![(1, Responder::new(sender))]));
         let (late_deadline, early_deadline) = (stream.enqueue(never()), stream.enqueue(Instant::now()));
-        let (_, _, mut sent) = tokio::join!(expect_reminder(late_deadline), expect_reminder(early_deadline), expect_reminder(sent));
+        let (_, _, mut sent) = tokio::join!(
+            expect_reminder(late_deadline),
+            expect_reminder(early_deadline),
+            expect_reminder(sent)
+        );
         // After the timer has fired, a new caller needs a new timer.
         expect_reminder(stream.enqueue(Instant::now())).await;
         stream.in_flight.deliver(vec![BatchedAnswer { sequence: 1, result: None }]);
@@ -161,7 +165,8 @@ mod tests {
     #[test]
     fn callers_do_not_rely_on_another_runtimes_timer() {
         let (stream, runtimes) = (Stream::new(), [runtime(), runtime()]);
-        let [_, receiver] = runtimes.each_ref().map(|runtime| in_runtime(runtime, || stream.enqueue(Instant::now())));
+        let [_, receiver] =
+            runtimes.each_ref().map(|runtime| in_runtime(runtime, || stream.enqueue(Instant::now())));
         runtimes[1].block_on(expect_reminder(receiver));
     }
 

@@ -113,7 +113,8 @@ mod tests {
     #[test]
     fn request_racing_stream_end_is_failed_or_returned() {
         let send_queue = Arc::default();
-        let (requests, (early, mut receiver)) = (RequestSender::new(&send_queue), QueuedRequest::for_group(0));
+        let (requests, (early, mut receiver)) =
+            (RequestSender::new(&send_queue), QueuedRequest::for_group(0));
         assert!(requests.add(early).is_none());
         drop(send_queue);
         assert!(matches!(receiver.try_recv(), Ok(Notification::Answer(Err(NoAnswer::Unsent)))));

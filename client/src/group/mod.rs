@@ -31,7 +31,11 @@ impl Client {
     /// Returns a handle for the group `name` (`tenant/name`), without contacting the cluster.
     #[must_use]
     pub fn group(&self, name: &str) -> GroupHandle {
-        GroupHandle { client: Arc::new(self.clone()), session: self.sessions().get_or_create(name), route: None }
+        GroupHandle {
+            client: Arc::new(self.clone()),
+            session: self.sessions().get_or_create(name),
+            route: None,
+        }
     }
 }
 

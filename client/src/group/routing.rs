@@ -2,7 +2,7 @@
 
 use super::{GroupHandle, sessions::SharedSession};
 use crate::{
-    ClientError, RangeMap, error::Misroute, ranges::range_id, retry::moving_backoff, boxed::run_boxed,
+    ClientError, RangeMap, boxed::run_boxed, error::Misroute, ranges::range_id, retry::moving_backoff,
 };
 use bytes::Bytes;
 use quorate_types::{ROUTING_KEY_BYTES_MAX, Route};

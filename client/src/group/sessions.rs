@@ -71,7 +71,11 @@ impl SharedSession {
 
     /// Assigns a sequence number. Opens the session if necessary, and waits at most `deadline` for capacity
     /// in its window.
-    pub(super) async fn acquire_sequence(&self, client: &Client, deadline: Duration) -> Result<Sequence, ClientError> {
+    pub(super) async fn acquire_sequence(
+        &self,
+        client: &Client,
+        deadline: Duration,
+    ) -> Result<Sequence, ClientError> {
         let started = Instant::now();
         let time_left = || deadline.saturating_sub(started.elapsed());
         let timed_out = |_| ClientError::timed_out(deadline);
@@ -81,7 +85,8 @@ impl SharedSession {
             Some(window) => window,
             None => {
                 let client = client.with_deadline(time_left());
-                let opened = client.open_window(&self.group, DEFAULT_TIMEOUT_MS, RetryPolicy::FastIdempotent).await;
+                let opened =
+                    client.open_window(&self.group, DEFAULT_TIMEOUT_MS, RetryPolicy::FastIdempotent).await;
                 let (window, _) = opened.map_err(ClientError::before_submission)?;
                 lock(&self.current).insert(window).clone()
             }

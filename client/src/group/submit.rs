@@ -2,7 +2,7 @@
 
 use super::{GroupHandle, routing::Deduplication, sessions::SharedSession};
 use crate::{
-    ClientError, Submitted, attempt::Call, ranges::wire_route, reason, retry::RetryPolicy, boxed::run_boxed,
+    ClientError, Submitted, attempt::Call, boxed::run_boxed, ranges::wire_route, reason, retry::RetryPolicy,
 };
 use bytes::Bytes;
 use quorate_proto::v1::SubmitRequest;
@@ -21,7 +21,10 @@ impl GroupHandle {
     /// deadline or the expiry of the session. After any other error, the command was not applied and will not be.
     pub async fn submit(&self, command: impl Into<Bytes>) -> Result<Submitted, ClientError> {
         let command = command.into();
-        self.send_routed(Deduplication::Session, |range, deadline| self.submit_in_session(range, &command, deadline)).await
+        self.send_routed(Deduplication::Session, |range, deadline| {
+            self.submit_in_session(range, &command, deadline)
+        })
+        .await
     }
 
     async fn submit_in_session(
@@ -50,7 +53,11 @@ impl GroupHandle {
             match error.reason.as_str() {
                 reason::SESSION_EXPIRED => session.invalidate(&sequence.window),
                 reason::SESSION_WINDOW_FULL => {}
-                _ => return Err(error.with_remedy_if_unknown("query the state before submitting the command again")),
+                _ => {
+                    return Err(
+                        error.with_remedy_if_unknown("query the state before submitting the command again")
+                    );
+                }
             }
             drop(sequence);
             let delay = backoff.next_delay();
@@ -83,7 +90,8 @@ impl GroupHandle {
             client.send_request(self.call(&range, RetryPolicy::Deduplicated, deadline), request).await
         };
         let response = self.send_routed(Deduplication::IdempotencyKey, send).await;
-        let response = response.map_err(|error| error.with_remedy_if_unknown("retry with the same idempotency key"))?;
+        let response =
+            response.map_err(|error| error.with_remedy_if_unknown("retry with the same idempotency key"))?;
         client.connections().key_support.confirm();
         response.try_into()
     }
@@ -96,7 +104,11 @@ impl GroupHandle {
     pub async fn submit_at_most_once(&self, command: impl Into<Bytes>) -> Result<Submitted, ClientError> {
         let command = &command.into();
         let send = |range: Arc<SharedSession>, deadline| async move {
-            self.client.send_request(self.call(&range, RetryPolicy::AtMostOnce, deadline), || self.request(&range, command)).await
+            self.client
+                .send_request(self.call(&range, RetryPolicy::AtMostOnce, deadline), || {
+                    self.request(&range, command)
+                })
+                .await
         };
         self.send_routed(Deduplication::None, send).await?.try_into()
     }

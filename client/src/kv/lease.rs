@@ -53,7 +53,8 @@ impl Grant {
     async fn maintain(&self, mut sent_at: Instant, valid_until: &watch::Sender<Instant>, auto_renew: bool) {
         let mut end = sent_at + self.lease;
         loop {
-            sleep_until(if auto_renew { end.min(sent_at + self.lease / RENEWALS_PER_LEASE) } else { end }).await;
+            sleep_until(if auto_renew { end.min(sent_at + self.lease / RENEWALS_PER_LEASE) } else { end })
+                .await;
             sent_at = Instant::now();
             if sent_at >= end {
                 return;

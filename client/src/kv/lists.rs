@@ -56,7 +56,8 @@ struct FanOutResult {
 impl Kv {
     /// Returns the value of each key, in the order of `keys`. The result is not a snapshot across ranges.
     pub async fn multi_get(&self, keys: &[impl AsRef<[u8]>]) -> Result<Vec<Option<Bytes>>> {
-        let items: Vec<_> = keys.iter().map(|key| Batch::new().with_command("get", &[key.as_ref()])).collect();
+        let items: Vec<_> =
+            keys.iter().map(|key| Batch::new().with_command("get", &[key.as_ref()])).collect();
         let FanOutResult { lines, mut errors } = self.fan_out(&items, Mode::Read).await?;
         errors.pop().map_or_else(|| lines.values().map(words::parse_optional).collect(), Err)
     }

@@ -3,7 +3,7 @@
 //! These commands cannot share a stream: a range may refuse one command while its key is moving, and accept
 //! the next one after the move was undone.
 
-use super::{stream::stream_continues_after, pending::PendingCommand};
+use super::{pending::PendingCommand, stream::stream_continues_after};
 use crate::{ClientError, GroupHandle};
 use bytes::Bytes;
 use std::{

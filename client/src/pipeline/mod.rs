@@ -1,24 +1,24 @@
 //! Pipelines commands to one group, with many in flight at a time.
 
 mod keyed;
-mod task;
-mod stream;
 mod pending;
+mod stream;
+mod task;
 
 use crate::{Client, ClientError, Submitted};
 use bytes::Bytes;
 use keyed::KeyQueues;
-use task::PipelineTask;
+use pending::PendingCommand;
 use std::{
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
 };
+use task::PipelineTask;
 use tokio::{
     sync::{Semaphore, mpsc, oneshot},
     task::JoinHandle,
 };
-use pending::PendingCommand;
 
 /// An ordered stream of commands to one group, sent without waiting for each reply. Created by [`Client::pipeline`].
 ///
@@ -56,8 +56,7 @@ impl Client {
         let config = self.config();
         let (commands, receiver) = mpsc::unbounded_channel();
         let bytes_max = u32::try_from(config.pipeline_bytes_max).unwrap_or(u32::MAX).max(1);
-        let bytes =
-            usize::try_from(bytes_max).unwrap_or(Semaphore::MAX_PERMITS).min(Semaphore::MAX_PERMITS);
+        let bytes = usize::try_from(bytes_max).unwrap_or(Semaphore::MAX_PERMITS).min(Semaphore::MAX_PERMITS);
         let commands_max = config.pipeline_commands_max.clamp(1, Semaphore::MAX_PERMITS);
         let command_permits = Arc::new(Semaphore::new(commands_max));
         Pipeline {
@@ -133,8 +132,8 @@ impl Future for Submission {
     type Output = Result<Submitted, ClientError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        Pin::new(&mut self.result_rx)
-            .poll(context)
-            .map(|result| result.unwrap_or_else(|_| Err(ClientError::response_lost("the pipeline's runtime has stopped"))))
+        Pin::new(&mut self.result_rx).poll(context).map(|result| {
+            result.unwrap_or_else(|_| Err(ClientError::response_lost("the pipeline's runtime has stopped")))
+        })
     }
 }

@@ -1,6 +1,6 @@
 //! Exchanges a pipeline's commands and responses over one `SubmitStream` call.
 
-use super::pending::{PendingQueue, PendingCommand};
+use super::pending::{PendingCommand, PendingQueue};
 use crate::{Client, ClientError, Submitted, attempt::Attempt, attempt_error::AttemptError, retry::Route};
 use bytes::Bytes;
 use quorate_proto::v1::{SubmitStreamRequest, SubmitStreamResponse, submit_stream_response};
@@ -132,7 +132,8 @@ impl CommandStream<'_> {
         // When a successful response was last reported to `route`.
         let mut last_report = None::<Instant>;
         loop {
-            let event = self.next_event(&mut responses, sender.is_some(), last_progress, stall_timer.as_mut()).await;
+            let event =
+                self.next_event(&mut responses, sender.is_some(), last_progress, stall_timer.as_mut()).await;
             if self.queue.is_empty() || matches!(event, StreamEvent::Response(_)) {
                 last_progress = Instant::now();
             }
@@ -154,7 +155,11 @@ impl CommandStream<'_> {
                     }
                     let result = decode_result(response);
                     if held_results.is_empty() && stream_continues_after(&result) {
-                        if result.is_ok() && last_report.is_none_or(|last_report| last_progress - last_report >= SUCCESS_REPORT_INTERVAL) {
+                        if result.is_ok()
+                            && last_report.is_none_or(|last_report| {
+                                last_progress - last_report >= SUCCESS_REPORT_INTERVAL
+                            })
+                        {
                             (*self.made_progress, last_report) = (true, Some(last_progress));
                             route.on_success(self.address, true);
                         }
@@ -210,9 +215,14 @@ impl CommandStream<'_> {
         }
     }
 
-    fn handle_close(&mut self, held_results: Vec<Result<Submitted, ClientError>>, close_error: Option<AttemptError>) -> StreamEnd {
+    fn handle_close(
+        &mut self,
+        held_results: Vec<Result<Submitted, ClientError>>,
+        close_error: Option<AttemptError>,
+    ) -> StreamEnd {
         let answered_count = u64::try_from(held_results.len()).unwrap_or(u64::MAX);
-        let has_unanswered = self.queue.iter_with_sequence().count() > usize::try_from(answered_count).unwrap_or(usize::MAX);
+        let has_unanswered =
+            self.queue.iter_with_sequence().count() > usize::try_from(answered_count).unwrap_or(usize::MAX);
         let rest_refused = match &close_error {
             // A node that ends a stream with an error has already answered every command that it proposed.
             Some(AttemptError::Reported(error)) => !error.outcome_unknown(),
@@ -232,7 +242,9 @@ impl CommandStream<'_> {
             (Some(Err(error)), _) => StreamEnd::Refused(AttemptError::Reported(error)),
             (_, Some(AttemptError::Reported(error))) => StreamEnd::Refused(AttemptError::Reported(error)),
             // No command was in flight.
-            (_, Some(AttemptError::Lost(error) | AttemptError::Unsent(error))) => StreamEnd::Refused(AttemptError::Unsent(error)),
+            (_, Some(AttemptError::Lost(error) | AttemptError::Unsent(error))) => {
+                StreamEnd::Refused(AttemptError::Unsent(error))
+            }
             (_, None) if self.commands.is_closed() && self.commands.is_empty() => StreamEnd::Done,
             (_, None) => StreamEnd::Refused(AttemptError::Unsent(ClientError::unreachable(
                 self.address,
@@ -251,7 +263,11 @@ impl CommandStream<'_> {
 
     /// Completes every command in flight: with its result if that is known, and otherwise with the error
     /// `unknown`.
-    fn abort(&mut self, held_results: Vec<Result<Submitted, ClientError>>, unknown: &ClientError) -> StreamEnd {
+    fn abort(
+        &mut self,
+        held_results: Vec<Result<Submitted, ClientError>>,
+        unknown: &ClientError,
+    ) -> StreamEnd {
         self.invalidate_node();
         for result in held_results {
             self.queue.complete_first(result);
@@ -265,9 +281,9 @@ fn decode_result(response: SubmitStreamResponse) -> Result<Submitted, ClientErro
     match response.result {
         Some(submit_stream_response::Result::Applied(applied)) => applied.try_into(),
         Some(submit_stream_response::Result::Failure(failure)) => Err(ClientError::from_failure(failure)),
-        None => {
-            Err(ClientError::response_lost("the node's response has no result that this client version recognizes"))
-        }
+        None => Err(ClientError::response_lost(
+            "the node's response has no result that this client version recognizes",
+        )),
     }
 }
 

@@ -1,8 +1,8 @@
 //! Runs the background task of a pipeline, which sends its commands over successive streams.
 
 use super::{
+    pending::{PendingCommand, PendingQueue},
     stream::{CommandStream, StreamEnd},
-    pending::{PendingQueue, PendingCommand},
 };
 use crate::{
     Client, ClientError,
@@ -20,7 +20,11 @@ pub(super) struct PipelineTask {
 }
 
 impl PipelineTask {
-    pub(super) fn new(client: Client, group: String, commands: mpsc::UnboundedReceiver<PendingCommand>) -> Self {
+    pub(super) fn new(
+        client: Client,
+        group: String,
+        commands: mpsc::UnboundedReceiver<PendingCommand>,
+    ) -> Self {
         Self { client, group, commands, queue: PendingQueue::default() }
     }
 

@@ -50,7 +50,9 @@ impl Client {
             let request = ListRangesRequest { page_token, ..request.clone() };
             let run = |attempt: Attempt| {
                 let request = attempt.request(request.clone());
-                async move { attempt.groups().ranges(request).await.map_err(|status| classify_error(&attempt, &status)) }
+                async move {
+                    attempt.groups().ranges(request).await.map_err(|status| classify_error(&attempt, &status))
+                }
             };
             let deadline = self.config().deadline.saturating_sub(started.elapsed());
             self.call(Call { deadline, ..self.any_node_call(RetryPolicy::Read) }, run)
@@ -85,7 +87,9 @@ impl Client {
     pub async fn shard_group(&self, request: ShardGroupRequest) -> Result<ShardGroupResponse, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(request.clone());
-            async move { attempt.groups().shard(request).await.map_err(|status| classify_error(&attempt, &status)) }
+            async move {
+                attempt.groups().shard(request).await.map_err(|status| classify_error(&attempt, &status))
+            }
         };
         Ok(self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner())
     }
@@ -98,7 +102,9 @@ impl Client {
     pub async fn split_group(&self, request: SplitRangeRequest) -> Result<SplitRangeResponse, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(request.clone());
-            async move { attempt.groups().split(request).await.map_err(|status| classify_error(&attempt, &status)) }
+            async move {
+                attempt.groups().split(request).await.map_err(|status| classify_error(&attempt, &status))
+            }
         };
         Ok(self.call(self.any_node_call(RetryPolicy::AtMostOnce), run).await?.into_inner())
     }
@@ -110,7 +116,9 @@ impl Client {
     pub async fn merge_group(&self, request: MergeRangesRequest) -> Result<MergeRangesResponse, ClientError> {
         let run = |attempt: Attempt| {
             let request = attempt.request(request.clone());
-            async move { attempt.groups().merge(request).await.map_err(|status| classify_error(&attempt, &status)) }
+            async move {
+                attempt.groups().merge(request).await.map_err(|status| classify_error(&attempt, &status))
+            }
         };
         Ok(self.call(self.any_node_call(RetryPolicy::AtMostOnce), run).await?.into_inner())
     }
@@ -126,7 +134,11 @@ impl Client {
         let run = |attempt: Attempt| {
             let request = attempt.request(request.clone());
             async move {
-                attempt.groups().stop_resharding(request).await.map_err(|status| classify_error(&attempt, &status))
+                attempt
+                    .groups()
+                    .stop_resharding(request)
+                    .await
+                    .map_err(|status| classify_error(&attempt, &status))
             }
         };
         Ok(self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner())
@@ -144,7 +156,11 @@ impl Client {
         let run = |attempt: Attempt| {
             let request = attempt.request(request.clone());
             async move {
-                attempt.groups().replace_range(request).await.map_err(|status| classify_error(&attempt, &status))
+                attempt
+                    .groups()
+                    .replace_range(request)
+                    .await
+                    .map_err(|status| classify_error(&attempt, &status))
             }
         };
         Ok(self.call(self.any_node_call(RetryPolicy::AtMostOnce), run).await?.into_inner())

@@ -104,5 +104,8 @@ impl RangeMap {
 }
 
 fn from_hex(text: &str) -> Option<Bytes> {
-    (0..text.len()).step_by(2).map(|offset| u8::from_str_radix(text.get(offset..offset + 2)?, 16).ok()).collect()
+    (0..text.len())
+        .step_by(2)
+        .map(|offset| u8::from_str_radix(text.get(offset..offset + 2)?, 16).ok())
+        .collect()
 }

@@ -18,7 +18,9 @@ async fn connect_uses_first_reachable_node() {
 #[tokio::test]
 async fn connect_error_names_unreachable_address() {
     let address = unreachable_address().await;
-    let error = wait_for("the connection fails", Client::connect([&address])).await.expect_err("the address is unreachable");
+    let error = wait_for("the connection fails", Client::connect([&address]))
+        .await
+        .expect_err("the address is unreachable");
     assert_eq!((error.code, error.reason.as_str()), (Code::Unavailable, reason::UNREACHABLE));
     assert!(error.message.contains(&address), "{error}");
     assert!(!error.cause.is_empty() && !error.cure.is_empty());

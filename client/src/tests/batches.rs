@@ -1,6 +1,6 @@
 //! Tests of batching the commands and queries of concurrent callers on one stream.
 
-use super::support::{FakeNode, GROUP, applied, client, config, connected_client, wait_for, node_error};
+use super::support::{FakeNode, GROUP, applied, client, config, connected_client, node_error, wait_for};
 use crate::{Client, ClientConfig, Consistency, Outcome, batch::REQUEST_BYTES_MAX, reason};
 use futures::{FutureExt, future::join_all};
 use quorate_proto::v1::{OpenSessionResponse, QueryResponse, SessionId};
@@ -73,7 +73,8 @@ async fn broken_stream_retries_only_session_commands() {
         }
         one.cut_connections();
     };
-    let (sessionless, in_session, ()) = wait_for("answers", async { tokio::join!(sessionless, in_session, cut) }).await;
+    let (sessionless, in_session, ()) =
+        wait_for("answers", async { tokio::join!(sessionless, in_session, cut) }).await;
     for error in sessionless.into_iter().map(|answer| answer.expect_err("lost")) {
         assert!(error.outcome_unknown(), "{error:?}");
     }
@@ -129,7 +130,8 @@ async fn cancelled_request_is_not_sent() {
 async fn oversized_response_fails_only_its_own_caller() {
     let node = FakeNode::start().await;
     node.submit.respond_with(|(request, _)| Ok(applied(1, request.command)));
-    let client = connected_client([&node]).await.with_config(ClientConfig { answer_bytes_max: 10, ..config() });
+    let client =
+        connected_client([&node]).await.with_config(ClientConfig { answer_bytes_max: 10, ..config() });
     let both =
         async { tokio::join!(client.submit(GROUP, "eleven bytes"), client.submit(GROUP, "ten bytes")) };
     let (large, small) = wait_for("answers", both).await;

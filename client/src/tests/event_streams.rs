@@ -46,7 +46,17 @@ async fn a_watch_moves_between_releases_and_reports_every_possible_gap() {
     let events = client([&node]).group(GROUP).watch(WatchOptions::default()).await.expect("started");
     let items: Vec<_> = wait_for("six items", events.take(6).try_collect()).await.expect("no error");
     let (event_item, gap) = (|index, cursor| WatchItem::Event(event(index, cursor)), || WatchItem::Gap(0));
-    assert_eq!(items, [event_item(1, NO_CURSOR), event_item(2, "two"), gap(), event_item(3, NO_CURSOR), gap(), event_item(4, NO_CURSOR)]);
+    assert_eq!(
+        items,
+        [
+            event_item(1, NO_CURSOR),
+            event_item(2, "two"),
+            gap(),
+            event_item(3, NO_CURSOR),
+            gap(),
+            event_item(4, NO_CURSOR)
+        ]
+    );
     let by_id = |id: &str| (None, Some(id.to_owned()));
     let expected =
         [(None, None), by_id("1.0.1"), (Some(Start::After("two".to_owned())), None), by_id("3.0.1")];

@@ -1,7 +1,9 @@
 //! Tests of the fast path to a known leader, and of its fallback when the first attempt does not succeed
 //! promptly.
 
-use super::support::{FakeNode, GROUP, TEST_TIMEOUT, applied, client, config, connected_client, not_leader, wait_for};
+use super::support::{
+    FakeNode, GROUP, TEST_TIMEOUT, applied, client, config, connected_client, not_leader, wait_for,
+};
 use crate::{Client, ClientConfig, Consistency, Outcome, batch::REQUEST_BYTES_MAX, reason};
 use bytes::Bytes;
 use futures::{FutureExt, future::join_all};
@@ -40,8 +42,10 @@ async fn slow_command_is_sent_once_and_answered() {
         release.notify_one();
     };
     let short_timeout_client = with_short_timeout(&client);
-    let (answer, ()) =
-        wait_for("an answer", async { tokio::join!(short_timeout_client.submit(GROUP, "x"), release_after_leader_eviction) }).await;
+    let (answer, ()) = wait_for("an answer", async {
+        tokio::join!(short_timeout_client.submit(GROUP, "x"), release_after_leader_eviction)
+    })
+    .await;
     assert_eq!(answer.expect("applied").outcome, Outcome::Reply("slow".into()));
     assert_eq!((leader.submit.call_count(), other.submit.call_count()), (2, 0));
 }
@@ -63,7 +67,9 @@ async fn unanswered_command_times_out_with_unknown_outcome() {
     let (client, leader, other) = client_with_cached_leader().await;
     leader.submit.hang();
     let short_deadline_client = client.with_deadline(Duration::from_millis(100));
-    let error = wait_for("the call times out", short_deadline_client.submit(GROUP, "x")).await.expect_err("no answer");
+    let error = wait_for("the call times out", short_deadline_client.submit(GROUP, "x"))
+        .await
+        .expect_err("no answer");
     assert_eq!(error.reason, reason::OUTCOME_UNKNOWN);
     assert_eq!(other.submit.call_count(), 0);
 }
@@ -75,7 +81,11 @@ async fn commands_blocked_by_frozen_leader_time_out() {
     let short_deadline_client = client.with_deadline(Duration::from_millis(100));
     // Far more data than the HTTP/2 and socket buffers hold.
     let command = Bytes::from(vec![0; REQUEST_BYTES_MAX]);
-    let results = wait_for("all calls time out", join_all((0..1_000).map(|_| short_deadline_client.submit(GROUP, command.clone())))).await;
+    let results = wait_for(
+        "all calls time out",
+        join_all((0..1_000).map(|_| short_deadline_client.submit(GROUP, command.clone()))),
+    )
+    .await;
     assert!(results.iter().all(Result::is_err));
 }
 
@@ -91,7 +101,8 @@ async fn batch_response_updates_last_contact() {
 #[tokio::test]
 async fn oversized_response_leaves_outcome_unknown() {
     let (client, leader, _other) = client_with_cached_leader().await;
-    let size_limited_client = client.with_config(ClientConfig { answer_bytes_max: "first".len() - 1, ..config() });
+    let size_limited_client =
+        client.with_config(ClientConfig { answer_bytes_max: "first".len() - 1, ..config() });
     let error = wait_for("an answer", size_limited_client.submit(GROUP, "x")).await.expect_err("too large");
     assert!(error.outcome_unknown() && error.message.contains("5 bytes"), "{error:?}");
     assert_eq!(leader.submit.call_count(), 2);
@@ -101,10 +112,11 @@ async fn oversized_response_leaves_outcome_unknown() {
 async fn query_is_hedged_when_cached_leader_hangs() {
     let (client, leader, other) = client_with_cached_leader().await;
     leader.query.hang();
-    other
-        .query
-        .respond_with(|_| Ok(QueryResponse { applied: 9, range: None, outcome: applied(1, "other").outcome }));
-    let short_timeout_config = ClientConfig { connect_timeout: Duration::from_millis(50), deadline: TEST_TIMEOUT, ..config() };
+    other.query.respond_with(|_| {
+        Ok(QueryResponse { applied: 9, range: None, outcome: applied(1, "other").outcome })
+    });
+    let short_timeout_config =
+        ClientConfig { connect_timeout: Duration::from_millis(50), deadline: TEST_TIMEOUT, ..config() };
     let short_timeout_client = client.with_config(short_timeout_config);
     let answer = wait_for("an answer", short_timeout_client.query(GROUP, "x", Consistency::Local)).await;
     assert_eq!(answer.expect("answered").outcome, Outcome::Reply("other".into()));

@@ -3,7 +3,7 @@
 
 use super::{
     sessions::record_tickets,
-    support::{FakeNode, GROUP, applied, client, wait_for, node_error},
+    support::{FakeNode, GROUP, applied, client, node_error, wait_for},
 };
 use crate::reason;
 use futures::future::try_join_all;

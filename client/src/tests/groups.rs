@@ -1,6 +1,6 @@
 //! Tests of the calls that manage groups and nodes.
 
-use super::support::{FakeNode, GROUP, client, not_leader, wait_for, node_error};
+use super::support::{FakeNode, GROUP, client, node_error, not_leader, wait_for};
 use crate::{Client, CreateGroupRequest, Group, GroupLimits, Plugin, reason};
 use quorate_proto::v1::{
     self, ChangeMembersRequest, ChangeMembersResponse, CreateGroupResponse, DeleteGroupResponse,
@@ -191,7 +191,12 @@ async fn list_nodes_prefers_participating_node() {
     let list_handler =
         |node: v1::Node| move |_| Ok(ListNodesResponse { nodes: vec![node.clone()], ..Default::default() });
     let failure = Some(v1::Failure { reason: reason::FOLDER_LOST.to_owned(), ..Default::default() });
-    excluded.list_nodes.respond_with(list_handler(v1::Node { id: 1, reachable: true, failure, ..Default::default() }));
+    excluded.list_nodes.respond_with(list_handler(v1::Node {
+        id: 1,
+        reachable: true,
+        failure,
+        ..Default::default()
+    }));
     healthy.list_nodes.respond_with(list_handler(v1::Node { id: 2, reachable: true, ..Default::default() }));
     for (client, listed) in [(client([&excluded, &healthy]), 2), (client([&excluded]), 1)] {
         assert_eq!(client.list_nodes().await.expect("answered").nodes[0].id, listed);
@@ -228,7 +233,8 @@ async fn call_at_address_never_fails_over() {
 #[tokio::test]
 async fn list_nodes_skips_unreachable_node() {
     let node = FakeNode::start().await;
-    node.list_nodes.respond_with(|_| Ok(ListNodesResponse { cluster: "blue".to_owned(), ..Default::default() }));
+    node.list_nodes
+        .respond_with(|_| Ok(ListNodesResponse { cluster: "blue".to_owned(), ..Default::default() }));
     let addresses = [super::support::unreachable_address().await, node.address.clone()];
     let client = Client::lazy(&addresses, super::support::config()).expect("addresses");
     assert_eq!(client.list_nodes().await.expect("answered").cluster, "blue");

@@ -1,8 +1,8 @@
 //! Tests of leader discovery, redirects and the leader cache.
 
 use super::support::{
-    FakeNode, GROUP, TEST_TIMEOUT, applied, client, client_with, config, connected_client, unreachable_address, not_leader,
-    few_attempts_config, wait_for, node_error,
+    FakeNode, GROUP, TEST_TIMEOUT, applied, client, client_with, config, connected_client,
+    few_attempts_config, node_error, not_leader, unreachable_address, wait_for,
 };
 use crate::{Client, ClientConfig, reason};
 use std::time::Duration;
@@ -149,7 +149,8 @@ async fn leader_unreachable_from_client_reports_unreachable() {
     let leader_hint = dead_address.clone();
     node.submit.respond_with(move |_| Err(not_leader(Some(&leader_hint))));
     let client = connected_client([&node]).await.with_config(few_attempts_config());
-    let error = wait_for("the call fails", client.submit(GROUP, "x")).await.expect_err("the leader is unreachable");
+    let error =
+        wait_for("the call fails", client.submit(GROUP, "x")).await.expect_err("the leader is unreachable");
     assert_eq!(error.reason, reason::UNREACHABLE, "{error}");
     assert!(error.message.contains(&dead_address), "{error}");
 }
@@ -160,7 +161,9 @@ async fn leader_timeout_is_reported_instead_of_redirect() {
     let address = leader.address.clone();
     follower.submit.respond_with(move |_| Err(not_leader(Some(&address))));
     leader.submit.respond_with(|_| Err(node_error(Code::DeadlineExceeded, reason::DEADLINE_EXCEEDED, &[])));
-    let error = wait_for("the call fails", client([&follower]).submit(GROUP, "x")).await.expect_err("the deadline is exceeded");
+    let error = wait_for("the call fails", client([&follower]).submit(GROUP, "x"))
+        .await
+        .expect_err("the deadline is exceeded");
     assert_eq!(error.reason, reason::DEADLINE_EXCEEDED, "{error}");
 }
 
@@ -181,7 +184,8 @@ async fn unreachable_cluster_fails_with_known_outcome() {
     let addresses = [unreachable_address().await, unreachable_address().await];
     let client =
         Client::lazy(&addresses, config()).expect("addresses").with_deadline(Duration::from_millis(200));
-    let error = wait_for("the call fails", client.submit(GROUP, "x")).await.expect_err("no node is reachable");
+    let error =
+        wait_for("the call fails", client.submit(GROUP, "x")).await.expect_err("no node is reachable");
     assert_eq!(error.reason, reason::UNREACHABLE);
     assert!(!error.outcome_unknown());
 }
@@ -190,8 +194,11 @@ async fn unreachable_cluster_fails_with_known_outcome() {
 async fn backoff_stays_short_during_long_election() {
     const REFUSALS: u32 = 25;
     // After this many doublings, the backoff for an unreachable node would be hours.
-    let config =
-        ClientConfig { backoff_max: TEST_TIMEOUT * 60, leader_wait_max: Duration::from_millis(2), ..config() };
+    let config = ClientConfig {
+        backoff_max: TEST_TIMEOUT * 60,
+        leader_wait_max: Duration::from_millis(2),
+        ..config()
+    };
     let dead_address = unreachable_address().await;
     for leader_hint in [None, Some(dead_address)] {
         let node = FakeNode::start().await;

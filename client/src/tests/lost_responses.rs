@@ -1,6 +1,6 @@
 //! Tests of which calls are retried after a lost response, and which report an unknown outcome.
 
-use super::support::{FakeNode, GROUP, applied, client, config, connected_client, wait_for, node_error};
+use super::support::{FakeNode, GROUP, applied, client, config, connected_client, node_error, wait_for};
 use crate::{Client, ClientError, Consistency, CreateGroupRequest, attempt_error::AttemptError, reason};
 use futures::FutureExt;
 use quorate_proto::v1::{Group, QueryResponse, SubmitResponse};
@@ -103,7 +103,9 @@ async fn timeout_leaves_outcome_unknown_only_for_commands() {
     let client = connected_client([&node]).await.with_deadline(Duration::from_millis(500));
     let error = wait_for("the call fails", client.submit(GROUP, "x")).await.expect_err("no answer");
     assert_outcome_unknown(&error);
-    let error = wait_for("the call fails", client.query(GROUP, "x", Consistency::Local)).await.expect_err("no answer");
+    let error = wait_for("the call fails", client.query(GROUP, "x", Consistency::Local))
+        .await
+        .expect_err("no answer");
     assert!(!error.outcome_unknown(), "a query changes nothing: {error:?}");
     assert!(node.submit.call_count() <= 1 && node.query.call_count() <= 1);
 }

@@ -1,7 +1,8 @@
 //! Tests of a pipeline's ordering, flow control and failover.
 
 use super::support::{
-    FakeNode, GROUP, applied_in_stream, client, client_with, config, failed_in_stream, not_leader, wait_for, node_error,
+    FakeNode, GROUP, applied_in_stream, client, client_with, config, failed_in_stream, node_error,
+    not_leader, wait_for,
 };
 use crate::{ClientConfig, Outcome, reason};
 use bytes::Bytes;
@@ -110,7 +111,10 @@ async fn pipelined_command_carries_its_timeout() {
     let mut pipeline = client_with([&node], long_deadline).pipeline(GROUP);
     let _submission = pipeline.submit("x").await.expect("enqueued");
     let mut stream = wait_for("a stream comes", streams.recv()).await.expect("open");
-    let request = wait_for("a command comes", stream.requests.message()).await.expect("a frame").expect("the stream is open");
+    let request = wait_for("a command comes", stream.requests.message())
+        .await
+        .expect("a frame")
+        .expect("the stream is open");
     assert_eq!(request.timeout_ms, 90_000);
 }
 

@@ -1,7 +1,8 @@
 //! Tests of how a pipeline reports failures, and of which failures end it.
 
 use super::support::{
-    FakeCommandStream, FakeNode, GROUP, applied_in_stream, client, connected_client, failed_in_stream, unreachable_address, wait_for,
+    FakeCommandStream, FakeNode, GROUP, applied_in_stream, client, connected_client, failed_in_stream,
+    unreachable_address, wait_for,
 };
 use crate::{Client, ClientError, Pipeline, Submission, Submitted, reason};
 use std::time::Duration;
@@ -9,7 +10,10 @@ use tokio::sync::mpsc;
 use tonic::{Code, Status};
 
 /// Returns a pipeline with `commands` commands in flight, all of which the node has received.
-async fn pipeline_with_in_flight(node: &FakeNode, commands: usize) -> (Pipeline, Vec<Submission>, FakeCommandStream) {
+async fn pipeline_with_in_flight(
+    node: &FakeNode,
+    commands: usize,
+) -> (Pipeline, Vec<Submission>, FakeCommandStream) {
     let mut streams: mpsc::UnboundedReceiver<FakeCommandStream> = node.accept_streams();
     let mut pipeline = client([node]).pipeline(GROUP);
     let mut submissions = Vec::new();

@@ -1,6 +1,8 @@
 //! Tests of queries: their encoding, routing, retries and errors.
 
-use super::support::{FakeNode, GROUP, applied, client, connected_client, not_leader, few_attempts_config, wait_for, node_error};
+use super::support::{
+    FakeNode, GROUP, applied, client, connected_client, few_attempts_config, node_error, not_leader, wait_for,
+};
 use crate::{Consistency, Outcome, reason};
 use bytes::Bytes;
 use quorate_proto::v1::{self, QueryResponse};
@@ -74,7 +76,8 @@ async fn query_failure_tries_each_node_once() {
     client.query(GROUP, "x", Consistency::Local).await.expect("answered");
     assert_eq!((one.query.call_count(), two.query.call_count()), (1, 1));
     two.query.respond_with(|_| Err(node_error(Code::Internal, reason::QUERY_FAILED, &[])));
-    let error = wait_for("the query fails", client.query(GROUP, "x", Consistency::Local)).await.expect_err("failed");
+    let error =
+        wait_for("the query fails", client.query(GROUP, "x", Consistency::Local)).await.expect_err("failed");
     assert_eq!(error.reason, reason::QUERY_FAILED);
     assert_eq!(one.query.call_count() + two.query.call_count(), 4);
 }

@@ -1,6 +1,6 @@
 //! Tests of pipelines with routing keys. The conformance suite covers the routing of single calls.
 
-use super::support::{FakeNode, GROUP, applied, client, wait_for, node_error};
+use super::support::{FakeNode, GROUP, applied, client, node_error, wait_for};
 use crate::{
     Bounds, ListRangesResponse, Partitioning, Range, Sharding,
     reason::{self, metadata},
@@ -63,7 +63,9 @@ async fn moving_key_keeps_order_without_blocking_other_keys() {
 
     held.send(Err(node_error(Code::Unavailable, reason::RANGE_MOVING, &[]))).expect("the client waits");
     let redirect = [(metadata::RANGE_END, "6d"), (metadata::NEIGHBOR, UPPER)];
-    received.respond(LOWER, "x1", Err(node_error(Code::FailedPrecondition, reason::WRONG_RANGE, &redirect))).await;
+    received
+        .respond(LOWER, "x1", Err(node_error(Code::FailedPrecondition, reason::WRONG_RANGE, &redirect)))
+        .await;
     received.respond(UPPER, "x1", Ok(applied(2, ""))).await;
     received.respond(UPPER, "x2", Ok(applied(3, ""))).await;
 

@@ -1,6 +1,6 @@
 //! Tests of explicit sessions: tickets, retries, the window and the session's lifecycle.
 
-use super::support::{FakeNode, GROUP, applied, client, connected_client, wait_for, node_error};
+use super::support::{FakeNode, GROUP, applied, client, connected_client, node_error, wait_for};
 use crate::{Client, Session, reason};
 use futures::FutureExt;
 use quorate_proto::v1::{OpenSessionResponse, SessionId, SubmitRequest, SubmitResponse, Ticket};

@@ -1,7 +1,8 @@
 //! Tests of `Client::submit`: outcomes, retries and deadlines.
 
 use super::support::{
-    FakeNode, GROUP, applied, client, client_with, config, connected_client, few_attempts_config, wait_for, node_error,
+    FakeNode, GROUP, applied, client, client_with, config, connected_client, few_attempts_config, node_error,
+    wait_for,
 };
 use crate::{ClientConfig, Outcome, TrapKind, reason};
 use bytes::Bytes;
@@ -60,7 +61,11 @@ async fn command_is_retried_after_transient_refusal() {
         let mut remaining = 5;
         node.submit.respond_with(move |_| {
             remaining -= 1;
-            if remaining > 0 { Err(node_error(Code::Unavailable, reason, &[])) } else { Ok(applied(1, "done")) }
+            if remaining > 0 {
+                Err(node_error(Code::Unavailable, reason, &[]))
+            } else {
+                Ok(applied(1, "done"))
+            }
         });
         wait_for("applied", client([&node]).submit(GROUP, "x")).await.expect(reason);
         assert_eq!(node.submit.call_count(), 5, "{reason}");
@@ -98,7 +103,8 @@ async fn replica_failure_tries_each_node_once() {
     for node in [&one, &two] {
         node.submit.respond_with(|_| Err(node_error(Code::Internal, reason::REPLICA_FAILED, &[])));
     }
-    let error = wait_for("the call fails", client([&one, &two]).submit(GROUP, "x")).await.expect_err("failed");
+    let error =
+        wait_for("the call fails", client([&one, &two]).submit(GROUP, "x")).await.expect_err("failed");
     assert_eq!(error.reason, reason::REPLICA_FAILED);
     assert_eq!((one.submit.call_count(), two.submit.call_count()), (1, 1));
 }

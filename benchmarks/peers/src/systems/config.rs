@@ -81,7 +81,10 @@ mod tests {
 
     #[test]
     fn setting_becomes_environment_variable() {
-        assert_eq!(parse_setting("limits.a_b=x.y=z"), Ok(("QUORATE_CONFIG_LIMITS__A_B".into(), "x.y=z".into())));
+        assert_eq!(
+            parse_setting("limits.a_b=x.y=z"),
+            Ok(("QUORATE_CONFIG_LIMITS__A_B".into(), "x.y=z".into()))
+        );
         for invalid in ["limits.a", "a=1.5", ".a=1", "limits.=1"] {
             assert!(parse_setting(invalid).is_err(), "{invalid}");
         }

@@ -1,7 +1,7 @@
 //! Builds and starts dragonboat nodes, which generate their load in-process.
 
 use super::{
-    Nodes, BenchConfig, RunningSystem,
+    BenchConfig, Nodes, RunningSystem,
     processes::{NODES, Processes, addresses},
     tools,
 };

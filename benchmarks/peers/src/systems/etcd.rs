@@ -1,7 +1,7 @@
 //! Builds and starts etcd members with their default settings.
 
 use super::{
-    Nodes, Proxy, BenchConfig, RunningSystem,
+    BenchConfig, Nodes, Proxy, RunningSystem,
     processes::{NODES, Processes, addresses},
     quorate::rust_generator_command,
     tools,

@@ -1,7 +1,7 @@
 //! Builds and starts SOFAJRaft, and RheaKV, the key-value store built on it.
 
 use super::{
-    Nodes, BenchConfig, RunningSystem,
+    BenchConfig, Nodes, RunningSystem,
     processes::{Processes, addresses},
     tools,
 };
@@ -24,10 +24,18 @@ pub(super) struct JavaPeer {
     jar_prefix: &'static str,
 }
 
-pub(super) const SOFAJRAFT: JavaPeer =
-    JavaPeer { module: "sofajraft", node_class: "SofaJraftNode", load_class: "SofaJraftLoad", jar_prefix: "jraft-core-" };
-pub(super) const RHEAKV: JavaPeer =
-    JavaPeer { module: "rheakv", node_class: "RheaKvStore", load_class: "RheaKvLoad", jar_prefix: "jraft-rheakv-core-" };
+pub(super) const SOFAJRAFT: JavaPeer = JavaPeer {
+    module: "sofajraft",
+    node_class: "SofaJraftNode",
+    load_class: "SofaJraftLoad",
+    jar_prefix: "jraft-core-",
+};
+pub(super) const RHEAKV: JavaPeer = JavaPeer {
+    module: "rheakv",
+    node_class: "RheaKvStore",
+    load_class: "RheaKvLoad",
+    jar_prefix: "jraft-rheakv-core-",
+};
 
 impl JavaPeer {
     pub(super) fn build(&self) -> Result<String> {
@@ -54,14 +62,17 @@ impl JavaPeer {
         let files = fs::read_dir(tools::cache()?.join("java").join(self.module).join("lib"))?;
         let names = files.filter_map(|file| file.ok()?.file_name().into_string().ok());
         let mut libraries = names.filter(|name| name.starts_with(self.jar_prefix));
-        let library = libraries.next().with_context(|| format!("Maven did not produce {}", self.jar_prefix))?;
+        let library =
+            libraries.next().with_context(|| format!("Maven did not produce {}", self.jar_prefix))?;
         Ok(library.trim_start_matches(self.jar_prefix).trim_end_matches(".jar").to_owned())
     }
 
     fn java_command(&self, class: &str, config: &BenchConfig) -> Result<Command> {
         let mut command = Command::new("java");
         command.args(OPENED_PACKAGES.map(|package| format!("--add-opens=java.base/{package}=ALL-UNNAMED")));
-        command.args(config.dataset().split_keys().map(|split_keys| format!("-Dborders={}", split_keys.join(","))));
+        command.args(
+            config.dataset().split_keys().map(|split_keys| format!("-Dborders={}", split_keys.join(","))),
+        );
         command.arg("-Dorg.slf4j.simpleLogger.defaultLogLevel=error").arg("--class-path");
         command.arg(tools::cache()?.join("java").join(self.module).join("lib/*"));
         command.arg(format!("quorate.peers.{class}"));

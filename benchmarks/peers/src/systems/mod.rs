@@ -1,5 +1,6 @@
 //! Builds and starts each system and its load generator.
 
+mod config;
 mod dragonboat;
 mod etcd;
 mod java;
@@ -8,7 +9,6 @@ mod processes;
 mod proxy;
 mod quorate;
 mod restate;
-mod config;
 mod tools;
 
 use crate::load::{Arrival, Load, Operation};
@@ -19,9 +19,9 @@ use proxy::Proxy;
 use quorate::Quorate;
 use std::process::Command;
 
+pub(crate) use config::{BenchConfig, Setup, parse_setting};
 pub(crate) use plugins::Language;
 pub(crate) use processes::Generator;
-pub(crate) use config::{Setup, BenchConfig, parse_setting};
 pub(crate) use tools::{cache, source};
 
 /// A system that can be measured.

@@ -1,6 +1,6 @@
 //! Manages the processes of peer systems and load generators.
 
-use super::{Nodes, Proxy, BenchConfig, RunningSystem};
+use super::{BenchConfig, Nodes, Proxy, RunningSystem};
 use crate::{figures::Figures, load::TimedLoad};
 use anyhow::{Context, Result, anyhow};
 use quorate_cluster::Ports;

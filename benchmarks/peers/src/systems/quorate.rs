@@ -1,6 +1,6 @@
 //! Starts a Quorate cluster that runs `kv` or a typed template.
 
-use super::{Nodes, Proxy, BenchConfig, RunningSystem, plugins, processes::NODES, tools};
+use super::{BenchConfig, Nodes, Proxy, RunningSystem, plugins, processes::NODES, tools};
 use crate::load::{Protocol, group, submit_all};
 use anyhow::{Context, Result};
 use clap::ValueEnum;
@@ -58,7 +58,10 @@ pub(super) async fn start(config: &BenchConfig) -> Result<RunningSystem> {
     for id in 1..=settings.nodes {
         cluster.node_mut(id).set_environment(config.settings.clone());
     }
-    let proxies = config.setup.round_trip.map_or(Ok(Vec::new()), |round_trip| start_delay_proxies(&cluster, round_trip))?;
+    let proxies = config
+        .setup
+        .round_trip
+        .map_or(Ok(Vec::new()), |round_trip| start_delay_proxies(&cluster, round_trip))?;
     cluster.start_initial_nodes()?;
     cluster.ready().await?;
     let client_config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
@@ -107,7 +110,12 @@ fn start_delay_proxies(cluster: &Cluster, round_trip: Duration) -> Result<Vec<Pr
     Ok(proxies)
 }
 
-async fn create_group(client: &Client, number: usize, replicas: u32, config: &BenchConfig) -> Result<(), ClientError> {
+async fn create_group(
+    client: &Client,
+    number: usize,
+    replicas: u32,
+    config: &BenchConfig,
+) -> Result<(), ClientError> {
     let (name, plugin) = (group(number), PLUGIN.to_owned());
     let sharding = config.dataset().split_keys().map(|split_keys| ShardingOptions {
         partitioning: Partitioning::Ordered.into(),
@@ -133,7 +141,11 @@ async fn create_group(client: &Client, number: usize, replicas: u32, config: &Be
 }
 
 /// Returns the command that runs this program as a load generator.
-pub(super) fn rust_generator_command(protocol: Protocol, addresses: &str, config: &BenchConfig) -> Result<Command> {
+pub(super) fn rust_generator_command(
+    protocol: Protocol,
+    addresses: &str,
+    config: &BenchConfig,
+) -> Result<Command> {
     let mut load = Command::new(env::current_exe().context("cannot locate this executable")?);
     load.args(["load", "--connections", &config.connections.to_string()]);
     load.args(["--groups", &config.groups.to_string(), "--seed", &config.seed.to_string()]);

@@ -1,7 +1,7 @@
 //! Three Restate nodes, and one Node.js process that serves `restate/counter.ts`.
 
 use super::{
-    Nodes, BenchConfig, RunningSystem,
+    BenchConfig, Nodes, RunningSystem,
     processes::{NODES, Processes, addresses},
     quorate::rust_generator_command,
     tools,
@@ -64,7 +64,8 @@ pub(super) async fn start() -> Result<RunningSystem> {
     let mut processes = Processes::start(|ports, number, data| {
         let file = data.with_file_name("restate.toml");
         fs::write(&file, configuration(ports, number, data)?).context("cannot write a configuration file")?;
-        let mut command = command_with_parent_death_signal(&directory.join(SERVER_PACKAGE).join("bin/restate-server"));
+        let mut command =
+            command_with_parent_death_signal(&directory.join(SERVER_PACKAGE).join("bin/restate-server"));
         // Keeps Restate's AWS Lambda client from looking for credentials.
         command.env("AWS_EC2_METADATA_DISABLED", "true").args(["--no-logo", "--config-file"]).arg(file);
         Ok(command)
@@ -107,7 +108,9 @@ fn configuration(ports: &Ports, number: u64, data: &Path) -> Result<String> {
     let port = |first: u64| port(ports, first + number - 1);
     let (ingress, peers, admin) = (port(1)?, port(FIRST_PEER_PORT)?, port(FIRST_ADMIN_PORT)?);
     // These JSON values are valid TOML too.
-    let urls = json!(Vec::from_iter((FIRST_PEER_PORT..FIRST_ADMIN_PORT).map(|index| format!("http://{}", ports.address(index)))));
+    let urls = json!(Vec::from_iter(
+        (FIRST_PEER_PORT..FIRST_ADMIN_PORT).map(|index| format!("http://{}", ports.address(index)))
+    ));
     let (data, is_first) = (serde_json::to_string(data)?, number == 1);
     Ok(format!(
         r#"node-name = "node-{number}"

@@ -15,11 +15,15 @@ type ResponseSender = mpsc::UnboundedSender<Result<BatchResponse, Status>>;
 
 /// Answers each request of a `Batch` stream with the handler of the unary method. An error without a reason
 /// ends the stream.
-pub(super) fn serve(fake: Arc<FakeHandlers>, mut requests: Streaming<BatchRequest>) -> FakeResponseStream<BatchResponse> {
+pub(super) fn serve(
+    fake: Arc<FakeHandlers>,
+    mut requests: Streaming<BatchRequest>,
+) -> FakeResponseStream<BatchResponse> {
     let (answers, receiver) = mpsc::unbounded_channel();
     tokio::spawn(async move {
         let mut groups = HashMap::new();
-        while let Ok(Some(BatchRequest { groups: new_groups, commands, queries })) = requests.message().await {
+        while let Ok(Some(BatchRequest { groups: new_groups, commands, queries })) = requests.message().await
+        {
             groups.extend(new_groups.into_iter().map(|NumberedGroup { number, name }| (number, name)));
             fake.batch_sizes.lock().expect("no panic").push(commands.len() + queries.len());
             for BatchedCommand {
@@ -32,7 +36,11 @@ pub(super) fn serve(fake: Arc<FakeHandlers>, mut requests: Streaming<BatchReques
                 let (fake, answers) = (fake.clone(), answers.clone());
                 tokio::spawn(async move {
                     let answer = fake.submit.call((request, timeout)).await;
-                    send_answer(&answers, sequence, answer.map(|answer| Answer::Applied(answer.into_inner())));
+                    send_answer(
+                        &answers,
+                        sequence,
+                        answer.map(|answer| Answer::Applied(answer.into_inner())),
+                    );
                 });
             }
             for BatchedQuery { sequence, group, request, consistency, max_staleness_ms, route, .. } in queries
@@ -42,7 +50,11 @@ pub(super) fn serve(fake: Arc<FakeHandlers>, mut requests: Streaming<BatchReques
                 let (fake, answers) = (fake.clone(), answers.clone());
                 tokio::spawn(async move {
                     let answer = fake.query.call(request).await;
-                    send_answer(&answers, sequence, answer.map(|answer| Answer::Queried(answer.into_inner())));
+                    send_answer(
+                        &answers,
+                        sequence,
+                        answer.map(|answer| Answer::Queried(answer.into_inner())),
+                    );
                 });
             }
         }

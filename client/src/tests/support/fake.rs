@@ -45,14 +45,17 @@ pub(in crate::tests) struct FakeCommandStream {
 impl FakeCommandStream {
     /// Waits for the next command, and returns it with its sequence number.
     pub(in crate::tests) async fn next(&mut self) -> (u64, Bytes) {
-        let frame =
-            super::wait_for("a command comes", self.requests.message()).await.expect("a frame").expect("the stream is open");
+        let frame = super::wait_for("a command comes", self.requests.message())
+            .await
+            .expect("a frame")
+            .expect("the stream is open");
         (frame.sequence, frame.command)
     }
 
     /// Waits until the client has half-closed the stream.
     pub(in crate::tests) async fn wait_for_half_close(&mut self) {
-        let end = super::wait_for("the client ends the stream", self.requests.message()).await.expect("a frame");
+        let end =
+            super::wait_for("the client ends the stream", self.requests.message()).await.expect("a frame");
         assert_eq!(end, None);
     }
 
@@ -126,13 +129,15 @@ pub(in crate::tests) struct FakeHandlers {
     pub(in crate::tests) batch_sizes: Mutex<Vec<usize>>,
     /// Whether the node emulates a release without the `Batch` method.
     pub(in crate::tests) lacks_batches: AtomicBool,
-    pub(in crate::tests) submit_stream: FakeMethod<Streaming<SubmitStreamRequest>, FakeResponseStream<SubmitStreamResponse>>,
+    pub(in crate::tests) submit_stream:
+        FakeMethod<Streaming<SubmitStreamRequest>, FakeResponseStream<SubmitStreamResponse>>,
     pub(in crate::tests) open_session: FakeMethod<OpenSessionRequest, OpenSessionResponse>,
     pub(in crate::tests) keep_session: FakeMethod<KeepSessionRequest, KeepSessionResponse>,
     pub(in crate::tests) close_session: FakeMethod<CloseSessionRequest, CloseSessionResponse>,
     pub(in crate::tests) query: FakeMethod<QueryRequest, QueryResponse>,
     /// The `Watch` method. Its handler also receives the `grpc-timeout` and `last-event-id` headers.
-    pub(in crate::tests) watch: FakeMethod<(WatchRequest, [Option<String>; 2]), FakeResponseStream<WatchResponse>>,
+    pub(in crate::tests) watch:
+        FakeMethod<(WatchRequest, [Option<String>; 2]), FakeResponseStream<WatchResponse>>,
     pub(in crate::tests) create: FakeMethod<CreateGroupRequest, CreateGroupResponse>,
     pub(in crate::tests) list_groups: FakeMethod<ListGroupsRequest, ListGroupsResponse>,
     pub(in crate::tests) describe: FakeMethod<DescribeGroupRequest, DescribeGroupResponse>,
@@ -180,8 +185,11 @@ impl FakeHandlers {
         let (stream_tx, streams) = mpsc::unbounded_channel();
         self.submit_stream.respond_with(move |requests| {
             let (responses, receiver) = mpsc::unbounded_channel();
-            stream_tx.send(FakeCommandStream { requests, responses }).map_err(|_| Status::internal("the test is over"))?;
-            let frames: FakeResponseStream<_> = Box::pin(tokio_stream::wrappers::UnboundedReceiverStream::new(receiver));
+            stream_tx
+                .send(FakeCommandStream { requests, responses })
+                .map_err(|_| Status::internal("the test is over"))?;
+            let frames: FakeResponseStream<_> =
+                Box::pin(tokio_stream::wrappers::UnboundedReceiverStream::new(receiver));
             Ok(frames)
         });
         streams
