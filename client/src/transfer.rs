@@ -1,6 +1,6 @@
 //! Streams that carry a group's state or log, and so can outlast any call deadline.
 
-use crate::{ClientError, credentials::AuthenticatedChannel, attempt_error::AttemptError};
+use crate::{ClientError, attempt_error::AttemptError, credentials::AuthenticatedChannel};
 use quorate_proto::v1::backups_client::BackupsClient;
 use std::time::Duration;
 use tonic::{Response, Streaming};

@@ -33,7 +33,11 @@ impl Client {
             let request = attempt.request(FinalizeClusterRequest {});
             async move { attempt.nodes().finalize(request).await }
         };
-        Ok(self.pinned_to(&normalize_address(address)?).call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner())
+        Ok(self
+            .pinned_to(&normalize_address(address)?)
+            .call(self.any_node_call(RetryPolicy::Idempotent), run)
+            .await?
+            .into_inner())
     }
 
     /// Reports whether the replicas on the node at `address` have caught up with their leaders since the node started.

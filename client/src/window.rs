@@ -75,7 +75,8 @@ impl Sequence {
 impl Drop for Sequence {
     fn drop(&mut self) {
         let mut state = self.window.state();
-        let offset = usize::try_from(self.number - state.answered_below).expect("the number is in the window");
+        let offset =
+            usize::try_from(self.number - state.answered_below).expect("the number is in the window");
         state.released[offset] = true;
         let freed = state.released.iter().take_while(|released| **released).count();
         state.released.drain(..freed);

@@ -1,6 +1,8 @@
 //! Tests of nodes that accept connections but never respond.
 
-use super::support::{FakeNode, GROUP, applied, applied_in_stream, client_with, config, connected_client, wait_for};
+use super::support::{
+    FakeNode, GROUP, applied, applied_in_stream, client_with, config, connected_client, wait_for,
+};
 use crate::{Client, ClientConfig, Consistency, NodeUse};
 use quorate_proto::v1::QueryResponse;
 use std::time::Duration;
@@ -19,7 +21,9 @@ async fn no_command_is_sent_to_frozen_node() {
     wait_for("applied", client.submit(GROUP, "x")).await.expect("applied");
 
     let addresses = [&frozen.address, &node.address];
-    let client = wait_for("connected", Client::connect_with(addresses, short_timeout_config())).await.expect("connected");
+    let client = wait_for("connected", Client::connect_with(addresses, short_timeout_config()))
+        .await
+        .expect("connected");
     let mut streams = node.accept_streams();
     let submission = client.pipeline(GROUP).submit("x").await.expect("enqueued");
     wait_for("a stream", streams.recv()).await.expect("open").respond(applied_in_stream(0, ""));
@@ -33,7 +37,8 @@ async fn query_is_hedged_when_first_node_hangs() {
     let outcome = applied(1, "5").outcome;
     node.query.respond_with(move |_| Ok(QueryResponse { applied: 9, range: None, outcome: outcome.clone() }));
     let client = connected_client([&hanging, &node]).await.with_config(short_timeout_config());
-    let queried = wait_for("an answer", client.query(GROUP, "x", Consistency::Local)).await.expect("answered");
+    let queried =
+        wait_for("an answer", client.query(GROUP, "x", Consistency::Local)).await.expect("answered");
     assert_eq!((queried.applied, hanging.query.call_count()), (9, 1));
 }
 
@@ -53,7 +58,8 @@ async fn hung_command_times_out_and_next_uses_another_node() {
     node.submit.respond_with(|_| Ok(applied(1, "")));
     let client = connected_client([&hanging, &node]).await;
     let short_deadline_client = client.with_deadline(Duration::from_millis(500));
-    let error = wait_for("the call fails", short_deadline_client.submit(GROUP, "x")).await.expect_err("no answer");
+    let error =
+        wait_for("the call fails", short_deadline_client.submit(GROUP, "x")).await.expect_err("no answer");
     assert!(error.outcome_unknown(), "{error:?}");
     wait_for("applied", client.submit(GROUP, "x")).await.expect("applied");
     assert_eq!((hanging.submit.call_count(), node.submit.call_count()), (1, 1));

@@ -1,6 +1,6 @@
 //! Tests of plugin uploads: chunking, progress reports and retries.
 
-use super::support::{FakeNode, client, wait_for, node_error};
+use super::support::{FakeNode, client, node_error, wait_for};
 use crate::{Plugin, UploadProgress, reason};
 use bytes::Bytes;
 use futures::FutureExt;

@@ -1,6 +1,6 @@
 //! Tests of `Client::watch`: delivery, resumption with a new token, and termination.
 
-use super::support::{FakeNode, FakeResponseStream, GROUP, client, wait_for, node_error};
+use super::support::{FakeNode, FakeResponseStream, GROUP, client, node_error, wait_for};
 use crate::{Event, Position, Watched, reason};
 use quorate_proto::v1::{EventsMissed, WatchRequest, WatchResponse, WatchStarted, watch_response::Message};
 use std::sync::mpsc;
@@ -80,11 +80,15 @@ async fn watch_resumes_after_last_event_when_token_becomes_invalid() {
     // The watch has no event to resume after, so it must report a gap.
     assert_eq!(wait_for("the watch resumes", watch.next()).await, Some(Ok(Watched::Missed(0))));
     for (index, ordinal) in [(7, 1), (7, 1), (8, 0)] {
-        let next = wait_for("the next event", watch.next()).await.expect("the watch is open").expect("no error");
+        let next =
+            wait_for("the next event", watch.next()).await.expect("the watch is open").expect("no error");
         let Watched::Event(Event { position: Some(position), .. }) = next else { panic!("{next:?}") };
         assert_eq!((position.index, position.ordinal), (index, ordinal));
     }
-    let error = wait_for("the watch ends", watch.next()).await.expect("a final item").expect_err("no valid token remains");
+    let error = wait_for("the watch ends", watch.next())
+        .await
+        .expect("a final item")
+        .expect_err("no valid token remains");
     assert_eq!(error.reason, reason::TOKEN_INVALID);
     let last_event_id = |id: &str| Some(id.to_owned());
     let expected = [None, None, last_event_id("7.1.2"), last_event_id("8.0.1"), last_event_id("8.0.1")];

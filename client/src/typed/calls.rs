@@ -133,7 +133,9 @@ impl<P: Plugin, T: DeserializeOwned> Command<P, T> {
         let request = self.request.map_err(ClientError::invalid)?;
         let response = match &self.delivery {
             Delivery::Session => self.group.submit(request).await?,
-            Delivery::Key(key) => submit_with_fallback_encoding(&self.group, key, &request, P::CANONICAL_REQUESTS).await?,
+            Delivery::Key(key) => {
+                submit_with_fallback_encoding(&self.group, key, &request, P::CANONICAL_REQUESTS).await?
+            }
             Delivery::AtMostOnce => self.group.submit_at_most_once(request).await?,
         };
         Ok((decode(&response.outcome)?, response))

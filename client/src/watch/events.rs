@@ -1,6 +1,6 @@
 //! The watch that resumes after failures, and its options.
 
-use super::reader::{WatchReader, ResumePolicy, WatchStep};
+use super::reader::{ResumePolicy, WatchReader, WatchStep};
 use crate::{Client, ClientError, Event, items::ItemStream};
 use bytes::Bytes;
 use futures::{Stream, StreamExt};

@@ -10,7 +10,7 @@ pub use events::{EventStream, WatchItem, WatchOptions, WatchStart};
 use crate::{Client, ClientError, Event, items::ItemStream};
 use futures::{Stream, StreamExt};
 use quorate_proto::v1::WatchRequest;
-use reader::{WatchReader, ResumePolicy, WatchStep};
+use reader::{ResumePolicy, WatchReader, WatchStep};
 use std::{
     pin::Pin,
     task::{Context, Poll, ready},

@@ -4,7 +4,7 @@ use super::{
     WatchItem,
     call::{EventId, WatchCall},
 };
-use crate::{Client, ClientError, reason, boxed::run_boxed};
+use crate::{Client, ClientError, boxed::run_boxed, reason};
 use futures::{Stream, stream};
 use quorate_proto::v1::{WatchRequest, WatchStarted, watch_request::Start, watch_response::Message};
 use quorate_types::Backoff;

@@ -1,9 +1,9 @@
 //! Defines the gateway's command line, and reads the files and environment variables that it refers to.
 
 use crate::callers::Secret;
-use crate::partitioning::{Partitioning, GROUPS_MAX};
 use crate::network::Network;
 use crate::nodes::Nodes;
+use crate::partitioning::{GROUPS_MAX, Partitioning};
 use crate::text_file;
 use clap::{Args, Parser, Subcommand, value_parser};
 use std::net::SocketAddr;
@@ -102,22 +102,13 @@ impl HttpOptions {
 pub(crate) enum ArgumentError {
     /// The CA certificate file cannot be read.
     #[error("failed to read CA certificates from {}: {error}; check --authorities", .file.display())]
-    UnreadableAuthorities {
-        file: PathBuf,
-        error: io::Error,
-    },
+    UnreadableAuthorities { file: PathBuf, error: io::Error },
     /// The token file cannot be read.
     #[error("failed to read the token from {}: {error}; check --token-file", .file.display())]
-    UnreadableToken {
-        file: PathBuf,
-        error: io::Error,
-    },
+    UnreadableToken { file: PathBuf, error: io::Error },
     /// The password file cannot be read.
     #[error("failed to read the password from {}: {error}; check --password-file", .file.display())]
-    UnreadablePassword {
-        file: PathBuf,
-        error: io::Error,
-    },
+    UnreadablePassword { file: PathBuf, error: io::Error },
     /// The text is not a token. The message omits the text, because it may be a mistyped secret.
     #[error(
         "{place} does not contain a token (tokens start with quorate_); create one with `quorate token \

@@ -3,7 +3,7 @@
 
 use crate::guarded::Guarded;
 use crate::log_throttle::LogThrottle;
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Reads request fields from JSON leniently: any field may be missing, null, or of a convertible type.
 
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use nacos_rules::naming::{Instance, ServiceName};
 use nacos_rules::{DEFAULT_CLUSTER, DEFAULT_GROUP, DEFAULT_NAMESPACE};
 use quorate_client::mask_tokens;
@@ -166,7 +166,11 @@ pub(crate) fn or_default(text: &str, default: &str) -> String {
 
 /// Builds and validates a service name. The group in `group@@service` takes precedence over the `group`
 /// argument.
-pub(crate) fn parse_service_name(namespace: &str, group: &str, service: &str) -> Result<ServiceName, Refusal> {
+pub(crate) fn parse_service_name(
+    namespace: &str,
+    group: &str,
+    service: &str,
+) -> Result<ServiceName, Refusal> {
     if service.is_empty() {
         return Err(RefusalKind::MissingParameter.with_message("Param 'serviceName' is required."));
     }
@@ -181,8 +185,11 @@ pub(crate) fn parse_service_name(namespace: &str, group: &str, service: &str) ->
 }
 
 pub(crate) fn parse_port(number: Option<f64>) -> Result<u16, Refusal> {
-    let number = number.ok_or_else(|| RefusalKind::MissingParameter.with_message("Param 'port' is required."))?;
-    format!("{number}").parse().map_err(|_| RefusalKind::Invalid.with_message(format!("{number} is not a valid port")))
+    let number =
+        number.ok_or_else(|| RefusalKind::MissingParameter.with_message("Param 'port' is required."))?;
+    format!("{number}")
+        .parse()
+        .map_err(|_| RefusalKind::Invalid.with_message(format!("{number} is not a valid port")))
 }
 
 /// Parses and validates an instance in the JSON format of Nacos clients.

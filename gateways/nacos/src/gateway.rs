@@ -2,10 +2,10 @@
 
 use crate::callers::Callers;
 use crate::configs::Configs;
+use crate::connection_limit::{ConnectionLimiter, ConnectionPermit, EXCESS_CONNECTION_TIMEOUT};
 use crate::connections::{Connection, Connections};
-use crate::partitioning::{Partitioned, Partitioning};
 use crate::naming::Naming;
-use crate::connection_limit::{ConnectionPermit, ConnectionLimiter, EXCESS_CONNECTION_TIMEOUT};
+use crate::partitioning::{Partitioned, Partitioning};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

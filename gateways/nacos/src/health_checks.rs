@@ -102,7 +102,9 @@ pub(crate) async fn run(naming: Arc<Naming>, networks: Vec<Network>) {
                 .iter()
                 .flat_map(|view| view.instances.iter().map(move |entry| (&view.service, entry)));
             let assigned: Vec<_> = instances
-                .filter_map(|(service, instance)| Some((service, instance, check_address(instance, &networks)?)))
+                .filter_map(|(service, instance)| {
+                    Some((service, instance, check_address(instance, &networks)?))
+                })
                 .filter(|(_, _, address)| is_assigned(address, &name, &gateways))
                 .map(|(service, instance, address)| {
                     ((service.clone(), instance.address()), instance.healthy, address)

@@ -5,11 +5,10 @@
 //! state, so any number of gateways can run concurrently.
 
 mod arguments;
-mod listener_index;
 mod callers;
 mod configs;
+mod connection_limit;
 mod connections;
-mod partitioning;
 mod fields;
 mod gateway;
 mod grpc;
@@ -17,13 +16,14 @@ mod guarded;
 mod health_checks;
 mod http;
 mod import;
+mod listener_index;
 mod listeners;
 mod log_throttle;
 mod naming;
 mod network;
 mod nodes;
 mod open_files;
-mod connection_limit;
+mod partitioning;
 mod profile;
 mod program;
 mod refusal;

@@ -131,7 +131,11 @@ mod tests {
         assert_eq!(Partitioning::from_groups(&[]), None);
         assert_eq!(Partitioning::from_groups(&[group(3, "orders"), group(4, "naming-x")]), None);
         let unpartitioned = [group(7, "naming"), group(8, "config")];
-        assert_eq!(Partitioning::from_groups(&unpartitioned), Some(Partitioning(1)), "names without a suffix mean a single partition");
+        assert_eq!(
+            Partitioning::from_groups(&unpartitioned),
+            Some(Partitioning(1)),
+            "names without a suffix mean a single partition"
+        );
         let concurrent = [group(12, "config-1-of-2"), group(11, "config-1-of-4"), group(13, "naming-1-of-2")];
         assert_eq!(Partitioning::from_groups(&concurrent), Some(Partitioning(4)));
         for invalid in ["naming-0-of-4", "naming-5-of-4", "naming-1-of-1", "naming-1-of-65", "naming-1"] {
@@ -142,13 +146,20 @@ mod tests {
     #[test]
     fn group_names_encode_the_partition_count() {
         let names = |count: u32, kind: DataKind| -> Vec<String> {
-            Partitioning::new(count).partitions().map(|partition| partition.group_name("nacos", kind)).collect()
+            Partitioning::new(count)
+                .partitions()
+                .map(|partition| partition.group_name("nacos", kind))
+                .collect()
         };
         assert_eq!(names(1, DataKind::Naming), ["nacos/naming"]);
         assert_eq!(names(2, DataKind::Config), ["nacos/config-1-of-2", "nacos/config-2-of-2"]);
         for count in 1..=GROUPS_MAX {
             for name in names(count, DataKind::Config) {
-                assert_eq!(Partitioning::from_group_name(&name["nacos/".len()..]), Some(Partitioning(count)), "{name}");
+                assert_eq!(
+                    Partitioning::from_group_name(&name["nacos/".len()..]),
+                    Some(Partitioning(count)),
+                    "{name}"
+                );
             }
         }
     }
@@ -158,7 +169,9 @@ mod tests {
         let vectors: Vec<(String, u32, String)> =
             serde_json::from_str(include_str!("../namespace-vectors.json")).unwrap();
         for (namespace, count, expected) in vectors {
-            let groups = Partitioned::new(Partitioning::new(count), |partition| partition.group_name("nacos", DataKind::Config));
+            let groups = Partitioned::new(Partitioning::new(count), |partition| {
+                partition.group_name("nacos", DataKind::Config)
+            });
             assert_eq!(**groups.for_namespace(&namespace), expected, "{namespace}");
         }
     }
@@ -166,12 +179,16 @@ mod tests {
     #[test]
     fn namespace_mapping_is_stable_and_balanced() {
         let four = Partitioning::new(4);
-        assert_eq!(["public", "dev", "Prod_EU:1"].map(|namespace| four.partition_index(namespace)), [0, 1, 0]);
+        assert_eq!(
+            ["public", "dev", "Prod_EU:1"].map(|namespace| four.partition_index(namespace)),
+            [0, 1, 0]
+        );
         let partitioned = Partitioned::new(four, |partition| partition);
         let mut counts = [0; 4];
         for team in 0..1000 {
             let namespace = format!("team-{team}");
-            let owners: Vec<Partition> = four.partitions().filter(|partition| partition.contains(&namespace)).collect();
+            let owners: Vec<Partition> =
+                four.partitions().filter(|partition| partition.contains(&namespace)).collect();
             assert_eq!(owners, [**partitioned.for_namespace(&namespace)]);
             counts[four.partition_index(&namespace) as usize] += 1;
         }

@@ -29,7 +29,11 @@ pub(crate) fn from_setup(setup: Fields<'_>, reported_ip: &str, remote: SocketAdd
     let client_labels = setup.object("labels");
     Profile {
         // Clients prefix the labels that the application configures.
-        labels: labels(reported_ip, remote, client_labels.aliased_text([&format!("app_{TAG_LABEL}"), TAG_LABEL])),
+        labels: labels(
+            reported_ip,
+            remote,
+            client_labels.aliased_text([&format!("app_{TAG_LABEL}"), TAG_LABEL]),
+        ),
         app: sanitize(client_labels.text("AppName")),
         agent: sanitize(setup.text("clientVersion")),
     }

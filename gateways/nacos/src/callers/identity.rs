@@ -75,7 +75,9 @@ impl Identity {
     /// Stores the token's current role. Returns whether the token has lost read or write permission.
     pub(crate) fn update_role(&self, role: TokenRole) -> bool {
         let previous = mem::replace(&mut *self.role.lock(), role);
-        [false, true].into_iter().any(|is_write| role_permits(previous, is_write) && !role_permits(role, is_write))
+        [false, true]
+            .into_iter()
+            .any(|is_write| role_permits(previous, is_write) && !role_permits(role, is_write))
     }
 
     /// Returns whether the token may read the data of `tenant`, and also write it if `is_write` is set. Used

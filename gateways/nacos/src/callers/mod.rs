@@ -10,7 +10,7 @@ pub(crate) use secret::{Secret, SecretDigest};
 use crate::connections::Connections;
 use crate::guarded::Guarded;
 use crate::nodes::Nodes;
-use crate::refusal::{RefusalKind, Refusal, is_auth_error};
+use crate::refusal::{Refusal, RefusalKind, is_auth_error};
 use nacos_rules::config::By;
 use quorate_client::ClientError;
 use quorate_client::mask_tokens;
@@ -67,7 +67,13 @@ impl Callers {
                 Identity::new(nodes.client()?, None)
             }
         };
-        Ok(Self { nodes, gateway_identity, anonymous, refuses_anonymous: Guarded::default(), by_token: Guarded::default() })
+        Ok(Self {
+            nodes,
+            gateway_identity,
+            anonymous,
+            refuses_anonymous: Guarded::default(),
+            by_token: Guarded::default(),
+        })
     }
 
     pub(crate) fn gateway_identity(&self) -> &Arc<Identity> {
@@ -107,9 +113,8 @@ impl Callers {
             },
         };
         if is_refused {
-            return Err(
-                RefusalKind::Forbidden.with_message("authentication required; log in with a username and password")
-            );
+            return Err(RefusalKind::Forbidden
+                .with_message("authentication required; log in with a username and password"));
         }
         Ok(self.anonymous.clone())
     }
@@ -149,12 +154,14 @@ impl Callers {
             ticks.tick().await;
             // A cluster that is about to require tokens lists its anonymous callers, so check anonymously
             // only while there are anonymous clients.
-            let is_used = Arc::strong_count(&self.anonymous) > 1 || self.anonymous.was_used_within(2 * REVALIDATION_INTERVAL);
+            let is_used = Arc::strong_count(&self.anonymous) > 1
+                || self.anonymous.was_used_within(2 * REVALIDATION_INTERVAL);
             if is_used && self.has_token() {
                 let is_refused = self.disconnect_if_revoked(&self.anonymous, connections).await;
                 *self.refuses_anonymous.lock() = Some(is_refused);
             }
-            let cached: Vec<_> = self.by_token.lock().iter().map(|(token, entry)| (*token, entry.clone())).collect();
+            let cached: Vec<_> =
+                self.by_token.lock().iter().map(|(token, entry)| (*token, entry.clone())).collect();
             for (token, identity) in cached {
                 // Any reference other than this clone and the map's belongs to a connection or a request.
                 let is_referenced = Arc::strong_count(&identity) > 2;

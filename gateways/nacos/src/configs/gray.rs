@@ -2,7 +2,7 @@
 
 use super::{Configs, parse_version};
 use crate::callers::Identity;
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use bytes::Bytes;
 use nacos_rules::config::{ConfigName, Head, Query};
 use nacos_rules::gray::{GrayName, Labels, Rule};
@@ -27,13 +27,18 @@ pub(crate) fn requested_rule(is_beta: bool, beta_ips: &str, tag: &str) -> Result
 /// Returns the gray release that a request names, if any.
 pub(crate) fn requested_name(is_beta: bool, beta_ips: &str, tag: &str) -> Result<Option<GrayName>, Refusal> {
     if !is_beta && !beta_ips.is_empty() {
-        return Err(RefusalKind::Invalid.with_message("'betaIps' applies only to publishing; pass beta=true instead."));
+        return Err(RefusalKind::Invalid
+            .with_message("'betaIps' applies only to publishing; pass beta=true instead."));
     }
     match (is_beta, tag) {
         (_, "") => Ok(is_beta.then_some(GrayName::Beta)),
-        (true, _) => Err(RefusalKind::Invalid.with_message("Param 'tag' cannot be combined with a beta release.")),
+        (true, _) => {
+            Err(RefusalKind::Invalid.with_message("Param 'tag' cannot be combined with a beta release."))
+        }
         (false, _) => {
-            let rule = Rule::Tag(tag.to_owned()).normalized().map_err(|reason| RefusalKind::Invalid.with_message(reason))?;
+            let rule = Rule::Tag(tag.to_owned())
+                .normalized()
+                .map_err(|reason| RefusalKind::Invalid.with_message(reason))?;
             Ok(Some(rule.name()))
         }
     }

@@ -24,7 +24,11 @@ pub(crate) struct ListenedConfig {
 /// Returns the outdated entries among those with an invalid name. Such a configuration counts as absent, so
 /// it is outdated only if the client has content for it.
 fn outdated_invalid(listened: &[ListenedConfig]) -> Vec<ListenedConfig> {
-    listened.iter().filter(|listened| !listened.md5.is_empty() && listened.config.check().is_err()).cloned().collect()
+    listened
+        .iter()
+        .filter(|listened| !listened.md5.is_empty() && listened.config.check().is_err())
+        .cloned()
+        .collect()
 }
 
 impl Partitioned<Configs> {
@@ -32,8 +36,9 @@ impl Partitioned<Configs> {
     fn group_by_partition(&self, listened: &[ListenedConfig]) -> Vec<(&Configs, Vec<ListenedConfig>)> {
         let mut groups = Vec::new();
         for (partition, configs) in self.entries() {
-            let entries =
-                listened.iter().filter(|listened| partition.contains(&listened.config.namespace) && listened.config.check().is_ok());
+            let entries = listened.iter().filter(|listened| {
+                partition.contains(&listened.config.namespace) && listened.config.check().is_ok()
+            });
             let entries: Vec<ListenedConfig> = entries.cloned().collect();
             if !entries.is_empty() {
                 groups.push((&**configs, entries));
@@ -76,7 +81,13 @@ impl Partitioned<Configs> {
     }
 
     /// Registers a long poll, so that `changed` is notified when any of these configurations changes.
-    pub(crate) fn add_long_poll(&self, profile: &Arc<Profile>, listened: &[ListenedConfig], poll_id: u64, changed: &Arc<Notify>) {
+    pub(crate) fn add_long_poll(
+        &self,
+        profile: &Arc<Profile>,
+        listened: &[ListenedConfig],
+        poll_id: u64,
+        changed: &Arc<Notify>,
+    ) {
         for (configs, listened) in self.group_by_partition(listened) {
             configs.add_long_poll(profile, &listened, poll_id, changed);
         }

@@ -5,15 +5,16 @@ mod listened;
 
 pub(crate) use listened::ListenedConfig;
 
-use crate::listener_index::{ListenerIndex, Listener, ListenerInfo};
 use crate::callers::{Caller, Identity};
 use crate::connections::{Connection, Subject};
+use crate::listener_index::{Listener, ListenerIndex, ListenerInfo};
 use crate::partitioning::{DataKind, Partition};
-use crate::refusal::{RefusalKind, Refusal};
-use crate::upstream::{ChangeNotice, query_group, watch_changes, parse_reply};
+use crate::refusal::{Refusal, RefusalKind};
+use crate::upstream::{ChangeNotice, parse_reply, query_group, watch_changes};
 use bytes::Bytes;
 use nacos_rules::config::{
-    About, Answer, CONTENT_BYTES_MAX, Command, ConfigName, SearchPage, Head, HistoryPage, Namespace, Past, Query,
+    About, Answer, CONTENT_BYTES_MAX, Command, ConfigName, Head, HistoryPage, Namespace, Past, Query,
+    SearchPage,
 };
 use nacos_rules::gray::{GrayName, Rule};
 use nacos_rules::listeners::{self, Listeners, Profile, Report};
@@ -78,8 +79,8 @@ impl Configs {
         content: &str,
         is_idempotent: bool,
     ) -> Result<Answer, Refusal> {
-        let line =
-            serde_json::to_string(command).map_err(|error| RefusalKind::Internal.with_message(error.to_string()))?;
+        let line = serde_json::to_string(command)
+            .map_err(|error| RefusalKind::Internal.with_message(error.to_string()))?;
         let submitter = identity.submitter(&self.group);
         match parse_reply(&submitter.submit(format!("{line}\n{content}").into(), is_idempotent).await?)? {
             Answer::Refused(refused) => Err(refused.into()),
@@ -194,7 +195,9 @@ impl Configs {
         namespace: Namespace,
         is_new: bool,
     ) -> Result<(), Refusal> {
-        self.submit(identity, &Command::DescribeNamespace { namespace, new: is_new }, "", true).await.map(drop)
+        self.submit(identity, &Command::DescribeNamespace { namespace, new: is_new }, "", true)
+            .await
+            .map(drop)
     }
 
     pub(crate) async fn remove_namespace(&self, identity: &Identity, id: &str) -> Result<(), Refusal> {
@@ -214,9 +217,12 @@ impl Configs {
                 configs: chunk.iter().map(|listened| listened.config.clone()).collect(),
                 client,
             };
-            let md5s: Vec<String> = parse_reply(&self.query_with_labels(identity, &profile.labels, query).await?)?;
+            let md5s: Vec<String> =
+                parse_reply(&self.query_with_labels(identity, &profile.labels, query).await?)?;
             let pairs = chunk.iter().zip(md5s);
-            outdated.extend(pairs.filter(|(listened, md5)| listened.md5 != *md5).map(|(listened, _)| listened.clone()));
+            outdated.extend(
+                pairs.filter(|(listened, md5)| listened.md5 != *md5).map(|(listened, _)| listened.clone()),
+            );
         }
         Ok(outdated)
     }
@@ -249,7 +255,13 @@ impl Configs {
     }
 
     /// Registers a long poll, so that `changed` is notified when any of these configurations changes.
-    fn add_long_poll(&self, profile: &Arc<Profile>, listened: &[ListenedConfig], poll_id: u64, changed: &Arc<Notify>) {
+    fn add_long_poll(
+        &self,
+        profile: &Arc<Profile>,
+        listened: &[ListenedConfig],
+        poll_id: u64,
+        changed: &Arc<Notify>,
+    ) {
         for listened in listened {
             let info = ListenerInfo::new(profile, &listened.md5);
             self.listener_index.insert(&listened.config, poll_id, Listener::Poll(changed.clone()), info);

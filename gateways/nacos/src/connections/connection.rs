@@ -1,6 +1,6 @@
 //! Holds the state of one gRPC client: its registered instances, subscriptions, streams and pending pushes.
 
-use super::{PendingPushes, Subject, OperationGuard};
+use super::{OperationGuard, PendingPushes, Subject};
 use crate::callers::Identity;
 use crate::guarded::Guarded;
 use crate::refusal::Refusal;
@@ -288,7 +288,8 @@ mod tests {
     #[tokio::test]
     async fn shared_connection_pushes_to_all_streams_and_closes_with_the_last() {
         let connection = Connection::new(1, SocketAddr::from(([127, 0, 0, 1], 1)));
-        let ((first, mut first_receiver), (second, mut second_receiver)) = (mpsc::channel(1), mpsc::channel(1));
+        let ((first, mut first_receiver), (second, mut second_receiver)) =
+            (mpsc::channel(1), mpsc::channel(1));
         assert!(connection.add_stream(first.clone()) && !connection.add_stream(second.clone()));
         connection.send(Payload::default()).await;
         assert!(first_receiver.try_recv().is_ok() && second_receiver.try_recv().is_ok());

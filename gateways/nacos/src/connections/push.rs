@@ -22,8 +22,11 @@ pub(crate) async fn run_push_loop(gateway: Arc<Gateway>, connection: Arc<Connect
         let now_ms = connection.now_ms();
         let last_contact_ms = connection.last_contact_ms();
         let is_probe_pending = probe_sent_ms.is_some_and(|probe_sent_ms| probe_sent_ms > last_contact_ms);
-        let deadline_ms =
-            if is_probe_pending { probe_sent_ms.unwrap_or_default() + PROBE_TIMEOUT_MS } else { last_contact_ms + PROBE_AFTER_MS };
+        let deadline_ms = if is_probe_pending {
+            probe_sent_ms.unwrap_or_default() + PROBE_TIMEOUT_MS
+        } else {
+            last_contact_ms + PROBE_AFTER_MS
+        };
         if deadline_ms <= now_ms {
             if is_probe_pending {
                 connection.close();
@@ -49,7 +52,12 @@ pub(crate) async fn run_push_loop(gateway: Arc<Gateway>, connection: Arc<Connect
 }
 
 /// Builds a push with the latest state of `subject`. Returns `None` if the client has unsubscribed.
-fn build_push(gateway: &Gateway, connection: &Connection, request_id: u64, subject: &Subject) -> Option<Payload> {
+fn build_push(
+    gateway: &Gateway,
+    connection: &Connection,
+    request_id: u64,
+    subject: &Subject,
+) -> Option<Payload> {
     let request_id = request_id.to_string();
     match subject {
         Subject::Service(service) => {

@@ -61,7 +61,9 @@ impl PendingPushes {
             self.last_request_id += 1;
             let timeout_ms = match subject {
                 Subject::Service(_) => SERVICE_ACK_TIMEOUT_MS,
-                Subject::Config(_) => CONFIG_ACK_TIMEOUT_MS + CONFIG_BACKOFF_STEP_MS * u64::from(push.attempts),
+                Subject::Config(_) => {
+                    CONFIG_ACK_TIMEOUT_MS + CONFIG_BACKOFF_STEP_MS * u64::from(push.attempts)
+                }
             };
             let request_id = Some(self.last_request_id);
             *push = Push { due_ms: now_ms + timeout_ms, attempts: push.attempts + 1, request_id };

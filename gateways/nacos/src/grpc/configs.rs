@@ -1,10 +1,10 @@
 //! Handles the gRPC requests that query, publish, remove and listen to configurations.
 
 use super::GrpcRequest;
-use super::payload::{success_response, refusal_response};
+use super::payload::{refusal_response, success_response};
 use crate::configs::{ListenedConfig, gray};
 use crate::fields::{Fields, or_default};
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use crate::unsupported::check_config;
 use crate::wire::Payload;
 use nacos_rules::config::{About, ConfigName, Head};
@@ -34,7 +34,9 @@ pub(crate) fn config_name(namespace: &str, group: &str, data_id: &str) -> Result
 /// Builds the name of a configuration to read. An invalid name counts as absent, as it does for listeners.
 pub(crate) fn lookup_name(namespace: &str, group: &str, data_id: &str) -> Result<ConfigName, Refusal> {
     config_name(namespace, group, data_id).map_err(|refusal| match refusal.kind {
-        RefusalKind::Invalid => RefusalKind::NoSuchConfig.with_message(format!("config data not exist: {refusal}")),
+        RefusalKind::Invalid => {
+            RefusalKind::NoSuchConfig.with_message(format!("config data not exist: {refusal}"))
+        }
         _ => refusal,
     })
 }
@@ -69,7 +71,8 @@ impl GrpcRequest<'_> {
         let fields = self.fields;
         check_config(fields)?;
         let config = lookup_name(fields.text("tenant"), fields.text("group"), fields.text("dataId"))?;
-        let (configs, identity) = (self.gateway.configs.for_namespace(&config.namespace), self.identity().await?);
+        let (configs, identity) =
+            (self.gateway.configs.for_namespace(&config.namespace), self.identity().await?);
         let found =
             configs.select(&identity, &config, gray_name(fields)?, Some(&self.profile().labels)).await?;
         found.ok_or_else(|| RefusalKind::NoSuchConfig.with_message("config data not exist"))
@@ -109,7 +112,9 @@ impl GrpcRequest<'_> {
             ..parse_config_metadata(additions)
         };
         let cas_md5 = self.fields.optional_text("casMd5").filter(|md5| !md5.is_empty()).map(str::to_owned);
-        let text = |name| additions.optional_text(name).filter(|text| !text.is_empty()).unwrap_or(self.fields.text(name));
+        let text = |name| {
+            additions.optional_text(name).filter(|text| !text.is_empty()).unwrap_or(self.fields.text(name))
+        };
         let is_beta = additions.flag("beta", false) || self.fields.flag("beta", false);
         let rule = gray::requested_rule(is_beta, text("betaIps"), text("tag"))?;
         let content = self.fields.text("content");
@@ -139,7 +144,9 @@ impl GrpcRequest<'_> {
         });
         let listened: Vec<ListenedConfig> = listened.collect();
         if !self.fields.flag("listen", true) {
-            listened.iter().for_each(|listened| self.gateway.configs.unlisten(self.connection, &listened.config));
+            listened
+                .iter()
+                .for_each(|listened| self.gateway.configs.unlisten(self.connection, &listened.config));
             return Ok(Vec::new());
         }
         let (identity, profile) = (self.identity().await?, self.profile());

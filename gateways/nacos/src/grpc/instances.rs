@@ -1,9 +1,9 @@
 //! Handles the gRPC requests that register instances, and that query, list and subscribe to services.
 
 use super::GrpcRequest;
-use super::payload::{success_response, refusal_response};
-use crate::fields::{COUNT_MAX, parse_instance, or_default, heartbeat_timeouts, parse_service_name};
-use crate::refusal::{RefusalKind, Refusal};
+use super::payload::{refusal_response, success_response};
+use crate::fields::{COUNT_MAX, heartbeat_timeouts, or_default, parse_instance, parse_service_name};
+use crate::refusal::{Refusal, RefusalKind};
 use crate::service_info::{PUSH_CACHE_MS, service_info};
 use crate::unsupported::check_selector;
 use crate::wire::Payload;
@@ -38,7 +38,8 @@ impl GrpcRequest<'_> {
     }
 
     async fn publish(&self, service: &ServiceName, instances: Vec<Instance>) -> Result<(), Refusal> {
-        let (naming, identity) = (self.gateway.naming.for_namespace(&service.namespace), self.identity().await?);
+        let (naming, identity) =
+            (self.gateway.naming.for_namespace(&service.namespace), self.identity().await?);
         naming.publish(&identity, self.connection, service, instances).await
     }
 
@@ -49,7 +50,9 @@ impl GrpcRequest<'_> {
             // A connection has one registration per service, which is removed regardless of the address in
             // the request.
             "deregisterInstance" => Vec::new(),
-            other => return Err(RefusalKind::Invalid.with_message(format!("Unsupported request type {other}"))),
+            other => {
+                return Err(RefusalKind::Invalid.with_message(format!("Unsupported request type {other}")));
+            }
         };
         self.publish(&service, instances).await
     }
@@ -61,7 +64,8 @@ impl GrpcRequest<'_> {
     async fn try_change_persistent_instance(self) -> Result<(), Refusal> {
         let service = self.service()?;
         let instance = parse_instance(self.fields.object("instance"))?;
-        let (naming, identity) = (self.gateway.naming.for_namespace(&service.namespace), self.identity().await?);
+        let (naming, identity) =
+            (self.gateway.naming.for_namespace(&service.namespace), self.identity().await?);
         match self.fields.text("type") {
             "registerInstance" => {
                 let timeouts = heartbeat_timeouts(&instance.metadata)?;
@@ -84,7 +88,8 @@ impl GrpcRequest<'_> {
         if !["", "batchRegisterInstance", "registerInstance"].contains(&kind) {
             return Err(RefusalKind::Invalid.with_message(format!("Unsupported request type {kind}")));
         }
-        let instances = self.fields.list("instances").map(parse_instance).collect::<Result<Vec<Instance>, _>>()?;
+        let instances =
+            self.fields.list("instances").map(parse_instance).collect::<Result<Vec<Instance>, _>>()?;
         self.publish(&service, instances).await
     }
 
@@ -99,7 +104,8 @@ impl GrpcRequest<'_> {
                 success_response(name, json!({ "serviceInfo": info }))
             }
             Err(refusal) => {
-                let fields = empty_service_info(self.fields.text("serviceName"), self.fields.text("groupName"));
+                let fields =
+                    empty_service_info(self.fields.text("serviceName"), self.fields.text("groupName"));
                 refusal_response(name, refusal, fields)
             }
         }

@@ -4,17 +4,17 @@ mod configs;
 mod instances;
 pub(crate) mod payload;
 
-pub(crate) use configs::{parse_config_metadata, config_name, lookup_name, unchecked_name};
+pub(crate) use configs::{config_name, lookup_name, parse_config_metadata, unchecked_name};
 
 use crate::callers::{Caller, Identity};
 use crate::connections::{Connection, PushSender, run_push_loop};
 use crate::fields::Fields;
 use crate::gateway::Gateway;
 use crate::profile;
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use crate::wire::{Metadata, Payload, bi_request_stream_server::BiRequestStream, request_server::Request};
 use nacos_rules::listeners::Profile;
-use payload::{success_response, error_response, server_request};
+use payload::{error_response, server_request, success_response};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -83,7 +83,8 @@ pub(crate) fn decode_payload(payload: &Payload) -> Result<(&str, Value), Refusal
     let name = payload.metadata.as_ref().map(|metadata| metadata.r#type.as_str()).unwrap_or_default();
     let body = payload.body.as_ref().map(|body| &body.value[..]).unwrap_or_default();
     let fields = if body.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(body) };
-    let fields = fields.map_err(|error| RefusalKind::Invalid.with_message(format!("failed to parse {name}: {error}")))?;
+    let fields = fields
+        .map_err(|error| RefusalKind::Invalid.with_message(format!("failed to parse {name}: {error}")))?;
     Ok((name, fields))
 }
 
@@ -96,8 +97,12 @@ impl Request for GrpcService {
         let response = match decode_payload(&payload) {
             Ok((name, fields)) => {
                 let metadata = payload.metadata.as_ref();
-                let call =
-                    GrpcRequest { gateway: &self.0, connection: &connection, metadata, fields: Fields(&fields) };
+                let call = GrpcRequest {
+                    gateway: &self.0,
+                    connection: &connection,
+                    metadata,
+                    fields: Fields(&fields),
+                };
                 dispatch(call, name).await
             }
             Err(refusal) => error_response(502, &refusal.message),

@@ -1,6 +1,6 @@
 //! Reads a request body within limits of size and time.
 
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::HeaderMap;
@@ -18,7 +18,8 @@ pub(super) async fn read(headers: &HeaderMap, body: Incoming, time_max: Duration
     if headers.contains_key(EXPECT) && body.size_hint().lower() > BODY_BYTES_MAX as u64 {
         return Err(too_large());
     }
-    let timed_out = |_| RefusalKind::Timeout.with_message(format!("the body did not arrive within {time_max:?}"));
+    let timed_out =
+        |_| RefusalKind::Timeout.with_message(format!("the body did not arrive within {time_max:?}"));
     let body = timeout(time_max, collect(body)).await.map_err(timed_out)??;
     if headers
         .get_all(TRANSFER_ENCODING)
@@ -31,7 +32,8 @@ pub(super) async fn read(headers: &HeaderMap, body: Incoming, time_max: Duration
     if headers.get(CONTENT_ENCODING).is_some_and(|value| value != "identity")
         && str::from_utf8(&body).is_err()
     {
-        return Err(RefusalKind::UnsupportedMediaType.with_message("Content-Encoding is not supported; send the body uncompressed"));
+        return Err(RefusalKind::UnsupportedMediaType
+            .with_message("Content-Encoding is not supported; send the body uncompressed"));
     }
     Ok(body)
 }
@@ -45,8 +47,9 @@ async fn collect(mut body: Incoming) -> Result<Bytes, Refusal> {
     while received <= DISCARDED_BYTES_MAX
         && let Some(frame) = body.frame().await
     {
-        let frame =
-            frame.map_err(|error| RefusalKind::Invalid.with_message(format!("failed to read the body: {error}")))?;
+        let frame = frame.map_err(|error| {
+            RefusalKind::Invalid.with_message(format!("failed to read the body: {error}"))
+        })?;
         let Some(data) = frame.data_ref() else { continue };
         received += data.len();
         if received <= BODY_BYTES_MAX {

@@ -1,7 +1,7 @@
 //! Keeps web pages from calling the gateway, and stored content from running as a web page.
 
 use crate::arguments::HttpOptions;
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use hyper::HeaderMap;
 use hyper::header::{CONTENT_SECURITY_POLICY, HOST, HeaderValue, ORIGIN, X_CONTENT_TYPE_OPTIONS};
 use hyper::http::uri::Authority;
@@ -22,7 +22,9 @@ pub(super) fn check(options: &HttpOptions, headers: &HeaderMap) -> Result<(), Re
     let is_trusted = is_trusted_host(options, &host);
     // Clients commonly reach a gateway by a DNS name, so names are restricted only on request.
     if !is_trusted && !host.is_empty() && !options.allow_host.is_empty() {
-        return Err(RefusalKind::Forbidden.with_message(format!("the host {host} is not listed in --allow-host")));
+        return Err(
+            RefusalKind::Forbidden.with_message(format!("the host {host} is not listed in --allow-host"))
+        );
     }
     let Some(origin) = text(ORIGIN) else { return Ok(()) };
     let is_same = is_trusted && origin.split_once("://").is_some_and(|(_, authority)| authority == host);

@@ -6,7 +6,7 @@ use super::request::HttpRequest;
 use super::services::PAGE_SIZE;
 use crate::fields::{COUNT_MAX, or_default};
 use crate::refusal::Refusal;
-use crate::service_info::{parse_clusters, instance_json};
+use crate::service_info::{instance_json, parse_clusters};
 use crate::unsupported;
 use nacos_rules::DEFAULT_NAMESPACE;
 use nacos_rules::config::matches_pattern;
@@ -48,7 +48,10 @@ impl HttpRequest<'_> {
     }
 
     /// Returns the number of matching services, and one page of them.
-    async fn matching_services(&self, (skip, size): (usize, usize)) -> Result<(usize, Vec<ServiceView>), Refusal> {
+    async fn matching_services(
+        &self,
+        (skip, size): (usize, usize),
+    ) -> Result<(usize, Vec<ServiceView>), Refusal> {
         let fields = self.fields();
         let (name, group) = (self.name_pattern("serviceNameParam")?, self.name_pattern("groupNameParam")?);
         let namespace = or_default(self.namespace(), DEFAULT_NAMESPACE);
@@ -68,7 +71,8 @@ impl HttpRequest<'_> {
             ));
         }
         let matches = |candidate: &Instance| {
-            ["", &candidate.ip].contains(&address) || format!("{}:{}", candidate.ip, candidate.port) == address
+            ["", &candidate.ip].contains(&address)
+                || format!("{}:{}", candidate.ip, candidate.port) == address
         };
         let mut views = naming.views(&identity, names).await?;
         views.retain(|view| view.instances.iter().any(matches));
@@ -89,10 +93,14 @@ impl HttpRequest<'_> {
 
     async fn matching_instances(&self) -> Result<Vec<Value>, Refusal> {
         let (view, fields) = (self.view().await?, self.fields());
-        let clusters = parse_clusters(&or_default(fields.aliased_text(["clusterName", "cluster"]), fields.text("clusters")));
+        let clusters = parse_clusters(&or_default(
+            fields.aliased_text(["clusterName", "cluster"]),
+            fields.text("clusters"),
+        ));
         let healthy_only = fields.flag("healthyOnly", false);
         let matches = |candidate: &&Instance| {
-            (clusters.is_empty() || clusters.contains(&candidate.cluster)) && (candidate.healthy || !healthy_only)
+            (clusters.is_empty() || clusters.contains(&candidate.cluster))
+                && (candidate.healthy || !healthy_only)
         };
         Ok(view.instances.iter().filter(matches).map(|instance| instance_json(&view, instance)).collect())
     }

@@ -3,8 +3,8 @@
 use super::gray::describe_rule;
 use super::reply::{Reply, response};
 use super::request::HttpRequest;
-use crate::grpc::{parse_config_metadata, config_name, lookup_name};
-use crate::refusal::{RefusalKind, Refusal};
+use crate::grpc::{config_name, lookup_name, parse_config_metadata};
+use crate::refusal::{Refusal, RefusalKind};
 use nacos_rules::config::{Change, ConfigName, Head, Past};
 use nacos_rules::gray::Rule;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -140,12 +140,18 @@ impl HttpRequest<'_> {
 
     pub(crate) async fn publish_config(&self) -> Result<Reply, Refusal> {
         let fields = self.fields();
-        let cas_md5 =
-            self.header("casMd5").into_iter().chain(fields.optional_text("casMd5")).find(|md5| !md5.is_empty());
+        let cas_md5 = self
+            .header("casMd5")
+            .into_iter()
+            .chain(fields.optional_text("casMd5"))
+            .find(|md5| !md5.is_empty());
         let (config, content) = (self.config()?, fields.text("content"));
         let cas_md5 = cas_md5.map(str::to_owned);
         let (configs, caller) = (self.gateway.configs.for_namespace(&config.namespace), self.caller().await?);
-        match configs.publish(config, self.gray_rule()?, content, cas_md5, parse_config_metadata(fields), caller).await {
+        match configs
+            .publish(config, self.gray_rule()?, content, cas_md5, parse_config_metadata(fields), caller)
+            .await
+        {
             Ok(()) => Ok(json!(true).into()),
             Err(refusal) if refusal.kind == RefusalKind::Conflict && self.path.starts_with("/v1/") => {
                 Ok(Reply::Raw(response(refusal.kind.codes().http, content_type("json"), "false")))
@@ -171,7 +177,12 @@ impl HttpRequest<'_> {
     pub(crate) async fn history(&self) -> Result<Reply, Refusal> {
         let (skip, size) = self.fields().page(PAGE_SIZE, HISTORY_PAGE_SIZE_MAX);
         let (config, identity) = (self.config()?, self.identity().await?);
-        let history = self.gateway.configs.for_namespace(&config.namespace).history(&identity, &config, skip, size).await?;
+        let history = self
+            .gateway
+            .configs
+            .for_namespace(&config.namespace)
+            .history(&identity, &config, skip, size)
+            .await?;
         let mut items = Vec::new();
         for entry in &history.entries {
             items.push(self.load_history_entry(entry).await?);
@@ -185,15 +196,24 @@ impl HttpRequest<'_> {
             .parse()
             .map_err(|_| RefusalKind::Invalid.with_message("Param 'nid' must be a number."))?;
         let (config, identity) = (self.config()?, self.identity().await?);
-        let found = self.gateway.configs.for_namespace(&config.namespace).history_entry(&identity, &config, id).await?;
-        let (entry, content) = found.ok_or_else(|| RefusalKind::NoSuchConfig.with_message("history entry not found"))?;
+        let found = self
+            .gateway
+            .configs
+            .for_namespace(&config.namespace)
+            .history_entry(&identity, &config, id)
+            .await?;
+        let (entry, content) =
+            found.ok_or_else(|| RefusalKind::NoSuchConfig.with_message("history entry not found"))?;
         Ok(history_entry_json(&entry, &content).into())
     }
 
     /// Returns the latest history entry of the configuration with the given ID, or the entry before the
     /// history entry with that ID. Both kinds of ID come from one counter.
     pub(crate) async fn get_previous(&self) -> Result<Reply, Refusal> {
-        let id = self.fields().count("id").ok_or_else(|| RefusalKind::MissingParameter.with_message("Param 'id' is required."))?;
+        let id = self
+            .fields()
+            .count("id")
+            .ok_or_else(|| RefusalKind::MissingParameter.with_message("Param 'id' is required."))?;
         let id = u64::try_from(id).unwrap_or(u64::MAX);
         let (config, identity) = (self.config()?, self.identity().await?);
         let configs = self.gateway.configs.for_namespace(&config.namespace);

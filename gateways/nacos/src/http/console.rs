@@ -3,7 +3,7 @@
 use super::reply::Reply;
 use super::request::HttpRequest;
 use crate::fields::or_default;
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use nacos_rules::DEFAULT_NAMESPACE;
 use nacos_rules::config::Namespace;
 use serde_json::{Value, json};
@@ -21,7 +21,9 @@ impl HttpRequest<'_> {
     pub(crate) async fn log_in(&self) -> Result<Reply, Refusal> {
         let (user, password) = (self.fields().text("username"), self.fields().text("password"));
         if user.is_empty() || password.is_empty() {
-            return Err(RefusalKind::MissingParameter.with_message("Param 'username' and 'password' are required."));
+            return Err(
+                RefusalKind::MissingParameter.with_message("Param 'username' and 'password' are required.")
+            );
         }
         let identity = self.gateway.callers.log_in(user, password).await?;
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
@@ -88,7 +90,12 @@ impl HttpRequest<'_> {
         Ok(self.namespace_json(found).into())
     }
 
-    async fn save_namespace(&self, id: String, name_aliases: [&str; 2], is_new: bool) -> Result<Reply, Refusal> {
+    async fn save_namespace(
+        &self,
+        id: String,
+        name_aliases: [&str; 2],
+        is_new: bool,
+    ) -> Result<Reply, Refusal> {
         let (name, description) =
             (self.aliased_text(name_aliases).to_owned(), self.fields().text("namespaceDesc").to_owned());
         let (configs, identity) = (self.gateway.configs.for_namespace(&id), self.identity().await?);
@@ -110,7 +117,8 @@ impl HttpRequest<'_> {
     }
 
     pub(crate) async fn remove_namespace(&self) -> Result<Reply, Refusal> {
-        let (configs, identity) = (self.gateway.configs.for_namespace(self.namespace()), self.identity().await?);
+        let (configs, identity) =
+            (self.gateway.configs.for_namespace(self.namespace()), self.identity().await?);
         boolean_reply(configs.remove_namespace(&identity, self.namespace()).await)
     }
 }
@@ -120,7 +128,12 @@ impl HttpRequest<'_> {
 fn boolean_reply(result: Result<(), Refusal>) -> Result<Reply, Refusal> {
     match result {
         Ok(()) => Ok(json!(true).into()),
-        Err(refusal) if matches!(refusal.kind, RefusalKind::Unavailable | RefusalKind::Forbidden | RefusalKind::OverQuota) => {
+        Err(refusal)
+            if matches!(
+                refusal.kind,
+                RefusalKind::Unavailable | RefusalKind::Forbidden | RefusalKind::OverQuota
+            ) =>
+        {
             Err(refusal)
         }
         Err(_) => Ok(json!(false).into()),

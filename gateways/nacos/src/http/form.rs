@@ -1,7 +1,7 @@
 //! Decodes the parameters of a query string and a form body.
 
 use crate::fields::Fields;
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use encoding_rs::{Encoding, UTF_8};
 use mime::Mime;
 use percent_encoding::percent_decode;
@@ -30,7 +30,8 @@ pub(super) fn parameters(query: &str, content_type: &str, body: &[u8]) -> Result
     fields.check()?;
     for [name, alias] in ALIASES {
         if fields.aliased_text([name, alias]) != fields.aliased_text([alias, name]) {
-            return Err(RefusalKind::Invalid.with_message(format!("Param '{name}' and '{alias}' differ; pass only one.")));
+            return Err(RefusalKind::Invalid
+                .with_message(format!("Param '{name}' and '{alias}' differ; pass only one.")));
         }
     }
     Ok(all)
@@ -48,15 +49,17 @@ fn pairs(form: &[u8], charset: &str) -> Result<Map<String, Value>, Refusal> {
         Err(_) => Encoding::for_label(charset.as_bytes())
             .filter(|encoding| encoding.is_ascii_compatible())
             .ok_or_else(|| {
-            RefusalKind::UnsupportedMediaType.with_message(format!("the charset {charset} is not supported; use UTF-8"))
+            RefusalKind::UnsupportedMediaType
+                .with_message(format!("the charset {charset} is not supported; use UTF-8"))
         })?,
     };
     let decode = |bytes: Option<&[u8]>| {
         let bytes = unescape(bytes.unwrap_or_default());
         let text = encoding.decode_without_bom_handling_and_without_replacement(&bytes);
         text.map(String::from).ok_or_else(|| {
-            RefusalKind::Invalid
-                .with_message(format!("a parameter is not valid {charset}; declare its charset in Content-Type"))
+            RefusalKind::Invalid.with_message(format!(
+                "a parameter is not valid {charset}; declare its charset in Content-Type"
+            ))
         })
     };
     let mut all = Map::new();
@@ -64,9 +67,8 @@ fn pairs(form: &[u8], charset: &str) -> Result<Map<String, Value>, Refusal> {
         let mut parts = pair.splitn(2, |byte| *byte == b'=');
         let (name, value) = (decode(parts.next())?, Value::String(decode(parts.next())?));
         if all.get(&name).is_some_and(|earlier| *earlier != value) {
-            return Err(
-                RefusalKind::Invalid.with_message(format!("Param '{name}' is given twice with different values."))
-            );
+            return Err(RefusalKind::Invalid
+                .with_message(format!("Param '{name}' is given twice with different values.")));
         }
         all.insert(name, value);
     }

@@ -64,7 +64,8 @@ fn check_form(parameters: &Value) {
 /// Clients send back the `group@@service` name of a response, which must identify the same service.
 fn check_service(fields: Fields<'_>) -> bool {
     let namespace = fields.text("namespaceId");
-    let Ok(service) = parse_service_name(namespace, fields.text("groupName"), fields.text("serviceName")) else {
+    let Ok(service) = parse_service_name(namespace, fields.text("groupName"), fields.text("serviceName"))
+    else {
         return false;
     };
     assert_eq!(parse_service_name(namespace, "", &grouped_name(&service)).ok(), Some(service));

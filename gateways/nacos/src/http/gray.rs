@@ -4,7 +4,7 @@ use super::configs::config_json;
 use super::reply::Reply;
 use super::request::HttpRequest;
 use crate::configs::gray;
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use nacos_rules::gray::{GrayName, Rule};
 use serde_json::{Map, Value, json};
 
@@ -13,7 +13,8 @@ impl HttpRequest<'_> {
     /// parameter.
     fn beta_ips(&self) -> Result<&str, Refusal> {
         let header = self.headers.get("betaIps").map(|value| value.to_str()).transpose();
-        let header = header.map_err(|_| RefusalKind::Invalid.with_message("Header 'betaIps' must list IP addresses."))?;
+        let header = header
+            .map_err(|_| RefusalKind::Invalid.with_message("Header 'betaIps' must list IP addresses."))?;
         match (header.unwrap_or_default(), self.fields().text("betaIps")) {
             (ips, "") | ("", ips) => Ok(ips),
             (header, parameter) if header == parameter => Ok(header),
@@ -39,7 +40,9 @@ impl HttpRequest<'_> {
     pub(super) fn refuse_gray(&self) -> Result<(), Refusal> {
         match self.gray_name()? {
             None => Ok(()),
-            Some(_) => Err(RefusalKind::Invalid.with_message("Params 'beta' and 'tag' do not apply to this call.")),
+            Some(_) => {
+                Err(RefusalKind::Invalid.with_message("Params 'beta' and 'tag' do not apply to this call."))
+            }
         }
     }
 

@@ -3,10 +3,13 @@
 use super::reply::Reply;
 use super::request::HttpRequest;
 use crate::fields::{
-    DEFAULT_HEARTBEAT_INTERVAL_MS, Fields, heartbeat_interval_ms, parse_instance, or_default, heartbeat_timeouts, parse_port, parse_service_name,
+    DEFAULT_HEARTBEAT_INTERVAL_MS, Fields, heartbeat_interval_ms, heartbeat_timeouts, or_default,
+    parse_instance, parse_port, parse_service_name,
 };
-use crate::refusal::{RefusalKind, Refusal};
-use crate::service_info::{POLL_CACHE_MS, parse_clusters, grouped_name, instance_json, instance_id, metadata, service_info};
+use crate::refusal::{Refusal, RefusalKind};
+use crate::service_info::{
+    POLL_CACHE_MS, grouped_name, instance_id, instance_json, metadata, parse_clusters, service_info,
+};
 use nacos_rules::naming::{Address, Instance, Operation, ServiceName, ServiceView};
 use nacos_rules::{DEFAULT_CLUSTER, select};
 use serde_json::{Value, json};
@@ -34,7 +37,9 @@ impl HttpRequest<'_> {
 
     fn address(&self) -> Result<Address, Refusal> {
         let fields = self.fields();
-        let ip = fields.optional_text("ip").ok_or_else(|| RefusalKind::MissingParameter.with_message("Param 'ip' is required."))?;
+        let ip = fields
+            .optional_text("ip")
+            .ok_or_else(|| RefusalKind::MissingParameter.with_message("Param 'ip' is required."))?;
         let cluster = or_default(self.aliased_text(["clusterName", "cluster"]), DEFAULT_CLUSTER);
         let address = Address { ip: ip.to_owned(), port: parse_port(fields.number("port"))?, cluster };
         address.check().map_err(|reason| RefusalKind::Invalid.with_message(reason))?;
@@ -71,8 +76,11 @@ impl HttpRequest<'_> {
         let metadata = Some(fields.metadata()?).filter(|metadata| !metadata.is_empty());
         let (service, address, weight) = (self.service()?, self.address()?, fields.number("weight"));
         let namespace = service.namespace.clone();
-        self.execute(&namespace, &Operation::Override { service, address, weight, enabled, metadata, whole: replace_all })
-            .await
+        self.execute(
+            &namespace,
+            &Operation::Override { service, address, weight, enabled, metadata, whole: replace_all },
+        )
+        .await
     }
 
     /// Sets the health of a persistent instance. The value holds until a gateway's health check changes it.
@@ -88,7 +96,9 @@ impl HttpRequest<'_> {
         let view = self.view().await?;
         self.find_instance(&view)?;
         if !view.persistent {
-            return Err(RefusalKind::Invalid.with_message("only the health of a persistent instance can be set"));
+            return Err(
+                RefusalKind::Invalid.with_message("only the health of a persistent instance can be set")
+            );
         }
         Ok(reply)
     }
@@ -97,7 +107,8 @@ impl HttpRequest<'_> {
         let address = self.address()?;
         let found = view.instances.iter().find(|instance| instance.address() == address);
         found.ok_or_else(|| {
-            RefusalKind::NoSuchInstance.with_message(format!("no matched ip found: {}:{}", address.ip, address.port))
+            RefusalKind::NoSuchInstance
+                .with_message(format!("no matched ip found: {}:{}", address.ip, address.port))
         })
     }
 
@@ -128,8 +139,10 @@ impl HttpRequest<'_> {
     pub(crate) async fn list_hosts(&self) -> Result<Reply, Refusal> {
         let view = self.view().await?;
         let healthy_only = self.fields().flag("healthyOnly", false);
-        let selected = select(&view, &parse_clusters(self.aliased_text(["clusters", "clusterName"])), healthy_only);
-        let hosts: Vec<Value> = selected.instances.iter().map(|instance| instance_json(&view, instance)).collect();
+        let selected =
+            select(&view, &parse_clusters(self.aliased_text(["clusters", "clusterName"])), healthy_only);
+        let hosts: Vec<Value> =
+            selected.instances.iter().map(|instance| instance_json(&view, instance)).collect();
         Ok(json!(hosts).into())
     }
 
@@ -140,7 +153,8 @@ impl HttpRequest<'_> {
             let beat = serde_json::from_str(text).ok().filter(Value::is_object);
             beat.ok_or_else(|| RefusalKind::Invalid.with_message("Param 'beat' must be a JSON object."))
         };
-        let beat = self.fields().optional_text("beat").filter(|text| !text.is_empty()).map(parse).transpose()?;
+        let beat =
+            self.fields().optional_text("beat").filter(|text| !text.is_empty()).map(parse).transpose()?;
         let (ip, port) = match &beat {
             Some(beat) => (Fields(beat).text("ip").to_owned(), parse_port(Fields(beat).number("port"))?),
             None => self.address().map(|address| (address.ip, address.port))?,
@@ -151,8 +165,10 @@ impl HttpRequest<'_> {
             }
             (service, _) => service?,
         };
-        let (naming, identity) = (self.gateway.naming.for_namespace(&service.namespace), self.identity().await?);
-        let (code, interval_ms) = match (naming.record_heartbeat(&identity, &service, &ip, port).await?, beat) {
+        let (naming, identity) =
+            (self.gateway.naming.for_namespace(&service.namespace), self.identity().await?);
+        let (code, interval_ms) = match (naming.record_heartbeat(&identity, &service, &ip, port).await?, beat)
+        {
             (Some(interval_ms), _) => (HEARTBEAT_OK, interval_ms),
             (None, Some(mut beat)) => {
                 if Fields(&beat).text("cluster").is_empty() {

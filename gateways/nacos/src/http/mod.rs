@@ -18,9 +18,9 @@ mod search;
 mod services;
 
 use crate::arguments::HttpOptions;
+use crate::connection_limit::{ConnectionPermit, EXCESS_CONNECTION_TIMEOUT};
 use crate::gateway::Gateway;
 use crate::log_throttle::LogThrottle;
-use crate::connection_limit::{ConnectionPermit, EXCESS_CONNECTION_TIMEOUT};
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::Incoming;

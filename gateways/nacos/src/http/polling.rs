@@ -5,7 +5,7 @@ use super::reply::{Reply, response};
 use super::request::{HttpRequest, url_decode};
 use crate::configs::ListenedConfig;
 use crate::grpc::unchecked_name;
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +25,8 @@ const RESPONSE_MARGIN: Duration = Duration::from_millis(500);
 pub(super) fn parse_records(text: &str) -> Result<Vec<ListenedConfig>, Refusal> {
     let records: Vec<&str> = text.split(RECORD_TERMINATOR).filter(|record| !record.is_empty()).collect();
     if records.len() > RECORDS_MAX {
-        return Err(RefusalKind::TooLarge.with_message(format!("a request can listen to at most {RECORDS_MAX} configs")));
+        return Err(RefusalKind::TooLarge
+            .with_message(format!("a request can listen to at most {RECORDS_MAX} configs")));
     }
     let record = |record: &&str| {
         let mut fields = record.split(FIELD_SEPARATOR);
@@ -59,13 +60,19 @@ impl HttpRequest<'_> {
         let text = self.fields().optional_text("Listening-Configs");
         let text = text.ok_or_else(|| RefusalKind::MissingParameter.with_message("invalid probeModify"))?;
         // Some clients URL-encode the parameter twice.
-        let listened = if text.contains(FIELD_SEPARATOR) { parse_records(text)? } else { parse_records(&url_decode(text))? };
+        let listened = if text.contains(FIELD_SEPARATOR) {
+            parse_records(text)?
+        } else {
+            parse_records(&url_decode(text))?
+        };
         let wait = self.header("Long-Pulling-Timeout").map(str::parse).transpose();
-        let wait =
-            wait.map_err(|_| RefusalKind::Invalid.with_message("Long-Pulling-Timeout must be a number of milliseconds"))?;
+        let wait = wait.map_err(|_| {
+            RefusalKind::Invalid.with_message("Long-Pulling-Timeout must be a number of milliseconds")
+        })?;
         let Some(wait) = wait.map(Duration::from_millis) else {
             let identity = self.identity().await?;
-            let changed = encode_changed(&self.gateway.configs.outdated(&identity, &self.profile(), &listened).await?);
+            let changed =
+                encode_changed(&self.gateway.configs.outdated(&identity, &self.profile(), &listened).await?);
             let mut response = response(200, "text/plain;charset=UTF-8", "");
             if let Ok(value) = changed.parse() {
                 response.headers_mut().insert("Probe-Modify-Response-New", value);
@@ -128,7 +135,10 @@ mod tests {
     fn records_round_trip_with_and_without_namespace() {
         let listened = parse_records("a\u{2}g\u{2}m\u{2}dev\u{1}b\u{2}g\u{2}\u{1}").expect("two records");
         assert_eq!((listened[0].namespace.as_deref(), listened[0].md5.as_str()), (Some("dev"), "m"));
-        assert_eq!((listened[1].namespace.as_deref(), listened[1].config.namespace.as_str()), (None, "public"));
+        assert_eq!(
+            (listened[1].namespace.as_deref(), listened[1].config.namespace.as_str()),
+            (None, "public")
+        );
         assert_eq!(encode_changed(&listened), "a%02g%02dev%01b%02g%01");
         assert!(parse_records("a\u{2}g\u{1}").is_err());
         let many = "a\u{2}g\u{2}\u{1}".repeat(RECORDS_MAX + 1);

@@ -3,7 +3,7 @@
 use super::reply::{JSON, Reply, response};
 use super::request::HttpRequest;
 use crate::connection_limit::ConnectionLimiter;
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use hyper::Method;
 use serde_json::json;
 

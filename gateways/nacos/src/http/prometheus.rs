@@ -2,7 +2,7 @@
 
 use super::reply::Reply;
 use super::request::HttpRequest;
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use crate::service_info::metadata;
 use nacos_rules::naming::Instance;
 use percent_encoding::percent_decode_str;
@@ -35,7 +35,11 @@ impl HttpRequest<'_> {
             ["prometheus", "namespaceId", namespace, "service", name] => {
                 (Some(decode(namespace)), Some(decode(name)))
             }
-            _ => return Err(RefusalKind::NoSuchPath.with_message(format!("GET {} is not supported", self.path))),
+            _ => {
+                return Err(
+                    RefusalKind::NoSuchPath.with_message(format!("GET {} is not supported", self.path))
+                );
+            }
         };
         let identity = self.identity().await?;
         let mut namespaces = Vec::from_iter(namespace);

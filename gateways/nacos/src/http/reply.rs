@@ -1,6 +1,6 @@
 //! Formats HTTP responses in the style of each version of the Nacos API.
 
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::header::CONTENT_TYPE;
@@ -71,8 +71,9 @@ impl ResponseStyle {
             }
             (style, Err(refusal)) => {
                 let codes = refusal.kind.codes();
-                let uses_error_status = !matches!(refusal.kind, RefusalKind::NoSuchConfig | RefusalKind::NoSuchInstance)
-                    || style != Self::WrappedForClients;
+                let uses_error_status =
+                    !matches!(refusal.kind, RefusalKind::NoSuchConfig | RefusalKind::NoSuchInstance)
+                        || style != Self::WrappedForClients;
                 let status = if uses_error_status { codes.http } else { 200 };
                 response(status, JSON, json!({ "code": codes.api, "message": refusal.message }).to_string())
             }

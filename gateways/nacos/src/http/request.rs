@@ -44,7 +44,11 @@ fn find_credential(headers: &HeaderMap, fields: Fields<'_>) -> Option<Secret> {
     };
     let parameter = |name: &str| fields.optional_text(name).filter(|text| !text.is_empty());
     let header = || headers.get("accessToken")?.to_str().ok().filter(|text| !text.is_empty());
-    parameter("accessToken").or_else(header).or_else(bearer).or_else(|| parameter("password")).map(Secret::new)
+    parameter("accessToken")
+        .or_else(header)
+        .or_else(bearer)
+        .or_else(|| parameter("password"))
+        .map(Secret::new)
 }
 
 impl<'gateway> HttpRequest<'gateway> {
@@ -103,7 +107,11 @@ impl<'gateway> HttpRequest<'gateway> {
     }
 
     pub(crate) async fn caller(&self) -> Result<Caller, Refusal> {
-        let user = self.fields().optional_text("srcUser").unwrap_or(self.aliased_text(["src_user", "username"])).to_owned();
+        let user = self
+            .fields()
+            .optional_text("srcUser")
+            .unwrap_or(self.aliased_text(["src_user", "username"]))
+            .to_owned();
         Ok(Caller { identity: self.identity().await?, user, ip: self.remote.ip().to_string() })
     }
 }
@@ -125,7 +133,10 @@ mod tests {
         let all = json!({ "accessToken": "a", "username": "u", "password": "p" });
         assert_eq!(credential(&bearer, all).as_deref(), Some("a"));
         assert_eq!(credential(&bearer, json!({ "accessToken": "", "password": "p" })).as_deref(), Some("b"));
-        assert_eq!(credential(&[("authorization", "Basic b")], json!({ "password": "p" })).as_deref(), Some("p"));
+        assert_eq!(
+            credential(&[("authorization", "Basic b")], json!({ "password": "p" })).as_deref(),
+            Some("p")
+        );
         assert_eq!(credential(&[], json!({ "username": "u" })), None);
     }
 }

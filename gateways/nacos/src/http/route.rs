@@ -2,7 +2,7 @@
 
 use super::reply::Reply;
 use super::request::HttpRequest;
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use crate::unsupported::check_config;
 use serde_json::json;
 
@@ -13,18 +13,26 @@ pub(crate) async fn dispatch(request: &HttpRequest<'_>) -> Result<Reply, Refusal
         check_config(request.fields())?;
     }
     match (method, request.path.as_str()) {
-        ("GET", "/v1/cs/configs") if request.fields().optional_text("search").is_some() => request.search_configs().await,
+        ("GET", "/v1/cs/configs") if request.fields().optional_text("search").is_some() => {
+            request.search_configs().await
+        }
         ("GET", "/v1/cs/configs") if request.is_beta() => request.get_beta().await,
         ("DELETE", "/v1/cs/configs") if request.is_beta() => request.stop_beta().await,
         ("GET", "/v3/admin/cs/config/beta") => request.get_config().await,
         ("DELETE", "/v3/admin/cs/config/beta") => request.remove_config().await,
-        ("GET", "/v1/cs/configs/listener" | "/v3/admin/cs/config/listener") => request.config_listeners().await,
+        ("GET", "/v1/cs/configs/listener" | "/v3/admin/cs/config/listener") => {
+            request.config_listeners().await
+        }
         ("GET", "/v1/cs/configs") if request.fields().text("show") == "all" => request.get_config().await,
         ("GET", "/v1/cs/configs") => request.get_raw_config().await,
         ("POST", "/v1/cs/configs") => request.publish_config().await,
-        ("DELETE", "/v1/cs/configs" | "/v2/cs/config" | "/v3/admin/cs/config") => request.remove_config().await,
+        ("DELETE", "/v1/cs/configs" | "/v2/cs/config" | "/v3/admin/cs/config") => {
+            request.remove_config().await
+        }
         ("POST", "/v1/cs/configs/listener") => request.listen().await,
-        ("GET", "/v1/cs/history") if request.fields().optional_text("nid").is_some() => request.get_history_entry().await,
+        ("GET", "/v1/cs/history") if request.fields().optional_text("nid").is_some() => {
+            request.get_history_entry().await
+        }
         ("GET", "/v1/cs/history" | "/v2/cs/history/list" | "/v3/admin/cs/history/list") => {
             request.history().await
         }
@@ -35,7 +43,9 @@ pub(crate) async fn dispatch(request: &HttpRequest<'_>) -> Result<Reply, Refusal
         ("GET", "/v3/client/cs/config" | "/v3/admin/cs/config") => request.get_config().await,
         ("GET", "/v3/admin/cs/config/list") => request.search_configs().await,
 
-        ("POST", "/v3/client/ns/instance") if request.fields().flag("heartBeat", false) => request.heartbeat().await,
+        ("POST", "/v3/client/ns/instance") if request.fields().flag("heartBeat", false) => {
+            request.heartbeat().await
+        }
         (
             "POST",
             "/v1/ns/instance" | "/v2/ns/instance" | "/v3/client/ns/instance" | "/v3/admin/ns/instance",
@@ -67,7 +77,9 @@ pub(crate) async fn dispatch(request: &HttpRequest<'_>) -> Result<Reply, Refusal
         ("POST", "/v1/ns/service" | "/v2/ns/service" | "/v3/admin/ns/service") => {
             request.create_service().await
         }
-        ("PUT", "/v1/ns/service" | "/v2/ns/service" | "/v3/admin/ns/service") => request.update_service().await,
+        ("PUT", "/v1/ns/service" | "/v2/ns/service" | "/v3/admin/ns/service") => {
+            request.update_service().await
+        }
         ("DELETE", "/v1/ns/service" | "/v2/ns/service" | "/v3/admin/ns/service") => {
             request.remove_service().await
         }

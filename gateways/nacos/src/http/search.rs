@@ -4,7 +4,7 @@ use super::configs::{PAGE_SIZE, config_json, page_json};
 use super::reply::Reply;
 use super::request::HttpRequest;
 use crate::fields::{COUNT_MAX, or_default};
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use nacos_rules::DEFAULT_NAMESPACE;
 use nacos_rules::config::{Head, matches_pattern};
 
@@ -54,7 +54,8 @@ impl HttpRequest<'_> {
             let is_on_page = count >= skip && items.len() < size;
             if is_on_page || pattern != "*" {
                 let found = configs.get(&identity, &head.config).await?;
-                let Some((head, content)) = found.filter(|(_, content)| matches_pattern(content, &pattern)) else {
+                let Some((head, content)) = found.filter(|(_, content)| matches_pattern(content, &pattern))
+                else {
                     continue;
                 };
                 if is_on_page {

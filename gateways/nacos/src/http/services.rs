@@ -3,7 +3,7 @@
 use super::reply::Reply;
 use super::request::HttpRequest;
 use crate::fields::{COUNT_MAX, or_default};
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use crate::unsupported::check_selector;
 use nacos_rules::naming::{Operation, Settings};
 use nacos_rules::{DEFAULT_GROUP, DEFAULT_NAMESPACE};

@@ -4,10 +4,10 @@ mod source;
 
 use crate::arguments::{ArgumentError, Arguments};
 use crate::callers::{Caller, Callers};
-use crate::fields::{Fields, parse_instance, heartbeat_timeouts, parse_service_name};
+use crate::fields::{Fields, heartbeat_timeouts, parse_instance, parse_service_name};
 use crate::gateway::Gateway;
 use crate::grpc::config_name;
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use crate::setup::set_up;
 use nacos_rules::DEFAULT_NAMESPACE;
 use nacos_rules::naming::Operation;
@@ -33,9 +33,7 @@ pub(crate) enum ImportError {
     Cluster(#[from] ClientError),
     /// The Nacos server requires a login, but no user was given.
     #[error("{address} requires a login; pass --user and --password-file")]
-    NoLogin {
-        address: String,
-    },
+    NoLogin { address: String },
     /// The Nacos server denied access to the user.
     #[error(
         "{address} denied access to {user}: {body}; check --password-file, and that {user} has permission \
@@ -81,7 +79,11 @@ pub(crate) struct ImportSummary {
 
 impl ImportSummary {
     /// Handles the result of reading one item. Only errors that affect every item abort the import.
-    fn record_read<T>(&mut self, item: &str, result: Result<T, ImportError>) -> Result<Option<T>, ImportError> {
+    fn record_read<T>(
+        &mut self,
+        item: &str,
+        result: Result<T, ImportError>,
+    ) -> Result<Option<T>, ImportError> {
         match result {
             Err(error) if error.is_not_found() => {
                 tracing::warn!("skipped {item}: it no longer exists in Nacos");
@@ -111,7 +113,8 @@ pub(crate) async fn import(
     login: Option<(&str, &str)>,
 ) -> Result<ImportSummary, ImportError> {
     let callers = Callers::new(arguments.nodes()?, arguments.token()?.as_ref())?;
-    let partitioning = set_up(callers.gateway_identity().client(), &arguments.tenant, arguments.partitioning()).await?;
+    let partitioning =
+        set_up(callers.gateway_identity().client(), &arguments.tenant, arguments.partitioning()).await?;
     let connections_max = arguments.connections_max();
     let gateway =
         Gateway::new(callers, &arguments.tenant, partitioning, connections_max, CancellationToken::new());
@@ -130,7 +133,9 @@ async fn import_into(
         if !["", DEFAULT_NAMESPACE].contains(&id.as_str()) {
             let configs = gateway.configs.for_namespace(&id);
             let result = match namespace.check() {
-                Ok(()) => configs.describe_namespace(gateway.callers.gateway_identity(), namespace, false).await,
+                Ok(()) => {
+                    configs.describe_namespace(gateway.callers.gateway_identity(), namespace, false).await
+                }
                 Err(why) => Err(RefusalKind::Invalid.with_message(why)),
             };
             summary.record_write(&format!("namespace {id}"), result);
@@ -149,7 +154,8 @@ async fn import_configs(
 ) -> Result<(), ImportError> {
     for listed in source.configs(namespace).await? {
         let fields = Fields(&listed);
-        let item = format!("config {} {}", fields.aliased_text(["groupName", "group"]), fields.text("dataId"));
+        let item =
+            format!("config {} {}", fields.aliased_text(["groupName", "group"]), fields.text("dataId"));
         let config = summary.record_read(&item, source.config(namespace, &listed).await)?;
         let Some(Config { group, data_id, content, about }) = config else { continue };
         let identity = gateway.callers.gateway_identity().clone();
@@ -187,10 +193,14 @@ async fn import_services(
                 continue;
             }
         };
-        let (naming, identity) = (gateway.naming.for_namespace(&service.namespace), gateway.callers.gateway_identity());
+        let (naming, identity) =
+            (gateway.naming.for_namespace(&service.namespace), gateway.callers.gateway_identity());
         for fields in persistent.iter().map(Fields) {
-            let instance_item = format!("instance {}:{} of {group} {name}", fields.text("ip"), fields.0["port"]);
-            let result = match parse_instance(fields).and_then(|parsed| Ok((heartbeat_timeouts(&parsed.metadata)?, parsed))) {
+            let instance_item =
+                format!("instance {}:{} of {group} {name}", fields.text("ip"), fields.0["port"]);
+            let result = match parse_instance(fields)
+                .and_then(|parsed| Ok((heartbeat_timeouts(&parsed.metadata)?, parsed)))
+            {
                 Ok((timeouts, instance)) => {
                     naming.register(identity, &service, instance, true, timeouts).await
                 }

@@ -128,7 +128,8 @@ impl Source {
             source.user = Some(user.to_owned());
             let (path, form) = (source.version.login_path, [("username", user), ("password", password)]);
             let response = source.send_checked(Method::POST, path, &form).await?;
-            source.token = source.parse_response(path, response.body())?["accessToken"].as_str().map(str::to_owned);
+            source.token =
+                source.parse_response(path, response.body())?["accessToken"].as_str().map(str::to_owned);
         }
         Ok(source)
     }
@@ -144,7 +145,8 @@ impl Source {
         path: &str,
         fields: &[(&str, &str)],
     ) -> Result<Response<Bytes>, ImportError> {
-        let timed_out = |_| self.unreachable(&format!("no response to {path} within {:?}", self.request_timeout));
+        let timed_out =
+            |_| self.unreachable(&format!("no response to {path} within {:?}", self.request_timeout));
         let mut retries = 0;
         loop {
             let response = timeout(self.request_timeout, self.send_once(method.clone(), path, fields))
@@ -242,7 +244,12 @@ impl Source {
     }
 
     /// Fetches all items of a paginated list. `list` names the response field that contains them.
-    async fn fetch_all_pages(&self, path: &str, query: &[(&str, &str)], list: &str) -> Result<Vec<Value>, ImportError> {
+    async fn fetch_all_pages(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+        list: &str,
+    ) -> Result<Vec<Value>, ImportError> {
         let (mut all, mut page_number, mut size, mut first_count) = (Vec::new(), 1_usize, PAGE_SIZE, None);
         loop {
             let (page_no, page_size) = (page_number.to_string(), size.to_string());
@@ -406,7 +413,8 @@ mod tests {
     /// Pairs of a request-line prefix and the response body that the mock server returns for it.
     type MockResponses = &'static [(&'static str, &'static str)];
 
-    const LOGIN_RESPONSE: &str = r#"{"accessToken":"t","tokenTtl":18000,"globalAdmin":true,"username":"nacos"}"#;
+    const LOGIN_RESPONSE: &str =
+        r#"{"accessToken":"t","tokenTtl":18000,"globalAdmin":true,"username":"nacos"}"#;
 
     /// The responses of Nacos 2.
     const NACOS_2_RESPONSES: MockResponses = &[
@@ -533,10 +541,9 @@ mod tests {
         let address = listener.local_addr().expect("an address").to_string();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let service =
-                    service_fn(
-                        move |request| async move { Ok::<_, Infallible>(mock_response(responses, request).await) },
-                    );
+                let service = service_fn(move |request| async move {
+                    Ok::<_, Infallible>(mock_response(responses, request).await)
+                });
                 tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
             }
         });
@@ -575,9 +582,14 @@ mod tests {
             let services = source.services("dev").await.expect("services");
             assert_eq!(services.iter().map(group_and_name).collect::<Vec<_>>(), [("g", "db"), ("g", "web")]);
             let instances = source.instances("dev", &services[0]).await.expect("instances");
-            let actual: Vec<_> = instances.iter().map(|item| (item["ip"].as_str(), &item["enabled"])).collect();
+            let actual: Vec<_> =
+                instances.iter().map(|item| (item["ip"].as_str(), &item["enabled"])).collect();
             let (on, off) = (Value::from(true), Value::from(false));
-            assert_eq!(actual, [(Some("10.0.0.7"), &on), (Some("10.0.0.9"), &off)], "disabled instances are included");
+            assert_eq!(
+                actual,
+                [(Some("10.0.0.7"), &on), (Some("10.0.0.9"), &off)],
+                "disabled instances are included"
+            );
             let ephemeral = source.instances("dev", &services[1]).await.expect("instances");
             assert!(ephemeral.is_empty(), "ephemeral instances register themselves again: {ephemeral:?}");
             let settings = source.settings("dev", &services[0]).await.expect("settings");

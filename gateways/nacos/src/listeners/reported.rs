@@ -128,7 +128,8 @@ mod tests {
 
     #[test]
     fn reports_subjects_and_stored_bytes_are_bounded() {
-        let mut reported = ReportedSummaries { stored_bytes: STORED_BYTES_MAX - 1, ..ReportedSummaries::default() };
+        let mut reported =
+            ReportedSummaries { stored_bytes: STORED_BYTES_MAX - 1, ..ReportedSummaries::default() };
         let revisions = (0..=SUBJECTS_MAX).map(|number| (subject(number), 1)).collect();
         let reports = std::iter::repeat_with(|| reported.update(&revisions, |_| clients(1, "a")));
         let reports: Vec<_> = reports.take_while(|report| !report.is_empty()).collect();

@@ -4,7 +4,7 @@
 use super::{Naming, lease_state::LeaseState, write::AnswerReceiver};
 use crate::connections::{Connection, Connections};
 use crate::log_throttle::LogThrottle;
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use nacos_rules::naming::{Answer, Instance, Operation, ServiceName};
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -98,7 +98,8 @@ impl Naming {
                 );
             }
             // Retry less often after a quota error, which only an operator can resolve.
-            let delay = if refusal.kind == RefusalKind::OverQuota { KEEP_ALIVE_INTERVAL } else { RETRY_DELAY };
+            let delay =
+                if refusal.kind == RefusalKind::OverQuota { KEEP_ALIVE_INTERVAL } else { RETRY_DELAY };
             self.lease_state.send_modify(|state| state.refusal = Some(refusal));
             sleep(delay).await;
         }

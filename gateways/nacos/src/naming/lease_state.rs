@@ -4,7 +4,7 @@
 //! cannot add any data, including a lease. Reads need no lease.
 
 use super::Naming;
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 
 /// The number of consecutive failed keep-alives after which the gateway reports that it is not ready. The
 /// lease lasts longer than that, and cached data is served meanwhile.

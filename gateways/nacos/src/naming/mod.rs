@@ -1,25 +1,25 @@
 //! Manages the services and instances in one `naming` group, which is called a registry.
 
 mod lease;
-mod refresh;
 mod lease_state;
+mod refresh;
 mod views;
 mod write;
 
 pub(crate) use lease::new_gateway_name;
 pub(crate) use write::Writer;
 
-use crate::listener_index::ListenerIndex;
 use crate::callers::Identity;
 use crate::connections::Connection;
-use crate::partitioning::{DataKind, Partition};
 use crate::fields::heartbeat_interval_ms;
 use crate::guarded::Guarded;
-use crate::refusal::{RefusalKind, Refusal};
+use crate::listener_index::ListenerIndex;
+use crate::partitioning::{DataKind, Partition};
+use crate::refusal::{Refusal, RefusalKind};
+use lease_state::LeaseState;
 use nacos_rules::naming::{
     Address, Answer, Instance, Operation, Refusal as Reason, Refused, ServiceName, ServiceView,
 };
-use lease_state::LeaseState;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,7 +53,8 @@ impl HeartbeatState {
     /// Returns whether to keep this entry, given the IDs that the registry reported as unknown. The registry
     /// reports only IDs with a recent heartbeat, so entries of silent instances must expire by age.
     fn is_current(&self, unknown_ids: &[u64], now: Instant) -> bool {
-        now.duration_since(self.last_heartbeat) < HEARTBEAT_CACHE_TTL && !unknown_ids.contains(&self.instance_id)
+        now.duration_since(self.last_heartbeat) < HEARTBEAT_CACHE_TTL
+            && !unknown_ids.contains(&self.instance_id)
     }
 }
 
@@ -135,7 +136,9 @@ impl Naming {
             // Without a lease, the registry has none of this gateway's instances, so there is nothing to
             // withdraw.
             Err(refusal)
-                if instances.is_empty() && refusal.kind == RefusalKind::OverQuota && self.quota_refusal().is_some() =>
+                if instances.is_empty()
+                    && refusal.kind == RefusalKind::OverQuota
+                    && self.quota_refusal().is_some() =>
             {
                 Ok(())
             }
@@ -181,7 +184,11 @@ impl Naming {
         let operation = |gateway| operation(Some(gateway));
         let answer = self.execute_with_lease(identity, operation, None).await?;
         if let Answer::Registered { number: Some(instance_id) } = answer {
-            let heartbeat = HeartbeatState::new(instance_id, identity.token_id(), heartbeat_interval_ms(&instance.metadata));
+            let heartbeat = HeartbeatState::new(
+                instance_id,
+                identity.token_id(),
+                heartbeat_interval_ms(&instance.metadata),
+            );
             self.heartbeats.lock().insert((service.clone(), instance.ip, instance.port), heartbeat);
             self.pending_heartbeats.lock().insert(instance_id);
         }
@@ -200,7 +207,9 @@ impl Naming {
         if let Some(ephemeral) = ephemeral {
             let view = self.view(identity, service).await?;
             let is_target = |candidate: &Instance| {
-                candidate.ip == ip && candidate.port == port && (view.persistent || candidate.number.is_some())
+                candidate.ip == ip
+                    && candidate.port == port
+                    && (view.persistent || candidate.number.is_some())
             };
             if view.persistent == ephemeral && view.instances.iter().any(is_target) {
                 let message = format!(
@@ -240,10 +249,9 @@ impl Naming {
                     return Err(RefusalKind::Forbidden.with_message("the token has no write permission"));
                 }
                 let is_target = |instance: &&Instance| instance.ip == ip && instance.port == port;
-                view.instances
-                    .iter()
-                    .filter(is_target)
-                    .find_map(|candidate| Some((candidate.number?, heartbeat_interval_ms(&candidate.metadata))))
+                view.instances.iter().filter(is_target).find_map(|candidate| {
+                    Some((candidate.number?, heartbeat_interval_ms(&candidate.metadata)))
+                })
             }
         };
         let Some((instance_id, interval_ms)) = found else { return Ok(None) };
@@ -259,7 +267,9 @@ impl Naming {
         address: Address,
         healthy: bool,
     ) -> Result<(), Refusal> {
-        self.execute(&self.gateway_identity, &Operation::Checked { service, address, healthy }).await.map(drop)
+        self.execute(&self.gateway_identity, &Operation::Checked { service, address, healthy })
+            .await
+            .map(drop)
     }
 
     /// Executes an operation as `identity`. A refusal by the registry is returned as an error.
@@ -303,10 +313,14 @@ mod tests {
     #[test]
     fn heartbeat_state_expires_when_unknown_or_silent() {
         let heartbeat = HeartbeatState::new(7, 0, 5_000);
-        let is_current =
-            |unknown_ids: &[u64], elapsed: Duration| heartbeat.is_current(unknown_ids, heartbeat.last_heartbeat + elapsed);
+        let is_current = |unknown_ids: &[u64], elapsed: Duration| {
+            heartbeat.is_current(unknown_ids, heartbeat.last_heartbeat + elapsed)
+        };
         assert!(is_current(&[8], Duration::from_secs(5)));
         assert!(!is_current(&[7], Duration::from_secs(5)), "the registry has no such instance");
-        assert!(!is_current(&[], HEARTBEAT_CACHE_TTL), "the registry never reports a silent instance as unknown");
+        assert!(
+            !is_current(&[], HEARTBEAT_CACHE_TTL),
+            "the registry never reports a silent instance as unknown"
+        );
     }
 }

@@ -1,8 +1,8 @@
 //! Re-reads services that have changed, and notifies their subscribers.
 
 use super::Naming;
-use crate::listener_index::Listener;
 use crate::connections::Subject;
+use crate::listener_index::Listener;
 use crate::refusal::RefusalKind;
 use crate::upstream::{ChangeNotice, watch_changes};
 use nacos_rules::naming::{ServiceName, ServiceView};
@@ -21,7 +21,10 @@ impl Naming {
     /// Watches the group, and notifies the subscribers of each changed service. Never returns.
     pub(crate) async fn notify_subscribers(&self) {
         let (client, group) = (self.gateway_identity.client().clone(), self.group.clone());
-        tokio::join!(watch_changes(client, group, |notice| self.schedule_refresh(notice)), self.run_refresh_loop());
+        tokio::join!(
+            watch_changes(client, group, |notice| self.schedule_refresh(notice)),
+            self.run_refresh_loop()
+        );
     }
 
     fn schedule_refresh(&self, notice: ChangeNotice<ServiceName>) {
@@ -51,8 +54,9 @@ impl Naming {
         loop {
             let now = Instant::now();
             last_read.retain(|_, at| *at + REFRESH_INTERVAL_MIN > now);
-            let ready_at =
-                |name: &ServiceName, at: Instant| last_read.get(name).map_or(at, |last_read| at.max(*last_read + REFRESH_INTERVAL_MIN));
+            let ready_at = |name: &ServiceName, at: Instant| {
+                last_read.get(name).map_or(at, |last_read| at.max(*last_read + REFRESH_INTERVAL_MIN))
+            };
             let next = self.refresh_due.lock().iter().map(|(name, at)| ready_at(name, *at)).min();
             match next {
                 Some(next) if next <= now => {}

@@ -1,13 +1,13 @@
 //! Queries and caches the views of services, and manages subscriptions to them.
 
 use super::Naming;
-use crate::listener_index::{Listener, ListenerInfo};
 use crate::callers::Identity;
 use crate::connections::{Connection, Subject};
 use crate::fields::COUNT_MAX;
-use crate::refusal::{RefusalKind, Refusal};
-use crate::upstream::{query_group, parse_reply};
-use nacos_rules::naming::{ServiceList, Query, ServiceName, Services, ServiceView};
+use crate::listener_index::{Listener, ListenerInfo};
+use crate::refusal::{Refusal, RefusalKind};
+use crate::upstream::{parse_reply, query_group};
+use nacos_rules::naming::{Query, ServiceList, ServiceName, ServiceView, Services};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -69,7 +69,8 @@ impl Naming {
                 Ok(result) => result,
             },
         };
-        let missing = || RefusalKind::Internal.with_message("the registry's reply is missing the requested data");
+        let missing =
+            || RefusalKind::Internal.with_message("the registry's reply is missing the requested data");
         Ok(Arc::new(result?.pop().ok_or_else(missing)?))
     }
 
@@ -130,13 +131,17 @@ impl Naming {
     ) -> Result<Arc<ServiceView>, Refusal> {
         // Pushes are read with the gateway's own identity, so check the client's permission here.
         if !self.permits(identity, false) {
-            return Err(
-                RefusalKind::Forbidden.with_message("the token belongs to another tenant, or has no read permission")
-            );
+            return Err(RefusalKind::Forbidden
+                .with_message("the token belongs to another tenant, or has no read permission"));
         }
         connection.subscribe(service, clusters);
         let info = ListenerInfo::new(&connection.profile(), "");
-        self.listener_index.insert(service, connection.local_id(), Listener::Connection(connection.clone()), info);
+        self.listener_index.insert(
+            service,
+            connection.local_id(),
+            Listener::Connection(connection.clone()),
+            info,
+        );
         let view = match self.view(identity, service).await {
             Ok(view) => view,
             Err(refusal) => {

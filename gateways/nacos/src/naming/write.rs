@@ -2,7 +2,7 @@
 //! session deduplicates retries.
 
 use crate::connections::{Connection, OperationGuard};
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use crate::upstream::{Submitter, parse_reply};
 use nacos_rules::naming::{Answer, Operation};
 use std::sync::Arc;
@@ -66,8 +66,9 @@ async fn submit_batch(submitter: &Submitter, batch: Vec<QueuedOperation>) -> Vec
     let lines: Vec<&str> = batch.iter().map(|queued| queued.line.as_str()).collect();
     let answers = submitter.submit(lines.join("\n").into(), true).await;
     // A batch may run out of fuel although each of its operations fits. A trap changes nothing.
-    let is_size_related =
-        |refusal: &Refusal| matches!(refusal.kind, RefusalKind::OverQuota | RefusalKind::TooLarge | RefusalKind::Internal);
+    let is_size_related = |refusal: &Refusal| {
+        matches!(refusal.kind, RefusalKind::OverQuota | RefusalKind::TooLarge | RefusalKind::Internal)
+    };
     if batch.len() > 1 && answers.as_ref().is_err_and(is_size_related) {
         return batch;
     }
@@ -98,8 +99,8 @@ impl Writer {
         operation: &Operation,
         client: Option<&Connection>,
     ) -> Result<AnswerReceiver, Refusal> {
-        let line =
-            serde_json::to_string(operation).map_err(|error| RefusalKind::Internal.with_message(error.to_string()))?;
+        let line = serde_json::to_string(operation)
+            .map_err(|error| RefusalKind::Internal.with_message(error.to_string()))?;
         let (answer_sender, receiver) = oneshot::channel();
         let client = client.map(Connection::begin_operation);
         let stopped = |_| RefusalKind::Unavailable.with_message("the gateway is shutting down");

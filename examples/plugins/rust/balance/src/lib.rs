@@ -74,8 +74,10 @@ impl MemoryMachine for Balance {
                 let position = context.position();
                 Ok(format!("{} {} {}", position.index, position.ordinal, context.time_ms()).into())
             }
-            ["trap"] => panic!("\
-                the command `trap` always ends so"),
+            ["trap"] => panic!(
+                "\
+                the command `trap` always ends so"
+            ),
             _ => Err(format!("unknown command `{text}`").into()),
         }
     }

@@ -24,8 +24,10 @@ impl StoreMachine for Dictionary {
     fn apply(&self, context: &Context, store: &mut Store, command: &[u8]) -> Result<Reply, Rejection> {
         let (verb, rest) = cut(command);
         match (verb, words(rest).as_slice()) {
-            (b"trap", []) => panic!("\
-                the command `trap` always ends so"),
+            (b"trap", []) => panic!(
+                "\
+                the command `trap` always ends so"
+            ),
             (b"delete-range", [start, end]) => {
                 store.delete_range(entry(start), Some(&end_of(end)));
                 return Ok("ok".into());
