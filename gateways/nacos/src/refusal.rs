@@ -101,7 +101,10 @@ impl From<ClientError> for Refusal {
             reason::QUOTA_EXCEEDED => RefusalKind::OverQuota,
             reason::COMMAND_TOO_LARGE | reason::REQUEST_TOO_LARGE => RefusalKind::TooLarge,
             reason::GROUP_FROZEN | reason::PAUSED => RefusalKind::Unavailable,
-            _ => return RefusalKind::Unavailable.with_message(format!("request to the cluster failed: {error}")),
+            _ => {
+                return RefusalKind::Unavailable
+                    .with_message(format!("request to the cluster failed: {error}"));
+            }
         };
         kind.with_message(format!("{}; {}", error.message, error.cure))
     }

@@ -38,10 +38,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) enum StartError {
     /// A listen address cannot be bound.
     #[error("cannot listen on {address}: {error}")]
-    Listen {
-        address: SocketAddr,
-        error: io::Error,
-    },
+    Listen { address: SocketAddr, error: io::Error },
     /// The HTTP port is too high to derive a gRPC port from it.
     #[error("the gRPC port, {0} plus 1000, is out of range; choose a lower port for --listen")]
     Port(u16),
@@ -141,7 +138,11 @@ async fn accept(
         };
         stream.set_nodelay(true).ok();
         let Some((connection, permit)) = gateway.admit_connection(remote) else { continue };
-        if accepted.send(Ok(Socket::new(stream, connection, permit, disconnect_sender.clone()))).await.is_err() {
+        if accepted
+            .send(Ok(Socket::new(stream, connection, permit, disconnect_sender.clone())))
+            .await
+            .is_err()
+        {
             return;
         }
     }
@@ -171,8 +172,9 @@ async fn serve_grpc(
     // shutdown.
     let mut resets = JoinSet::new();
     for connection in gateway.connections.all() {
-        resets
-            .spawn(async move { connection.send(server_request("ConnectResetRequest", "reset", json!({}))).await });
+        resets.spawn(async move {
+            connection.send(server_request("ConnectResetRequest", "reset", json!({}))).await
+        });
     }
     sleep(REDIRECT_GRACE_PERIOD).await;
     shutdown.cancel();

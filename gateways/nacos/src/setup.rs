@@ -63,7 +63,11 @@ impl DataKind {
 
 /// Creates the missing groups, retrying while the cluster is unavailable. Returns the tenant's partitioning.
 /// `wanted` applies only if the tenant has no Nacos groups yet.
-pub(crate) async fn set_up(client: &Client, tenant: &str, wanted: Partitioning) -> Result<Partitioning, ClientError> {
+pub(crate) async fn set_up(
+    client: &Client,
+    tenant: &str,
+    wanted: Partitioning,
+) -> Result<Partitioning, ClientError> {
     loop {
         match create_missing(client, tenant, wanted).await {
             Err(error) if error.outcome_unknown() || error.code == Code::Unavailable => {
@@ -80,7 +84,11 @@ pub(crate) async fn set_up(client: &Client, tenant: &str, wanted: Partitioning) 
     }
 }
 
-async fn create_missing(client: &Client, tenant: &str, wanted: Partitioning) -> Result<Partitioning, ClientError> {
+async fn create_missing(
+    client: &Client,
+    tenant: &str,
+    wanted: Partitioning,
+) -> Result<Partitioning, ClientError> {
     let (partitioning, groups) = resolve_partitioning(client, tenant, wanted).await?;
     for kind in DataKind::ALL {
         for group in groups.iter().filter(|group| kind.is_outdated(tenant, group)) {
@@ -106,7 +114,10 @@ async fn resolve_partitioning(
         let Some(partitioning) = Partitioning::from_groups(&groups) else {
             // Create the group only once: the node that answers the next listing may not know of it yet.
             if created.is_none() {
-                let first = wanted.partitions().take(1).map(|partition| partition.group_name(tenant, DataKind::Config));
+                let first = wanted
+                    .partitions()
+                    .take(1)
+                    .map(|partition| partition.group_name(tenant, DataKind::Config));
                 created = Some(create_groups(client, tenant, DataKind::Config, first.collect()).await?);
             }
             sleep(RETRY_DELAY / 10).await;

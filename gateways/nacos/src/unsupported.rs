@@ -1,7 +1,7 @@
 //! Parameters that select a Nacos feature which the gateway lacks. Ignoring one would run a different operation.
 
 use crate::fields::Fields;
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use serde_json::Value;
 
 const GRAY_RULES: &str = "gray rules other than beta and tag";

@@ -29,7 +29,11 @@ pub(crate) enum UpgradeError {
 
 /// Appends the remedy to a plugin's refusal if an upgrade would avoid it.
 pub(crate) fn add_remedy(message: String) -> String {
-    if VERSION_1_REFUSALS.iter().any(|part| message.contains(part)) { format!("{message}; {REMEDY}") } else { message }
+    if VERSION_1_REFUSALS.iter().any(|part| message.contains(part)) {
+        format!("{message}; {REMEDY}")
+    } else {
+        message
+    }
 }
 
 /// Upgrades one group at a time. Groups that run a newer plugin, or one under another name, are left alone.
@@ -38,9 +42,11 @@ pub(crate) async fn upgrade(arguments: &Arguments) -> Result<(), UpgradeError> {
     let callers = Callers::new(arguments.nodes()?, arguments.token()?.as_ref())?;
     let (client, tenant) = (callers.gateway_identity().client(), arguments.tenant.as_str());
     let groups = client.list_groups(Some(tenant)).await?;
-    let partitioning = Partitioning::from_groups(&groups).ok_or_else(|| UpgradeError::NoGroups(tenant.to_owned()))?;
+    let partitioning =
+        Partitioning::from_groups(&groups).ok_or_else(|| UpgradeError::NoGroups(tenant.to_owned()))?;
     for kind in DataKind::ALL {
-        let names: Vec<String> = partitioning.partitions().map(|partition| partition.group_name(tenant, kind)).collect();
+        let names: Vec<String> =
+            partitioning.partitions().map(|partition| partition.group_name(tenant, kind)).collect();
         for group in groups.iter().filter(|group| names.contains(&group.name)) {
             if !kind.is_outdated(tenant, group) {
                 println!("{} runs {}; unchanged", group.name, group.plugin);
@@ -49,7 +55,9 @@ pub(crate) async fn upgrade(arguments: &Arguments) -> Result<(), UpgradeError> {
             let plugin = kind.upload(client, tenant).await?;
             let cause = format!("still in progress after {UPGRADE_TIMEOUT:?}");
             let timed_out = |_| UpgradeError::Failed { group: group.name.clone(), cause };
-            timeout(UPGRADE_TIMEOUT, upgrade_group(client, &group.name, &plugin)).await.map_err(timed_out)??;
+            timeout(UPGRADE_TIMEOUT, upgrade_group(client, &group.name, &plugin))
+                .await
+                .map_err(timed_out)??;
             println!("upgraded {} to {plugin}", group.name);
         }
     }

@@ -69,7 +69,9 @@ impl<'a> View<'a> {
             return Ok(());
         }
         Err(match field {
-            Some(field) => ValidationError::new("send the request with this value as its routing key").at(field),
+            Some(field) => {
+                ValidationError::new("send the request with this value as its routing key").at(field)
+            }
             None => ValidationError::new("send the request with the empty routing key"),
         })
     }

@@ -51,7 +51,9 @@ impl Request {
         let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
         let json = parse(bytes)?;
         if !is_within_depth(&json, DEPTH_MAX) {
-            return Err(ValidationError::new(format!("the request nests more than {DEPTH_MAX} arrays and objects")));
+            return Err(ValidationError::new(format!(
+                "the request nests more than {DEPTH_MAX} arrays and objects"
+            )));
         }
         if let Value::Object(mut fields) = json
             && let Some(Value::String(method)) = fields.remove("method")

@@ -238,7 +238,11 @@ mod tests {
         }
         let mut block = Block::new(&arena, 1000, 1, 4);
         block.resize(&arena, 5000);
-        assert_eq!((arena.offset(block.pointer), arena.live_count.get()), (None, 0), "the block moved out of the arena");
+        assert_eq!(
+            (arena.offset(block.pointer), arena.live_count.get()),
+            (None, 0),
+            "the block moved out of the arena"
+        );
         block.free(&arena);
     }
 }

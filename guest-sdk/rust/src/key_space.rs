@@ -161,7 +161,10 @@ struct ScanHead<'pair> {
     pair: &'pair Pair,
 }
 
-fn highest_head<'pair>(spaces: &[KeySpace], heads: &'pair [Option<Pair>]) -> io::Result<Option<ScanHead<'pair>>> {
+fn highest_head<'pair>(
+    spaces: &[KeySpace],
+    heads: &'pair [Option<Pair>],
+) -> io::Result<Option<ScanHead<'pair>>> {
     let mut highest: Option<ScanHead> = None;
     for (space, pair) in heads.iter().enumerate() {
         let Some(pair) = pair else { continue };

@@ -6,7 +6,7 @@ use super::{
     api_request::{asks, lists},
     audit, tenancy, validate,
 };
-use quorate_catalog::{AccessChange, AuditRecord, CatalogState, Tenant, Principal};
+use quorate_catalog::{AccessChange, AuditRecord, CatalogState, Principal, Tenant};
 use quorate_proto::v1;
 use quorate_runtime::{Deadline, NodeHandle};
 use quorate_types::{GroupName, NodeId, SecurityStep, TenantName, TenantShares, TokenId};
@@ -50,7 +50,10 @@ struct TenantUsage {
 
 impl TenantUsage {
     async fn fetch(node: &NodeHandle, deadline: Deadline) -> Result<Self, ApiError> {
-        Ok(Self { state: node.tenants.state(deadline).await?, used: node.quotas.cluster_usage(deadline).await })
+        Ok(Self {
+            state: node.tenants.state(deadline).await?,
+            used: node.quotas.cluster_usage(deadline).await,
+        })
     }
 
     /// Cannot fail, because an error such as `NO_QUORUM` would claim that the committed change had no effect.
@@ -228,7 +231,9 @@ impl v1::access_server::Access for Api {
                 Ok(0) | Err(_) => usize::MAX,
                 Ok(count) => count,
             };
-            let is_selected = |record: &&AuditRecord| view.is_visible(record) && matches_tenant(&record.tenant, &request.tenant);
+            let is_selected = |record: &&AuditRecord| {
+                view.is_visible(record) && matches_tenant(&record.tenant, &request.tenant)
+            };
             let latest = state.audit().rev().filter(is_selected).take(count);
             let mut records: Vec<v1::AuditRecord> = latest.map(tenancy::audit_record).collect();
             records.reverse();
@@ -256,7 +261,9 @@ impl v1::access_server::Access for Api {
             let mut refusals = self.node.authorizer.audit_log.list().await?;
             let state = self.node.tenants.local_state();
             let view = state.audit_view(auth.caller().principal);
-            refusals.retain(|refusal| view.is_refusal_visible(refusal) && matches_tenant(&refusal.tenant, &request.tenant));
+            refusals.retain(|refusal| {
+                view.is_refusal_visible(refusal) && matches_tenant(&refusal.tenant, &request.tenant)
+            });
             let count = usize::try_from(request.count).ok().filter(|count| *count > 0);
             let surplus = refusals.len().saturating_sub(count.unwrap_or(usize::MAX));
             let refusals = refusals.into_iter().skip(surplus).map(tenancy::refusal).collect();
@@ -274,7 +281,13 @@ impl v1::access_server::Access for Api {
         self.handle_with_auth(request, |request, _, auth| async move {
             let (slot, ..) = self.node.quotas.admit_watch(&request.tenant, None)?;
             let gate = self.gate.with_revocation(auth.revoked());
-            Ok(ReceiverStream::new(audit::start(self.node.clone(), auth.caller().principal, request, gate, slot)?))
+            Ok(ReceiverStream::new(audit::start(
+                self.node.clone(),
+                auth.caller().principal,
+                request,
+                gate,
+                slot,
+            )?))
         })
         .await
     }

@@ -2,8 +2,8 @@
 
 use super::{
     ApiError,
-    auth::AuthContext,
     api_request::{Action, ApiRequest},
+    auth::AuthContext,
     deadline,
     forks::Forks,
     gate::ShutdownGate,
@@ -71,8 +71,10 @@ impl Api {
         Fut: Future<Output = Result<Resp, ApiError>> + Send + 'a,
     {
         Box::pin(async move {
-            let mut span =
-                self.node.traces.start_server_span(|| Req::ACTION.method().to_owned(), trace::from_metadata(request.metadata()));
+            let mut span = self.node.traces.start_server_span(
+                || Req::ACTION.method().to_owned(),
+                trace::from_metadata(request.metadata()),
+            );
             let context = span.as_ref().map(|span| span.context().clone());
             let result = in_trace(context, self.handle_in_trace(request, handler)).await;
             if let (Some(span), Err(status)) = (&mut span, &result) {
@@ -93,14 +95,21 @@ impl Api {
     {
         let _in_flight = self.gate.enter()?;
         let deadline = deadline::for_request(request.metadata(), &self.node.config.current());
-        let auth =
-            AuthContext::authenticate(&self.node, request.metadata(), request.extensions(), Req::ACTION, deadline).await?;
+        let auth = AuthContext::authenticate(
+            &self.node,
+            request.metadata(),
+            request.extensions(),
+            Req::ACTION,
+            deadline,
+        )
+        .await?;
         let mut message = request.into_inner();
         message.authorize(&auth)?;
         let _permit = self.admit_management(Req::ACTION, message.subject(), &auth, deadline).await?;
         let audit = message.audit(&auth);
         // Errors are redacted only for operators, who cannot make any other calls.
-        let is_operator_action = matches!(Req::ACTION.requirement(), Requirement::Operator | Requirement::RoleOrOperator(_));
+        let is_operator_action =
+            matches!(Req::ACTION.requirement(), Requirement::Operator | Requirement::RoleOrOperator(_));
         let redactor = is_operator_action.then(|| auth.clone());
         let caller = auth.caller();
         let result = on_behalf_of(caller, handler(message, deadline, auth)).await;

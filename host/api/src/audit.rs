@@ -3,7 +3,7 @@
 use super::{ApiError, access::matches_tenant, gate::ShutdownGate, tenancy, validate};
 use quorate_catalog::{CatalogState, Principal};
 use quorate_proto::v1::{self, watch_audit_response::Message};
-use quorate_runtime::{SlotGuard, NodeHandle, watch_ended};
+use quorate_runtime::{NodeHandle, SlotGuard, watch_ended};
 use quorate_types::GroupId;
 use std::time::Duration;
 use tokio::{
@@ -100,7 +100,9 @@ fn changes_after(
     let gap = state.audit_has_gap_after(*seen).then_some(Message::Missed(v1::EventsMissed { count: 0 }));
     *seen = (last.position.index, last.position.ordinal);
     let view = state.audit_view(reader);
-    let selected = records.into_iter().filter(|record| view.is_visible(record) && matches_tenant(&record.tenant, tenant));
+    let selected = records
+        .into_iter()
+        .filter(|record| view.is_visible(record) && matches_tenant(&record.tenant, tenant));
     gap.into_iter()
         .chain(selected.map(|record| Message::Change(tenancy::audit_record(record))))
         .map(Some)

@@ -1,8 +1,8 @@
 //! Authenticates the caller of a request, and checks its permissions.
 
 use super::{ApiError, proxies, tenancy, validate};
-use quorate_catalog::{Action, Allowed, AnyResource, Caller, CatalogState, Scoped, Principal};
-use quorate_runtime::{PendingAuditRecord, Deadline, Destination, NodeHandle, RequestError};
+use quorate_catalog::{Action, Allowed, AnyResource, Caller, CatalogState, Principal, Scoped};
+use quorate_runtime::{Deadline, Destination, NodeHandle, PendingAuditRecord, RequestError};
 use quorate_tls::ConnectionInfo;
 use quorate_types::{GroupId, GroupName, PluginReference, TenantName, TokenId, TokenText};
 use std::net::SocketAddr;
@@ -30,7 +30,8 @@ pub(super) struct AuthContext {
 pub(super) fn bearer_token(metadata: &MetadataMap) -> Option<&str> {
     let value = metadata.get("authorization")?.to_str().ok()?;
     let (scheme, token) = value.split_at_checked(BEARER_PREFIX.len())?;
-    (scheme.eq_ignore_ascii_case(BEARER_PREFIX) && TokenText::has_token_prefix(token.trim())).then(|| token.trim())
+    (scheme.eq_ignore_ascii_case(BEARER_PREFIX) && TokenText::has_token_prefix(token.trim()))
+        .then(|| token.trim())
 }
 
 /// Returns the client's address: the one that a forwarding node or a trusted proxy reported, or else the
@@ -100,12 +101,20 @@ impl AuthContext {
     }
 
     /// Like `authorize`, with an explicit action, for calls that involve several actions.
-    pub(super) fn authorize_action<T: Scoped>(&self, action: Action, target: T) -> Result<Allowed<T>, ApiError> {
+    pub(super) fn authorize_action<T: Scoped>(
+        &self,
+        action: Action,
+        target: T,
+    ) -> Result<Allowed<T>, ApiError> {
         Ok(self.node.authorizer.allow(&self.caller, action, target)?)
     }
 
     /// Parses the group name in a request field, and authorizes the call's action on that group.
-    pub(super) fn authorize_group(&self, field: &'static str, text: &str) -> Result<Allowed<GroupName>, ApiError> {
+    pub(super) fn authorize_group(
+        &self,
+        field: &'static str,
+        text: &str,
+    ) -> Result<Allowed<GroupName>, ApiError> {
         self.authorize(validate::name::<GroupName>(field, text)?)
     }
 
@@ -129,7 +138,9 @@ impl AuthContext {
     ) -> Result<Allowed<Option<TenantName>>, ApiError> {
         let owner = state.access().token(token).map(|found| found.grant.tenant().cloned());
         match owner {
-            Some(owner) if self.visible_tenant.is_none() || owner == self.visible_tenant => self.authorize(owner),
+            Some(owner) if self.visible_tenant.is_none() || owner == self.visible_tenant => {
+                self.authorize(owner)
+            }
             _ => {
                 if self.visible_tenant.is_some() {
                     // Audits the denial without the token's owner, because the tenant can read its own

@@ -100,7 +100,8 @@ impl v1::commands_server::Commands for Api {
         &self,
         request: Request<Streaming<v1::BatchRequest>>,
     ) -> Result<Response<Self::BatchStream>, Status> {
-        self.handle_with_auth(request, |requests, _, auth| async move { batch::serve(self, auth, requests) }).await
+        self.handle_with_auth(request, |requests, _, auth| async move { batch::serve(self, auth, requests) })
+            .await
     }
 
     async fn query(&self, request: Request<v1::QueryRequest>) -> Result<Response<v1::QueryResponse>, Status> {
@@ -131,7 +132,8 @@ impl v1::commands_server::Commands for Api {
         self.handle_with_auth(request, |request, deadline, auth| async move {
             let name = auth.authorize_group("group", &request.group)?;
             let spec = watch::spec(request, last_event)?;
-            let (slot, tasks, batch_delay) = self.node.quotas.admit_watch(name.get().tenant(), connection.as_ref())?;
+            let (slot, tasks, batch_delay) =
+                self.node.quotas.admit_watch(name.get().tenant(), connection.as_ref())?;
             let gate = self.gate.with_revocation(auth.revoked());
             let opened = tokio::select! {
                 opened = self.node.routing.watch(&name, &spec, batch_delay, deadline) => opened?,

@@ -1,6 +1,6 @@
 //! Implements the `quorate.v1.Consumers` service: named cursors in a group's events.
 
-use super::{ApiError, api::Api, auth::AuthContext, api_request::asks, validate};
+use super::{ApiError, api::Api, api_request::asks, auth::AuthContext, validate};
 use quorate_proto::{
     entry::{ConsumerChange, ConsumerCommand},
     v1,

@@ -2,7 +2,7 @@
 
 use super::{ApiError, placement::messages};
 use bytes::Bytes;
-use quorate_catalog::{Alarm, NodeStatus, Phase, PublishedPlugin, ImportSource};
+use quorate_catalog::{Alarm, ImportSource, NodeStatus, Phase, PublishedPlugin};
 use quorate_proto::v1;
 use quorate_replica::{
     TrappedTimer,
@@ -10,8 +10,8 @@ use quorate_replica::{
     shadow::{ShadowDifference, ShadowReport},
 };
 use quorate_runtime::{
-    ClusterVersion, GroupEvent, GroupView, MemberView, NodeView, QueryResult, ReplicaRole, ReplicaState,
-    ReplicaView, RequestError, RetainedEventsView, AppliedCommand, Upgrade, WatchMessage,
+    AppliedCommand, ClusterVersion, GroupEvent, GroupView, MemberView, NodeView, QueryResult, ReplicaRole,
+    ReplicaState, ReplicaView, RequestError, RetainedEventsView, Upgrade, WatchMessage,
 };
 use quorate_types::{
     CheckpointMode, ExecutionVersion, GroupId, GroupPlacement, MachineKind, Member, MemberRole, NodeId,
@@ -141,7 +141,15 @@ pub(super) fn watch_message(message: WatchMessage) -> v1::WatchResponse {
         WatchMessage::Event { event, cursor, range } => {
             let (id, range) = (event.public_id(range), range.map(|range| range.0));
             let GroupEvent { position: event_position, key, topic, payload, .. } = event;
-            Message::Event(v1::Event { position: Some(position(event_position)), topic, payload, cursor, range, id, key })
+            Message::Event(v1::Event {
+                position: Some(position(event_position)),
+                topic,
+                payload,
+                cursor,
+                range,
+                id,
+                key,
+            })
         }
         WatchMessage::Missed { count } => Message::Missed(v1::EventsMissed { count }),
         WatchMessage::Progress { cursor } => Message::Progress(v1::WatchProgress { cursor }),

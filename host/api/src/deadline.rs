@@ -15,16 +15,19 @@ pub(crate) const UPLOAD_TIMEOUT_MAX: Duration = Duration::from_secs(3600);
 
 /// Returns the deadline of a request: its `grpc-timeout` within the node's limit, or else the node's default.
 pub(super) fn for_request(metadata: &MetadataMap, config: &NodeConfig) -> Deadline {
-    Deadline::after(timeout_from_header(metadata.get("grpc-timeout").and_then(|value| value.to_str().ok()), config))
+    Deadline::after(timeout_from_header(
+        metadata.get("grpc-timeout").and_then(|value| value.to_str().ok()),
+        config,
+    ))
 }
 
 /// Returns the deadline for validating and compiling an upload. The deadline of [`for_request`] applies to
 /// receiving it.
 pub(super) fn for_upload(metadata: &MetadataMap, config: &NodeConfig) -> Deadline {
     let requested = metadata.get("grpc-timeout").and_then(|value| parse(value.to_str().ok()?));
-    Deadline::after(
-        requested.map_or(config.request_timeout_default, |requested| subtract_margin(requested.min(UPLOAD_TIMEOUT_MAX))),
-    )
+    Deadline::after(requested.map_or(config.request_timeout_default, |requested| {
+        subtract_margin(requested.min(UPLOAD_TIMEOUT_MAX))
+    }))
 }
 
 /// Returns the timeout of one request in a stream. A `requested_ms` of 0 selects the node's default.

@@ -43,8 +43,8 @@ where
             .map(move |response| {
                 let response = response?;
                 // Only a response that fails before its first message has the status in its headers.
-                let refused =
-                    Status::from_header_map(response.headers()).and_then(|status| too_large(&status, is_query));
+                let refused = Status::from_header_map(response.headers())
+                    .and_then(|status| too_large(&status, is_query));
                 Ok(refused.map_or(response, |error| Status::from(error).into_http()))
             })
             .boxed()

@@ -51,7 +51,9 @@ impl Forks {
 
     fn find(&self, principal: Principal, request: &v1::ForkGroupRequest) -> Option<Outcome> {
         let operations = self.lock();
-        let found = operations.iter().find(|operation| operation.principal == principal && operation.request == *request);
+        let found = operations
+            .iter()
+            .find(|operation| operation.principal == principal && operation.request == *request);
         found.map(|operation| operation.outcome.clone())
     }
 }
@@ -123,7 +125,11 @@ fn start(call: &Call, request: &mut v1::ForkGroupRequest) -> Result<(), ApiError
         sender.send_replace(Some(result));
     })?;
     request.operation = format!("{}-{}", call.local_node(), call.api.node.authorizer.time_ms());
-    operations.push_front(Operation { request: request.clone(), principal: call.auth.caller().principal, outcome });
+    operations.push_front(Operation {
+        request: request.clone(),
+        principal: call.auth.caller().principal,
+        outcome,
+    });
     operations.truncate(OPERATIONS_MAX);
     Ok(())
 }

@@ -42,7 +42,10 @@ impl ShutdownGate {
     }
 
     /// Returns a copy of the gate for one stream, which also closes when `revocation` resolves.
-    pub(super) fn with_revocation(&self, revocation: impl Future<Output = ApiError> + Send + 'static) -> Self {
+    pub(super) fn with_revocation(
+        &self,
+        revocation: impl Future<Output = ApiError> + Send + 'static,
+    ) -> Self {
         Self { revocation: Some(revocation.boxed().shared()), ..self.clone() }
     }
 

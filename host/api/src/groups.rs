@@ -202,7 +202,8 @@ impl v1::groups_server::Groups for Api {
         &self,
         request: Request<v1::ListRangesRequest>,
     ) -> Result<Response<v1::ListRangesResponse>, Status> {
-        self.handle_with_auth(request, |request, deadline, auth| self.list_ranges(request, deadline, auth)).await
+        self.handle_with_auth(request, |request, deadline, auth| self.list_ranges(request, deadline, auth))
+            .await
     }
 
     async fn shard(
@@ -356,7 +357,10 @@ impl v1::groups_server::Groups for Api {
         self.handle(request, |request, deadline| async move {
             let v1::SetPoisonPolicyRequest { name, freeze_after_traps } = request;
             let name: GroupName = validate::name("name", &name)?;
-            self.node.groups.propose_order(&name, Order::FreezeAfter { traps: freeze_after_traps }, deadline).await?;
+            self.node
+                .groups
+                .propose_order(&name, Order::FreezeAfter { traps: freeze_after_traps }, deadline)
+                .await?;
             Ok(v1::SetPoisonPolicyResponse {})
         })
         .await

@@ -1,6 +1,6 @@
 //! Watches a group for changed names, and queries its change index to recover from missed events.
 
-use super::{query_group, parse_reply};
+use super::{parse_reply, query_group};
 use crate::refusal::Refusal;
 use nacos_rules::changes::{ChangeEvent, Changes, TOPIC};
 use quorate_client::{Client, Watched};
@@ -47,7 +47,11 @@ async fn query_changes<Name: DeserializeOwned>(
 
 /// Calls `notify` for every change in a group. Never returns. Events are only hints: anything that they omit
 /// is queried from the change index.
-pub(crate) async fn watch_changes<Name: DeserializeOwned>(client: Client, group: String, notify: impl Fn(ChangeNotice<Name>)) {
+pub(crate) async fn watch_changes<Name: DeserializeOwned>(
+    client: Client,
+    group: String,
+    notify: impl Fn(ChangeNotice<Name>),
+) {
     loop {
         let mut watch = match client.watch(&group, [TOPIC]).await {
             Ok(watch) => watch,
@@ -67,7 +71,11 @@ pub(crate) async fn watch_changes<Name: DeserializeOwned>(client: Client, group:
                     Ok(changes) => {
                         seen = changes.revision;
                         must_query = changes.more;
-                        notify(if changes.all { ChangeNotice::All } else { ChangeNotice::Changed(changes.names) });
+                        notify(if changes.all {
+                            ChangeNotice::All
+                        } else {
+                            ChangeNotice::Changed(changes.names)
+                        });
                     }
                     Err(refusal) => {
                         tracing::warn!(group, "failed to query changes: {refusal}");
@@ -99,7 +107,10 @@ mod tests {
             format!(r#"{{"revision":{revision},"names":["a"],"more":{more}}}"#).into_bytes()
         };
         let mut seen = 4;
-        assert_eq!(apply_event(&event(5, false), &mut seen), Some(ChangeNotice::Changed(vec!["a".to_owned()])));
+        assert_eq!(
+            apply_event(&event(5, false), &mut seen),
+            Some(ChangeNotice::Changed(vec!["a".to_owned()]))
+        );
         assert_eq!(
             apply_event::<String>(&event(5, false), &mut seen),
             Some(ChangeNotice::Changed(Vec::new())),

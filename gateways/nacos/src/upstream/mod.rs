@@ -6,7 +6,7 @@ mod submit;
 pub(crate) use follow::{ChangeNotice, watch_changes};
 pub(crate) use submit::Submitter;
 
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use crate::upgrade;
 use bytes::Bytes;
 use quorate_client::{Client, Consistency, Outcome};
@@ -28,8 +28,13 @@ pub(crate) fn into_reply(outcome: Outcome) -> Result<Bytes, Refusal> {
 }
 
 /// Runs a linearizable query on a group, using the leader lease.
-pub(crate) async fn query_group(client: &Client, group: &str, query: &impl Serialize) -> Result<Bytes, Refusal> {
-    let request = serde_json::to_vec(query).map_err(|error| RefusalKind::Internal.with_message(error.to_string()))?;
+pub(crate) async fn query_group(
+    client: &Client,
+    group: &str,
+    query: &impl Serialize,
+) -> Result<Bytes, Refusal> {
+    let request =
+        serde_json::to_vec(query).map_err(|error| RefusalKind::Internal.with_message(error.to_string()))?;
     into_reply(client.query(group, request, Consistency::Lease).await?.outcome)
 }
 

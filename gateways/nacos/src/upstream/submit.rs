@@ -1,7 +1,7 @@
 //! Submits commands through a session, so that retries are deduplicated.
 
 use super::into_reply;
-use crate::refusal::{RefusalKind, Refusal};
+use crate::refusal::{Refusal, RefusalKind};
 use bytes::Bytes;
 use quorate_client::{Client, ClientError, Session, reason};
 use std::sync::Arc;
@@ -76,8 +76,9 @@ impl Submitter {
                     Err(error) if error.reason == reason::SESSION_EXPIRED => {
                         self.discard_session(&session).await;
                         if is_outcome_unknown && !is_idempotent {
-                            return Err(RefusalKind::Unavailable
-                                .with_message("the session expired, so the outcome of the request is unknown"));
+                            return Err(RefusalKind::Unavailable.with_message(
+                                "the session expired, so the outcome of the request is unknown",
+                            ));
                         }
                         break;
                     }

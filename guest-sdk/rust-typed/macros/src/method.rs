@@ -30,7 +30,9 @@ pub(crate) fn expand(plugin: &Type, marker: &Attribute, function: &mut ImplItemF
     let routing_key = routing_key(marker, &parameters)?;
     let has_routing_key = routing_key.is_some();
     // The SDK uses the routing key even if the function does not.
-    if let Some(key) = routing_key.as_ref().filter(|key| parameters.iter().any(|candidate| candidate.name == **key)) {
+    if let Some(key) =
+        routing_key.as_ref().filter(|key| parameters.iter().any(|candidate| candidate.name == **key))
+    {
         function.block.stmts.insert(0, syn::parse_quote!(let _ = &#key;));
     }
     let routing_key =
@@ -165,7 +167,10 @@ fn routing_key(marker: &Attribute, parameters: &[Parameter]) -> Result<Option<Id
         }
         let name: Ident = option.value()?.parse()?;
         // Attributes can change the names in JSON. `$describe` checks those.
-        if !parameters.iter().any(|candidate| candidate.name == name || candidate.is_whole || !candidate.attributes.is_empty()) {
+        if !parameters
+            .iter()
+            .any(|candidate| candidate.name == name || candidate.is_whole || !candidate.attributes.is_empty())
+        {
             return fail(name, "the routing key must be one of the method's arguments");
         }
         key = Some(name);

@@ -31,7 +31,8 @@ pub(crate) fn expand(options: TokenStream, mut block: ItemImpl) -> Result<TokenS
                 tables.push(quote!(#conditions Self::#name.definition()));
             }
             ImplItem::Fn(function) => {
-                match &take_attributes(&mut function.attrs, &["command", "query", "scheduled", "migrate"])[..] {
+                match &take_attributes(&mut function.attrs, &["command", "query", "scheduled", "migrate"])[..]
+                {
                     [] => {}
                     [marker] if !has_name(marker, &["migrate"]) => {
                         methods.push(method::expand(&plugin, marker, function)?);

@@ -77,7 +77,8 @@ impl<'a> Deserializer<'a> for Decoder<'a> {
     }
 
     fn deserialize_str<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
-        visitor.visit_borrowed_str(self.json.as_str().ok_or_else(|| ValidationError::new("expected a string"))?)
+        visitor
+            .visit_borrowed_str(self.json.as_str().ok_or_else(|| ValidationError::new("expected a string"))?)
     }
 
     fn deserialize_option<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {

@@ -128,7 +128,11 @@ thread_local! {
 }
 
 /// Runs `action` in `phase`, with `host` installed as the target of this thread's host calls.
-pub(crate) fn run_with_host<Answer>(host: &mut MemoryHost, phase: Phase, action: impl FnOnce() -> Answer) -> Answer {
+pub(crate) fn run_with_host<Answer>(
+    host: &mut MemoryHost,
+    phase: Phase,
+    action: impl FnOnce() -> Answer,
+) -> Answer {
     host.phase = phase;
     // Seed each call's random numbers from the group and the log position.
     host.random_state =

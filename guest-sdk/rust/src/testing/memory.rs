@@ -49,7 +49,9 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
         self.harness.run_entry(commands, |harness, command| {
             let command = command.as_ref();
             let description = format!("\"{}\"", command.escape_ascii());
-            run_call(machine, &mut harness.host, &description, |machine, context| machine.apply(context, command))
+            run_call(machine, &mut harness.host, &description, |machine, context| {
+                machine.apply(context, command)
+            })
         })
     }
 
@@ -118,7 +120,8 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
     /// Panics if saving or loading fails, or if the loaded machine saves a different snapshot.
     pub fn save_and_load(&mut self) {
         let bytes = self.save();
-        self.machine = load(&mut self.harness.host, bytes.clone()).expect("the machine must be able to load its own snapshot");
+        self.machine = load(&mut self.harness.host, bytes.clone())
+            .expect("the machine must be able to load its own snapshot");
         let resaved = self.save();
         assert!(resaved == bytes, "the snapshot changed after loading: {resaved:?} instead of {bytes:?}");
     }
@@ -135,7 +138,8 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
         Machine: Lifecycle,
     {
         let harness = &mut self.harness;
-        harness.is_leader = lifecycle::invoke_callback(&self.machine, &mut harness.host, harness.is_leader, event);
+        harness.is_leader =
+            lifecycle::invoke_callback(&self.machine, &mut harness.host, harness.is_leader, event);
     }
 }
 
@@ -171,7 +175,8 @@ impl<Machine: MemoryResharding> MemoryHarness<Machine> {
     resharding_methods!();
 
     fn restore(&mut self, snapshot: Vec<u8>) {
-        self.machine = load(&mut self.harness.host, snapshot).expect("the machine must be able to load its own snapshot");
+        self.machine = load(&mut self.harness.host, snapshot)
+            .expect("the machine must be able to load its own snapshot");
     }
 }
 

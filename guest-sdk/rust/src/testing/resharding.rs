@@ -31,7 +31,8 @@ impl Harness {
             let host = &mut harness.host;
             let time_ms = host.position.time_ms;
             host.snapshot.clear();
-            let start = run_with_host(host, Phase::Release, || run_release(time_ms, floor.to_vec(), bytes, release))?;
+            let start =
+                run_with_host(host, Phase::Release, || run_release(time_ms, floor.to_vec(), bytes, release))?;
             if *start < *floor || !host.bounds.contains(&start) {
                 return Err(format!(
                     "the border \"{}\" is below the floor or outside the range",

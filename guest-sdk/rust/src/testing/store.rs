@@ -102,7 +102,8 @@ impl<Machine: StoreMachine> StoreHarness<Machine> {
         Machine: Lifecycle,
     {
         let harness = &mut self.harness;
-        harness.is_leader = lifecycle::invoke_callback(&Machine::default(), &mut harness.host, harness.is_leader, event);
+        harness.is_leader =
+            lifecycle::invoke_callback(&Machine::default(), &mut harness.host, harness.is_leader, event);
     }
 }
 

@@ -5,7 +5,7 @@ mod catalog;
 mod messages;
 mod stream;
 
-use super::{ApiError, api::Api, auth::AuthContext, api_request::ApiRequest, tenancy, validate};
+use super::{ApiError, api::Api, api_request::ApiRequest, auth::AuthContext, tenancy, validate};
 use quorate_catalog::Action;
 use quorate_proto::v1;
 use quorate_runtime::{PendingAuditRecord, backups::TransferKind};

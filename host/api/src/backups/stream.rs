@@ -58,8 +58,10 @@ async fn send<T: Send + 'static>(
     transfer: Transfer<T>,
     sender: &mpsc::Sender<Vec<T>>,
 ) -> Result<(), RequestError> {
-    let idle =
-        |_| RequestError::DeadlineExceeded { waiting_for: "the client to read".to_owned(), waited: IDLE_TIMEOUT };
+    let idle = |_| RequestError::DeadlineExceeded {
+        waiting_for: "the client to read".to_owned(),
+        waited: IDLE_TIMEOUT,
+    };
     let mut next = Some(transfer);
     while let Some(transfer) = next {
         let Ok(slot) = timeout(IDLE_TIMEOUT, sender.reserve()).await.map_err(idle)? else { break };

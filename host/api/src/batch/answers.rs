@@ -5,7 +5,7 @@ use quorate_proto::{
     batch::MESSAGE_BYTES_MAX,
     v1::{self, batched_answer::Result as Answer, outcome},
 };
-use quorate_runtime::{QueryResult, AppliedCommand};
+use quorate_runtime::{AppliedCommand, QueryResult};
 use quorate_types::GroupId;
 use std::mem;
 

@@ -8,7 +8,7 @@ mod answers;
 mod queries;
 
 use super::{ApiError, api::Api, auth::AuthContext, deadline, error_details, validate};
-use answers::{AnswerQueue, failure_answer, command_answer};
+use answers::{AnswerQueue, command_answer, failure_answer};
 use futures::{
     FutureExt, StreamExt,
     future::BoxFuture,
@@ -151,7 +151,9 @@ impl BatchStream {
                 ..
             } = command;
             let bytes = command.len();
-            match capacity.reserve(bytes).and_then(|()| validate::command(command, ticket, &idempotency_key, route))
+            match capacity
+                .reserve(bytes)
+                .and_then(|()| validate::command(command, ticket, &idempotency_key, route))
             {
                 Ok(command) => {
                     let deadline = now + self.timeout(timeout_ms);
@@ -167,8 +169,8 @@ impl BatchStream {
         let mut similar = BTreeMap::<_, Vec<v1::BatchedQuery>>::new();
         for query in queries {
             let key = query.route.as_ref().map_or(&[][..], |route| &route.key);
-            if let Err(error) =
-                validate::routing_key("the routing key", key).and_then(|()| capacity.reserve(query.request.len()))
+            if let Err(error) = validate::routing_key("the routing key", key)
+                .and_then(|()| capacity.reserve(query.request.len()))
             {
                 self.answers.push(failure_answer(query.sequence, &error));
             } else if let Some(span) = self.start_span(Action::Query, &query.traceparent, &query.tracestate) {
@@ -185,7 +187,9 @@ impl BatchStream {
 
     /// Starts a span for one request, if the request belongs to a trace.
     fn start_span(&self, action: Action, traceparent: &str, tracestate: &str) -> Option<Span> {
-        self.node.traces.start_server_span(|| action.method().to_owned(), TraceContext::parse(traceparent, tracestate))
+        self.node
+            .traces
+            .start_server_span(|| action.method().to_owned(), TraceContext::parse(traceparent, tracestate))
     }
 
     fn timeout(&self, timeout_ms: u32) -> Duration {
@@ -201,7 +205,8 @@ impl BatchStream {
     }
 
     fn submit(&mut self, group: u32, mut commands: Vec<BatchedCommand>) {
-        let allowed = self.authorized_group(group, Action::Submit).and_then(|name| Ok((name, self.auth.identity()?)));
+        let allowed =
+            self.authorized_group(group, Action::Submit).and_then(|name| Ok((name, self.auth.identity()?)));
         let (name, caller) = match allowed {
             Ok(allowed) => allowed,
             Err(error) => {
@@ -268,7 +273,9 @@ impl BatchStream {
                 self.unbatched
                     .push(in_span(span, on_behalf_of(self.auth.caller(), queries.run(self.node.clone()))));
             }
-            Err(error) => self.answers.extend(similar.iter().map(|query| failure_answer(query.sequence, &error))),
+            Err(error) => {
+                self.answers.extend(similar.iter().map(|query| failure_answer(query.sequence, &error)))
+            }
         }
     }
 }

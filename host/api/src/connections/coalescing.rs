@@ -24,7 +24,8 @@ impl WriteCoalescer {
     /// Returns `Ready` if `bytes` should be written now. Otherwise the task is rescheduled after all other
     /// ready tasks.
     pub(super) fn poll_ready(&mut self, context: &Context<'_>, now: Instant, bytes: usize) -> Poll<()> {
-        let is_busy = self.last_write.is_some_and(|last_write| now.saturating_duration_since(last_write) < BUSY_WINDOW);
+        let is_busy =
+            self.last_write.is_some_and(|last_write| now.saturating_duration_since(last_write) < BUSY_WINDOW);
         if is_busy && bytes < LARGE_WRITE_BYTES && !self.has_yielded {
             self.has_yielded = true;
             context.waker().wake_by_ref();

@@ -3,10 +3,10 @@
 use super::{
     Connections,
     activity::Activity,
-    preamble::PreambleScanner,
     closing::{Closing, LastResponse},
     coalescing::WriteCoalescer,
     maybe_tls::MaybeTlsStream,
+    preamble::PreambleScanner,
 };
 use quorate_tls::ConnectionInfo;
 use std::{
@@ -51,19 +51,11 @@ impl Connection {
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "failed to set TCP_NODELAY");
         }
-        let preamble = Some((PreambleScanner::default(), Box::pin(sleep((connections.first_request_timeout)()))));
+        let preamble =
+            Some((PreambleScanner::default(), Box::pin(sleep((connections.first_request_timeout)()))));
         let stream = MaybeTlsStream::new(stream, connections.certificates.clone(), info.clone());
         let coalescer = WriteCoalescer::default();
-        Self {
-            stream,
-            info,
-            activity,
-            preamble,
-            coalescer,
-            closing: Closing::default(),
-            connections,
-            id,
-        }
+        Self { stream, info, activity, preamble, coalescer, closing: Closing::default(), connections, id }
     }
 
     /// The information that is attached to each request of this connection.

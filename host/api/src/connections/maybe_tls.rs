@@ -87,7 +87,9 @@ impl MaybeTlsStream {
                         continue;
                     };
                     *self = match first {
-                        [TLS_HANDSHAKE_RECORD] => Self::Handshaking(Box::pin(TlsConnection::accept(stream, certificates, info))),
+                        [TLS_HANDSHAKE_RECORD] => {
+                            Self::Handshaking(Box::pin(TlsConnection::accept(stream, certificates, info)))
+                        }
                         _ => Self::Plain(stream),
                     };
                 }
@@ -105,7 +107,9 @@ impl MaybeTlsStream {
                 Ok(()) => Ok(Pin::new(&mut tls.stream)),
                 Err(error) => Err(error),
             },
-            Self::Detecting(..) | Self::Handshaking(_) | Self::Failed => Err(ErrorKind::ConnectionAborted.into()),
+            Self::Detecting(..) | Self::Handshaking(_) | Self::Failed => {
+                Err(ErrorKind::ConnectionAborted.into())
+            }
         })
     }
 }

@@ -4,11 +4,11 @@
 //! has been idle longest.
 
 mod activity;
-mod preamble;
 mod closing;
-mod connection;
 mod coalescing;
+mod connection;
 mod maybe_tls;
+mod preamble;
 mod protocol;
 #[cfg(test)]
 mod tests;
@@ -122,7 +122,8 @@ impl OpenConnections {
     /// Closes the least valuable connection: preferably one that has not sent a request yet, and otherwise
     /// the one that has been idle longest. Returns `false` if all connections are in use.
     fn evict_idle(&mut self) -> bool {
-        let is_evictable = |activity: &Activity| !activity.is_established() || activity.idle_time() >= EVICTION_IDLE_MIN;
+        let is_evictable =
+            |activity: &Activity| !activity.is_established() || activity.idle_time() >= EVICTION_IDLE_MIN;
         let candidates = self.connections.iter().map(|(id, entry)| (*id, &entry.activity));
         let candidates = candidates.filter(|(_, activity)| is_evictable(activity));
         // Ties go to the oldest connection, because the newest has had no time to send anything.
@@ -157,8 +158,21 @@ impl Acceptor {
         is_refusing: watch::Sender<bool>,
     ) -> Self {
         let open = Mutex::default();
-        let connections = Arc::new(Connections { max, first_request_timeout: Box::new(first_request_timeout), certificates, open });
-        Self { listener, connections, is_refusing, refused_since: None, refused_since_log: 0, evicted_since_log: 0, last_logged: None }
+        let connections = Arc::new(Connections {
+            max,
+            first_request_timeout: Box::new(first_request_timeout),
+            certificates,
+            open,
+        });
+        Self {
+            listener,
+            connections,
+            is_refusing,
+            refused_since: None,
+            refused_since_log: 0,
+            evicted_since_log: 0,
+            last_logged: None,
+        }
     }
 
     /// The registry of the connections that this acceptor has admitted.
@@ -208,7 +222,8 @@ impl Acceptor {
             return;
         }
         self.last_logged = Some(Instant::now());
-        let (refused, closed) = (mem::take(&mut self.refused_since_log), mem::take(&mut self.evicted_since_log));
+        let (refused, closed) =
+            (mem::take(&mut self.refused_since_log), mem::take(&mut self.evicted_since_log));
         let (open, max) = (self.connections.lock().connections.len(), self.connections.max);
         tracing::warn!(
             open,

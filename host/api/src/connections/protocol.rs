@@ -47,11 +47,22 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for StreamExecutor {
 
 /// Serves connections until `shutdown` is canceled. Then closes the listener, and returns once all
 /// connections have finished their requests in flight.
-pub(crate) async fn serve(mut acceptor: Acceptor, dispatcher: Dispatcher, node: &NodeHandle, shutdown: CancellationToken) {
+pub(crate) async fn serve(
+    mut acceptor: Acceptor,
+    dispatcher: Dispatcher,
+    node: &NodeHandle,
+    shutdown: CancellationToken,
+) {
     let graceful = GracefulShutdown::new();
     while let Some(connection) = shutdown.run_until_cancelled(acceptor.accept()).await {
         let tasks = node.quotas.connection_tasks(connection.info());
-        spawn_connection(connection, dispatcher.clone(), &tasks, &graceful, node.config.current().http_idle_timeout);
+        spawn_connection(
+            connection,
+            dispatcher.clone(),
+            &tasks,
+            &graceful,
+            node.config.current().http_idle_timeout,
+        );
     }
     drop(acceptor);
     graceful.shutdown().await;

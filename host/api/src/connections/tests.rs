@@ -44,7 +44,10 @@ async fn silent_connections_are_evicted_for_new_clients() {
         connections.push(acceptor.accept().await);
     }
     let first = connections.first_mut().expect("twenty connections").read_u8().await;
-    assert_eq!(first.expect_err("the oldest silent connection was evicted").kind(), ErrorKind::ConnectionAborted);
+    assert_eq!(
+        first.expect_err("the oldest silent connection was evicted").kind(),
+        ErrorKind::ConnectionAborted
+    );
     let (mut client, mut last) = connect_established(address, &mut acceptor).await;
     client.write_all(b"more").await.expect("the write succeeds");
     last.read_exact(&mut [0; 4]).await.expect("the new connection stays open");
@@ -56,7 +59,10 @@ async fn silent_connections_are_evicted_for_new_clients() {
 #[tokio::test]
 async fn active_connections_are_not_evicted() {
     let (address, mut acceptor) = start_acceptor(2).await;
-    let [mut one, _other] = [connect_established(address, &mut acceptor).await, connect_established(address, &mut acceptor).await];
+    let [mut one, _other] = [
+        connect_established(address, &mut acceptor).await,
+        connect_established(address, &mut acceptor).await,
+    ];
     let mut refused = TcpStream::connect(address).await.expect("the client connects");
     let mut byte = [0];
     tokio::select! {
@@ -77,8 +83,12 @@ async fn connect_and_send(bytes: &[u8], certificates: Option<Arc<Certificates>>)
     let (client, accepted) = tokio::join!(TcpStream::connect(address), listener.accept());
     let mut client = client.expect("the client connects");
     client.write_all(bytes).await.expect("the write succeeds");
-    let connections =
-        Connections { max: 1, first_request_timeout: Box::new(|| FIRST_REQUEST_TIMEOUT), certificates, open: Mutex::default() };
+    let connections = Connections {
+        max: 1,
+        first_request_timeout: Box::new(|| FIRST_REQUEST_TIMEOUT),
+        certificates,
+        open: Mutex::default(),
+    };
     let admitted = Arc::new(connections).admit(accepted.expect("a client").0);
     (client, admitted.expect("a slot is free").0)
 }

@@ -2,14 +2,14 @@
 
 use super::{
     HttpApi,
-    response::HttpResponse,
     caller::HttpCaller,
+    error::HttpError,
     events::{format_event, last_event_id, stream_response},
     forwarding::RetryPolicy,
     methods::METHODS,
     query_string,
     raw::Callee,
-    error::HttpError,
+    response::HttpResponse,
 };
 use bytes::Bytes;
 use prost::{DecodeError, Message};
@@ -42,7 +42,8 @@ fn render_event(message: Bytes) -> Result<String, DecodeError> {
 impl HttpApi {
     pub(super) async fn watch_audit(&self, parts: &Parts) -> Result<HttpResponse, HttpError> {
         let caller = HttpCaller::from_parts(parts, &self.node.config, None)?;
-        let (after_index, after_ordinal) = last_event_id(&parts.headers, parse_change_id)?.unwrap_or_default();
+        let (after_index, after_ordinal) =
+            last_event_id(&parts.headers, parse_change_id)?.unwrap_or_default();
         let mut tenant = String::new();
         for (name, value) in query_string(parts) {
             if name != "tenant" {

@@ -60,16 +60,25 @@ impl HttpCaller {
                 }
             },
         };
-        let redirect_path =
-            match parts.headers.get(REDIRECT_HEADER).map(|value| value.as_bytes().to_ascii_lowercase()).as_deref() {
-                Some(b"true") => Some(path_and_query(&parts.uri)),
-                Some(b"false") | None => None,
-                Some(_) => {
-                    return Err(HttpError::invalid(StatusCode::BAD_REQUEST, REDIRECT_HEADER, "must be true or false"));
-                }
-            };
-        let forwarded =
-            FORWARDED_HEADERS.into_iter().filter_map(|name| Some((name.clone(), parts.headers.get(name)?.clone())));
+        let redirect_path = match parts
+            .headers
+            .get(REDIRECT_HEADER)
+            .map(|value| value.as_bytes().to_ascii_lowercase())
+            .as_deref()
+        {
+            Some(b"true") => Some(path_and_query(&parts.uri)),
+            Some(b"false") | None => None,
+            Some(_) => {
+                return Err(HttpError::invalid(
+                    StatusCode::BAD_REQUEST,
+                    REDIRECT_HEADER,
+                    "must be true or false",
+                ));
+            }
+        };
+        let forwarded = FORWARDED_HEADERS
+            .into_iter()
+            .filter_map(|name| Some((name.clone(), parts.headers.get(name)?.clone())));
         Ok(Self {
             metadata: forwarded.collect(),
             extensions: parts.extensions.clone(),

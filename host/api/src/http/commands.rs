@@ -2,13 +2,12 @@
 //! bytes.
 
 use super::{
-    HttpApi,
-    response::{HttpResponse, build_response, text_response},
-    body,
+    HttpApi, body,
     caller::HttpCaller,
+    error::HttpError,
     forwarding::RetryPolicy,
     query_string,
-    error::HttpError,
+    response::{HttpResponse, build_response, text_response},
     route::{self, route},
 };
 use crate::{ApiError, idempotency};
@@ -72,8 +71,9 @@ pub(super) fn parse_ticket(headers: &HeaderMap) -> Result<Option<v1::Ticket>, Ht
         let (session_text, sequence) = ticket.rsplit_once('.')?;
         Some((parse_session(session_text)?, sequence.parse::<u64>().ok()?))
     });
-    let (session, sequence) =
-        parsed.ok_or_else(|| invalid(TICKET_HEADER, "expected a session ID and a sequence number, such as 5.17.1"))?;
+    let (session, sequence) = parsed.ok_or_else(|| {
+        invalid(TICKET_HEADER, "expected a session ID and a sequence number, such as 5.17.1")
+    })?;
     let answered_below = match headers.get(ANSWERED_BELOW_HEADER) {
         None => sequence,
         Some(below) => below
@@ -130,7 +130,12 @@ impl HttpApi {
         HttpCaller::from_parts(parts, &self.node.config, None)
     }
 
-    pub(super) async fn submit(&self, group: String, parts: &Parts, body: Body) -> Result<HttpResponse, HttpError> {
+    pub(super) async fn submit(
+        &self,
+        group: String,
+        parts: &Parts,
+        body: Body,
+    ) -> Result<HttpResponse, HttpError> {
         let (caller, ticket) = (self.caller(parts)?, parse_ticket(&parts.headers)?);
         if query_string(parts).iter().any(|(name, _)| !route::PARAMETERS.contains(&name.as_str())) {
             let why = "the supported parameters are `key`, `key_hex` and `before`";
@@ -178,7 +183,12 @@ impl HttpApi {
         Ok(response)
     }
 
-    pub(super) async fn query(&self, group: String, parts: &Parts, body: Body) -> Result<HttpResponse, HttpError> {
+    pub(super) async fn query(
+        &self,
+        group: String,
+        parts: &Parts,
+        body: Body,
+    ) -> Result<HttpResponse, HttpError> {
         let caller = self.caller(parts)?;
         let (mut consistency, mut max_staleness_ms) = (Consistency::Unspecified, 0);
         for (name, value) in query_string(parts) {
@@ -212,7 +222,10 @@ impl HttpApi {
             v1::QueryRequest { group, request, consistency, max_staleness_ms, route }.encode_to_vec(),
         );
         let response_bytes = loop {
-            match self.call_leader(&caller, RetryPolicy::Idempotent, &method_path(QUERY_PATH), encoded.clone()).await {
+            match self
+                .call_leader(&caller, RetryPolicy::Idempotent, &method_path(QUERY_PATH), encoded.clone())
+                .await
+            {
                 Err(error) if may_route => {
                     let mut message: v1::QueryRequest = decode(encoded)?;
                     let route = self.declared_route(&caller, &message.group, &message.request, error);
@@ -257,7 +270,8 @@ impl HttpApi {
         let message = v1::OpenSessionRequest { group, timeout_ms }.encode_to_vec();
         let path = method_path("/quorate.v1.Commands/OpenSession");
         // If the response is lost, the unused session expires, so a retry is harmless.
-        let response_bytes = self.call_leader(&caller, RetryPolicy::Idempotent, &path, message.into()).await?;
+        let response_bytes =
+            self.call_leader(&caller, RetryPolicy::Idempotent, &path, message.into()).await?;
         let v1::SessionId { term, number } =
             decode::<v1::OpenSessionResponse>(response_bytes)?.session.unwrap_or_default();
         Ok(text_response(StatusCode::CREATED, format!("{term}.{number}\n")))

@@ -1,8 +1,8 @@
 //! Serves the web console's static files. They are public: the console gets its data from the API, with the user's token.
 
 use super::{
-    response::{HttpResponse, build_response, text_response},
     error::HttpError,
+    response::{HttpResponse, build_response, text_response},
 };
 use std::{
     hash::{DefaultHasher, Hasher},

@@ -3,7 +3,7 @@
 //! Any web page can make a browser send requests to any address that it reaches, including localhost. A page
 //! can also point its own host name at that address.
 
-use super::{HttpApi, response::HttpResponse, error::HttpError};
+use super::{HttpApi, error::HttpError, response::HttpResponse};
 use crate::ApiError;
 use std::net::IpAddr;
 use tonic::codegen::http::{
@@ -85,7 +85,8 @@ impl HttpApi {
 
     /// Adds the CORS headers to a response if its origin is allowed.
     pub(super) fn add_cors_headers(&self, origin: Option<&HeaderValue>, response: &mut HttpResponse) {
-        let Some(origin) = origin.filter(|origin| origin.to_str().is_ok_and(|origin| self.is_allowed_origin(origin)))
+        let Some(origin) =
+            origin.filter(|origin| origin.to_str().is_ok_and(|origin| self.is_allowed_origin(origin)))
         else {
             return;
         };

@@ -38,7 +38,9 @@ impl Dispatcher {
 }
 
 fn is_grpc(headers: &HeaderMap) -> bool {
-    headers.get(CONTENT_TYPE).is_some_and(|content| content.as_bytes().starts_with(GRPC_CONTENT_TYPE.as_bytes()))
+    headers
+        .get(CONTENT_TYPE)
+        .is_some_and(|content| content.as_bytes().starts_with(GRPC_CONTENT_TYPE.as_bytes()))
 }
 
 impl Service<Request<Body>> for Dispatcher {

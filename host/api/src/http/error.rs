@@ -201,7 +201,10 @@ mod tests {
         assert_eq!(refused.to_json()["reason"], "OUTCOME_UNKNOWN");
         for code in (0..17).map(Code::from) {
             let may_have_applied = matches!(code, Code::Aborted | Code::Cancelled);
-            assert!(!may_have_applied || !CURL_RETRIED_CODES.contains(&http_status(code).as_u16()), "{code:?}");
+            assert!(
+                !may_have_applied || !CURL_RETRIED_CODES.contains(&http_status(code).as_u16()),
+                "{code:?}"
+            );
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Encodes streams as server-sent events, for clients such as a browser's `EventSource` and
 //! `curl --no-buffer`.
 
-use super::{response::HttpResponse, error::HttpError};
+use super::{error::HttpError, response::HttpResponse};
 use crate::watch::LAST_EVENT_ID;
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};

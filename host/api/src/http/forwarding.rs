@@ -1,6 +1,6 @@
 //! Forwards HTTP requests to the group's leader on behalf of the caller, and retries them where that is safe.
 
-use super::{HttpApi, caller::HttpCaller, raw::Callee, error::HttpError};
+use super::{HttpApi, caller::HttpCaller, error::HttpError, raw::Callee};
 use crate::{ApiError, api::Api, auth::FORWARDED_CLIENT_KEY};
 use bytes::Bytes;
 use quorate_client::never_processed;
@@ -60,7 +60,11 @@ struct PeerAddress {
 
 impl PeerChannels {
     /// Returns a cached or new lazy connection to a node. It uses TLS if this node has certificates.
-    fn channel(&self, leader: &PeerAddress, certificates: Option<&Arc<Certificates>>) -> Result<Channel, Error> {
+    fn channel(
+        &self,
+        leader: &PeerAddress,
+        certificates: Option<&Arc<Certificates>>,
+    ) -> Result<Channel, Error> {
         let mut channels = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(channel) = channels.get(leader) {
             return Ok(channel.clone());
@@ -73,7 +77,9 @@ impl PeerChannels {
             .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
             .keep_alive_while_idle(true);
         let channel = match certificates.cloned() {
-            Some(certificates) => endpoint.connect_with_connector_lazy(Connector::to_node(certificates, leader.node)),
+            Some(certificates) => {
+                endpoint.connect_with_connector_lazy(Connector::to_node(certificates, leader.node))
+            }
             None => endpoint.connect_lazy(),
         };
         if channels.len() >= CHANNELS_MAX {
@@ -147,7 +153,11 @@ fn deadline_error(last: Status, waited: Duration, election_timeout: Duration) ->
     let is_leaderless = last.get_details_error_info().is_some_and(|info| {
         info.reason == reason::NOT_LEADER && !info.metadata.contains_key(reason::metadata::LEADER_NODE)
     });
-    if is_leaderless && waited > election_timeout { ApiError::NoLeader { waited }.into() } else { last.into() }
+    if is_leaderless && waited > election_timeout {
+        ApiError::NoLeader { waited }.into()
+    } else {
+        last.into()
+    }
 }
 
 impl HttpApi {
@@ -197,7 +207,9 @@ impl HttpApi {
             }
             let leader = match next {
                 NextStep::ReturnError => return Err(unknown.unwrap_or_else(|| status.into())),
-                NextStep::OutcomeUnknown => return Err(ApiError::ResponseLost { why: status.message().to_owned() }.into()),
+                NextStep::OutcomeUnknown => {
+                    return Err(ApiError::ResponseLost { why: status.message().to_owned() }.into());
+                }
                 NextStep::RetryAt(leader) => match &caller.redirect_path {
                     Some(path) => {
                         let scheme = if caller.is_encrypted() { "https" } else { "http" };
@@ -211,9 +223,8 @@ impl HttpApi {
             };
             let Some(spare) = caller.deadline.remaining().checked_sub(ATTEMPT_TIME_MIN) else {
                 let election_timeout = self.node.config.current().election_timeout;
-                return Err(
-                    unknown.unwrap_or_else(|| deadline_error(status, caller.deadline.elapsed(), election_timeout))
-                );
+                return Err(unknown
+                    .unwrap_or_else(|| deadline_error(status, caller.deadline.elapsed(), election_timeout)));
             };
             if !is_first || leader.is_none() {
                 // Leave enough time for the next attempt, which would otherwise report only a timeout.
@@ -261,7 +272,8 @@ mod tests {
         // The kernel accepts connections and data for this listener, but nothing ever responds.
         let unresponsive = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = unresponsive.local_addr().expect("an address").to_string();
-        let channel = PeerChannels::default().channel(&PeerAddress { node: NodeId(2), address }, None).expect("valid");
+        let channel =
+            PeerChannels::default().channel(&PeerAddress { node: NodeId(2), address }, None).expect("valid");
         let path = PathAndQuery::from_static("/quorate.v1.Commands/Watch");
         let watch = Callee::Remote(channel).server_streaming(Request::new(Bytes::new()), path);
         let limit = 4 * (KEEP_ALIVE_INTERVAL + KEEP_ALIVE_TIMEOUT);
@@ -273,14 +285,22 @@ mod tests {
     fn prolonged_leaderless_wait_is_reported_as_no_quorum() {
         let (group, election_timeout) = (GroupId(7), Duration::from_secs(1));
         let reason_after = |leader, waited| {
-            deadline_error(status(RequestError::NotLeader { group, leader }), waited, election_timeout).reason()
+            deadline_error(status(RequestError::NotLeader { group, leader }), waited, election_timeout)
+                .reason()
         };
         let leader = LeaderHint { node: NodeId(2), address: "two:7300".to_owned() };
         assert_eq!(reason_after(None, election_timeout * 2), reason::NO_QUORUM);
-        assert_eq!(reason_after(None, election_timeout / 2), reason::NOT_LEADER, "an election may be in progress");
+        assert_eq!(
+            reason_after(None, election_timeout / 2),
+            reason::NOT_LEADER,
+            "an election may be in progress"
+        );
         assert_eq!(reason_after(Some(leader), election_timeout * 2), reason::NOT_LEADER);
         let other = status(RequestError::ShuttingDown);
-        assert_eq!(deadline_error(other, election_timeout * 2, election_timeout).reason(), reason::SHUTTING_DOWN);
+        assert_eq!(
+            deadline_error(other, election_timeout * 2, election_timeout).reason(),
+            reason::SHUTTING_DOWN
+        );
     }
 
     #[test]
@@ -302,8 +322,14 @@ mod tests {
         assert_eq!(NextStep::after(&broken, false, RetryPolicy::Never), NextStep::OutcomeUnknown);
         assert_eq!(NextStep::after(&broken, false, RetryPolicy::Idempotent), NextStep::Retry);
         assert_eq!(NextStep::after(&broken, false, RetryPolicy::Deduplicated), NextStep::Retry);
-        for (status, is_lost) in [(&unknown, true), (&broken, true), (&no_leader, false), (&not_leader, false)] {
-            assert_eq!(unknown_outcome_error(status).is_some_and(|refused| refused.is_outcome_unknown()), is_lost, "{status:?}");
+        for (status, is_lost) in
+            [(&unknown, true), (&broken, true), (&no_leader, false), (&not_leader, false)]
+        {
+            assert_eq!(
+                unknown_outcome_error(status).is_some_and(|refused| refused.is_outcome_unknown()),
+                is_lost,
+                "{status:?}"
+            );
         }
         let shutting_down = status(RequestError::ShuttingDown);
         assert_eq!(NextStep::after(&shutting_down, true, RetryPolicy::Never), NextStep::ReturnError);

@@ -2,12 +2,11 @@
 //! descriptors that are compiled into the binary.
 
 use super::{
-    HttpApi,
-    response::{HttpResponse, JSON, build_response},
-    body,
+    HttpApi, body,
     caller::HttpCaller,
-    forwarding::RetryPolicy,
     error::HttpError,
+    forwarding::RetryPolicy,
+    response::{HttpResponse, JSON, build_response},
 };
 use bytes::Bytes;
 use prost::Message;
@@ -119,7 +118,8 @@ impl HttpApi {
         drop(json);
         let path = PathAndQuery::try_from(parts.uri.path())
             .map_err(|error| HttpError::invalid(StatusCode::BAD_REQUEST, "the path", error.to_string()))?;
-        let response = self.call_leader(&caller, RetryPolicy::Never, &path, message.encode_to_vec().into()).await?;
+        let response =
+            self.call_leader(&caller, RetryPolicy::Never, &path, message.encode_to_vec().into()).await?;
         let json = to_json(method.output(), response)
             .map_err(|error| HttpError::invalid(StatusCode::INTERNAL_SERVER_ERROR, "the response", error))?;
         Ok(build_response(StatusCode::OK, JSON, json.to_string()))

@@ -1,28 +1,28 @@
 //! The HTTP API, served on the same port as gRPC. Requests are translated into calls of the gRPC services on
 //! behalf of the caller, so authorization and validation are implemented only once.
 
-mod response;
 mod audit;
 mod body;
-mod cors;
 mod caller;
 mod commands;
 mod console;
-mod metered;
+mod cors;
 mod dispatcher;
-mod require_tls;
+mod error;
 pub(super) mod events;
+mod forwarding;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
-mod forwarding;
+mod metered;
 pub(super) mod methods;
 mod metrics;
 mod openapi;
 mod parameters;
 mod raw;
-mod error;
 mod remainder;
+mod require_tls;
 mod resource;
+mod response;
 mod route;
 mod typed_route;
 mod uploads;
@@ -39,18 +39,18 @@ use super::{
     health::Health,
     trace,
 };
-use response::{HttpResponse, JSON, build_response, text_response};
 use bytes::Bytes;
 use caller::HttpCaller;
+use error::HttpError;
 use metered::MeteredRoutes;
 use methods::METHODS;
 use percent_encoding::percent_decode_str;
 use quorate_catalog::Action;
 use quorate_runtime::{NodeHandle, Span};
 use quorate_types::SecurityStep;
-use error::HttpError;
 use remainder::Remainder;
 use resource::Resource;
+use response::{HttpResponse, JSON, build_response, text_response};
 use std::sync::{Arc, OnceLock};
 use tonic::{
     body::Body,
@@ -99,7 +99,8 @@ impl HttpApi {
     async fn authenticate(&self, parts: &Parts, action: Action) -> Result<(), HttpError> {
         let caller = HttpCaller::from_parts(parts, &self.node.config, None)?;
         let call = caller.grpc_request(());
-        AuthContext::authenticate(&self.node, call.metadata(), call.extensions(), action, caller.deadline).await?;
+        AuthContext::authenticate(&self.node, call.metadata(), call.extensions(), action, caller.deadline)
+            .await?;
         Ok(())
     }
 
@@ -180,13 +181,21 @@ impl HttpApi {
     }
 
     /// Rare routes are boxed, because every request allocates and copies a future of the largest route's size.
-    async fn dispatch(&self, resource: Resource, parts: &Parts, body: Body) -> Result<HttpResponse, HttpError> {
+    async fn dispatch(
+        &self,
+        resource: Resource,
+        parts: &Parts,
+        body: Body,
+    ) -> Result<HttpResponse, HttpError> {
         match resource {
             Resource::Liveness => Ok(probe_response(self.node.nodes.is_alive())),
             Resource::Readiness => {
                 let must_catch_up =
                     query_string(parts).iter().any(|(name, value)| name == "caught-up" && value != "false");
-                Ok(probe_response(self.health.is_ready() && !(must_catch_up && self.node.nodes.catch_up_pending_reason().is_some())))
+                Ok(probe_response(
+                    self.health.is_ready()
+                        && !(must_catch_up && self.node.nodes.catch_up_pending_reason().is_some()),
+                ))
             }
             Resource::Console { file: None } => Ok(console::redirect()),
             Resource::Console { file: Some(name) } => console::file(&name, &parts.headers),
@@ -244,12 +253,19 @@ fn check_encoding(headers: &HeaderMap) -> Result<(), HttpError> {
 
 /// Builds the response to a health probe, which reveals nothing but the result.
 pub(super) fn probe_response(is_ok: bool) -> HttpResponse {
-    if is_ok { text_response(StatusCode::OK, "ok\n") } else { text_response(StatusCode::SERVICE_UNAVAILABLE, "not ok\n") }
+    if is_ok {
+        text_response(StatusCode::OK, "ok\n")
+    } else {
+        text_response(StatusCode::SERVICE_UNAVAILABLE, "not ok\n")
+    }
 }
 
 fn method_not_allowed(method: &Method) -> HttpResponse {
     let why = format!("this route requires {method}");
-    with_allow_header(method, HttpError::invalid(StatusCode::METHOD_NOT_ALLOWED, "the method", why).into_response())
+    with_allow_header(
+        method,
+        HttpError::invalid(StatusCode::METHOD_NOT_ALLOWED, "the method", why).into_response(),
+    )
 }
 
 /// Adds the `Allow` header for a route that requires `method`.

@@ -154,7 +154,11 @@ fn fired_timer_is_removed_regardless_of_outcome() {
     assert!(matches!(fired[1], (4, Outcome::Trapped(_))));
     assert!(matches!(fired[2], (5, Outcome::Reply(_))));
     assert_eq!(store_harness.events().len(), 1);
-    assert_eq!(store_harness.timers(), [(5, store_harness.position().time_ms + 10)], "timer 5 set itself again, and is due after the minimum delay");
+    assert_eq!(
+        store_harness.timers(),
+        [(5, store_harness.position().time_ms + 10)],
+        "timer 5 set itself again, and is due after the minimum delay"
+    );
 }
 
 #[test]

@@ -102,7 +102,8 @@ fn check_headers(text: &str, answered_below: Option<&str>) -> Option<bool> {
     });
     assert_eq!(ticket, expected);
 
-    let change = last_event_id(&headers, audit::parse_change_id).ok().map(|id| id.expect("an ID is never ignored"));
+    let change =
+        last_event_id(&headers, audit::parse_change_id).ok().map(|id| id.expect("an ID is never ignored"));
     assert_eq!(change.map(|(index, ordinal)| vec![index, u64::from(ordinal)]), numbers(text, &[U64, U32]));
 
     let event_fields =

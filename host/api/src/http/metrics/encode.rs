@@ -28,7 +28,9 @@ impl Collector for MetricsSnapshot {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         for Family { name, help, kind, samples } in &self.0 {
             let (name, metric_type) = match kind {
-                MetricKind::Counter => (name.strip_suffix(COUNTER_SUFFIX).unwrap_or(name), MetricType::Counter),
+                MetricKind::Counter => {
+                    (name.strip_suffix(COUNTER_SUFFIX).unwrap_or(name), MetricType::Counter)
+                }
                 MetricKind::Gauge => (*name, MetricType::Gauge),
                 MetricKind::Histogram => (*name, MetricType::Histogram),
             };
@@ -51,8 +53,12 @@ fn encode_value(metric: &mut MetricEncoder<'_>, kind: MetricKind, value: &Sample
             let count = sizes.buckets.iter().map(|(_, count)| count).sum();
             metric.encode_histogram::<NoLabelSet>(sizes.sum, count, &sizes.buckets, None)
         }
-        (MetricKind::Counter, SampleValue::Count(count)) => metric.encode_counter::<NoLabelSet, _, f64>(count, None),
-        (MetricKind::Counter, SampleValue::Number(number)) => metric.encode_counter::<NoLabelSet, _, f64>(number, None),
+        (MetricKind::Counter, SampleValue::Count(count)) => {
+            metric.encode_counter::<NoLabelSet, _, f64>(count, None)
+        }
+        (MetricKind::Counter, SampleValue::Number(number)) => {
+            metric.encode_counter::<NoLabelSet, _, f64>(number, None)
+        }
         (_, SampleValue::Count(count)) => metric.encode_gauge(count),
         (_, SampleValue::Number(number)) => metric.encode_gauge(number),
     }

@@ -4,8 +4,8 @@ mod encode;
 
 use super::{
     HttpApi,
-    response::{HttpResponse, build_response, text_response},
     error::HttpError,
+    response::{HttpResponse, build_response, text_response},
 };
 use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
 use quorate_catalog::Action;

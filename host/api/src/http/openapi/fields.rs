@@ -111,13 +111,15 @@ fn placement_constraints(message: &str, field: &str) -> Constraints {
             "additionalProperties": text(label_value_pattern()),
             "maxProperties": Labels::COUNT_MAX,
         })),
-        ("SetNodeLabelsRequest", "remove") => {
-            Constraints::from_keywords(json!({ "items": text(label_key_pattern()), "maxItems": Labels::COUNT_MAX }))
-        }
+        ("SetNodeLabelsRequest", "remove") => Constraints::from_keywords(
+            json!({ "items": text(label_key_pattern()), "maxItems": Labels::COUNT_MAX }),
+        ),
         ("Spread", "keys") => Constraints::from_keywords(
             json!({ "items": text(label_key_pattern()), "maxItems": SPREAD_KEYS_MAX, "uniqueItems": true }),
         ),
-        (_, "lead") => Constraints::from_keywords(text(format!("({}={})?", label_key_pattern(), label_value_pattern()))),
+        (_, "lead") => {
+            Constraints::from_keywords(text(format!("({}={})?", label_key_pattern(), label_value_pattern())))
+        }
         _ => Constraints::default(),
     }
 }
@@ -135,17 +137,22 @@ pub(super) fn constraints(message: &str, field: &str) -> Constraints {
             Constraints::required().with_keywords(pattern(format!("^{}$", name_part_pattern())))
         }
         // An empty name selects all tenants.
-        ("ListTenantsRequest", "name") | (_, "tenant") => Constraints::from_keywords(pattern(format!("^({})?$", name_part_pattern()))),
-        ("CreateTokenRequest", "name") => {
-            Constraints::required().with_keywords(json!({ "minLength": 1, "maxLength": TOKEN_NAME_BYTES_MAX }))
+        ("ListTenantsRequest", "name") | (_, "tenant") => {
+            Constraints::from_keywords(pattern(format!("^({})?$", name_part_pattern())))
         }
+        ("CreateTokenRequest", "name") => Constraints::required()
+            .with_keywords(json!({ "minLength": 1, "maxLength": TOKEN_NAME_BYTES_MAX })),
         ("CreateConsumerRequest" | "AcknowledgeRequest" | "DeleteConsumerRequest", "name") => {
             Constraints::required().with_keywords(consumer())
         }
-        ("SearchGroupsRequest", "plugin") => {
-            Constraints::from_keywords(pattern(format!("^({0}/{0}(@{1})?)?$", name_part_pattern(), version_pattern())))
+        ("SearchGroupsRequest", "plugin") => Constraints::from_keywords(pattern(format!(
+            "^({0}/{0}(@{1})?)?$",
+            name_part_pattern(),
+            version_pattern()
+        ))),
+        ("RecordBackupRequest", "scope") => {
+            Constraints::from_keywords(pattern(format!("^({0}(/{0})?)?$", name_part_pattern())))
         }
-        ("RecordBackupRequest", "scope") => Constraints::from_keywords(pattern(format!("^({0}(/{0})?)?$", name_part_pattern()))),
         ("RecordBackupRequest", "archived_until_ms" | "overdue_after_ms") => {
             Constraints::range(0..=BACKUP_TIME_MS_MAX)
         }
@@ -154,21 +161,32 @@ pub(super) fn constraints(message: &str, field: &str) -> Constraints {
         ("GetMetricsRequest", "names") => Constraints::from_keywords(json!({ "maxItems": METRIC_NAMES_MAX })),
         ("GetGroupLogsRequest", "count") => Constraints::range(0..=number(PAGE_SIZE_MAX)),
         ("AcknowledgeRequest", "cursor") => Constraints::required().with_keywords(json!({ "minLength": 1 })),
-        (_, "idempotency_key") => Constraints::from_keywords(pattern(format!("^[ -~]{{0,{}}}$", IdempotencyKey::BYTES_MAX))),
+        (_, "idempotency_key") => {
+            Constraints::from_keywords(pattern(format!("^[ -~]{{0,{}}}$", IdempotencyKey::BYTES_MAX)))
+        }
         ("LimitMax", "name") => {
             let names: Vec<&str> = GroupLimits::BOUNDS.iter().map(|(name, _)| *name).collect();
             Constraints::required().with_keywords(json!({ "enum": names }))
         }
-        ("PlacementHistoryRequest", "group") => {
-            Constraints::from_keywords(pattern(format!("^({0}/{0}{RANGE_SUFFIX}(~(0|[1-9][0-9]{{0,18}}))?)?$", name_part_pattern())))
+        ("PlacementHistoryRequest", "group") => Constraints::from_keywords(pattern(format!(
+            "^({0}/{0}{RANGE_SUFFIX}(~(0|[1-9][0-9]{{0,18}}))?)?$",
+            name_part_pattern()
+        ))),
+        (_, "group") => Constraints::required()
+            .with_keywords(pattern(format!("^{0}/{0}{RANGE_SUFFIX}$", name_part_pattern()))),
+        ("CreateGroupRequest", "name") => {
+            Constraints::required().with_keywords(pattern(format!("^{0}/{0}$", name_part_pattern())))
         }
-        (_, "group") => Constraints::required().with_keywords(pattern(format!("^{0}/{0}{RANGE_SUFFIX}$", name_part_pattern()))),
-        ("CreateGroupRequest", "name") => Constraints::required().with_keywords(pattern(format!("^{0}/{0}$", name_part_pattern()))),
-        (_, "name") => {
-            Constraints::required().with_keywords(pattern(format!("^{0}/{0}{RANGE_SUFFIX}(~(0|[1-9][0-9]{{0,18}}))?$", name_part_pattern())))
-        }
+        (_, "name") => Constraints::required().with_keywords(pattern(format!(
+            "^{0}/{0}{RANGE_SUFFIX}(~(0|[1-9][0-9]{{0,18}}))?$",
+            name_part_pattern()
+        ))),
         ("DeleteRetentionRequest", "retention_ms") => Constraints::range(0..=DELETE_RETENTION_MS_MAX),
-        (_, "plugin") => Constraints::required().with_keywords(pattern(format!("^{0}/{0}@{1}$", name_part_pattern(), version_pattern()))),
+        (_, "plugin") => Constraints::required().with_keywords(pattern(format!(
+            "^{0}/{0}@{1}$",
+            name_part_pattern(),
+            version_pattern()
+        ))),
         ("CreateTokenRequest", "role")
         | ("SetSecurityRequest", "step")
         | ("SetCheckpointsRequest", "checkpoints")
@@ -177,12 +195,15 @@ pub(super) fn constraints(message: &str, field: &str) -> Constraints {
         | ("Ticket" | "KeepSessionRequest" | "CloseSessionRequest", "session") => Constraints::required(),
         ("Ticket", "sequence") => Constraints { is_required: true, ..Constraints::range(1..=u64::MAX) },
         ("QueryRequest", "max_staleness_ms") => Constraints::range(0..=validate::STALENESS_MS_MAX),
-        ("CreateGroupRequest", "replicas" | "witnesses") => Constraints::range(0..=number(validate::REPLICAS_MAX)),
-        ("SetGroupPlacementRequest", "replicas") => Constraints::range(1..=number(validate::REPLICAS_MAX)),
-        ("CreateGroupRequest", "nodes" | "witness_nodes") => {
-            Constraints::range(1..=u64::MAX).with_keywords(json!({ "maxItems": validate::REPLICAS_MAX, "uniqueItems": true }))
+        ("CreateGroupRequest", "replicas" | "witnesses") => {
+            Constraints::range(0..=number(validate::REPLICAS_MAX))
         }
-        (_, "page_size") | ("PlacementHistoryRequest", "count") => Constraints::range(0..=number(PAGE_SIZE_MAX)),
+        ("SetGroupPlacementRequest", "replicas") => Constraints::range(1..=number(validate::REPLICAS_MAX)),
+        ("CreateGroupRequest", "nodes" | "witness_nodes") => Constraints::range(1..=u64::MAX)
+            .with_keywords(json!({ "maxItems": validate::REPLICAS_MAX, "uniqueItems": true })),
+        (_, "page_size") | ("PlacementHistoryRequest", "count") => {
+            Constraints::range(0..=number(PAGE_SIZE_MAX))
+        }
         ("NodeStatusRequest" | "ListRangesRequest", "page_token") => {
             Constraints::from_keywords(pattern("^[0-9]{0,19}$".to_owned()))
         }
@@ -195,7 +216,9 @@ pub(super) fn constraints(message: &str, field: &str) -> Constraints {
         ("Quotas", "weight") => Constraints::range((*WEIGHTS.start()).into()..=(*WEIGHTS.end()).into()),
         ("ShardingOptions", "ranges") => Constraints::range(0..=number(RANGES_MAX)),
         ("ShardingPolicy", "split_millicores") => Constraints::range(0..=SPLIT_MILLICORES_MAX),
-        ("ShardingPolicy", "split_after_ms" | "merge_after_ms") => Constraints::range(0..=RESHARDING_DELAY_MS_MAX),
+        ("ShardingPolicy", "split_after_ms" | "merge_after_ms") => {
+            Constraints::range(0..=RESHARDING_DELAY_MS_MAX)
+        }
         ("GroupLimits", name) => Constraints { range: limit_bounds(name), ..Constraints::default() },
         _ => placement_constraints(message, field),
     }

@@ -74,7 +74,8 @@ fn or_null(mut schema: Value) -> Value {
 impl Messages {
     pub(super) fn new(methods: &Methods) -> Self {
         let unary = || methods.all().map(|(_, method)| method).filter(|method| accepts_json(method));
-        let raw_responses = RAW_ROUTE_RESPONSES.iter().filter_map(|name| methods.pool.get_message_by_name(name));
+        let raw_responses =
+            RAW_ROUTE_RESPONSES.iter().filter_map(|name| methods.pool.get_message_by_name(name));
         Self {
             requests: with_nested(unary().map(MethodDescriptor::input).collect()),
             responses: with_nested(unary().map(MethodDescriptor::output).chain(raw_responses).collect()),
@@ -117,7 +118,9 @@ impl Messages {
 
     fn request_type_schema(&self, kind: &Kind, constraints: &Constraints) -> Value {
         match kind {
-            Kind::Uint32 | Kind::Fixed32 => integer_schema(constraints.range.as_ref().unwrap_or(&(0..=u32::MAX.into()))),
+            Kind::Uint32 | Kind::Fixed32 => {
+                integer_schema(constraints.range.as_ref().unwrap_or(&(0..=u32::MAX.into())))
+            }
             Kind::Uint64 | Kind::Fixed64 => match &constraints.range {
                 Some(range) => integer_schema(range),
                 None => {
@@ -125,7 +128,9 @@ impl Messages {
                 }
             },
             // The first value means "unspecified", which a required field must not be.
-            Kind::Enum(descriptor) if constraints.is_required => json!({ "type": "string", "enum": value_names(descriptor)[1..] }),
+            Kind::Enum(descriptor) if constraints.is_required => {
+                json!({ "type": "string", "enum": value_names(descriptor)[1..] })
+            }
             Kind::Message(message) => self.reference(message, Direction::Request),
             other => self.response_type_schema(other),
         }
@@ -143,7 +148,8 @@ impl Messages {
             kind if field.is_list() => json!({ "type": "array", "items": type_schema(&kind) }),
             kind => type_schema(&kind),
         };
-        if let (Some(Value::Object(keywords)), Some(schema)) = (&constraints.keywords, schema.as_object_mut()) {
+        if let (Some(Value::Object(keywords)), Some(schema)) = (&constraints.keywords, schema.as_object_mut())
+        {
             schema.extend(keywords.clone());
         }
         if direction == Direction::Request && !constraints.is_required {

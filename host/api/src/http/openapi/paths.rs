@@ -11,7 +11,8 @@ const TICKET_PATTERN: &str = r"^[0-9]{1,20}\.[0-9]{1,20}\.[1-9][0-9]{0,18}$";
 
 /// Returns the OpenAPI operations by path. A test checks them against the served routes.
 pub(super) fn operations() -> Map<String, Value> {
-    let path_parameter = |name: &str| json!({ "name": name, "in": "path", "required": true, "schema": fields::name() });
+    let path_parameter =
+        |name: &str| json!({ "name": name, "in": "path", "required": true, "schema": fields::name() });
     let parameter = |location: &str, name: &str, text: &str, schema: Value| json!({ "name": name, "in": location, "description": text, "schema": schema });
     let group =
         || json!({ "name": "group", "in": "path", "required": true, "schema": fields::group_or_range() });
