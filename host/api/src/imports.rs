@@ -3,17 +3,17 @@
 use super::{
     ApiError, UPLOAD_CHUNK_BYTES_MAX,
     api::Api,
-    auth::AuthContext,
     api_request::{ApiRequest, asks},
+    auth::AuthContext,
     convert, deadline,
     ranges::requests,
     tenancy, validate,
 };
 use bytes::Bytes;
-use quorate_catalog::{AccessChange, Action, NewToken, RangePolicy, ImportSource, Token, limits::RANGES_MAX};
+use quorate_catalog::{AccessChange, Action, ImportSource, NewToken, RangePolicy, Token, limits::RANGES_MAX};
 use quorate_proto::v1::{self, upload_state_request::Part};
 use quorate_replica::ports::StateDigest;
-use quorate_runtime::{PendingAuditRecord, GroupView, ImportGroup, ImportRange, RequestError, on_behalf_of};
+use quorate_runtime::{GroupView, ImportGroup, ImportRange, PendingAuditRecord, RequestError, on_behalf_of};
 use quorate_types::{Bounds, ExecutionVersion, GroupId, GroupName, SecretDigest, TokenId};
 use std::{mem, time::Duration};
 use tonic::{Request, Response, Status, Streaming};
@@ -117,9 +117,14 @@ impl v1::imports_server::Imports for Api {
     ) -> Result<Response<v1::UploadStateResponse>, Status> {
         let _in_flight = self.gate.enter()?;
         let deadline = deadline::for_request(request.metadata(), &self.node.config.current());
-        let auth =
-            AuthContext::authenticate(&self.node, request.metadata(), request.extensions(), Action::UploadState, deadline)
-                .await?;
+        let auth = AuthContext::authenticate(
+            &self.node,
+            request.metadata(),
+            request.extensions(),
+            Action::UploadState,
+            deadline,
+        )
+        .await?;
         let receive = Box::pin(self.receive_state(&auth, request.into_inner()));
         tokio::select! {
             received = on_behalf_of(auth.caller(), receive) => received?,

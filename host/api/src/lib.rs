@@ -3,9 +3,10 @@
 
 mod access;
 mod api;
-mod auth;
 mod api_request;
 mod audit;
+mod auth;
+mod auth_guard;
 mod backups;
 mod batch;
 mod commands;
@@ -18,7 +19,6 @@ mod error_details;
 mod forks;
 mod gate;
 mod groups;
-mod auth_guard;
 mod health;
 mod http;
 mod idempotency;

@@ -89,8 +89,11 @@ async fn handle_client(node: &NodeHandle, mut stream: UnixStream, owner: u32) ->
 }
 
 async fn reload_audited(node: &NodeHandle) -> Result<v1::ReloadNodeResponse, ApiError> {
-    let audit =
-        node.authorizer.audit_action(&Caller { principal: Principal::Local, address: None }, Action::ReloadNode, &None::<TenantName>);
+    let audit = node.authorizer.audit_action(
+        &Caller { principal: Principal::Local, address: None },
+        Action::ReloadNode,
+        &None::<TenantName>,
+    );
     let reloaded = reload(node).await;
     audit.finish(reloaded.as_ref().err().map(ApiError::reason));
     reloaded

@@ -31,7 +31,10 @@ asks! {
 const CATALOG_WAIT_MAX: Duration = Duration::from_secs(1);
 
 fn certificate_expiry_ms(node: &NodeHandle) -> u64 {
-    let end = node.certificates.as_ref().and_then(|certificates| certificates.expiry().duration_since(UNIX_EPOCH).ok());
+    let end = node
+        .certificates
+        .as_ref()
+        .and_then(|certificates| certificates.expiry().duration_since(UNIX_EPOCH).ok());
     end.map_or(0, |end| u64::try_from(end.as_millis()).unwrap_or(u64::MAX))
 }
 
@@ -175,7 +178,9 @@ impl v1::nodes_server::Nodes for Api {
             let mut status = self.node.nodes.status().await?;
             if let Some(visible_tenant) = auth.visible_tenant() {
                 let tenant = |group| self.node.groups.name_of(group).map(|name| name.tenant().to_owned());
-                status.replicas.retain(|replica| tenant(replica.group).as_deref() == Some(visible_tenant.as_str()));
+                status
+                    .replicas
+                    .retain(|replica| tenant(replica.group).as_deref() == Some(visible_tenant.as_str()));
                 status.alarms.clear();
             }
             status.replicas.sort_by_key(|replica| replica.group);

@@ -1,6 +1,6 @@
 //! Implements the `quorate.v1.Plugins` service: uploading, listing and removing plugins.
 
-use super::{ApiError, api::Api, auth::AuthContext, api_request::asks, convert, deadline, upload, validate};
+use super::{ApiError, api::Api, api_request::asks, auth::AuthContext, convert, deadline, upload, validate};
 use quorate_catalog::Action;
 use quorate_proto::v1;
 use quorate_runtime::{RequestError, on_behalf_of};
@@ -23,9 +23,14 @@ impl v1::plugins_server::Plugins for Api {
         let _in_flight = self.gate.enter()?;
         let deadline = deadline::for_request(request.metadata(), &self.node.config.current());
         let compile_deadline = deadline::for_upload(request.metadata(), &self.node.config.current());
-        let auth =
-            AuthContext::authenticate(&self.node, request.metadata(), request.extensions(), Action::UploadPlugin, deadline)
-                .await?;
+        let auth = AuthContext::authenticate(
+            &self.node,
+            request.metadata(),
+            request.extensions(),
+            Action::UploadPlugin,
+            deadline,
+        )
+        .await?;
         let admit = |reference: &PluginReference| {
             auth.authorize(reference.clone())?;
             Ok::<_, ApiError>(self.node.quotas.admit_upload(reference.name.tenant())?)
@@ -79,7 +84,8 @@ impl v1::plugins_server::Plugins for Api {
             let tenant = validate::tenant(&request.tenant)?;
             self.node.groups.catch_up_with_catalog(deadline).await?;
             let mut plugins = self.node.plugins.list();
-            plugins.retain(|plugin| self.node.authorizer.is_plugin_visible(&auth.caller(), &plugin.reference));
+            plugins
+                .retain(|plugin| self.node.authorizer.is_plugin_visible(&auth.caller(), &plugin.reference));
             plugins.retain(|plugin| tenant.is_none_or(|tenant| plugin.reference.name.tenant() == tenant));
             let (plugins, next_page_token) = validate::page(
                 plugins,

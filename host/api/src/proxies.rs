@@ -25,7 +25,10 @@ pub(super) fn identify_client<B>(request: &mut Request<B>, config: &LiveConfig) 
 
 /// The address that a trusted proxy reported, or else the remote address of the connection.
 pub(super) fn client_address(extensions: &Extensions) -> Option<SocketAddr> {
-    extensions.get::<Client>().map(|client| client.0).or_else(|| extensions.get::<ConnectionInfo>()?.remote_address)
+    extensions
+        .get::<Client>()
+        .map(|client| client.0)
+        .or_else(|| extensions.get::<ConnectionInfo>()?.remote_address)
 }
 
 /// Returns the client's address from `X-Forwarded-For`. Each proxy appends its peer, so entries are read from

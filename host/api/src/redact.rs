@@ -82,7 +82,8 @@ impl AuthContext {
 
     /// Hides the name of another tenant's group that uses a shared plugin.
     pub(super) fn redact_foreign_group(&self, mut error: RequestError) -> RequestError {
-        if let (RequestError::PluginInUse { group, .. }, Some(visible_tenant)) = (&mut error, self.visible_tenant())
+        if let (RequestError::PluginInUse { group, .. }, Some(visible_tenant)) =
+            (&mut error, self.visible_tenant())
             && group.split_once('/').is_none_or(|(tenant, _)| tenant != visible_tenant.as_str())
         {
             "of another tenant".clone_into(group);
@@ -91,7 +92,9 @@ impl AuthContext {
     }
 
     fn is_operator(&self) -> bool {
-        matches!(self.caller().principal, Principal::Token(_)) && self.visible_tenant().is_none() && !self.is_admin()
+        matches!(self.caller().principal, Principal::Token(_))
+            && self.visible_tenant().is_none()
+            && !self.is_admin()
     }
 }
 

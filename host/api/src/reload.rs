@@ -2,11 +2,11 @@
 
 use super::{
     ApiError,
-    auth::AuthContext,
     api_request::{Action, ApiRequest},
+    auth::AuthContext,
 };
 use quorate_proto::v1;
-use quorate_runtime::{PendingAuditRecord, KeyChange, NodeHandle, RequestError};
+use quorate_runtime::{KeyChange, NodeHandle, PendingAuditRecord, RequestError};
 
 impl ApiRequest for v1::ReloadNodeRequest {
     const ACTION: Action = Action::ReloadNode;

@@ -3,9 +3,9 @@
 use super::{
     MESSAGE_BYTES_MAX,
     api::Api,
+    auth_guard::AuthGuard,
     connections::{self, Acceptor},
     error_details::ErrorDetails,
-    auth_guard::AuthGuard,
     health::Health,
     http::{Dispatcher, HttpApi},
     local_socket,
@@ -152,7 +152,8 @@ impl ApiServer {
         let is_refusing = refusing_sender.subscribe();
         let (max, config) = (node.nodes.connections_max(), node.config.clone());
         let first_request_timeout = move || config.current().first_request_timeout;
-        let acceptor = Acceptor::new(listener, max, first_request_timeout, node.certificates.clone(), refusing_sender);
+        let acceptor =
+            Acceptor::new(listener, max, first_request_timeout, node.certificates.clone(), refusing_sender);
         let dispatcher = Dispatcher::new(HttpApi::new(api, routes, health.clone(), acceptor.connections()));
         let closed = CancellationToken::new();
         tokio::spawn(closed.clone().run_until_cancelled_owned(local_socket::serve(node.clone())));

@@ -5,7 +5,7 @@ use super::{
     ApiError,
     auth::AuthContext,
     convert, deadline, error_details,
-    gate::{ShutdownGate, FINAL_SEND_TIMEOUT},
+    gate::{FINAL_SEND_TIMEOUT, ShutdownGate},
     validate,
 };
 use futures::{
@@ -16,7 +16,7 @@ use futures::{
 use quorate_consensus::Command;
 use quorate_proto::v1::{self, submit_stream_response};
 use quorate_runtime::{
-    BatchedCommand, BatchedOutcome, Batches, Deadline, Destination, NodeHandle, RequestError, AppliedCommand,
+    AppliedCommand, BatchedCommand, BatchedOutcome, Batches, Deadline, Destination, NodeHandle, RequestError,
     current_trace,
 };
 use quorate_types::{GroupId, GroupName};
@@ -67,7 +67,8 @@ pub(super) fn node_resolver(node: NodeHandle, auth: AuthContext) -> GroupResolve
     Box::new(|name| {
         async move {
             let timeout = node.config.current().request_timeout_default;
-            let group = node.routing.resolve(&auth.authorize(name.clone())?, Deadline::after(timeout)).await?.id();
+            let group =
+                node.routing.resolve(&auth.authorize(name.clone())?, Deadline::after(timeout)).await?.id();
             Ok(Box::new(NodeSubmitter { node, auth, name, group, batches }) as Box<dyn Submitter>)
         }
         .boxed()
@@ -116,7 +117,9 @@ impl Submitter for NodeSubmitter {
         let mut refused = Vec::new();
         for (group, run) in self.node.routing.runs(&destination, batched.collect()) {
             if refused.iter().any(|(_, outcome)| stops_pipeline(outcome)) {
-                refused.extend(run.iter().map(|command| (command.sequence, Err(ApiError::EarlierCommandFailed))));
+                refused.extend(
+                    run.iter().map(|command| (command.sequence, Err(ApiError::EarlierCommandFailed))),
+                );
             } else {
                 let outcomes = self.batches.submit_run(group, run);
                 refused.extend(self.count_refusals(outcomes));
@@ -252,7 +255,14 @@ struct Pipeline {
 
 impl Pipeline {
     fn new(submitter: Box<dyn Submitter>, group: String) -> Self {
-        Self { submitter, group, unanswered: VecDeque::new(), first_offset: 0, unsubmitted: Vec::new(), has_failed: false }
+        Self {
+            submitter,
+            group,
+            unanswered: VecDeque::new(),
+            first_offset: 0,
+            unsubmitted: Vec::new(),
+            has_failed: false,
+        }
     }
 
     fn accept(&mut self, request: v1::SubmitStreamRequest) {
@@ -300,7 +310,8 @@ impl Pipeline {
     fn record_outcomes(&mut self, outcomes: Vec<Outcome>) {
         for (offset, outcome) in outcomes {
             self.has_failed |= stops_pipeline(&outcome);
-            let offset = offset.checked_sub(self.first_offset).and_then(|offset| usize::try_from(offset).ok());
+            let offset =
+                offset.checked_sub(self.first_offset).and_then(|offset| usize::try_from(offset).ok());
             if let Some((_, slot)) = offset.and_then(|offset| self.unanswered.get_mut(offset)) {
                 *slot = Some(outcome);
             }
@@ -310,8 +321,12 @@ impl Pipeline {
     /// Removes the leading commands whose results are known, and returns their responses. Returns `None` if
     /// there are none.
     fn pop_responses(&mut self) -> Option<Vec<ResponseResult>> {
-        let ready =
-            self.unanswered.iter().take(QUEUED_RESPONSES_MAX).take_while(|(_, outcome)| outcome.is_some()).count();
+        let ready = self
+            .unanswered
+            .iter()
+            .take(QUEUED_RESPONSES_MAX)
+            .take_while(|(_, outcome)| outcome.is_some())
+            .count();
         self.first_offset += ready as u64;
         let mut answers = Vec::with_capacity(ready);
         answers.extend(

@@ -4,9 +4,11 @@ use super::{ApiError, validate};
 use quorate_catalog::{AuditRecord, Grant, Quotas, Tenant, TenantRole, Token};
 use quorate_proto::v1;
 use quorate_replica::ports::GroupLimits;
-use quorate_runtime::{NodeHandle, RequestError, AnonymousClient, TokenSpec};
+use quorate_runtime::{AnonymousClient, NodeHandle, RequestError, TokenSpec};
 use quorate_tls::TlsSettings;
-use quorate_types::{PerNodeResources, Rates, LocalAuditRecord, SecurityStep, TenantName, TenantShare, TokenId};
+use quorate_types::{
+    LocalAuditRecord, PerNodeResources, Rates, SecurityStep, TenantName, TenantShare, TokenId,
+};
 use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
 
 /// The valid range of a tenant's weight.
@@ -206,7 +208,8 @@ pub(super) fn audit_record(record: &AuditRecord) -> v1::AuditRecord {
 }
 
 pub(super) fn refusal(refusal: LocalAuditRecord) -> v1::Refusal {
-    let LocalAuditRecord { actor, token, client_ip, tenant, method, target, reason, time_ms, count } = refusal;
+    let LocalAuditRecord { actor, token, client_ip, tenant, method, target, reason, time_ms, count } =
+        refusal;
     let token = token.map_or(0, |token| token.0);
     v1::Refusal { time_ms, count, actor, token, from: client_ip, tenant, method, on: target, reason }
 }

@@ -48,7 +48,10 @@ pub(super) async fn receive<T>(
             return Err(upload_broken(&cause).into());
         }
         if bytes.len() + chunk.len() > size {
-            return Err(upload_broken(&format!("received more than the {size} bytes declared in the header")).into());
+            return Err(upload_broken(&format!(
+                "received more than the {size} bytes declared in the header"
+            ))
+            .into());
         }
         bytes.extend_from_slice(&chunk);
     }

@@ -93,7 +93,8 @@ pub(super) fn page_of_replicas(
     }
     let has_more = replicas.len() > size;
     replicas.truncate(size);
-    let next = replicas.last().filter(|_| has_more).map(|replica| replica.group.to_string()).unwrap_or_default();
+    let next =
+        replicas.last().filter(|_| has_more).map(|replica| replica.group.to_string()).unwrap_or_default();
     Ok((replicas, next))
 }
 

@@ -1,7 +1,7 @@
 //! Defines the commands that change the catalog, and their replies.
 
 use crate::{
-    AccessChange, CatalogError, Group, LifecycleChange, Node, NodeStatus, CatalogMembers, PlacementChange,
+    AccessChange, CatalogError, CatalogMembers, Group, LifecycleChange, Node, NodeStatus, PlacementChange,
     PublishedPlugin, RangeChange, Requester, Resharding, Tenant, Token, Tombstone, wire,
 };
 use bytes::Bytes;
@@ -9,9 +9,9 @@ use prost::Message;
 use quorate_proto::catalog::v1;
 use quorate_replica::ports::{ActivationRecord, GroupLimits, Outcome};
 use quorate_types::{
-    CheckpointMode, ClusterId, ExecutionVersion, DirectoryId, GroupId, GroupName, GroupPlacement, GroupSettings,
-    Level, MachineKind, Member, MemberRole, NodeId, PlacementMode, PluginDigest, PluginReference, ReplicaId,
-    SecurityState, SettingsEdit, TenantName, TokenId,
+    CheckpointMode, ClusterId, DirectoryId, ExecutionVersion, GroupId, GroupName, GroupPlacement,
+    GroupSettings, Level, MachineKind, Member, MemberRole, NodeId, PlacementMode, PluginDigest,
+    PluginReference, ReplicaId, SecurityState, SettingsEdit, TenantName, TokenId,
 };
 use std::sync::Arc;
 
@@ -42,15 +42,23 @@ pub enum Change {
         directory: DirectoryId,
     },
     /// Sets whether a node accepts new replicas.
-    SetNodeStatus { node: NodeId, status: NodeStatus },
+    SetNodeStatus {
+        node: NodeId,
+        status: NodeStatus,
+    },
     /// Publishes a plugin version that a majority of the nodes has stored. Repeating it with the same digest
     /// has no effect, and with a different digest is refused.
     PublishPlugin(PluginToPublish),
     /// Removes a plugin version that no group needs.
-    RemovePlugin { reference: PluginReference },
+    RemovePlugin {
+        reference: PluginReference,
+    },
     CreateGroup(NewGroup),
     /// Sets a group's checkpoint mode.
-    SetCheckpoints { name: GroupName, checkpoints: CheckpointMode },
+    SetCheckpoints {
+        name: GroupName,
+        checkpoints: CheckpointMode,
+    },
     /// Requests an upgrade or rollback of a group's plugin, superseding any upgrade in progress. The
     /// replicas' nodes compile the new version, and then the leader appends an activation to the group's own
     /// log.
@@ -61,7 +69,10 @@ pub enum Change {
     },
     /// Requests a change to a group's settings, which is carried out like an upgrade. Refused while a
     /// different upgrade or reconfiguration is in progress.
-    ReconfigureGroup { name: GroupName, edit: SettingsEdit },
+    ReconfigureGroup {
+        name: GroupName,
+        edit: SettingsEdit,
+    },
     /// Records that a replica's node has compiled the target of an upgrade, or cannot. Ignored if a newer
     /// upgrade has been requested.
     RecordPrepared {
@@ -81,7 +92,9 @@ pub enum Change {
         settings: Option<Arc<GroupSettings>>,
     },
     /// Cancels an upgrade that has not reached the group's log yet.
-    CancelUpgrade { name: GroupName },
+    CancelUpgrade {
+        name: GroupName,
+    },
     /// Requests a membership change. The group's record holds it as a [`MembersChange`](crate::MembersChange)
     /// until the group's leader has carried it out. Requesting the already desired membership has no effect.
     /// From [`Level::PLACEMENT`] on, a change pins the group.
@@ -91,7 +104,10 @@ pub enum Change {
     },
     /// Records that the group's leader has carried out a membership change. Ignored if a newer change has
     /// been requested.
-    CompleteMembersChange { group: GroupId, number: u64 },
+    CompleteMembersChange {
+        group: GroupId,
+        number: u64,
+    },
     /// Records that a group, or the catalog itself (group 0), was recovered from quorum loss. The survivors
     /// become its only members, and any pending membership change is dropped. Ignored unless `epoch` is
     /// higher than the recorded one.
@@ -124,9 +140,13 @@ pub enum Change {
         replace: bool,
     },
     /// Deletes a group and all its data immediately.
-    DeleteGroup { name: GroupName },
+    DeleteGroup {
+        name: GroupName,
+    },
     /// Removes a node that hosts no replicas. Its ID is never reused. Idempotent.
-    RemoveNode { node: NodeId },
+    RemoveNode {
+        node: NodeId,
+    },
     /// Raises the cluster's protocol level, which enables newer formats. Ignored if the level is already that
     /// high, or if a registered node is missing from `supported_by`.
     RaiseLevel {
@@ -170,7 +190,9 @@ impl Change {
             Self::Ranges(_) => Level::RANGES,
             Self::CreateGroup(new) => new.level(),
             Self::RecordActivation { settings: Some(_), .. }
-            | Self::RecordActivation { record: ActivationRecord { edit: Some(_), .. }, .. } => Level::EXECUTION,
+            | Self::RecordActivation { record: ActivationRecord { edit: Some(_), .. }, .. } => {
+                Level::EXECUTION
+            }
             Self::Access(change) => change.level(),
             _ => Level::FIRST,
         }
@@ -265,7 +287,9 @@ pub enum CatalogReply {
     /// The desired membership of the catalog's own Raft group.
     CatalogMembers(CatalogMembers),
     /// The catalog's epoch after its own recovery.
-    Recovered { epoch: u64 },
+    Recovered {
+        epoch: u64,
+    },
     /// The cluster's protocol level after the change.
     Level(Level),
     NodeRemoved(NodeId),
@@ -282,7 +306,9 @@ pub enum CatalogReply {
     /// The change was made, and has no result.
     Acknowledged,
     /// Whether each placement decision was accepted, in order.
-    Decided { accepted: Vec<bool> },
+    Decided {
+        accepted: Vec<bool>,
+    },
     /// The splits and merges that were started or stopped.
     Reshardings(Vec<Resharding>),
 }

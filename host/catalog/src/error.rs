@@ -27,9 +27,7 @@ pub enum CatalogError {
     },
     /// The requested nodes and roles do not form a valid membership.
     #[error("the nodes do not fit: {cause}")]
-    InvalidMembership {
-        cause: String,
-    },
+    InvalidMembership { cause: String },
     /// No plugin is published under this reference.
     #[error("plugin {reference} is not published: upload it, or choose one from `quorate plugin list`")]
     PluginUnknown { reference: PluginReference },
@@ -150,10 +148,7 @@ pub enum CatalogError {
     RangeRequired { name: GroupName },
     /// One of the catalog's fixed capacity limits has been reached.
     #[error("the catalog holds {max} {resource}, which is as many as it may: remove some first")]
-    CapacityExceeded {
-        resource: String,
-        max: u64,
-    },
+    CapacityExceeded { resource: String, max: u64 },
 }
 
 impl CatalogError {

@@ -22,21 +22,23 @@ mod tests;
 mod wire;
 
 pub use access::{
-    AccessState, AccessChange, Action, Allowed, AnyResource, AuthContext, AuditView, Caller, Denied, Grant, ManagementKind,
-    Scoped, Requirement, NewToken, ResourceScope, Quotas, Requester, Tenant, TenantRole, Token, Principal,
+    AccessChange, AccessState, Action, Allowed, AnyResource, AuditView, AuthContext, Caller, Denied, Grant,
+    ManagementKind, NewToken, Principal, Quotas, Requester, Requirement, ResourceScope, Scoped, Tenant,
+    TenantRole, Token,
 };
 pub use command::{CatalogCommand, CatalogReply, Change, MembersEdit, NewGroup, PluginToPublish};
 pub use error::CatalogError;
-pub use lifecycle::{Import, LifecycleChange, NewImport, ImportOrigin, Phase, ImportSource};
+pub use lifecycle::{Import, ImportOrigin, ImportSource, LifecycleChange, NewImport, Phase};
 pub use placement::{Drain, DrivenMove, PlacementChange, PlacementRecord};
 pub use plugin::{CatalogHandle, CatalogPlugin, catalog_digest, catalog_group};
 pub use ranges::{
-    FailureRecord, FinishedResharding, ReshardingGoal, NewRange, NewSharded, NewShardedImport, Range, RangeChange, RangeNodes,
-    RangeOrigin, RangePolicy, RangePolicyEdit, Resharding, ReshardingEnd, RetiredRange, ShardedGroup,
+    FailureRecord, FinishedResharding, NewRange, NewSharded, NewShardedImport, Range, RangeChange,
+    RangeNodes, RangeOrigin, RangePolicy, RangePolicyEdit, Resharding, ReshardingEnd, ReshardingGoal,
+    RetiredRange, ShardedGroup,
 };
-pub use reconcile::{NodeInventory, Instruction, plugin_sources, reconcile, unused_plugins};
+pub use reconcile::{Instruction, NodeInventory, plugin_sources, reconcile, unused_plugins};
 pub use record::{
-    Alarm, AuditRecord, Group, MembersChange, Node, NodeStatus, CatalogMembers, PublishedPlugin, Tombstone,
+    Alarm, AuditRecord, CatalogMembers, Group, MembersChange, Node, NodeStatus, PublishedPlugin, Tombstone,
     Upgrade, UpgradeOutcome,
 };
 pub use replacement::ReplacementPlan;

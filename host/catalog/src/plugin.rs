@@ -21,10 +21,7 @@ use std::{
 /// Never, because the hard-coded name is valid.
 #[must_use]
 pub fn catalog_group() -> GroupInfo {
-    GroupInfo {
-        id: GroupId::CATALOG,
-        name: "quorate/catalog".parse().expect("the catalog's name is valid"),
-    }
+    GroupInfo { id: GroupId::CATALOG, name: "quorate/catalog".parse().expect("the catalog's name is valid") }
 }
 
 /// Returns the fixed value that serves as the plugin digest in the catalog's snapshots. The state format is

@@ -3,8 +3,8 @@
 use super::{
     caller::{REDIRECT_HEADER, TIMEOUT_HEADER},
     commands::{ANSWERED_BELOW_HEADER, TICKET_HEADER},
-    query_string,
     error::HttpError,
+    query_string,
     resource::Resource,
 };
 use crate::{deadline, idempotency::IDEMPOTENCY_KEY};
@@ -14,7 +14,8 @@ use std::collections::BTreeSet;
 use tonic::codegen::http::{HeaderMap, Method, StatusCode, request::Parts};
 
 /// Headers of which only one value can take effect.
-const SINGLE_VALUED: [&str; 5] = [TICKET_HEADER, ANSWERED_BELOW_HEADER, TIMEOUT_HEADER, REDIRECT_HEADER, "last-event-id"];
+const SINGLE_VALUED: [&str; 5] =
+    [TICKET_HEADER, ANSWERED_BELOW_HEADER, TIMEOUT_HEADER, REDIRECT_HEADER, "last-event-id"];
 /// An ignored ticket or key would make the client believe that a retry is safe.
 const TICKET_UNSUPPORTED: &str =
     "only /v1/groups/TENANT/GROUP/commands accepts this header; `Submit` has a `ticket` field instead";

@@ -115,7 +115,11 @@ where
     Ok(ready_client(service).await?.unary(request, path, RawCodec).await?.into_inner())
 }
 
-async fn server_streaming<S>(service: S, request: Request<Bytes>, path: PathAndQuery) -> Result<Streaming<Bytes>, Status>
+async fn server_streaming<S>(
+    service: S,
+    request: Request<Bytes>,
+    path: PathAndQuery,
+) -> Result<Streaming<Bytes>, Status>
 where
     S: GrpcService<Body>,
     S::ResponseBody: HttpBody + Send + 'static,

@@ -16,7 +16,11 @@ pub(super) type HttpResponse = Response<Body>;
 pub(super) const JSON: &str = "application/json";
 
 /// Builds a response with a complete body of the given content type.
-pub(super) fn build_response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> HttpResponse {
+pub(super) fn build_response(
+    status: StatusCode,
+    content_type: &'static str,
+    body: impl Into<Bytes>,
+) -> HttpResponse {
     let mut response = Response::new(Body::new(Full::new(body.into())));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));

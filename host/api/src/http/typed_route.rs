@@ -4,8 +4,8 @@ use super::{
     HttpApi,
     caller::HttpCaller,
     commands::{QUERY_PATH, decode},
-    forwarding::RetryPolicy,
     error::HttpError,
+    forwarding::RetryPolicy,
 };
 use bytes::Bytes;
 use prost::Message;
@@ -118,7 +118,8 @@ impl HttpApi {
         let mut caller = caller.clone();
         caller.redirect_path = None;
         let path = PathAndQuery::from_static(QUERY_PATH);
-        let response = self.call_leader(&caller, RetryPolicy::Idempotent, &path, query.encode_to_vec().into()).await?;
+        let response =
+            self.call_leader(&caller, RetryPolicy::Idempotent, &path, query.encode_to_vec().into()).await?;
         Ok(match decode::<v1::QueryResponse>(response)?.outcome.and_then(|outcome| outcome.result) {
             Some(Outcome::Reply(json)) => Description::parse(&json).ok(),
             // A busy node must not pass a typed plugin off as a raw one.

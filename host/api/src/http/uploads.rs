@@ -2,11 +2,11 @@
 
 use super::{
     HttpApi,
-    response::{HttpResponse, json_response},
     caller::HttpCaller,
+    error::HttpError,
     methods::METHODS,
     raw,
-    error::HttpError,
+    response::{HttpResponse, json_response},
 };
 use crate::{ApiError, UPLOAD_CHUNK_BYTES_MAX};
 use bytes::Bytes;
@@ -68,6 +68,9 @@ impl HttpApi {
         let response = raw::client_streaming(self.grpc.clone(), caller.grpc_request(messages), path).await?;
         let published = UploadPluginResponse::decode(response)
             .map_err(|error| ApiError::from(RequestError::Internal { why: error.to_string() }))?;
-        Ok(json_response(StatusCode::OK, &METHODS.message_to_json("quorate.v1.UploadPluginResponse", &published)))
+        Ok(json_response(
+            StatusCode::OK,
+            &METHODS.message_to_json("quorate.v1.UploadPluginResponse", &published),
+        ))
     }
 }

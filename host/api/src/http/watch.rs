@@ -2,14 +2,14 @@
 
 use super::{
     HttpApi,
-    response::HttpResponse,
     caller::HttpCaller,
-    events::{is_event_source, format_event, last_event_id, stream_response},
+    error::HttpError,
+    events::{format_event, is_event_source, last_event_id, stream_response},
     forwarding::RetryPolicy,
     methods::METHODS,
     query_string,
     raw::Callee,
-    error::HttpError,
+    response::HttpResponse,
     route::route,
 };
 use crate::{ApiError, validate, watch::LAST_EVENT_ID};
@@ -71,7 +71,11 @@ impl Renderer {
             Message::Started(mut started) => {
                 let id = self.normalize(&mut started.cursor);
                 if self.has_progress {
-                    format_event("started", Some(id), &METHODS.message_to_json("quorate.v1.WatchStarted", &started))
+                    format_event(
+                        "started",
+                        Some(id),
+                        &METHODS.message_to_json("quorate.v1.WatchStarted", &started),
+                    )
                 } else if self.needs_first_id {
                     format!("id: {id}\n{STARTED_COMMENT}")
                 } else {
@@ -91,7 +95,11 @@ impl Renderer {
             }
             Message::Progress(mut progress) => {
                 let id = self.normalize(&mut progress.cursor);
-                format_event("progress", Some(id), &METHODS.message_to_json("quorate.v1.WatchProgress", &progress))
+                format_event(
+                    "progress",
+                    Some(id),
+                    &METHODS.message_to_json("quorate.v1.WatchProgress", &progress),
+                )
             }
         }
     }
@@ -114,7 +122,8 @@ impl HttpApi {
     pub(super) async fn watch(&self, group: String, parts: &Parts) -> Result<HttpResponse, HttpError> {
         let caller = HttpCaller::from_parts(parts, &self.node.config, None)?;
         let mut request = request(group, parts)?;
-        let header = last_event_id(&parts.headers, |id| WatchStart::after(id).is_ok().then(|| id.to_owned()))?;
+        let header =
+            last_event_id(&parts.headers, |id| WatchStart::after(id).is_ok().then(|| id.to_owned()))?;
         if let (Some(last), Some(start)) = (&header, &mut request.start) {
             // An `EventSource` reconnects with its original URL.
             *start = Start::After(last.clone());
@@ -130,7 +139,9 @@ impl HttpApi {
             }
             callee.server_streaming(request, PathAndQuery::from_static("/quorate.v1.Commands/Watch"))
         };
-        let messages = self.follow_leader(&caller, RetryPolicy::Idempotent, request.encode_to_vec().into(), watch).await?;
+        let messages = self
+            .follow_leader(&caller, RetryPolicy::Idempotent, request.encode_to_vec().into(), watch)
+            .await?;
         let mut renderer = Renderer {
             previous: last.and_then(|last| last.parse().ok()),
             needs_first_id: is_event_source(parts) && header.is_none(),

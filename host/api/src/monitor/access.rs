@@ -38,7 +38,9 @@ pub(super) async fn tokens(
     let (state, search) = (call.catalog().await?, Search::new(&request.contains));
     let _permit = call.admit().await?;
     let matches = (state.access().tokens().map(tenancy::token))
-        .filter(|token| matches_tenant(&token.tenant, &request.tenant) && search.matches([&token.name, &token.tenant]))
+        .filter(|token| {
+            matches_tenant(&token.tenant, &request.tenant) && search.matches([&token.name, &token.tenant])
+        })
         .map(|token| (format!("{:016x}", token.id), token));
     let (tokens, next_page_token, total) = page(matches, request.page_size, &request.page_token)?;
     Ok(v1::SearchTokensResponse { tokens, next_page_token, total, coverage: Some(call.coverage()) })

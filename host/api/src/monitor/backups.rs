@@ -13,7 +13,9 @@ pub(super) fn visible<'a>(
     state: &'a CatalogState,
     tenant: &'a str,
 ) -> impl Iterator<Item = &'a BackupRecord> {
-    state.backups().filter(move |record| record.scope.tenant().is_none_or(|owner| matches_tenant(owner, tenant)))
+    state
+        .backups()
+        .filter(move |record| record.scope.tenant().is_none_or(|owner| matches_tenant(owner, tenant)))
 }
 
 pub(super) async fn list(

@@ -4,8 +4,8 @@
 use crate::{
     ApiError,
     api::Api,
-    auth::{AuthContext, FORWARDED_CLIENT_KEY, bearer_token},
     api_request::{Action, ApiRequest},
+    auth::{AuthContext, FORWARDED_CLIENT_KEY, bearer_token},
     http::Callee,
     validate,
 };
@@ -56,7 +56,8 @@ impl Call {
         let (token, extensions) =
             (bearer_token(request.metadata()).map(str::to_owned), request.extensions().clone());
         api.handle_with_auth(request, move |message, deadline, auth| {
-            let (subject, is_stale) = (message.subject().to_owned(), !api.node.nodes.reaches_catalog_leader());
+            let (subject, is_stale) =
+                (message.subject().to_owned(), !api.node.nodes.reaches_catalog_leader());
             let api = api.clone();
             handler(
                 Self { api, auth, deadline, token, extensions, subject, is_stale, missing: Vec::new() },
@@ -103,7 +104,11 @@ impl Call {
 
     /// The tenants' usage, which the catalog's leader tracks.
     pub(super) async fn usage(&self) -> Option<TenantShares> {
-        if self.is_stale { None } else { self.api.node.quotas.cluster_usage(self.step_deadline(CATALOG_WAIT_MAX)).await }
+        if self.is_stale {
+            None
+        } else {
+            self.api.node.quotas.cluster_usage(self.step_deadline(CATALOG_WAIT_MAX)).await
+        }
     }
 
     /// Charges the local work to the caller's tenant. The permit must not be held while other nodes are called, because
@@ -114,7 +119,12 @@ impl Call {
 
     pub(super) fn coverage(&self) -> v1::Coverage {
         let time_ms = self.api.node.authorizer.time_ms();
-        v1::Coverage { node: self.local_node().0, time_ms, stale: self.is_stale, missing: self.missing.clone() }
+        v1::Coverage {
+            node: self.local_node().0,
+            time_ms,
+            stale: self.is_stale,
+            missing: self.missing.clone(),
+        }
     }
 
     /// The node with this ID or, for 0, the nodes that hold one of `groups`. Without groups, 0 selects all nodes.

@@ -25,12 +25,15 @@ pub(super) async fn list(
 
     let mut conditions = Vec::new();
     conditions.extend(coverage.stale.then_some(Condition::NoQuorum(call.local_node())));
-    conditions.extend((sees_cluster && state.level() < Level::SUPPORTED_MAX).then_some(Condition::Unfinalized));
+    conditions
+        .extend((sees_cluster && state.level() < Level::SUPPORTED_MAX).then_some(Condition::Unfinalized));
     let scopes = backups::visible(&state, &request.tenant).map(|record| &record.scope);
     conditions.extend(
         scopes.filter(|scope| state.is_backup_overdue(scope, coverage.time_ms)).map(Condition::BackupOverdue),
     );
-    for tenant in state.access().tenants().filter(|tenant| matches_tenant(tenant.name.as_str(), &request.tenant)) {
+    for tenant in
+        state.access().tenants().filter(|tenant| matches_tenant(tenant.name.as_str(), &request.tenant))
+    {
         let (name, share) = (tenant.name.as_str(), usage.get(&tenant.name).copied().unwrap_or_default());
         conditions.extend(quota_conditions(name, &tenant.quotas, state.tenant_usage(name), share));
     }
@@ -59,7 +62,11 @@ pub(super) async fn list(
 
 /// Returns the problems of one node. Without `with_details`, as for tenants, it reports only that the node is
 /// unreachable.
-fn node_problems(node: &NodeView, report: Option<&v1::NodeReportResponse>, with_details: bool) -> Vec<Problem> {
+fn node_problems(
+    node: &NodeView,
+    report: Option<&v1::NodeReportResponse>,
+    with_details: bool,
+) -> Vec<Problem> {
     let mut problems = Vec::new();
     if let Some(failure) = node.failure.as_ref().filter(|_| with_details) {
         let (message, remedy) = (&failure.to_string(), &failure.remedy());

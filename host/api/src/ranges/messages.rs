@@ -1,6 +1,6 @@
 //! Converts ranges and reshardings to API messages.
 
-use quorate_catalog::{FinishedResharding, ReshardingGoal, Resharding, ShardedGroup};
+use quorate_catalog::{FinishedResharding, Resharding, ReshardingGoal, ShardedGroup};
 use quorate_proto::{reason, v1};
 use quorate_runtime::RangeView;
 use quorate_types::{Bounds, GroupName, Partitioning};
@@ -58,7 +58,11 @@ pub(super) fn resharding(group: &GroupName, resharding: &Resharding) -> v1::Resh
         source: group.range(resharding.source).to_string(),
         target: group.range(resharding.target).to_string(),
         merge: resharding.goal == ReshardingGoal::Merge,
-        border: if let ReshardingGoal::At(position) = &resharding.goal { Some(position.clone()) } else { None },
+        border: if let ReshardingGoal::At(position) = &resharding.goal {
+            Some(position.clone())
+        } else {
+            None
+        },
         stopping: resharding.is_stopping,
         started_ms: resharding.started_ms,
         ..Default::default()

@@ -3,7 +3,7 @@
 pub(crate) mod messages;
 pub(crate) mod requests;
 
-use crate::{ApiError, api::Api, auth::AuthContext, api_request::asks, validate};
+use crate::{ApiError, api::Api, api_request::asks, auth::AuthContext, validate};
 use quorate_catalog::ShardedGroup;
 use quorate_proto::v1;
 use quorate_runtime::{Deadline, RangesView};

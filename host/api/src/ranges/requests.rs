@@ -61,7 +61,11 @@ pub(crate) fn sharding(options: &v1::ShardingOptions) -> Result<Sharding, ApiErr
         Partitioning::Ordered => return Err(invalid("ranges", "requires hashed partitioning")),
         Partitioning::Hashed => return Err(invalid("split_at", "requires ordered partitioning")),
     };
-    Ok(Sharding { partitioning, boundaries, policy: policy(options.policy)?.applied_to(RangePolicy::default()) })
+    Ok(Sharding {
+        partitioning,
+        boundaries,
+        policy: policy(options.policy)?.applied_to(RangePolicy::default()),
+    })
 }
 
 fn borders(mut keys: Vec<Bytes>) -> Result<Vec<Bytes>, ApiError> {

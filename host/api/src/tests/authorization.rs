@@ -107,14 +107,20 @@ impl TenantCluster {
         let name = "acme".to_owned();
         let request =
             v1::ChangeTenantRequest { name, quotas: Some(quotas), ..v1::ChangeTenantRequest::default() };
-        self.access().change_tenant(with_token(request, &self.admin_token)).await.expect("the quotas are changed");
+        self.access()
+            .change_tenant(with_token(request, &self.admin_token))
+            .await
+            .expect("the quotas are changed");
     }
 
     /// Enables the listing of clients without a token, and checks that a client cannot forge a forwarded
     /// address.
     pub(super) async fn list_anonymous_clients(&self) {
         let request = v1::SetSecurityRequest { step: SecurityStep::Listed.into(), ..Default::default() };
-        self.access().set_security(with_token(request, &self.admin_token)).await.expect("the security step is set");
+        self.access()
+            .set_security(with_token(request, &self.admin_token))
+            .await
+            .expect("the security step is set");
         let cluster = "test".to_owned();
         // A client can learn every field of the handshake except the data directory ID of a node.
         let hello = Hello { cluster, from: 9, to: 1, protocol_version: 1, folder: 7, ..Hello::default() };
@@ -122,7 +128,8 @@ impl TenantCluster {
         let mut request = Request::new(v1::ListNodesRequest::default());
         request.metadata_mut().insert_bin(FORWARDED_CLIENT_KEY, MetadataValue::from_bytes(&forged));
         NodesClient::new(self.server.channel.clone()).list(request).await.expect("a list");
-        let security = self.access().get_security(with_token(v1::GetSecurityRequest {}, &self.admin_token)).await;
+        let security =
+            self.access().get_security(with_token(v1::GetSecurityRequest {}, &self.admin_token)).await;
         let clients = security.expect("an answer").into_inner().clients;
         let addresses: Vec<String> = clients.into_iter().map(|client| client.address).collect();
         assert_eq!(addresses, ["127.0.0.1"], "the forged address must be ignored");
@@ -130,10 +137,16 @@ impl TenantCluster {
 
     pub(super) async fn require_tokens(&self) {
         let request = v1::SetSecurityRequest { step: SecurityStep::Required.into(), ..Default::default() };
-        let refused =
-            self.access().set_security(request.clone()).await.expect_err("requiring tokens needs an admin token");
+        let refused = self
+            .access()
+            .set_security(request.clone())
+            .await
+            .expect_err("requiring tokens needs an admin token");
         assert_eq!(reason_of(&refused), reason::INVALID_ARGUMENT);
-        self.access().set_security(with_token(request, &self.admin_token)).await.expect("the security step is set");
+        self.access()
+            .set_security(with_token(request, &self.admin_token))
+            .await
+            .expect("the security step is set");
     }
 }
 
@@ -147,14 +160,18 @@ async fn tenant_sees_only_its_own_objects_and_audit_records() {
     assert_eq!(names, ["acme/a"]);
     let mut nodes = NodesClient::new(cluster.server.channel.clone());
     let status = nodes.status(with_token(v1::NodeStatusRequest::default(), &token)).await.expect("a status");
-    let replica_groups: Vec<String> = status.into_inner().replicas.into_iter().map(|item| item.group_name).collect();
+    let replica_groups: Vec<String> =
+        status.into_inner().replicas.into_iter().map(|item| item.group_name).collect();
     assert_eq!(replica_groups, ["acme/a"]);
     let listed = nodes.list(with_token(v1::ListNodesRequest::default(), &token)).await.expect("a list");
     assert!(listed.into_inner().nodes.iter().all(|node| node.engine.is_empty() && !node.address.is_empty()));
     // The error does not reveal whether another tenant's group exists.
     for name in ["other/b", "other/none", "quorate/catalog"] {
         let request = v1::DescribeGroupRequest { name: name.to_owned() };
-        let refused = groups.describe(with_token(request, &token)).await.expect_err("the group belongs to another tenant");
+        let refused = groups
+            .describe(with_token(request, &token))
+            .await
+            .expect_err("the group belongs to another tenant");
         assert_eq!(reason_of(&refused), reason::PERMISSION_DENIED, "{name}");
     }
     let mut access = cluster.access();
@@ -164,7 +181,8 @@ async fn tenant_sees_only_its_own_objects_and_audit_records() {
     access.change_tenant(with_token(change, &cluster.admin_token)).await.expect("the quotas are changed");
     let tenants = access.list_tenants(with_token(v1::ListTenantsRequest::default(), &token)).await;
     let tenants = tenants.expect("a list").into_inner().tenants;
-    let observed: Vec<_> = tenants.iter().map(|item| (item.name.as_str(), item.groups, &item.quotas)).collect();
+    let observed: Vec<_> =
+        tenants.iter().map(|item| (item.name.as_str(), item.groups, &item.quotas)).collect();
     assert_eq!(observed, [("acme", 1, &quotas)], "the tenant sees its usage and quotas");
     let tokens = access.list_tokens(with_token(v1::ListTokensRequest::default(), &token)).await;
     let tokens = tokens.expect("a list").into_inner().tokens;
@@ -182,7 +200,8 @@ async fn tenant_sees_only_its_own_objects_and_audit_records() {
     assert_eq!(reason_of(&refused), reason::PERMISSION_DENIED);
     let records = access.list_refusals(with_token(v1::ListRefusalsRequest::default(), &token)).await;
     let records = records.expect("a list").into_inner().refusals;
-    let is_plugin_denial = |item: &v1::Refusal| item.method == "quorate.v1.Groups/Upgrade" && item.on == "test";
+    let is_plugin_denial =
+        |item: &v1::Refusal| item.method == "quorate.v1.Groups/Upgrade" && item.on == "test";
     assert!(records.iter().any(is_plugin_denial), "{records:?}");
     let records = records.iter().filter(|item| item.reason != reason::PERMISSION_DENIED);
     let observed = |item: &v1::Refusal| [&item.method, &item.on, &item.reason].map(String::clone);
@@ -194,7 +213,8 @@ async fn tenant_sees_only_its_own_objects_and_audit_records() {
     assert_eq!(records.map(observed).collect::<BTreeSet<_>>(), expected);
     let audit = access.list_audit(with_token(v1::ListAuditRequest::default(), &cluster.admin_token)).await;
     let audit = audit.expect("a list").into_inner().records;
-    let created = audit.iter().find(|record| record.change == "tenant acme created").expect("the creation is audited");
+    let created =
+        audit.iter().find(|record| record.change == "tenant acme created").expect("the creation is audited");
     assert!(created.token == 0 && created.from.starts_with("127.0.0.1"), "{created:?}");
 
     let follow = async |after_index| {
@@ -228,9 +248,11 @@ async fn catalog_refresh_during_lookup_detects_deleted_tenant() {
     let cluster = TenantCluster::start(&[]).await;
     let (node, deadline) = (&cluster.server.node, Deadline::after(TEST_TIMEOUT));
     let token = cluster.create_token("acme", TokenRole::Read).await;
-    let caller = node.authorizer.identify(Some(&token), None, Action::Query, deadline).await.expect("a valid token");
+    let caller =
+        node.authorizer.identify(Some(&token), None, Action::Query, deadline).await.expect("a valid token");
     let name: GroupName = "acme/later".parse().expect("a name");
-    let allowed = node.authorizer.allow(&caller, Action::Query, name).expect("the group is in the token's tenant");
+    let allowed =
+        node.authorizer.allow(&caller, Action::Query, name).expect("the group is in the token's tenant");
     cluster
         .access()
         .delete_tenant(v1::DeleteTenantRequest { name: "acme".to_owned() })
@@ -254,7 +276,8 @@ async fn tenant_cannot_discover_foreign_tokens() {
     assert_eq!(foreign.len(), 2, "the cluster's token and the other tenant's: {listed:?}");
     for id in foreign.into_iter().chain([99]) {
         let revoke = v1::RevokeTokenRequest { id };
-        let refused = access.revoke_token(with_token(revoke, &token)).await.expect_err("the token is not the tenant's");
+        let refused =
+            access.revoke_token(with_token(revoke, &token)).await.expect_err("the token is not the tenant's");
         assert_eq!(reason_of(&refused), reason::TOKEN_NOT_FOUND, "{id}");
     }
     let refusals = access.list_refusals(with_token(v1::ListRefusalsRequest::default(), &token)).await;
@@ -269,18 +292,21 @@ async fn failed_authorized_actions_are_audited() {
     let mut groups = GroupsClient::new(cluster.server.channel.clone());
     let (name, plugin) = ("acme/none".to_owned(), "acme/none@1".to_owned());
     let (group, plugin_name) = (name.clone(), plugin.clone());
-    let create = v1::CreateGroupRequest { name: group, plugin: plugin_name, ..v1::CreateGroupRequest::default() };
+    let create =
+        v1::CreateGroupRequest { name: group, plugin: plugin_name, ..v1::CreateGroupRequest::default() };
     groups.create(with_token(create, &token)).await.expect_err("there is no such plugin");
     let upgrade = v1::UpgradeGroupRequest { name, plugin };
     groups.upgrade(with_token(upgrade, &token)).await.expect_err("there is no such group");
     let headers = format!("authorization: Bearer {token}\r\n");
-    let observed = send_request(&cluster.server.address, "PUT /v1/plugins/acme/none@1", &headers, b"no component").await;
+    let observed =
+        send_request(&cluster.server.address, "PUT /v1/plugins/acme/none@1", &headers, b"no component").await;
     assert_eq!(observed.status, 400, "{observed:?}");
 
     let mut access = cluster.access();
     let refusals = access.list_refusals(with_token(v1::ListRefusalsRequest::default(), &token));
     let refusals = refusals.await.expect("a list").into_inner().refusals;
-    let observed = |item: &v1::Refusal| [&item.actor, &item.method, &item.on, &item.reason].map(String::clone);
+    let observed =
+        |item: &v1::Refusal| [&item.actor, &item.method, &item.on, &item.reason].map(String::clone);
     let expected = [
         ["ada", "quorate.v1.Groups/Create", "acme/none", reason::PLUGIN_NOT_FOUND],
         ["ada", "quorate.v1.Groups/Upgrade", "acme/none", reason::GROUP_NOT_FOUND],
@@ -315,7 +341,8 @@ async fn plugin_save_error_is_redacted_for_operators() {
     let operator = cluster.create_token("", TokenRole::Operator).await;
     for (token, is_visible) in [(&cluster.admin_token, true), (&operator, false)] {
         let snapshot = v1::SnapshotGroupRequest { name: name.clone() };
-        let failed = groups.snapshot(with_token(snapshot, token)).await.expect_err("the plugin fails to save");
+        let failed =
+            groups.snapshot(with_token(snapshot, token)).await.expect_err("the plugin fails to save");
         assert_eq!(reason_of(&failed), reason::SNAPSHOT_FAILED);
         assert_eq!(failed.message().contains(PLUGIN_OUTPUT), is_visible, "{failed:?}");
         let set = Some(v1::MemberSet { voters: vec![1], ..v1::MemberSet::default() });
@@ -419,15 +446,26 @@ async fn streams_honor_pause_and_end_when_token_loses_permission() {
     assert_eq!(applied(answers.message().await.expect("no error")), reason::PAUSED);
 
     let tokens = v1::ListTokensRequest { tenant: "acme".to_owned() };
-    let tokens = cluster.access().list_tokens(with_token(tokens, &cluster.admin_token)).await.expect("a list");
+    let tokens =
+        cluster.access().list_tokens(with_token(tokens, &cluster.admin_token)).await.expect("a list");
     let id = tokens.into_inner().tokens[0].id;
     let downgrade = v1::ChangeTokenRequest { id, role: TokenRole::Read.into() };
-    cluster.access().change_token(with_token(downgrade, &cluster.admin_token)).await.expect("the role is lowered");
+    cluster
+        .access()
+        .change_token(with_token(downgrade, &cluster.admin_token))
+        .await
+        .expect("the role is lowered");
     assert_eq!(reason_of(&final_error(&mut answers).await), reason::PERMISSION_DENIED);
     let revoke = v1::RevokeTokenRequest { id };
-    cluster.access().revoke_token(with_token(revoke, &cluster.admin_token)).await.expect("the token is revoked");
+    cluster
+        .access()
+        .revoke_token(with_token(revoke, &cluster.admin_token))
+        .await
+        .expect("the token is revoked");
     // The read role still permits watches and queries, so these streams end only with their token.
-    for status in [final_error(&mut watch).await, batches.final_error().await, final_error(&mut expired).await] {
+    for status in
+        [final_error(&mut watch).await, batches.final_error().await, final_error(&mut expired).await]
+    {
         assert_eq!(reason_of(&status), reason::TOKEN_INVALID);
     }
 }
@@ -447,9 +485,14 @@ async fn upload_ends_when_its_token_is_revoked() {
     let uploading = plugins.upload(with_token(parts, &token));
     let revoking = async {
         let listed = v1::ListTokensRequest { tenant: "acme".to_owned() };
-        let listed = cluster.access().list_tokens(with_token(listed, &cluster.admin_token)).await.expect("a list");
+        let listed =
+            cluster.access().list_tokens(with_token(listed, &cluster.admin_token)).await.expect("a list");
         let revoke = v1::RevokeTokenRequest { id: listed.into_inner().tokens[0].id };
-        cluster.access().revoke_token(with_token(revoke, &cluster.admin_token)).await.expect("the token is revoked");
+        cluster
+            .access()
+            .revoke_token(with_token(revoke, &cluster.admin_token))
+            .await
+            .expect("the token is revoked");
     };
     let (uploaded, ()) = tokio::join!(uploading, revoking);
     assert_eq!(reason_of(&uploaded.expect_err("the token was revoked")), reason::TOKEN_INVALID);

@@ -7,7 +7,8 @@ use quorate_end_to_end::plain_http::send_request;
 async fn the_console_is_public_cacheable_and_works_behind_a_proxy() {
     let secured = TenantCluster::start(&[]).await;
     secured.require_tokens().await;
-    let send = async |line: &str, headers: &str| send_request(&secured.server.address, line, headers, b"").await;
+    let send =
+        async |line: &str, headers: &str| send_request(&secured.server.address, line, headers, b"").await;
 
     let redirect = send("GET /console", "").await;
     assert_eq!((redirect.status, redirect.header("location")), (308, Some("console/")));

@@ -34,7 +34,11 @@ async fn foreign_origins_and_hosts_are_refused() {
     // Scrapers may use any host name.
     let response = send_request(&server.address, "GET /metrics", "host: elsewhere.example\r\n", b"").await;
     assert_eq!(response.status, 200);
-    assert!(response.body.contains("quorate_refusals_total{reason=\"ORIGIN_REFUSED\"} "), "{}", response.body);
+    assert!(
+        response.body.contains("quorate_refusals_total{reason=\"ORIGIN_REFUSED\"} "),
+        "{}",
+        response.body
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -48,10 +52,14 @@ async fn configured_origins_and_hosts_are_allowed() {
     let response = send_request(&server.address, COMMANDS, page, b"add").await;
     assert_eq!((response.status, response.body.as_str()), (200, "add"));
     assert_eq!(response.header("access-control-allow-origin"), Some("https://console.example"));
-    let preflight = "access-control-request-method: POST\r\naccess-control-request-headers: quorate-ticket\r\n";
+    let preflight =
+        "access-control-request-method: POST\r\naccess-control-request-headers: quorate-ticket\r\n";
     let request_line = COMMANDS.replace("POST", "OPTIONS");
     let response = send_request(&server.address, &request_line, &format!("{page}{preflight}"), b"").await;
-    assert_eq!((response.status, response.header("access-control-allow-headers")), (204, Some("quorate-ticket")));
+    assert_eq!(
+        (response.status, response.header("access-control-allow-headers")),
+        (204, Some("quorate-ticket"))
+    );
     let response = send_request(&server.address, &request_line, &page.replace("console", "other"), b"").await;
     assert_eq!((response.status, response.header("access-control-allow-origin")), (403, None));
 }

@@ -66,7 +66,12 @@ fn every_error_has_documented_reason_cause_and_remedy() {
         for key in [reason::metadata::CAUSE, reason::metadata::CURE] {
             assert!(info.metadata.get(key).is_some_and(|text| !text.is_empty()), "{}: {key}", info.reason);
         }
-        assert_ne!(status.code(), Code::Unknown, "{} has no gRPC code, so only the command line may report it", info.reason);
+        assert_ne!(
+            status.code(),
+            Code::Unknown,
+            "{} has no gRPC code, so only the command line may report it",
+            info.reason
+        );
         assert!(!status.message().is_empty());
 
         let failure = error.to_failure();

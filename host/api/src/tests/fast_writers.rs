@@ -37,7 +37,8 @@ async fn read_frame(connection: &mut TcpStream) -> (u8, u8, u32, Vec<u8>) {
 fn headers() -> Vec<u8> {
     const POST_OVER_HTTP: [u8; 2] = [0x83, 0x86];
     const PATH: u8 = 4;
-    let text = |text: &str| [&[u8::try_from(text.len()).expect("the length fits")][..], text.as_bytes()].concat();
+    let text =
+        |text: &str| [&[u8::try_from(text.len()).expect("the length fits")][..], text.as_bytes()].concat();
     let mut headers = POST_OVER_HTTP.to_vec();
     headers.push(PATH);
     headers.extend(text("/quorate.v1.Commands/SubmitStream"));
@@ -79,11 +80,18 @@ async fn many_small_unread_frames_do_not_close_the_connection() {
     let other = frame(DATA, 0, 1, &message(b"b/2"));
     // The client reads nothing yet, so flow control lets the node respond to only some of the commands.
     for _ in 0..COMMANDS / 100 {
-        connection.write_all(&other.repeat(100)).await.expect("the node applies backpressure instead of closing the connection");
+        connection
+            .write_all(&other.repeat(100))
+            .await
+            .expect("the node applies backpressure instead of closing the connection");
     }
     let increment = (1_u32 << 30).to_be_bytes();
-    let window_updates = [frame(WINDOW_UPDATE, 0, 0, &increment), frame(WINDOW_UPDATE, 0, 1, &increment)].concat();
-    connection.write_all(&[window_updates, frame(DATA, END_STREAM, 1, &[])].concat()).await.expect("the write succeeds");
+    let window_updates =
+        [frame(WINDOW_UPDATE, 0, 0, &increment), frame(WINDOW_UPDATE, 0, 1, &increment)].concat();
+    connection
+        .write_all(&[window_updates, frame(DATA, END_STREAM, 1, &[])].concat())
+        .await
+        .expect("the write succeeds");
 
     let mut responses = Vec::new();
     loop {

@@ -70,7 +70,10 @@ async fn oversized_message_is_refused_with_a_reason() {
 
     let request = v1::SubmitRequest { group: group(), command: large.clone(), ..Default::default() };
     let status = client.submit(request).await.expect_err("too large");
-    assert_eq!((status.code(), reason_of(&status)), (Code::InvalidArgument, reason::COMMAND_TOO_LARGE.to_owned()));
+    assert_eq!(
+        (status.code(), reason_of(&status)),
+        (Code::InvalidArgument, reason::COMMAND_TOO_LARGE.to_owned())
+    );
 
     let request = v1::QueryRequest { group: group(), request: large.clone(), ..v1::QueryRequest::default() };
     let status = client.query(request).await.expect_err("too large");
@@ -179,7 +182,10 @@ async fn node_status_lists_replicas_with_or_without_paging() {
     }
     assert_eq!(found, names(&all));
     let request = v1::NodeStatusRequest { page_token: "other".to_owned(), ..Default::default() };
-    assert_eq!(client.status(request).await.expect_err("the page token is invalid").code(), Code::InvalidArgument);
+    assert_eq!(
+        client.status(request).await.expect_err("the page token is invalid").code(),
+        Code::InvalidArgument
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

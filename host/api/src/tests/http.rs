@@ -49,8 +49,12 @@ async fn send_slowly(address: &str, request_line: &str) -> String {
 }
 
 pub(super) async fn call(server: &TestServer, method: &str, json: &str) -> (u16, Value) {
-    let response = send_request(&server.address, &format!("POST /quorate.v1.{method}"), JSON, json.as_bytes()).await;
-    (response.status, serde_json::from_str(&response.body).unwrap_or_else(|error| panic!("{error}: {response:?}")))
+    let response =
+        send_request(&server.address, &format!("POST /quorate.v1.{method}"), JSON, json.as_bytes()).await;
+    (
+        response.status,
+        serde_json::from_str(&response.body).unwrap_or_else(|error| panic!("{error}: {response:?}")),
+    )
 }
 
 fn outcome(response: &HttpResponse) -> (u16, Option<&str>, &str) {
@@ -68,7 +72,9 @@ async fn commands_and_queries_use_raw_bodies() {
         let response = send_request(&server.address, &request_line, "", b"get").await;
         assert_eq!(outcome(&response), (200, Some("reply"), "get"), "{consistency}");
     }
-    let response = send_request(&server.address, "POST /v1/groups/acme/there/queries?consistency=none", "", b"get").await;
+    let response =
+        send_request(&server.address, "POST /v1/groups/acme/there/queries?consistency=none", "", b"get")
+            .await;
     assert_eq!((response.status, response.header("quorate-reason")), (400, Some("invalid_argument")));
     let response = send_request(&server.address, "POST /v1/groups/acme/nowhere/commands", "", b"add").await;
     assert_eq!((response.status, response.header("quorate-outcome")), (404, None));
@@ -80,7 +86,8 @@ async fn commands_and_queries_use_raw_bodies() {
 #[tokio::test(flavor = "multi_thread")]
 async fn command_with_a_ticket_is_applied_once() {
     let server = serve(&["acme/there"]).await;
-    let opened = send_request(&server.address, "POST /v1/groups/acme/there/sessions?timeout_ms=5000", "", b"").await;
+    let opened =
+        send_request(&server.address, "POST /v1/groups/acme/there/sessions?timeout_ms=5000", "", b"").await;
     assert_eq!(opened.status, 201, "{opened:?}");
     let session = opened.body.trim();
     let ticket = |sequence: u64| format!("quorate-ticket: {session}.{sequence}\r\n");
@@ -115,7 +122,10 @@ async fn every_unary_method_accepts_json() {
         assert_eq!(is_known, accepts_json(method), "{path}: {response:?}");
         // Most methods refuse an empty request, but the error must come from the method and not from the
         // router.
-        assert!(response.status == 200 || response.header("quorate-reason").is_some(), "{path}: {response:?}");
+        assert!(
+            response.status == 200 || response.header("quorate-reason").is_some(),
+            "{path}: {response:?}"
+        );
         assert!(!response.body.contains("the path is not valid"), "{path}: {response:?}");
     }
 }
@@ -137,7 +147,11 @@ async fn invalid_requests_are_refused_before_the_body_is_read() {
     ] {
         let head = format!("content-length: {bytes}\r\n{JSON}");
         let response = send_request(&server.address, request_line, &head, b"").await;
-        assert_eq!((response.status, response.header("quorate-reason")), (413, Some(reason)), "{request_line}: {response:?}");
+        assert_eq!(
+            (response.status, response.header("quorate-reason")),
+            (413, Some(reason)),
+            "{request_line}: {response:?}"
+        );
     }
     for request_line in [COMMANDS, "POST /quorate.v1.Groups/List", "PUT /v1/plugins/test/echo@2"] {
         let head = format!("content-encoding: gzip\r\n{JSON}");
@@ -152,7 +166,8 @@ async fn invalid_requests_are_refused_before_the_body_is_read() {
     let response = send_request(&server.address, "GET /v1/groups/acme/there/commands", "", b"").await;
     assert_eq!((response.status, response.header("allow")), (405, Some("post, options")));
     let response =
-        send_request(&server.address, "PUT /v1/plugins/test/echo@2", "transfer-encoding: chunked\r\n", b"").await;
+        send_request(&server.address, "PUT /v1/plugins/test/echo@2", "transfer-encoding: chunked\r\n", b"")
+            .await;
     assert_eq!(response.status, 411, "{response:?}");
 }
 
@@ -162,11 +177,16 @@ async fn slow_body_times_out_and_frees_its_upload_slot() {
     let server = serve_with(&["acme/there"], |config| config.uploads_max = 1).await;
     for request_line in [COMMANDS, "PUT /v1/plugins/test/slow@1"] {
         let raw_response = send_slowly(&server.address, request_line).await;
-        let has_timed_out = raw_response.starts_with("HTTP/1.1 504 ") && raw_response.contains("DEADLINE_EXCEEDED");
+        let has_timed_out =
+            raw_response.starts_with("HTTP/1.1 504 ") && raw_response.contains("DEADLINE_EXCEEDED");
         assert!(has_timed_out, "{request_line}: {raw_response:?}");
     }
     let response = send_request(&server.address, "PUT /v1/plugins/test/none@1", "", b"no component").await;
-    assert_eq!(response.header("quorate-reason"), Some("plugin_not_wasm"), "the only upload slot is free again: {response:?}");
+    assert_eq!(
+        response.header("quorate-reason"),
+        Some("plugin_not_wasm"),
+        "the only upload slot is free again: {response:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

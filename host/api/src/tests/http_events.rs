@@ -81,7 +81,8 @@ async fn reconnecting_watcher_resumes_or_is_notified_of_the_gap() {
     let mut old_format = Watcher::open(&server, &topics, Some(without_time)).await;
     assert!(old_format.line_after("data: ").await.contains("\"topic\":\"two\""));
     let mut browser = Watcher::with_headers(&server, EVENTS_PATH, "accept: text/event-stream\r\n").await;
-    let (before_any_event, deleted_group_id) = (browser.line_after("id: ").await, format!("{without_time}.1"));
+    let (before_any_event, deleted_group_id) =
+        (browser.line_after("id: ").await, format!("{without_time}.1"));
     for unknown in ["999999.0.1", &before_any_event, &deleted_group_id] {
         let mut invalid_resume = Watcher::open(&server, EVENTS_PATH, Some(unknown)).await;
         assert_eq!(invalid_resume.line_after("event: ").await, "missed", "{unknown}");
@@ -99,7 +100,10 @@ async fn reconnecting_watcher_resumes_or_is_notified_of_the_gap() {
     drop(auditor);
     create("two").await;
     let mut auditor = Watcher::open(&server, AUDIT_PATH, Some(&id)).await;
-    assert!(auditor.line_after("data: ").await.contains("tenant two created"), "the missed record comes first");
+    assert!(
+        auditor.line_after("data: ").await.contains("tenant two created"),
+        "the missed record comes first"
+    );
 
     server.stop.cancel();
     for watcher in [&mut resumed, &mut auditor] {
@@ -114,19 +118,36 @@ async fn event_source_gets_transient_error_as_ended_event() {
     let browser = "accept: text/event-stream\r\n";
     let response = send_request(&server.address, "GET /v1/groups/acme/nowhere/events", browser, b"").await;
     assert_eq!(response.status, 404, "a permanent error must stop reconnection: {response:?}");
-    assert_eq!(send_request(&server.address, &format!("GET {EVENTS_PATH}?topic=%FF"), browser, b"").await.status, 400);
+    assert_eq!(
+        send_request(&server.address, &format!("GET {EVENTS_PATH}?topic=%FF"), browser, b"").await.status,
+        400
+    );
     let _only = Watcher::open(&server, EVENTS_PATH, None).await;
     let request_line = format!("GET {EVENTS_PATH}");
     let response = send_request(&server.address, &request_line, "", b"").await;
-    assert_eq!((response.status, response.header("quorate-reason")), (429, Some("overloaded")), "{response:?}");
+    assert_eq!(
+        (response.status, response.header("quorate-reason")),
+        (429, Some("overloaded")),
+        "{response:?}"
+    );
     let response = send_request(&server.address, &request_line, browser, b"").await;
-    assert_eq!((response.status, response.header("content-type")), (200, Some("text/event-stream")), "{response:?}");
-    assert!(response.body.contains("event: ended\ndata: ") && response.body.contains("OVERLOADED"), "{response:?}");
+    assert_eq!(
+        (response.status, response.header("content-type")),
+        (200, Some("text/event-stream")),
+        "{response:?}"
+    );
+    assert!(
+        response.body.contains("event: ended\ndata: ") && response.body.contains("OVERLOADED"),
+        "{response:?}"
+    );
 }
 
 #[tokio::test]
 async fn idle_stream_sends_keep_alive_comments() {
-    assert!(KEEP_ALIVE_INTERVAL <= Duration::from_secs(15), "proxies close connections that are idle for a minute");
+    assert!(
+        KEEP_ALIVE_INTERVAL <= Duration::from_secs(15),
+        "proxies close connections that are idle for a minute"
+    );
     let silent = stream::pending::<Result<Bytes, Status>>();
     let mut events = Box::pin(render_events(silent, |_| Ok(String::new()), Duration::from_millis(5)));
     for _ in 0..2 {
@@ -161,7 +182,10 @@ async fn retained_watch_starts_at_url_position_unless_resuming() {
     let filtered = format!("{EVENTS_PATH}?from_oldest=true&topic=one&progress=true");
     let mut watcher = Watcher::open(&server, &filtered, None).await;
     for (kind, id) in [("started", start), ("message", one), ("progress", two)] {
-        assert_eq!((watcher.line_after("event: ").await, watcher.line_after("id: ").await), (kind.to_owned(), id));
+        assert_eq!(
+            (watcher.line_after("event: ").await, watcher.line_after("id: ").await),
+            (kind.to_owned(), id)
+        );
     }
     for (query, status) in [
         ("after=", 400),

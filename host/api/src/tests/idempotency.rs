@@ -1,10 +1,10 @@
 //! Tests of idempotency keys on every path that submits commands.
 
 use super::{
+    authorization::reason_of,
     batches,
     http::call,
     metrics::{scrape, value},
-    authorization::reason_of,
     test_server::serve,
 };
 use quorate_end_to_end::plain_http::send_request;
@@ -72,12 +72,18 @@ async fn a_key_deduplicates_across_all_paths() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_that_cannot_take_effect_is_refused() {
     let server = serve(&["acme/other"]).await;
-    server.create_group_with_limits(GROUP, v1::GroupLimits { idempotency_keys_max: Some(1), ..Default::default() }).await;
+    server
+        .create_group_with_limits(
+            GROUP,
+            v1::GroupLimits { idempotency_keys_max: Some(1), ..Default::default() },
+        )
+        .await;
     let long = "k".repeat(256);
     for key in
         ["", "\"\"", "\"open", "\"a\"b", "ü", &long, "a\r\nidempotency-key: b", "a\r\nquorate-ticket: 1.1.1"]
     {
-        let response = send_request(&server.address, COMMANDS, &format!("idempotency-key: {key}\r\n"), b"add").await;
+        let response =
+            send_request(&server.address, COMMANDS, &format!("idempotency-key: {key}\r\n"), b"add").await;
         assert_eq!(response.status, 400, "{key}");
     }
     for route in ["POST /quorate.v1.Commands/Submit", "POST /v1/groups/acme/there/sessions"] {

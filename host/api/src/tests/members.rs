@@ -31,6 +31,9 @@ fn member_change_is_either_a_full_set_or_an_edit() {
     assert_eq!(change_members(edit.clone()).expect("an edit is valid"), expected);
 
     for invalid in [ChangeMembersRequest::default(), ChangeMembersRequest { set: set(), ..edit }] {
-        assert_eq!(change_members(invalid).expect_err("exactly one of set and edit is required").reason(), reason::INVALID_ARGUMENT);
+        assert_eq!(
+            change_members(invalid).expect_err("exactly one of set and edit is required").reason(),
+            reason::INVALID_ARGUMENT
+        );
     }
 }

@@ -112,7 +112,8 @@ async fn group_series_are_removed_with_their_group() {
     assert!(reserved_labels(&page).is_empty(), "{:?}", reserved_labels(&page));
 
     delete(&server, "acme/goes").await;
-    let lifecycles = (0..SHORT_LIVED_GROUPS).map(|number| create_use_and_delete(&server, format!("acme/goes-{number}")));
+    let lifecycles =
+        (0..SHORT_LIVED_GROUPS).map(|number| create_use_and_delete(&server, format!("acme/goes-{number}")));
     stream::iter(lifecycles).buffer_unordered(CONCURRENT_GROUPS).collect::<()>().await;
     // Replicas are removed shortly after their groups are deleted.
     let after = loop {

@@ -1,10 +1,10 @@
 //! Tests of retained events and consumers, over a real connection.
 
 use super::{
+    authorization::{TenantCluster, reason_of, with_token},
     batches,
     http::call,
     metrics::{delete, scrape, value},
-    authorization::{TenantCluster, reason_of, with_token},
     test_server::{TEST_TIMEOUT, TestServer, serve},
 };
 use quorate_guests::Guest;
@@ -227,7 +227,12 @@ async fn retained_events_count_as_storage_before_the_first_snapshot() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_tenant_at_its_quotas_can_acknowledge_and_its_idle_group_expires_events() {
     let server = TenantCluster::start(&["other/there"]).await.server;
-    server.create_group_with_limits(GROUP, v1::GroupLimits { event_retention_ms: Some(5_000), ..Default::default() }).await;
+    server
+        .create_group_with_limits(
+            GROUP,
+            v1::GroupLimits { event_retention_ms: Some(5_000), ..Default::default() },
+        )
+        .await;
     billing(&server, "Create", json!({})).await;
     emit(&server, 0..500).await;
     let cursor = json_call(&server, "Consumers/List", json!({ "group": GROUP })).await["newestCursor"].take();

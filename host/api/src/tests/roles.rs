@@ -108,8 +108,9 @@ fn methods() -> BTreeSet<String> {
         tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET,
         tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET,
     ];
-    let files =
-        sets.iter().flat_map(|set| FileDescriptorSet::decode(*set).expect("the compiled-in descriptors are valid").file);
+    let files = sets
+        .iter()
+        .flat_map(|set| FileDescriptorSet::decode(*set).expect("the compiled-in descriptors are valid").file);
     let mut methods = BTreeSet::new();
     for file in files {
         for service in &file.service {
@@ -206,7 +207,8 @@ impl<'a> Tokens<'a> {
         }
         let is_allowed = !matches!(needs, Requirement::Role(_) | Requirement::ClusterAdmin);
         all.push(("operator".to_owned(), self.operator.as_str(), refused(is_allowed)));
-        let is_allowed = matches!(needs, Requirement::Nothing | Requirement::Token) || BACKUP_ACTIONS.contains(&action);
+        let is_allowed =
+            matches!(needs, Requirement::Nothing | Requirement::Token) || BACKUP_ACTIONS.contains(&action);
         all.push((
             "backup of a tenant".to_owned(),
             self.tenant_backup.as_str(),
@@ -252,7 +254,11 @@ async fn raw_http_routes_admit_exactly_the_permitted_roles() {
     cluster.require_tokens().await;
     for (_, request_line, action) in MAPPED_ROUTES {
         for (who, token, refused) in tokens.expected_denials(action) {
-            assert_eq!(cluster.denied_over_http(request_line, token).await.as_deref(), refused, "{request_line} as {who}");
+            assert_eq!(
+                cluster.denied_over_http(request_line, token).await.as_deref(),
+                refused,
+                "{request_line} as {who}"
+            );
         }
     }
 }

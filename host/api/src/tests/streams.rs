@@ -13,7 +13,7 @@ use quorate_proto::{
     v1::{SubmitStreamRequest, SubmitStreamResponse, submit_stream_response::Result as Answer},
 };
 use quorate_replica::ports::Outcome;
-use quorate_runtime::{RequestError, AppliedCommand};
+use quorate_runtime::{AppliedCommand, RequestError};
 use quorate_types::{GroupId, GroupName, Position};
 use std::{
     future::poll_fn,
@@ -126,7 +126,8 @@ impl Client {
         let (group, gate) = (FakeGroup::default(), ShutdownGate::default());
         let (requests, stream) = mpsc::unbounded_channel();
         let stream = UnboundedReceiverStream::new(stream);
-        let responses = submit_stream::start(group.clone().into_finder(), in_flight_max, &gate, stream).expect("open");
+        let responses =
+            submit_stream::start(group.clone().into_finder(), in_flight_max, &gate, stream).expect("open");
         Self { group, requests: Some(requests), responses, gate, sequence: 0 }
     }
 
@@ -199,7 +200,11 @@ async fn commands_are_pipelined_and_answered_in_order() {
     assert!(end.is_ok());
     assert_eq!(answers, expected(&[(1, "hold a"), (2, "b"), (3, "c")]));
     assert_eq!(*client.group.accepted(), ["hold a", "b", "c"]);
-    assert_eq!(*client.group.batch_sizes.lock().expect("the lock is not poisoned"), [3], "queued commands are submitted as one batch");
+    assert_eq!(
+        *client.group.batch_sizes.lock().expect("the lock is not poisoned"),
+        [3],
+        "queued commands are submitted as one batch"
+    );
 }
 
 #[tokio::test]
@@ -304,7 +309,10 @@ async fn unread_responses_do_not_block_shutdown() {
         tokio::task::yield_now().await;
     }
     client.gate.close();
-    assert!(client.gate.drain(Duration::from_secs(60)).await, "the stream is still blocked on its full response buffer");
+    assert!(
+        client.gate.drain(Duration::from_secs(60)).await,
+        "the stream is still blocked on its full response buffer"
+    );
 }
 
 #[tokio::test]

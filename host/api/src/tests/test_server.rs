@@ -57,7 +57,8 @@ pub(super) async fn serve_with(groups: &[&str], configure: impl FnOnce(&mut Node
     let handle = node.handle();
     let stop = CancellationToken::new();
     let stopped = stop.clone();
-    let task = tokio::spawn(async move { api.serve(listener, stopped, TEST_TIMEOUT, node.shut_down()).await });
+    let task =
+        tokio::spawn(async move { api.serve(listener, stopped, TEST_TIMEOUT, node.shut_down()).await });
     let channel = Channel::from_shared(format!("http://{address}")).expect("an address");
     let channel = channel.connect().await.expect("the client connects");
     let server = TestServer { address, channel, stop, task, node: handle, _directory: directory };

@@ -60,8 +60,13 @@ async fn tls_client_connects_only_with_trusted_ca() {
             Client::connect_with_tls([address], config, pem.as_bytes(), None).await
         }
     };
-    let nodes =
-        client(certificates.ca_certificate).await.expect("the node's CA is trusted").list_nodes().await.expect("a list").nodes;
+    let nodes = client(certificates.ca_certificate)
+        .await
+        .expect("the node's CA is trusted")
+        .list_nodes()
+        .await
+        .expect("a list")
+        .nodes;
     assert_eq!(nodes.len(), 1);
     let (_, other) = CertificateAuthority::create("test").expect("the CA is created");
     let refused = client(other.certificate).await.expect_err("the node's CA is not trusted");
@@ -91,6 +96,10 @@ async fn tls_only_node_refuses_plaintext_except_probes() {
     let refused = NodesClient::new(server.channel.clone()).list(ListNodesRequest::default()).await;
     assert_eq!(reason_of(&refused.expect_err("plaintext is refused")), reason::TLS_REQUIRED);
     for (path, status) in [("/healthz", 200), ("/readyz", 200), ("/metrics", 409), ("/openapi.json", 409)] {
-        assert_eq!(send_request(&server.address, &format!("GET {path}"), "", b"").await.status, status, "{path}");
+        assert_eq!(
+            send_request(&server.address, &format!("GET {path}"), "", b"").await.status,
+            status,
+            "{path}"
+        );
     }
 }

@@ -35,8 +35,9 @@ async fn expect_refusal(parts: Vec<Part>) -> (String, String) {
 #[tokio::test]
 async fn chunks_are_joined_in_order() {
     let digest = PluginDigest::of(b"abcdef");
-    let bytes =
-        receive(vec![header(6, digest.as_bytes()), chunk(b"abc"), chunk(b"def")]).await.expect("a valid upload");
+    let bytes = receive(vec![header(6, digest.as_bytes()), chunk(b"abc"), chunk(b"def")])
+        .await
+        .expect("a valid upload");
     assert_eq!(bytes, "abcdef");
     assert_eq!(receive(vec![header(0, b"")]).await.expect("an empty upload is well-formed"), "");
 }

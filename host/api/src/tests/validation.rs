@@ -88,7 +88,10 @@ fn quota_below_the_minimum_limit_is_refused() {
     };
     let message = tenancy::quotas(quotas(65_535)).expect_err("no group could be created").to_string();
     assert!(message.contains("65535 is too low for memory_bytes_max: the minimum is 65536"), "{message}");
-    assert_eq!(tenancy::quotas(quotas(65_536)).expect("a valid quota").limits_max["memory_bytes_max"], 65_536);
+    assert_eq!(
+        tenancy::quotas(quotas(65_536)).expect("a valid quota").limits_max["memory_bytes_max"],
+        65_536
+    );
 }
 
 #[test]
@@ -109,9 +112,15 @@ fn max_staleness_is_valid_only_with_bounded_consistency() {
         (Wire::Local, 0, Consistency::Local),
         (Wire::Bounded, 250, bounded),
     ] {
-        assert_eq!(validate::consistency(requested.into(), staleness_ms).expect("a valid combination"), expected);
+        assert_eq!(
+            validate::consistency(requested.into(), staleness_ms).expect("a valid combination"),
+            expected
+        );
     }
     for (requested, staleness_ms) in [(Wire::Bounded, 0), (Wire::Bounded, 3_600_001), (Wire::Local, 1)] {
-        assert!(validate::consistency(requested.into(), staleness_ms).is_err(), "{requested:?} {staleness_ms}");
+        assert!(
+            validate::consistency(requested.into(), staleness_ms).is_err(),
+            "{requested:?} {staleness_ms}"
+        );
     }
 }

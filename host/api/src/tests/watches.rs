@@ -25,7 +25,12 @@ fn started() -> Message {
 }
 
 /// Starts a live watch that has no earlier events to catch up on.
-fn start(events: EventReceiver, topics: Topics, gate: ShutdownGate, guard: impl Send + 'static) -> watch::Responses {
+fn start(
+    events: EventReceiver,
+    topics: Topics,
+    gate: ShutdownGate,
+    guard: impl Send + 'static,
+) -> watch::Responses {
     let tasks = ConnectionTasks::on(Handle::current());
     let spec = WatchSpec { topics, ..WatchSpec::default() };
     watch::start(&tasks, Watch::live(GroupId(7), &spec, None, Some(Vec::new()), events), gate, guard)

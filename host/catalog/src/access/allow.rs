@@ -102,9 +102,7 @@ pub enum Denied {
     TokenMissing,
     /// The token is unknown, revoked or expired.
     #[error("the token is not valid: {why}")]
-    TokenInvalid {
-        why: &'static str,
-    },
+    TokenInvalid { why: &'static str },
     /// The token's role does not permit the action.
     #[error("the token has the role {grant}, but this action requires {needs}")]
     InsufficientRole { grant: Grant, needs: Requirement },
@@ -124,7 +122,13 @@ const REVOKED: Denied = Denied::TokenInvalid { why: "it was revoked" };
 
 impl CatalogState {
     /// Checks that the caller may perform an action on a resource.
-    pub fn allow<T: Scoped>(&self, caller: &Caller, action: Action, resource: T, context: &AuthContext) -> Result<Allowed<T>, Denied> {
+    pub fn allow<T: Scoped>(
+        &self,
+        caller: &Caller,
+        action: Action,
+        resource: T,
+        context: &AuthContext,
+    ) -> Result<Allowed<T>, Denied> {
         self.allow_or_return(caller, action, resource, context).map_err(|(denied, _)| denied)
     }
 
@@ -154,7 +158,9 @@ impl CatalogState {
     pub fn grant(&self, caller: &Caller, context: &AuthContext) -> Result<Option<&Grant>, Denied> {
         match caller.principal {
             Principal::Local => Ok(None),
-            Principal::Anonymous if self.security(context).step == SecurityStep::Required => Err(Denied::TokenMissing),
+            Principal::Anonymous if self.security(context).step == SecurityStep::Required => {
+                Err(Denied::TokenMissing)
+            }
             Principal::Anonymous => Ok(None),
             Principal::Token(id) => {
                 let token = self.access().token(id).ok_or(REVOKED)?;
@@ -176,7 +182,12 @@ impl CatalogState {
 
     /// Checks that the caller may run this plugin in a group: it must belong to the caller's tenant, or to a
     /// tenant that shares its plugins.
-    pub fn allow_plugin(&self, caller: &Caller, plugin: &PluginReference, context: &AuthContext) -> Result<(), Denied> {
+    pub fn allow_plugin(
+        &self,
+        caller: &Caller,
+        plugin: &PluginReference,
+        context: &AuthContext,
+    ) -> Result<(), Denied> {
         match self.grant(caller, context)?.and_then(Grant::tenant) {
             Some(own_tenant) if !self.is_plugin_visible(own_tenant, plugin) => {
                 Err(Denied::PluginNotShared { plugin: plugin.clone() })
@@ -192,7 +203,13 @@ impl CatalogState {
         owner == tenant.as_str() || self.access().tenant(owner).is_some_and(|owner| owner.shares_plugins)
     }
 
-    pub(super) fn check_action(&self, caller: &Caller, action: Action, scope: ResourceScope<'_>, context: &AuthContext) -> Result<(), Denied> {
+    pub(super) fn check_action(
+        &self,
+        caller: &Caller,
+        action: Action,
+        scope: ResourceScope<'_>,
+        context: &AuthContext,
+    ) -> Result<(), Denied> {
         if action.requirement() == Requirement::Nothing {
             return Ok(());
         }
@@ -228,7 +245,10 @@ fn check_grant(grant: &Grant, action: Action, scope: ResourceScope<'_>) -> Resul
     let has_role = match (grant, needs) {
         (Grant::Admin, _) | (_, Requirement::Nothing | Requirement::Token) => return Ok(()),
         (Grant::Operator, Requirement::Operator | Requirement::RoleOrOperator(_)) => true,
-        (Grant::Tenant { role: granted, .. }, Requirement::Role(role) | Requirement::RoleOrOperator(role)) => *granted >= role,
+        (
+            Grant::Tenant { role: granted, .. },
+            Requirement::Role(role) | Requirement::RoleOrOperator(role),
+        ) => *granted >= role,
         (Grant::Backup { .. }, _) => action.allows_backup_role(),
         _ => false,
     };
@@ -240,7 +260,9 @@ fn check_grant(grant: &Grant, action: Action, scope: ResourceScope<'_>) -> Resul
         ResourceScope::Any => true,
         ResourceScope::Tenant(tenant) => tenant == own_tenant.as_str(),
         ResourceScope::Group(name) => name.tenant() == own_tenant.as_str(),
-        ResourceScope::Cluster => return Err(Denied::InsufficientRole { grant: grant.clone(), needs: Requirement::ClusterAdmin }),
+        ResourceScope::Cluster => {
+            return Err(Denied::InsufficientRole { grant: grant.clone(), needs: Requirement::ClusterAdmin });
+        }
     };
     if is_own { Ok(()) } else { Err(Denied::OtherTenant { own: own_tenant.clone() }) }
 }

@@ -2,9 +2,9 @@
 //!
 //! Records identify a tenant by name, and a name can be reused after the tenant is deleted.
 
-use super::{AccessState, Tenant, Principal};
+use super::{AccessState, Principal, Tenant};
 use crate::{AuditRecord, CatalogState};
-use quorate_types::{Position, LocalAuditRecord, TenantName};
+use quorate_types::{LocalAuditRecord, Position, TenantName};
 
 /// The text of the record that starts a tenant's history. It is replicated state and must not change.
 pub(crate) fn tenant_created_text(name: &TenantName) -> String {

@@ -1,8 +1,9 @@
 //! Defines the catalog changes to tenants, tokens and the security setting.
 
-use super::{Grant, Quotas, Token, Principal};
+use super::{Grant, Principal, Quotas, Token};
 use quorate_types::{
-    GroupLimits, GroupName, Level, NodeId, PerNodeResources, Rates, SecretDigest, SecurityStep, TenantName, TokenId,
+    GroupLimits, GroupName, Level, NodeId, PerNodeResources, Rates, SecretDigest, SecurityStep, TenantName,
+    TokenId,
 };
 
 /// The client on whose behalf a change is proposed.
@@ -31,7 +32,9 @@ impl Requester {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AccessChange {
     /// Creates a tenant. Idempotent.
-    CreateTenant { name: TenantName },
+    CreateTenant {
+        name: TenantName,
+    },
     /// Updates a tenant. Fields that are `None` stay unchanged.
     ChangeTenant {
         name: TenantName,
@@ -40,20 +43,34 @@ pub enum AccessChange {
         quotas: Option<Quotas>,
     },
     /// Deletes a tenant that has no groups, together with its plugins and tokens.
-    DeleteTenant { name: TenantName },
+    DeleteTenant {
+        name: TenantName,
+    },
     /// Pauses or resumes a group. A paused group accepts no commands or queries.
-    PauseGroup { name: GroupName, paused: bool },
+    PauseGroup {
+        name: GroupName,
+        paused: bool,
+    },
     CreateToken(NewToken),
     /// Restores tokens, ordered by ID. Those that already exist with the same secret are skipped.
     ImportTokens(Vec<Token>),
     /// Changes a token's role. Its tenant cannot change.
-    ChangeToken { token: TokenId, grant: Grant },
+    ChangeToken {
+        token: TokenId,
+        grant: Grant,
+    },
     /// Revokes a token permanently.
-    RevokeToken { token: TokenId },
+    RevokeToken {
+        token: TokenId,
+    },
     /// Sets the policy for clients without a token.
-    SetSecurity { step: SecurityStep },
+    SetSecurity {
+        step: SecurityStep,
+    },
     /// Records that a node has persisted that clients may need tokens.
-    RecordSecurityPersisted { node: NodeId },
+    RecordSecurityPersisted {
+        node: NodeId,
+    },
 }
 
 impl AccessChange {

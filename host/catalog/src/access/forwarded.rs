@@ -3,10 +3,12 @@
 //! The forwarding node's permissions may be stale, so the catalog's leader repeats the check for the original
 //! requester.
 
-use super::{AccessChange, Action, AuthContext, Caller, Denied, Grant, Scoped, ResourceScope, Requester, Principal};
+use super::{
+    AccessChange, Action, AuthContext, Caller, Denied, Grant, Principal, Requester, ResourceScope, Scoped,
+};
 use crate::{
-    CatalogCommand, CatalogState, Change, ReshardingGoal, LifecycleChange, NewGroup, NewRange, NewSharded,
-    PlacementChange, RangeChange,
+    CatalogCommand, CatalogState, Change, LifecycleChange, NewGroup, NewRange, NewSharded, PlacementChange,
+    RangeChange, ReshardingGoal,
 };
 use quorate_types::{GroupName, TokenId};
 
@@ -57,7 +59,9 @@ fn range_action(change: &RangeChange) -> Option<(Action, ResourceScope<'_>)> {
         RangeChange::Create(new) => (Action::CreateGroup, sharded_scope(new)),
         RangeChange::BeginImport(new) => (Action::BeginImport, sharded_scope(&new.sharded)),
         RangeChange::Shard { name, .. } => (Action::ShardGroup, ResourceScope::Group(name)),
-        RangeChange::Begin { range, goal: ReshardingGoal::Merge, .. } => (Action::MergeGroup, ResourceScope::Group(range)),
+        RangeChange::Begin { range, goal: ReshardingGoal::Merge, .. } => {
+            (Action::MergeGroup, ResourceScope::Group(range))
+        }
         RangeChange::Begin { range, .. } => (Action::SplitGroup, ResourceScope::Group(range)),
         RangeChange::Stop(name) => (Action::StopResharding, ResourceScope::Group(name)),
         RangeChange::Replace { range, .. } => (Action::ReplaceRange, ResourceScope::Group(range)),
@@ -93,7 +97,9 @@ impl CatalogState {
                 self.allow_plugin(&caller, &new.group.plugin, context)
             }
             Change::CreateGroup(NewGroup { plugin, .. })
-            | Change::UpgradeGroup { plugin: Some(plugin), .. } => self.allow_plugin(&caller, plugin, context),
+            | Change::UpgradeGroup { plugin: Some(plugin), .. } => {
+                self.allow_plugin(&caller, plugin, context)
+            }
             _ => Ok(()),
         }
     }
@@ -103,8 +109,12 @@ impl CatalogState {
         Some(match change {
             Change::SetNodeStatus { .. } => (Action::SetNodeUse, ResourceScope::Cluster),
             Change::RemoveNode { .. } => (Action::RemoveNode, ResourceScope::Cluster),
-            Change::PublishPlugin(plugin) => (Action::UploadPlugin, ResourceScope::Tenant(plugin.reference.name.tenant())),
-            Change::RemovePlugin { reference } => (Action::RemovePlugin, ResourceScope::Tenant(reference.name.tenant())),
+            Change::PublishPlugin(plugin) => {
+                (Action::UploadPlugin, ResourceScope::Tenant(plugin.reference.name.tenant()))
+            }
+            Change::RemovePlugin { reference } => {
+                (Action::RemovePlugin, ResourceScope::Tenant(reference.name.tenant()))
+            }
             Change::CreateGroup(new) => (Action::CreateGroup, ResourceScope::Group(&new.name)),
             Change::Lifecycle(change) => return lifecycle_action(change),
             Change::Placement(change) => return placement_action(change),

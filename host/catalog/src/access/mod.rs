@@ -11,7 +11,7 @@ mod forwarded;
 mod record;
 
 pub use action::{Action, ManagementKind, Requirement};
-pub use allow::{Allowed, AnyResource, AuthContext, Caller, Denied, Scoped, ResourceScope, Principal};
+pub use allow::{Allowed, AnyResource, AuthContext, Caller, Denied, Principal, ResourceScope, Scoped};
 pub use audit_view::AuditView;
 pub(crate) use audit_view::tenant_created_text;
 pub use change::{AccessChange, NewToken, Requester};

@@ -1,6 +1,8 @@
 //! The catalog's records of tenants and tokens.
 
-use quorate_types::{GroupId, NodeId, PerNodeResources, Rates, SecretDigest, SecurityState, TenantName, TokenId};
+use quorate_types::{
+    GroupId, NodeId, PerNodeResources, Rates, SecretDigest, SecurityState, TenantName, TokenId,
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -23,10 +25,7 @@ pub enum TenantRole {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Grant {
     /// A role in one tenant, with no access to other tenants.
-    Tenant {
-        tenant: TenantName,
-        role: TenantRole,
-    },
+    Tenant { tenant: TenantName, role: TenantRole },
     /// Can manage nodes, membership, leadership and snapshots, but cannot read tenant data.
     Operator,
     /// Can list and export groups and plugins, and record backups, but cannot change any data.

@@ -37,7 +37,10 @@ async fn a_tenant_reads_only_its_own_data() {
         );
     }
     let own = export(&tenant, STORE, "").await;
-    let plugin = tenant.download_plugin("acme", &own.description.initial_plugin).await.expect("the tenant's own plugin");
+    let plugin = tenant
+        .download_plugin("acme", &own.description.initial_plugin)
+        .await
+        .expect("the tenant's own plugin");
     assert_eq!(plugin, store_plugin().bytes());
 
     let request =
@@ -70,8 +73,9 @@ async fn exports_are_audited_and_end_with_their_token() {
     let running = begin(&client, STORE, "").await.expect("the export starts");
 
     let records = server.node.authorizer.audit_log.list().await.expect("the audit log");
-    let count =
-        |action: Action| records.iter().filter(|item| item.method == action.method()).map(|item| item.count).sum::<u64>();
+    let count = |action: Action| {
+        records.iter().filter(|item| item.method == action.method()).map(|item| item.count).sum::<u64>()
+    };
     assert_eq!([Action::ExportGroup, Action::FollowLogs].map(count), [2, 1]);
 
     admin.revoke_token(token).await.expect("revoked");

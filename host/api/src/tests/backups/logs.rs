@@ -60,7 +60,8 @@ async fn entries_name_the_plugins_that_they_activate() {
 async fn the_largest_poll_wakes_no_group_and_invalid_polls_are_refused() {
     let (_server, client) = start(|config| config.hibernate_after = Some(Duration::from_secs(1))).await;
     let cursor = export(&client, STORE, "").await.cursor();
-    let is_hibernating = async || replica(&client, STORE).await.asleep.then_some(()).ok_or("awake".to_owned());
+    let is_hibernating =
+        async || replica(&client, STORE).await.asleep.then_some(()).ok_or("awake".to_owned());
     wait::until("the group hibernates", is_hibernating).await;
     let responses = poll(&client, "archiver", vec![cursor.clone(); 10_000]).await.expect("an answer");
     assert_eq!(responses.iter().filter(|response| response.is_current && response.is_leader).count(), 10_000);
