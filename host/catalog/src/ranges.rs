@@ -2,7 +2,7 @@
 //!
 //! A range's own log decides which keys it serves. The catalog's map follows when a resharding ends.
 
-use crate::{Group, NewGroup, ImportSource};
+use crate::{Group, ImportSource, NewGroup};
 use bytes::Bytes;
 use quorate_types::{Bounds, GroupId, GroupName, Location, MachineKind, NodeId, Partitioning};
 use std::fmt;

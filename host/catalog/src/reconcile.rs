@@ -90,8 +90,10 @@ pub fn reconcile(
             .flatten()
         {
             if !inventory.plugins.contains(&digest) && fetched.insert(digest) {
-                instructions
-                    .push(Instruction::Fetch { digest, from: plugin_sources(state, node, Some(group), digest) });
+                instructions.push(Instruction::Fetch {
+                    digest,
+                    from: plugin_sources(state, node, Some(group), digest),
+                });
             }
         }
         if let Some(upgrade) = pending.filter(|upgrade| !upgrade.prepared.contains(&node)) {

@@ -3,7 +3,7 @@
 use crate::{Drain, DrivenMove, ImportOrigin, Phase, RangeOrigin, Requester};
 use quorate_replica::ports::{GroupInfo, GroupLimits};
 use quorate_types::{
-    CheckpointMode, CodeId, ExecutionVersion, DirectoryId, GroupId, GroupName, GroupPlacement, GroupSettings,
+    CheckpointMode, CodeId, DirectoryId, ExecutionVersion, GroupId, GroupName, GroupPlacement, GroupSettings,
     Labels, MachineKind, Member, MemberRole, NodeId, PluginDigest, PluginReference, Position, RangeState,
     ReplicaId, SettingsEdit,
 };
@@ -203,7 +203,8 @@ impl Group {
     /// The engine fingerprint that a node needs to host a data replica, or `None` if any node can.
     #[must_use]
     pub fn required_engine(&self) -> Option<&str> {
-        let is_bound = self.execution.depends_on_engine() || self.desired_code().execution.depends_on_engine();
+        let is_bound =
+            self.execution.depends_on_engine() || self.desired_code().execution.depends_on_engine();
         is_bound.then_some(&self.engine_fingerprint)
     }
 
@@ -230,7 +231,9 @@ impl Group {
     pub fn previous_plugins(&self) -> Vec<&PluginReference> {
         let mut previous: Vec<_> =
             self.origin.iter().flat_map(|origin| &origin.source.previous_plugins).collect();
-        for upgrade in self.upgrades.iter().filter(|upgrade| upgrade.has_succeeded() && upgrade.edit.is_none()) {
+        for upgrade in
+            self.upgrades.iter().filter(|upgrade| upgrade.has_succeeded() && upgrade.edit.is_none())
+        {
             if upgrade.is_rollback {
                 previous.pop();
             } else if !self.is_sharded() || upgrade.from != upgrade.to {
@@ -249,7 +252,8 @@ impl Group {
     pub fn needs_plugin(&self, plugin: &PluginReference) -> bool {
         let target = self.pending_upgrade().map(|upgrade| &upgrade.to);
         let is_released = self.phase.is_deleted() && plugin.name.tenant() == self.name.tenant();
-        !is_released && (self.plugin == *plugin || target == Some(plugin) || self.rollback_target() == Some(plugin))
+        !is_released
+            && (self.plugin == *plugin || target == Some(plugin) || self.rollback_target() == Some(plugin))
     }
 
     /// Returns the group's replica on a node, including one that is joining or leaving.

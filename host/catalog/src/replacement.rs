@@ -49,7 +49,9 @@ impl Group {
                 // The pending change removes the replica anyway.
                 (_, false) => ReplacementPlan::Defer,
                 // The change promotes the broken learner, so it would wait forever for it to catch up.
-                (true, true) if votes(&change.desired) && !votes(&self.members) => ReplacementPlan::ReplaceMember,
+                (true, true) if votes(&change.desired) && !votes(&self.members) => {
+                    ReplacementPlan::ReplaceMember
+                }
                 (true, true) if has_healthy_quorum(&change.desired, is_broken) => ReplacementPlan::Defer,
                 (true, true) if can_remove => ReplacementPlan::ReplaceMember,
                 (true, true) => ReplacementPlan::Impossible,

@@ -12,7 +12,7 @@ mod upgrades;
 use crate::{CatalogCommand, CatalogError, CatalogReply, Change, NodeStatus, PluginToPublish};
 use quorate_proto::catalog::v1;
 use quorate_types::{
-    CheckpointMode, ClusterId, ExecutionVersion, DirectoryId, GroupId, Level, MachineKind, NodeId,
+    CheckpointMode, ClusterId, DirectoryId, ExecutionVersion, GroupId, Level, MachineKind, NodeId,
     PlacementMode, PluginDigest, ReplicaId, TokenId,
 };
 use std::{fmt::Display, str::FromStr};
@@ -32,7 +32,9 @@ pub(crate) fn check_format(format: u32) -> Result<(), CatalogError> {
     if format == FORMAT_VERSION {
         return Ok(());
     }
-    Err(malformed(format_args!("it has format {format}, and this version of Quorate reads format {FORMAT_VERSION}")))
+    Err(malformed(format_args!(
+        "it has format {format}, and this version of Quorate reads format {FORMAT_VERSION}"
+    )))
 }
 
 pub(crate) fn parse<T: FromStr<Err: Display>>(text: &str) -> Result<T, CatalogError> {
@@ -200,13 +202,15 @@ impl From<&Change> for v1::command::Change {
             Change::CompleteMembersChange { group, number } => {
                 Self::CompleteMembersChange(v1::CompleteMembersChange { group: group.0, number: *number })
             }
-            Change::RecordBrokenReplica { group, node, replica, description, replace } => Self::NoteBroken(v1::NoteBroken {
-                group: group.0,
-                node: node.0,
-                replica: replica.0,
-                what: description.clone(),
-                renew: *replace,
-            }),
+            Change::RecordBrokenReplica { group, node, replica, description, replace } => {
+                Self::NoteBroken(v1::NoteBroken {
+                    group: group.0,
+                    node: node.0,
+                    replica: replica.0,
+                    what: description.clone(),
+                    renew: *replace,
+                })
+            }
             Change::RecordRecovery { group, epoch, survivors } => Self::NoteRecovery(v1::NoteRecovery {
                 group: group.0,
                 epoch: *epoch,

@@ -160,7 +160,12 @@ struct MinCommitLatencies {
 
 impl MinCommitLatencies {
     /// Records a latency sample, if there is one, and returns the minimum for these nodes.
-    fn record(&mut self, nodes: BTreeSet<NodeId>, latency: Option<Duration>, now: Duration) -> Option<Duration> {
+    fn record(
+        &mut self,
+        nodes: BTreeSet<NodeId>,
+        latency: Option<Duration>,
+        now: Duration,
+    ) -> Option<Duration> {
         if now.saturating_sub(self.period_start) >= MIN_LATENCY_PERIOD {
             (self.previous, self.period_start) = (mem::take(&mut self.current), now);
         }
@@ -187,7 +192,10 @@ impl Admission {
         }
         for (tenant, raft_workers) in raft_workers {
             let window = old_windows.remove(tenant).unwrap_or_default();
-            self.windows.insert(tenant.clone(), TenantWindow { raft_workers: saturating_u32(raft_workers.len()), ..window });
+            self.windows.insert(
+                tenant.clone(),
+                TenantWindow { raft_workers: saturating_u32(raft_workers.len()), ..window },
+            );
         }
         self.groups = groups;
         // Groups that are still throttled keep their order in the queue.
@@ -231,7 +239,8 @@ impl Admission {
         let committed = (group, 0)..=(group, progress.committed);
         while let Some((&entry, &admitted)) = window.in_flight.range(committed.clone()).next() {
             window.in_flight.remove(&entry);
-            let latency = (admitted.bytes <= SMALL_ENTRY_BYTES).then(|| now.saturating_sub(admitted.admitted_at));
+            let latency =
+                (admitted.bytes <= SMALL_ENTRY_BYTES).then(|| now.saturating_sub(admitted.admitted_at));
             let min_latency = self.min_latency.record(nodes(), latency, now).unwrap_or_default();
             window.on_commit(admitted, now, min_latency * 2 + delay_max);
         }
@@ -253,9 +262,10 @@ impl Admission {
     /// Records that the group has appended an entry.
     pub(crate) fn record_append(&mut self, group: GroupId, progress: &LogProgress, now: Duration) {
         if let Some(window) = self.window(group) {
-            window
-                .in_flight
-                .insert((group, progress.last_index), AdmittedEntry { admitted_at: now, bytes: progress.last_entry_bytes });
+            window.in_flight.insert(
+                (group, progress.last_index),
+                AdmittedEntry { admitted_at: now, bytes: progress.last_entry_bytes },
+            );
         }
     }
 

@@ -63,7 +63,8 @@ impl AwakeReplicas {
             ticks.pending += 1;
             // The group ID staggers groups that were created or woken together. The second condition covers a
             // change of the period.
-            let is_due = tick_number.wrapping_add(group.0).is_multiple_of(period as u64) || ticks.pending >= period;
+            let is_due =
+                tick_number.wrapping_add(group.0).is_multiple_of(period as u64) || ticks.pending >= period;
             (is_due || !ticks.is_steady).then(|| (*group, mem::take(&mut ticks.pending)))
         })
     }

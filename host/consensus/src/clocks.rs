@@ -49,7 +49,8 @@ impl ClockReport {
 
     /// Whether both reports are equal apart from small drifts of the offsets.
     pub(crate) fn is_similar_to(&self, other: &Self) -> bool {
-        let is_small_drift = |(one, two): (&i64, &i64)| u128::from(one.abs_diff(*two)) < CLOCK_SKEW_MAX.as_millis();
+        let is_small_drift =
+            |(one, two): (&i64, &i64)| u128::from(one.abs_diff(*two)) < CLOCK_SKEW_MAX.as_millis();
         self.is_undecided == other.is_undecided
             && self.offsets_ms.keys().eq(other.offsets_ms.keys())
             && self.offsets_ms.values().zip(other.offsets_ms.values()).all(is_small_drift)
@@ -100,7 +101,10 @@ mod tests {
     /// Returns whether a majority agrees, and the offset of each skewed clock.
     fn evaluate(readings_ms: &[u64]) -> (bool, Vec<(u64, i64)>) {
         let report = ClockReport::from_readings(&clocks(readings_ms), &ClockReport::default());
-        (!report.is_undecided, report.offsets_ms.into_iter().map(|(node, ahead_ms)| (node.0, ahead_ms)).collect())
+        (
+            !report.is_undecided,
+            report.offsets_ms.into_iter().map(|(node, ahead_ms)| (node.0, ahead_ms)).collect(),
+        )
     }
 
     #[test]
@@ -109,7 +113,10 @@ mod tests {
         assert_eq!(evaluate(&[9_000]), (true, vec![]));
         assert_eq!(evaluate(&[9_000, 9_400, 9_200]), (true, vec![]));
         assert_eq!(evaluate(&[9_000, 99_100, 9_100]), (true, vec![(2, 90_000)]));
-        assert_eq!(evaluate(&[50_000, 9_000, 50_000, 50_100, 99_000]), (true, vec![(2, -41_000), (5, 49_000)]));
+        assert_eq!(
+            evaluate(&[50_000, 9_000, 50_000, 50_100, 99_000]),
+            (true, vec![(2, -41_000), (5, 49_000)])
+        );
     }
 
     #[test]

@@ -129,7 +129,10 @@ impl RaftWorkerConfig {
             return invalid("election_timeout", "must be at least three heartbeat intervals");
         }
         if self.lease_margin.is_zero() || self.lease_margin >= self.election_timeout {
-            return invalid("lease_margin", "must be greater than zero and shorter than the election timeout");
+            return invalid(
+                "lease_margin",
+                "must be greater than zero and shorter than the election timeout",
+            );
         }
         for (field, value) in [
             ("entry_bytes_max", self.entry_bytes_max),

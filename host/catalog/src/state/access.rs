@@ -5,7 +5,7 @@ use super::{
     apply::{ChangeResult, check_capacity, check_text, next_id},
 };
 use crate::{
-    AccessState, AccessChange, CatalogError, CatalogReply, Grant, Group, NewToken, PublishedPlugin, Quotas,
+    AccessChange, AccessState, CatalogError, CatalogReply, Grant, Group, NewToken, PublishedPlugin, Quotas,
     Tenant, Token,
     access::tenant_created_text,
     limits::{TENANT_TOKENS_MAX, TENANTS_MAX, TOKEN_NAME_BYTES_MAX, TOKENS_MAX},
@@ -29,7 +29,9 @@ impl NewToken {
     /// Raft log, even if the catalog rejected the command.
     pub fn check_name(name: &str) -> Result<(), CatalogError> {
         if mask_tokens(name) != name {
-            return Err(CatalogError::Malformed { cause: format!("{TOKEN_NAME_FIELD} must not contain a token") });
+            return Err(CatalogError::Malformed {
+                cause: format!("{TOKEN_NAME_FIELD} must not contain a token"),
+            });
         }
         check_text(TOKEN_NAME_FIELD, name, TOKEN_NAME_BYTES_MAX)
     }
@@ -147,7 +149,8 @@ impl CatalogState {
         let own_plugins: Vec<PluginReference> =
             self.plugins().map(|plugin| plugin.reference.clone()).filter(is_own).collect();
         let needs_own_plugin = |group: &&Group| {
-            group.name.tenant() != name.as_str() && own_plugins.iter().any(|plugin| group.needs_plugin(plugin))
+            group.name.tenant() != name.as_str()
+                && own_plugins.iter().any(|plugin| group.needs_plugin(plugin))
         };
         // Report other tenants' groups first: while one exists, deleting the tenant's own groups would not
         // help.
@@ -194,7 +197,8 @@ impl CatalogState {
         if let Some(tenant) = new.grant.tenant() {
             self.require_tenant(tenant)?;
         }
-        let replaced = new.replaces.map(|replaced| self.require_token(replaced).map(|token| token.id)).transpose()?;
+        let replaced =
+            new.replaces.map(|replaced| self.require_token(replaced).map(|token| token.id)).transpose()?;
         check_capacity("tokens", self.access.tokens.len(), TOKENS_MAX)?;
         let id = TokenId(next_id(self.access.last_token_id, "tokens")?);
         let token = Token {

@@ -6,8 +6,8 @@ use crate::{
     AuditRecord, CatalogCommand, CatalogError, CatalogReply, Change, Group, LifecycleChange, Node,
     NodeStatus, PluginToPublish, PublishedPlugin,
     limits::{
-        ACTOR_BYTES_MAX, ADDRESS_BYTES_MAX, AUDIT_RETENTION_MS, AUDIT_RECORDS_MAX, CONTRACT_VERSION_BYTES_MAX,
-        FINGERPRINT_BYTES_MAX, NODES_MAX, PLUGINS_MAX,
+        ACTOR_BYTES_MAX, ADDRESS_BYTES_MAX, AUDIT_RECORDS_MAX, AUDIT_RETENTION_MS,
+        CONTRACT_VERSION_BYTES_MAX, FINGERPRINT_BYTES_MAX, NODES_MAX, PLUGINS_MAX,
     },
 };
 use quorate_types::{CheckpointMode, DirectoryId, GroupName, Level, NodeId, PluginReference, Position};
@@ -62,8 +62,12 @@ impl CatalogState {
                 let member = (*node, *replica);
                 self.record_broken_replica(*group, member, description, *replace, position.time_ms)
             }
-            Change::RecordRecovery { group, epoch, survivors } => self.record_recovery(*group, *epoch, survivors),
-            Change::ChangeCatalogVoters { voters, changes } => self.change_catalog_voters_manually(voters, *changes),
+            Change::RecordRecovery { group, epoch, survivors } => {
+                self.record_recovery(*group, *epoch, survivors)
+            }
+            Change::ChangeCatalogVoters { voters, changes } => {
+                self.change_catalog_voters_manually(voters, *changes)
+            }
             Change::DeleteGroup { name } => self.delete_group(name, position.time_ms),
             Change::RemoveNode { node } => self.remove_node(*node),
             Change::RaiseLevel { level, cluster, supported_by, is_new_cluster, placement_mode } => {
@@ -82,9 +86,18 @@ impl CatalogState {
         }
         // IDs must never be reused, because the previous owner may have left data on a disk.
         let is_monotonic = self.last_group_id >= last_ids.0 && self.last_replica_id >= last_ids.1;
-        assert!(is_monotonic, "the last group and replica IDs fell below {last_ids:?}, so IDs would be reused");
+        assert!(
+            is_monotonic,
+            "the last group and replica IDs fell below {last_ids:?}, so IDs would be reused"
+        );
         if let Some(description) = change {
-            self.append_audit_record(AuditRecord { position, actor: command.actor.clone(), description, requester, tenant });
+            self.append_audit_record(AuditRecord {
+                position,
+                actor: command.actor.clone(),
+                description,
+                requester,
+                tenant,
+            });
         }
         Ok(reply)
     }
@@ -122,7 +135,13 @@ impl CatalogState {
         }
     }
 
-    fn register_node(&mut self, id: NodeId, address: &str, fingerprint: &str, directory: DirectoryId) -> ChangeResult {
+    fn register_node(
+        &mut self,
+        id: NodeId,
+        address: &str,
+        fingerprint: &str,
+        directory: DirectoryId,
+    ) -> ChangeResult {
         check_text("the address", address, ADDRESS_BYTES_MAX)?;
         check_text("the engine's fingerprint", fingerprint, FINGERPRINT_BYTES_MAX)?;
         if id.0 == 0 {
@@ -248,7 +267,10 @@ pub(super) fn check_capacity(resource: &str, count: usize, max: usize) -> Result
 }
 
 fn capacity_exceeded(resource: &str, max: usize) -> CatalogError {
-    CatalogError::CapacityExceeded { resource: resource.to_owned(), max: u64::try_from(max).unwrap_or(u64::MAX) }
+    CatalogError::CapacityExceeded {
+        resource: resource.to_owned(),
+        max: u64::try_from(max).unwrap_or(u64::MAX),
+    }
 }
 
 /// Returns the ID after `last`, or an error on overflow.

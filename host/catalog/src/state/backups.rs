@@ -1,7 +1,7 @@
 //! The latest backup of each scope, as reported by backup clients.
 
 use super::{CatalogState, apply::ChangeResult};
-use crate::{CatalogError, CatalogReply, Scoped, ResourceScope, wire};
+use crate::{CatalogError, CatalogReply, ResourceScope, Scoped, wire};
 use quorate_proto::catalog::v1;
 use quorate_types::{GroupName, NameError, TenantName};
 use std::{fmt, str::FromStr, sync::Arc};
@@ -113,7 +113,8 @@ impl CatalogState {
         }
         if !self.backups.contains_key(scope) {
             // Dropping the records of deleted scopes bounds the table by the number of groups and tenants.
-            self.backups = Arc::new(self.backups().map(|retained| (retained.scope.clone(), retained.clone())).collect());
+            self.backups =
+                Arc::new(self.backups().map(|retained| (retained.scope.clone(), retained.clone())).collect());
         }
         let archived_until_ms = record.archived_until_ms.min(time_ms);
         if self.backups.get(scope).is_none_or(|existing| existing.archived_until_ms <= archived_until_ms) {

@@ -2,7 +2,7 @@
 
 use super::{
     CatalogState,
-    apply::{ChangeResult, truncate_text, next_id},
+    apply::{ChangeResult, next_id, truncate_text},
     members::describe_members,
 };
 use crate::{
@@ -90,7 +90,8 @@ fn revert_change(group: &mut Group, time_ms: u64) {
     let desired = group.members.iter().filter(stays).copied().collect();
     group.membership_changes = group.membership_changes.saturating_add(1);
     let number = group.membership_changes;
-    group.pending_change = Some(MembersChange { number, desired, leaving, started_ms: time_ms, replacement, driven: None });
+    group.pending_change =
+        Some(MembersChange { number, desired, leaving, started_ms: time_ms, replacement, driven: None });
 }
 
 /// Substitutes a new replica on the same node for one that is still joining.

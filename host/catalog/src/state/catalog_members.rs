@@ -4,7 +4,7 @@
 //! the Raft configuration to match.
 
 use super::{CatalogState, apply::ChangeResult, members::invalid_membership};
-use crate::{CatalogReply, CatalogMembers, limits::GROUP_REPLICAS_MAX};
+use crate::{CatalogMembers, CatalogReply, limits::GROUP_REPLICAS_MAX};
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -13,7 +13,9 @@ impl CatalogState {
     /// that lost a race is refused.
     pub(super) fn change_catalog_voters(&mut self, voters: &[NodeId], changes: u64) -> ChangeResult {
         if changes != self.catalog_members.changes {
-            return Err(invalid_membership("the members of the catalog were changed by somebody else just now"));
+            return Err(invalid_membership(
+                "the members of the catalog were changed by somebody else just now",
+            ));
         }
         let mut desired = voters.to_vec();
         desired.sort_unstable();
@@ -23,7 +25,9 @@ impl CatalogState {
         }
         if desired.len() > GROUP_REPLICAS_MAX {
             let count = desired.len();
-            return Err(invalid_membership(format!("a group has at most {GROUP_REPLICAS_MAX} voters, not {count}")));
+            return Err(invalid_membership(format!(
+                "a group has at most {GROUP_REPLICAS_MAX} voters, not {count}"
+            )));
         }
         for id in &desired {
             self.require_node(*id)?;
@@ -48,7 +52,8 @@ impl CatalogState {
     pub(super) fn retain_catalog_survivors(&mut self, survivors: &[Member]) {
         let mut surviving: Vec<NodeId> = survivors.iter().map(|member| member.node).collect();
         surviving.sort_unstable();
-        let lost: Vec<NodeId> = self.nodes().map(|node| node.id).filter(|id| !surviving.contains(id)).collect();
+        let lost: Vec<NodeId> =
+            self.nodes().map(|node| node.id).filter(|id| !surviving.contains(id)).collect();
         let members = Arc::make_mut(&mut self.catalog_members);
         members.lost.extend(lost);
         members.lost.sort_unstable();

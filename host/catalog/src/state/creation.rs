@@ -49,7 +49,8 @@ impl CatalogState {
         let published = self.require_plugin(&new.plugin)?;
         limits.validate()?;
         // Earlier releases ignore the field, and all replicas must reach the same state.
-        let placement = if self.is_placement_enabled() { new.placement.clone() } else { GroupPlacement::default() };
+        let placement =
+            if self.is_placement_enabled() { new.placement.clone() } else { GroupPlacement::default() };
         placement.validate().map_err(invalid_placement)?;
         check_capacity("groups", self.groups.len(), GROUPS_MAX)?;
         replaced.map_or(Ok(()), |replaced| self.check_group_quotas(name, limits, replaced))?;
@@ -142,7 +143,11 @@ impl CatalogState {
 
     /// Checks that these nodes can host a group's data replicas on this execution version, and returns the
     /// first node's engine fingerprint.
-    fn check_data_nodes(&self, nodes: &[NodeId], execution: ExecutionVersion) -> Result<String, CatalogError> {
+    fn check_data_nodes(
+        &self,
+        nodes: &[NodeId],
+        execution: ExecutionVersion,
+    ) -> Result<String, CatalogError> {
         let mut first: Option<&Node> = None;
         for (index, id) in nodes.iter().enumerate() {
             let node = self.require_active_node(*id)?;

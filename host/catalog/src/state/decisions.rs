@@ -8,8 +8,8 @@ use super::{
     apply::{ChangeResult, truncate_text},
 };
 use crate::{
-    AuditRecord, CatalogError, CatalogReply, DrivenMove, ReshardingGoal, Group, MembersEdit, PlacementRecord,
-    RangeNodes, Resharding, ShardedGroup, catalog_group,
+    AuditRecord, CatalogError, CatalogReply, DrivenMove, Group, MembersEdit, PlacementRecord, RangeNodes,
+    Resharding, ReshardingGoal, ShardedGroup, catalog_group,
     limits::{
         DECISION_REASON_BYTES_MAX, DECISIONS_PER_CHANGE_MAX, DRIVEN_RESHARDINGS_MAX, PLACEMENT_HISTORY_MAX,
     },
@@ -44,7 +44,11 @@ impl CatalogState {
 
     /// Executes a decision, and returns the group's name and a description of the action. Returns `None`, and
     /// changes nothing, if the decision is rejected.
-    fn execute_decision(&mut self, decision: &PlacementDecision, time_ms: u64) -> Option<(GroupName, String)> {
+    fn execute_decision(
+        &mut self,
+        decision: &PlacementDecision,
+        time_ms: u64,
+    ) -> Option<(GroupName, String)> {
         let is_enabled = self.placement.settings.mode == PlacementMode::Act
             || decision.rule == PlacementRule::Drain
             || decision.action == PlacementAction::CancelMove;
@@ -54,7 +58,10 @@ impl CatalogState {
         if decision.group.is_catalog() {
             return Some((catalog_group().name, self.set_catalog_voters(decision)?));
         }
-        let group = self.group(decision.group).filter(|group| group.membership_changes == decision.membership_changes)?.clone();
+        let group = self
+            .group(decision.group)
+            .filter(|group| group.membership_changes == decision.membership_changes)?
+            .clone();
         let action = match decision.action {
             PlacementAction::Move { from, to } => {
                 self.start_move(&group, DrivenMove { from, to, rule: decision.rule }, time_ms)
@@ -77,8 +84,10 @@ impl CatalogState {
             PlacementAction::TransferLeader { from, to } => {
                 let can_lead =
                     group.members.iter().any(|member| (member.node, member.role) == (to, MemberRole::Voter));
-                let is_still_needed = decision.rule != PlacementRule::Drain || self.node(from)?.drain.is_some();
-                (can_lead && is_still_needed).then(|| format!("transfer the leadership from node {from} to node {to}"))
+                let is_still_needed =
+                    decision.rule != PlacementRule::Drain || self.node(from)?.drain.is_some();
+                (can_lead && is_still_needed)
+                    .then(|| format!("transfer the leadership from node {from} to node {to}"))
             }
             PlacementAction::SetCatalogVoters(_) => None,
             PlacementAction::Split { generation, ref at, bytes, ref voters, ref witnesses } => {
@@ -90,7 +99,13 @@ impl CatalogState {
                 self.sharded_of(&group)?
                     .upper_neighbor(group.id)
                     .filter(|above| above.group == target && !above.is_manual)?;
-                self.start_resharding(&group, generation, &ReshardingGoal::Merge, &RangeNodes::default(), time_ms)
+                self.start_resharding(
+                    &group,
+                    generation,
+                    &ReshardingGoal::Merge,
+                    &RangeNodes::default(),
+                    time_ms,
+                )
             }
         }?;
         Some((group.name, action))
@@ -125,8 +140,9 @@ impl CatalogState {
     /// ones are stalled, so from level 17 on it enforces the limit across groups itself.
     #[must_use]
     pub fn free_resharding_slots(&self, sharded: &ShardedGroup) -> usize {
-        let counts =
-            |resharding: &&Resharding| self.level() < Level::RELEASE_0_4 || sharded.reshardings.contains(resharding);
+        let counts = |resharding: &&Resharding| {
+            self.level() < Level::RELEASE_0_4 || sharded.reshardings.contains(resharding)
+        };
         DRIVEN_RESHARDINGS_MAX.saturating_sub(self.driven_reshardings().filter(counts).count())
     }
 
@@ -181,7 +197,8 @@ impl CatalogState {
         let (settings, drain) = (&self.placement.settings, self.node(new.from).and_then(|node| node.drain));
         all < settings.moves_max
             && incoming < settings.moves_per_node_max
-            && (new.rule != PlacementRule::Drain || drain.is_some_and(|drain| outgoing < drain.concurrent_moves_max))
+            && (new.rule != PlacementRule::Drain
+                || drain.is_some_and(|drain| outgoing < drain.concurrent_moves_max))
     }
 
     /// The reverse change holds no slot, because a group without a quorum would never release it.
@@ -200,8 +217,10 @@ impl CatalogState {
     fn set_catalog_voters(&mut self, decision: &PlacementDecision) -> Option<String> {
         let PlacementAction::SetCatalogVoters(voters) = &decision.action else { return None };
         // The initial voters are not recorded, so any node may be one of them.
-        let loses_vote =
-            |node| (self.catalog_members.voters.is_empty() || self.catalog_members.voters.contains(&node)) && !voters.contains(&node);
+        let loses_vote = |node| {
+            (self.catalog_members.voters.is_empty() || self.catalog_members.voters.contains(&node))
+                && !voters.contains(&node)
+        };
         let is_allowed = match decision.rule {
             PlacementRule::Repair => true,
             PlacementRule::Drain => self.nodes().any(|node| node.drain.is_some() && loses_vote(node.id)),

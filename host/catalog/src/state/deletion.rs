@@ -34,7 +34,8 @@ impl CatalogState {
     /// Returns the groups' names in order, with each sharded group listed once instead of its ranges.
     pub(super) fn top_level_names<'a>(&'a self, groups: impl Iterator<Item = &'a Group>) -> Vec<GroupName> {
         let mut seen = BTreeSet::new();
-        let records = groups.map(|group| self.top_level_record(group)).filter(|record| seen.insert(record.id));
+        let records =
+            groups.map(|group| self.top_level_record(group)).filter(|record| seen.insert(record.id));
         records.map(|record| record.name.clone()).collect()
     }
 
@@ -91,7 +92,8 @@ impl CatalogState {
         let is_match =
             |group: &&Group| group.phase.is_deleted() && name.detached_id().is_none_or(|id| id == group.id);
         let Some(group) = self.undeletable_group(name).filter(is_match) else {
-            if let Some(superseded) = self.detached_named(name).filter(is_match).max_by_key(|group| group.id) {
+            if let Some(superseded) = self.detached_named(name).filter(is_match).max_by_key(|group| group.id)
+            {
                 return Err(CatalogError::NotUndeletable { name: superseded.name.clone() });
             }
             self.check_name_is_free(name)?;
@@ -113,7 +115,9 @@ impl CatalogState {
     }
 
     pub(super) fn expire(&mut self, time_ms: u64) -> ChangeResult {
-        let expired = self.groups().filter(|group| group.phase.expires_ms().is_some_and(|expires_ms| expires_ms <= time_ms));
+        let expired = self
+            .groups()
+            .filter(|group| group.phase.expires_ms().is_some_and(|expires_ms| expires_ms <= time_ms));
         let expired = self.top_level_names(expired);
         let purged = self.purge_all(&expired, time_ms);
         Ok((
@@ -167,8 +171,12 @@ impl CatalogState {
     /// Removes a group from the catalog, so that the nodes destroy its replicas.
     pub(super) fn purge(&mut self, name: &GroupName, time_ms: u64) -> Option<Tombstone> {
         let group = self.record_named(name)?;
-        let tombstone =
-            Tombstone { id: group.id, name: name.base(), deleted_ms: time_ms, clock_lead_ms: group.clock_lead_ms() };
+        let tombstone = Tombstone {
+            id: group.id,
+            name: name.base(),
+            deleted_ms: time_ms,
+            clock_lead_ms: group.clock_lead_ms(),
+        };
         if group.is_sharded() {
             for range in self.ranges_of(group) {
                 self.purge(&range.name, time_ms);

@@ -122,10 +122,12 @@ impl GroupTable {
     /// The groups that `other` lacks, or has with a different record.
     fn difference<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = GroupId> {
         let pages = self.pages.iter().map(|(page_index, page)| (page, other.pages.get(page_index)));
-        let unshared = pages.filter(|(page, other_page)| other_page.is_none_or(|other_page| !Arc::ptr_eq(page, other_page)));
+        let unshared = pages
+            .filter(|(page, other_page)| other_page.is_none_or(|other_page| !Arc::ptr_eq(page, other_page)));
         unshared.flat_map(|(page, other_page)| {
-            let differing =
-                page.iter().filter(move |(id, group)| other_page.and_then(|page| page.get(*id)) != Some(*group));
+            let differing = page
+                .iter()
+                .filter(move |(id, group)| other_page.and_then(|page| page.get(*id)) != Some(*group));
             differing.map(|(id, _)| *id)
         })
     }

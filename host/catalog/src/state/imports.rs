@@ -10,8 +10,8 @@ use super::{
     lookup::check_not_range,
 };
 use crate::{
-    CatalogError, CatalogReply, Group, Import, MembersEdit, NewGroup, NewImport, NewShardedImport, ImportOrigin,
-    Phase, ImportSource, Token,
+    CatalogError, CatalogReply, Group, Import, ImportOrigin, ImportSource, MembersEdit, NewGroup, NewImport,
+    NewShardedImport, Phase, Token,
     limits::{
         ACTOR_BYTES_MAX, IMPORT_STALL_MS_MAX, SOURCE_AHEAD_MS_MAX, SOURCE_CLUSTER_BYTES_MAX,
         TENANT_IMPORTS_MAX, TOKEN_NAME_BYTES_MAX, TOKENS_MAX, UPGRADES_MAX,
@@ -158,15 +158,22 @@ impl CatalogState {
     /// Clients may have seen entries that no backup contains, so the source's index is not high enough. An
     /// index derived from the clock exceeds that of any history, including a lost one. The catalog's clock is
     /// used, unless the source or an earlier import of the name is ahead of it.
-    fn start_ms(&self, name: &GroupName, sources: &[ImportSource], time_ms: u64) -> Result<u64, CatalogError> {
-        let clock = |source: &ImportSource| source.time_ms.max(source.index.max(source.term) / INDEXES_PER_MS);
+    fn start_ms(
+        &self,
+        name: &GroupName,
+        sources: &[ImportSource],
+        time_ms: u64,
+    ) -> Result<u64, CatalogError> {
+        let clock =
+            |source: &ImportSource| source.time_ms.max(source.index.max(source.term) / INDEXES_PER_MS);
         let source_ms = sources.iter().map(clock).fold(0, u64::max);
         if source_ms > time_ms.saturating_add(SOURCE_AHEAD_MS_MAX) {
             let cause = "the source is more than a day ahead of this cluster; check the nodes' clocks".into();
             return Err(CatalogError::Malformed { cause });
         }
         let existing = self.detached_named(name).chain(self.record_named(name)).map(Group::clock_lead_ms);
-        let purged = self.tombstones().filter(|purged| purged.name == *name).map(|purged| purged.clock_lead_ms);
+        let purged =
+            self.tombstones().filter(|purged| purged.name == *name).map(|purged| purged.clock_lead_ms);
         let clock_lead_ms = existing.chain(purged).max().unwrap_or(0);
         Ok(time_ms.saturating_add(clock_lead_ms).max(source_ms).saturating_add(1))
     }
@@ -199,7 +206,8 @@ impl CatalogState {
             return Err(CatalogError::ImportIncomplete { name: name.clone() });
         }
         let (base, replaces) = (name.base(), group.origin.as_ref().and_then(|origin| origin.replaces));
-        let is_replacing = replaces.is_some() && self.record_named(&base).map(|current| current.id) == replaces;
+        let is_replacing =
+            replaces.is_some() && self.record_named(&base).map(|current| current.id) == replaces;
         if !is_replacing {
             self.check_name_is_free(&base)?;
         }
@@ -280,7 +288,9 @@ impl CatalogState {
 fn is_complete(group: &Group) -> bool {
     let Phase::Importing(import) = &group.phase else { return false };
     let voters = group.members.iter().filter(|member| member.role.is_voting()).count();
-    import.has_state && group.pending_change.is_none() && voters >= import.nodes.len() + import.witnesses.len()
+    import.has_state
+        && group.pending_change.is_none()
+        && voters >= import.nodes.len() + import.witnesses.len()
 }
 
 fn is_import(group: &&Group) -> bool {

@@ -40,7 +40,10 @@ impl CatalogState {
         self.require_record(name)
     }
 
-    pub(super) fn require_plugin(&self, reference: &PluginReference) -> Result<&PublishedPlugin, CatalogError> {
+    pub(super) fn require_plugin(
+        &self,
+        reference: &PluginReference,
+    ) -> Result<&PublishedPlugin, CatalogError> {
         self.plugin(reference).ok_or_else(|| CatalogError::PluginUnknown { reference: reference.clone() })
     }
 }

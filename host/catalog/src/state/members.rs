@@ -81,8 +81,8 @@ impl CatalogState {
         // A pending replacement of a broken replica carries over, unless the edit sets the full membership or
         // adds that node itself.
         let replacement = group.pending_change.take().and_then(|change| change.replacement);
-        let replacement =
-            replacement.filter(|(node, _)| matches!(edit, MembersEdit::Partial { .. }) && !after.contains_key(node));
+        let replacement = replacement
+            .filter(|(node, _)| matches!(edit, MembersEdit::Partial { .. }) && !after.contains_key(node));
         group.pending_change =
             Some(MembersChange { number, desired, leaving, started_ms: time_ms, replacement, driven: None });
         let change = format!("group {name} is to have {}", describe_members(group.desired_members()));
@@ -92,15 +92,26 @@ impl CatalogState {
     }
 
     /// Checks that `roles` is a valid membership for the group.
-    fn check_roles(&self, group: &Group, roles: &Roles, draining_allowed: &[NodeId]) -> Result<(), CatalogError> {
+    fn check_roles(
+        &self,
+        group: &Group,
+        roles: &Roles,
+        draining_allowed: &[NodeId],
+    ) -> Result<(), CatalogError> {
         let count = |role| roles.values().filter(|current| **current == role).count();
         let learners = count(MemberRole::Learner);
         check_voters(count(MemberRole::Voter), count(MemberRole::Witness))?;
         if learners > GROUP_LEARNERS_MAX {
-            return Err(invalid_membership(format!("a group has at most {GROUP_LEARNERS_MAX} learners, not {learners}")));
+            return Err(invalid_membership(format!(
+                "a group has at most {GROUP_LEARNERS_MAX} learners, not {learners}"
+            )));
         }
         for (id, role) in roles.iter().filter(|(node, _)| group.replica_on(**node).is_none()) {
-            let node = if draining_allowed.contains(id) { self.require_node(*id) } else { self.require_active_node(*id) }?;
+            let node = if draining_allowed.contains(id) {
+                self.require_node(*id)
+            } else {
+                self.require_active_node(*id)
+            }?;
             // A witness runs no plugin, so its engine does not matter.
             if !group.supports_engine(&node.engine_fingerprint) && !role.is_witness() {
                 return Err(invalid_membership(format!(
@@ -127,21 +138,25 @@ impl CatalogState {
         }
         for alarm in group.alarms.iter_mut().filter(|alarm| alarm.ended_ms == 0) {
             // End the alarm once the broken replica has left, unless its replacement has yet to be added.
-            if !group.members.iter().any(|member| member.replica == alarm.replica) && change.replacement.is_none()
+            if !group.members.iter().any(|member| member.replica == alarm.replica)
+                && change.replacement.is_none()
             {
                 alarm.ended_ms = time_ms.max(1);
             }
         }
         self.put_group(&group);
         if let Some(replacement) = change.replacement {
-            let edit = MembersEdit::Partial { add: vec![replacement], remove: Vec::new(), promote: Vec::new() };
+            let edit =
+                MembersEdit::Partial { add: vec![replacement], remove: Vec::new(), promote: Vec::new() };
             // The driver moves replicas but never adds one, so a draining node must take its replica back first.
             let node = self.is_placement_enabled().then_some(replacement.0);
             // If the node cannot host the replacement, the group continues without it.
             audit_text = match self.change_members(&group.name, &edit, node.as_slice(), time_ms) {
                 Ok((_, Some(addition))) => format!("{audit_text}; {addition}"),
                 Ok((_, None)) => audit_text,
-                Err(error) => format!("{audit_text}; it gets no new replica on node {}: {error}", replacement.0),
+                Err(error) => {
+                    format!("{audit_text}; it gets no new replica on node {}: {error}", replacement.0)
+                }
             };
             group = self.require_group(id)?.clone();
         }
@@ -161,7 +176,8 @@ impl CatalogState {
         }
         self.epoch = epoch;
         self.retain_catalog_survivors(survivors);
-        let audit_text = format!("the catalog is recovered in epoch {epoch}, with {}", describe_members(survivors));
+        let audit_text =
+            format!("the catalog is recovered in epoch {epoch}, with {}", describe_members(survivors));
         Ok((CatalogReply::Recovered { epoch }, Some(audit_text)))
     }
 
@@ -176,13 +192,16 @@ impl CatalogState {
             return Ok((CatalogReply::Group(group.clone()), None));
         }
         let is_member = |survivor: &Member| {
-            group.placed_members().any(|member| (member.replica, member.node) == (survivor.replica, survivor.node))
+            group
+                .placed_members()
+                .any(|member| (member.replica, member.node) == (survivor.replica, survivor.node))
         };
         if survivors.is_empty() || !survivors.iter().all(is_member) {
             return Err(CatalogError::Malformed { cause: "a survivor is no member of its group".into() });
         }
         let lost = |member: &&Member| !survivors.iter().any(|survivor| survivor.replica == member.replica);
-        let lost: Vec<String> = group.placed_members().filter(lost).map(|member| member.node.to_string()).collect();
+        let lost: Vec<String> =
+            group.placed_members().filter(lost).map(|member| member.node.to_string()).collect();
         let mut group = group.clone();
         if self.level >= Level::RELEASE_0_4 && !group.placement.is_pinned {
             // The driver regrows the group. It adds no witnesses, so voters with data take the place of lost ones.
@@ -227,7 +246,9 @@ pub(super) fn check_voters(data_voters: usize, witnesses: usize) -> Result<(), C
     }
     if data_voters + witnesses > GROUP_REPLICAS_MAX {
         let voters = data_voters + witnesses;
-        return Err(invalid_membership(format!("a group has at most {GROUP_REPLICAS_MAX} voters, not {voters}")));
+        return Err(invalid_membership(format!(
+            "a group has at most {GROUP_REPLICAS_MAX} voters, not {voters}"
+        )));
     }
     if witnesses >= data_voters {
         return Err(invalid_membership(format!(
@@ -261,7 +282,9 @@ fn apply_edit(name: &GroupName, before: &Roles, edit: &MembersEdit) -> Result<Ro
             for (node, role) in add {
                 match before.get(node) {
                     Some(current) if current != role => {
-                        return Err(invalid_membership(format!("node {node} holds a {current} already, and not a {role}")));
+                        return Err(invalid_membership(format!(
+                            "node {node} holds a {current} already, and not a {role}"
+                        )));
                     }
                     _ => after.insert(*node, *role),
                 };

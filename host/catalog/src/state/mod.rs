@@ -4,16 +4,16 @@ mod access;
 mod apply;
 mod backups;
 mod broken;
+mod catalog_members;
 mod creation;
 mod decisions;
 mod deletion;
 mod groups;
 mod imports;
 mod journal;
-mod lookup;
 mod level;
+mod lookup;
 mod members;
-mod catalog_members;
 mod placement;
 mod reconfiguration;
 mod removed_nodes;
@@ -25,7 +25,7 @@ mod upgrades;
 
 pub use backups::{BackupRecord, BackupScope};
 
-use crate::{AccessState, AuditRecord, Group, Node, CatalogMembers, PublishedPlugin, Tombstone};
+use crate::{AccessState, AuditRecord, CatalogMembers, Group, Node, PublishedPlugin, Tombstone};
 use groups::GroupTable;
 use journal::Journal;
 use placement::PlacementState;

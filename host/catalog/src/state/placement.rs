@@ -86,8 +86,12 @@ impl CatalogState {
                 self.edit_catalog_placement(edit)
             }
             PlacementChange::EditGroup { name, edit } => self.edit_group_placement(name, edit),
-            PlacementChange::Drain { node, concurrent_moves_max } => self.request_drain(*node, *concurrent_moves_max),
-            PlacementChange::GrowCatalogVoters { voters, changes } => self.change_catalog_voters(voters, *changes),
+            PlacementChange::Drain { node, concurrent_moves_max } => {
+                self.request_drain(*node, *concurrent_moves_max)
+            }
+            PlacementChange::GrowCatalogVoters { voters, changes } => {
+                self.change_catalog_voters(voters, *changes)
+            }
             PlacementChange::Decide(decisions) => self.apply_decisions(decisions, actor, position),
         }
     }
@@ -106,7 +110,10 @@ impl CatalogState {
         }
         let merged = node.assigned_labels.overridden_by(set);
         let remaining = merged.iter().filter(|label| !remove.contains(&label.key));
-        let node = Node { assigned_labels: Labels::new(remaining.cloned()).map_err(invalid_placement)?, ..node.clone() };
+        let node = Node {
+            assigned_labels: Labels::new(remaining.cloned()).map_err(invalid_placement)?,
+            ..node.clone()
+        };
         let audit_text = format!("labels of node {id} set to [{}]", node.labels());
         Ok(self.put_node(node, audit_text))
     }
@@ -135,7 +142,10 @@ impl CatalogState {
             if let Some(replicas) = edit.replicas {
                 check_voters(replicas as usize, group.desired_nodes(MemberRole::Witness).count())?;
             }
-            Ok(Group { placement: edit.applied_to(&group.placement).map_err(invalid_placement)?, ..group.clone() })
+            Ok(Group {
+                placement: edit.applied_to(&group.placement).map_err(invalid_placement)?,
+                ..group.clone()
+            })
         })?;
         let audit_text = is_changed.then(|| format!("placement of group {name} changed: {edit}"));
         Ok((CatalogReply::Group(group), audit_text))

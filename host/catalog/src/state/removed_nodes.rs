@@ -38,7 +38,9 @@ impl CatalogState {
         }
         self.require_node(id)?;
         let catalog_if_voter = self.catalog_members().voters.contains(&id).then(|| catalog_group().name);
-        if let Some(group) = catalog_if_voter.or_else(|| self.any_group_on(id).map(|group| group.name.clone())) {
+        if let Some(group) =
+            catalog_if_voter.or_else(|| self.any_group_on(id).map(|group| group.name.clone()))
+        {
             return Err(CatalogError::NodeInUse { node: id, group });
         }
         check_capacity("removed nodes", self.removed_nodes.len(), REMOVED_NODES_MAX)?;

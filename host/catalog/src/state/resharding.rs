@@ -2,12 +2,12 @@
 
 use super::{
     CatalogState,
-    apply::{ChangeResult, check_capacity, truncate_text, next_id},
+    apply::{ChangeResult, check_capacity, next_id, truncate_text},
     sharded::into_range,
 };
 use crate::{
-    CatalogError, CatalogReply, FailureRecord, FinishedResharding, ReshardingGoal, Group, MembersEdit, NewGroup, Range,
-    RangeNodes, RangeOrigin, Resharding, ReshardingEnd, RetiredRange, ShardedGroup,
+    CatalogError, CatalogReply, FailureRecord, FinishedResharding, Group, MembersEdit, NewGroup, Range,
+    RangeNodes, RangeOrigin, Resharding, ReshardingEnd, ReshardingGoal, RetiredRange, ShardedGroup,
     limits::{FAILURE_BYTES_MAX, FINISHED_RESHARDINGS_MAX, GROUP_RESHARDINGS_MAX, RANGES_MAX},
 };
 use bytes::Bytes;
@@ -34,7 +34,8 @@ impl CatalogState {
             }
         };
         check_idle(source)?;
-        let bounds = &sharded.range(source.id).ok_or_else(|| resharding_refused(name, "it owns no keys"))?.bounds;
+        let bounds =
+            &sharded.range(source.id).ok_or_else(|| resharding_refused(name, "it owns no keys"))?.bounds;
         if !source.phase.is_active() {
             return Err(resharding_refused(name, "it is deleted or being imported"));
         }
@@ -48,7 +49,9 @@ impl CatalogState {
             ReshardingGoal::At(position) if *position == bounds.start => {
                 Err(resharding_refused(name, "it already starts at that key"))
             }
-            ReshardingGoal::At(position) if !bounds.contains(position) || position.len() > POSITION_BYTES_MAX => {
+            ReshardingGoal::At(position)
+                if !bounds.contains(position) || position.len() > POSITION_BYTES_MAX =>
+            {
                 Err(resharding_refused(name, "it does not own that key"))
             }
             ReshardingGoal::At(_) | ReshardingGoal::Bytes(_) => {
@@ -66,7 +69,10 @@ impl CatalogState {
                 let target = self.require_group(above.group)?;
                 check_idle(target)?;
                 if target.digest != source.digest {
-                    return Err(resharding_refused(name, format!("range {} runs another plugin version", target.name)));
+                    return Err(resharding_refused(
+                        name,
+                        format!("range {} runs another plugin version", target.name),
+                    ));
                 }
                 Ok(())
             }
@@ -186,10 +192,10 @@ impl CatalogState {
         let outcome = if end.failure.is_some() { "failed" } else { "ended" };
         let description = describe_resharding(&sharded.record.name, &resharding);
         let audit_text = format!("{description} {outcome} after moving {} bytes", end.moved_bytes);
-        let failure = end
-            .failure
-            .as_ref()
-            .map(|failure| FailureRecord { cause: truncate_text(&failure.cause, FAILURE_BYTES_MAX), ..*failure });
+        let failure = end.failure.as_ref().map(|failure| FailureRecord {
+            cause: truncate_text(&failure.cause, FAILURE_BYTES_MAX),
+            ..*failure
+        });
         sharded.finished.push(FinishedResharding {
             resharding,
             ended_ms: time_ms,
@@ -218,7 +224,8 @@ impl CatalogState {
         }
         move_border(&mut sharded, (source, target), border, generation, false, time_ms);
         sharded.version += 1;
-        let audit_text = format!("bounds of range {} restored from its log", sharded.record.name.range(source));
+        let audit_text =
+            format!("bounds of range {} restored from its log", sharded.record.name.range(source));
         self.sharded.insert(sharded);
         self.advance_rollout_of(source, time_ms);
         Ok((CatalogReply::Acknowledged, Some(audit_text)))
@@ -239,7 +246,12 @@ impl CatalogState {
 
     /// Replaces a lost range with an empty one. The new range starts without bounds, and adopts those in the
     /// map, as a recovered range does.
-    pub(super) fn replace_range(&mut self, name: &GroupName, nodes: &RangeNodes, time_ms: u64) -> ChangeResult {
+    pub(super) fn replace_range(
+        &mut self,
+        name: &GroupName,
+        nodes: &RangeNodes,
+        time_ms: u64,
+    ) -> ChangeResult {
         let lost = self.require_group_named(name)?.clone();
         let mut sharded = self.require_sharded_of(&lost)?.clone();
         if !lost.phase.is_active() {
@@ -273,7 +285,9 @@ impl CatalogState {
     }
 
     fn require_sharded_of(&self, range: &Group) -> Result<&ShardedGroup, CatalogError> {
-        self.sharded_of(range).map(Arc::as_ref).ok_or_else(|| resharding_refused(&range.name, "it is not sharded"))
+        self.sharded_of(range)
+            .map(Arc::as_ref)
+            .ok_or_else(|| resharding_refused(&range.name, "it is not sharded"))
     }
 }
 

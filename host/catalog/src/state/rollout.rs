@@ -32,8 +32,8 @@ impl CatalogState {
     ) -> ChangeResult {
         let record = &sharded.record;
         let last = record.upgrades.iter().rfind(|upgrade| upgrade.edit.is_none());
-        let unfinished =
-            last.filter(|last| last.is_rollback && !last.has_succeeded() && self.level() >= Level::RELEASE_0_4);
+        let unfinished = last
+            .filter(|last| last.is_rollback && !last.has_succeeded() && self.level() >= Level::RELEASE_0_4);
         let (to, is_rollback) = match (plugin, unfinished) {
             (Some(plugin), _) => (plugin, false),
             // The ranges that differ from the record have already been rolled back.
@@ -43,7 +43,9 @@ impl CatalogState {
                 (&record.plugin, false)
             }
             (None, None) => (
-                record.rollback_target().ok_or_else(|| CatalogError::NoPreviousVersion { name: record.name.clone() })?,
+                record
+                    .rollback_target()
+                    .ok_or_else(|| CatalogError::NoPreviousVersion { name: record.name.clone() })?,
                 true,
             ),
         };
@@ -83,7 +85,8 @@ impl CatalogState {
             return Ok((CatalogReply::Group(record), None));
         }
         upgrade.number = all().map(|group| group.upgrades_requested).fold(0, u64::max).saturating_add(1);
-        let audit_text = format!("rollout to the ranges of group {} started: {}", record.name, upgrade.target());
+        let audit_text =
+            format!("rollout to the ranges of group {} started: {}", record.name, upgrade.target());
         let time_ms = upgrade.requested_ms;
         push_upgrade(&mut record, upgrade);
         self.put_group(&record);
@@ -108,7 +111,12 @@ impl CatalogState {
         let (mut waiting, mut in_flight, mut succeeded) = (Vec::new(), 0, None);
         let mut failure = None;
         for range in self.range_records(&sharded) {
-            match range.upgrades.iter().rfind(|range_upgrade| range_upgrade.number == rollout.number).map(|range_upgrade| &range_upgrade.outcome) {
+            match range
+                .upgrades
+                .iter()
+                .rfind(|range_upgrade| range_upgrade.number == rollout.number)
+                .map(|range_upgrade| &range_upgrade.outcome)
+            {
                 None => waiting.extend(would_change(rollout, range).then_some(range.id)),
                 Some(None) => in_flight += 1,
                 Some(Some(UpgradeOutcome { failure: Some(cause), .. })) => {
@@ -119,7 +127,12 @@ impl CatalogState {
         }
         if failure.is_some() || waiting.is_empty() {
             if in_flight == 0 {
-                self.put_group(&finish_rollout(sharded.record.clone(), failure.as_deref(), succeeded, time_ms));
+                self.put_group(&finish_rollout(
+                    sharded.record.clone(),
+                    failure.as_deref(),
+                    succeeded,
+                    time_ms,
+                ));
             }
             return;
         }

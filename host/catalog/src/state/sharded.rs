@@ -210,7 +210,9 @@ impl CatalogState {
         let audit_text = match before {
             Some(before) if before.policy == sharded.policy => None,
             Some(_) => Some(format!("sharding policy of group {name} changed: {policy}")),
-            None if !group.phase.is_active() => return Err(resharding_refused(name, "it is deleted or being imported")),
+            None if !group.phase.is_active() => {
+                return Err(resharding_refused(name, "it is deleted or being imported"));
+            }
             None if group.pending_upgrade().is_some() => {
                 return Err(CatalogError::ChangeInProgress { name: name.clone() });
             }

@@ -82,7 +82,8 @@ impl CatalogState {
             decoded.tombstones.push(tombstone.try_into()?);
         }
         for record in state.audit.into_iter().map(crate::AuditRecord::from) {
-            let records = if record.requester.is_some() { &mut decoded.audit } else { &mut decoded.system_audit };
+            let records =
+                if record.requester.is_some() { &mut decoded.audit } else { &mut decoded.system_audit };
             records.push(record);
         }
         decoded.placement.settings = wire::placement::settings(state.placement_settings)?;

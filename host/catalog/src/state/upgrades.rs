@@ -33,7 +33,9 @@ impl CatalogState {
         let is_rollback = plugin.is_none();
         let to = match plugin {
             Some(plugin) => plugin,
-            None => group.rollback_target().ok_or_else(|| CatalogError::NoPreviousVersion { name: name.clone() })?,
+            None => group
+                .rollback_target()
+                .ok_or_else(|| CatalogError::NoPreviousVersion { name: name.clone() })?,
         };
         let published = self.compatible_plugin(group, to)?;
         let target = group.pending_upgrade().map_or(&group.plugin, |upgrade| &upgrade.to);
@@ -61,7 +63,8 @@ impl CatalogState {
         group: &Group,
         reference: &PluginReference,
     ) -> Result<&PublishedPlugin, CatalogError> {
-        let published = Some(self.require_plugin(reference)?).filter(|published| published.kind == group.kind);
+        let published =
+            Some(self.require_plugin(reference)?).filter(|published| published.kind == group.kind);
         published.ok_or_else(|| CatalogError::MachineKindMismatch {
             group: group.name.clone(),
             reference: reference.clone(),

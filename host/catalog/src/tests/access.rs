@@ -2,14 +2,18 @@
 
 use super::{
     changes::expect_refused,
-    fixtures::{try_apply, create_group, delete_group, sample_catalog, apply_all, publish, remove_node, remove_plugin},
+    fixtures::{
+        apply_all, create_group, delete_group, publish, remove_node, remove_plugin, sample_catalog, try_apply,
+    },
 };
 use crate::{
-    AccessChange, Action, AnyResource, AuthContext, Caller, CatalogCommand, CatalogError, CatalogReply, CatalogState,
-    Change, Denied, Grant, Requirement, NewToken, Quotas, Requester, TenantRole, Principal, limits::TENANT_TOKENS_MAX,
+    AccessChange, Action, AnyResource, AuthContext, Caller, CatalogCommand, CatalogError, CatalogReply,
+    CatalogState, Change, Denied, Grant, NewToken, Principal, Quotas, Requester, Requirement, TenantRole,
+    limits::TENANT_TOKENS_MAX,
 };
 use quorate_types::{
-    GroupName, Level, NodeId, PerNodeResources, Position, Rates, Secret, SecurityState, SecurityStep, TenantName, TokenId,
+    GroupName, Level, NodeId, PerNodeResources, Position, Rates, Secret, SecurityState, SecurityStep,
+    TenantName, TokenId,
 };
 
 fn tenant(name: &str) -> TenantName {
@@ -63,7 +67,10 @@ fn caller(principal: Principal) -> Caller {
 /// ascending order, 5 is an operator, and 6 is a cluster admin.
 fn with_tokens() -> CatalogState {
     let mut state = sample_catalog();
-    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1]), create_group("other/b", "acme/kv@1", &[1])]);
+    apply_all(
+        &mut state,
+        [create_group("acme/a", "acme/kv@1", &[1]), create_group("other/b", "acme/kv@1", &[1])],
+    );
     apply_all(&mut state, [create_tenant("acme"), create_tenant("other")]);
     use TenantRole::{Admin, Publish, Read, Write};
     apply_all(&mut state, [Read, Write, Publish, Admin].map(|level| create_token(tenant_grant(level))));
@@ -100,7 +107,9 @@ fn recreated_tenant_sees_only_its_own_audit_records() {
 fn roles_permit_only_their_actions_in_their_tenant() {
     let state = with_tokens();
     let is_allowed = |token, action: Action, name: &str| {
-        state.allow(&caller(Principal::Token(TokenId(token))), action, group(name), &AuthContext::default()).is_ok()
+        state
+            .allow(&caller(Principal::Token(TokenId(token))), action, group(name), &AuthContext::default())
+            .is_ok()
     };
     // Each row has an action, the weakest tenant token that may perform it (9 for none), and whether an
     // operator may.
@@ -115,7 +124,10 @@ fn roles_permit_only_their_actions_in_their_tenant() {
     ] {
         for token in 1..=4 {
             assert_eq!(is_allowed(token, action, "acme/a"), token >= weakest, "{action:?}, token {token}");
-            assert!(!is_allowed(token, action, "other/b") && !is_allowed(token, action, "other/none"), "{action:?}, token {token}");
+            assert!(
+                !is_allowed(token, action, "other/b") && !is_allowed(token, action, "other/none"),
+                "{action:?}, token {token}"
+            );
         }
         assert_eq!(is_allowed(5, action, "acme/a"), operator, "{action:?}");
         assert!(is_allowed(6, action, "acme/a") && is_allowed(6, action, "other/b"), "{action:?}");
@@ -126,12 +138,17 @@ fn roles_permit_only_their_actions_in_their_tenant() {
 fn tenant_admin_cannot_create_cluster_tokens() {
     let state = with_tokens();
     let authorize = |owner: Option<TenantName>| {
-        state.allow(&caller(Principal::Token(TokenId(4))), Action::CreateToken, owner, &AuthContext::default()).map(drop)
+        state
+            .allow(&caller(Principal::Token(TokenId(4))), Action::CreateToken, owner, &AuthContext::default())
+            .map(drop)
     };
     assert_eq!(authorize(Some(tenant("acme"))), Ok(()));
     assert_eq!(authorize(Some(tenant("other"))), Err(Denied::OtherTenant { own: tenant("acme") }));
     // The error must name the cluster admin role, not the tenant admin role that the token already has.
-    assert!(matches!(authorize(None), Err(Denied::InsufficientRole { needs: Requirement::ClusterAdmin, .. })));
+    assert!(matches!(
+        authorize(None),
+        Err(Denied::InsufficientRole { needs: Requirement::ClusterAdmin, .. })
+    ));
 }
 
 #[test]
@@ -157,10 +174,20 @@ fn token_can_change_role_but_not_tenant() {
     let mut state = with_tokens();
     let change = |token, grant| access_change(AccessChange::ChangeToken { token: TokenId(token), grant });
     let is_allowed = |state: &CatalogState, token, action| {
-        state.allow(&caller(Principal::Token(TokenId(token))), action, group("acme/a"), &AuthContext::default()).is_ok()
+        state
+            .allow(
+                &caller(Principal::Token(TokenId(token))),
+                action,
+                group("acme/a"),
+                &AuthContext::default(),
+            )
+            .is_ok()
     };
     assert!(is_allowed(&state, 2, Action::Submit) && !is_allowed(&state, 1, Action::Submit));
-    apply_all(&mut state, [change(2, tenant_grant(TenantRole::Read)), change(1, tenant_grant(TenantRole::Write))]);
+    apply_all(
+        &mut state,
+        [change(2, tenant_grant(TenantRole::Read)), change(1, tenant_grant(TenantRole::Write))],
+    );
     assert!(!is_allowed(&state, 2, Action::Submit) && is_allowed(&state, 1, Action::Submit));
     let foreign = Grant::Tenant { tenant: tenant("other"), role: TenantRole::Read };
     for grant in [foreign, Grant::Operator, Grant::Admin] {
@@ -187,12 +214,19 @@ fn newest_security_setting_decides_anonymous_access() {
     let required = state.access().security();
     assert_eq!(required, SecurityState { version: 2, step: SecurityStep::Required });
     assert_eq!(authorize(&state, SecurityState::default()), Err(Denied::TokenMissing));
-    assert_eq!(authorize(&old, required), Err(Denied::TokenMissing), "a node that starts from an old snapshot");
+    assert_eq!(
+        authorize(&old, required),
+        Err(Denied::TokenMissing),
+        "a node that starts from an old snapshot"
+    );
     apply_all(&mut state, [set_security(SecurityStep::Open)]);
     assert_eq!(authorize(&state, required), Ok(()), "the persisted setting is older than the catalog's");
     for action in [Action::CheckHealth, Action::WatchHealth] {
         let context = AuthContext { persisted_security: required, ..AuthContext::default() };
-        assert!(old.allow(&caller(Principal::Anonymous), action, AnyResource, &context).is_ok(), "load balancers have no tokens");
+        assert!(
+            old.allow(&caller(Principal::Anonymous), action, AnyResource, &context).is_ok(),
+            "load balancers have no tokens"
+        );
     }
 }
 
@@ -203,9 +237,15 @@ fn catalog_tracks_nodes_that_persisted_the_security_setting() {
     assert_eq!(record_persisted(4).level(), Level::ROLE_CHANGES);
     let audit = state.audit().count();
     apply_all(&mut state, [record_persisted(4), record_persisted(4)]);
-    assert!(state.access().is_security_persisted_by(NodeId(4)) && !state.access().is_security_persisted_by(NodeId(3)));
+    assert!(
+        state.access().is_security_persisted_by(NodeId(4))
+            && !state.access().is_security_persisted_by(NodeId(3))
+    );
     assert_eq!(state.audit().count(), audit, "internal bookkeeping is not audited");
-    assert_eq!(expect_refused(&mut state, record_persisted(9)), CatalogError::NodeUnknown { node: NodeId(9) });
+    assert_eq!(
+        expect_refused(&mut state, record_persisted(9)),
+        CatalogError::NodeUnknown { node: NodeId(9) }
+    );
     apply_all(&mut state, [remove_node(4)]);
     assert!(!state.access().is_security_persisted_by(NodeId(4)));
 }
@@ -225,8 +265,14 @@ fn forwarded_change_is_authorized_for_original_requester() {
     let authorize = |state: &CatalogState, token, change| authorize_from(state, token, "10.0.0.9:1", change);
     let register = || super::fixtures::register(1);
     assert!(authorize(&state, None, register()), "nodes register without a requester");
-    assert!(!authorize(&state, None, delete_group("acme/a")) && !authorize(&state, Some(2), delete_group("acme/a")));
-    assert!(authorize(&state, Some(3), delete_group("acme/a")) && !authorize(&state, Some(3), delete_group("other/b")));
+    assert!(
+        !authorize(&state, None, delete_group("acme/a"))
+            && !authorize(&state, Some(2), delete_group("acme/a"))
+    );
+    assert!(
+        authorize(&state, Some(3), delete_group("acme/a"))
+            && !authorize(&state, Some(3), delete_group("other/b"))
+    );
     assert!(!authorize(&state, Some(0), create_token(Grant::Admin)), "without a token");
     assert!(authorize_from(&state, Some(0), "", create_token(Grant::Admin)), "a local client needs no token");
     assert!(!authorize(&state, Some(4), create_token(Grant::Admin)));
@@ -249,8 +295,20 @@ fn paused_group_refuses_requests_but_keeps_sessions() {
     let assert_paused = |state: &CatalogState| {
         assert!(matches!(authorize(state, Action::Submit), Err(Denied::Paused { .. })));
         assert!(matches!(authorize(state, Action::Query), Err(Denied::Paused { .. })));
-        assert_eq!((authorize(state, Action::KeepSession), authorize(state, Action::DescribeGroup)), (Ok(()), Ok(())));
-        assert!(state.allow(&caller(Principal::Anonymous), Action::Submit, group("other/b"), &AuthContext::default()).is_ok());
+        assert_eq!(
+            (authorize(state, Action::KeepSession), authorize(state, Action::DescribeGroup)),
+            (Ok(()), Ok(()))
+        );
+        assert!(
+            state
+                .allow(
+                    &caller(Principal::Anonymous),
+                    Action::Submit,
+                    group("other/b"),
+                    &AuthContext::default()
+                )
+                .is_ok()
+        );
     };
     apply_all(&mut state, [pause("acme/a", true), pause("acme/a", true)]);
     assert_paused(&state);
@@ -258,7 +316,10 @@ fn paused_group_refuses_requests_but_keeps_sessions() {
     assert_eq!(authorize(&state, Action::Submit), Ok(()));
     apply_all(&mut state, [change_tenant(None, Some(true), None)]);
     assert_paused(&state);
-    apply_all(&mut state, [change_tenant(None, Some(false), None), pause("acme/a", true), delete_group("acme/a")]);
+    apply_all(
+        &mut state,
+        [change_tenant(None, Some(false), None), pause("acme/a", true), delete_group("acme/a")],
+    );
     assert_eq!(authorize(&state, Action::Submit), Ok(()), "a new group with the same name is not paused");
 }
 
@@ -275,7 +336,10 @@ fn quotas_refuse_growth_but_keep_existing_resources() {
         max,
     };
     assert_eq!(state.tenant_usage("acme"), (1, 4));
-    assert_eq!(expect_refused(&mut state, create_group("acme/more", "acme/kv@1", &[1])), exceeded("groups", 2, 1));
+    assert_eq!(
+        expect_refused(&mut state, create_group("acme/more", "acme/kv@1", &[1])),
+        exceeded("groups", 2, 1)
+    );
     assert_eq!(expect_refused(&mut state, publish("acme/kv@2", b"kv 2")), exceeded("plugin_bytes", 8, 6));
     apply_all(&mut state, [publish("acme/kv@1", b"kv 1"), delete_group("acme/a")]);
     let error = expect_refused(&mut state, create_group("acme/more", "acme/kv@1", &[1]));
@@ -283,7 +347,10 @@ fn quotas_refuse_growth_but_keep_existing_resources() {
         matches!(&error, CatalogError::QuotaExceeded { quota, .. } if quota == "memory_bytes_max"),
         "{error}"
     );
-    apply_all(&mut state, [change_tenant(None, None, Some(Quotas::default())), create_group("acme/more", "acme/kv@1", &[1])]);
+    apply_all(
+        &mut state,
+        [change_tenant(None, None, Some(Quotas::default())), create_group("acme/more", "acme/kv@1", &[1])],
+    );
     let unknown = Quotas { limits_max: [("nothing".to_owned(), 1)].into(), ..Quotas::default() };
     expect_refused(&mut state, change_tenant(None, None, Some(unknown)));
 }
@@ -295,9 +362,16 @@ fn each_quota_requires_its_protocol_level() {
     assert_eq!(with_rates(Rates { commands: None, fuel: Some(1) }).level(), Level::RATE_LIMITS);
     let stored = Quotas { stored_bytes_max: Some(1), ..Quotas::default() };
     assert_eq!(change_tenant(None, None, Some(stored.clone())).level(), Level::STORAGE_QUOTAS);
-    let per_node = |per_node_max| change_tenant(None, None, Some(Quotas { per_node_max, ..stored.clone() })).level();
-    assert_eq!(per_node(PerNodeResources { connections: Some(0), ..PerNodeResources::default() }), Level::PER_NODE_QUOTAS);
-    assert_eq!(per_node(PerNodeResources { memory_bytes: Some(0), ..PerNodeResources::default() }), Level::MEMORY_QUOTAS);
+    let per_node =
+        |per_node_max| change_tenant(None, None, Some(Quotas { per_node_max, ..stored.clone() })).level();
+    assert_eq!(
+        per_node(PerNodeResources { connections: Some(0), ..PerNodeResources::default() }),
+        Level::PER_NODE_QUOTAS
+    );
+    assert_eq!(
+        per_node(PerNodeResources { memory_bytes: Some(0), ..PerNodeResources::default() }),
+        Level::MEMORY_QUOTAS
+    );
 }
 
 #[test]
@@ -330,9 +404,17 @@ fn only_unused_tenant_is_deleted_with_its_plugins_and_tokens() {
     let mut state = with_tokens();
     let delete_tenant = || access_change(AccessChange::DeleteTenant { name: tenant("acme") });
     let in_use = |name: &str| CatalogError::TenantInUse { tenant: tenant("acme"), group: group(name) };
-    assert_eq!(expect_refused(&mut state, delete_tenant()), in_use("other/b"), "another tenant's group runs its plugin");
+    assert_eq!(
+        expect_refused(&mut state, delete_tenant()),
+        in_use("other/b"),
+        "another tenant's group runs its plugin"
+    );
     apply_all(&mut state, [delete_group("other/b")]);
-    assert_eq!(expect_refused(&mut state, delete_tenant()), in_use("acme/a"), "only the tenant's own group remains");
+    assert_eq!(
+        expect_refused(&mut state, delete_tenant()),
+        in_use("acme/a"),
+        "only the tenant's own group remains"
+    );
     apply_all(&mut state, [delete_group("acme/a"), delete_tenant()]);
     assert_eq!((state.plugins().count(), state.access().tenants().count()), (0, 1));
     let remaining: Vec<u64> = state.access().tokens().map(|token| token.id.0).collect();
@@ -349,7 +431,10 @@ fn replacement_token_revokes_the_old_one() {
         panic!("expected CreateToken")
     };
     let replace = |replaces| {
-        access_change(AccessChange::CreateToken(NewToken { replaces: Some(TokenId(replaces)), ..new.clone() }))
+        access_change(AccessChange::CreateToken(NewToken {
+            replaces: Some(TokenId(replaces)),
+            ..new.clone()
+        }))
     };
     apply_all(&mut state, [replace(6)]);
     assert!(state.access().token(TokenId(6)).is_none() && state.access().token(TokenId(7)).is_some());
@@ -436,6 +521,9 @@ fn the_page_lists_the_required_role_of_each_method() {
     if std::env::var_os("QUORATE_WRITE_DOCS").is_some() {
         std::fs::write(&path, expected).expect("roles.md is writable");
     } else {
-        assert_eq!(page, expected, "roles.md is out of date: run QUORATE_WRITE_DOCS=1 cargo test -p quorate-catalog the_page");
+        assert_eq!(
+            page, expected,
+            "roles.md is out of date: run QUORATE_WRITE_DOCS=1 cargo test -p quorate-catalog the_page"
+        );
     }
 }

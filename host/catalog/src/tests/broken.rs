@@ -1,7 +1,8 @@
 //! Tests of alarms for broken replicas, and of their replacement.
 
 use super::fixtures::{
-    complete_change, create_group, drain, edit_members, sample_catalog, group, apply_all, report_broken, set_members, voters,
+    apply_all, complete_change, create_group, drain, edit_members, group, report_broken, sample_catalog,
+    set_members, voters,
 };
 use crate::{CatalogState, limits::GROUP_ALARMS_MAX};
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
@@ -30,7 +31,11 @@ fn broken_replica_is_removed_then_replaced_with_new_id() {
     assert_eq!((alarm.node, alarm.replica, alarm.ended_ms), (NodeId(3), ReplicaId(3), 0));
     assert_eq!((alarm.description.as_str(), alarm.raised_ms), ("it is wrong", 1_234));
     let decoded = CatalogState::decode(&state.encode()).expect("just written");
-    assert_eq!(group(&decoded, "acme/a"), group(&state, "acme/a"), "the pending replacement survives a snapshot");
+    assert_eq!(
+        group(&decoded, "acme/a"),
+        group(&state, "acme/a"),
+        "the pending replacement survives a snapshot"
+    );
     // A duplicate report, as after a restart of the replica's node.
     apply_all(&mut state, [report_broken(3, 3, true), complete_change(1, 1)]);
     let decoded = CatalogState::decode(&state.encode()).expect("just written");
@@ -73,10 +78,16 @@ fn replacement_waits_for_pending_membership_change() {
 #[test]
 fn replacement_survives_partial_but_not_full_membership_edit() {
     let mut state = with_three_replicas();
-    apply_all(&mut state, [report_broken(3, 3, true), edit_members("acme/a", &voters(&[4]), &[], &[]), complete_change(1, 2)]);
+    apply_all(
+        &mut state,
+        [report_broken(3, 3, true), edit_members("acme/a", &voters(&[4]), &[], &[]), complete_change(1, 2)],
+    );
     assert_eq!(desired(&state), [voter(1, 1), voter(2, 2), voter(5, 3), voter(4, 4)]);
     let mut state = with_three_replicas();
-    apply_all(&mut state, [report_broken(3, 3, true), set_members("acme/a", voters(&[1, 2, 4])), complete_change(1, 2)]);
+    apply_all(
+        &mut state,
+        [report_broken(3, 3, true), set_members("acme/a", voters(&[1, 2, 4])), complete_change(1, 2)],
+    );
     assert_eq!(desired(&state), [voter(1, 1), voter(2, 2), voter(4, 4)]);
 }
 
@@ -132,7 +143,10 @@ fn change_is_reverted_if_joining_replica_is_not_replaced() {
     apply_all(&mut state, [set_members("acme/a", voters(&[1, 2, 4])), report_broken(4, 4, false)]);
     assert_eq!(desired(&state), [voter(1, 1), voter(2, 2), voter(3, 3)]);
     let reverted = group(&state, "acme/a");
-    assert!(reverted.placed_members().any(|member| *member == voter(4, 4)), "Raft may already count it as a member");
+    assert!(
+        reverted.placed_members().any(|member| *member == voter(4, 4)),
+        "Raft may already count it as a member"
+    );
     apply_all(&mut state, [complete_change(1, 2)]);
     assert_eq!((desired(&state).len(), group(&state, "acme/a").alarms[0].ended_ms), (3, 1_234));
 }
@@ -151,7 +165,11 @@ fn revert_does_not_restore_a_broken_member() {
 fn change_that_needs_broken_member_for_quorum_is_reverted() {
     let mut state = with_three_replicas();
     apply_all(&mut state, [set_members("acme/a", voters(&[1, 3])), report_broken(3, 3, true)]);
-    assert_eq!(desired(&state), [voter(1, 1), voter(2, 2)], "the healthy members remain until the replacement is added");
+    assert_eq!(
+        desired(&state),
+        [voter(1, 1), voter(2, 2)],
+        "the healthy members remain until the replacement is added"
+    );
     apply_all(&mut state, [complete_change(1, 1)]);
     assert_eq!(group(&state, "acme/a").members.len(), 3, "the reverted change can no longer complete");
     apply_all(&mut state, [complete_change(1, 2)]);
@@ -163,7 +181,11 @@ fn broken_replicas_do_not_count_towards_quorum() {
     let mut state = with_three_replicas();
     apply_all(&mut state, [report_broken(3, 3, false), report_broken(2, 2, true)]);
     let alarmed = group(&state, "acme/a");
-    assert_eq!((alarmed.alarms.len(), alarmed.pending_change), (2, None), "only one of three voters is healthy");
+    assert_eq!(
+        (alarmed.alarms.len(), alarmed.pending_change),
+        (2, None),
+        "only one of three voters is healthy"
+    );
 }
 
 #[test]
@@ -171,7 +193,10 @@ fn alarm_history_is_bounded() {
     let mut state = with_three_replicas();
     let mut number = 0;
     for replica in [3].into_iter().chain(4..4 + 2 * GROUP_ALARMS_MAX as u64) {
-        apply_all(&mut state, [report_broken(3, replica, true), complete_change(1, number + 1), complete_change(1, number + 2)]);
+        apply_all(
+            &mut state,
+            [report_broken(3, replica, true), complete_change(1, number + 1), complete_change(1, number + 2)],
+        );
         number += 2;
     }
     let alarms = group(&state, "acme/a").alarms;

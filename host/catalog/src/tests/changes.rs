@@ -1,13 +1,13 @@
 //! Tests of the basic changes to nodes, plugins and groups, and of the audit log.
 
 use super::fixtures::{
-    ENGINE, try_apply, set_checkpoints, create_group, delete_group, drain, sample_catalog, group, node_ids, apply_all, publish, register,
-    register_as, remove_plugin, to_publish,
+    ENGINE, apply_all, create_group, delete_group, drain, group, node_ids, publish, register, register_as,
+    remove_plugin, sample_catalog, set_checkpoints, to_publish, try_apply,
 };
 use crate::{
     CatalogCommand, CatalogError, CatalogReply, CatalogState, Change, NewGroup, NodeStatus, Requester,
     limits::{
-        ACTOR_BYTES_MAX, ADDRESS_BYTES_MAX, AUDIT_RETENTION_MS, AUDIT_RECORDS_MAX, FINGERPRINT_BYTES_MAX,
+        ACTOR_BYTES_MAX, ADDRESS_BYTES_MAX, AUDIT_RECORDS_MAX, AUDIT_RETENTION_MS, FINGERPRINT_BYTES_MAX,
         GROUP_REPLICAS_MAX, NODES_MAX, PLUGINS_MAX, TOMBSTONES_MAX,
     },
 };
@@ -64,7 +64,8 @@ fn node_with_different_data_directory_is_refused() {
     };
     let wiped = Change::RegisterNode { node, address, engine_fingerprint, directory: DirectoryId(7) };
     assert_eq!(expect_refused(&mut state, wiped), CatalogError::DirectoryMismatch { node: NodeId(1) });
-    try_apply(&mut state, register_as(1, "10.0.0.9:7600", ENGINE)).expect("a node may move together with its data directory");
+    try_apply(&mut state, register_as(1, "10.0.0.9:7600", ENGINE))
+        .expect("a node may move together with its data directory");
 }
 
 #[test]
@@ -144,7 +145,10 @@ fn only_unused_plugin_can_be_removed() {
 #[test]
 fn ids_are_sequential_and_never_reused() {
     let mut state = sample_catalog();
-    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[3, 1, 2]), create_group("acme/b", "acme/kv@1", &[4])]);
+    apply_all(
+        &mut state,
+        [create_group("acme/a", "acme/kv@1", &[3, 1, 2]), create_group("acme/b", "acme/kv@1", &[4])],
+    );
     let (a, b) = (group(&state, "acme/a"), group(&state, "acme/b"));
     assert_eq!((a.id, b.id), (GroupId(1), GroupId(2)));
     let members = |group: &crate::Group| -> Vec<(u64, u64)> {
@@ -215,7 +219,10 @@ fn invalid_node_sets_are_refused() {
         (&too_many, "at most"),
     ] {
         let error = expect_refused(&mut state, create_group("acme/a", "acme/kv@1", nodes));
-        assert!(matches!(&error, CatalogError::InvalidMembership { cause } if cause.contains(expected_text)), "{error}");
+        assert!(
+            matches!(&error, CatalogError::InvalidMembership { cause } if cause.contains(expected_text)),
+            "{error}"
+        );
     }
     let error = expect_refused(&mut state, create_group("acme/a", "acme/kv@1", &[1, 4]));
     assert_eq!(error, CatalogError::NodeDraining { node: NodeId(4) });
@@ -269,7 +276,10 @@ fn audit_log_records_actor_change_and_position() {
     let mut state = CatalogState::default();
     apply_all(&mut state, [register(1), register(2), publish("acme/kv@1", b"kv 1")]);
     expect_refused(&mut state, publish("acme/kv@1", b"other bytes"));
-    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1]), drain(1), drain(1), delete_group("acme/a")]);
+    apply_all(
+        &mut state,
+        [create_group("acme/a", "acme/kv@1", &[1]), drain(1), drain(1), delete_group("acme/a")],
+    );
     let changes: Vec<&str> = state.audit().map(|record| record.description.as_str()).collect();
     assert_eq!(changes.len(), 6, "{changes:?}");
     assert!(changes[2].contains("acme/kv@1") && changes[3].contains("acme/a"), "{changes:?}");
@@ -319,7 +329,10 @@ fn node_and_plugin_counts_are_limited() {
     let mut state = sample_catalog();
     apply_all(&mut state, (2..=PLUGINS_MAX).map(|version| publish(&format!("acme/kv@{version}"), b"kv")));
     let error = expect_refused(&mut state, publish("acme/kv@more", b"kv"));
-    assert!(matches!(&error, CatalogError::CapacityExceeded { resource, .. } if resource == "plugins"), "{error}");
+    assert!(
+        matches!(&error, CatalogError::CapacityExceeded { resource, .. } if resource == "plugins"),
+        "{error}"
+    );
     apply_all(&mut state, [publish("acme/kv@1", b"kv 1")]);
 }
 
@@ -354,7 +367,10 @@ fn history_is_bounded_and_system_records_do_not_evict_user_records() {
 fn clone_is_unaffected_by_later_changes() {
     let mut state = sample_catalog();
     let before = state.clone();
-    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1]), drain(1), publish("acme/kv@2", b"kv 2")]);
+    apply_all(
+        &mut state,
+        [create_group("acme/a", "acme/kv@1", &[1]), drain(1), publish("acme/kv@2", b"kv 2")],
+    );
     assert_eq!((before.groups().count(), before.plugins().count()), (0, 1));
     assert_eq!(before.node(NodeId(1)).expect("registered").status, NodeStatus::Active);
 }

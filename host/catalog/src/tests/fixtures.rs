@@ -6,7 +6,7 @@ use crate::{
 };
 use quorate_replica::ports::{ActivationRecord, GroupLimits};
 use quorate_types::{
-    CheckpointMode, ClusterId, ExecutionVersion, DirectoryId, GroupId, GroupPlacement, Level, MachineKind,
+    CheckpointMode, ClusterId, DirectoryId, ExecutionVersion, GroupId, GroupPlacement, Level, MachineKind,
     Member, MemberRole, NodeId, PlacementMode, PluginDigest, Position, ReplicaId,
 };
 
@@ -84,8 +84,14 @@ pub(super) fn learners(nodes: &[u64]) -> Vec<(NodeId, MemberRole)> {
     nodes.iter().map(|node| (NodeId(*node), MemberRole::Learner)).collect()
 }
 
-pub(super) fn edit_members(name: &str, add: &[(NodeId, MemberRole)], remove: &[u64], promote: &[u64]) -> Change {
-    let edit = MembersEdit::Partial { add: add.to_vec(), remove: node_ids(remove), promote: node_ids(promote) };
+pub(super) fn edit_members(
+    name: &str,
+    add: &[(NodeId, MemberRole)],
+    remove: &[u64],
+    promote: &[u64],
+) -> Change {
+    let edit =
+        MembersEdit::Partial { add: add.to_vec(), remove: node_ids(remove), promote: node_ids(promote) };
     Change::ChangeMembers { name: name.parse().expect("a name"), edit }
 }
 
@@ -99,7 +105,13 @@ pub(super) fn complete_change(group: u64, number: u64) -> Change {
 
 pub(super) fn report_broken(node: u64, replica: u64, replace: bool) -> Change {
     let description = "it is wrong".to_owned();
-    Change::RecordBrokenReplica { group: GroupId(1), node: NodeId(node), replica: ReplicaId(replica), description, replace }
+    Change::RecordBrokenReplica {
+        group: GroupId(1),
+        node: NodeId(node),
+        replica: ReplicaId(replica),
+        description,
+        replace,
+    }
 }
 
 pub(super) fn report_recovery(group: u64, epoch: u64, survivors: &[Member]) -> Change {
@@ -176,7 +188,10 @@ pub(super) fn group(state: &CatalogState, name: &str) -> Group {
 /// Returns a catalog with four nodes and the plugin `acme/kv@1`.
 pub(super) fn sample_catalog() -> CatalogState {
     let mut state = CatalogState::default();
-    apply_all(&mut state, [register(1), register(2), register(3), register(4), publish("acme/kv@1", b"kv 1")]);
+    apply_all(
+        &mut state,
+        [register(1), register(2), register(3), register(4), publish("acme/kv@1", b"kv 1")],
+    );
     state
 }
 

@@ -1,6 +1,8 @@
 //! Tests that compare the group table's indexes with full scans.
 
-use super::fixtures::{complete_change, create_group, delete_group, edit_members, sample_catalog, apply_all, voters};
+use super::fixtures::{
+    apply_all, complete_change, create_group, delete_group, edit_members, sample_catalog, voters,
+};
 use crate::{CatalogState, Change, Group, LifecycleChange};
 use quorate_types::GroupId;
 
@@ -31,13 +33,21 @@ fn check(state: &CatalogState, older: &CatalogState) {
 fn indexes_and_diffs_match_scans_across_changes_and_snapshots() {
     let mut state = sample_catalog();
     apply_all(&mut state, [Change::Lifecycle(LifecycleChange::SetRetention { retention_ms: 1_000 })]);
-    apply_all(&mut state, (1..=GROUPS).map(|id| create_group(&format!("acme/g{id}"), "acme/kv@1", &[1, 2, 3])));
+    apply_all(
+        &mut state,
+        (1..=GROUPS).map(|id| create_group(&format!("acme/g{id}"), "acme/kv@1", &[1, 2, 3])),
+    );
     check(&state, &sample_catalog());
     assert!(state.has_same_groups(&state.clone()));
     for id in [1, 127, 128].into_iter().chain(256..=GROUPS) {
         let name = format!("acme/g{id}");
         let soft_delete = Change::Lifecycle(LifecycleChange::SoftDelete(name.parse().expect("a name")));
-        for change in [edit_members(&name, &voters(&[4]), &[1], &[]), complete_change(id, 1), soft_delete, delete_group(&name)] {
+        for change in [
+            edit_members(&name, &voters(&[4]), &[1], &[]),
+            complete_change(id, 1),
+            soft_delete,
+            delete_group(&name),
+        ] {
             let older = state.clone();
             apply_all(&mut state, [change]);
             check(&state, &older);

@@ -2,7 +2,7 @@
 
 use super::{
     changes::expect_refused,
-    fixtures::{ENGINE, try_apply, cluster_id, apply_all, raise_level, register, register_as},
+    fixtures::{ENGINE, apply_all, cluster_id, raise_level, register, register_as, try_apply},
 };
 use crate::{CatalogError, CatalogReply, CatalogState, Change};
 use prost::Message;

@@ -1,15 +1,16 @@
 //! Tests of deleting, undeleting and importing groups, and of token imports and backup records.
 
 use super::fixtures::{
-    cluster_id, complete_change, create_group, delete_group, sample_catalog, group, node_ids, apply_all, publish, raise_level, remove_plugin, rollback,
-    set_members, voters,
+    apply_all, cluster_id, complete_change, create_group, delete_group, group, node_ids, publish,
+    raise_level, remove_plugin, rollback, sample_catalog, set_members, voters,
 };
 use crate::{
     AccessChange, BackupRecord, CatalogCommand, CatalogError, CatalogReply, CatalogState, Change, Grant,
+    ImportSource,
     LifecycleChange::{
         self, BeginImport, Evict, Expire, FinishImport, RenewImport, SoftDelete, StateUploaded, Undelete,
     },
-    NewImport, Quotas, ImportSource, Token,
+    NewImport, Quotas, Token,
     limits::{DELETE_RETENTION_MS_DEFAULT as DAY_MS, IMPORT_STALL_MS_MAX},
 };
 use quorate_replica::ports::StateDigest;
@@ -101,7 +102,10 @@ fn begin_after(previous: &str) -> LifecycleChange {
 fn restored_group_inherits_rollback_history() {
     let mut state = new_cluster();
     apply_all(&mut state, [publish("acme/kv@0", b"kv 0"), publish("other/kv@0", b"private")]);
-    assert!(matches!(try_step(&mut state, 0, begin_after("other/kv@0")), Err(CatalogError::Malformed { .. })));
+    assert!(matches!(
+        try_step(&mut state, 0, begin_after("other/kv@0")),
+        Err(CatalogError::Malformed { .. })
+    ));
     apply_steps(&mut state, 0, [begin_after("acme/kv@0")]);
     apply_steps(&mut state, 0, finish_import("acme/b~2"));
     assert!(apply(&mut state, NOW_MS, remove_plugin("acme/kv@0")).is_err());
@@ -166,7 +170,10 @@ fn undelete_needs_an_unused_name_and_the_same_plugin() {
     let mut state = new_cluster();
     apply_steps(&mut state, 0, [SoftDelete(name("acme/a"))]);
     apply_all(&mut state, [remove_plugin("acme/kv@1"), publish("acme/kv@1", b"other bytes")]);
-    assert!(matches!(try_step(&mut state, 0, Undelete(name("acme/a"))), Err(CatalogError::VersionTaken { .. })));
+    assert!(matches!(
+        try_step(&mut state, 0, Undelete(name("acme/a"))),
+        Err(CatalogError::VersionTaken { .. })
+    ));
     apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1]), delete_group("acme/a")]);
     for requested in ["acme/a", "acme/a~1"] {
         assert_eq!(
@@ -231,13 +238,25 @@ fn restore_always_raises_indexes_even_if_source_was_ahead() {
     let mut state = new_cluster();
     let first_index = |state: &CatalogState| group(state, "acme/a").origin.expect("imported").index;
     let ahead = (NOW_MS + 60_000) * 1_000;
-    apply_steps(&mut state, 0, [begin_import("acme/a", &[1], true, ahead)].into_iter().chain(finish_import("acme/a~2")));
+    apply_steps(
+        &mut state,
+        0,
+        [begin_import("acme/a", &[1], true, ahead)].into_iter().chain(finish_import("acme/a~2")),
+    );
     let first = first_index(&state);
     assert!(first > ahead && first < 1 << 53);
-    apply_steps(&mut state, 1_000, [begin_import("acme/a", &[1], true, 9)].into_iter().chain(finish_import("acme/a~3")));
+    apply_steps(
+        &mut state,
+        1_000,
+        [begin_import("acme/a", &[1], true, 9)].into_iter().chain(finish_import("acme/a~3")),
+    );
     assert!(first_index(&state) > first + 1_000_000);
     apply_all(&mut state, [delete_group("acme/a"), delete_group("acme/a~2")]);
-    apply_steps(&mut state, 2_000, [begin_import("acme/a", &[1], false, 9)].into_iter().chain(finish_import("acme/a~4")));
+    apply_steps(
+        &mut state,
+        2_000,
+        [begin_import("acme/a", &[1], false, 9)].into_iter().chain(finish_import("acme/a~4")),
+    );
     assert!(first_index(&state) > first + 2_000_000);
     assert!(try_step(&mut state, 0, begin_import("acme/b", &[1], false, u64::MAX)).is_err());
 }
@@ -256,7 +275,11 @@ fn restored_group_can_be_restored_after_many_recoveries() {
 #[test]
 fn import_is_aborted_when_stalled_or_restarted() {
     let mut state = new_cluster();
-    apply_steps(&mut state, 0, [begin_import("acme/b", &[1], false, 9), begin_import("acme/b", &[1], false, 9)]);
+    apply_steps(
+        &mut state,
+        0,
+        [begin_import("acme/b", &[1], false, 9), begin_import("acme/b", &[1], false, 9)],
+    );
     assert!(apply(&mut state, 0, set_members("acme/b~3", voters(&[2]))).is_err());
     apply_steps(&mut state, 1, [RenewImport(name("acme/b~3"))]);
     apply_steps(&mut state, IMPORT_STALL_MS_MAX, [Expire]);

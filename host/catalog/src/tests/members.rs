@@ -1,10 +1,10 @@
 //! Tests of membership changes and recoveries.
 
 use super::fixtures::{
-    try_apply, complete_change, create_group, drain, edit_members, sample_catalog, group, learners, apply_all, report_recovery, reconcile,
-    register_as, set_members, voters,
+    apply_all, complete_change, create_group, drain, edit_members, group, learners, reconcile, register_as,
+    report_recovery, sample_catalog, set_members, try_apply, voters,
 };
-use crate::{CatalogError, CatalogState, NodeInventory, Instruction, MembersChange};
+use crate::{CatalogError, CatalogState, Instruction, MembersChange, NodeInventory};
 use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
 
 /// Returns a catalog of four nodes, with the group `acme/a` (ID 1) as replicas 1, 2, 3 on nodes 1, 2, 3.
@@ -61,10 +61,16 @@ fn removed_replica_stays_until_change_completes() {
 #[test]
 fn readded_replica_keeps_its_id_if_not_yet_removed() {
     let mut state = with_three_replicas();
-    apply_all(&mut state, [edit_members("acme/a", &[], &[3], &[]), edit_members("acme/a", &learners(&[3]), &[], &[])]);
+    apply_all(
+        &mut state,
+        [edit_members("acme/a", &[], &[3], &[]), edit_members("acme/a", &learners(&[3]), &[], &[])],
+    );
     assert_eq!(pending_change(&state).desired[2], member(3, 3, MemberRole::Learner));
     // The same holds for a replica that was still joining.
-    apply_all(&mut state, [edit_members("acme/a", &voters(&[4]), &[], &[]), edit_members("acme/a", &[], &[4], &[])]);
+    apply_all(
+        &mut state,
+        [edit_members("acme/a", &voters(&[4]), &[], &[]), edit_members("acme/a", &[], &[4], &[])],
+    );
     assert_eq!(pending_change(&state).leaving, [voter(4, 4)]);
     assert_eq!(replica_id_on(&state, 4), Some(4), "the replica may have joined in the meantime");
     apply_all(&mut state, [edit_members("acme/a", &voters(&[4]), &[], &[])]);
@@ -74,7 +80,10 @@ fn readded_replica_keeps_its_id_if_not_yet_removed() {
 #[test]
 fn reverted_change_must_still_be_completed_by_leader() {
     let mut state = with_three_replicas();
-    apply_all(&mut state, [edit_members("acme/a", &voters(&[4]), &[], &[]), edit_members("acme/a", &[], &[4], &[])]);
+    apply_all(
+        &mut state,
+        [edit_members("acme/a", &voters(&[4]), &[], &[]), edit_members("acme/a", &[], &[4], &[])],
+    );
     let change = pending_change(&state);
     assert_eq!((change.number, &change.desired), (2, &group(&state, "acme/a").members));
     // A leader that has not seen the revert completes the old change.
@@ -87,9 +96,18 @@ fn reverted_change_must_still_be_completed_by_leader() {
 #[test]
 fn requesting_the_desired_membership_is_a_no_op() {
     let mut state = with_three_replicas();
-    apply_all(&mut state, [edit_members("acme/a", &voters(&[1]), &[], &[2]), set_members("acme/a", voters(&[3, 2, 1]))]);
+    apply_all(
+        &mut state,
+        [edit_members("acme/a", &voters(&[1]), &[], &[2]), set_members("acme/a", voters(&[3, 2, 1]))],
+    );
     assert_eq!(group(&state, "acme/a").membership_changes, 0);
-    apply_all(&mut state, [edit_members("acme/a", &learners(&[4]), &[], &[]), edit_members("acme/a", &learners(&[4]), &[], &[])]);
+    apply_all(
+        &mut state,
+        [
+            edit_members("acme/a", &learners(&[4]), &[], &[]),
+            edit_members("acme/a", &learners(&[4]), &[], &[]),
+        ],
+    );
     assert_eq!(group(&state, "acme/a").membership_changes, 1);
     let audit = state.audit().count();
     apply_all(&mut state, [complete_change(1, 7)]);
@@ -115,7 +133,10 @@ fn invalid_memberships_are_refused() {
     let before = state.clone();
     let mut refused = |invalid| try_apply(&mut state, invalid).expect_err("the membership is invalid");
     let assert_invalid = |error: CatalogError, text: &str| {
-        assert!(matches!(&error, CatalogError::InvalidMembership { cause } if cause.contains(text)), "{error}");
+        assert!(
+            matches!(&error, CatalogError::InvalidMembership { cause } if cause.contains(text)),
+            "{error}"
+        );
     };
     assert_invalid(refused(edit_members("acme/a", &[], &[1, 2, 3], &[])), "at least one voter");
     assert_invalid(refused(set_members("acme/a", learners(&[1]))), "at least one voter");
@@ -129,7 +150,10 @@ fn invalid_memberships_are_refused() {
         refused(edit_members("acme/a", &voters(&[9]), &[], &[])),
         CatalogError::NodeUnknown { node: NodeId(9) }
     );
-    assert_eq!(refused(edit_members("acme/a", &[], &[4], &[])), CatalogError::MemberUnknown { group: name, node });
+    assert_eq!(
+        refused(edit_members("acme/a", &[], &[4], &[])),
+        CatalogError::MemberUnknown { group: name, node }
+    );
     let name = "acme/b".parse().expect("a name");
     assert_eq!(refused(edit_members("acme/b", &[], &[1], &[])), CatalogError::GroupUnknown { name });
     assert_eq!(refused(complete_change(9, 1)), CatalogError::GroupIdUnknown { id: GroupId(9) });
@@ -139,7 +163,10 @@ fn invalid_memberships_are_refused() {
 #[test]
 fn draining_node_keeps_its_replicas() {
     let mut state = with_three_replicas();
-    apply_all(&mut state, [drain(3), edit_members("acme/a", &voters(&[4]), &[], &[]), edit_members("acme/a", &[], &[4], &[])]);
+    apply_all(
+        &mut state,
+        [drain(3), edit_members("acme/a", &voters(&[4]), &[], &[]), edit_members("acme/a", &[], &[4], &[])],
+    );
     assert_eq!(replica_id_on(&state, 3), Some(3));
 }
 

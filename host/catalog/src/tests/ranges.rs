@@ -1,12 +1,15 @@
 //! Tests of sharded groups. The ranges of `acme/s` have IDs starting at 2.
 
 use super::{
-    fixtures::{report_activation, cancel_upgrade, create_group, delete_group, node_ids, publish, remove_plugin, rollback, upgrade},
+    fixtures::{
+        cancel_upgrade, create_group, delete_group, node_ids, publish, remove_plugin, report_activation,
+        rollback, upgrade,
+    },
     lifecycle::{NOW_MS, apply, begin_import, groups_max, name, names, new_cluster},
 };
 use crate::{
-    AccessChange, CatalogError, CatalogState, Change, ReshardingGoal, LifecycleChange, NewRange, NewSharded,
-    NewShardedImport, RangeChange, RangeNodes, RangePolicy, ReshardingEnd, ShardedGroup,
+    AccessChange, CatalogError, CatalogState, Change, LifecycleChange, NewRange, NewSharded,
+    NewShardedImport, RangeChange, RangeNodes, RangePolicy, ReshardingEnd, ReshardingGoal, ShardedGroup,
     limits::IMPORT_STALL_MS_MAX,
 };
 use quorate_types::{Bounds, GroupId, Partitioning};
@@ -121,7 +124,10 @@ fn the_map_changes_when_a_resharding_ends() {
         &mut state,
         [start(3, 5, ReshardingGoal::Merge), end(3, 2, "p"), Change::Ranges(RangeChange::Remove(GroupId(3)))],
     );
-    assert_eq!((&*map(&state), sharded(&state).removed_count, state.tenant_usage("acme").0), ("2[, p)4[p, end)", 1, 2));
+    assert_eq!(
+        (&*map(&state), sharded(&state).removed_count, state.tenant_usage("acme").0),
+        ("2[, p)4[p, end)", 1, 2)
+    );
 }
 
 #[test]
@@ -159,7 +165,14 @@ fn a_rollback_undoes_an_upgrade_that_failed_halfway() {
     assert_refused(&mut state, start(2, 1, ReshardingGoal::Merge), "another plugin version");
     must(&mut state, [rollback("acme/s")]);
     assert_eq!(upgrading(&state), [2]);
-    must(&mut state, [report_activation(2, 2, b"kv 1", None), remove_plugin("acme/kv@2"), start(2, 1, ReshardingGoal::Merge)]);
+    must(
+        &mut state,
+        [
+            report_activation(2, 2, b"kv 1", None),
+            remove_plugin("acme/kv@2"),
+            start(2, 1, ReshardingGoal::Merge),
+        ],
+    );
     assert_refused(&mut state, rollback("acme/s"), "no previous");
 }
 
@@ -168,11 +181,19 @@ fn repeating_a_rollback_that_failed_halfway_continues_it() {
     let mut state = with_ranges(&["", "p"]);
     must(
         &mut state,
-        [upgrade("acme/s", "acme/kv@2"), report_activation(2, 1, b"kv 2", None), report_activation(3, 1, b"kv 2", None)],
+        [
+            upgrade("acme/s", "acme/kv@2"),
+            report_activation(2, 1, b"kv 2", None),
+            report_activation(3, 1, b"kv 2", None),
+        ],
     );
     must(
         &mut state,
-        [rollback("acme/s"), report_activation(2, 2, b"kv 1", None), report_activation(3, 2, b"kv 1", Some("trap"))],
+        [
+            rollback("acme/s"),
+            report_activation(2, 2, b"kv 1", None),
+            report_activation(3, 2, b"kv 1", Some("trap")),
+        ],
     );
     must(&mut state, [rollback("acme/s")]);
     assert_eq!(upgrading(&state), [3]);

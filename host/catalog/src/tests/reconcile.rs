@@ -1,7 +1,9 @@
 //! Tests of the steps that bring a node in line with the catalog.
 
-use super::fixtures::{ENGINE, create_group, delete_group, sample_catalog, group, node_ids, apply_all, publish, reconcile};
-use crate::{CatalogState, NodeInventory, Instruction};
+use super::fixtures::{
+    ENGINE, apply_all, create_group, delete_group, group, node_ids, publish, reconcile, sample_catalog,
+};
+use crate::{CatalogState, Instruction, NodeInventory};
 use quorate_types::{GroupId, NodeId, PluginDigest, ReplicaId};
 
 fn inventory(replicas: &[(u64, u64)], plugins: &[&[u8]]) -> NodeInventory {
@@ -17,7 +19,10 @@ fn inventory(replicas: &[(u64, u64)], plugins: &[&[u8]]) -> NodeInventory {
 fn two_groups() -> CatalogState {
     let mut state = sample_catalog();
     apply_all(&mut state, [publish("acme/lock@1", b"lock")]);
-    apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1, 2, 3]), create_group("acme/b", "acme/lock@1", &[3, 4])]);
+    apply_all(
+        &mut state,
+        [create_group("acme/a", "acme/kv@1", &[1, 2, 3]), create_group("acme/b", "acme/lock@1", &[3, 4])],
+    );
     state
 }
 
@@ -25,8 +30,10 @@ fn two_groups() -> CatalogState {
 fn empty_node_fetches_plugins_and_creates_replicas() {
     let state = two_groups();
     let instructions = reconcile(&state, NodeId(3), &inventory(&[], &[]));
-    let fetch =
-        |bytes: &[u8], from: &[u64]| Instruction::Fetch { digest: PluginDigest::of(bytes), from: node_ids(from) };
+    let fetch = |bytes: &[u8], from: &[u64]| Instruction::Fetch {
+        digest: PluginDigest::of(bytes),
+        from: node_ids(from),
+    };
     let create =
         |name, replica| Instruction::Create { group: group(&state, name), replica: ReplicaId(replica) };
     assert_eq!(
@@ -53,7 +60,11 @@ fn missing_plugin_is_fetched_once_even_for_existing_replicas() {
         instructions.iter().filter(|instruction| matches!(instruction, Instruction::Fetch { .. })).count()
     };
     assert_eq!(fetches(&inventory(&[], &[])), 1);
-    assert_eq!(fetches(&inventory(&[(1, 1), (3, 6)], &[])), 1, "the node crashed before it had fetched the plugin");
+    assert_eq!(
+        fetches(&inventory(&[(1, 1), (3, 6)], &[])),
+        1,
+        "the node crashed before it had fetched the plugin"
+    );
     assert_eq!(fetches(&inventory(&[], &[b"kv 1"])), 0);
 }
 
@@ -99,8 +110,11 @@ fn stale_catalog_state_removes_nothing() {
 #[test]
 fn engine_mismatch_stops_the_replica() {
     let state = two_groups();
-    let mismatch =
-        Instruction::EngineMismatch { group: GroupId(1), replica: ReplicaId(1), engine_fingerprint: ENGINE.into() };
+    let mismatch = Instruction::EngineMismatch {
+        group: GroupId(1),
+        replica: ReplicaId(1),
+        engine_fingerprint: ENGINE.into(),
+    };
     for replicas in [&[][..], &[(1, 1)]] {
         let local = NodeInventory { engine_fingerprint: "another engine".into(), ..inventory(replicas, &[]) };
         assert_eq!(reconcile(&state, NodeId(1), &local), std::slice::from_ref(&mismatch));

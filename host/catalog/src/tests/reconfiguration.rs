@@ -2,7 +2,10 @@
 
 use super::{
     changes::expect_refused,
-    fixtures::{report_activation, cancel_upgrade, create_group, sample_catalog, group, apply_all, publish, register_as, rollback, upgrade},
+    fixtures::{
+        apply_all, cancel_upgrade, create_group, group, publish, register_as, report_activation, rollback,
+        sample_catalog, upgrade,
+    },
 };
 use crate::{
     AccessChange, CatalogCommand, CatalogError, CatalogState, Change, NewGroup, Quotas,
@@ -190,7 +193,9 @@ fn retention_needs_a_finalized_cluster_and_respects_the_size_quota() {
     // Without retention, the default size may exceed the quota.
     apply_all(&mut state, [create_group("acme/a", "acme/kv@1", &[1, 2, 3])]);
 
-    let Change::CreateGroup(mut retaining) = create_group("acme/b", "acme/kv@1", &[1]) else { unreachable!() };
+    let Change::CreateGroup(mut retaining) = create_group("acme/b", "acme/kv@1", &[1]) else {
+        unreachable!()
+    };
     retaining.limits.event_retention_ms = 1;
     for change in [Change::CreateGroup(retaining), reconfigure(None, &[(TIME, 1)])] {
         assert_eq!(change.level(), Level::RETENTION);

@@ -2,7 +2,9 @@
 
 use super::{
     changes::expect_refused,
-    fixtures::{try_apply, create_group, delete_group, sample_catalog, apply_all, raise_level, register, remove_node},
+    fixtures::{
+        apply_all, create_group, delete_group, raise_level, register, remove_node, sample_catalog, try_apply,
+    },
 };
 use crate::{CatalogError, CatalogReply, CatalogState, Change};
 use quorate_types::NodeId;
@@ -19,7 +21,10 @@ fn removed_node_id_cannot_be_reused() {
     assert_eq!(expect_refused(&mut state, register(4)), CatalogError::NodeRemoved { node: NodeId(4) });
     assert_eq!(expect_refused(&mut state, remove_node(9)), CatalogError::NodeUnknown { node: NodeId(9) });
     assert_eq!(state, after);
-    assert!(state.desired_catalog_members(&[]).iter().all(|member| member.node != NodeId(4)), "the node is no longer a catalog member");
+    assert!(
+        state.desired_catalog_members(&[]).iter().all(|member| member.node != NodeId(4)),
+        "the node is no longer a catalog member"
+    );
     assert_eq!(CatalogState::decode(&state.encode()), Ok(state));
 }
 

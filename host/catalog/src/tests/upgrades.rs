@@ -1,10 +1,12 @@
 //! Tests of plugin upgrades and rollbacks.
 
 use super::fixtures::{
-    ENGINE, report_activation, cancel_upgrade, try_apply, create_group, delete_group, sample_catalog, group, apply_all, report_prepared, publish, reconcile,
-    remove_plugin, rollback, to_publish, upgrade,
+    ENGINE, apply_all, cancel_upgrade, create_group, delete_group, group, publish, reconcile, remove_plugin,
+    report_activation, report_prepared, rollback, sample_catalog, to_publish, try_apply, upgrade,
 };
-use crate::{CatalogError, CatalogState, Change, NodeInventory, Instruction, Upgrade, limits, unused_plugins};
+use crate::{
+    CatalogError, CatalogState, Change, Instruction, NodeInventory, Upgrade, limits, unused_plugins,
+};
 use quorate_types::{GroupId, MachineKind, NodeId, PluginDigest, ReplicaId};
 use std::collections::BTreeSet;
 
@@ -39,7 +41,12 @@ fn upgrade_takes_effect_when_activation_is_reported() {
     let mut state = three_versions();
     apply_all(
         &mut state,
-        [upgrade("acme/a", "acme/kv@2"), report_prepared(1, 1, 3), report_prepared(1, 1, 1), report_prepared(1, 1, 3)],
+        [
+            upgrade("acme/a", "acme/kv@2"),
+            report_prepared(1, 1, 3),
+            report_prepared(1, 1, 1),
+            report_prepared(1, 1, 3),
+        ],
     );
     let requested = last_upgrade(&state);
     assert_eq!((requested.number, requested.actor.as_str(), requested.requested_ms), (1, "ada", 1_234));
@@ -70,9 +77,15 @@ fn upgrade_takes_effect_when_activation_is_reported() {
 #[test]
 fn failed_activation_keeps_version_and_records_reason() {
     let mut state = three_versions();
-    apply_all(&mut state, [upgrade("acme/a", "acme/kv@2"), report_activation(1, 1, b"kv 2", Some("it trapped"))]);
+    apply_all(
+        &mut state,
+        [upgrade("acme/a", "acme/kv@2"), report_activation(1, 1, b"kv 2", Some("it trapped"))],
+    );
     assert_eq!(current_plugin(&state).0, "acme/kv@1");
-    assert_eq!(last_upgrade(&state).outcome.expect("the upgrade has finished").failure.as_deref(), Some("it trapped"));
+    assert_eq!(
+        last_upgrade(&state).outcome.expect("the upgrade has finished").failure.as_deref(),
+        Some("it trapped")
+    );
     assert_eq!(expect_refused(&mut state, rollback("acme/a")), no_previous_version());
 }
 
@@ -86,7 +99,10 @@ fn rollback_reverts_one_version_at_a_time() {
     apply_all(&mut state, [upgrade("acme/a", "acme/kv@2"), report_activation(1, 1, b"kv 2", None)]);
     apply_all(&mut state, [upgrade("acme/a", "acme/kv@3"), report_activation(1, 2, b"kv 3", None)]);
     apply_all(&mut state, [rollback("acme/a")]);
-    assert_eq!((last_upgrade(&state).to.to_string(), last_upgrade(&state).is_rollback), ("acme/kv@2".into(), true));
+    assert_eq!(
+        (last_upgrade(&state).to.to_string(), last_upgrade(&state).is_rollback),
+        ("acme/kv@2".into(), true)
+    );
     apply_all(&mut state, [report_activation(1, 3, b"kv 2", None), rollback("acme/a")]);
     assert_eq!(last_upgrade(&state).to.to_string(), "acme/kv@1");
     apply_all(&mut state, [report_activation(1, 4, b"kv 1", None)]);
@@ -125,10 +141,16 @@ fn upgrade_to_current_or_pending_version_is_a_no_op() {
 #[test]
 fn upgrade_is_abandoned_on_cancel_or_prepare_failure() {
     let mut state = three_versions();
-    assert!(matches!(expect_refused(&mut state, cancel_upgrade("acme/a")), CatalogError::NoPendingUpgrade { .. }));
+    assert!(matches!(
+        expect_refused(&mut state, cancel_upgrade("acme/a")),
+        CatalogError::NoPendingUpgrade { .. }
+    ));
     apply_all(&mut state, [upgrade("acme/a", "acme/kv@2"), cancel_upgrade("acme/a")]);
     assert!(last_upgrade(&state).outcome.is_some());
-    assert!(matches!(expect_refused(&mut state, cancel_upgrade("acme/a")), CatalogError::NoPendingUpgrade { .. }));
+    assert!(matches!(
+        expect_refused(&mut state, cancel_upgrade("acme/a")),
+        CatalogError::NoPendingUpgrade { .. }
+    ));
 
     apply_all(&mut state, [upgrade("acme/a", "acme/kv@2")]);
     let prepare_failure = |node| Change::RecordPrepared {
@@ -140,7 +162,8 @@ fn upgrade_is_abandoned_on_cancel_or_prepare_failure() {
     apply_all(&mut state, [prepare_failure(4)]);
     assert!(last_upgrade(&state).outcome.is_none(), "node 4 has no replica of the group");
     apply_all(&mut state, [prepare_failure(2)]);
-    let failure_text = last_upgrade(&state).outcome.expect("the upgrade has finished").failure.expect("the upgrade failed");
+    let failure_text =
+        last_upgrade(&state).outcome.expect("the upgrade has finished").failure.expect("the upgrade failed");
     assert_eq!(failure_text, "node 2 cannot run it: it is too large");
     apply_all(&mut state, [report_prepared(1, 2, 3)]);
     assert!(group(&state, "acme/a").pending_upgrade().is_none());
@@ -149,7 +172,10 @@ fn upgrade_is_abandoned_on_cancel_or_prepare_failure() {
 #[test]
 fn invalid_upgrade_is_refused() {
     let mut state = three_versions();
-    assert!(matches!(expect_refused(&mut state, upgrade("acme/b", "acme/kv@2")), CatalogError::GroupUnknown { .. }));
+    assert!(matches!(
+        expect_refused(&mut state, upgrade("acme/b", "acme/kv@2")),
+        CatalogError::GroupUnknown { .. }
+    ));
     assert!(matches!(
         expect_refused(&mut state, upgrade("acme/a", "acme/kv@9")),
         CatalogError::PluginUnknown { .. }
@@ -180,8 +206,15 @@ fn activation_restores_upgrade_that_catalog_lost() {
     let mut state = three_versions();
     apply_all(&mut state, [report_activation(1, 4, b"kv 2", None)]);
     assert_eq!(current_plugin(&state).0, "acme/kv@2");
-    assert_eq!(group(&state, "acme/a").upgrades_requested, 4, "numbering continues after the restored upgrade");
-    apply_all(&mut state, [report_activation(1, 3, b"kv 3", None), report_activation(1, 5, b"nobody knows", None)]);
+    assert_eq!(
+        group(&state, "acme/a").upgrades_requested,
+        4,
+        "numbering continues after the restored upgrade"
+    );
+    apply_all(
+        &mut state,
+        [report_activation(1, 3, b"kv 3", None), report_activation(1, 5, b"nobody knows", None)],
+    );
     assert_eq!(current_plugin(&state).0, "acme/kv@2");
 }
 
@@ -189,7 +222,10 @@ fn activation_restores_upgrade_that_catalog_lost() {
 fn stale_activation_report_only_updates_history() {
     let mut state = three_versions();
     // The cancellation comes too late: the upgrade is already in the group's log.
-    apply_all(&mut state, [upgrade("acme/a", "acme/kv@2"), cancel_upgrade("acme/a"), upgrade("acme/a", "acme/kv@3")]);
+    apply_all(
+        &mut state,
+        [upgrade("acme/a", "acme/kv@2"), cancel_upgrade("acme/a"), upgrade("acme/a", "acme/kv@3")],
+    );
     apply_all(&mut state, [report_activation(1, 2, b"kv 3", None), report_activation(1, 1, b"kv 2", None)]);
     assert_eq!(current_plugin(&state), ("acme/kv@3".into(), PluginDigest::of(b"kv 3")));
     let first = group(&state, "acme/a").upgrades[0].clone();

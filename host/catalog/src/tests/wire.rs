@@ -1,9 +1,10 @@
 //! Tests of encoding and decoding the catalog's commands, replies, errors and snapshots.
 
 use super::fixtures::{
-    report_activation, cancel_upgrade, set_checkpoints, complete_change, create_group, delete_group, drain, edit_members, sample_catalog, group, learners, apply_all,
-    report_broken, report_recovery, report_prepared, publish, raise_level, register, remove_node, remove_plugin, rollback,
-    set_members, to_publish, upgrade, voters,
+    apply_all, cancel_upgrade, complete_change, create_group, delete_group, drain, edit_members, group,
+    learners, publish, raise_level, register, remove_node, remove_plugin, report_activation, report_broken,
+    report_prepared, report_recovery, rollback, sample_catalog, set_checkpoints, set_members, to_publish,
+    upgrade, voters,
 };
 use crate::{CatalogCommand, CatalogError, CatalogReply, CatalogState, Change, NewGroup};
 use bytes::Bytes;
@@ -141,7 +142,10 @@ fn replies_round_trip() {
 fn state_round_trips() {
     let mut state = sample_catalog();
     assert_eq!(CatalogState::decode(&CatalogState::default().encode()), Ok(CatalogState::default()));
-    apply_all(&mut state, [drain(3), create_group("acme/a", "acme/kv@1", &[1, 2]), create_group("acme/b", "acme/kv@1", &[4])]);
+    apply_all(
+        &mut state,
+        [drain(3), create_group("acme/a", "acme/kv@1", &[1, 2]), create_group("acme/b", "acme/kv@1", &[4])],
+    );
     apply_all(&mut state, [delete_group("acme/a"), edit_members("acme/b", &learners(&[1]), &[], &[])]);
     apply_all(&mut state, [complete_change(2, 1), edit_members("acme/b", &voters(&[2]), &[], &[])]);
     apply_all(&mut state, [edit_members("acme/b", &[], &[2, 4], &[1])]);

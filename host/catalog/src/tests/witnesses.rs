@@ -2,10 +2,10 @@
 
 use super::changes::expect_refused;
 use super::fixtures::{
-    try_apply, complete_change, create_group, drain, edit_members, sample_catalog, group, node_ids, learners, apply_all, reconcile, register_as,
-    set_members, voters, witnesses,
+    apply_all, complete_change, create_group, drain, edit_members, group, learners, node_ids, reconcile,
+    register_as, sample_catalog, set_members, try_apply, voters, witnesses,
 };
-use crate::{CatalogError, CatalogState, Change, NodeInventory, Instruction, NewGroup};
+use crate::{CatalogError, CatalogState, Change, Instruction, NewGroup, NodeInventory};
 use quorate_replica::ports::GroupLimits;
 use quorate_types::{GroupId, GroupPlacement, MemberRole, NodeId, ReplicaId};
 
@@ -34,7 +34,10 @@ fn with_witness() -> CatalogState {
 #[track_caller]
 fn assert_invalid_membership(state: &mut CatalogState, invalid: Change, expected_text: &str) {
     let error = expect_refused(state, invalid);
-    assert!(matches!(&error, CatalogError::InvalidMembership { cause } if cause.contains(expected_text)), "{error}");
+    assert!(
+        matches!(&error, CatalogError::InvalidMembership { cause } if cause.contains(expected_text)),
+        "{error}"
+    );
 }
 
 #[test]
@@ -61,14 +64,22 @@ fn witnesses_must_be_fewer_than_data_voters() {
     );
     let mut state = with_witness();
     assert_invalid_membership(&mut state, edit_members("acme/a", &[], &[2], &[]), "fewer witnesses");
-    assert_invalid_membership(&mut state, edit_members("acme/a", &witnesses(&[4]), &[], &[]), "fewer witnesses");
+    assert_invalid_membership(
+        &mut state,
+        edit_members("acme/a", &witnesses(&[4]), &[], &[]),
+        "fewer witnesses",
+    );
 }
 
 #[test]
 fn witness_cannot_be_converted_to_or_from_data_replica() {
     let mut state = with_witness();
     assert_invalid_membership(&mut state, edit_members("acme/a", &[], &[], &[3]), "holds a witness");
-    assert_invalid_membership(&mut state, edit_members("acme/a", &learners(&[3]), &[], &[]), "holds a witness");
+    assert_invalid_membership(
+        &mut state,
+        edit_members("acme/a", &learners(&[3]), &[], &[]),
+        "holds a witness",
+    );
     let mut all = voters(&[1, 2, 3]);
     assert_invalid_membership(&mut state, set_members("acme/a", all), "another kind");
     all = voters(&[1, 4]);
@@ -92,8 +103,12 @@ fn witness_needs_no_plugin_or_matching_engine() {
         "{instructions:?}"
     );
     // Every node is a source of plugins, including one that only has a witness.
-    let inventory = NodeInventory { engine_fingerprint: super::fixtures::ENGINE.into(), ..NodeInventory::default() };
-    apply_all(&mut state, [create_group("acme/b", "acme/kv@1", &[1, 2]), edit_members("acme/b", &voters(&[3]), &[], &[])]);
+    let inventory =
+        NodeInventory { engine_fingerprint: super::fixtures::ENGINE.into(), ..NodeInventory::default() };
+    apply_all(
+        &mut state,
+        [create_group("acme/b", "acme/kv@1", &[1, 2]), edit_members("acme/b", &voters(&[3]), &[], &[])],
+    );
     for instruction in reconcile(&state, NodeId(3), &inventory) {
         if let Instruction::Fetch { from, .. } = instruction {
             assert_eq!(from, [1, 2, 4, 5].map(NodeId));

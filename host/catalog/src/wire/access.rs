@@ -2,10 +2,12 @@
 
 use super::{malformed, parse};
 use crate::{
-    AccessState, AccessChange, CatalogError, Grant, NewToken, Quotas, Requester, Tenant, TenantRole, Token,
+    AccessChange, AccessState, CatalogError, Grant, NewToken, Quotas, Requester, Tenant, TenantRole, Token,
 };
 use quorate_proto::catalog::v1;
-use quorate_types::{GroupId, NodeId, PerNodeResources, Rates, SecretDigest, SecurityState, SecurityStep, TokenId};
+use quorate_types::{
+    GroupId, NodeId, PerNodeResources, Rates, SecretDigest, SecurityState, SecurityStep, TokenId,
+};
 
 fn nonzero(number: u64) -> Option<u64> {
     Some(number).filter(|number| *number > 0)

@@ -64,7 +64,9 @@ impl From<&CatalogError> for v1::Refusal {
                 Reason::ReshardingRefused(v1::ReshardingRefused { name: name.to_string(), cause })
             }
             CatalogError::RangeRequired { name } => Reason::RangeRequired(name.to_string()),
-            CatalogError::CapacityExceeded { resource, max } => Reason::Full(v1::Full { what: resource, max }),
+            CatalogError::CapacityExceeded { resource, max } => {
+                Reason::Full(v1::Full { what: resource, max })
+            }
         };
         Self { reason: Some(reason) }
     }
@@ -81,18 +83,25 @@ impl TryFrom<v1::Refusal> for CatalogError {
             Reason::NodeDraining(node) => Self::NodeDraining { node: NodeId(node) },
             Reason::OtherFolder(node) => Self::DirectoryMismatch { node: NodeId(node) },
             Reason::NodeRemoved(node) => Self::NodeRemoved { node: NodeId(node) },
-            Reason::NodeInUse(details) => Self::NodeInUse { node: NodeId(details.node), group: parse(&details.group)? },
-            Reason::AddressTaken(conflict) => Self::AddressTaken { address: conflict.address, node: NodeId(conflict.node) },
+            Reason::NodeInUse(details) => {
+                Self::NodeInUse { node: NodeId(details.node), group: parse(&details.group)? }
+            }
+            Reason::AddressTaken(conflict) => {
+                Self::AddressTaken { address: conflict.address, node: NodeId(conflict.node) }
+            }
             Reason::NodesUnfit(cause) => Self::InvalidMembership { cause },
             Reason::PluginUnknown(reference) => Self::PluginUnknown { reference: parse(&reference)? },
-            Reason::VersionTaken(conflict) => {
-                Self::VersionTaken { reference: parse(&conflict.reference)?, digest: digest(&conflict.digest)? }
-            }
+            Reason::VersionTaken(conflict) => Self::VersionTaken {
+                reference: parse(&conflict.reference)?,
+                digest: digest(&conflict.digest)?,
+            },
             Reason::PluginInUse(conflict) => {
                 Self::PluginInUse { reference: parse(&conflict.reference)?, group: parse(&conflict.group)? }
             }
             Reason::GroupUnknown(name) => Self::GroupUnknown { name: parse(&name)? },
-            Reason::NameTaken(conflict) => Self::NameTaken { name: parse(&conflict.name)?, id: GroupId(conflict.id) },
+            Reason::NameTaken(conflict) => {
+                Self::NameTaken { name: parse(&conflict.name)?, id: GroupId(conflict.id) }
+            }
             Reason::MemberUnknown(details) => {
                 Self::MemberUnknown { group: parse(&details.group)?, node: NodeId(details.node) }
             }
@@ -100,9 +109,10 @@ impl TryFrom<v1::Refusal> for CatalogError {
             Reason::NothingBefore(name) => Self::NoPreviousVersion { name: parse(&name)? },
             Reason::ChangeInProgress(name) => Self::ChangeInProgress { name: parse(&name)? },
             Reason::NoUpgrade(name) => Self::NoPendingUpgrade { name: parse(&name)? },
-            Reason::KindChanged(changed) => {
-                Self::MachineKindMismatch { group: parse(&changed.group)?, reference: parse(&changed.reference)? }
-            }
+            Reason::KindChanged(changed) => Self::MachineKindMismatch {
+                group: parse(&changed.group)?,
+                reference: parse(&changed.reference)?,
+            },
             Reason::LimitOutside(limit) => {
                 Self::LimitOutOfRange { name: limit.name, value: limit.value, min: limit.min, max: limit.max }
             }

@@ -1,7 +1,7 @@
 //! Protobuf conversions for creating, importing and deleting groups.
 
-use super::{checkpoints, execution, malformed, nodes, wire_nodes, parse, placement, wire_checkpoints};
-use crate::{CatalogError, Import, LifecycleChange, NewGroup, NewImport, ImportOrigin, Phase, ImportSource};
+use super::{checkpoints, execution, malformed, nodes, parse, placement, wire_checkpoints, wire_nodes};
+use crate::{CatalogError, Import, ImportOrigin, ImportSource, LifecycleChange, NewGroup, NewImport, Phase};
 use bytes::Bytes;
 use quorate_proto::catalog::v1::{self, change_lifecycle::Change as Wire};
 use quorate_replica::ports::StateDigest;

@@ -1,6 +1,6 @@
 //! Protobuf conversions for group members, membership changes and alarms.
 
-use super::{malformed, nodes, wire_nodes, parse};
+use super::{malformed, nodes, parse, wire_nodes};
 use crate::{Alarm, CatalogError, Change, MembersChange, MembersEdit};
 use quorate_proto::catalog::v1;
 use quorate_types::{GroupName, Member, MemberRole, NodeId, ReplicaId};

@@ -1,6 +1,6 @@
 //! Protobuf conversions for the placement driver's changes and records.
 
-use super::{malformed, nodes, wire_nodes, parse};
+use super::{malformed, nodes, parse, wire_nodes};
 use crate::{CatalogError, DrivenMove, PlacementChange, PlacementRecord};
 use quorate_proto::catalog::v1::{self, change_placement::Change as Wire, placement_decision::Action};
 use quorate_types::{

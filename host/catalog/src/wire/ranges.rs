@@ -1,9 +1,10 @@
 //! Protobuf conversions for sharded groups and their changes.
 
-use super::{malformed, nodes, wire_nodes, parse};
+use super::{malformed, nodes, parse, wire_nodes};
 use crate::{
-    CatalogError, FailureRecord, FinishedResharding, ReshardingGoal, NewRange, NewSharded, NewShardedImport, Range, RangeChange,
-    RangeNodes, RangeOrigin, RangePolicy, RangePolicyEdit, Resharding, ReshardingEnd, RetiredRange, ShardedGroup,
+    CatalogError, FailureRecord, FinishedResharding, NewRange, NewSharded, NewShardedImport, Range,
+    RangeChange, RangeNodes, RangeOrigin, RangePolicy, RangePolicyEdit, Resharding, ReshardingEnd,
+    ReshardingGoal, RetiredRange, ShardedGroup,
 };
 use quorate_proto::catalog::v1::{self, change_ranges::Change as Wire, goal::Keys};
 use quorate_types::{GroupId, Partitioning};
@@ -82,7 +83,15 @@ impl From<&Resharding> for v1::Resharding {
     fn from(resharding: &Resharding) -> Self {
         let Resharding { number, source, target, ref goal, is_manual, is_stopping, started_ms } = *resharding;
         let goal = Some(wire_goal(goal));
-        Self { number, source: source.0, target: target.0, goal, is_manual, is_stopping, began_ms: started_ms }
+        Self {
+            number,
+            source: source.0,
+            target: target.0,
+            goal,
+            is_manual,
+            is_stopping,
+            began_ms: started_ms,
+        }
     }
 }
 

@@ -1,10 +1,10 @@
 //! Protobuf conversions for the records of nodes, plugins, groups, tombstones and the audit log.
 
 use super::{
-    checkpoints, digest, digest_bytes, execution, kind, lifecycle, malformed, members, nodes, wire_nodes,
-    optional, parse, placement, status, wire_checkpoints, wire_kind, wire_status,
+    checkpoints, digest, digest_bytes, execution, kind, lifecycle, malformed, members, nodes, optional,
+    parse, placement, status, wire_checkpoints, wire_kind, wire_nodes, wire_status,
 };
-use crate::{AuditRecord, CatalogError, Drain, Group, Node, CatalogMembers, PublishedPlugin, Tombstone};
+use crate::{AuditRecord, CatalogError, CatalogMembers, Drain, Group, Node, PublishedPlugin, Tombstone};
 use quorate_proto::catalog::v1;
 use quorate_types::{DirectoryId, GroupId, NodeId, Position};
 use std::sync::Arc;
@@ -117,8 +117,11 @@ impl TryFrom<v1::Group> for Group {
         let kind = kind(group.kind())?;
         let checkpoints = checkpoints(group.checkpoints());
         let members = members::decode_members(&group.members);
-        let initial_members =
-            if group.founders.is_empty() { members.clone() } else { members::decode_members(&group.founders) };
+        let initial_members = if group.founders.is_empty() {
+            members.clone()
+        } else {
+            members::decode_members(&group.founders)
+        };
         Ok(Self {
             id: GroupId(group.id),
             name: parse(&group.name)?,

@@ -1,6 +1,6 @@
 //! Protobuf conversions for upgrades and their activations.
 
-use super::{digest, digest_bytes, nodes, wire_nodes, optional, parse};
+use super::{digest, digest_bytes, nodes, optional, parse, wire_nodes};
 use crate::{CatalogError, Change, Upgrade, UpgradeOutcome};
 use quorate_proto::catalog::v1;
 use quorate_replica::ports::ActivationRecord;
@@ -30,11 +30,22 @@ pub(super) fn wire_activation(
 }
 
 pub(super) fn activation(report: v1::NoteActivation) -> Result<Change, CatalogError> {
-    let v1::NoteActivation { group, number, digest: plugin, index, time_ms, failure, edit, settings } = report;
+    let v1::NoteActivation { group, number, digest: plugin, index, time_ms, failure, edit, settings } =
+        report;
     let plugin = digest(&plugin)?;
-    let record =
-        ActivationRecord { number, plugin, edit: optional(edit)?, index, time_ms, failure: non_empty(failure) };
-    Ok(Change::RecordActivation { group: GroupId(group), record, settings: optional(settings)?.map(Arc::new) })
+    let record = ActivationRecord {
+        number,
+        plugin,
+        edit: optional(edit)?,
+        index,
+        time_ms,
+        failure: non_empty(failure),
+    };
+    Ok(Change::RecordActivation {
+        group: GroupId(group),
+        record,
+        settings: optional(settings)?.map(Arc::new),
+    })
 }
 
 impl From<&Upgrade> for v1::Upgrade {

@@ -4,7 +4,8 @@ use super::{TestCatalog, move_replica, pause, pin, request_drain, settings, tran
 use crate::{
     CatalogError, Change, DrivenMove, LifecycleChange, PlacementChange,
     tests::fixtures::{
-        complete_change, delete_group, drain, edit_members, node_ids, report_broken, report_recovery, remove_node, voters, witnesses,
+        complete_change, delete_group, drain, edit_members, node_ids, remove_node, report_broken,
+        report_recovery, voters, witnesses,
     },
 };
 use quorate_types::{
@@ -47,9 +48,13 @@ fn outdated_and_impossible_decisions_do_not_affect_the_rest_of_a_batch() {
         catalog.plan(4, Spread, CancelMove),
         catalog.plan(4, Spread, move_replica(3, 4)),
     ];
-    for change in
-        [edit_members("acme/1", &[], &[1], &[]), delete_group("acme/2"), pin("acme/3", true), drain(5), remove_node(6)]
-    {
+    for change in [
+        edit_members("acme/1", &[], &[1], &[]),
+        delete_group("acme/2"),
+        pin("acme/3", true),
+        drain(5),
+        remove_node(6),
+    ] {
         catalog.apply_ok(change);
     }
     assert_eq!(catalog.decide(decisions).iter().position(|is_accepted| *is_accepted), Some(9));
@@ -85,8 +90,14 @@ fn moves_are_limited_and_cancellation_frees_a_slot() {
 fn advise_mode_admits_only_requested_drains_and_cancellations() {
     let mut catalog = TestCatalog::in_act_mode();
     assert!(catalog.accepts(4, Spread, move_replica(1, 6)));
-    catalog.apply_ok(settings(PlacementSettingsEdit { mode: Some(PlacementMode::Advise), ..Default::default() }));
-    assert!(!catalog.accepts(1, Repair, move_replica(3, 4)) && !catalog.accepts(1, BalanceLeaders, transfer(1, 2)));
+    catalog.apply_ok(settings(PlacementSettingsEdit {
+        mode: Some(PlacementMode::Advise),
+        ..Default::default()
+    }));
+    assert!(
+        !catalog.accepts(1, Repair, move_replica(3, 4))
+            && !catalog.accepts(1, BalanceLeaders, transfer(1, 2))
+    );
     assert!(catalog.accepts(4, Spread, CancelMove));
     assert!(!catalog.accepts(1, Drain, move_replica(3, 4)));
 
@@ -104,7 +115,9 @@ fn a_pause_stops_everything_until_it_expires_or_is_ended() {
     catalog.apply_ok(request_drain(3, 4));
     catalog.apply_ok(pause(500));
     catalog.position.time_ms += 499;
-    assert!(!catalog.accepts(1, Repair, move_replica(2, 4)) && !catalog.accepts(1, Drain, move_replica(3, 4)));
+    assert!(
+        !catalog.accepts(1, Repair, move_replica(2, 4)) && !catalog.accepts(1, Drain, move_replica(3, 4))
+    );
     catalog.position.time_ms += 1;
     assert!(catalog.accepts(1, Drain, move_replica(3, 4)));
     catalog.apply_ok(pause(500));
@@ -141,7 +154,8 @@ fn pinned_and_deleted_groups_are_repaired_but_not_balanced() {
     catalog.apply_ok(Change::Lifecycle(LifecycleChange::SoftDelete("acme/2".parse().expect("a name"))));
     for group in [1, 2] {
         assert!(
-            !catalog.accepts(group, Spread, move_replica(3, 4)) && catalog.accepts(group, Repair, move_replica(3, 4))
+            !catalog.accepts(group, Spread, move_replica(3, 4))
+                && catalog.accepts(group, Repair, move_replica(3, 4))
         );
     }
     catalog.apply_ok(complete_change(1, 2));
@@ -163,14 +177,19 @@ fn move_survives_target_replacement_but_no_other_change() {
     ] {
         catalog.state = before.clone();
         catalog.apply_ok(change);
-        assert_eq!((catalog.group(1).membership_changes, catalog.group(1).driven_move().is_some()), (2, survives));
+        assert_eq!(
+            (catalog.group(1).membership_changes, catalog.group(1).driven_move().is_some()),
+            (2, survives)
+        );
     }
 }
 
 #[test]
 fn replacement_during_drain_neither_shrinks_nor_pins_group() {
     let mut catalog = TestCatalog::in_act_mode();
-    for change in [request_drain(3, 1), report_broken(3, 3, true), complete_change(1, 1), complete_change(1, 2)] {
+    for change in
+        [request_drain(3, 1), report_broken(3, 3, true), complete_change(1, 1), complete_change(1, 2)]
+    {
         catalog.apply_ok(change);
     }
     assert!(catalog.accepts(1, Drain, move_replica(3, 4)));
@@ -181,7 +200,10 @@ fn replacement_during_drain_neither_shrinks_nor_pins_group() {
 fn only_a_manual_change_pins_the_catalogs_voters() {
     let mut catalog = TestCatalog::in_act_mode();
     let five = || SetCatalogVoters(node_ids(&[1, 2, 3, 4, 5]));
-    catalog.apply_ok(Change::Placement(PlacementChange::GrowCatalogVoters { voters: node_ids(&[1, 2, 3]), changes: 0 }));
+    catalog.apply_ok(Change::Placement(PlacementChange::GrowCatalogVoters {
+        voters: node_ids(&[1, 2, 3]),
+        changes: 0,
+    }));
     assert!(catalog.accepts(0, CatalogVoters, five()));
     catalog.apply_ok(Change::ChangeCatalogVoters { voters: node_ids(&[1, 2, 3]), changes: 2 });
     assert!(!catalog.accepts(0, CatalogVoters, five()));

@@ -1,8 +1,8 @@
 //! Tests of the placement driver's inputs: settings, labels, drains and group preferences.
 
-use super::{TestCatalog, label, move_replica, pause, edit_placement, request_drain, settings, spread};
+use super::{TestCatalog, edit_placement, label, move_replica, pause, request_drain, settings, spread};
 use crate::{
-    CatalogError, Change, Drain, LifecycleChange, NewImport, PlacementChange, ImportSource,
+    CatalogError, Change, Drain, ImportSource, LifecycleChange, NewImport, PlacementChange,
     tests::fixtures::{ENGINE, complete_change, create_group, register_as},
 };
 use quorate_replica::ports::StateDigest;
@@ -31,7 +31,10 @@ fn assigned_labels_and_a_drain_survive_a_restart() {
     ] {
         catalog.apply_ok(change);
         let node = catalog.state.node(NodeId(1)).expect("registered");
-        assert_eq!((node.labels().to_string().as_str(), node.drain), (labels, Some(Drain { concurrent_moves_max: 3 })));
+        assert_eq!(
+            (node.labels().to_string().as_str(), node.drain),
+            (labels, Some(Drain { concurrent_moves_max: 3 }))
+        );
     }
 }
 
@@ -40,7 +43,9 @@ fn edits_are_partial_and_idempotent() {
     let mut catalog = TestCatalog::in_act_mode();
     let expected =
         PlacementSettings { dead_after_ms: 1_000, settle_ms: 0, ..catalog.state.placement_settings() };
-    let lead = |lead| edit_placement("acme/1", GroupPlacementEdit { leader_label: Some(lead), ..Default::default() });
+    let lead = |lead| {
+        edit_placement("acme/1", GroupPlacementEdit { leader_label: Some(lead), ..Default::default() })
+    };
     for (change, text) in [
         (
             settings(PlacementSettingsEdit {
@@ -96,7 +101,9 @@ fn invalid_input_is_refused_with_its_cause() {
 #[test]
 fn import_keeps_preferences_and_is_repaired_after_upload() {
     let mut catalog = TestCatalog::in_act_mode();
-    let Change::CreateGroup(mut group) = create_group("acme/5", "acme/kv@1", &[1, 2, 3]) else { unreachable!() };
+    let Change::CreateGroup(mut group) = create_group("acme/5", "acme/kv@1", &[1, 2, 3]) else {
+        unreachable!()
+    };
     group.placement.leader_label = "zone=a".parse().ok();
     let (placement, name) = (group.placement.clone(), group.name.detached(GroupId(5)));
     let source = ImportSource {

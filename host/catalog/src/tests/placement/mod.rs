@@ -5,7 +5,7 @@ mod inputs;
 mod upgrade;
 mod visibility;
 
-use super::fixtures::{cluster_id, create_group, sample_catalog, node_ids, apply_all, register};
+use super::fixtures::{apply_all, cluster_id, create_group, node_ids, register, sample_catalog};
 use crate::{CatalogCommand, CatalogError, CatalogReply, CatalogState, Change, Group, PlacementChange};
 use quorate_replica::ports::Outcome;
 use quorate_types::{
@@ -64,7 +64,8 @@ impl TestCatalog {
 
     /// Builds a decision that is based on the current state.
     fn plan(&self, id: u64, rule: PlacementRule, action: PlacementAction) -> PlacementDecision {
-        let membership_changes = if id == 0 { self.state.catalog_members().changes } else { self.group(id).membership_changes };
+        let membership_changes =
+            if id == 0 { self.state.catalog_members().changes } else { self.group(id).membership_changes };
         PlacementDecision { group: GroupId(id), membership_changes, action, rule, reason: "figures".into() }
     }
 

@@ -3,7 +3,9 @@
 use super::{TestCatalog, pause, raise_level};
 use crate::{
     Change,
-    tests::fixtures::{complete_change, create_group, drain, edit_members, node_ids, report_broken, register, voters},
+    tests::fixtures::{
+        complete_change, create_group, drain, edit_members, node_ids, register, report_broken, voters,
+    },
 };
 use quorate_types::{
     Level,

@@ -1,9 +1,11 @@
 //! Tests of placement permissions, audit records and the decision history.
 
-use super::{TestCatalog, command, label, move_replica, pause, pin, request_drain, settings, spread, transfer};
+use super::{
+    TestCatalog, command, label, move_replica, pause, pin, request_drain, settings, spread, transfer,
+};
 use crate::{
-    AccessChange, Action, AuthContext, Caller, CatalogCommand, Change, Grant, NewToken, PlacementChange, Requester,
-    TenantRole, Principal,
+    AccessChange, Action, AuthContext, Caller, CatalogCommand, Change, Grant, NewToken, PlacementChange,
+    Principal, Requester, TenantRole,
     limits::{DECISION_REASON_BYTES_MAX, DECISIONS_PER_CHANGE_MAX, PLACEMENT_HISTORY_MAX},
     tests::fixtures::{create_group, node_ids},
 };
@@ -40,7 +42,8 @@ fn requested_by(token: TokenId, change: Change) -> CatalogCommand {
 #[test]
 fn tenant_can_only_configure_and_explain_its_own_groups() {
     let (catalog, context) = (with_tokens(), AuthContext::default());
-    let is_allowed = |token, change| catalog.state.allow_change(&requested_by(token, change), &context).is_ok();
+    let is_allowed =
+        |token, change| catalog.state.allow_change(&requested_by(token, change), &context).is_ok();
     assert!(is_allowed(TENANT, spread("acme/1", &["rack"])));
     for change in [
         spread("other/5", &["rack"]),
@@ -54,15 +57,23 @@ fn tenant_can_only_configure_and_explain_its_own_groups() {
         assert!(is_allowed(OPERATOR, change.clone()) && !is_allowed(TENANT, change.clone()), "{change:?}");
     }
     let caller = Caller { principal: Principal::Token(TENANT), address: None };
-    let is_allowed = |action, id| catalog.state.allow(&caller, action, catalog.group(id).name.clone(), &context).is_ok();
-    assert!(is_allowed(Action::ExplainPlacement, 1) && !is_allowed(Action::ExplainPlacement, 5) && !is_allowed(Action::PlanPlacement, 1));
+    let is_allowed =
+        |action, id| catalog.state.allow(&caller, action, catalog.group(id).name.clone(), &context).is_ok();
+    assert!(
+        is_allowed(Action::ExplainPlacement, 1)
+            && !is_allowed(Action::ExplainPlacement, 5)
+            && !is_allowed(Action::PlanPlacement, 1)
+    );
 }
 
 #[test]
 fn a_tenant_sees_the_decisions_about_its_own_groups() {
     let mut catalog = with_tokens();
     assert!(catalog.accepts(0, Repair, SetCatalogVoters(node_ids(&[1, 2, 4]))));
-    assert_eq!(catalog.decide([1, 5].map(|id| catalog.plan(id, Repair, move_replica(3, 4))).into()), [true, true]);
+    assert_eq!(
+        catalog.decide([1, 5].map(|id| catalog.plan(id, Repair, move_replica(3, 4))).into()),
+        [true, true]
+    );
     let view = catalog.state.audit_view(Principal::Token(TENANT));
     let visible = catalog.state.audit().filter(|record| view.is_visible(record));
     assert_eq!(
