@@ -88,7 +88,8 @@ pub(crate) fn next(
         // A single change needs no joint configuration.
         1 => {}
         _ => {
-            target.outgoing = current.members.iter().filter(|member| member.role.is_voting()).copied().collect();
+            target.outgoing =
+                current.members.iter().filter(|member| member.role.is_voting()).copied().collect();
         }
     }
     Ok(target)

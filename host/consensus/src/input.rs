@@ -1,7 +1,8 @@
 //! Defines the inputs that a host passes to a Raft worker.
 
 use crate::{
-    Command, EntryBody, ThrottledGroups, LogEntry, LogPoint, Order, RaftMessage, RaftState, SnapshotTransferId,
+    Command, EntryBody, LogEntry, LogPoint, Order, RaftMessage, RaftState, SnapshotTransferId,
+    ThrottledGroups,
 };
 use quorate_types::{GroupId, Member, NodeId, ReplicaId};
 use std::{collections::BTreeMap, time::Duration};

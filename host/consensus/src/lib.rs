@@ -48,11 +48,11 @@ mod node_state;
 mod partition;
 mod peers;
 mod raft_state;
+mod raft_worker;
 mod random;
 mod refusal;
 mod replica;
 mod round_trips;
-mod raft_worker;
 mod slot;
 mod status;
 
@@ -71,9 +71,9 @@ pub use quorate_proto::entry::{
 };
 pub use quorate_proto::peer::v1::{RaftMessage, RaftMessageType};
 pub use raft_state::{HardState, RaftState};
+pub use raft_worker::{RaftWorker, RaftWorkerStats};
 pub use refusal::Refusal;
 pub use replica::{STALL_ELECTION_TIMEOUTS, stopped_response};
-pub use raft_worker::{RaftWorker, RaftWorkerStats};
 pub use status::{MemberProgress, ReplicaLag, ReplicaStatus, Role};
 
 #[cfg(test)]

@@ -118,7 +118,8 @@ impl LogIndex {
     /// lacks it or there is none.
     pub(crate) fn member_since(&self, replica: ReplicaId) -> Option<u64> {
         let newest_first = self.configurations.iter().rev();
-        let with_replica = newest_first.take_while(|(_, configuration)| configuration.member(replica).is_some());
+        let with_replica =
+            newest_first.take_while(|(_, configuration)| configuration.member(replica).is_some());
         let (index, _) = with_replica.last()?;
         Some(*index)
     }
@@ -222,8 +223,7 @@ mod tests {
     fn tail_start_respects_the_byte_limit() {
         let entry = |index| LogEntry { index, term: 1, data: vec![0; MARKER_BYTES / 2].into() };
         let mut index = LogIndex::from_entries(&(2..=41).map(entry).collect::<Vec<_>>()).expect("an index");
-        let begin =
-            |index: &LogIndex, last, mebibytes| index.tail_start(last, mebibytes * MARKER_BYTES);
+        let begin = |index: &LogIndex, last, mebibytes| index.tail_start(last, mebibytes * MARKER_BYTES);
         assert_eq!([20, 5, 0].map(|mebibytes| begin(&index, 41, mebibytes)), [0, 31, 41]);
         assert_eq!(begin(&index, 21, 5), 11);
         index.truncate_from(32);

@@ -240,7 +240,8 @@ impl LogWindow {
     ) {
         self.evict_while(|entry, bytes| {
             entry.index <= persisted
-                && bytes > if entry.index <= dispatched { bytes_max } else { bytes_max.max(unapplied_bytes_max) }
+                && bytes
+                    > if entry.index <= dispatched { bytes_max } else { bytes_max.max(unapplied_bytes_max) }
         });
     }
 
@@ -364,7 +365,10 @@ impl LogWindow {
 
 impl Storage for LogWindow {
     fn initial_state(&self) -> raft::Result<RaftState> {
-        Ok(RaftState { hard_state: self.hard_state.clone(), conf_state: conf_state(&self.initial_configuration) })
+        Ok(RaftState {
+            hard_state: self.hard_state.clone(),
+            conf_state: conf_state(&self.initial_configuration),
+        })
     }
 
     fn entries(

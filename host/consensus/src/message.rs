@@ -110,7 +110,11 @@ pub(crate) fn to_wire(group: GroupId, from: NodeId, to: NodeId, mut message: Mes
 /// state ([`GroupInput::SnapshotStreamable`](crate::GroupInput::SnapshotStreamable)). The log must be applied
 /// up to `point`.
 #[must_use]
-pub fn with_snapshot_point(message: RaftMessage, point: LogPoint, configuration: &Configuration) -> RaftMessage {
+pub fn with_snapshot_point(
+    message: RaftMessage,
+    point: LogPoint,
+    configuration: &Configuration,
+) -> RaftMessage {
     let configuration = Some(configuration.into());
     let snapshot = Some(SnapshotPoint { index: point.index, term: point.term, configuration });
     RaftMessage { snapshot, ..message }

@@ -5,7 +5,8 @@
 //! quorum. They wake a few at a time and in random order, so that they do not all campaign together.
 
 use crate::{
-    RaftWorkerConfig, clock_reading::ClockReading, random::mix, replica::HibernatedGroup, round_trips::RoundTrips,
+    RaftWorkerConfig, clock_reading::ClockReading, random::mix, replica::HibernatedGroup,
+    round_trips::RoundTrips,
 };
 use quorate_types::{GroupId, NodeId};
 use std::{
@@ -42,7 +43,8 @@ impl Contact {
     /// A reading is behind by the message's latency, so the one that is furthest ahead is kept until it is too old.
     fn record_wall_clock(&mut self, reading: ClockReading) {
         let current = self.wall_clock.unwrap_or(reading);
-        let (older, newer) = if current.read_at() <= reading.read_at() { (current, reading) } else { (reading, current) };
+        let (older, newer) =
+            if current.read_at() <= reading.read_at() { (current, reading) } else { (reading, current) };
         let now = newer.read_at();
         let is_older_better = older.at(now) > newer.at(now) && now < older.read_at() + READING_AGE_MAX;
         self.wall_clock = Some(if is_older_better { older } else { newer });
@@ -134,7 +136,9 @@ impl Peers {
     /// Merges the latest contact of any Raft worker with `node`.
     pub(crate) fn merge(&mut self, node: NodeId, contact: Contact) {
         let known = self.contact(node);
-        if contact.last_beat_at > known.last_beat_at || (contact.last_beat_at == known.last_beat_at && contact.incarnation != known.incarnation) {
+        if contact.last_beat_at > known.last_beat_at
+            || (contact.last_beat_at == known.last_beat_at && contact.incarnation != known.incarnation)
+        {
             self.record_beat(node, contact.incarnation, contact.last_beat_at);
         }
         self.peers.entry(node).or_default().contact.merge(contact);
@@ -147,7 +151,11 @@ impl Peers {
 
     /// The earliest time after which a live peer could count as dead.
     pub(crate) fn next_timeout(&self) -> Option<Duration> {
-        self.peers.values().filter(|peer| peer.is_alive).map(|peer| peer.contact.last_beat_at + self.timeout).min()
+        self.peers
+            .values()
+            .filter(|peer| peer.is_alive)
+            .map(|peer| peer.contact.last_beat_at + self.timeout)
+            .min()
     }
 
     /// Sets the nodes that host the catalog's members.
@@ -203,8 +211,10 @@ impl Peers {
     /// Detects peers that have timed out, and returns the groups to wake in this tick.
     pub(crate) fn tick(&mut self, now: Duration) -> Vec<GroupId> {
         let timeout = self.timeout;
-        let silent =
-            self.peers.iter_mut().filter(|(_, peer)| peer.is_alive && now > peer.contact.last_beat_at + timeout);
+        let silent = self
+            .peers
+            .iter_mut()
+            .filter(|(_, peer)| peer.is_alive && now > peer.contact.last_beat_at + timeout);
         let silent: Vec<NodeId> = silent
             .map(|(node, peer)| {
                 peer.is_alive = false;
@@ -227,7 +237,8 @@ impl Peers {
         if hibernated.leader != Some(self.local_node) {
             return hibernated.leader.is_some_and(|leader| self.is_alive(leader));
         }
-        let other_voters = hibernated.other_nodes.iter().filter(|node| !hibernated.learner_nodes.contains(node));
+        let other_voters =
+            hibernated.other_nodes.iter().filter(|node| !hibernated.learner_nodes.contains(node));
         2 * other_voters.clone().filter(|node| self.is_alive(**node)).count() >= other_voters.count()
     }
 
@@ -367,11 +378,19 @@ mod tests {
         let mut peers = peers();
         peers.record_wall_clock(NodeId(2), 50_000, ms(1_000));
         peers.record_wall_clock(NodeId(2), 50_100, ms(1_300));
-        assert_eq!(peers.wall_clock(NodeId(2), ms(1_300)), Some(ms(50_300)), "the delayed reading is ignored");
+        assert_eq!(
+            peers.wall_clock(NodeId(2), ms(1_300)),
+            Some(ms(50_300)),
+            "the delayed reading is ignored"
+        );
         peers.record_wall_clock(NodeId(2), 50_450, ms(1_400));
         assert_eq!(peers.wall_clock(NodeId(2), ms(1_400)), Some(ms(50_450)));
         peers.record_wall_clock(NodeId(2), 40_000, ms(11_300));
-        assert_eq!(peers.wall_clock(NodeId(2), ms(11_300)), Some(ms(60_350)), "the reading may be delayed, too");
+        assert_eq!(
+            peers.wall_clock(NodeId(2), ms(11_300)),
+            Some(ms(60_350)),
+            "the reading may be delayed, too"
+        );
         peers.record_wall_clock(NodeId(2), 40_100, ms(11_400));
         assert_eq!(peers.wall_clock(NodeId(2), ms(11_400)), Some(ms(40_100)), "the clock was set back");
         assert_eq!(peers.wall_clock(NodeId(2), ms(31_400)), None, "the reading has expired");

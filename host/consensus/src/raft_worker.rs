@@ -3,15 +3,15 @@
 mod node_wide;
 
 use crate::{
-    ConfigError, Effect, GroupInput, Input, Now, Partition, RaftMessage, RaftMessageType, RaftState, Refusal,
-    ReplicaLag, ReplicaStatus, RaftWorkerConfig,
+    ConfigError, Effect, GroupInput, Input, Now, Partition, RaftMessage, RaftMessageType, RaftState,
+    RaftWorkerConfig, Refusal, ReplicaLag, ReplicaStatus,
     admission::{Admission, AppendAllowance},
     awake::AwakeReplicas,
     coalesced_heartbeats,
     early_messages::EarlyMessages,
     node_state::SharedNodeState,
     peers::Peers,
-    replica::{Replica, ReplicaFault, stopped_response, election_ticks, refuse, wakes_group},
+    replica::{Replica, ReplicaFault, election_ticks, refuse, stopped_response, wakes_group},
     slot::{Slot, failed_status, panic_message, run_isolated},
 };
 use node_wide::NodeView;
@@ -132,7 +132,11 @@ impl RaftWorker {
         touched.sort_unstable();
         touched.dedup();
         for group in touched {
-            let allowance = if self.admission.is_throttled(group) { AppendAllowance::Nothing } else { AppendAllowance::Unlimited };
+            let allowance = if self.admission.is_throttled(group) {
+                AppendAllowance::Nothing
+            } else {
+                AppendAllowance::Unlimited
+            };
             self.advance_replica(now, group, allowance, effects);
         }
         while let Some(group) = self.admission.next_group(now.monotonic) {
@@ -162,13 +166,20 @@ impl RaftWorker {
     }
 
     /// Runs a replica until it can make no more progress, and updates admission control.
-    fn advance_replica(&mut self, now: Now, group: GroupId, allowance: AppendAllowance, effects: &mut Vec<Effect>) {
+    fn advance_replica(
+        &mut self,
+        now: Now,
+        group: GroupId,
+        allowance: AppendAllowance,
+        effects: &mut Vec<Effect>,
+    ) {
         self.stats.replica_polls += 1;
         if let Some(slot) = self.slots.get_mut(&group) {
             let (peers, admission, delay_max) =
                 (&self.peers, &mut self.admission, self.config.neighbor_delay_max);
             run_isolated(group, slot, effects, |replica, effects| {
-                let last = (allowance == AppendAllowance::OneEntry).then(|| replica.log_progress().last_index);
+                let last =
+                    (allowance == AppendAllowance::OneEntry).then(|| replica.log_progress().last_index);
                 replica.set_now(now);
                 replica.advance(allowance, peers, effects)?;
                 if allowance == AppendAllowance::Unlimited {
@@ -256,7 +267,8 @@ impl RaftWorker {
         // Cap the ticks, so that a delay of this worker cannot by itself make a follower campaign or a leader
         // step down.
         let ticks_max = u32::try_from(election_ticks(&self.config) / 2).unwrap_or(u32::MAX);
-        self.ticked_at = Some(if elapsed > ticks_max { now.monotonic } else { ticked_at + interval * elapsed });
+        self.ticked_at =
+            Some(if elapsed > ticks_max { now.monotonic } else { ticked_at + interval * elapsed });
         // The ticks that an idle worker skipped must not be delivered to a replica that wakes now.
         let ticks = elapsed.min(if self.idle_until().is_some() { 1 } else { ticks_max });
         if ticks > 1 {
@@ -265,7 +277,13 @@ impl RaftWorker {
         ticks
     }
 
-    fn handle_input(&mut self, now: Now, input: Input, touched: &mut Vec<GroupId>, effects: &mut Vec<Effect>) {
+    fn handle_input(
+        &mut self,
+        now: Now,
+        input: Input,
+        touched: &mut Vec<GroupId>,
+        effects: &mut Vec<Effect>,
+    ) {
         match input {
             Input::Tick => {}
             Input::Unreachable { node } => self.on_unreachable(node, touched, effects),

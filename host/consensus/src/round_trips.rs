@@ -38,8 +38,9 @@ impl RoundTrips {
     pub(crate) fn to_quorum(&self, local_node: NodeId, voters: impl Iterator<Item = NodeId>) -> Duration {
         let shortest =
             |node| self.current.get(&node).into_iter().chain(self.previous.get(&node)).min().copied();
-        let mut times: Vec<_> =
-            voters.map(|node| if node == local_node { Some(Duration::ZERO) } else { shortest(node) }).collect();
+        let mut times: Vec<_> = voters
+            .map(|node| if node == local_node { Some(Duration::ZERO) } else { shortest(node) })
+            .collect();
         times.sort_unstable_by_key(|time| time.unwrap_or(Duration::MAX));
         times.get(times.len() / 2).copied().flatten().unwrap_or_default()
     }

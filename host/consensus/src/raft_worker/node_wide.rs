@@ -123,8 +123,8 @@ impl RaftWorker {
         }
         if self.is_primary() {
             shared.ticks_since_write = shared.ticks_since_write.saturating_add(ticks as usize);
-            let is_stalled =
-                interval.saturating_mul(saturating_u32(shared.stalled_ticks())) >= self.config.disk_stall_timeout;
+            let is_stalled = interval.saturating_mul(saturating_u32(shared.stalled_ticks()))
+                >= self.config.disk_stall_timeout;
             if mem::replace(&mut shared.is_disk_stalled, is_stalled) != is_stalled {
                 effects.push(Effect::DiskStalled(is_stalled));
             }

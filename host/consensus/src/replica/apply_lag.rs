@@ -22,7 +22,8 @@ impl ApplyLag {
     pub(super) fn tick(&mut self, ticks: usize, election_ticks: usize, applied: u64) {
         self.sampled_ticks_ago = self.sampled_ticks_ago.saturating_add(ticks);
         if self.sampled_ticks_ago >= election_ticks {
-            (self.required_index, self.sampled_index, self.sampled_ticks_ago) = (self.sampled_index, applied, 0);
+            (self.required_index, self.sampled_index, self.sampled_ticks_ago) =
+                (self.sampled_index, applied, 0);
         }
     }
 
@@ -59,7 +60,8 @@ impl Replica {
         if !carries_report(kind) || !self.is_leader() || term != self.raw_node.raft.term {
             return;
         }
-        let is_lagging = applied.is_some_and(|applied| applied == 0 || applied < self.apply_lag.required_index);
+        let is_lagging =
+            applied.is_some_and(|applied| applied == 0 || applied < self.apply_lag.required_index);
         if is_lagging && self.configuration.member(from).is_some() {
             self.apply_lag.lagging.insert(from, ());
         } else {

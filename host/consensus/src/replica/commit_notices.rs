@@ -34,7 +34,8 @@ impl Replica {
     pub(super) fn tick_commit_notices(&mut self) {
         let is_leader = self.is_leader();
         let (committed, notices) = (self.raw_node.raft.raft_log.committed, &mut self.commit_notices);
-        notices.notified_this_tick = is_leader && committed > notices.heartbeat_commit.max(notices.notified_commit);
+        notices.notified_this_tick =
+            is_leader && committed > notices.heartbeat_commit.max(notices.notified_commit);
         notices.heartbeat_commit = committed;
     }
 
@@ -52,7 +53,8 @@ impl Replica {
         if !is_idle && !notices.has_waiting_read {
             return false;
         }
-        (notices.notified_commit, notices.notified_this_tick, notices.has_waiting_read) = (committed, true, false);
+        (notices.notified_commit, notices.notified_this_tick, notices.has_waiting_read) =
+            (committed, true, false);
         // During a membership change, raft-rs broadcasts the commit index itself.
         if raft.should_bcast_commit() {
             return false;

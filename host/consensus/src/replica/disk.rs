@@ -183,7 +183,8 @@ mod tests {
     #[test]
     fn term_vote_and_commit_never_regress() {
         let state = |term, vote, commit| HardState { term, vote: Some(ReplicaId(vote)), commit };
-        let is_written = |next| catch_unwind(|| DiskState::new(state(5, 1, 9), 9).start_write(1, None, next)).is_ok();
+        let is_written =
+            |next| catch_unwind(|| DiskState::new(state(5, 1, 9), 9).start_write(1, None, next)).is_ok();
         for next in [state(5, 1, 9), state(5, 1, 10), state(6, 2, 9)] {
             assert!(is_written(next), "{next:?}");
         }

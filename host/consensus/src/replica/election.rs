@@ -32,7 +32,15 @@ struct EarlyCampaign {
 
 impl ElectionTimer {
     pub(crate) fn new(seed: u64, replica: u64, timeout_ticks_min: usize, priority_threshold: u32) -> Self {
-        Self { seed, replica, timeout_ticks_min, attempts: 0, early_campaign: None, priority_threshold, deferred_ticks: 0 }
+        Self {
+            seed,
+            replica,
+            timeout_ticks_min,
+            attempts: 0,
+            early_campaign: None,
+            priority_threshold,
+            deferred_ticks: 0,
+        }
     }
 
     /// Resets the timer while there is a leader. If that leader is lost, only voters with the `highest`
@@ -69,7 +77,8 @@ impl ElectionTimer {
     /// pre-vote round takes a fraction of a tick and the ticks of different nodes are not aligned. Only
     /// voters whose campaign has failed use the wide range.
     pub(crate) fn timeout_ticks(&self, term: u64) -> usize {
-        let span = if self.attempts == 0 { self.timeout_ticks_min.div_ceil(2) } else { self.timeout_ticks_min };
+        let span =
+            if self.attempts == 0 { self.timeout_ticks_min.div_ceil(2) } else { self.timeout_ticks_min };
         let span = u64::try_from(span).unwrap_or(u64::MAX).max(1);
         let jitter = mix(&[self.seed, self.replica, term, self.attempts]) % span;
         self.timeout_ticks_min + usize::try_from(jitter).unwrap_or(0)
@@ -168,8 +177,9 @@ mod tests {
 
     #[test]
     fn same_seed_yields_same_timeouts() {
-        let draw =
-            |seed| (0..20).map(|term| ElectionTimer::new(seed, 1, 10, 0).timeout_ticks(term)).collect::<Vec<_>>();
+        let draw = |seed| {
+            (0..20).map(|term| ElectionTimer::new(seed, 1, 10, 0).timeout_ticks(term)).collect::<Vec<_>>()
+        };
         assert_eq!(draw(3), draw(3));
         assert_ne!(draw(3), draw(4));
     }

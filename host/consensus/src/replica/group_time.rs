@@ -99,7 +99,8 @@ impl GroupTime {
             return;
         }
         let slew_max = now.saturating_sub(current.read_at()) / SLEW_DIVISOR;
-        self.current = Some(ClockReading::new(wall.clamp(time.saturating_sub(slew_max), time + slew_max), now));
+        self.current =
+            Some(ClockReading::new(wall.clamp(time.saturating_sub(slew_max), time + slew_max), now));
     }
 
     /// Whether the time deviates from the host's extrapolation of the last report.
@@ -252,7 +253,11 @@ mod tests {
         time.record_timestamp(60_500, ms(2_500));
         assert_eq!(time.time_ms(ms(2_500)), 61_000, "an earlier timestamp has no effect");
         time.adopt_leader_time(1_000, ms(3_000));
-        assert_eq!(time.time_ms(ms(4_000)), 61_500, "the time does not follow a leader below the latest timestamp");
+        assert_eq!(
+            time.time_ms(ms(4_000)),
+            61_500,
+            "the time does not follow a leader below the latest timestamp"
+        );
     }
 
     #[test]

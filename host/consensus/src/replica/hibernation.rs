@@ -101,7 +101,10 @@ impl Replica {
         Some(HibernatedGroup {
             leader,
             other_nodes: others().map(|member| member.node).collect(),
-            learner_nodes: others().filter(|member| !member.role.is_voting()).map(|member| member.node).collect(),
+            learner_nodes: others()
+                .filter(|member| !member.role.is_voting())
+                .map(|member| member.node)
+                .collect(),
             absent_nodes: others().filter(|member| !has_agreed(member)).map(|member| member.node).collect(),
         })
     }
@@ -267,7 +270,8 @@ impl Replica {
     /// Returns the fields for a heartbeat or its response: whether this replica is willing to hibernate, and
     /// its last index.
     pub(super) fn hibernation_fields(&self) -> (bool, u64) {
-        let is_willing = if self.is_leader() { self.hibernation.is_proposed } else { self.hibernation.accepts_proposal };
+        let is_willing =
+            if self.is_leader() { self.hibernation.is_proposed } else { self.hibernation.accepts_proposal };
         (is_willing, self.raw_node.raft.raft_log.last_index())
     }
 
@@ -283,7 +287,9 @@ impl Replica {
         let (is_willing, last) = fields;
         let is_acceptable = is_willing && term == raft.term && last == raft.raft_log.last_index();
         match kind {
-            RaftMessageType::Heartbeat => self.hibernation.accepts_proposal = is_acceptable && raft.leader_id == from,
+            RaftMessageType::Heartbeat => {
+                self.hibernation.accepts_proposal = is_acceptable && raft.leader_id == from
+            }
             RaftMessageType::HeartbeatResponse if self.hibernation.is_hibernating => {}
             RaftMessageType::HeartbeatResponse if is_acceptable && self.hibernation.is_proposed => {
                 self.hibernation.agreed_members.insert(ReplicaId(from), ());

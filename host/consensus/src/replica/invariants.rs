@@ -18,7 +18,8 @@ impl Replica {
         let before = self.checked_commit;
         assert!(committed >= before, "the commit index moved back from {before} to {committed}");
         // This replica may have learned of commits in earlier terms before it was elected.
-        let is_current_term = || self.raw_node.raft.raft_log.term(committed).is_ok_and(|term| term == self.raw_node.raft.term);
+        let is_current_term =
+            || self.raw_node.raft.raft_log.term(committed).is_ok_and(|term| term == self.raw_node.raft.term);
         if committed > before && self.is_leader() && is_current_term() {
             let incoming = self.configuration.members.iter().filter(|member| member.role.is_voting());
             let is_replicated = self.has_majority(incoming, committed)
@@ -70,7 +71,11 @@ impl Replica {
             | MessageType::MsgSnapshot
             | MessageType::MsgTimeoutNow => {
                 let is_durable = self.disk.is_vote_durable(hard_state(&raft.hard_state()));
-                assert!(is_durable, "a message relies on the vote in term {}, which is not yet on disk", raft.term);
+                assert!(
+                    is_durable,
+                    "a message relies on the vote in term {}, which is not yet on disk",
+                    raft.term
+                );
             }
             _ => {}
         }
@@ -137,14 +142,23 @@ mod tests {
             message
         };
         let heartbeat = message(MessageType::MsgHeartbeat, 0);
-        assert!(panics(&mut replica, |replica| replica.check_durable_before_send(&heartbeat)), "the vote is not on disk");
+        assert!(
+            panics(&mut replica, |replica| replica.check_durable_before_send(&heartbeat)),
+            "the vote is not on disk"
+        );
         let vote = HardState { term: 2, vote: Some(ReplicaId(1)), commit: 1 };
         replica.disk.start_write(1, Some(2), vote);
         replica.disk.record_ready(1);
-        assert!(panics(&mut replica, |replica| replica.check_durable_before_send(&heartbeat)), "the vote is still being written");
+        assert!(
+            panics(&mut replica, |replica| replica.check_durable_before_send(&heartbeat)),
+            "the vote is still being written"
+        );
         let acknowledged = |index| message(MessageType::MsgAppendResponse, index);
         assert!(!panics(&mut replica, |replica| replica.check_durable_before_send(&acknowledged(1))));
-        assert!(panics(&mut replica, |replica| replica.check_durable_before_send(&acknowledged(2))), "the entry is still being written");
+        assert!(
+            panics(&mut replica, |replica| replica.check_durable_before_send(&acknowledged(2))),
+            "the entry is still being written"
+        );
         replica.disk.on_persisted(1);
         assert!(!panics(&mut replica, |replica| replica.check_durable_before_send(&heartbeat)));
         assert!(!panics(&mut replica, |replica| replica.check_durable_before_send(&acknowledged(2))));

@@ -76,9 +76,7 @@ impl Lease {
 
     /// Whether every member that has acknowledged a heartbeat promised not to vote for at least `promise_ms`.
     pub(super) fn all_promises_last(&self, promise_ms: u64) -> bool {
-        self.acks
-            .values()
-            .all(|ack| ack.promised_until >= ack.sent_at + Duration::from_millis(promise_ms))
+        self.acks.values().all(|ack| ack.promised_until >= ack.sent_at + Duration::from_millis(promise_ms))
     }
 
     /// Returns the send timestamp for a heartbeat: `now` in microseconds plus one, because 0 means "absent".
@@ -93,7 +91,11 @@ impl Lease {
 
     /// Returns the time until which a majority of `voters` has promised not to vote. The leader counts as
     /// promising indefinitely.
-    fn majority_promised_until(&self, voters: impl Iterator<Item = ReplicaId>, leader: ReplicaId) -> Option<Duration> {
+    fn majority_promised_until(
+        &self,
+        voters: impl Iterator<Item = ReplicaId>,
+        leader: ReplicaId,
+    ) -> Option<Duration> {
         let promised = |voter: ReplicaId| match voter == leader {
             true => Some(Duration::MAX),
             false => self.acks.get(voter).map(|ack| ack.promised_until),
@@ -168,11 +170,16 @@ impl Replica {
                     let from = ReplicaId(from);
                     // Earlier releases do not report the length of their promise.
                     let local_timeout = self.config.election_timeout;
-                    let promise =
-                        if promise_ms == 0 { local_timeout } else { local_timeout.min(Duration::from_millis(promise_ms)) };
+                    let promise = if promise_ms == 0 {
+                        local_timeout
+                    } else {
+                        local_timeout.min(Duration::from_millis(promise_ms))
+                    };
                     let newest = self.lease.acks.get(from).map_or(Duration::ZERO, |newest| newest.sent_at);
                     if sent_at >= newest {
-                        self.lease.acks.insert(from, HeartbeatAck { sent_at, promised_until: sent_at + promise });
+                        self.lease
+                            .acks
+                            .insert(from, HeartbeatAck { sent_at, promised_until: sent_at + promise });
                     }
                 }
             }
@@ -192,7 +199,10 @@ mod tests {
     fn lease_end(promised: &[(u64, u64)], voters: u64) -> Option<Duration> {
         let mut lease = Lease::default();
         for (voter, until) in promised {
-            lease.acks.insert(ReplicaId(*voter), HeartbeatAck { promised_until: ms(*until), ..HeartbeatAck::default() });
+            lease.acks.insert(
+                ReplicaId(*voter),
+                HeartbeatAck { promised_until: ms(*until), ..HeartbeatAck::default() },
+            );
         }
         lease.majority_promised_until((1..=voters).map(ReplicaId), ReplicaId(1))
     }

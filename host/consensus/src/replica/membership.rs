@@ -23,7 +23,10 @@ impl Replica {
         if !raft.commit_to_current_term() {
             return unavailable("its leader is new and has not committed anything yet");
         }
-        if raft.has_pending_conf() || self.configuration.is_joint() || self.proposals.joint_change_request.is_some() {
+        if raft.has_pending_conf()
+            || self.configuration.is_joint()
+            || self.proposals.joint_change_request.is_some()
+        {
             return unavailable("another membership change is in progress");
         }
         if raft.lead_transferee.is_some() {

@@ -31,8 +31,8 @@ mod transfer;
 mod witness;
 
 use crate::{
-    ClockReport, Command, Configuration, Effect, GroupInput, Now, ReadMode, Refusal, ReplicaStatus, Request,
-    RequestId, Role, RaftWorkerConfig, log_window::LogWindow, peers::Peers,
+    ClockReport, Command, Configuration, Effect, GroupInput, Now, RaftWorkerConfig, ReadMode, Refusal,
+    ReplicaStatus, Request, RequestId, Role, log_window::LogWindow, peers::Peers,
 };
 pub(crate) use hibernation::{HibernatedGroup, saturating_u32, wakes_group};
 pub(crate) use proposals::refuse;
@@ -283,7 +283,11 @@ impl Replica {
     }
 
     fn campaign(&mut self) {
-        if !self.is_leader() && self.raw_node.raft.promotable() && !self.is_campaign_blocked() && !self.is_witness {
+        if !self.is_leader()
+            && self.raw_node.raft.promotable()
+            && !self.is_campaign_blocked()
+            && !self.is_witness
+        {
             // This fails while a committed configuration is unapplied. The election timeout retries it.
             let _ = self.raw_node.campaign();
         }

@@ -1,10 +1,10 @@
 //! Opens a replica from its persisted state.
 
 use super::{
-    AnnouncedRole, Replica, ReplicaFault, apply_lag::ApplyLag, applying::ApplyProgress, commit_notices::CommitNotices,
-    disk::DiskState, election::ElectionTimer, election_ticks, group_time::GroupTime, hibernation::Hibernation,
-    lease::Lease, preference::LeaderPreference, proposals::Proposals, reads::Reads, snapshots::PendingRestore,
-    witness::WitnessReplication,
+    AnnouncedRole, Replica, ReplicaFault, apply_lag::ApplyLag, applying::ApplyProgress,
+    commit_notices::CommitNotices, disk::DiskState, election::ElectionTimer, election_ticks,
+    group_time::GroupTime, hibernation::Hibernation, lease::Lease, preference::LeaderPreference,
+    proposals::Proposals, reads::Reads, snapshots::PendingRestore, witness::WitnessReplication,
 };
 use crate::{
     Configuration, LogIndex, LogPoint, Now, RaftState, RaftWorkerConfig, log_window::LogWindow, logger,
@@ -156,8 +156,10 @@ fn election_timer(
     new_in_term: Option<u64>,
 ) -> ElectionTimer {
     let highest_priority = configuration.highest_priority();
-    let mut election_timer = ElectionTimer::new(config.seed, replica.0, election_ticks(config), highest_priority);
-    let preferred = configuration.voters().min_by_key(|voter| (Reverse(configuration.priority(*voter)), *voter));
+    let mut election_timer =
+        ElectionTimer::new(config.seed, replica.0, election_ticks(config), highest_priority);
+    let preferred =
+        configuration.voters().min_by_key(|voter| (Reverse(configuration.priority(*voter)), *voter));
     if let Some(term) = new_in_term.filter(|_| preferred == Some(replica)) {
         election_timer.schedule_early_campaign(term);
     }

@@ -59,7 +59,8 @@ impl Replica {
             // Clients are blocked, so accept the best available voter. The transfer catches it up first.
             return self.successor().filter(|voter| self.is_responsive(*voter));
         }
-        let has_equal_priorities = self.configuration.priorities.is_empty() && self.clocks.offsets_ms.is_empty();
+        let has_equal_priorities =
+            self.configuration.priorities.is_empty() && self.clocks.offsets_ms.is_empty();
         if has_equal_priorities || self.configuration.is_joint() {
             return None;
         }
@@ -69,7 +70,8 @@ impl Replica {
                 && self.is_responsive(*voter)
                 && !self.apply_lag.is_lagging(*voter)
         });
-        let best = eligible.max_by_key(|voter| (self.effective_priority(*voter), std::cmp::Reverse(*voter)))?;
+        let best =
+            eligible.max_by_key(|voter| (self.effective_priority(*voter), std::cmp::Reverse(*voter)))?;
         (self.effective_priority(best) > self.own_priority()).then_some(best)
     }
 

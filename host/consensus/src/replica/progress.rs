@@ -58,7 +58,11 @@ impl Replica {
     pub(super) fn reportable_commit(&self, commit: u64) -> u64 {
         let durable = self.disk.commit();
         let newest_configuration = self.raw_node.store().newest_configuration_entry();
-        if newest_configuration.is_some_and(|(index, _)| index > durable) { commit.min(durable) } else { commit }
+        if newest_configuration.is_some_and(|(index, _)| index > durable) {
+            commit.min(durable)
+        } else {
+            commit
+        }
     }
 
     /// Returns the progress of each member, or an empty list if this replica is not the leader.

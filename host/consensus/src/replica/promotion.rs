@@ -56,7 +56,8 @@ impl Replica {
     /// `include_non_members` is set.
     fn lagging_new_voters(&self, next: &Configuration, include_non_members: bool) -> Vec<ReplicaId> {
         let is_voter = |replica: &ReplicaId| self.configuration.voters().any(|voter| voter == *replica);
-        let counts = |replica: &ReplicaId| include_non_members || self.configuration.member(*replica).is_some();
+        let counts =
+            |replica: &ReplicaId| include_non_members || self.configuration.member(*replica).is_some();
         let margin = self.config.promotion_lag_entries_max;
         let joining = next.voters().filter(|replica| !is_voter(replica) && counts(replica));
         joining.filter(|replica| self.lag(*replica).is_none_or(|lag| lag > margin)).collect()
@@ -103,7 +104,8 @@ impl Replica {
         };
         let matched = lagging.iter().map(matched).sum();
         let Some(promotion) = &mut self.promotion else { return };
-        promotion.stalled_ticks = if matched == promotion.matched_sum { promotion.stalled_ticks + 1 } else { 0 };
+        promotion.stalled_ticks =
+            if matched == promotion.matched_sum { promotion.stalled_ticks + 1 } else { 0 };
         promotion.matched_sum = matched;
         if promotion.stalled_ticks > STALLED_ELECTIONS_MAX * election_ticks(&self.config)
             && let Some(first) = lagging.first()

@@ -2,7 +2,7 @@
 //! to apply.
 
 use super::apply_backlog::ApplyBacklog;
-use crate::{Command, Effect, EntryBody, Order, Refusal, RequestId, RaftWorkerConfig};
+use crate::{Command, Effect, EntryBody, Order, RaftWorkerConfig, Refusal, RequestId};
 use quorate_types::{GroupId, Member};
 use std::{collections::VecDeque, mem, time::Duration};
 
@@ -174,7 +174,11 @@ impl Proposals {
         packs_commands: bool,
     ) -> Option<PackedEntry> {
         if mem::take(&mut self.is_checkpoint_queued) {
-            return Some(PackedEntry { body: EntryBody::Checkpoint { time_ms }, requests: Vec::new(), bytes: 0 });
+            return Some(PackedEntry {
+                body: EntryBody::Checkpoint { time_ms },
+                requests: Vec::new(),
+                bytes: 0,
+            });
         }
         if packs_timers && mem::take(&mut self.are_timers_queued) {
             return Some(PackedEntry { body: EntryBody::Timers { time_ms }, requests: Vec::new(), bytes: 0 });
@@ -374,7 +378,12 @@ impl Proposals {
 
     /// Refuses the queued proposals after a loss of leadership. Appended entries remain tracked, because they
     /// may still commit.
-    pub(crate) fn on_leadership_lost(&mut self, group: GroupId, leader: Option<Member>, effects: &mut Vec<Effect>) {
+    pub(crate) fn on_leadership_lost(
+        &mut self,
+        group: GroupId,
+        leader: Option<Member>,
+        effects: &mut Vec<Effect>,
+    ) {
         self.is_checkpoint_queued = false;
         self.are_timers_queued = false;
         self.host_entries.clear();

@@ -82,7 +82,13 @@ impl Reads {
 
     /// Completes the round that `context` identifies, and all earlier rounds, for which its read index is
     /// also valid.
-    pub(crate) fn on_read_index(&mut self, group: GroupId, context: &Bytes, index: u64, effects: &mut Vec<Effect>) {
+    pub(crate) fn on_read_index(
+        &mut self,
+        group: GroupId,
+        context: &Bytes,
+        index: u64,
+        effects: &mut Vec<Effect>,
+    ) {
         let Some((nonce, number)) = context.split_first_chunk::<8>() else { return };
         let Ok(number) = number.try_into().map(u64::from_be_bytes) else { return };
         if u64::from_be_bytes(*nonce) != self.nonce || !self.rounds.iter().any(|round| round.number == number)

@@ -150,7 +150,8 @@ impl Replica {
             self.apply_progress.restore(point.index);
             self.on_epoch_committed(configuration.epoch, effects);
             self.configuration = configuration.clone();
-            self.pending_restore = Some(PendingRestore { point, configuration: configuration.clone(), is_requested: false });
+            self.pending_restore =
+                Some(PendingRestore { point, configuration: configuration.clone(), is_requested: false });
             Some(RestoredLog { truncated: point, configuration })
         };
         let entries: Vec<LogEntry> = ready.take_entries().iter_mut().map(log_entry).collect();
@@ -173,7 +174,8 @@ impl Replica {
         if must_persist {
             let first = restored.as_ref().map(|log| log.truncated.index);
             let first = first.or_else(|| entries.first().map(|entry| entry.index));
-            let (write, hard_state) = self.disk.start_write(number, first, hard_state(&self.raw_node.raft.hard_state()));
+            let (write, hard_state) =
+                self.disk.start_write(number, first, hard_state(&self.raw_node.raft.hard_state()));
             effects.push(Effect::Persist(Persist {
                 group: self.group,
                 sequence: write,
@@ -229,7 +231,9 @@ impl Replica {
         let node = self.address(to);
         let (timestamp, promise_ms) = match message.get_msg_type() {
             MessageType::MsgHeartbeat => (Lease::heartbeat_timestamp(self.now), 0),
-            MessageType::MsgHeartbeatResponse => (self.lease.timestamp_to_echo(message.term), self.promise_ms()),
+            MessageType::MsgHeartbeatResponse => {
+                (self.lease.timestamp_to_echo(message.term), self.promise_ms())
+            }
             _ => (0, 0),
         };
         let wire = node.and_then(|node| to_wire(self.group, self.config.node, node, message));
@@ -308,7 +312,8 @@ impl Replica {
             // forgot a membership change would wait for the votes of replicas that may have been destroyed.
             // This includes a voter that has recovered its group, although its configuration does not change
             // here.
-            let (sequence, hard_state) = self.disk.start_hard_state_write(hard_state(&self.raw_node.raft.hard_state()));
+            let (sequence, hard_state) =
+                self.disk.start_hard_state_write(hard_state(&self.raw_node.raft.hard_state()));
             let (restored, entries, hard_state) = (None, Vec::new(), Some(hard_state));
             effects.push(Effect::Persist(Persist {
                 group: self.group,

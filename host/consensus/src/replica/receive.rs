@@ -31,7 +31,11 @@ impl Replica {
         Ok(())
     }
 
-    fn handle_message(&mut self, message: RaftMessage, effects: &mut Vec<Effect>) -> Result<(), ReplicaFault> {
+    fn handle_message(
+        &mut self,
+        message: RaftMessage,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), ReplicaFault> {
         // Ignore messages for an earlier or later replica of this group on this node, and messages from
         // fenced members.
         if message.to_replica != self.replica.0 || !self.check_epoch(&message, effects)? {
@@ -118,7 +122,9 @@ impl Replica {
                 effects.extend(point.map(|point| Effect::SnapshotUnused { group: self.group, point }));
                 return;
             }
-            MessageType::MsgTimeoutNow if self.is_campaign_blocked() || self.is_witness || self.must_never_lead() => {
+            MessageType::MsgTimeoutNow
+                if self.is_campaign_blocked() || self.is_witness || self.must_never_lead() =>
+            {
                 return;
             }
             // raft-rs silently drops these until the leader has committed an entry in its term.

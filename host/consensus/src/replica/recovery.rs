@@ -65,13 +65,23 @@ impl Replica {
         self.raw_node.raft.become_follower(term, raft::INVALID_ID);
         let ticks_left = ELECTIONS_MAX * election_ticks(&self.config);
         let votes = Vec::new();
-        self.recovery =
-            Some(Box::new(Recovery { request, configuration: next, ticks_left, votes, is_proposed: false, is_range }));
+        self.recovery = Some(Box::new(Recovery {
+            request,
+            configuration: next,
+            ticks_left,
+            votes,
+            is_proposed: false,
+            is_range,
+        }));
         self.should_campaign = true;
         Ok(())
     }
 
-    fn recovery_configuration(&self, survivors: &[ReplicaId], peers: &Peers) -> Result<Configuration, Refusal> {
+    fn recovery_configuration(
+        &self,
+        survivors: &[ReplicaId],
+        peers: &Peers,
+    ) -> Result<Configuration, Refusal> {
         // A recovery whose configuration is appended but uncommitted may be replaced, because its survivors
         // may have been lost, too.
         if self.recovery.as_ref().is_some_and(|recovery| !recovery.is_proposed) {
@@ -108,7 +118,8 @@ impl Replica {
         let mut next = Configuration::new(members);
         // An interrupted recovery may have left its configuration in the log. That entry commits first, so it
         // must not have the same epoch.
-        let interrupted_epoch = self.raw_node.store().newest_configuration_entry().map_or(0, |(_, newest)| newest.epoch);
+        let interrupted_epoch =
+            self.raw_node.store().newest_configuration_entry().map_or(0, |(_, newest)| newest.epoch);
         next.epoch = self.configuration.epoch.max(interrupted_epoch) + 1;
         next.priorities = self.configuration.priorities.clone();
         next.priorities.retain(|replica, _| survivors.contains(replica));
@@ -143,7 +154,9 @@ impl Replica {
         }
         if !next.is_joint() {
             let joint = Configuration { outgoing: self.configuration.members.clone(), ..next.clone() };
-            self.raw_node.apply_conf_change(&configuration::change(&self.configuration, &joint)).map_err(fault)?;
+            self.raw_node
+                .apply_conf_change(&configuration::change(&self.configuration, &joint))
+                .map_err(fault)?;
             self.raw_node.apply_conf_change(&ConfChangeV2::default()).map_err(fault)?;
         } else {
             // To reach a joint configuration, first switch to its outgoing voters.
@@ -185,7 +198,8 @@ impl Replica {
             return false;
         }
         if self.is_recovering_range() {
-            let shard_entry = EntryBody::Order { time_ms: self.next_timestamp_ms(peers), order: RangeOrder::Shard.into() };
+            let shard_entry =
+                EntryBody::Order { time_ms: self.next_timestamp_ms(peers), order: RangeOrder::Shard.into() };
             if !self.append(&shard_entry) {
                 return false;
             }

@@ -48,7 +48,9 @@ impl Replica {
     }
 
     fn is_obsolete(&self, id: SnapshotTransferId) -> bool {
-        !self.is_leader() || self.raw_node.raft.term != id.term || self.raw_node.raft.prs().get(id.to.0).is_none()
+        !self.is_leader()
+            || self.raw_node.raft.term != id.term
+            || self.raw_node.raft.prs().get(id.to.0).is_none()
     }
 
     /// Cancels the transfers of an earlier leadership, which would displace the new leader's, and those to removed members.

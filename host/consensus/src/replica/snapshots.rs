@@ -95,7 +95,9 @@ impl Replica {
 
     /// Offers followers a snapshot that the host can stream. It is not on disk, so the log is not compacted.
     pub(super) fn on_snapshot_streamable(&mut self, point: LogPoint) {
-        if point.index <= self.apply_progress.applied && self.raw_node.mut_store().offer_streamable_snapshot(point) {
+        if point.index <= self.apply_progress.applied
+            && self.raw_node.mut_store().offer_streamable_snapshot(point)
+        {
             self.snapshot_wanted = None;
         }
     }

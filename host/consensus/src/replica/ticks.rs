@@ -55,8 +55,8 @@ impl Replica {
     /// batched](crate::awake).
     pub(crate) fn is_steady(&self) -> bool {
         let (raft, silence_ticks_max) = (&self.raw_node.raft, election_ticks(&self.config) / 2);
-        let has_leader =
-            self.is_leader() || (raft.leader_id != raft::INVALID_ID && raft.election_elapsed < silence_ticks_max);
+        let has_leader = self.is_leader()
+            || (raft.leader_id != raft::INVALID_ID && raft.election_elapsed < silence_ticks_max);
         has_leader
             // The catalog is never delayed, because nodes act on its entries.
             && !self.group.is_catalog()
@@ -113,7 +113,9 @@ impl Replica {
         if !self.is_leader() && self.raw_node.raft.election_elapsed == 0 {
             self.election.record_campaign();
         }
-        if self.election.tick_early_campaign(self.raw_node.raft.term, has_leader) && !self.lease.forbids_vote(self.now) {
+        if self.election.tick_early_campaign(self.raw_node.raft.term, has_leader)
+            && !self.lease.forbids_vote(self.now)
+        {
             self.campaign();
         }
     }

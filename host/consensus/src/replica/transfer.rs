@@ -58,7 +58,12 @@ impl Replica {
         Ok(())
     }
 
-    pub(super) fn begin_transfer(&mut self, to: ReplicaId, request: Option<RequestId>, is_target_explicit: bool) {
+    pub(super) fn begin_transfer(
+        &mut self,
+        to: ReplicaId,
+        request: Option<RequestId>,
+        is_target_explicit: bool,
+    ) {
         let ticks_left = super::election_ticks(&self.config);
         self.transfer = Some(LeaderTransfer { request, to, is_target_explicit, ticks_left });
         self.lease.forfeit(self.raw_node.raft.term);
@@ -102,9 +107,12 @@ impl Replica {
         let Some(LeaderTransfer { request, to, is_target_explicit, .. }) = self.transfer else { return };
         match leader {
             // The transfer is still in progress.
-            Some(leader) if leader.replica == self.replica && self.raw_node.raft.lead_transferee.is_some() => {}
+            Some(leader)
+                if leader.replica == self.replica && self.raw_node.raft.lead_transferee.is_some() => {}
             None => {}
-            Some(leader) if leader.replica == to || (leader.replica != self.replica && !is_target_explicit) => {
+            Some(leader)
+                if leader.replica == to || (leader.replica != self.replica && !is_target_explicit) =>
+            {
                 self.transfer = None;
                 let group = self.group;
                 let answer = |request| Effect::LeaderTransferred { group, request, leader };

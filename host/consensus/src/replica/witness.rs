@@ -86,7 +86,10 @@ impl Replica {
 
     /// Processes a witness's committed entries, of which only configurations have an effect. Returns whether
     /// there were any.
-    pub(super) fn process_witness_commits(&mut self, effects: &mut Vec<Effect>) -> Result<bool, ReplicaFault> {
+    pub(super) fn process_witness_commits(
+        &mut self,
+        effects: &mut Vec<Effect>,
+    ) -> Result<bool, ReplicaFault> {
         if self.apply_progress.dispatched >= self.apply_progress.committed {
             return Ok(false);
         }
@@ -104,7 +107,8 @@ impl Replica {
         self.raw_node.mut_store().set_dispatched(self.apply_progress.dispatched);
         if self.configuration != before {
             // Every voter persists the commit index after a membership change: see `dispatch_committed`.
-            let (sequence, hard_state) = self.disk.start_hard_state_write(hard_state(&self.raw_node.raft.hard_state()));
+            let (sequence, hard_state) =
+                self.disk.start_hard_state_write(hard_state(&self.raw_node.raft.hard_state()));
             let (group, hard_state) = (self.group, Some(hard_state));
             effects.push(Effect::Persist(Persist {
                 group,
@@ -148,11 +152,11 @@ impl Replica {
     /// Returns the last index that may be sent to witnesses.
     fn witness_limit(&self) -> u64 {
         let raft = &self.raw_node.raft;
-        let in_sync =
-            self.data_voters().filter(|voter| self.witnesses.in_sync.contains(&voter.replica));
+        let in_sync = self.data_voters().filter(|voter| self.witnesses.in_sync.contains(&voter.replica));
         let matched = in_sync.filter_map(|voter| Some(raft.prs().get(voter.replica.0)?.matched));
         let newest = self.raw_node.store().configuration_at(self.raw_node.store().last().index);
-        let limit = raft.raft_log.persisted.min(self.max_data_voter_index(newest)).min(self.data_quorum_index());
+        let limit =
+            raft.raft_log.persisted.min(self.max_data_voter_index(newest)).min(self.data_quorum_index());
         matched.fold(limit, u64::min)
     }
 
@@ -169,7 +173,9 @@ impl Replica {
         let current = enough(&self.configuration);
         match log.newest_configuration_entry() {
             // The new members of a configuration receive entries only once it is in effect.
-            Some((index, newest)) if index > self.apply_progress.dispatched => current.min(enough(newest).max(index)),
+            Some((index, newest)) if index > self.apply_progress.dispatched => {
+                current.min(enough(newest).max(index))
+            }
             _ => current,
         }
     }
@@ -266,7 +272,8 @@ impl Replica {
         let before = self.witnesses.previous_last_index;
         self.witnesses.previous_last_index = self.raw_node.raft.raft_log.last_index();
         let is_in_sync = |voter: &&Member| {
-            let is_responsive = self.lease.has_acked_within(voter.replica, self.now, self.config.election_timeout);
+            let is_responsive =
+                self.lease.has_acked_within(voter.replica, self.now, self.config.election_timeout);
             let replicating = self.replicating_progress(voter.replica);
             before > 0 && is_responsive && replicating.is_some_and(|progress| progress.matched >= before)
         };
@@ -279,7 +286,8 @@ impl Replica {
         self.witnesses.held_ticks += 1;
         if self.witnesses.held_ticks > election_ticks(&self.config) / 2 {
             self.witnesses.held_ticks = 0;
-            let first = self.witnesses.held_appends.values().filter_map(|held| held.front()).map(last_index).min();
+            let first =
+                self.witnesses.held_appends.values().filter_map(|held| held.front()).map(last_index).min();
             let prs = self.raw_node.raft.prs();
             let is_lagging = |voter: &ReplicaId| {
                 prs.get(voter.0).is_none_or(|progress| first.is_some_and(|first| progress.matched < first))

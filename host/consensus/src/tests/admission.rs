@@ -5,7 +5,7 @@ use super::{
     lone::{LoneReplica, apply_reports, config, persists},
 };
 use crate::{
-    Command, Effect, ThrottledGroups, GroupInput, Input, Partition, RaftState, RequestId,
+    Command, Effect, GroupInput, Input, Partition, RaftState, RequestId, ThrottledGroups,
     admission::{Admission, LogProgress},
 };
 use quorate_types::{GroupId, ReplicaId, SessionId};
@@ -28,8 +28,12 @@ struct TestLeader {
 impl TestLeader {
     /// Opens `groups`, and throttles those in `throttled` as one tenant.
     fn new(groups: RangeInclusive<u64>, throttled: RangeInclusive<u64>) -> Self {
-        let mut leader =
-            Self { lone: LoneReplica::unopened(config()), pending_writes: Vec::new(), apply_reports: Vec::new(), last_request_id: 0 };
+        let mut leader = Self {
+            lone: LoneReplica::unopened(config()),
+            pending_writes: Vec::new(),
+            apply_reports: Vec::new(),
+            last_request_id: 0,
+        };
         let open =
             |group| Input::Open(Box::new(RaftState::bootstrap(GroupId(group), ReplicaId(1), voters([1]))));
         leader.step(groups.map(open).collect());
@@ -166,7 +170,8 @@ fn pause_scales_with_the_tenants_raft_workers() {
         let partition = Partition::new(raft_workers);
         let mut admission = Admission::default();
         admission.set_throttled((1..=20).map(|group| (GroupId(group), "busy".into())).collect(), partition);
-        let progress = LogProgress { last_index: 1, last_entry_bytes: 32 << 10, committed: 1, wants_entry: true };
+        let progress =
+            LogProgress { last_index: 1, last_entry_bytes: 32 << 10, committed: 1, wants_entry: true };
         admission.record_append(GroupId(1), &progress, Duration::ZERO);
         admission.record_progress(GroupId(1), &progress, Default::default, SLOW, FAST);
         admission.next_admission().expect("the group waits") - SLOW

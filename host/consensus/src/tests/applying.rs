@@ -33,7 +33,10 @@ fn applied_indexes(effects: &[Effect]) -> Vec<u64> {
 #[test]
 fn follower_dispatches_consecutive_entries_in_batches() {
     let (mut lone, last) = follower();
-    let dispatched: Vec<_> = (0..17).map(|_| applied_indexes(&receive_next_entry(&mut lone))).filter(|batch| !batch.is_empty()).collect();
+    let dispatched: Vec<_> = (0..17)
+        .map(|_| applied_indexes(&receive_next_entry(&mut lone)))
+        .filter(|batch| !batch.is_empty())
+        .collect();
     let batch_from = |first| (last.index + first..last.index + first + 8).collect::<Vec<_>>();
     assert_eq!(dispatched, [batch_from(1), batch_from(9)]);
 }
@@ -41,7 +44,11 @@ fn follower_dispatches_consecutive_entries_in_batches() {
 #[test]
 fn follower_dispatches_once_the_whole_log_is_committed() {
     let (mut lone, last) = follower();
-    assert!((0..3).all(|_| receive_next_entry(&mut lone).iter().all(|effect| !matches!(effect, Effect::Apply { .. }))));
+    assert!(
+        (0..3).all(|_| receive_next_entry(&mut lone)
+            .iter()
+            .all(|effect| !matches!(effect, Effect::Apply { .. })))
+    );
     let notice = append(2, TERM, lone.status().last, &[], last.index + 3);
     let effects = lone.receive(notice);
     assert_eq!(applied_indexes(&effects), [last.index + 1, last.index + 2, last.index + 3]);

@@ -69,8 +69,10 @@ impl Chaos {
                 let target = self.cluster.leader_of(group).unwrap_or(node);
                 for _ in 0..=self.cluster.random_below(4) {
                     self.command_count += 1;
-                    let command =
-                        self.command_count.to_be_bytes().repeat(1 + usize::from(self.cluster.chance(300)) * 8);
+                    let command = self
+                        .command_count
+                        .to_be_bytes()
+                        .repeat(1 + usize::from(self.cluster.chance(300)) * 8);
                     self.cluster.propose_to(target, group, &command);
                 }
             }

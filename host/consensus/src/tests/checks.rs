@@ -76,10 +76,15 @@ impl InvariantChecker {
     }
 
     pub(super) fn on_answer(&mut self, request: RequestId, answer: Answer) {
-        let floor =
-            self.pending.remove(&request).unwrap_or_else(|| panic!("{request:?} is not pending, but got an answer: {answer:?}"));
+        let floor = self
+            .pending
+            .remove(&request)
+            .unwrap_or_else(|| panic!("{request:?} is not pending, but got an answer: {answer:?}"));
         if let Answer::Read { index } = answer {
-            assert!(index >= floor, "{request:?} got read index {index}, but index {floor} was already committed");
+            assert!(
+                index >= floor,
+                "{request:?} got read index {index}, but index {floor} was already committed"
+            );
         }
         self.answers.insert(request, answer);
     }

@@ -3,11 +3,11 @@
 
 use super::{
     checks::{Answer, InvariantChecker},
-    node::{Disk, HostedReplica, Machine, Node, ApplyTask, LogWrite},
+    node::{ApplyTask, Disk, HostedReplica, LogWrite, Machine, Node},
 };
 use crate::{
-    Command, Effect, EntryBody, GroupInput, Input, Now, Partition, RaftMessage, RaftState, ReadMode,
-    ReplicaStatus, Request, RequestId, Role, RaftWorker, RaftWorkerConfig, random::mix,
+    Command, Effect, EntryBody, GroupInput, Input, Now, Partition, RaftMessage, RaftState, RaftWorker,
+    RaftWorkerConfig, ReadMode, ReplicaStatus, Request, RequestId, Role, random::mix,
 };
 use bytes::Bytes;
 use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
@@ -132,8 +132,13 @@ impl Cluster {
             last_request_id: 0,
         };
         for id in (1..=nodes).map(NodeId) {
-            let node =
-                Node { id, raft_workers: Vec::new(), incarnation: 0, groups: BTreeMap::new(), pending_requests: BTreeSet::new() };
+            let node = Node {
+                id,
+                raft_workers: Vec::new(),
+                incarnation: 0,
+                groups: BTreeMap::new(),
+                pending_requests: BTreeSet::new(),
+            };
             cluster.nodes.insert(id, node);
             cluster.start(id);
         }
@@ -243,7 +248,8 @@ impl Cluster {
         node.raft_workers.clear();
         node.incarnation += 1;
         for hosted in node.groups.values_mut() {
-            for write in hosted.write_queue.drain(..).take(usize::try_from(surviving_writes).expect("small")) {
+            for write in hosted.write_queue.drain(..).take(usize::try_from(surviving_writes).expect("small"))
+            {
                 if let LogWrite::Persist(persist) = write {
                     hosted.disk.write(&persist);
                 } else {
@@ -390,7 +396,8 @@ impl Cluster {
                 let hosted = &self.nodes[&id].groups[&group];
                 let (snapshot, message) = if self.streams_snapshots {
                     let machine = hosted.machine.clone();
-                    let message = crate::with_snapshot_point(message, machine.applied, &machine.configuration);
+                    let message =
+                        crate::with_snapshot_point(message, machine.applied, &machine.configuration);
                     (Some(machine), message)
                 } else {
                     (hosted.disk.snapshots.get(&index).cloned(), message)
@@ -416,7 +423,9 @@ impl Cluster {
                     self.schedule_work(id, group, ApplyTask::Apply(entry));
                 }
             }
-            Effect::Restore { group, point, .. } => self.schedule_work(id, group, ApplyTask::Restore { point }),
+            Effect::Restore { group, point, .. } => {
+                self.schedule_work(id, group, ApplyTask::Restore { point })
+            }
             // The simulated disk stores snapshots by index, and the same snapshot may arrive again, so none
             // is deleted.
             Effect::SnapshotUnused { .. } => {}
@@ -425,8 +434,12 @@ impl Cluster {
                 let delay = self.random_delay(self.faults.disk_delay_us_max);
                 self.schedule(delay, Event::Fetch { node: id, incarnation, group, first, last, bytes_max });
             }
-            Effect::Refused { request, reason, .. } => self.record_answer(id, request, Answer::Refused(reason)),
-            Effect::ReadReady { request, index, .. } => self.record_answer(id, request, Answer::Read { index }),
+            Effect::Refused { request, reason, .. } => {
+                self.record_answer(id, request, Answer::Refused(reason))
+            }
+            Effect::ReadReady { request, index, .. } => {
+                self.record_answer(id, request, Answer::Read { index })
+            }
             Effect::LeaderTransferred { request, leader, .. } => {
                 self.record_answer(id, request, Answer::Transferred { to: leader.replica });
             }
@@ -438,7 +451,10 @@ impl Cluster {
             }
             Effect::LeaderEstablished { group, term } => {
                 let log = &self.checks.committed[&group];
-                assert!(log.values().any(|(entry_term, _)| *entry_term == term), "an entry of term {term} is committed");
+                assert!(
+                    log.values().any(|(entry_term, _)| *entry_term == term),
+                    "an entry of term {term} is committed"
+                );
             }
             Effect::SetLogTime { .. }
             | Effect::CancelSnapshot(_)
@@ -468,7 +484,9 @@ impl Cluster {
         let (drops, duplicates) = (self.faults.drop_per_mille, self.faults.duplicate_per_mille);
         let copies = if self.chance(drops) { 0 } else { 1 + u64::from(self.chance(duplicates)) };
         let mut message = message.clone();
-        if self.nodes_without_log_time.contains(&from) || self.nodes_without_log_time.contains(&NodeId(message.to_node)) {
+        if self.nodes_without_log_time.contains(&from)
+            || self.nodes_without_log_time.contains(&NodeId(message.to_node))
+        {
             (message.group_ms, message.wall_ms) = (0, 0);
             message.merged.iter_mut().for_each(|heartbeat| heartbeat.group_ms = 0);
         }
@@ -533,7 +551,13 @@ impl Cluster {
         true
     }
 
-    fn on_snapshot_arrival(&mut self, from: NodeId, incarnation: u64, snapshot: Machine, message: RaftMessage) {
+    fn on_snapshot_arrival(
+        &mut self,
+        from: NodeId,
+        incarnation: u64,
+        snapshot: Machine,
+        message: RaftMessage,
+    ) {
         let (group, to) = (GroupId(message.group), NodeId(message.to_node));
         let reachable = !self.blocked_links.contains(&(from, to)) && self.is_up(to);
         let target = self.node(to).groups.get_mut(&group);
@@ -563,7 +587,9 @@ impl Cluster {
                 hosted.disk.write(&persist);
                 self.input(id, Input::group(group, GroupInput::Persisted { sequence: persist.sequence }));
             }
-            Some(LogWrite::Compact { truncated, configuration }) => hosted.disk.compact(truncated, &configuration),
+            Some(LogWrite::Compact { truncated, configuration }) => {
+                hosted.disk.compact(truncated, &configuration)
+            }
             None => {}
         }
     }
@@ -616,15 +642,23 @@ impl Cluster {
     pub(super) fn run_until(&mut self, description: &str, condition: impl Fn(&Self) -> bool) {
         let end = self.now + Duration::from_secs(60);
         while !condition(self) {
-            assert!(self.now < end && self.next_event(), "timed out waiting for: {description}\n{}", self.describe());
+            assert!(
+                self.now < end && self.next_event(),
+                "timed out waiting for: {description}\n{}",
+                self.describe()
+            );
         }
     }
 
     /// Describes the state of all replicas, for a failure message.
     fn describe(&self) -> String {
-        let up = self.nodes.values().flat_map(|node| node.raft_workers.iter().map(|raft_worker| (node.id, raft_worker)));
-        let lines =
-            up.flat_map(|(id, raft_worker)| raft_worker.statuses().map(move |status| format!("node {id}: {status:?}")));
+        let up = self
+            .nodes
+            .values()
+            .flat_map(|node| node.raft_workers.iter().map(|raft_worker| (node.id, raft_worker)));
+        let lines = up.flat_map(|(id, raft_worker)| {
+            raft_worker.statuses().map(move |status| format!("node {id}: {status:?}"))
+        });
         let disks = self.nodes.values().flat_map(|node| {
             let hosted = node.groups.iter();
             hosted.map(|(group, hosted)| {
@@ -658,7 +692,8 @@ impl Cluster {
             let ids = cluster.nodes.keys().filter(|id| !excluded.contains(&id.0));
             let statuses = ids.filter_map(|id| cluster.status_of(*id, GROUP).map(|status| (status, id.0)));
             let leading = statuses.filter(|(status, _)| {
-                status.role == Role::Leader && cluster.checks.log_point(GROUP, status.commit).term == status.term
+                status.role == Role::Leader
+                    && cluster.checks.log_point(GROUP, status.commit).term == status.term
             });
             leading.map(|(_, id)| id).next()
         };

@@ -3,11 +3,11 @@
 use super::{
     checks::Answer,
     cluster::{Cluster, GROUP},
-    lone::{LoneReplica, append, applied, commands, config, sent_types, message, persists, refusals},
+    lone::{LoneReplica, append, applied, commands, config, message, persists, refusals, sent_types},
 };
 use crate::{
     Command, Effect, EntryBody, GroupInput, Input, LogEntry, LogPoint, RaftMessage, RaftMessageType,
-    RaftState, Refusal, Request, RequestId, RaftWorkerConfig, Ticket,
+    RaftState, RaftWorkerConfig, Refusal, Request, RequestId, Ticket,
 };
 use quorate_types::{GroupId, NodeId, ReplicaId, SessionId};
 
@@ -257,7 +257,8 @@ fn follower_refuses_commands_with_a_leader_hint() {
     cluster.run_ms(500);
     let follower = 1 + leader % 3;
     let request = cluster.propose(follower, b"here");
-    let Answer::Refused(Refusal::NotLeader { leader: Some(member) }) = cluster.wait_for_answer(request) else {
+    let Answer::Refused(Refusal::NotLeader { leader: Some(member) }) = cluster.wait_for_answer(request)
+    else {
         panic!("the command was not refused");
     };
     assert_eq!(member.node, NodeId(leader));

@@ -40,7 +40,10 @@ fn commit_notice_is_skipped_while_entries_are_in_flight() {
     let before = lone.status().last.index;
     (1..=3).for_each(|request| propose(&mut lone, request));
     assert!(!has_commit_notice(&acknowledge(&mut lone, before + 1)), "other entries are in flight");
-    assert!(has_commit_notice(&acknowledge(&mut lone, before + 3)), "no other message would carry the commit index");
+    assert!(
+        has_commit_notice(&acknowledge(&mut lone, before + 3)),
+        "no other message would carry the commit index"
+    );
 }
 
 #[test]
@@ -64,5 +67,8 @@ fn commit_notice_is_sent_once_per_tick_or_for_reads() {
 
     lone.tick();
     propose(&mut lone, 4);
-    assert!(has_commit_notice(&acknowledge(&mut lone, before + 4)), "the last heartbeat carried no new commit index");
+    assert!(
+        has_commit_notice(&acknowledge(&mut lone, before + 4)),
+        "the last heartbeat carried no new commit index"
+    );
 }

@@ -3,7 +3,7 @@
 use super::{
     checks::Answer,
     cluster::{Cluster, GROUP, voters},
-    lone::{LoneReplica, append, applied, commands, config, sent_types, message, persists, refusals, sent},
+    lone::{LoneReplica, append, applied, commands, config, message, persists, refusals, sent, sent_types},
 };
 use crate::{
     Effect, EntryBody, GroupInput, HardState, Input, LogPoint, Persist, RaftMessage, RaftMessageType,
@@ -14,7 +14,8 @@ use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
 const BOOTSTRAP: LogPoint = RaftState::BOOTSTRAP;
 
 fn vote_request(from: u64, term: u64) -> RaftMessage {
-    let log_fields = RaftMessage { index: 1, log_term: 1, commit: 1, commit_term: 1, ..RaftMessage::default() };
+    let log_fields =
+        RaftMessage { index: 1, log_term: 1, commit: 1, commit_term: 1, ..RaftMessage::default() };
     let request = message(RaftMessageType::RequestVote, from, term);
     RaftMessage {
         index: log_fields.index,
@@ -33,7 +34,8 @@ fn vote_is_sent_only_once_durable() {
     let writes: Vec<&Persist> = persists(&effects).collect();
     let hard_state = HardState { term: 5, vote: Some(ReplicaId(2)), commit: 1 };
     assert_eq!(writes[0].hard_state, Some(hard_state));
-    let effects = lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence: writes[0].sequence })]);
+    let effects =
+        lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence: writes[0].sequence })]);
     assert_eq!(sent_types(&effects), [RaftMessageType::RequestVoteResponse]);
 }
 
@@ -233,7 +235,8 @@ fn follower_reports_a_membership_commit_only_once_durable() {
     let body = EntryBody::Configuration(crate::Configuration::new(voters(1..=4)));
     lone.step_and_persist(vec![Input::Message(append(2, 2, BOOTSTRAP, &[body], 1))]);
     let heartbeat = || RaftMessage { commit: 2, ..message(RaftMessageType::Heartbeat, 2, 2) };
-    let reported_commits = |effects: &[Effect]| sent(effects).map(|message| message.commit).collect::<Vec<_>>();
+    let reported_commits =
+        |effects: &[Effect]| sent(effects).map(|message| message.commit).collect::<Vec<_>>();
     let effects = lone.receive(heartbeat());
     let sequence = persists(&effects).last().expect("a write").sequence;
     assert_eq!(reported_commits(&effects), [1]);
@@ -281,7 +284,10 @@ fn leader_with_stalled_disk_transfers_and_can_lead_again() {
 
     cluster.stuck_disks.clear();
     cluster.wait_for_applied(1..=3, index);
-    assert!(matches!(cluster.wait_for_answer(request), Answer::Applied { .. }), "the command was never refused");
+    assert!(
+        matches!(cluster.wait_for_answer(request), Answer::Applied { .. }),
+        "the command was never refused"
+    );
     cluster.run(cluster.config.election_timeout);
     let request = cluster.transfer(NodeId(next), Some(ReplicaId(leader)));
     assert_eq!(cluster.wait_for_answer(request), Answer::Transferred { to: ReplicaId(leader) });
@@ -357,5 +363,8 @@ fn reads_are_not_blocked_by_pending_writes() {
     }
     let effects =
         lone.step(vec![Input::request(GROUP, RequestId(999), Request::Read(ReadMode::Linearizable))]);
-    assert!(sent_types(&effects).contains(&RaftMessageType::Heartbeat), "heartbeats do not wait for the disk");
+    assert!(
+        sent_types(&effects).contains(&RaftMessageType::Heartbeat),
+        "heartbeats do not wait for the disk"
+    );
 }

@@ -2,7 +2,7 @@
 
 use super::{
     cluster::{Cluster, GROUP, voters},
-    lone::{LoneReplica, config, sent_types, message, persists, sent},
+    lone::{LoneReplica, config, message, persists, sent, sent_types},
 };
 use crate::{Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, Role};
 use quorate_types::{NodeId, ReplicaId};
@@ -28,7 +28,10 @@ fn sole_voter_leads_immediately_after_a_restart() {
     cluster.start(NodeId(1));
     let start_time = cluster.now;
     assert_eq!(cluster.wait_for_leader(), 1);
-    assert!(cluster.now < start_time + Duration::from_millis(100), "the election does not wait for a timeout");
+    assert!(
+        cluster.now < start_time + Duration::from_millis(100),
+        "the election does not wait for a timeout"
+    );
     let index = cluster.commit(b"after");
     cluster.wait_for_applied([1], index);
     assert_eq!(cluster.machine(1).commands.len(), 11);

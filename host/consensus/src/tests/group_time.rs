@@ -24,7 +24,10 @@ fn sample_times(cluster: &mut Cluster) -> (u64, u64) {
 #[track_caller]
 fn assert_elapsed(before: (u64, u64), after: (u64, u64)) {
     let (log_elapsed, elapsed) = (after.0 - before.0, after.1 - before.1);
-    assert!(log_elapsed.abs_diff(elapsed) <= TOLERANCE_MS, "true time advanced by {elapsed} ms, but log time by {log_elapsed} ms");
+    assert!(
+        log_elapsed.abs_diff(elapsed) <= TOLERANCE_MS,
+        "true time advanced by {elapsed} ms, but log time by {log_elapsed} ms"
+    );
 }
 
 /// Transfers leadership to `node`, retrying if necessary.
@@ -118,7 +121,10 @@ fn log_time_advances_with_an_earlier_release_node() {
     cluster.run_ms(3_000);
     move_leader_to(&mut cluster, 2);
     let ahead = sample_times(&mut cluster);
-    assert!(ahead.0 - before.0 >= HOUR_MS.unsigned_abs(), "{before:?} {ahead:?}: the earlier release uses its wrong wall clock");
+    assert!(
+        ahead.0 - before.0 >= HOUR_MS.unsigned_abs(),
+        "{before:?} {ahead:?}: the earlier release uses its wrong wall clock"
+    );
     for node in [3, 1] {
         move_leader_to(&mut cluster, node);
         cluster.run_ms(2_000);
@@ -158,7 +164,10 @@ fn log_time_continues_from_an_earlier_releases_timestamps() {
     lone.become_leader();
     let elapsed = u64::try_from((lone.now.monotonic - start).as_millis()).expect("milliseconds");
     let timestamp = next_timestamp(&mut lone);
-    assert!(timestamp <= 90_000 + elapsed && timestamp + TOLERANCE_MS >= 90_000 + elapsed, "{timestamp} after {elapsed}");
+    assert!(
+        timestamp <= 90_000 + elapsed && timestamp + TOLERANCE_MS >= 90_000 + elapsed,
+        "{timestamp} after {elapsed}"
+    );
 }
 
 #[test]

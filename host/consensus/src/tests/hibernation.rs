@@ -12,7 +12,8 @@ use std::{collections::BTreeMap, time::Duration};
 const HIBERNATE_AFTER: Duration = Duration::from_millis(500);
 
 fn cluster(nodes: u64, seed: u64) -> Cluster {
-    let mut cluster = Cluster::with_config(nodes, seed, |config| config.hibernate_after = Some(HIBERNATE_AFTER));
+    let mut cluster =
+        Cluster::with_config(nodes, seed, |config| config.hibernate_after = Some(HIBERNATE_AFTER));
     cluster.commit(b"before");
     cluster
 }
@@ -25,7 +26,8 @@ fn hibernating_count(cluster: &Cluster, node: u64) -> usize {
 /// Runs until the group is hibernating on all of `nodes`.
 #[track_caller]
 fn wait_for_hibernation(cluster: &mut Cluster, nodes: &[u64]) {
-    cluster.run_until("hibernating", |cluster| nodes.iter().all(|node| hibernating_count(cluster, *node) == 1));
+    cluster
+        .run_until("hibernating", |cluster| nodes.iter().all(|node| hibernating_count(cluster, *node) == 1));
 }
 
 #[test]
@@ -101,7 +103,9 @@ fn command_wakes_the_group_which_then_hibernates_again() {
         wait_for_hibernation(&mut cluster, &[1, 2, 3]);
         let (term, before) = (cluster.status(leader).term, cluster.now);
         let request = cluster.propose(leader, b"wake");
-        let Answer::Applied { index } = cluster.wait_for_answer(request) else { panic!("the command was not applied") };
+        let Answer::Applied { index } = cluster.wait_for_answer(request) else {
+            panic!("the command was not applied")
+        };
         assert!(cluster.now - before < Duration::from_millis(50), "{:?}", cluster.now - before);
         cluster.wait_for_applied(1..=3, index);
         assert_eq!(cluster.status(leader).term, term, "waking needs no election");

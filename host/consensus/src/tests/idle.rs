@@ -3,7 +3,7 @@
 use super::cluster::voters;
 use crate::{
     Effect, EntryBody, GroupInput, HardState, Input, LogEntry, LogPoint, Now, RaftMessageType, RaftState,
-    Request, Role, RaftWorker, RaftWorkerConfig, RaftWorkerStats,
+    RaftWorker, RaftWorkerConfig, RaftWorkerStats, Request, Role,
 };
 use quorate_types::{GroupId, NodeId};
 use std::{mem, time::Duration};
@@ -157,7 +157,10 @@ fn restarted_node_wakes_its_groups_gradually() {
     };
     let leads = |status: crate::ReplicaStatus| usize::from(status.role == Role::Leader);
     // Restart a node that leads no group, so that no election is needed.
-    let position = cluster.raft_workers.iter().position(|raft_worker| raft_worker.statuses().map(leads).sum::<usize>() == 0);
+    let position = cluster
+        .raft_workers
+        .iter()
+        .position(|raft_worker| raft_worker.statuses().map(leads).sum::<usize>() == 0);
     let node = u64::try_from(position.expect("a node without leaders") + 1).expect("small");
     let before = terms(&cluster);
     cluster.restart(node);
@@ -166,7 +169,10 @@ fn restarted_node_wakes_its_groups_gradually() {
         cluster.tick();
         awake_max = cluster.stats().iter().map(|stats| stats.awake).max().unwrap_or(0).max(awake_max);
     }
-    assert!((1..cluster.group_count / 2).contains(&awake_max), "{awake_max} groups were awake at the same time");
+    assert!(
+        (1..cluster.group_count / 2).contains(&awake_max),
+        "{awake_max} groups were awake at the same time"
+    );
     cluster.wait_for_hibernation();
     assert_eq!(terms(&cluster), before, "no election took place");
 }

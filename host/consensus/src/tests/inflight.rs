@@ -5,7 +5,7 @@ use super::{
     lone::{LoneReplica, config, message, sent},
 };
 use crate::{
-    Command, Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, RequestId, RaftWorkerConfig,
+    Command, Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, RaftWorkerConfig, RequestId,
 };
 use quorate_types::{NodeId, ReplicaId};
 

@@ -3,11 +3,11 @@
 use super::{
     checks::Answer,
     cluster::{Cluster, GROUP, voters},
-    lone::{LoneReplica, sent_types, message, sent},
+    lone::{LoneReplica, message, sent, sent_types},
 };
 use crate::{
-    Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, ReadMode, Request, RequestId, Role,
-    RaftWorkerConfig,
+    Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, RaftWorkerConfig, ReadMode, Request,
+    RequestId, Role,
 };
 use quorate_types::{NodeId, ReplicaId};
 use std::time::Duration;

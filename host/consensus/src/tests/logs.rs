@@ -2,7 +2,7 @@
 
 use super::{
     cluster::{Cluster, GROUP, voters},
-    lone::{LoneReplica, applied, commands, config, sent_types, message, persists, sent},
+    lone::{LoneReplica, applied, commands, config, message, persists, sent, sent_types},
 };
 use crate::{
     Command, Effect, EntryBody, GroupInput, Input, LogEntry, LogIndex, RaftMessage, RaftMessageType,

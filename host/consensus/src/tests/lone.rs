@@ -4,7 +4,7 @@
 use super::cluster::{GROUP, voters};
 use crate::{
     Command, Effect, EntryBody, GroupInput, Input, LogEntry, LogPoint, Now, Persist, RaftMessage,
-    RaftMessageType, RaftState, ReplicaStatus, RequestId, RaftWorker, RaftWorkerConfig,
+    RaftMessageType, RaftState, RaftWorker, RaftWorkerConfig, ReplicaStatus, RequestId,
 };
 use quorate_proto::peer::v1::{RaftEntry, SnapshotPoint};
 use quorate_types::{Member, NodeId, ReplicaId};

@@ -77,7 +77,10 @@ fn replacing_several_replicas_uses_a_joint_configuration() {
     let mut cluster = cluster_with_two_joiners(3);
     apply_membership(&mut cluster, voters([1, 4, 5]));
     let configurations = configurations(&cluster);
-    assert!(configurations[0].is_joint() && !configurations[1].is_joint(), "the joint configuration is entered and left");
+    assert!(
+        configurations[0].is_joint() && !configurations[1].is_joint(),
+        "the joint configuration is entered and left"
+    );
     assert_eq!(configurations[0].outgoing, voters(1..=3));
     let index = cluster.commit(b"to the new");
     cluster.wait_for_applied([1, 4, 5], index);

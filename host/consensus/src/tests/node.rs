@@ -2,7 +2,7 @@
 
 use crate::{
     Command, CommittedEntry, Configuration, EntryBody, HardState, LogEntry, LogIndex, LogPoint, Persist,
-    RaftState, RequestId, RaftWorker,
+    RaftState, RaftWorker, RequestId,
 };
 use bytes::Bytes;
 use quorate_types::{GroupId, NodeId, ReplicaId};
@@ -88,13 +88,19 @@ impl Disk {
         for entry in &persist.entries {
             let has_payload = !EntryBody::is_withheld(&entry.data);
             let is_metadata_only = entry.data.is_empty() || EntryBody::is_configuration(&entry.data);
-            assert!(is_metadata_only || has_payload != self.is_witness, "a witness must store no payloads, and a data replica must store them all");
+            assert!(
+                is_metadata_only || has_payload != self.is_witness,
+                "a witness must store no payloads, and a data replica must store them all"
+            );
         }
         self.entries.extend(persist.entries.iter().map(|entry| (entry.index, entry.clone())));
         if let Some(hard_state) = persist.hard_state {
             assert!(hard_state.term >= self.hard_state.term, "the term must never decrease");
             let has_voted = self.hard_state.vote.is_some() && self.hard_state.term == hard_state.term;
-            assert!(!has_voted || self.hard_state.vote == hard_state.vote, "a replica must vote only once per term");
+            assert!(
+                !has_voted || self.hard_state.vote == hard_state.vote,
+                "a replica must vote only once per term"
+            );
             self.hard_state = hard_state;
         }
     }

@@ -4,7 +4,7 @@ use super::{
     cluster::{Cluster, GROUP, voters},
     lone::{LoneReplica, config},
 };
-use crate::{Effect, EntryBody, Input, LogEntry, LogPoint, RaftState, Request, RaftWorker, RaftWorkerConfig};
+use crate::{Effect, EntryBody, Input, LogEntry, LogPoint, RaftState, RaftWorker, RaftWorkerConfig, Request};
 use quorate_types::{GroupId, NodeId, ReplicaId};
 use std::time::Duration;
 
@@ -104,7 +104,10 @@ fn invalid_worker_config_is_refused() {
         RaftWorker::new(config).err().map(|error| error.field)
     };
     assert_eq!(invalid_field(|_| {}), None);
-    assert_eq!(invalid_field(|config| config.heartbeat_interval = Duration::ZERO), Some("heartbeat_interval"));
+    assert_eq!(
+        invalid_field(|config| config.heartbeat_interval = Duration::ZERO),
+        Some("heartbeat_interval")
+    );
     assert_eq!(
         invalid_field(|config| config.election_timeout = Duration::from_millis(299)),
         Some("election_timeout")

@@ -3,7 +3,7 @@
 use super::{
     checks::Answer,
     cluster::{Cluster, GROUP, voters},
-    lone::{LoneReplica, config, sent_types, message},
+    lone::{LoneReplica, config, message, sent_types},
 };
 use crate::{Input, RaftMessageType, RaftState, Refusal, Request, Role};
 use quorate_types::{NodeId, ReplicaId};

@@ -15,7 +15,8 @@ fn learner(replica: u64) -> Member {
 
 /// Creates a five-node cluster with a group on nodes 1 to 3, and joining replicas on nodes 4 and 5.
 fn cluster(seed: u64) -> Cluster {
-    let mut cluster = Cluster::with_config(5, seed, |config| config.promotion_lag_entries_max = PROMOTION_LAG_MAX);
+    let mut cluster =
+        Cluster::with_config(5, seed, |config| config.promotion_lag_entries_max = PROMOTION_LAG_MAX);
     for node in 1..=5 {
         cluster.destroy(NodeId(node), GROUP);
     }
@@ -53,7 +54,10 @@ fn configuration_history(cluster: &Cluster) -> Vec<(usize, usize)> {
 #[test]
 fn lagging_learner_is_not_promoted() {
     let mut cluster = cluster(1);
-    assert!(matches!(change_members(&mut cluster, initial_voters_and(&[learner(4)])), Answer::Applied { .. }));
+    assert!(matches!(
+        change_members(&mut cluster, initial_voters_and(&[learner(4)])),
+        Answer::Applied { .. }
+    ));
     let index = cluster.commit(b"to all");
     cluster.wait_for_applied([4], index);
     cluster.isolate(&[4]);
@@ -76,7 +80,10 @@ fn lagging_learner_is_not_promoted() {
 #[test]
 fn briefly_unreachable_up_to_date_replica_can_be_promoted_or_lead() {
     let mut cluster = cluster(7);
-    assert!(matches!(change_members(&mut cluster, initial_voters_and(&[learner(4)])), Answer::Applied { .. }));
+    assert!(matches!(
+        change_members(&mut cluster, initial_voters_and(&[learner(4)])),
+        Answer::Applied { .. }
+    ));
     let index = cluster.commit(b"to all");
     cluster.wait_for_applied([1, 2, 3, 4], index);
     // Connections drop and recover while the group is idle, so no append response shows raft-rs that they
@@ -100,7 +107,10 @@ fn briefly_unreachable_up_to_date_replica_can_be_promoted_or_lead() {
 #[test]
 fn membership_change_can_wait_for_learners_to_catch_up() {
     let mut cluster = cluster(2);
-    assert!(matches!(change_members(&mut cluster, initial_voters_and(&[learner(4)])), Answer::Applied { .. }));
+    assert!(matches!(
+        change_members(&mut cluster, initial_voters_and(&[learner(4)])),
+        Answer::Applied { .. }
+    ));
     let index = cluster.commit(b"to all");
     cluster.wait_for_applied([4], index);
     cluster.isolate(&[4]);
@@ -129,7 +139,11 @@ fn new_members_are_learners_until_caught_up() {
     let request = cluster.change_members_with_promotion(leader, members.clone(), true);
     assert!(matches!(cluster.wait_for_answer(request), Answer::Applied { .. }));
     assert_eq!(cluster.status(leader).configuration.members.len(), 3);
-    assert_eq!(configuration_history(&cluster), [(2, 3), (0, 3)], "the new members are first added as learners, and then the voters change");
+    assert_eq!(
+        configuration_history(&cluster),
+        [(2, 3), (0, 3)],
+        "the new members are first added as learners, and then the voters change"
+    );
     let index = cluster.commit(b"after");
     cluster.wait_for_applied([leader, 4, 5], index);
 }
@@ -175,7 +189,10 @@ fn leader_removed_in_multi_member_change_transfers_leadership() {
 #[test]
 fn learner_is_promoted_only_after_applying_the_log() {
     let mut cluster = cluster(1);
-    assert!(matches!(change_members(&mut cluster, initial_voters_and(&[learner(4)])), Answer::Applied { .. }));
+    assert!(matches!(
+        change_members(&mut cluster, initial_voters_and(&[learner(4)])),
+        Answer::Applied { .. }
+    ));
     let index = cluster.commit(b"applied");
     cluster.wait_for_applied([4], index);
     cluster.stuck_machines.insert(NodeId(4));

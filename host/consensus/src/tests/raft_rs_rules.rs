@@ -4,7 +4,7 @@
 use super::{
     checks::Answer,
     cluster::{Cluster, GROUP, voter, voters},
-    lone::{LoneReplica, append, applied, commands, sent_types, message, persists, refusals, sent, snapshot},
+    lone::{LoneReplica, append, applied, commands, message, persists, refusals, sent, sent_types, snapshot},
 };
 use crate::{
     Effect, GroupInput, Input, LogPoint, RaftMessageType, RaftState, ReadMode, Refusal, Request, RequestId,
@@ -83,7 +83,10 @@ fn replica_neither_applies_nor_campaigns_until_snapshot_is_loaded() {
     assert!(sent_types(&lone.ticks(60)).is_empty());
     let effects = lone.step(vec![Input::group(GROUP, GroupInput::Restored { index: 50, time_ms: 7 })]);
     assert_eq!(applied(&effects), [(51, commands(9, &[b"next"]))]);
-    assert!(sent_types(&lone.ticks(30)).contains(&RaftMessageType::RequestPreVote), "the replica campaigns again");
+    assert!(
+        sent_types(&lone.ticks(30)).contains(&RaftMessageType::RequestPreVote),
+        "the replica campaigns again"
+    );
 }
 
 #[test]
@@ -186,7 +189,8 @@ fn raft_panic_stops_only_the_affected_replica() {
     lone.step(vec![Input::Open(Box::new(start))]);
     // The leader's commit index is beyond the end of this log, as happens when a disk loses acknowledged
     // writes.
-    let bad_heartbeat = crate::RaftMessage { group: 2, commit: 1_000, ..message(RaftMessageType::Heartbeat, 2, 4) };
+    let bad_heartbeat =
+        crate::RaftMessage { group: 2, commit: 1_000, ..message(RaftMessageType::Heartbeat, 2, 4) };
     let inputs = vec![
         Input::request(other, RequestId(1), Request::Read(ReadMode::Linearizable)),
         Input::Message(bad_heartbeat),

@@ -21,7 +21,11 @@ fn groups_of(raft_worker: usize) -> impl Iterator<Item = GroupId> {
 }
 
 fn all_hibernate(cluster: &Cluster) -> bool {
-    cluster.nodes.values().flat_map(|node| &node.raft_workers).all(|raft_worker| raft_worker.stats().awake == 0)
+    cluster
+        .nodes
+        .values()
+        .flat_map(|node| &node.raft_workers)
+        .all(|raft_worker| raft_worker.stats().awake == 0)
 }
 
 fn has_moved(cluster: &Cluster, group: GroupId) -> bool {
@@ -103,7 +107,11 @@ fn idle_workers_detect_dead_leader_after_one_election_timeout() {
         assert!(all_hibernate(&cluster));
         cluster.run_ms(350);
         assert!(
-            cluster.nodes.values().flat_map(|node| &node.raft_workers).all(|raft_worker| raft_worker.stats().hibernating == 0)
+            cluster
+                .nodes
+                .values()
+                .flat_map(|node| &node.raft_workers)
+                .all(|raft_worker| raft_worker.stats().hibernating == 0)
         );
         cluster.run_until("new leaders", |cluster| groups().all(|group| has_moved(cluster, group)));
     }
@@ -146,6 +154,8 @@ fn wrong_clock_is_reported_once_and_moves_leaders_of_all_workers() {
     let mut cluster = hibernating_cluster([4, 2, 1], 5);
     cluster.wall_offset_ms.insert(LEADER, 3_600_000);
     cluster.run_until("new leaders", |cluster| groups().all(|group| has_moved(cluster, group)));
-    cluster.effects.retain(|(node, effect)| *node == LEADER && matches!(effect, Effect::ClockReportChanged(_)));
+    cluster
+        .effects
+        .retain(|(node, effect)| *node == LEADER && matches!(effect, Effect::ClockReportChanged(_)));
     assert_eq!(cluster.effects.len(), 1);
 }

@@ -3,7 +3,7 @@
 use super::{
     checks::Answer,
     cluster::{Cluster, GROUP},
-    lone::{LoneReplica, sent_types, message, refusals, sent},
+    lone::{LoneReplica, message, refusals, sent, sent_types},
 };
 use crate::{
     Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, ReadMode, Refusal, Request, RequestId,
@@ -46,7 +46,9 @@ fn any_replica_serves_reads() {
     let index = cluster.commit(b"written");
     for node in 1..=3 {
         let request = cluster.read(node);
-        let Answer::Read { index: read_index } = cluster.wait_for_answer(request) else { panic!("the read failed") };
+        let Answer::Read { index: read_index } = cluster.wait_for_answer(request) else {
+            panic!("the read failed")
+        };
         assert!(read_index >= index);
     }
 }
@@ -73,7 +75,8 @@ fn concurrent_reads_share_one_read_index_request() {
 #[test]
 fn reads_beyond_the_in_flight_limit_are_batched() {
     let mut lone = follower();
-    let contexts: Vec<Bytes> = (1..=20).flat_map(|request| read_index_contexts(&lone.step(vec![read(request)]))).collect();
+    let contexts: Vec<Bytes> =
+        (1..=20).flat_map(|request| read_index_contexts(&lone.step(vec![read(request)]))).collect();
     assert_eq!(contexts.len(), 4);
     let effects = lone.receive(read_index_response(&contexts[0], 1));
     assert_eq!(ready_reads(&effects), [(1, 1)]);
@@ -83,7 +86,8 @@ fn reads_beyond_the_in_flight_limit_are_batched() {
 #[test]
 fn read_index_response_also_completes_earlier_reads() {
     let mut lone = follower();
-    let contexts: Vec<Bytes> = (1..=3).flat_map(|request| read_index_contexts(&lone.step(vec![read(request)]))).collect();
+    let contexts: Vec<Bytes> =
+        (1..=3).flat_map(|request| read_index_contexts(&lone.step(vec![read(request)]))).collect();
     assert_eq!(ready_reads(&lone.receive(read_index_response(&contexts[1], 1))), [(1, 1), (2, 1)]);
     assert_eq!(ready_reads(&lone.receive(read_index_response(&contexts[1], 1))), [], "once");
 }
@@ -124,7 +128,8 @@ fn reads_wait_for_a_leader_then_time_out() {
     let sequence = super::lone::persists(&effects).last().expect("a write").sequence;
     assert_eq!(
         read_index_contexts(&effects).len()
-            + read_index_contexts(&lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })])).len(),
+            + read_index_contexts(&lone.step(vec![Input::group(GROUP, GroupInput::Persisted { sequence })]))
+                .len(),
         1
     );
 
