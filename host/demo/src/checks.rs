@@ -2,7 +2,7 @@
 
 use crate::{
     Packages,
-    observations::{Observations, GroupObservations},
+    observations::{GroupObservations, Observations},
     replicas,
 };
 use serde::Serialize;
@@ -113,11 +113,21 @@ fn check_replicas_equal(group: &GroupObservations, name: &'static str, claim: &'
     let held = replicas::are_equal(statuses);
     let detail = match statuses.first() {
         Some(first) if held => {
-            format!("all {} at index {}, digest {}", statuses.len(), first.applied, digest_prefix(&first.digest))
+            format!(
+                "all {} at index {}, digest {}",
+                statuses.len(),
+                first.applied,
+                digest_prefix(&first.digest)
+            )
         }
         _ => {
             let descriptions = statuses.iter().map(|replica| {
-                format!("node {} at {} with {}", replica.node, replica.applied, digest_prefix(&replica.digest))
+                format!(
+                    "node {} at {} with {}",
+                    replica.node,
+                    replica.applied,
+                    digest_prefix(&replica.digest)
+                )
             });
             format!("they differ: {}", descriptions.collect::<Vec<_>>().join(", "))
         }
@@ -127,7 +137,8 @@ fn check_replicas_equal(group: &GroupObservations, name: &'static str, claim: &'
 
 /// Checks that every replica, including the restarted one, returns the same answers to local queries.
 fn check_local_answers(facts: &Observations) -> Check {
-    let mismatch = facts.local_answers.iter().find(|local| local.total != facts.total || local.pairs != facts.pairs);
+    let mismatch =
+        facts.local_answers.iter().find(|local| local.total != facts.total || local.pairs != facts.pairs);
     Check {
         name: "same_answers_alone",
         claim: "every replica gives the same answers",
@@ -135,7 +146,8 @@ fn check_local_answers(facts: &Observations) -> Check {
         detail: match mismatch {
             None => format!("{} nodes, each queried directly", facts.local_answers.len()),
             Some(mismatch) => {
-                let pairs = differences(&facts.pairs, &mismatch.pairs).unwrap_or_else(|| "the same".to_owned());
+                let pairs =
+                    differences(&facts.pairs, &mismatch.pairs).unwrap_or_else(|| "the same".to_owned());
                 format!(
                     "node {}, queried directly, is at {}, not {}; pairs: {pairs}",
                     mismatch.node, mismatch.total, facts.total
@@ -173,7 +185,9 @@ fn check_tenant_isolation(facts: &Observations) -> Check {
         claim: "tenants are isolated",
         held: neighbor.is_isolated(),
         detail: match &neighbor.refusal_reason {
-            Some(reason) => format!("the other tenant sees {groups} groups, and its command failed with {reason}"),
+            Some(reason) => {
+                format!("the other tenant sees {groups} groups, and its command failed with {reason}")
+            }
             None => format!("the other tenant sees {groups} groups, and its command succeeded"),
         },
     }

@@ -49,5 +49,8 @@ pub(crate) async fn crash_leader(
 
 async fn wait_for_completed(outcomes: &Outcomes, count: u64) {
     let mut completed = outcomes.watch_completed();
-    completed.wait_for(|&completed| completed >= count).await.expect("`outcomes` owns the sender and is still borrowed");
+    completed
+        .wait_for(|&completed| completed >= count)
+        .await
+        .expect("`outcomes` owns the sender and is still borrowed");
 }

@@ -252,11 +252,25 @@ mod tests {
 
     #[test]
     fn command_is_retried_only_when_safe() {
-        for retryable in [reason::BEHIND_FAILURE, reason::NOT_LEADER, reason::UNREACHABLE, reason::OVERLOADED] {
-            assert_eq!(failure_action(retryable, UnknownOutcomePolicy::Count), FailureAction::Retry, "{retryable}");
+        for retryable in [reason::BEHIND_FAILURE, reason::NOT_LEADER, reason::UNREACHABLE, reason::OVERLOADED]
+        {
+            assert_eq!(
+                failure_action(retryable, UnknownOutcomePolicy::Count),
+                FailureAction::Retry,
+                "{retryable}"
+            );
         }
-        assert_eq!(failure_action(reason::OUTCOME_UNKNOWN, UnknownOutcomePolicy::Count), FailureAction::CountAsUnknown);
-        assert_eq!(failure_action(reason::OUTCOME_UNKNOWN, UnknownOutcomePolicy::Retry), FailureAction::Retry);
-        assert_eq!(failure_action(reason::GROUP_NOT_FOUND, UnknownOutcomePolicy::Retry), FailureAction::Abort);
+        assert_eq!(
+            failure_action(reason::OUTCOME_UNKNOWN, UnknownOutcomePolicy::Count),
+            FailureAction::CountAsUnknown
+        );
+        assert_eq!(
+            failure_action(reason::OUTCOME_UNKNOWN, UnknownOutcomePolicy::Retry),
+            FailureAction::Retry
+        );
+        assert_eq!(
+            failure_action(reason::GROUP_NOT_FOUND, UnknownOutcomePolicy::Retry),
+            FailureAction::Abort
+        );
     }
 }

@@ -1,6 +1,8 @@
 //! The raw observations of a demo run, from which the checks and the report are derived.
 
-use crate::{Crash, Packages, relocation::Relocation, outcomes::Counts, replicas::FinalState, tenants::IsolationProbe};
+use crate::{
+    Crash, Packages, outcomes::Counts, relocation::Relocation, replicas::FinalState, tenants::IsolationProbe,
+};
 
 /// One node's answers to queries with local consistency.
 #[derive(Clone, Debug)]

@@ -162,7 +162,8 @@ mod tests {
         let sent = Instant::now();
         outcomes.record_outcome(&Outcome::Reply(Default::default()), sent);
         outcomes.record_outcome(&Outcome::Rejection(Default::default()), sent);
-        outcomes.record_outcome(&Outcome::Trapped { kind: TrapKind::Instruction, message: String::new() }, sent);
+        outcomes
+            .record_outcome(&Outcome::Trapped { kind: TrapKind::Instruction, message: String::new() }, sent);
         outcomes.record_unknown();
         outcomes.record_retry();
         let counts = outcomes.counts();

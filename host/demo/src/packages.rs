@@ -44,7 +44,8 @@ pub fn packages(lock_file: &str) -> Result<Packages, String> {
     if versions.is_empty() {
         return Err("the file lists no packages".to_owned());
     }
-    let joined = |versions: BTreeSet<String>| versions.into_iter().collect::<Vec<_>>().join(VERSION_SEPARATOR);
+    let joined =
+        |versions: BTreeSet<String>| versions.into_iter().collect::<Vec<_>>().join(VERSION_SEPARATOR);
     Ok(versions.into_iter().map(|(name, versions)| (name, joined(versions))).collect())
 }
 

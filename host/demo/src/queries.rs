@@ -109,6 +109,10 @@ mod tests {
     #[test]
     fn malformed_page_is_refused() {
         assert_eq!(parse_page("a", &mut Packages::new()), Err("a"));
-        assert_eq!(parse_page("a 1\na 1", &mut Packages::new()), Err("a 1"), "a repeated key would loop forever");
+        assert_eq!(
+            parse_page("a 1\na 1", &mut Packages::new()),
+            Err("a 1"),
+            "a repeated key would loop forever"
+        );
     }
 }

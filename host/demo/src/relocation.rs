@@ -19,7 +19,10 @@ pub(crate) struct Relocation {
 
 /// Restarts all nodes at new addresses. Only node 1's configuration lists the others' new addresses, and they
 /// learn its address from its handshake.
-pub(crate) async fn relocate_all(cluster: &mut Cluster, config: ClientConfig) -> Result<Relocation, DemoError> {
+pub(crate) async fn relocate_all(
+    cluster: &mut Cluster,
+    config: ClientConfig,
+) -> Result<Relocation, DemoError> {
     let old_addresses = cluster.addresses();
     let nodes: Vec<u64> = cluster.nodes().iter().map(Node::id).collect();
     nodes.iter().for_each(|node| cluster.node_mut(*node).kill());

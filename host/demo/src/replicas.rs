@@ -75,7 +75,11 @@ impl FinalState {
 
 /// Waits until the replicas are equal and the plugin has recorded the current leader. On a timeout, returns
 /// the last observed state, so that the checks report the difference.
-pub(crate) async fn wait_for_convergence(node_clients: &[(u64, Client)], client: &Client, group: &str) -> FinalState {
+pub(crate) async fn wait_for_convergence(
+    node_clients: &[(u64, Client)],
+    client: &Client,
+    group: &str,
+) -> FinalState {
     let mut last = FinalState::default();
     let convergence = wait::until("the replicas are equal", CONVERGENCE_TIMEOUT, async || {
         last.replicas = fetch_replicas(node_clients, group).await?;
@@ -90,7 +94,8 @@ pub(crate) async fn wait_for_convergence(node_clients: &[(u64, Client)], client:
 pub(crate) async fn leader(node_clients: &[(u64, Client)], group: &str) -> Result<Replica, ClusterError> {
     let condition = format!("{group} has a leader");
     let leader = wait::until(&condition, LEADER_TIMEOUT, async || {
-        let leading = fetch_replicas(node_clients, group).await?.into_iter().filter(|replica| replica.is_leader);
+        let leading =
+            fetch_replicas(node_clients, group).await?.into_iter().filter(|replica| replica.is_leader);
         // A deposed leader may not yet know about its successor.
         leading.max_by_key(|replica| replica.term).ok_or_else(|| "no replica is the leader".to_owned())
     });

@@ -2,7 +2,7 @@
 
 use crate::{
     Check, Crash, checks,
-    observations::{Observations, GroupObservations},
+    observations::{GroupObservations, Observations},
     queries::RecordedLeader,
 };
 use serde::Serialize;

@@ -2,13 +2,12 @@
 
 use crate::{
     Crash, Demo, DemoError, Packages, crash,
-    observations::{LocalAnswers, Observations, GroupObservations},
     groups::{self, COUNTER, KV},
     load::{Load, UnknownOutcomePolicy},
-    relocation,
+    observations::{GroupObservations, LocalAnswers, Observations},
     outcomes::{Counts, Outcomes},
     progress::Progress,
-    queries, replicas,
+    queries, relocation, replicas,
     tenants::Tenants,
     work::WorkQueue,
 };
@@ -33,7 +32,11 @@ const CLIENTS: usize = 4;
 const IN_FLIGHT_MAX: usize = 16;
 
 /// Runs all steps, and returns the observations.
-pub(crate) async fn run(cluster: &mut Cluster, demo: &Demo, progress: Progress) -> Result<Observations, DemoError> {
+pub(crate) async fn run(
+    cluster: &mut Cluster,
+    demo: &Demo,
+    progress: Progress,
+) -> Result<Observations, DemoError> {
     let Demo { plugins, packages, increments, .. } = demo;
     progress.line("starting three nodes with TLS");
     cluster.start_initial_nodes()?;
@@ -61,18 +64,33 @@ pub(crate) async fn run(cluster: &mut Cluster, demo: &Demo, progress: Progress) 
     let kv = observe_group(&node_clients, &admin, KV, kv).await?;
     let total = queries::total(client, COUNTER, Consistency::Linearizable).await?;
     let pairs = queries::pairs(client, KV, Consistency::Linearizable).await?;
-    let local_answers = try_join_all(node_clients.iter().map(|(node, node_client)| query_locally(*node, node_client, client))).await?;
+    let local_answers = try_join_all(
+        node_clients.iter().map(|(node, node_client)| query_locally(*node, node_client, client)),
+    )
+    .await?;
     progress.line("moving all nodes to new addresses at once");
     let relocation = relocation::relocate_all(cluster, config).await?;
     let (packages, increments) = (packages.clone(), *increments);
-    Ok(Observations { packages, increments, crash, counter, kv, total, pairs, local_answers, neighbor, relocation })
+    Ok(Observations {
+        packages,
+        increments,
+        crash,
+        counter,
+        kv,
+        total,
+        pairs,
+        local_answers,
+        neighbor,
+        relocation,
+    })
 }
 
 /// Prints `curl` commands to try while the demo runs. The query uses a node that will not be killed, and the
 /// metrics come from all nodes, because any of them may have handled commands.
 async fn print_curl_hints(cluster: &Cluster, progress: Progress) -> Result<(), DemoError> {
     let leader = replicas::leader(&cluster.node_clients(), COUNTER).await?;
-    let follower_address = cluster.nodes().iter().find(|node| node.id() != leader.node).map_or("", Node::address);
+    let follower_address =
+        cluster.nodes().iter().find(|node| node.id() != leader.node).map_or("", Node::address);
     let addresses = cluster.addresses().join(",");
     let authorities = cluster.ca_file().unwrap_or_default();
     let curl = format!("curl --cacert {}", authorities.display());
@@ -88,7 +106,11 @@ async fn print_curl_hints(cluster: &Cluster, progress: Progress) -> Result<(), D
 }
 
 /// Puts every package into the kv group.
-async fn store_packages(client: &Client, packages: &Packages, progress: Progress) -> Result<Counts, DemoError> {
+async fn store_packages(
+    client: &Client,
+    packages: &Packages,
+    progress: Progress,
+) -> Result<Counts, DemoError> {
     let commands: Vec<Bytes> =
         packages.iter().map(|(name, versions)| format!("put {name} {versions}").into()).collect();
     let phase = progress.phase(u64::try_from(commands.len()).unwrap_or(u64::MAX));
@@ -145,7 +167,11 @@ async fn observe_group(
 }
 
 /// Queries one node with local consistency, using the longer deadline of `main_client`.
-async fn query_locally(node: u64, node_client: &Client, main_client: &Client) -> Result<LocalAnswers, DemoError> {
+async fn query_locally(
+    node: u64,
+    node_client: &Client,
+    main_client: &Client,
+) -> Result<LocalAnswers, DemoError> {
     let node_client = node_client.with_config(*main_client.config());
     let total = queries::total(&node_client, COUNTER, Consistency::Local).await?;
     let pairs = queries::pairs(&node_client, KV, Consistency::Local).await?;

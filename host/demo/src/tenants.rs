@@ -21,7 +21,8 @@ impl IsolationProbe {
     /// Returns whether the neighbor could neither see nor change the owner's groups.
     pub(crate) fn is_isolated(&self) -> bool {
         let refusals = [reason::GROUP_NOT_FOUND, reason::PERMISSION_DENIED];
-        self.visible_groups == 0 && self.refusal_reason.as_deref().is_some_and(|reason| refusals.contains(&reason))
+        self.visible_groups == 0
+            && self.refusal_reason.as_deref().is_some_and(|reason| refusals.contains(&reason))
     }
 }
 

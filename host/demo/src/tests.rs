@@ -2,11 +2,11 @@
 
 use crate::{
     Check, Crash, DemoReport, Packages, checks,
-    observations::{LocalAnswers, Observations, GroupObservations},
     groups::{COUNTER, KV},
-    relocation::Relocation,
+    observations::{GroupObservations, LocalAnswers, Observations},
     outcomes::{Counts, Outcomes},
     queries::RecordedLeader,
+    relocation::Relocation,
     replicas::{FinalState, tests::replica},
     tenants::IsolationProbe,
 };
@@ -84,7 +84,11 @@ fn detects_counter_outside_acknowledged_range() {
             observations.relocation.total = total + 1;
         });
         assert_eq!(names(&failed_checks), ["nothing_lost_or_twice"]);
-        assert!(failed_checks[0].detail.contains("97 acknowledged, at most 100"), "{}", failed_checks[0].detail);
+        assert!(
+            failed_checks[0].detail.contains("97 acknowledged, at most 100"),
+            "{}",
+            failed_checks[0].detail
+        );
     }
 }
 
@@ -100,7 +104,9 @@ fn detects_rejected_trapped_or_missing_commands() {
 fn detects_broken_tenant_isolation() {
     for (visible_groups, refused) in [(1, Some("GROUP_NOT_FOUND")), (0, None), (0, Some("UNREACHABLE"))] {
         let refusal_reason = refused.map(str::to_owned);
-        let failed_checks = failed_checks(|observations| observations.neighbor = IsolationProbe { visible_groups, refusal_reason });
+        let failed_checks = failed_checks(|observations| {
+            observations.neighbor = IsolationProbe { visible_groups, refusal_reason }
+        });
         assert_eq!(names(&failed_checks), ["tenants_kept_apart"]);
     }
 }
@@ -113,13 +119,17 @@ fn detects_stored_pairs_that_differ_from_input() {
     assert!(missing[0].detail.contains("1 missing (b)"), "{}", missing[0].detail);
     let extra = failed_checks(|observations| observations.pairs = packages(&["a", "b", "c", "d", "e", "f"]));
     assert!(extra[0].detail.contains("4 unexpected (c, d, e, ...)"), "{}", extra[0].detail);
-    let different = failed_checks(|observations| *observations.pairs.get_mut("a").expect("a") = "2.0.0".to_owned());
+    let different =
+        failed_checks(|observations| *observations.pairs.get_mut("a").expect("a") = "2.0.0".to_owned());
     assert!(different[0].detail.contains("1 different (a)"), "{}", different[0].detail);
 }
 
 #[test]
 fn detects_missing_failover() {
-    assert_eq!(names(&failed_checks(|observations| observations.counter.counts.failover = None)), ["failed_over"]);
+    assert_eq!(
+        names(&failed_checks(|observations| observations.counter.counts.failover = None)),
+        ["failed_over"]
+    );
 }
 
 #[test]
@@ -135,12 +145,17 @@ fn detects_data_loss_after_relocation() {
 
 #[test]
 fn detects_diverged_or_lagging_replicas() {
-    let diverged = failed_checks(|observations| observations.kv.final_state.replicas[2].digest = Bytes::from_static(&[0xff; 16]));
+    let diverged = failed_checks(|observations| {
+        observations.kv.final_state.replicas[2].digest = Bytes::from_static(&[0xff; 16])
+    });
     assert_eq!(names(&diverged), ["kv_replicas_equal"]);
     assert!(diverged[0].detail.contains("node 3 at 70 with ffffffffffff"), "{}", diverged[0].detail);
     let different = failed_checks(|observations| observations.counter.final_state.replicas[0].applied = 60);
     assert_eq!(names(&different), ["counter_replicas_equal"]);
-    assert!(names(&failed_checks(|observations| observations.kv.final_state = FinalState::default())).contains(&"kv_replicas_equal"));
+    assert!(
+        names(&failed_checks(|observations| observations.kv.final_state = FinalState::default()))
+            .contains(&"kv_replicas_equal")
+    );
 }
 
 #[test]
@@ -148,18 +163,32 @@ fn detects_differing_local_answers() {
     let total = failed_checks(|observations| observations.local_answers[0].total = 90);
     assert_eq!(names(&total), ["same_answers_alone"]);
     assert!(total[0].detail.contains("node 1"), "{}", total[0].detail);
-    assert_eq!(names(&failed_checks(|observations| observations.local_answers[2].pairs.clear())), ["same_answers_alone"]);
-    assert_eq!(names(&failed_checks(|observations| observations.local_answers.clear())), ["same_answers_alone"], "no node was queried");
+    assert_eq!(
+        names(&failed_checks(|observations| observations.local_answers[2].pairs.clear())),
+        ["same_answers_alone"]
+    );
+    assert_eq!(
+        names(&failed_checks(|observations| observations.local_answers.clear())),
+        ["same_answers_alone"],
+        "no node was queried"
+    );
 }
 
 #[test]
 fn detects_unrecorded_leader_changes() {
     let expected = ["plugin_saw_the_leaders"];
     let recorded = |term| RecordedLeader { term, index: 9 };
-    for leaders in
-        [vec![], vec![recorded(2)], vec![recorded(4)], vec![recorded(4), recorded(2)], vec![recorded(2), recorded(3)]]
-    {
-        assert_eq!(names(&failed_checks(|observations| observations.counter.final_state.leaders = leaders)), expected);
+    for leaders in [
+        vec![],
+        vec![recorded(2)],
+        vec![recorded(4)],
+        vec![recorded(4), recorded(2)],
+        vec![recorded(2), recorded(3)],
+    ] {
+        assert_eq!(
+            names(&failed_checks(|observations| observations.counter.final_state.leaders = leaders)),
+            expected
+        );
     }
 }
 

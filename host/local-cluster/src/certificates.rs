@@ -1,7 +1,7 @@
 //! Generates the TLS certificates of a local cluster.
 
 use crate::ClusterError;
-use quorate_tls::{CertificateAuthority, CertificateAndKey, TlsError, node_name};
+use quorate_tls::{CertificateAndKey, CertificateAuthority, TlsError, node_name};
 use quorate_types::NodeId;
 use std::{
     fs,
@@ -28,12 +28,14 @@ impl Certificates {
     /// Creates a CA, and issues certificates for the node IDs 1 to `nodes`.
     pub(crate) fn generate(directory: &Path, cluster: &str, nodes: u64) -> Result<Self, ClusterError> {
         let to_cluster_error = |error: TlsError| ClusterError::Certificates(error.to_string());
-        let (authority, CertificateAndKey { certificate, .. }) = CertificateAuthority::create(cluster).map_err(to_cluster_error)?;
+        let (authority, CertificateAndKey { certificate, .. }) =
+            CertificateAuthority::create(cluster).map_err(to_cluster_error)?;
         let certificates = Self { directory: directory.to_owned(), ca_pem: certificate };
         write(&certificates.ca_file(), &certificates.ca_pem)?;
         for node in 1..=nodes {
             let names = vec![node_name(cluster, NodeId(node)), "127.0.0.1".to_owned()];
-            let CertificateAndKey { certificate, key } = authority.issue(names, VALIDITY).map_err(to_cluster_error)?;
+            let CertificateAndKey { certificate, key } =
+                authority.issue(names, VALIDITY).map_err(to_cluster_error)?;
             write(&certificates.file(node, "pem"), &certificate)?;
             write(&certificates.file(node, "key"), &key)?;
         }

@@ -84,10 +84,12 @@ impl Cluster {
             write!(node_entries, "\n[[nodes]]\nid = {id}\naddress = \"{address}\"\n")
                 .expect("writing to a string cannot fail");
         }
-        let generated = settings.encrypted.then(|| Certificates::generate(directory.path(), name, settings.nodes));
+        let generated =
+            settings.encrypted.then(|| Certificates::generate(directory.path(), name, settings.nodes));
         let certificates = generated.transpose()?;
         let prepare = |id| {
-            let tls = certificates.as_ref().map_or_else(String::new, |generated| generated.config_section(id));
+            let tls =
+                certificates.as_ref().map_or_else(String::new, |generated| generated.config_section(id));
             let address = ports.address(id);
             let advertised =
                 if id > initial_nodes { format!("advertise = \"{address}\"\n") } else { String::new() };
@@ -132,7 +134,9 @@ impl Cluster {
                 return Ok(Err(exited));
             }
             for (node, (_, client)) in &running {
-                check_ready(client, running.len()).await.map_err(|reason| format!("node {}: {reason}", node.id()))?;
+                check_ready(client, running.len())
+                    .await
+                    .map_err(|reason| format!("node {}: {reason}", node.id()))?;
             }
             Ok(Ok(()))
         })

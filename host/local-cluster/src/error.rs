@@ -24,10 +24,7 @@ pub enum ClusterError {
     Certificates(String),
     /// A node's process cannot be spawned.
     #[error("failed to start node {node}: {source}")]
-    Start {
-        node: u64,
-        source: io::Error,
-    },
+    Start { node: u64, source: io::Error },
     /// A node's process exited unexpectedly.
     #[error("node {node} exited unexpectedly")]
     Exited {

@@ -132,7 +132,8 @@ impl Node {
         let configuration = before.replace(&quoted_data_path(&self.directory), &quoted_data_path(&directory));
         let copy = Self::prepare(self.id, address.clone(), &self.binary, parent, &configuration);
         let mut copy = copy.expect("the copy's files are created");
-        let copied = Command::new("cp").arg("-a").args([self.data_directory(), copy.data_directory()]).status();
+        let copied =
+            Command::new("cp").arg("-a").args([self.data_directory(), copy.data_directory()]).status();
         assert!(copied.is_ok_and(|status| status.success()), "failed to copy the data directory");
         copy.move_to(address);
         copy
@@ -257,8 +258,7 @@ impl Node {
 
     fn signal(&self, signal: Signal) {
         let process = self.process.as_ref().expect("the node is running");
-        kill_process(Pid::from_child(process), signal)
-            .expect("a child can be signaled until it is reaped");
+        kill_process(Pid::from_child(process), signal).expect("a child can be signaled until it is reaped");
     }
 
     fn wait(&mut self) -> ExitStatus {

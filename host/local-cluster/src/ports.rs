@@ -31,7 +31,8 @@ impl Ports {
         // Start after the previous cluster's block, so that late messages to that cluster do not reach the
         // new one.
         static CLAIMS: AtomicU32 = AtomicU32::new(0);
-        let first_block = process::id().wrapping_add(CLAIMS.fetch_add(1, Ordering::Relaxed)) % u32::from(BLOCK_COUNT);
+        let first_block =
+            process::id().wrapping_add(CLAIMS.fetch_add(1, Ordering::Relaxed)) % u32::from(BLOCK_COUNT);
         let first_block = u16::try_from(first_block).expect("the index is less than the number of blocks");
         let mut last_error = io::Error::from(io::ErrorKind::AddrInUse);
         for block in (first_block..BLOCK_COUNT).chain(0..first_block) {
@@ -68,7 +69,8 @@ mod tests {
 
     #[test]
     fn concurrent_clusters_share_no_port() {
-        let (one, other) = (Ports::claim().expect("a free block"), Ports::claim().expect("a second free block"));
+        let (one, other) =
+            (Ports::claim().expect("a free block"), Ports::claim().expect("a second free block"));
         assert!(one.first.abs_diff(other.first) >= PORTS_PER_BLOCK, "{one:?} {other:?}");
     }
 

@@ -73,7 +73,10 @@ mod tests {
                 Err::<(), _>("not ready".to_owned())
             });
             let timed_out = waiting.await.expect_err("the condition never holds");
-            assert_eq!((timed_out.condition.as_str(), timed_out.last_error.as_str()), ("the end", "not ready"));
+            assert_eq!(
+                (timed_out.condition.as_str(), timed_out.last_error.as_str()),
+                ("the end", "not ready")
+            );
         }
     }
 }

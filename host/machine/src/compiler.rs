@@ -1,7 +1,8 @@
 //! Compiles components, and then returns the compiler's memory to the system.
 
 use crate::{
-    CheckedPlugin, EngineConfig, depth, execution::ExecutionRules, function_cache::FunctionCache, rewind, settings,
+    CheckedPlugin, EngineConfig, depth, execution::ExecutionRules, function_cache::FunctionCache, rewind,
+    settings,
 };
 use quorate_types::{ExecutionVersion, MachineKind, PluginDigest};
 use std::{sync::Arc, thread};

@@ -220,21 +220,23 @@ impl Engine {
         checked: CheckedPlugin,
         execution: ExecutionVersion,
     ) -> Result<Arc<CompiledPlugin>, PluginRefusal> {
-        let does_not_compile =
-            |error: wasmtime::Error| PluginRefusal::DoesNotCompile { reason: sanitize(&format!("{error:#}")) };
-        let (component, origin) = self.load_or_compile(bytes, &checked, execution).map_err(does_not_compile)?;
+        let does_not_compile = |error: wasmtime::Error| PluginRefusal::DoesNotCompile {
+            reason: sanitize(&format!("{error:#}")),
+        };
+        let (component, origin) =
+            self.load_or_compile(bytes, &checked, execution).map_err(does_not_compile)?;
         let mut linker = self.inner.slots.get(checked.kind, execution).linker.clone();
-        imports::wasi::add_to_linker(&mut linker, &component, checked.wasi.iter()).map_err(does_not_compile)?;
+        imports::wasi::add_to_linker(&mut linker, &component, checked.wasi.iter())
+            .map_err(does_not_compile)?;
         let instance_pre = linker.instantiate_pre(&component).map_err(does_not_compile)?;
         let exports = Exports::resolve(&component).ok_or_else(|| PluginRefusal::DoesNotCompile {
             reason: "the compiled exports do not match the validated exports".into(),
         })?;
         let (config, instance_pool) = (self.inner.config.clone(), self.inner.instance_pool.clone());
         let (state_version, memory) = (OnceLock::new(), self.memory.clone());
-        let rewinder =
-            self.inner.page_map.clone().and_then(|page_map| {
-                Some(Rewinder::new(Accessors::resolve(&component, checked.digest)?, page_map))
-            });
+        let rewinder = self.inner.page_map.clone().and_then(|page_map| {
+            Some(Rewinder::new(Accessors::resolve(&component, checked.digest)?, page_map))
+        });
         let inner = PluginInner {
             checked,
             execution,

@@ -117,7 +117,8 @@ mod tests {
                 .collect();
             let component = wat(&format!("(component (core module {functions}))"));
             let config = EngineConfig { parallel_compilation: false, ..small_config() };
-            precompile(&config, cache, ExecutionVersion::LATEST, &component, None).expect("the component should compile")
+            precompile(&config, cache, ExecutionVersion::LATEST, &component, None)
+                .expect("the component should compile")
         };
         compile(1, Some(&cache));
         let before = cache.lookups();

@@ -92,7 +92,8 @@ impl InstancePool {
 
     /// Whether there is memory for another instance, leaving `reserved_bytes` for others.
     fn has_memory(&self, reserved_bytes: u64) -> bool {
-        self.memory_bytes_max == u64::MAX || memory_bytes() < self.memory_bytes_max.saturating_sub(reserved_bytes)
+        self.memory_bytes_max == u64::MAX
+            || memory_bytes() < self.memory_bytes_max.saturating_sub(reserved_bytes)
     }
 
     fn lock(&self) -> MutexGuard<'_, Usage> {

@@ -6,11 +6,11 @@
 //! This crate does not decide which instance runs a call, or what a trap means for a group: `replica` does.
 //! No code that a plugin can reach reads a clock, a file or the network.
 
+mod byte_arena;
 mod check;
 mod code_cache;
 mod compiler;
 mod config;
-mod byte_arena;
 mod depth;
 mod engine;
 mod execution;
@@ -24,7 +24,6 @@ mod map_limit;
 mod memory;
 mod outcome;
 mod plugin;
-mod stdio;
 mod random;
 mod refusal;
 mod rewind;
@@ -33,6 +32,7 @@ mod settings;
 mod slots;
 mod stack;
 mod state;
+mod stdio;
 mod text;
 
 #[cfg(test)]

@@ -90,7 +90,13 @@ impl MemoryLimiter {
     /// Returns a limiter for the same instance that does not count its memory until it is
     /// [resumed](Self::resume).
     pub(crate) fn suspended(&self) -> Self {
-        Self { tenant_bytes: self.tenant_bytes.clone(), is_suspended: true, growth_denied: false, fault: None, ..*self }
+        Self {
+            tenant_bytes: self.tenant_bytes.clone(),
+            is_suspended: true,
+            growth_denied: false,
+            fault: None,
+            ..*self
+        }
     }
 
     pub(crate) fn resume(&mut self) {
@@ -128,7 +134,13 @@ impl Drop for MemoryLimiter {
 ///
 /// `maximum` is the lower of the declared maximum and the pool's. An instance starts only if the pool's
 /// maximum is at least the group's limit, so the result is the same on every node.
-fn total_after_growth(total: u64, current: usize, desired: usize, maximum: Option<usize>, limit: u64) -> Option<u64> {
+fn total_after_growth(
+    total: u64,
+    current: usize,
+    desired: usize,
+    maximum: Option<usize>,
+    limit: u64,
+) -> Option<u64> {
     let added = u64::try_from(desired.checked_sub(current)?).ok()?;
     let total = total.checked_add(added)?;
     (total <= limit && maximum.is_none_or(|maximum| desired <= maximum)).then_some(total)
@@ -160,7 +172,8 @@ impl ResourceLimiter for MemoryLimiter {
     }
 
     fn table_growing(&mut self, current: usize, desired: usize, maximum: Option<usize>) -> Result<bool> {
-        let total = total_after_growth(self.table_elements, current, desired, maximum, self.table_elements_max);
+        let total =
+            total_after_growth(self.table_elements, current, desired, maximum, self.table_elements_max);
         match total {
             Some(total) => self.table_elements = total,
             None => self.growth_denied = true,

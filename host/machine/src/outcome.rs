@@ -2,7 +2,7 @@
 
 use crate::{
     depth,
-    state::{HostState, AbortReason},
+    state::{AbortReason, HostState},
     text::sanitize,
 };
 use quorate_replica::ports::{HostFault, LogLevel, LogLine, Trap, TrapKind};
@@ -53,7 +53,11 @@ pub(crate) enum WatchdogAction {
 /// Classifies an error as a trap, which the plugin caused, or as a host fault.
 // Takes the error by value because it is consumed here.
 #[allow(clippy::needless_pass_by_value)]
-pub(crate) fn classify(error: Error, state: &mut HostState, watchdog: WatchdogAction) -> Result<Trap, HostFault> {
+pub(crate) fn classify(
+    error: Error,
+    state: &mut HostState,
+    watchdog: WatchdogAction,
+) -> Result<Trap, HostFault> {
     match state.take_abort_reason() {
         Some(AbortReason::Fault(fault)) => return Err(fault),
         Some(AbortReason::Trap(trap)) => return Ok(trap),
@@ -76,7 +80,9 @@ pub(crate) fn classify(error: Error, state: &mut HostState, watchdog: WatchdogAc
             trap(TrapKind::StackOverflow, "the call exceeded the maximum stack size".into())
         }
         Some(wasmtime::Trap::Interrupt) => match watchdog {
-            WatchdogAction::Trap => trap(TrapKind::Watchdog, "the call exceeded this node's time limit".into()),
+            WatchdogAction::Trap => {
+                trap(TrapKind::Watchdog, "the call exceeded this node's time limit".into())
+            }
             WatchdogAction::Fault => Err(HostFault::from_message(
                 "the watchdog interrupted a plugin call that still had fuel: this node is too slow or overloaded",
             )),
@@ -107,7 +113,10 @@ pub(crate) fn classify(error: Error, state: &mut HostState, watchdog: WatchdogAc
                 let name = name.split('`').next().unwrap_or(name);
                 return trap(TrapKind::NotAllowed, format!("this host does not provide {}", sanitize(name)));
             }
-            trap(TrapKind::Instruction, format!("the plugin violated the component ABI: {}", sanitize(&cause)))
+            trap(
+                TrapKind::Instruction,
+                format!("the plugin violated the component ABI: {}", sanitize(&cause)),
+            )
         }
     }
 }
@@ -128,7 +137,10 @@ mod tests {
         let trap = || Trap { kind: TrapKind::Instruction, message: "unreachable".to_owned() };
         let long = with_log_excerpt(trap(), &logs).message;
         assert!(long.starts_with("unreachable; the plugin logged: TypeError: no / at é0 / "), "{long}");
-        assert!(long.ends_with(" / at é199 / ValueError: no") && long.len() < LOG_EXCERPT_BYTES_MAX + 50, "{long}");
+        assert!(
+            long.ends_with(" / at é199 / ValueError: no") && long.len() < LOG_EXCERPT_BYTES_MAX + 50,
+            "{long}"
+        );
         let short = with_log_excerpt(trap(), &logs[..2]).message;
         assert_eq!(short, "unreachable; the plugin logged: TypeError: no / at é0");
     }

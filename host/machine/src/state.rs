@@ -1,6 +1,6 @@
 //! Holds the host-side state of an instance and of its current call.
 
-use crate::{byte_arena::ByteArena, memory::MemoryLimiter, stdio::StdioBuffer, random::RandomStream};
+use crate::{byte_arena::ByteArena, memory::MemoryLimiter, random::RandomStream, stdio::StdioBuffer};
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,

@@ -80,7 +80,9 @@ fn range_recovery_orders_sharding_then_new_epoch_then_reads() {
     cluster.input(NodeId(2), Input::request(GROUP, request, recover));
     cluster.run_until("the survivor leads", |cluster| cluster.status(2).role == Role::Leader);
     let reads = [cluster.read(1), cluster.read(2)];
-    let Answer::Applied { index: fenced_at } = cluster.wait_for_answer(request) else { panic!("the recovery failed") };
+    let Answer::Applied { index: fenced_at } = cluster.wait_for_answer(request) else {
+        panic!("the recovery failed")
+    };
     let (_, before) = &cluster.checks.committed[&GROUP][&(fenced_at - 1)];
     assert!(
         matches!(before, EntryBody::Order { order, .. } if *order == RangeOrder::Shard.into()),
@@ -201,7 +203,11 @@ fn survivor_with_outdated_log_cannot_recover_the_group() {
     cluster.heal();
     cluster.run_ms(6_000);
     assert_recovery_refused(&mut cluster, behind, &[behind, ahead], "more recent log");
-    assert_eq!(cluster.status(behind).configuration.members, voters(1..=5), "the membership must be unchanged");
+    assert_eq!(
+        cluster.status(behind).configuration.members,
+        voters(1..=5),
+        "the membership must be unchanged"
+    );
     let request = recover(&mut cluster, ahead, &[behind, ahead]);
     assert!(matches!(cluster.wait_for_answer(request), Answer::Applied { .. }));
     cluster.wait_for_applied([behind], index);

@@ -5,8 +5,8 @@ use super::{
     lone::{LoneReplica, config, message},
 };
 use crate::{
-    Command, Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, RequestId, Role,
-    RaftWorkerConfig, SnapshotTransferId,
+    Command, Effect, GroupInput, Input, RaftMessage, RaftMessageType, RaftState, RaftWorkerConfig, RequestId,
+    Role, SnapshotTransferId,
 };
 use quorate_types::ReplicaId;
 

@@ -43,7 +43,10 @@ fn log_is_compacted_to_a_margin_before_the_snapshot() {
     let status = lone.status();
     assert_eq!((status.truncated.index, status.snapshot), (60, Some(LogPoint { index: 90, term: 2 })));
     assert!(compactions(&lone.step(vec![snapshot_taken(90, 2)])).is_empty(), "once");
-    assert!(compactions(&lone.step(vec![snapshot_taken(80, 2)])).is_empty(), "an older snapshot causes no compaction");
+    assert!(
+        compactions(&lone.step(vec![snapshot_taken(80, 2)])).is_empty(),
+        "an older snapshot causes no compaction"
+    );
 }
 
 #[test]
@@ -58,7 +61,9 @@ fn compaction_margin_is_also_limited_in_bytes() {
         lone.step_and_persist(vec![Input::command(GROUP, crate::RequestId(request), command)]);
         lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 2 + request })]);
     }
-    let [compacted] = compactions(&lone.step(vec![snapshot_taken(22, 2)]))[..] else { panic!("the log was not compacted") };
+    let [compacted] = compactions(&lone.step(vec![snapshot_taken(22, 2)]))[..] else {
+        panic!("the log was not compacted")
+    };
     assert_eq!(compacted.index, 18, "four entries of 1 MiB each are retained");
 }
 
@@ -71,7 +76,10 @@ fn log_within_the_margin_is_not_compacted() {
 #[test]
 fn snapshot_with_wrong_term_or_unapplied_index_is_ignored() {
     let mut lone = replica_with_commands(0);
-    assert!(compactions(&lone.step(vec![snapshot_taken(90, 1)])).is_empty(), "the entry at this index has another term");
+    assert!(
+        compactions(&lone.step(vec![snapshot_taken(90, 1)])).is_empty(),
+        "the entry at this index has another term"
+    );
     assert!(compactions(&lone.step(vec![snapshot_taken(103, 2)])).is_empty(), "not applied");
     assert_eq!(lone.status().snapshot, None);
 }
@@ -142,9 +150,10 @@ fn leader_requests_a_missing_snapshot_at_a_limited_rate() {
     effects.extend(lone.receive(rejected(1)));
     for _ in 0..8 {
         effects.extend(lone.tick());
-        effects.extend(
-            lone.step(vec![heartbeat_response(), Input::Message(message(RaftMessageType::HeartbeatResponse, 2, term))]),
-        );
+        effects.extend(lone.step(vec![
+            heartbeat_response(),
+            Input::Message(message(RaftMessageType::HeartbeatResponse, 2, term)),
+        ]));
     }
     let wanted: Vec<_> =
         effects.iter().filter(|effect| matches!(effect, Effect::SnapshotWanted { .. })).collect();
@@ -207,7 +216,8 @@ fn joining_replica_can_receive_live_state_as_snapshot() {
 #[test]
 fn sendable_snapshot_is_not_treated_as_durable() {
     let mut lone = replica_with_commands(0);
-    let sendable = |index, term| Input::group(GROUP, GroupInput::SnapshotStreamable(LogPoint { index, term }));
+    let sendable =
+        |index, term| Input::group(GROUP, GroupInput::SnapshotStreamable(LogPoint { index, term }));
     assert!(compactions(&lone.step(vec![sendable(100, 2)])).is_empty());
     assert_eq!(lone.status().snapshot, None);
     assert_eq!(compactions(&lone.step(vec![snapshot_taken(90, 2)])), [LogPoint { index: 90, term: 2 }]);
@@ -235,15 +245,30 @@ fn unused_snapshot_is_reported_for_removal() {
     let entries = super::lone::append(2, 3, RaftState::BOOTSTRAP, &bodies, 21);
     lone.step_and_persist(vec![Input::Message(entries)]);
     lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 21 })]);
-    assert!(lone.receive(incoming_snapshot(3, 10)).contains(&unused(10)), "the log is already past the snapshot");
-    assert!(lone.receive(incoming_snapshot(2, 30)).contains(&unused(30)), "the sender is no longer the leader");
+    assert!(
+        lone.receive(incoming_snapshot(3, 10)).contains(&unused(10)),
+        "the log is already past the snapshot"
+    );
+    assert!(
+        lone.receive(incoming_snapshot(2, 30)).contains(&unused(30)),
+        "the sender is no longer the leader"
+    );
     let effects = lone.step_and_persist(vec![Input::Message(incoming_snapshot(3, 40))]);
     assert!(effects.iter().any(|effect| matches!(effect, Effect::Restore { .. })));
     assert!(!effects.iter().any(|effect| matches!(effect, Effect::SnapshotUnused { .. })));
-    assert!(lone.receive(incoming_snapshot(3, 40)).contains(&unused(40)), "a duplicate arrives during the load");
-    assert!(lone.receive(incoming_snapshot(3, 50)).contains(&unused(50)), "another snapshot arrives during the load");
+    assert!(
+        lone.receive(incoming_snapshot(3, 40)).contains(&unused(40)),
+        "a duplicate arrives during the load"
+    );
+    assert!(
+        lone.receive(incoming_snapshot(3, 50)).contains(&unused(50)),
+        "another snapshot arrives during the load"
+    );
     lone.step(vec![Input::group(GROUP, GroupInput::Restored { index: 40, time_ms: 0 })]);
-    assert!(lone.receive(incoming_snapshot(3, 40)).contains(&unused(40)), "a duplicate arrives after the load");
+    assert!(
+        lone.receive(incoming_snapshot(3, 40)).contains(&unused(40)),
+        "a duplicate arrives after the load"
+    );
 }
 
 #[test]
@@ -297,8 +322,16 @@ fn deferred_snapshot_is_reported_unused_only_when_superseded() {
     let entries = super::lone::append(2, 2, RaftState::BOOTSTRAP, &bodies, 5);
     lone.step_and_persist(vec![Input::Message(entries)]);
     assert_eq!(unused_reports(&lone.receive(incoming_snapshot(2, 10))), []);
-    assert_eq!(unused_reports(&lone.receive(incoming_snapshot(2, 12))), [unused(10)], "the newer snapshot replaces the deferred one");
-    assert_eq!(unused_reports(&lone.receive(incoming_snapshot(2, 12))), [unused(12)], "every received snapshot except the deferred one is reported once");
+    assert_eq!(
+        unused_reports(&lone.receive(incoming_snapshot(2, 12))),
+        [unused(10)],
+        "the newer snapshot replaces the deferred one"
+    );
+    assert_eq!(
+        unused_reports(&lone.receive(incoming_snapshot(2, 12))),
+        [unused(12)],
+        "every received snapshot except the deferred one is reported once"
+    );
     let effects = lone.step_and_persist(vec![Input::group(GROUP, GroupInput::Applied { index: 5 })]);
     assert!(effects.iter().any(|effect| matches!(effect, Effect::Restore { .. })));
     assert_eq!(unused_reports(&effects), []);
@@ -310,7 +343,10 @@ fn deferred_snapshot_is_reported_unused_only_when_superseded() {
     // The leader changes before the delivered entries are applied.
     let heartbeat = message(RaftMessageType::Heartbeat, 3, 3);
     lone.step_and_persist(vec![Input::Message(heartbeat)]);
-    assert_eq!(unused_reports(&lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 16 })])), [unused(20)]);
+    assert_eq!(
+        unused_reports(&lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 16 })])),
+        [unused(20)]
+    );
 }
 
 #[test]

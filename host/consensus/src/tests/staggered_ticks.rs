@@ -58,7 +58,10 @@ fn heartbeat_rate_drops_with_more_groups_to_three_per_election_timeout() {
         let mut cluster = cluster(replicas_per_tick, 1, |_| {});
         cluster.run(cluster.config.heartbeat_interval * 60);
         let per_follower = count(&cluster, RaftMessageType::Heartbeat) / (2 * GROUPS);
-        assert!(per_follower.abs_diff(60 / period) <= 1, "{per_follower} heartbeats in 60 ticks with {replicas_per_tick} replicas per tick");
+        assert!(
+            per_follower.abs_diff(60 / period) <= 1,
+            "{per_follower} heartbeats in 60 ticks with {replicas_per_tick} replicas per tick"
+        );
         let batch_max = sent(&cluster).map(|message| message.merged.len() as u64).max();
         assert_eq!(batch_max, Some(GROUPS / period), "the heartbeats are spread evenly over the ticks");
     }
@@ -72,7 +75,11 @@ fn staggered_heartbeats_do_not_make_followers_time_out() {
         // With this delay, a heartbeat may arrive either before or after the follower's tick.
         cluster.faults.message_delay_us_max = 90_000;
         cluster.run_ms(20_000);
-        assert_eq!(wake_and_pre_vote_counts(&cluster), [0, 0], "an election timeout of {election_ticks} ticks");
+        assert_eq!(
+            wake_and_pre_vote_counts(&cluster),
+            [0, 0],
+            "an election timeout of {election_ticks} ticks"
+        );
     }
 }
 

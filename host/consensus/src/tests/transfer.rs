@@ -3,7 +3,7 @@
 use super::{
     checks::Answer,
     cluster::{Cluster, GROUP},
-    lone::{LoneReplica, sent_types, message, refusals},
+    lone::{LoneReplica, message, refusals, sent_types},
 };
 use crate::{Effect, Input, RaftMessageType, Refusal, Request, RequestId, Role};
 use quorate_types::{NodeId, ReplicaId};
@@ -47,7 +47,10 @@ fn impossible_transfer_is_refused_immediately() {
     let refused = refusals(&lone.step(vec![transfer(1, Some(9))]));
     assert!(matches!(refused[..], [(1, Refusal::NotTransferred { .. })]), "{refused:?}");
     let refused = refusals(&lone.step(vec![transfer(2, Some(2)), transfer(3, Some(3))]));
-    assert!(matches!(refused[..], [(3, Refusal::Unavailable { .. })]), "only one transfer may run at a time: {refused:?}");
+    assert!(
+        matches!(refused[..], [(3, Refusal::Unavailable { .. })]),
+        "only one transfer may run at a time: {refused:?}"
+    );
 
     let mut alone = LoneReplica::new(1);
     let refused = refusals(&alone.step(vec![transfer(1, None)]));

@@ -4,7 +4,7 @@ use super::{
     checks::Answer,
     cluster::{Cluster, GROUP, voter, voters},
 };
-use crate::{EntryBody, Input, RaftState, Refusal, Request, RaftWorkerConfig};
+use crate::{EntryBody, Input, RaftState, RaftWorkerConfig, Refusal, Request};
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 use std::time::Duration;
 
@@ -100,7 +100,9 @@ fn witness_never_campaigns_or_leads() {
     };
     assert_eq!(leader, 1);
     let request = cluster.transfer(NodeId(1), Some(ReplicaId(3)));
-    let Answer::Refused(Refusal::NotTransferred { cause }) = cluster.wait_for_answer(request) else { panic!("moved") };
+    let Answer::Refused(Refusal::NotTransferred { cause }) = cluster.wait_for_answer(request) else {
+        panic!("moved")
+    };
     assert!(cause.contains("witness"), "{cause}");
     let request = cluster.read(3);
     assert_eq!(cluster.wait_for_answer(request), Answer::Refused(Refusal::Witness));
@@ -138,7 +140,11 @@ fn voter_missing_entry_committed_with_witness_cannot_lead() {
         cluster.crash(NodeId(leader));
         cluster.heal();
         cluster.run_ms(20_000);
-        assert_eq!(cluster.leader_of(GROUP), None, "seed {seed}: a new leader would lose an acknowledged entry");
+        assert_eq!(
+            cluster.leader_of(GROUP),
+            None,
+            "seed {seed}: a new leader would lose an acknowledged entry"
+        );
         cluster.start(NodeId(leader));
         cluster.wait_for_applied([behind], index);
         cluster.commit(b"and on");
@@ -249,7 +255,10 @@ fn witness_joins_without_snapshot_data_and_catches_up_before_voting() {
     assert!(matches!(cluster.wait_for_answer(request), Answer::Applied { .. }));
     let index = cluster.commit(b"after");
     cluster.run_until("the witness has it", |cluster| last_index(cluster, 3) >= index);
-    assert!(cluster.status(3).truncated.index > 15, "the witness starts at a recent index instead of receiving the whole log");
+    assert!(
+        cluster.status(3).truncated.index > 15,
+        "the witness starts at a recent index instead of receiving the whole log"
+    );
     let snapshots = cluster.effects.iter().filter(|(_, effect)| {
         matches!(effect, crate::Effect::SendSnapshot { .. } | crate::Effect::SnapshotWanted { .. })
     });

@@ -184,13 +184,19 @@ impl<'a> Counts<'a> {
 
     fn check_instances(&self) -> Result<(), PluginRefusal> {
         match self.open_scopes.last() {
-            Some(Some(instances)) => check_limit("instances", self.instance_upper_bound(instances), self.limits.instances_max),
+            Some(Some(instances)) => {
+                check_limit("instances", self.instance_upper_bound(instances), self.limits.instances_max)
+            }
             _ => Ok(()),
         }
     }
 }
 
-pub(super) fn check_limit(resource: &'static str, found: u64, max: impl Into<u64>) -> Result<(), PluginRefusal> {
+pub(super) fn check_limit(
+    resource: &'static str,
+    found: u64,
+    max: impl Into<u64>,
+) -> Result<(), PluginRefusal> {
     let max = max.into();
     if found > max { Err(PluginRefusal::TooMany { what: resource, found, max }) } else { Ok(()) }
 }

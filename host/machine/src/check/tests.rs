@@ -159,7 +159,8 @@ fn unknown_imports_of_every_kind_are_refused() {
 #[test]
 fn value_type_import_is_allowed() {
     let guest = Guest::store().component_items(r#"(type $t (enum "a")) (import "level" (type (eq $t)))"#);
-    check(&guest.bytes(), &PluginLimits::default()).expect("`use host.{level}` in a world generates such an import");
+    check(&guest.bytes(), &PluginLimits::default())
+        .expect("`use host.{level}` in a world generates such an import");
 }
 
 #[test]
@@ -175,7 +176,8 @@ fn unknown_host_function_is_refused() {
 #[test]
 fn contract_version_mismatch_reports_both_versions() {
     for (name, found) in [("host@0.2.0", "0.2.0"), ("host@0.1.1", "0.1.1"), ("host", "none")] {
-        let refusal = refusal(&patched_store_machine("quorate:machine/host@0.1.0", &format!("quorate:machine/{name}")));
+        let refusal =
+            refusal(&patched_store_machine("quorate:machine/host@0.1.0", &format!("quorate:machine/{name}")));
         assert_eq!(
             refusal,
             PluginRefusal::WrongVersion {
@@ -185,16 +187,15 @@ fn contract_version_mismatch_reports_both_versions() {
             }
         );
     }
-    let refusal = refusal(&patched_store_machine("quorate:machine/machine@0.1.0", "quorate:machine/machine@1.0.0"));
-    assert!(
-        matches!(refusal, PluginRefusal::WrongVersion { .. }),
-        "exports must be checked too: {refusal}"
-    );
+    let refusal =
+        refusal(&patched_store_machine("quorate:machine/machine@0.1.0", "quorate:machine/machine@1.0.0"));
+    assert!(matches!(refusal, PluginRefusal::WrongVersion { .. }), "exports must be checked too: {refusal}");
 }
 
 #[test]
 fn missing_machine_export_is_refused() {
-    let refusal = refusal(&patched_store_machine("quorate:machine/machine@0.1.0", "acme:other/machine@0.1.0"));
+    let refusal =
+        refusal(&patched_store_machine("quorate:machine/machine@0.1.0", "acme:other/machine@0.1.0"));
     assert_eq!(refusal, PluginRefusal::MissingExport { name: "quorate:machine/machine@0.1.0".into() });
 }
 
@@ -212,7 +213,8 @@ fn refusal_names_missing_function() {
 
 #[test]
 fn export_type_mismatch_reports_both_types() {
-    let refusal = refusal(&patched_store_machine(r#"(param "request" (list u8))"#, r#"(param "request" string)"#));
+    let refusal =
+        refusal(&patched_store_machine(r#"(param "request" (list u8))"#, r#"(param "request" string)"#));
     assert_eq!(
         refusal,
         PluginRefusal::WrongType {
@@ -312,8 +314,14 @@ fn slow_to_compile_functions_are_refused() {
     };
     let effort_limit = "units of compilation effort in one function";
     // These functions of 30 to 250 KB each take between twenty seconds and several minutes to compile.
-    assert_refused(&repetitive_function(4_000, "", 8_000, "local.get 3 if i32.const 1 local.set 9 end ", ""), effort_limit);
-    assert_refused(&repetitive_function(20_000, "", 4_000, "loop local.get 3 br_if 0 end ", ""), effort_limit);
+    assert_refused(
+        &repetitive_function(4_000, "", 8_000, "local.get 3 if i32.const 1 local.set 9 end ", ""),
+        effort_limit,
+    );
+    assert_refused(
+        &repetitive_function(20_000, "", 4_000, "loop local.get 3 br_if 0 end ", ""),
+        effort_limit,
+    );
     assert_refused(&repetitive_function(1, "", 12_000, "loop local.get 0 br_if 0 end ", ""), effort_limit);
     assert_refused(
         &repetitive_function(1, "loop ", 150, "", "local.get 0 br_if 0 end "),

@@ -105,7 +105,11 @@ impl TypeWriter<'_> {
         self.push(">");
     }
 
-    fn write_braced<'n>(&mut self, name: &str, fields: impl Iterator<Item = (&'n str, Option<ComponentValType>)>) {
+    fn write_braced<'n>(
+        &mut self,
+        name: &str,
+        fields: impl Iterator<Item = (&'n str, Option<ComponentValType>)>,
+    ) {
         self.push(name);
         self.push(" { ");
         self.write_fields(fields);
@@ -122,7 +126,10 @@ impl TypeWriter<'_> {
                 );
             }
             ComponentDefinedType::Variant(variant) => {
-                self.write_braced("variant", variant.cases.iter().map(|(name, case)| (name.as_str(), case.ty)));
+                self.write_braced(
+                    "variant",
+                    variant.cases.iter().map(|(name, case)| (name.as_str(), case.ty)),
+                );
             }
             ComponentDefinedType::Flags(names) => {
                 self.write_braced("flags", names.iter().map(|name| (name.as_str(), None)));

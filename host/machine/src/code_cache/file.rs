@@ -39,7 +39,8 @@ pub(super) enum CacheMiss {
 /// Returns the file name suffix for code compiled under `fingerprint`.
 pub(super) fn suffix(fingerprint: &str) -> String {
     let digest = Sha256::digest(fingerprint.as_bytes());
-    let short: String = digest.iter().take(FINGERPRINT_DIGITS / 2).map(|byte| format!("{byte:02x}")).collect();
+    let short: String =
+        digest.iter().take(FINGERPRINT_DIGITS / 2).map(|byte| format!("{byte:02x}")).collect();
     format!("-{short}{EXTENSION}")
 }
 

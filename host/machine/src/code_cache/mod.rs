@@ -80,7 +80,8 @@ impl CodeCache {
             } else {
                 // Other engines may need the code that this one cannot use, and unrelated files belong to the
                 // user.
-                let is_old = metadata.modified()?.elapsed().is_ok_and(|elapsed| elapsed > STALE_TEMPORARY_AGE);
+                let is_old =
+                    metadata.modified()?.elapsed().is_ok_and(|elapsed| elapsed > STALE_TEMPORARY_AGE);
                 is_old && file::is_temporary(&name)
             };
             if should_remove {
@@ -120,7 +121,9 @@ impl CodeCache {
     pub(crate) fn load(&self, engine: &Engine, plugin: CodeId) -> Option<Component> {
         let path = self.path(plugin);
         let loaded = match file::read(&path, &self.header(plugin)) {
-            Ok(code) => load_code(engine, &code).map_err(|error| CacheMiss::RejectedByEngine(error.to_string())),
+            Ok(code) => {
+                load_code(engine, &code).map_err(|error| CacheMiss::RejectedByEngine(error.to_string()))
+            }
             Err(CacheMiss::Missing) => return None,
             Err(refused) => Err(refused),
         };

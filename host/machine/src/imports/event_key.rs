@@ -4,7 +4,7 @@ use super::{copy_to_arena, length};
 use crate::{
     check::EVENT_KEY,
     fuel,
-    state::{Phase, HostState},
+    state::{HostState, Phase},
 };
 use quorate_types::ROUTING_KEY_BYTES_MAX;
 use wasmtime::{

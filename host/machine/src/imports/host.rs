@@ -4,7 +4,7 @@ use super::{copy_bytes, copy_to_arena, length};
 use crate::{
     check::HOST,
     fuel,
-    state::{Phase, HostState},
+    state::{HostState, Phase},
     text,
 };
 use quorate_replica::ports::{Event, GroupLimits, LogLevel, LogLine, TrapKind};

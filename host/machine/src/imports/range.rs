@@ -5,7 +5,7 @@ use super::length;
 use crate::{
     check::RANGE,
     fuel,
-    state::{Phase, HostState},
+    state::{HostState, Phase},
 };
 use quorate_types::{Bounds, Partitioning};
 use wasmtime::{

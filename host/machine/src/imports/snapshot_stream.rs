@@ -5,7 +5,7 @@ use super::length;
 use crate::{
     check::SNAPSHOT_STREAM,
     fuel,
-    state::{MigrationSource, Phase, HostState},
+    state::{HostState, MigrationSource, Phase},
 };
 use quorate_replica::ports::HostFault;
 use std::io::Read;

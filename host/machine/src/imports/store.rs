@@ -4,7 +4,7 @@ use super::{copy_bytes, copy_to_arena};
 use crate::{
     check::STORE,
     fuel,
-    state::{MigrationSource, Phase, HostState},
+    state::{HostState, MigrationSource, Phase},
 };
 use quorate_replica::{
     Overlay, StoreError,
@@ -28,14 +28,18 @@ type GuestBytes = WasmList<u8>;
 pub(super) fn add_to_linker(linker: &mut Linker<HostState>) -> Result<()> {
     let mut instance = linker.instance(&STORE.full_name())?;
     instance.func_wrap("get", |context, (key,): (GuestBytes,)| get(context, &key))?;
-    instance.func_wrap("put", |context, (key, value): (GuestBytes, GuestBytes)| put(context, &key, &value))?;
+    instance
+        .func_wrap("put", |context, (key, value): (GuestBytes, GuestBytes)| put(context, &key, &value))?;
     instance.func_wrap("delete", |context, (key,): (GuestBytes,)| delete(context, &key))?;
     instance.func_wrap("delete-range", |context, (start, end): (GuestBytes, Option<GuestBytes>)| {
         delete_range(context, &start, end.as_ref())
     })?;
-    instance.func_wrap("scan", |context, (start, end, limit, reverse): (GuestBytes, Option<GuestBytes>, u32, bool)| {
-        scan(context, &start, end.as_ref(), limit, reverse)
-    })
+    instance.func_wrap(
+        "scan",
+        |context, (start, end, limit, reverse): (GuestBytes, Option<GuestBytes>, u32, bool)| {
+            scan(context, &start, end.as_ref(), limit, reverse)
+        },
+    )
 }
 
 fn get(mut context: Context<'_>, key: &GuestBytes) -> Result<(Option<Vec<u8>>,)> {
@@ -82,7 +86,9 @@ fn scan(
     let keys = read_range(&mut context, fuel::STORE_READ, start, end)?;
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
     let range = ScanRange { keys, limit, bytes_max: SCAN_BYTES_MAX, reverse };
-    let Some(store) = context.data().store.as_ref() else { return Err(store_unavailable(&mut context, "store.scan")) };
+    let Some(store) = context.data().store.as_ref() else {
+        return Err(store_unavailable(&mut context, "store.scan"));
+    };
     let pairs = store.scan(&range).map_err(|error| abort_call(&mut context, error))?;
     let cost = pairs.iter().map(|(key, value)| fuel::STORE_PAIR + fuel::bytes(key.len() + value.len())).sum();
     fuel::charge(&mut context, cost)?;
@@ -91,7 +97,12 @@ fn scan(
 }
 
 /// Charges fuel for a range operation, and copies the bounds out of the plugin's memory.
-fn read_range(context: &mut Context<'_>, cost: u64, start: &GuestBytes, end: Option<&GuestBytes>) -> Result<KeyRange> {
+fn read_range(
+    context: &mut Context<'_>,
+    cost: u64,
+    start: &GuestBytes,
+    end: Option<&GuestBytes>,
+) -> Result<KeyRange> {
     let bytes = start.len().saturating_add(end.map_or(0, WasmList::len));
     fuel::charge(&mut *context, fuel::CALL + cost + fuel::bytes(bytes))?;
     Ok(KeyRange { start: copy_bytes(context, start), end: end.map(|end| copy_bytes(context, end)) })

@@ -39,10 +39,12 @@ impl SandboxLease {
     ) -> Result<Result<Self, Trap>, HostFault> {
         let pool = &plugin.instance_pool;
         let (started, permit) = match purpose {
-            Purpose::Group => pool.create_instance(plugin.checked.kind, || reuse_or_create(plugin, group, limits)),
-            Purpose::Trial => {
-                pool.create_instance(MachineKind::Store, || Sandbox::create(plugin, group, limits, &Arc::default()))
+            Purpose::Group => {
+                pool.create_instance(plugin.checked.kind, || reuse_or_create(plugin, group, limits))
             }
+            Purpose::Trial => pool.create_instance(MachineKind::Store, || {
+                Sandbox::create(plugin, group, limits, &Arc::default())
+            }),
         }?;
         Ok(started.map(|sandbox| Self { plugin: plugin.clone(), sandbox: Some(sandbox), _permit: permit }))
     }

@@ -27,7 +27,11 @@ impl WasmInstance {
         })
     }
 
-    fn invoke_callback(&mut self, position: Position, event: &LifecycleEvent) -> Result<Result<(), Trap>, HostFault> {
+    fn invoke_callback(
+        &mut self,
+        position: Position,
+        event: &LifecycleEvent,
+    ) -> Result<Result<(), Trap>, HostFault> {
         let plugin = self.plugin.clone();
         let Some(exports) = plugin.exports.lifecycle.as_ref() else { return Ok(Ok(())) };
         // Leaders and followers are both notified of membership changes. The replica drops a follower's
@@ -62,7 +66,8 @@ impl WasmInstance {
                         .map(|member| member.replica.0)
                         .collect()
                 };
-                let parameters = (*index, members_with_role(MemberRole::Voter), members_with_role(MemberRole::Learner));
+                let parameters =
+                    (*index, members_with_role(MemberRole::Voter), members_with_role(MemberRole::Learner));
                 self.call(&exports.configuration_committed, parameters, &options)
             }
             LifecycleEvent::Error { message } => self.call(&exports.error, (message.as_str(),), &options),

@@ -13,7 +13,7 @@ use crate::{
     outcome::{WatchdogAction, classify, with_log_excerpt},
     plugin::PluginInner,
     stack,
-    state::{Phase, HostState},
+    state::{HostState, Phase},
 };
 use bytes::Bytes;
 use lease::SandboxLease;
@@ -113,9 +113,12 @@ impl WasmInstance {
         R: ComponentNamedList + Lift + 'static,
     {
         if mem::replace(&mut self.sandbox.is_poisoned, true) {
-            return Err(HostFault::from_message("a plugin instance was called again after a trap or a fault"));
+            return Err(HostFault::from_message(
+                "a plugin instance was called again after a trap or a fault",
+            ));
         }
-        let to_fault = |error: wasmtime::Error| HostFault::from_message(format!("calling a plugin: {error:#}"));
+        let to_fault =
+            |error: wasmtime::Error| HostFault::from_message(format!("calling a plugin: {error:#}"));
         self.sandbox.store.data_mut().begin_call(options.phase, options.position);
         self.sandbox.store.set_epoch_deadline(options.ticks);
         self.sandbox.store.set_fuel(options.fuel).map_err(to_fault)?;
@@ -143,7 +146,9 @@ impl WasmInstance {
         let result = self.call_typed(function, parameters, options)?;
         let max = self.sandbox.store.data().limits.reply_bytes_max;
         let (outcome, fuel) = match result {
-            Ok(((Ok(response) | Err(response),), _)) if u64::try_from(response.len()).unwrap_or(u64::MAX) > max => {
+            Ok(((Ok(response) | Err(response),), _))
+                if u64::try_from(response.len()).unwrap_or(u64::MAX) > max =>
+            {
                 self.sandbox.is_poisoned = true;
                 let message =
                     format!("the response is {} bytes, but the group's limit is {max}", response.len());
@@ -207,7 +212,9 @@ impl WasmInstance {
         options: &CallOptions,
     ) -> Result<Result<(), CallFailure>, HostFault> {
         let function = function.ok_or_else(|| {
-            HostFault::from_message("a store machine was asked for a snapshot, which only memory machines export")
+            HostFault::from_message(
+                "a store machine was asked for a snapshot, which only memory machines export",
+            )
         })?;
         Ok(match self.call::<_, (Result<(), String>,)>(&function, (), options)? {
             Ok(((Ok(()),), _)) => Ok(()),
@@ -326,7 +333,12 @@ impl Instance for WasmInstance {
         self.adopt_slice(position, source, store)
     }
 
-    fn query(&mut self, position: Position, request: &Bytes, store: Arc<dyn StoreView>) -> Result<Call, HostFault> {
+    fn query(
+        &mut self,
+        position: Position,
+        request: &Bytes,
+        store: Arc<dyn StoreView>,
+    ) -> Result<Call, HostFault> {
         let options = CallOptions {
             phase: Phase::Query,
             position,

@@ -1,6 +1,6 @@
 //! Manages an instantiated component, which may serve many log entries if it is rewound between them.
 
-use super::{Response, ApplyParams, QueryParams, run_guest};
+use super::{ApplyParams, QueryParams, Response, run_guest};
 use crate::{
     fuel,
     outcome::{WatchdogAction, classify},
@@ -46,7 +46,8 @@ impl Sandbox {
         store.limiter(|state| &mut state.memory);
         store.set_hostcall_fuel(usize::try_from(limits.host_call_bytes_max).unwrap_or(usize::MAX));
         store.set_epoch_deadline(plugin.config.apply_ticks_max);
-        let to_fault = |error: wasmtime::Error| HostFault::from_message(format!("starting a plugin: {error:#}"));
+        let to_fault =
+            |error: wasmtime::Error| HostFault::from_message(format!("starting a plugin: {error:#}"));
         store.set_fuel(fuel::START).map_err(to_fault)?;
         match run_guest(plugin.execution, &mut store, |store| plugin.instance_pre.instantiate(store)) {
             Ok(instance) => {

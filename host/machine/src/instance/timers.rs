@@ -20,8 +20,8 @@ impl WasmInstance {
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
         let function = self.plugin.exports.fired;
-        let function =
-            function.ok_or_else(|| HostFault::from_message("a timer fired for a plugin that has no timers"))?;
+        let function = function
+            .ok_or_else(|| HostFault::from_message("a timer fired for a plugin that has no timers"))?;
         let options = self.apply_options(position);
         self.sandbox.store.data_mut().store = Some(store);
         let parameters = (position.index, position.ordinal, position.time_ms, id);

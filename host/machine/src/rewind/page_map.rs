@@ -189,7 +189,10 @@ mod tests {
             assert!(modified.len() > 2 * scan::REGIONS_MAX, "the scan must resume");
             assert_eq!(map.private_pages(&memory).expect("the page map is readable"), modified);
             revert_to_backing(&mut memory).expect("the pages can be reverted");
-            assert_eq!((memory[0], map.private_pages(&memory).expect("the page map is readable")), (1, Vec::new()));
+            assert_eq!(
+                (memory[0], map.private_pages(&memory).expect("the page map is readable")),
+                (1, Vec::new())
+            );
         }
     }
 

@@ -1,6 +1,6 @@
 //! Tests of the `caller` interface.
 
-use super::kit::{Guest, GuestExt as _, apply, position_at, query, expect_reply};
+use super::kit::{Guest, GuestExt as _, apply, expect_reply, position_at, query};
 use quorate_replica::{Overlay, ports::Outcome};
 use quorate_types::Caller;
 

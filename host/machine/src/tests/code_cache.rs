@@ -1,6 +1,6 @@
 //! Tests of the on-disk cache of compiled code.
 
-use super::kit::{Guest, apply, group, expect_reply, small_config};
+use super::kit::{Guest, apply, expect_reply, group, small_config};
 use crate::{CodeCacheConfig, CodeOrigin, CompiledPlugin, Engine, EngineConfig};
 use quorate_replica::ports::{GroupLimits, Plugin as _};
 use std::{
@@ -30,7 +30,11 @@ fn guest(number: u64) -> Guest {
 fn compile(engine: &Engine, number: u64) -> Arc<CompiledPlugin> {
     let plugin = engine.compile(&guest(number).bytes()).unwrap_or_else(|refusal| panic!("{refusal}"));
     let mut instance = plugin.start(&group(), &GroupLimits::default()).expect("starts");
-    assert_eq!(expect_reply(apply(instance.as_mut(), b"")).as_ref(), number.to_le_bytes(), "compiled and cached code must behave the same");
+    assert_eq!(
+        expect_reply(apply(instance.as_mut(), b"")).as_ref(),
+        number.to_le_bytes(),
+        "compiled and cached code must behave the same"
+    );
     plugin
 }
 
@@ -94,7 +98,8 @@ fn code_of_another_engine_build_is_never_loaded() {
     let current = wasmtime::Engine::new(&settings).expect("it starts");
     settings.module_version(ModuleVersionStrategy::Custom("48.0.7/1".to_owned())).expect("a short version");
     let older = wasmtime::Engine::new(&settings).expect("it starts");
-    let open = |build| CodeCache::open(&cache_config(&directory, None, CACHE_BYTES), build).expect("it opens");
+    let open =
+        |build| CodeCache::open(&cache_config(&directory, None, CACHE_BYTES), build).expect("it opens");
 
     open("old").store(code, &Component::new(&current, &bytes).expect("it compiles"));
     assert!(open("old").load(&current, code).is_some());
@@ -178,13 +183,22 @@ fn full_cache_evicts_least_recently_used() {
     compile(&engine, 3);
     assert_eq!(files(&directory).len(), 2, "only two files fit");
     assert_eq!(compile(&engine, 1).origin(), CodeOrigin::Cached);
-    assert_eq!(compile(&engine, 2).origin(), CodeOrigin::Compiled, "the least recently used file was evicted");
+    assert_eq!(
+        compile(&engine, 2).origin(),
+        CodeOrigin::Compiled,
+        "the least recently used file was evicted"
+    );
 }
 
 #[test]
 fn shared_cache_reuses_code_and_keeps_unrelated_files() {
     let directory = directory();
-    let shared = || Engine::new(&EngineConfig { code_cache: Some(cache_config(&directory, None, CACHE_BYTES)), ..small_config() });
+    let shared = || {
+        Engine::new(&EngineConfig {
+            code_cache: Some(cache_config(&directory, None, CACHE_BYTES)),
+            ..small_config()
+        })
+    };
     let first = shared().expect("starts");
     let second = shared().expect("starts");
     assert_eq!(compile(&first, 7).origin(), CodeOrigin::Compiled);
@@ -226,7 +240,11 @@ fn shared_cache_size_limit_covers_all_programs() {
     assert_eq!(files(&directory).len(), 2, "the limit must count the files of both engines");
     assert_eq!(compile(&first, 2).origin(), CodeOrigin::Cached);
     compile(&second, 4);
-    assert_eq!(compile(&second, 2).origin(), CodeOrigin::Cached, "use by the other engine must prevent eviction");
+    assert_eq!(
+        compile(&second, 2).origin(),
+        CodeOrigin::Cached,
+        "use by the other engine must prevent eviction"
+    );
 }
 
 #[cfg(unix)]
@@ -236,8 +254,10 @@ fn world_writable_shared_cache_is_refused() {
     let directory = directory();
     let shared = cache_config(&directory, None, CACHE_BYTES);
     fs::create_dir(&shared.directory).expect("created");
-    fs::set_permissions(&shared.directory, fs::Permissions::from_mode(0o777)).expect("this user owns the directory");
-    let error = Engine::new(&EngineConfig { code_cache: Some(shared), ..small_config() }).expect_err("other users can write to the directory");
+    fs::set_permissions(&shared.directory, fs::Permissions::from_mode(0o777))
+        .expect("this user owns the directory");
+    let error = Engine::new(&EngineConfig { code_cache: Some(shared), ..small_config() })
+        .expect_err("other users can write to the directory");
     assert!(error.to_string().contains("writable by other users"), "{error}");
 }
 
@@ -256,7 +276,8 @@ fn unusable_cache_directory_is_an_error() {
     let directory = directory();
     fs::write(directory.path().join("code"), "a file").expect("written");
     let code_cache = Some(cache_config(&directory, None, CACHE_BYTES));
-    let error = Engine::new(&EngineConfig { code_cache, ..small_config() }).expect_err("the path is not a directory");
+    let error =
+        Engine::new(&EngineConfig { code_cache, ..small_config() }).expect_err("the path is not a directory");
     assert!(error.to_string().contains("cannot use the code cache directory"), "{error}");
 }
 

@@ -1,6 +1,6 @@
 //! Tests of creating an engine, and of compiling and starting plugins.
 
-use super::kit::{Guest, GuestExt as _, apply, engine, group, expect_reply, small_config, expect_trap, wat};
+use super::kit::{Guest, GuestExt as _, apply, engine, expect_reply, expect_trap, group, small_config, wat};
 use crate::{Engine, EngineConfig, PluginRefusal, WASMTIME_VERSION};
 use quorate_replica::ports::{GroupLimits, Plugin, TrapKind};
 use quorate_types::{MachineKind, PluginDigest};
@@ -52,7 +52,10 @@ fn nans_are_canonical() {
         "(call $ok_u64 (i64.reinterpret_f64 (f64.add
             (f64.reinterpret_i64 (i64.const 0x7ff8dead00000001)) (f64.const 1))))",
     );
-    assert_eq!(expect_reply(apply(guest.start().as_mut(), b"")).as_ref(), 0x7ff8_0000_0000_0000_u64.to_le_bytes());
+    assert_eq!(
+        expect_reply(apply(guest.start().as_mut(), b"")).as_ref(),
+        0x7ff8_0000_0000_0000_u64.to_le_bytes()
+    );
 }
 
 #[test]
@@ -88,17 +91,25 @@ fn group_limits_above_engine_capacity_are_a_host_fault() {
     let engine =
         Engine::new(&EngineConfig { memory_reservation_bytes: 64 << 20, ..small_config() }).expect("starts");
     let plugin = engine.compile(&Guest::store().bytes()).expect("compiles");
-    let fault = plugin.start(&group(), &GroupLimits::default()).err().expect("a 256 MiB limit exceeds the 64 MiB slot");
+    let fault = plugin
+        .start(&group(), &GroupLimits::default())
+        .err()
+        .expect("a 256 MiB limit exceeds the 64 MiB slot");
     assert!(fault.to_string().contains("ulimit -v"), "{fault}");
     let limits = GroupLimits { table_elements_max: 200_000, ..GroupLimits::default() };
-    let fault = Guest::store().compile().start(&group(), &limits).err().expect("the engine supports only 100,000 elements per table");
+    let fault = Guest::store()
+        .compile()
+        .start(&group(), &limits)
+        .err()
+        .expect("the engine supports only 100,000 elements per table");
     assert!(fault.to_string().contains("raise table_elements_max"), "{fault}");
 }
 
 #[test]
 fn impossible_engine_config_is_an_error() {
-    let error = Engine::new(&EngineConfig { table_elements_max: u32::MAX, instances_max: 4_000, ..small_config() })
-        .expect_err("256 TiB of tables");
+    let error =
+        Engine::new(&EngineConfig { table_elements_max: u32::MAX, instances_max: 4_000, ..small_config() })
+            .expect_err("256 TiB of tables");
     assert!(error.to_string().contains("failed to start"), "{error}");
 }
 

@@ -1,6 +1,8 @@
 //! Tests of the rules of execution version 2. The crate `quorate-execution` records their exact values.
 
-use super::kit::{Guest, GuestExt as _, apply, engine, group, query, expect_reply, small_config, expect_trap, wat};
+use super::kit::{
+    Guest, GuestExt as _, apply, engine, expect_reply, expect_trap, group, query, small_config, wat,
+};
 use crate::{Engine, EngineConfig, PluginLimits, newest_execution_version};
 use bytes::Bytes;
 use quorate_replica::ports::{GroupLimits, Outcome, Plugin, TrapKind};
@@ -60,7 +62,11 @@ fn every_function_exit_releases_call_depth() {
                     (br_if $again (i32.lt_u (local.get $i) (i32.const 200000))))
                  (call $ok_u64 (local.get $n))",
             );
-        assert_eq!(expect_reply(apply(guest.start().as_mut(), b"")).as_ref(), 400_000_u64.to_le_bytes(), "{exit}");
+        assert_eq!(
+            expect_reply(apply(guest.start().as_mut(), b"")).as_ref(),
+            400_000_u64.to_le_bytes(),
+            "{exit}"
+        );
     }
 }
 

@@ -1,6 +1,6 @@
 //! Tests that fuel consumption is exact and deterministic.
 
-use super::kit::{Guest, GuestExt as _, apply, position_at, engine, group, expect_reply, small_config};
+use super::kit::{Guest, GuestExt as _, apply, engine, expect_reply, group, position_at, small_config};
 use crate::{Engine, EngineConfig};
 use bytes::Bytes;
 use quorate_replica::{

@@ -2,7 +2,7 @@
 //!
 //! Replicas agree on outcomes only if they count fuel identically, so groups depend on these values.
 
-use super::kit::{Guest, MapView, SharedBuffer, position_at, data_segment, engine, group};
+use super::kit::{Guest, MapView, SharedBuffer, data_segment, engine, group, position_at};
 use crate::{CompiledPlugin, fuel, instance::WasmInstance};
 use bytes::Bytes;
 use quorate_replica::{
@@ -109,10 +109,15 @@ fn fuel_per_call(guest: &Guest) -> Vec<(String, u64)> {
     // The second command sees the memory that the first one left behind.
     for name in ["first command", "second command"] {
         let overlay = Overlay::new(view(), &limits());
-        let (call, _) = instance.apply(position_at(10), &Bytes::from_static(b"command"), overlay).expect("no fault");
+        let (call, _) =
+            instance.apply(position_at(10), &Bytes::from_static(b"command"), overlay).expect("no fault");
         assert_eq!(call.outcome, Outcome::Reply("hello".into()), "{name}");
         record(name, &instance);
-        assert_eq!(call.fuel, BUDGET - instance.fuel_left(), "the reported fuel must equal the consumed fuel");
+        assert_eq!(
+            call.fuel,
+            BUDGET - instance.fuel_left(),
+            "the reported fuel must equal the consumed fuel"
+        );
     }
     let (call, _) = instance.fired(position_at(11), 7, Overlay::new(view(), &limits())).expect("no fault");
     assert_eq!(call.outcome, Outcome::Reply(Bytes::new()));
@@ -188,5 +193,8 @@ fn save_and_load_fuel_is_unchanged() {
     let mut instance = plugin.start_measured(&group(), &limits());
     instance.load(position_at(20), Box::new(Cursor::new(saved))).expect("no fault").expect("it loads");
     let load = BUDGET - instance.fuel_left();
-    assert_golden(&[("save".to_owned(), save), ("load".to_owned(), load)], &[("save", 33_153), ("load", 33_171)]);
+    assert_golden(
+        &[("save".to_owned(), save), ("load".to_owned(), load)],
+        &[("save", 33_153), ("load", 33_171)],
+    );
 }

@@ -1,6 +1,6 @@
 //! Tests of the `host` interface: group identity, logging, events and random numbers.
 
-use super::kit::{Guest, GuestExt as _, apply, position_at, data_segment, query, expect_reply, expect_trap};
+use super::kit::{Guest, GuestExt as _, apply, data_segment, expect_reply, expect_trap, position_at, query};
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
@@ -109,7 +109,10 @@ fn oversized_event_traps() {
     let call = apply(emitter().start_with(&limits).as_mut(), b"+++");
     assert_eq!(call.events.len(), 1, "5 bytes of topic and 3 of payload");
     let call = apply(emitter().start_with(&limits).as_mut(), b"++++");
-    assert_eq!(expect_trap(&call), (TrapKind::LimitExceeded, "an event is 9 bytes, but the group's limit is 8"));
+    assert_eq!(
+        expect_trap(&call),
+        (TrapKind::LimitExceeded, "an event is 9 bytes, but the group's limit is 8")
+    );
 }
 
 #[test]
@@ -125,7 +128,10 @@ fn emit_in_query_traps() {
         "(call $emit (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0)) (call $ok (i32.const 0) (i32.const 0))",
     );
     let call = query(guest.start().as_mut(), b"");
-    assert_eq!(expect_trap(&call), (TrapKind::NotAllowed, "host.emit may not be called in query, only in apply"));
+    assert_eq!(
+        expect_trap(&call),
+        (TrapKind::NotAllowed, "host.emit may not be called in query, only in apply")
+    );
 }
 
 #[test]
@@ -156,8 +162,9 @@ fn nth_random(position: Position, count: usize) -> Bytes {
 #[test]
 fn random_numbers_are_deterministic() {
     // Golden values: replicas on different releases must agree on them.
-    let numbers = [1, 2]
-        .map(|count| u64::from_le_bytes(nth_random(position_at(10), count).as_ref().try_into().expect("eight bytes")));
+    let numbers = [1, 2].map(|count| {
+        u64::from_le_bytes(nth_random(position_at(10), count).as_ref().try_into().expect("eight bytes"))
+    });
     assert_eq!(numbers, [15_722_212_022_720_613_074, 18_168_463_139_138_816_410]);
     assert_eq!(nth_random(position_at(10), 2), nth_random(position_at(10), 2));
 }
@@ -174,5 +181,9 @@ fn each_call_restarts_random_stream() {
     let mut instance = random_guest().start();
     let first = expect_reply(apply(instance.as_mut(), b"x"));
     assert_eq!(expect_reply(apply(instance.as_mut(), b"x")), first, "same position, same stream");
-    assert_eq!(expect_reply(query(instance.as_mut(), b"x")), first, "a query uses the stream of the last applied position");
+    assert_eq!(
+        expect_reply(query(instance.as_mut(), b"x")),
+        first,
+        "a query uses the stream of the last applied position"
+    );
 }

@@ -28,13 +28,17 @@ enum StreamError {
 }
 
 pub(super) fn poll(instance: &mut Instance<'_>) -> Result<()> {
-    instance.func_wrap("[method]pollable.ready", |context: Context<'_>, (_resource,): (Resource<Pollable>,)| {
-        fuel::charge(context, fuel::CALL)?;
-        Ok((true,))
-    })?;
-    instance.func_wrap("[method]pollable.block", |context: Context<'_>, (_resource,): (Resource<Pollable>,)| {
-        fuel::charge(context, fuel::CALL)
-    })?;
+    instance.func_wrap(
+        "[method]pollable.ready",
+        |context: Context<'_>, (_resource,): (Resource<Pollable>,)| {
+            fuel::charge(context, fuel::CALL)?;
+            Ok((true,))
+        },
+    )?;
+    instance.func_wrap(
+        "[method]pollable.block",
+        |context: Context<'_>, (_resource,): (Resource<Pollable>,)| fuel::charge(context, fuel::CALL),
+    )?;
     instance.func_wrap("poll", |context: Context<'_>, (pollables,): (Vec<Resource<Pollable>>,)| {
         fuel::charge(context, fuel::CALL + fuel::bytes(pollables.len() * size_of::<u32>()))?;
         Ok(((0_u32..).take(pollables.len()).collect::<Vec<u32>>(),))
@@ -49,17 +53,23 @@ pub(super) fn streams(instance: &mut Instance<'_>) -> Result<()> {
 fn input(instance: &mut Instance<'_>) -> Result<()> {
     for name in ["read", "blocking-read"] {
         let name = format!("[method]input-stream.{name}");
-        instance.func_wrap(&name, |context: Context<'_>, (_resource, _length): (Resource<InputStream>, u64)| {
-            fuel::charge(context, fuel::CALL)?;
-            Ok((StreamResult::<Vec<u8>>::Err(StreamError::Closed),))
-        })?;
+        instance.func_wrap(
+            &name,
+            |context: Context<'_>, (_resource, _length): (Resource<InputStream>, u64)| {
+                fuel::charge(context, fuel::CALL)?;
+                Ok((StreamResult::<Vec<u8>>::Err(StreamError::Closed),))
+            },
+        )?;
     }
     for name in ["skip", "blocking-skip"] {
         let name = format!("[method]input-stream.{name}");
-        instance.func_wrap(&name, |context: Context<'_>, (_resource, _length): (Resource<InputStream>, u64)| {
-            fuel::charge(context, fuel::CALL)?;
-            Ok((StreamResult::<u64>::Err(StreamError::Closed),))
-        })?;
+        instance.func_wrap(
+            &name,
+            |context: Context<'_>, (_resource, _length): (Resource<InputStream>, u64)| {
+                fuel::charge(context, fuel::CALL)?;
+                Ok((StreamResult::<u64>::Err(StreamError::Closed),))
+            },
+        )?;
     }
     instance.func_wrap(
         "[method]input-stream.subscribe",

@@ -56,7 +56,10 @@ const RESOURCES_BY_INTERFACE: &[(&str, &[&str])] = &[
 
 /// Registers the resource types of an interface with the linker.
 pub(super) fn add_to_linker(interface: &str, instance: &mut LinkerInstance<'_, HostState>) -> Result<()> {
-    let names = RESOURCES_BY_INTERFACE.iter().find(|(known, _)| *known == interface).map_or(&[][..], |(_, names)| names);
+    let names = RESOURCES_BY_INTERFACE
+        .iter()
+        .find(|(known, _)| *known == interface)
+        .map_or(&[][..], |(_, names)| names);
     for name in names {
         let resource = match *name {
             "descriptor" => ResourceType::host::<Descriptor>(),
