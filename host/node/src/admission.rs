@@ -3,7 +3,7 @@
 
 use crate::planted::planted;
 use quorate_catalog::CatalogState;
-use quorate_types::{RegistrationStatus, Admission, ClusterIdentity, DirectoryId, Handshake, Level, NodeId};
+use quorate_types::{Admission, ClusterIdentity, DirectoryId, Handshake, Level, NodeId, RegistrationStatus};
 
 /// Looks up what the cluster knows about `node` with this data directory. `local_cluster` is the cluster
 /// identity stored in the local data directory.
@@ -18,7 +18,8 @@ pub fn recognize_peer(
         return RegistrationStatus::Removed;
     }
     // The initial nodes are known before they are registered, and before the catalog has been read.
-    let initial_directory = || local_cluster.and_then(|local_cluster| local_cluster.initial_nodes.get(&node).copied());
+    let initial_directory =
+        || local_cluster.and_then(|local_cluster| local_cluster.initial_nodes.get(&node).copied());
     match catalog.node(node).map(|known| known.directory).or_else(initial_directory) {
         None => RegistrationStatus::Unknown,
         Some(known) if known == directory => RegistrationStatus::Registered,
@@ -28,14 +29,19 @@ pub fn recognize_peer(
 
 /// Decides whether to accept a peer that sent this handshake.
 #[must_use]
-pub fn admit_peer(catalog: &CatalogState, local_cluster: Option<&ClusterIdentity>, handshake: &Handshake) -> Admission {
+pub fn admit_peer(
+    catalog: &CatalogState,
+    local_cluster: Option<&ClusterIdentity>,
+    handshake: &Handshake,
+) -> Admission {
     let Handshake { node, directory, cluster, max_level, .. } = *handshake;
     if local_cluster.is_some_and(|local_cluster| cluster.is_some_and(|other| other != local_cluster.id)) {
         return Admission::OtherCluster;
     }
     // A cluster has an ID only if all its nodes support `Level::CLUSTER_ID`. The data directory shows this before
     // the catalog has been read.
-    let level = if local_cluster.is_some() { catalog.level().max(Level::CLUSTER_ID) } else { catalog.level() };
+    let level =
+        if local_cluster.is_some() { catalog.level().max(Level::CLUSTER_ID) } else { catalog.level() };
     // Checked first, because an older node that is refused for its data directory stops participating, even
     // if it belongs to another cluster.
     if max_level < level {
@@ -68,7 +74,13 @@ mod tests {
     }
 
     fn handshake(node: u64, cluster: Option<ClusterId>) -> Handshake {
-        Handshake { node: NodeId(node), directory: directory(node), cluster, max_level: Level::SUPPORTED_MAX, incarnation: 1 }
+        Handshake {
+            node: NodeId(node),
+            directory: directory(node),
+            cluster,
+            max_level: Level::SUPPORTED_MAX,
+            incarnation: 1,
+        }
     }
 
     fn register(node: u64) -> Change {
@@ -90,8 +102,16 @@ mod tests {
         let (empty, local_cluster) = (CatalogState::default(), local_cluster());
         let admit = |handshake| admit_peer(&empty, Some(&local_cluster), &handshake);
         assert_eq!(admit(handshake(2, Some(local_cluster.id))), Admission::Accepted);
-        assert_eq!(admit(handshake(9, Some(local_cluster.id))), Admission::Accepted, "the node has adopted the cluster ID");
-        assert_eq!(admit(handshake(2, None)), Admission::Accepted, "the initial node has not stored the cluster ID yet");
+        assert_eq!(
+            admit(handshake(9, Some(local_cluster.id))),
+            Admission::Accepted,
+            "the node has adopted the cluster ID"
+        );
+        assert_eq!(
+            admit(handshake(2, None)),
+            Admission::Accepted,
+            "the initial node has not stored the cluster ID yet"
+        );
         assert_eq!(admit(handshake(9, None)), Admission::Unknown);
         let emptied = Handshake { directory: DirectoryId(7), ..handshake(2, None) };
         assert_eq!(admit(emptied), Admission::OtherDirectory);
@@ -109,8 +129,15 @@ mod tests {
             Admission::Accepted,
             "initial nodes are accepted before they are registered"
         );
-        assert_eq!(admit(Handshake { directory: DirectoryId(7), ..handshake(1, None) }), Admission::OtherDirectory);
-        assert_eq!(admit(handshake(1, Some(local_cluster().id))), Admission::Accepted, "the peer learned the cluster ID first");
+        assert_eq!(
+            admit(Handshake { directory: DirectoryId(7), ..handshake(1, None) }),
+            Admission::OtherDirectory
+        );
+        assert_eq!(
+            admit(handshake(1, Some(local_cluster().id))),
+            Admission::Accepted,
+            "the peer learned the cluster ID first"
+        );
     }
 
     #[test]
@@ -148,7 +175,8 @@ mod tests {
 
     #[test]
     fn cluster_with_id_refuses_old_node_before_reading_catalog() {
-        let (local_cluster, old) = (local_cluster(), Handshake { max_level: Level::FIRST, ..handshake(2, None) });
+        let (local_cluster, old) =
+            (local_cluster(), Handshake { max_level: Level::FIRST, ..handshake(2, None) });
         let admit = |local_cluster| admit_peer(&CatalogState::default(), local_cluster, &old);
         assert_eq!(admit(Some(&local_cluster)), Admission::Outdated { level: Level::CLUSTER_ID });
         assert_eq!(admit(None), Admission::Accepted, "the cluster has no ID yet");

@@ -6,7 +6,7 @@
 //! node that had bootstrapped another cluster by then would report it. If any listed node belongs to a
 //! cluster, this node joins that cluster.
 
-use quorate_types::{RegistrationStatus, ClusterId, ClusterIdentity, DirectoryId, DiscoveryReply, NodeId};
+use quorate_types::{ClusterId, ClusterIdentity, DirectoryId, DiscoveryReply, NodeId, RegistrationStatus};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -127,7 +127,8 @@ impl Bootstrap {
     /// the previous step.
     pub fn on_responses(&mut self, responses: &ProbeResponses) -> BootstrapStep {
         let previous = self.previous_directories.take();
-        let probed = || responses.iter().filter_map(|(node, response)| Some((*node, response.as_ref().ok()?)));
+        let probed =
+            || responses.iter().filter_map(|(node, response)| Some((*node, response.as_ref().ok()?)));
         let mut members = probed().filter(|(_, probed)| probed.is_member).peekable();
         if members.peek().is_some() {
             return self.join(&members.collect::<Vec<_>>());
@@ -136,7 +137,8 @@ impl Bootstrap {
             return BootstrapStep::Wait(wait);
         }
         let others = probed().map(|(node, probed)| (node, probed.directory));
-        let directories: BTreeMap<NodeId, DirectoryId> = others.chain([(self.node, self.directory)]).collect();
+        let directories: BTreeMap<NodeId, DirectoryId> =
+            others.chain([(self.node, self.directory)]).collect();
         if previous.as_ref() == Some(&directories) {
             let id = ClusterId::derive(&self.cluster, &directories);
             return BootstrapStep::Join(Some(ClusterIdentity { id, initial_nodes: directories }));
@@ -183,15 +185,17 @@ impl Bootstrap {
         {
             return BootstrapStep::Wait(BootstrapWait::TwoClusters([(one, first.id), (other, second.id)]));
         }
-        let reporter_of = |wanted| members.iter().find(|(_, peer)| peer.caller_status == wanted).map(|(node, _)| *node);
+        let reporter_of =
+            |wanted| members.iter().find(|(_, peer)| peer.caller_status == wanted).map(|(node, _)| *node);
         if let Some(by) = reporter_of(RegistrationStatus::Removed) {
             return BootstrapStep::Removed { by };
         }
         let cluster = cluster.map(|(by, cluster)| (by, cluster.clone()));
         let initial_directory =
             cluster.as_ref().and_then(|(by, cluster)| Some((*by, *cluster.initial_nodes.get(&self.node)?)));
-        let by = reporter_of(RegistrationStatus::OtherDirectory)
-            .or_else(|| initial_directory.filter(|(_, directory)| *directory != self.directory).map(|(by, _)| by));
+        let by = reporter_of(RegistrationStatus::OtherDirectory).or_else(|| {
+            initial_directory.filter(|(_, directory)| *directory != self.directory).map(|(by, _)| by)
+        });
         match by {
             Some(by) => BootstrapStep::DirectoryLost { by },
             None => BootstrapStep::Join(cluster.map(|(_, cluster)| cluster)),

@@ -76,7 +76,12 @@ pub enum SnapshotDecision {
 }
 
 /// Decides whether to accept a snapshot at `index` that is offered to a replica.
-pub fn receive_snapshot(group: GroupId, replica: ReplicaId, index: u64, held: &impl HeldReplicas) -> SnapshotDecision {
+pub fn receive_snapshot(
+    group: GroupId,
+    replica: ReplicaId,
+    index: u64,
+    held: &impl HeldReplicas,
+) -> SnapshotDecision {
     match held.applied(group, replica) {
         None => SnapshotDecision::Refuse("no such replica runs on this node"),
         Some(_) if held.has_stopped(group, replica) => {
@@ -151,7 +156,10 @@ mod tests {
     fn snapshot_message_is_delivered_with_the_snapshot_index() {
         let mut snapshot_message = message(RaftMessageType::Snapshot, OPEN);
         snapshot_message.snapshot.get_or_insert_default().index = 9;
-        assert_eq!(route_message(snapshot_message.clone(), &TestReplicas), to_raft_worker(&snapshot_message, Some(9)));
+        assert_eq!(
+            route_message(snapshot_message.clone(), &TestReplicas),
+            to_raft_worker(&snapshot_message, Some(9))
+        );
     }
 
     #[test]

@@ -24,8 +24,12 @@ impl fmt::Display for Blocker {
 
 /// Returns the `nodes` that prevent finalization. `supported_levels` has the levels of the connected nodes.
 #[must_use]
-pub fn blockers(nodes: impl IntoIterator<Item = NodeId>, supported_levels: &BTreeMap<NodeId, Level>) -> Vec<Blocker> {
-    let states = nodes.into_iter().map(|node| Blocker { node, supported_level: supported_levels.get(&node).copied() });
+pub fn blockers(
+    nodes: impl IntoIterator<Item = NodeId>,
+    supported_levels: &BTreeMap<NodeId, Level>,
+) -> Vec<Blocker> {
+    let states =
+        nodes.into_iter().map(|node| Blocker { node, supported_level: supported_levels.get(&node).copied() });
     states.filter(|state| state.supported_level < Some(Level::SUPPORTED_MAX)).collect()
 }
 
@@ -42,12 +46,19 @@ pub fn raise_level(
     name: &str,
     initial_mode: PlacementMode,
 ) -> Change {
-    let directories: BTreeMap<NodeId, DirectoryId> = catalog.nodes().map(|node| (node.id, node.directory)).collect();
+    let directories: BTreeMap<NodeId, DirectoryId> =
+        catalog.nodes().map(|node| (node.id, node.directory)).collect();
     let cluster = id.unwrap_or_else(|| ClusterId::derive(name, &directories));
     let is_new = id.is_some() && catalog.cluster_id().is_none() && level >= Level::BACKUPS;
     let placement_mode =
         if is_new && level >= Level::PLACEMENT { initial_mode } else { PlacementMode::Advise };
-    Change::RaiseLevel { level, cluster, supported_by: directories.into_keys().collect(), is_new_cluster: is_new, placement_mode }
+    Change::RaiseLevel {
+        level,
+        cluster,
+        supported_by: directories.into_keys().collect(),
+        is_new_cluster: is_new,
+        placement_mode,
+    }
 }
 
 #[cfg(test)]
@@ -56,7 +67,8 @@ mod tests {
 
     #[test]
     fn old_and_unreachable_nodes_block_and_newer_ones_do_not() {
-        let levels = [(1, Level::SUPPORTED_MAX), (2, Level::AUTOMATIC_MAX), (4, Level(Level::SUPPORTED_MAX.0 + 1))];
+        let levels =
+            [(1, Level::SUPPORTED_MAX), (2, Level::AUTOMATIC_MAX), (4, Level(Level::SUPPORTED_MAX.0 + 1))];
         let reads = levels.map(|(node, level)| (NodeId(node), level)).into();
         let named: Vec<String> =
             blockers([1, 2, 3, 4].map(NodeId), &reads).iter().map(Blocker::to_string).collect();

@@ -123,9 +123,9 @@ pub fn first_snapshot(
 pub fn open_failure(phase: &Phase, failure: ReplicaOpenError) -> ReplicaOpenError {
     match failure {
         _ if !matches!(phase, Phase::Importing(_)) => failure,
-        ReplicaOpenError::Transient(fault @ (ReplicaFault::Snapshot { .. } | ReplicaFault::SnapshotMismatch { .. })) => {
-            ReplicaOpenError::Permanent(fault)
-        }
+        ReplicaOpenError::Transient(
+            fault @ (ReplicaFault::Snapshot { .. } | ReplicaFault::SnapshotMismatch { .. }),
+        ) => ReplicaOpenError::Permanent(fault),
         ReplicaOpenError::PluginRefused(reason) => ReplicaOpenError::Permanent(ReplicaFault::Host {
             operation: "compiling the plugin",
             fault: HostFault::from_message(reason),

@@ -65,7 +65,9 @@ impl Incarnations {
     /// Records that a peer disconnected. It may be restarting, so its next incarnation is accepted
     /// immediately.
     pub fn record_disconnect(&mut self, handshake: &Handshake) {
-        if let Some(peer) = self.nodes.get_mut(&handshake.node).filter(|peer| peer.incarnation == handshake.incarnation) {
+        if let Some(peer) =
+            self.nodes.get_mut(&handshake.node).filter(|peer| peer.incarnation == handshake.incarnation)
+        {
             peer.is_disconnected = true;
         }
     }
@@ -108,26 +110,37 @@ mod tests {
     const SILENCE_MAX: Duration = Duration::from_millis(1_000);
 
     fn handshake(incarnation: u64) -> Handshake {
-        Handshake { node: NodeId(3), directory: DirectoryId(7), cluster: None, max_level: Level::SUPPORTED_MAX, incarnation }
+        Handshake {
+            node: NodeId(3),
+            directory: DirectoryId(7),
+            cluster: None,
+            max_level: Level::SUPPORTED_MAX,
+            incarnation,
+        }
     }
 
     /// Returns the admission for each contact, given as `(incarnation, time in milliseconds)`.
     fn admissions(incarnations: &mut Incarnations, contacts: &[(u64, u64)]) -> Vec<Admission> {
-        let admit =
-            |(incarnation, at): &(u64, u64)| incarnations.admit(&handshake(*incarnation), Duration::from_millis(*at), SILENCE_MAX);
+        let admit = |(incarnation, at): &(u64, u64)| {
+            incarnations.admit(&handshake(*incarnation), Duration::from_millis(*at), SILENCE_MAX)
+        };
         contacts.iter().map(admit).collect()
     }
 
     #[test]
     fn restarted_node_is_accepted_after_disconnect_or_silence() {
-        use Admission::{OtherIncarnation, Accepted};
+        use Admission::{Accepted, OtherIncarnation};
         let mut incarnations = Incarnations::default();
         assert_eq!(
             admissions(&mut incarnations, &[(1, 0), (2, 100), (2, 900), (2, 1_100)]),
             [Accepted, OtherIncarnation, OtherIncarnation, Accepted]
         );
         incarnations.record_disconnect(&handshake(1));
-        assert_eq!(admissions(&mut incarnations, &[(3, 1_200)]), [OtherIncarnation], "the disconnect of a former incarnation is ignored");
+        assert_eq!(
+            admissions(&mut incarnations, &[(3, 1_200)]),
+            [OtherIncarnation],
+            "the disconnect of a former incarnation is ignored"
+        );
         incarnations.record_disconnect(&handshake(2));
         assert_eq!(admissions(&mut incarnations, &[(3, 1_300), (0, 1_300)]), [Accepted, Accepted]);
         assert!(!incarnations.has_copy(NodeId(3), Duration::ZERO));
@@ -135,7 +148,7 @@ mod tests {
 
     #[test]
     fn concurrent_incarnation_is_refused_as_copy() {
-        use Admission::{OtherIncarnation, DuplicateProcess, Accepted};
+        use Admission::{Accepted, DuplicateProcess, OtherIncarnation};
         let mut incarnations = Incarnations::default();
         let contacts = [(1, 0), (2, 100), (1, 200), (2, 300), (1, 1_101), (2, 1_200), (1, 1_300)];
         assert_eq!(
@@ -146,14 +159,21 @@ mod tests {
         assert!(incarnations.has_copy(NodeId(3), ms(1_200)) && !incarnations.has_copy(NodeId(3), ms(1_201)));
         assert!(!incarnations.has_copy(NodeId(2), Duration::ZERO));
         incarnations.record_disconnect(&handshake(1));
-        assert_eq!(admissions(&mut incarnations, &[(2, 9_000), (4, 9_000)]), [DuplicateProcess, Accepted], "a known copy stays refused");
+        assert_eq!(
+            admissions(&mut incarnations, &[(2, 9_000), (4, 9_000)]),
+            [DuplicateProcess, Accepted],
+            "a known copy stays refused"
+        );
     }
 
     #[test]
     fn remembered_copies_are_bounded() {
         let mut incarnations = Incarnations::default();
         for copy in 2..100 {
-            admissions(&mut incarnations, &[(1, copy * 3_000), (copy, copy * 3_000 + 1), (1, copy * 3_000 + 1_100)]);
+            admissions(
+                &mut incarnations,
+                &[(1, copy * 3_000), (copy, copy * 3_000 + 1), (1, copy * 3_000 + 1_100)],
+            );
             admissions(&mut incarnations, &[(1, copy * 3_000 + 2_000)]);
         }
         assert_eq!(incarnations.nodes[&NodeId(3)].copies.len(), COPIES_MAX);

@@ -149,7 +149,10 @@ mod tests {
         let mut tracker = LifecycleTracker::default();
         let elected = RoleChange { role: Role::Leader, term: 5, leader: Some(member(1)) };
         assert_eq!(tracker.on_role_changed(elected), []);
-        assert_eq!(tracker.on_leader_established(5, member(1)), Some(LifecycleEvent::LeaderStart { term: 5 }));
+        assert_eq!(
+            tracker.on_leader_established(5, member(1)),
+            Some(LifecycleEvent::LeaderStart { term: 5 })
+        );
         assert_eq!(tracker.on_leader_established(5, member(1)), None, "the event is emitted only once");
         assert_eq!(tracker.leader_term(), Some(5));
         assert_eq!(

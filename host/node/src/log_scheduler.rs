@@ -115,7 +115,13 @@ mod tests {
 
     fn persist(group: GroupId, number: u64, bytes: usize) -> LogWork {
         let entry = LogEntry { index: number, term: 1, data: vec![0; bytes].into() };
-        LogWork::Persist(Persist { group, sequence: number, restored: None, entries: vec![entry], hard_state: None })
+        LogWork::Persist(Persist {
+            group,
+            sequence: number,
+            restored: None,
+            entries: vec![entry],
+            hard_state: None,
+        })
     }
 
     fn owner(group: GroupId) -> (String, u32) {
@@ -151,7 +157,11 @@ mod tests {
         while !scheduler.is_empty() {
             busy.extend(work_ids(&scheduler.next_batch(Vec::new(), owner)));
         }
-        assert_eq!(busy, (3..=10).map(|number| (BUSY, number)).collect::<Vec<_>>(), "a group's work stays in order");
+        assert_eq!(
+            busy,
+            (3..=10).map(|number| (BUSY, number)).collect::<Vec<_>>(),
+            "a group's work stays in order"
+        );
     }
 
     #[test]
@@ -161,7 +171,8 @@ mod tests {
         let incoming = vec![persist(BUSY, 1, 9), persist(OTHER, 1, WRITE_BYTES)];
         assert_eq!(scheduler.next_batch(incoming, owner).len(), 2);
         assert!(scheduler.is_empty());
-        let mut incoming: Vec<LogWork> = (2..=9).map(|number| persist(BUSY, number, WRITE_BYTES / 2)).collect();
+        let mut incoming: Vec<LogWork> =
+            (2..=9).map(|number| persist(BUSY, number, WRITE_BYTES / 2)).collect();
         incoming.push(persist(OTHER, 2, 9));
         let mut next = scheduler.next_batch(incoming, owner);
         next.extend(scheduler.next_batch(Vec::new(), owner));

@@ -38,9 +38,7 @@ pub enum RefusedWrite {
     /// The group's replica has been removed from the log.
     ReplicaGone,
     /// The write is inconsistent with the replica's log, for example because it would leave a gap.
-    Inconsistent {
-        reason: String,
-    },
+    Inconsistent { reason: String },
 }
 
 /// The consequences of a completed write.
@@ -107,9 +105,9 @@ impl LogWriter {
             }
         }
         let persisted = mem::take(&mut self.writing).into_iter();
-        outcome
-            .inputs
-            .extend(persisted.map(|(group, sequence)| Input::group(group, GroupInput::Persisted { sequence })));
+        outcome.inputs.extend(
+            persisted.map(|(group, sequence)| Input::group(group, GroupInput::Persisted { sequence })),
+        );
         outcome
     }
 
@@ -168,7 +166,11 @@ mod tests {
         assert_eq!(outcome.inputs, [Input::Close { group: ONE }, persisted(OTHER, 1)]);
         assert_eq!(outcome.stopped, [(ONE, "a gap".to_owned())]);
 
-        assert_eq!(writer.begin(vec![persist(ONE, 4)]).len(), 0, "the Raft worker sent this before it learned of the refusal");
+        assert_eq!(
+            writer.begin(vec![persist(ONE, 4)]).len(),
+            0,
+            "the Raft worker sent this before it learned of the refusal"
+        );
         assert_eq!(writer.on_written([]), WriteOutcome::default());
 
         assert_eq!(writer.begin(vec![persist(ONE, 5), remove(ONE)]).len(), 1);

@@ -94,7 +94,10 @@ mod tests {
         let mut age = PermissionsAge::new(Duration::ZERO, hours(24));
         age.confirm(Duration::ZERO);
         assert!(!age.is_refresh_due(hours(9), false), "a cluster without tokens needs no reconfirmation");
-        assert!(!age.is_refresh_due(Duration::from_secs(59), true) && age.is_refresh_due(Duration::from_secs(60), true));
+        assert!(
+            !age.is_refresh_due(Duration::from_secs(59), true)
+                && age.is_refresh_due(Duration::from_secs(60), true)
+        );
         let mut short = PermissionsAge::new(Duration::ZERO, Duration::from_secs(8));
         short.confirm(Duration::ZERO);
         assert!(short.is_refresh_due(Duration::from_secs(2), true));
@@ -104,12 +107,23 @@ mod tests {
     fn expired_permissions_are_refused_only_after_failed_confirmation() {
         let mut age = PermissionsAge::new(Duration::ZERO, hours(24));
         age.confirm(Duration::ZERO);
-        assert!(!age.needs_confirmation(hours(23)) && age.needs_confirmation(hours(25)), "expired permissions are confirmed on demand");
+        assert!(
+            !age.needs_confirmation(hours(23)) && age.needs_confirmation(hours(25)),
+            "expired permissions are confirmed on demand"
+        );
         age.record_failure();
-        assert!(!age.needs_confirmation(hours(25)) && !age.is_valid(hours(25)) && age.is_refresh_due(hours(25), true));
+        assert!(
+            !age.needs_confirmation(hours(25))
+                && !age.is_valid(hours(25))
+                && age.is_refresh_due(hours(25), true)
+        );
         let mut isolated = PermissionsAge::new(Duration::ZERO, hours(24));
         isolated.record_failure();
-        assert!(isolated.has_attempted() && !isolated.is_confirmed() && isolated.is_refresh_due(Duration::ZERO, false));
+        assert!(
+            isolated.has_attempted()
+                && !isolated.is_confirmed()
+                && isolated.is_refresh_due(Duration::ZERO, false)
+        );
         age.confirm(hours(26));
         assert!(age.is_valid(hours(27)) && age.needs_confirmation(hours(50)));
     }

@@ -1,6 +1,6 @@
 //! Tests of the instance pool's limits, and of waiting for capacity.
 
-use super::kit::{Guest, apply, group, expect_reply, small_config};
+use super::kit::{Guest, apply, expect_reply, group, small_config};
 use crate::{Engine, EngineConfig, instance_pool::InstancePool, map_limit::MAPS_PER_INSTANCE};
 use quorate_replica::ports::{GroupLimits, HostFault, Instance, Plugin};
 use quorate_types::MachineKind;
@@ -107,19 +107,29 @@ fn instance_stays_within_memory_map_estimate() {
     let added_maps = after.lines().count().saturating_sub(before.lines().count());
     // Allow for the maps of other tests that run concurrently in this process.
     let slack = 1_000;
-    assert!(u64::try_from(added_maps).expect("the count fits in u64") <= 200 * MAPS_PER_INSTANCE + slack, "{added_maps}");
+    assert!(
+        u64::try_from(added_maps).expect("the count fits in u64") <= 200 * MAPS_PER_INSTANCE + slack,
+        "{added_maps}"
+    );
 }
 
 #[test]
 fn memory_limit_prevents_new_instances() {
     let pool = |instances_memory_bytes_max| {
         let instance_wait = Duration::from_millis(1);
-        Arc::new(InstancePool::new(&EngineConfig { instances_memory_bytes_max, instance_wait, ..small_config() }))
+        Arc::new(InstancePool::new(&EngineConfig {
+            instances_memory_bytes_max,
+            instance_wait,
+            ..small_config()
+        }))
     };
     let create = |pool: &Arc<InstancePool>| pool.create_instance(MachineKind::Store, || Ok(Some(())));
     let no_memory = pool(0);
     let fault = create(&no_memory).err().expect("the memory limit is zero");
-    assert!(fault.is_out_of_capacity() && fault.to_string().contains("raise plugin_memory_bytes_max"), "{fault}");
+    assert!(
+        fault.is_out_of_capacity() && fault.to_string().contains("raise plugin_memory_bytes_max"),
+        "{fault}"
+    );
     assert!(!no_memory.has_long_lived_capacity(MachineKind::Memory));
     assert!(create(&pool(u64::MAX - 1)).is_ok());
 }

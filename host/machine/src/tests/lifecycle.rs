@@ -1,6 +1,6 @@
 //! Tests of lifecycle callbacks.
 
-use super::kit::{Guest, GuestExt as _, position_at, data_segment, group, small_config};
+use super::kit::{Guest, GuestExt as _, data_segment, group, position_at, small_config};
 use crate::Engine;
 use quorate_replica::ports::{Callback, EmptyView, GroupLimits, LifecycleEvent, Plugin, TrapKind};
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
@@ -79,7 +79,10 @@ fn proposal_over_limit_traps_and_discards_all() {
     let limits = GroupLimits { proposals_per_callback_max: 3, ..GroupLimits::default() };
     let start = |limits: &GroupLimits, term| {
         let event = LifecycleEvent::LeaderStart { term };
-        proposer().start_with(limits).lifecycle(position_at(10), &event, Arc::new(EmptyView)).expect("no fault")
+        proposer()
+            .start_with(limits)
+            .lifecycle(position_at(10), &event, Arc::new(EmptyView))
+            .expect("no fault")
     };
     assert_eq!(start(&limits, 3).proposals.len(), 3);
     let callback = start(&limits, 4);

@@ -26,7 +26,11 @@ fn grow(command: &'static [u8]) -> Call {
 
 #[test]
 fn memory_growth_stops_at_limit() {
-    assert_eq!(expect_reply(grow(b"\x1f\x00")).as_ref(), 32_u64.to_le_bytes(), "one page and 31 more are 2 MiB");
+    assert_eq!(
+        expect_reply(grow(b"\x1f\x00")).as_ref(),
+        32_u64.to_le_bytes(),
+        "one page and 31 more are 2 MiB"
+    );
     let call = grow(b"\x20\x00");
     let (kind, message) = expect_trap(&call);
     assert_eq!(kind, TrapKind::OutOfMemory);

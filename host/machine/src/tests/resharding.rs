@@ -1,6 +1,8 @@
 //! Tests of the `range` imports and the `resharding` exports.
 
-use super::kit::{Guest, GuestExt as _, SharedBuffer, apply, position_at, engine, query, expect_reply, expect_trap};
+use super::kit::{
+    Guest, GuestExt as _, SharedBuffer, apply, engine, expect_reply, expect_trap, position_at, query,
+};
 use crate::PluginRefusal;
 use quorate_replica::{
     Overlay,
@@ -73,7 +75,8 @@ fn slice_is_streamed_and_can_set_timers() {
             .expect("no fault");
         assert_eq!(expect_reply(call), "floor");
         assert_eq!(*sink.0.lock().expect("not poisoned"), b"fl");
-        let (call, _) = instance.adopt(position_at(11), Box::new(&b"fl"[..]), Overlay::empty()).expect("no fault");
+        let (call, _) =
+            instance.adopt(position_at(11), Box::new(&b"fl"[..]), Overlay::empty()).expect("no fault");
         assert_eq!(call.timers, [(2, Some(1_000))].into());
     }
 }
@@ -87,9 +90,10 @@ fn resharding_uses_migration_fuel_and_cannot_emit() {
     for call in release_and_adopt(&format!("(call $emit {}) {OK}", "(i32.const 0)".repeat(4)), &limits) {
         assert_eq!(expect_trap(&call).0, TrapKind::NotAllowed);
     }
-    for call in
-        release_and_adopt("(call $cancel-timer (i64.const 1)) (call $err (i32.const 200) (i32.const 1))", &limits)
-    {
+    for call in release_and_adopt(
+        "(call $cancel-timer (i64.const 1)) (call $err (i32.const 200) (i32.const 1))",
+        &limits,
+    ) {
         assert_eq!((call.outcome, call.timers.len()), (Outcome::Rejection("\\u{0}".into()), 0));
     }
 }

@@ -1,7 +1,7 @@
 //! Tests of rewinding, with plugins that try to carry state from one use of an instance to the next.
 
 use super::{
-    kit::{Guest, apply, group, query, expect_reply, small_config, expect_trap},
+    kit::{Guest, apply, expect_reply, expect_trap, group, query, small_config},
     wasi,
 };
 use crate::{CompiledPlugin, Engine, EngineConfig};
@@ -174,13 +174,19 @@ fn a_change_of_resource_handles_prevents_reuse() {
             reused,
         );
     }
-    let own = Guest::store().component_items("(type $own (resource (rep i32))) (core func (canon resource.new $own))");
+    let own = Guest::store()
+        .component_items("(type $own (resource (rep i32))) (core func (canon resource.new $own))");
     assert_like_new(&own.bytes(), &three_entries(), 0);
 }
 
 #[test]
 fn cross_group_reuse_needs_same_tenant_and_group_independent_start() {
-    let groups = [named_group(1, "acme/a"), named_group(2, "acme/b"), named_group(3, "other/a"), named_group(1, "acme/a")];
+    let groups = [
+        named_group(1, "acme/a"),
+        named_group(2, "acme/b"),
+        named_group(3, "other/a"),
+        named_group(1, "acme/a"),
+    ];
     let entries = groups.map(|group| (group, Bytes::new()));
     let body = "(call $group (i32.const 272)) (i64.store (i32.const 288) (call $random))
         (call $ok (i32.const 256) (i32.const 40))";

@@ -1,6 +1,6 @@
 //! Tests that an instance slot is fully reset before it is reused.
 
-use super::kit::{Guest, GuestExt as _, apply, group, expect_reply, small_config};
+use super::kit::{Guest, GuestExt as _, apply, expect_reply, group, small_config};
 use quorate_replica::ports::{GroupLimits, Plugin};
 
 /// WAT that writes to 16 pages and one table element, and replies with how many of them were already

@@ -1,6 +1,9 @@
 //! Tests of saving and loading the state of memory machines.
 
-use super::kit::{Guest, GuestExt as _, SharedBuffer, apply, position_at, data_segment, group, query, expect_reply, expect_trap};
+use super::kit::{
+    Guest, GuestExt as _, SharedBuffer, apply, data_segment, expect_reply, expect_trap, group, position_at,
+    query,
+};
 use quorate_replica::ports::{CallFailure, GroupLimits, Instance, LogLevel, LogLine, Plugin, TrapKind};
 use std::io::{self, Read, Write};
 
@@ -79,7 +82,10 @@ fn multi_chunk_state_round_trips() {
     let state = save_to_vec(first.as_mut());
     assert_eq!(state.len(), 4 + 9_000 * 1024);
     let mut second = start();
-    second.load(position_at(20), Box::new(io::Cursor::new(state.clone()))).expect("no fault").expect("it loads");
+    second
+        .load(position_at(20), Box::new(io::Cursor::new(state.clone())))
+        .expect("no fault")
+        .expect("it loads");
     assert_eq!(expect_reply(query(second.as_mut(), b"")), sum);
     assert_eq!(save_to_vec(second.as_mut()), state, "saving again must produce the same bytes");
 }
@@ -106,23 +112,34 @@ fn rejected_save_or_load_returns_reason() {
     let refuse = "(call $answer (i32.const 1) (i32.const 512) (i32.const 14))";
     let guest = Guest::memory().module(&data_segment(512, text)).save(refuse).load(refuse);
     let refused = Err(CallFailure::Refused(text.into()));
-    assert_eq!(guest.start().save(position_at(20), Box::new(SharedBuffer::default())).expect("no fault"), refused);
+    assert_eq!(
+        guest.start().save(position_at(20), Box::new(SharedBuffer::default())).expect("no fault"),
+        refused
+    );
     assert_eq!(guest.start().load(position_at(20), Box::new(io::empty())).expect("no fault"), refused);
 }
 
 #[test]
 fn trap_in_save_or_load_quotes_plugin_log() {
     let log_and_trap = "(call $log (i32.const 4) (i32.const 512) (i32.const 14)) unreachable";
-    let guest = Guest::memory().module(&data_segment(512, "about to break")).save(log_and_trap).load(log_and_trap);
+    let guest =
+        Guest::memory().module(&data_segment(512, "about to break")).save(log_and_trap).load(log_and_trap);
     let assert_trap_with_log = |result: Result<(), CallFailure>| {
-        let CallFailure::Trapped(trap) = result.expect_err("the call should trap") else { panic!("expected a trap, got a rejection") };
+        let CallFailure::Trapped(trap) = result.expect_err("the call should trap") else {
+            panic!("expected a trap, got a rejection")
+        };
         assert_eq!(trap.kind, TrapKind::Instruction);
         assert!(trap.message.ends_with("the plugin logged: about to break"), "{trap:?}");
     };
     let mut instance = guest.start();
-    assert_trap_with_log(instance.save(position_at(20), Box::new(SharedBuffer::default())).expect("no fault"));
+    assert_trap_with_log(
+        instance.save(position_at(20), Box::new(SharedBuffer::default())).expect("no fault"),
+    );
     assert_eq!(instance.take_logs()[0].message, "about to break", "the log is kept, as for commands");
-    assert!(instance.save(position_at(20), Box::new(SharedBuffer::default())).is_err(), "the instance is poisoned");
+    assert!(
+        instance.save(position_at(20), Box::new(SharedBuffer::default())).is_err(),
+        "the instance is poisoned"
+    );
     assert_trap_with_log(guest.start().load(position_at(20), Box::new(io::empty())).expect("no fault"));
 }
 
@@ -147,8 +164,11 @@ fn chunk_over_one_mebibyte_traps() {
     let guest = Guest::memory().pages(32).save(
         "(call $write (i32.const 0) (i32.const 1048577)) (call $answer (i32.const 0) (i32.const 0) (i32.const 0))",
     );
-    let failure =
-        guest.start().save(position_at(20), Box::new(SharedBuffer::default())).expect("no fault").expect_err("too long");
+    let failure = guest
+        .start()
+        .save(position_at(20), Box::new(SharedBuffer::default()))
+        .expect("no fault")
+        .expect_err("too long");
     let CallFailure::Trapped(trap) = failure else { panic!("{failure}") };
     assert_eq!(trap.message, "a snapshot chunk is 1048577 bytes, but the group's limit is 1048576");
 }
@@ -158,7 +178,10 @@ fn save_has_its_own_fuel_budget() {
     let limits = GroupLimits { fuel_per_snapshot: 1_000_000, ..GroupLimits::default() };
     let mut instance = large_state_guest().start_with(&limits);
     apply(instance.as_mut(), b"\xd0\x07");
-    let failure = instance.save(position_at(20), Box::new(SharedBuffer::default())).expect("no fault").expect_err("2 MB");
+    let failure = instance
+        .save(position_at(20), Box::new(SharedBuffer::default()))
+        .expect("no fault")
+        .expect_err("2 MB");
     assert!(matches!(failure, CallFailure::Trapped(trap) if trap.kind == TrapKind::OutOfFuel));
 }
 
@@ -199,7 +222,8 @@ fn snapshot_io_errors_are_host_faults() {
         let fault = large_state_guest().start().save(position_at(20), sink).expect_err("the disk is full");
         assert_eq!(fault.to_string(), "writing a snapshot: no space left");
     }
-    let fault = large_state_guest().start().load(position_at(20), Box::new(FailingDisk)).expect_err("a bad sector");
+    let fault =
+        large_state_guest().start().load(position_at(20), Box::new(FailingDisk)).expect_err("a bad sector");
     assert_eq!(fault.to_string(), "reading a snapshot: bad sector");
 }
 
@@ -228,6 +252,7 @@ fn sink_is_dropped_before_save_returns() {
 
 #[test]
 fn saving_store_machine_is_a_host_fault() {
-    let fault = Guest::store().start().save(position_at(20), Box::new(SharedBuffer::default())).expect_err("none");
+    let fault =
+        Guest::store().start().save(position_at(20), Box::new(SharedBuffer::default())).expect_err("none");
     assert!(fault.to_string().contains("memory machines"), "{fault}");
 }

@@ -1,6 +1,9 @@
 //! Tests of the `store` interface.
 
-use super::kit::{FailingView, Guest, MapView, GuestExt as _, apply, position_at, data_segment, query, expect_reply, expect_trap};
+use super::kit::{
+    FailingView, Guest, GuestExt as _, MapView, apply, data_segment, expect_reply, expect_trap, position_at,
+    query,
+};
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
@@ -69,7 +72,11 @@ fn delete_range_removes_keys_in_range() {
         (&b"b"[..], Some(&b"d"[..]))
     );
     let (call, changes) = run(&guest, MapView::from_pairs(FRUIT), b"");
-    assert_eq!(expect_reply(call).as_ref(), 1_u64.to_le_bytes(), "without an end bound, all later keys are deleted");
+    assert_eq!(
+        expect_reply(call).as_ref(),
+        1_u64.to_le_bytes(),
+        "without an end bound, all later keys are deleted"
+    );
     assert_eq!(changes.removed_ranges[0].end, None);
 }
 
@@ -130,9 +137,12 @@ fn overlay_is_returned_after_rejection_or_trap() {
 #[test]
 fn query_reads_store() {
     let mut instance = getter().start();
-    let call = instance.query(position_at(10), &Bytes::from("cherry"), MapView::from_pairs(FRUIT)).expect("no fault");
+    let call = instance
+        .query(position_at(10), &Bytes::from("cherry"), MapView::from_pairs(FRUIT))
+        .expect("no fault");
     assert_eq!(expect_reply(call), "dark");
-    let call = instance.query(position_at(10), &Bytes::from("cherry"), MapView::from_pairs(&[("cherry", "pink")]));
+    let call =
+        instance.query(position_at(10), &Bytes::from("cherry"), MapView::from_pairs(&[("cherry", "pink")]));
     assert_eq!(expect_reply(call.expect("no fault")), "pink", "each query reads its own view");
 }
 
@@ -161,10 +171,12 @@ fn lifecycle_callback_has_read_only_store() {
         "(call $get (i32.const 512) (i32.const 5) (i32.const 64))
         (call $log (i32.const 2) (i32.load (i32.const 68)) (i32.load (i32.const 72)))",
     );
-    let callback = reader.start().lifecycle(position_at(10), &Shutdown, MapView::from_pairs(FRUIT)).expect("no fault");
+    let callback =
+        reader.start().lifecycle(position_at(10), &Shutdown, MapView::from_pairs(FRUIT)).expect("no fault");
     assert_eq!(callback.logs[0].message, "red");
     let writer = Guest::store().lifecycle("(call $delete (i32.const 512) (i32.const 5))");
-    let callback = writer.start().lifecycle(position_at(10), &Shutdown, MapView::from_pairs(FRUIT)).expect("no fault");
+    let callback =
+        writer.start().lifecycle(position_at(10), &Shutdown, MapView::from_pairs(FRUIT)).expect("no fault");
     assert_eq!(callback.failure.expect("a trap").kind, TrapKind::NotAllowed);
 }
 
@@ -174,8 +186,9 @@ fn store_read_error_is_a_host_fault() {
     for (guest, command) in [(getter(), &b"key"[..]), (scanner(), b"\x01\x00")] {
         let overlay = Overlay::new(Arc::new(FailingView), &limits);
         let mut instance = guest.start();
-        let fault =
-            instance.apply(position_at(10), &Bytes::from_static(command), overlay).expect_err("the disk is gone");
+        let fault = instance
+            .apply(position_at(10), &Bytes::from_static(command), overlay)
+            .expect_err("the disk is gone");
         assert_eq!(fault.to_string(), "the disk is gone");
         let fault = guest
             .start()
@@ -228,7 +241,10 @@ fn get_with_oversized_key_traps() {
     let command = Bytes::from("cherry");
     let (call, _) = getter().start_with(&limits).apply(position_at(10), &command, overlay).expect("no fault");
     assert_eq!(expect_trap(&call).0, TrapKind::LimitExceeded);
-    let call = getter().start_with(&limits).query(position_at(10), &command, MapView::from_pairs(FRUIT)).expect("no fault");
+    let call = getter()
+        .start_with(&limits)
+        .query(position_at(10), &command, MapView::from_pairs(FRUIT))
+        .expect("no fault");
     assert_eq!(expect_trap(&call).0, TrapKind::LimitExceeded, "the limit also applies to queries");
 }
 

@@ -1,6 +1,6 @@
 //! Tests of setting, canceling and firing timers.
 
-use super::kit::{Guest, GuestExt as _, apply, position_at, query, expect_reply, expect_trap};
+use super::kit::{Guest, GuestExt as _, apply, expect_reply, expect_trap, position_at, query};
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
@@ -21,7 +21,8 @@ fn fire(instance: &mut dyn Instance, id: u64) -> Call {
 #[test]
 fn reply_includes_timer_changes() {
     for guest in [Guest::store(), Guest::memory()] {
-        let guest = guest.apply(&format!("{CHANGE_TIMERS} (call $ok (i32.const 0) (i32.const 0))")).timers(OK);
+        let guest =
+            guest.apply(&format!("{CHANGE_TIMERS} (call $ok (i32.const 0) (i32.const 0))")).timers(OK);
         let call = apply(guest.start().as_mut(), b"");
         assert_eq!(call.timers, [(7, Some(5_000)), (8, None)].into());
         assert!(call.fuel > 3_000, "each timer change costs fuel: {}", call.fuel);
@@ -87,7 +88,8 @@ fn only_commands_and_timers_can_change_timers() {
         assert_eq!(expect_trap(&call).0, TrapKind::NotAllowed, "a query");
         let callback_guest = Guest::store().lifecycle(body).timers(OK);
         let event = LifecycleEvent::LeaderStart { term: 1 };
-        let callback = callback_guest.start().lifecycle(position_at(10), &event, Arc::new(EmptyView)).expect("no fault");
+        let callback =
+            callback_guest.start().lifecycle(position_at(10), &event, Arc::new(EmptyView)).expect("no fault");
         assert_eq!(callback.failure.expect("a trap").kind, TrapKind::NotAllowed, "a callback");
         let saved = Guest::memory().save(&format!("{body} {OK}")).timers(OK);
         let saved = saved.start().save(position_at(10), Box::new(std::io::sink())).expect("no fault");
@@ -118,5 +120,8 @@ fn has_timers_reflects_export() {
     assert!(plugin(Guest::store().timers(OK)) && plugin(Guest::memory().timers(OK)));
     assert!(!plugin(Guest::store()));
     let mut instance = Guest::store().start();
-    assert!(instance.fired(position_at(10), 1, Overlay::empty()).is_err(), "firing a timer without the export is a host fault");
+    assert!(
+        instance.fired(position_at(10), 1, Overlay::empty()).is_err(),
+        "firing a timer without the export is a host fault"
+    );
 }

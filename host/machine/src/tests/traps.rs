@@ -1,6 +1,8 @@
 //! Tests of how failed calls are classified as traps or host faults.
 
-use super::kit::{Guest, GuestExt as _, apply, position_at, group, query, expect_reply, small_config, expect_trap};
+use super::kit::{
+    Guest, GuestExt as _, apply, expect_reply, expect_trap, group, position_at, query, small_config,
+};
 use crate::{Engine, EngineConfig};
 use bytes::Bytes;
 use quorate_replica::{
@@ -98,10 +100,17 @@ fn oversized_reply_traps() {
         (TrapKind::LimitExceeded, "the response is 5 bytes, but the group's limit is 4")
     );
     assert_eq!(call.fuel, limits.fuel_per_command);
-    assert!(instance.apply(position_at(11), &Bytes::new(), Overlay::empty()).is_err(), "the instance is poisoned");
+    assert!(
+        instance.apply(position_at(11), &Bytes::new(), Overlay::empty()).is_err(),
+        "the instance is poisoned"
+    );
     let rejecting = Guest::store().query("(call $err (local.get $ptr) (local.get $len))");
     let call = query(rejecting.start_with(&limits).as_mut(), b"12345");
-    assert_eq!(expect_trap(&call).0, TrapKind::LimitExceeded, "the limit also applies to rejections and queries");
+    assert_eq!(
+        expect_trap(&call).0,
+        TrapKind::LimitExceeded,
+        "the limit also applies to rejections and queries"
+    );
 }
 
 #[test]
@@ -158,7 +167,9 @@ fn invalid_log_level_traps() {
 fn call_after_trap_is_a_host_fault() {
     let mut instance = Guest::store().apply("unreachable").start();
     expect_trap(&apply(instance.as_mut(), b""));
-    let fault = instance.apply(position_at(11), &Bytes::new(), Overlay::empty()).expect_err("the instance is poisoned");
+    let fault = instance
+        .apply(position_at(11), &Bytes::new(), Overlay::empty())
+        .expect_err("the instance is poisoned");
     assert!(fault.to_string().contains("again"), "{fault}");
     assert!(instance.query(position_at(11), &Bytes::new(), Arc::new(EmptyView)).is_err());
 }
@@ -214,7 +225,9 @@ fn command_timeout_is_a_host_fault() {
     let limits = GroupLimits { fuel_per_command: u64::MAX >> 1, ..GroupLimits::default() };
     let mut instance = plugin.start(&group(), &limits).expect("starts");
     let fault = while_ticking(&engine, || {
-        instance.apply(position_at(10), &Bytes::new(), Overlay::empty()).expect_err("a timeout must not be a command's outcome")
+        instance
+            .apply(position_at(10), &Bytes::new(), Overlay::empty())
+            .expect_err("a timeout must not be a command's outcome")
     });
     assert!(fault.to_string().contains("watchdog"), "{fault}");
 }

@@ -1,6 +1,6 @@
 //! Tests of state versions and migrations.
 
-use super::kit::{Guest, GuestExt as _, position_at, data_segment, engine};
+use super::kit::{Guest, GuestExt as _, data_segment, engine, position_at};
 use quorate_replica::{
     Overlay,
     ports::{CallFailure, EmptyView, GroupLimits, Plugin, TrapKind},
@@ -76,9 +76,11 @@ fn memory_migration_reads_saved_state() {
 #[test]
 fn migration_logs_can_be_taken() {
     let logs = format!("(call $log (i32.const 2) (i32.const 512) (i32.const 4)) {OK}");
-    let migrating = |guest: Guest| guest.module(&data_segment(512, "here")).upgrade("(i32.const 7)", &logs).start();
+    let migrating =
+        |guest: Guest| guest.module(&data_segment(512, "here")).upgrade("(i32.const 7)", &logs).start();
     let mut store = migrating(Guest::store());
-    let (result, _) = store.migrate_store(position_at(10), 3, overlay(&GroupLimits::default())).expect("no fault");
+    let (result, _) =
+        store.migrate_store(position_at(10), 3, overlay(&GroupLimits::default())).expect("no fault");
     assert_eq!((result, store.take_logs()[0].message.as_str()), (Ok(()), "here"));
     let mut memory = migrating(Guest::memory());
     let result = memory.migrate_memory(position_at(10), 3, Box::new(std::io::empty())).expect("no fault");

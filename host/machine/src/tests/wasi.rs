@@ -1,6 +1,6 @@
 //! Tests of the deterministic subset of WASI.
 
-use super::kit::{Guest, GuestExt as _, apply, engine, group, expect_trap, wat};
+use super::kit::{Guest, GuestExt as _, apply, engine, expect_trap, group, wat};
 use crate::PluginRefusal;
 use quorate_replica::ports::{Call, GroupLimits, LogLevel, Outcome, Plugin, TrapKind};
 
@@ -60,7 +60,8 @@ fn guest(apply: &str) -> Vec<u8> {
 }
 
 pub(super) fn with_wasi(guest: &Guest) -> Vec<u8> {
-    let text = guest.text().replacen("(component", IMPORTS, 1).replacen("(core module $Main", LOWERED_IMPORTS, 1);
+    let text =
+        guest.text().replacen("(component", IMPORTS, 1).replacen("(core module $Main", LOWERED_IMPORTS, 1);
     wat(&text.replacen(r#"(with "libc" (instance $libc))"#, INSTANTIATION_ARGS, 1))
 }
 

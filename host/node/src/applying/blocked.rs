@@ -104,6 +104,9 @@ impl BlockedState {
     }
 
     fn schedule_capacity_poll<W>(&self, effects: &mut Effects<W>) {
-        effects.push(ApplyEffect::WakeAfter { wake: Wake::InstanceCapacity, after: self.capacity_poll_interval });
+        effects.push(ApplyEffect::WakeAfter {
+            wake: Wake::InstanceCapacity,
+            after: self.capacity_poll_interval,
+        });
     }
 }

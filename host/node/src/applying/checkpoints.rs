@@ -50,7 +50,10 @@ impl Checkpoints {
     /// yet.
     pub(super) fn schedule_retry<W>(&self, index: u64, effects: &mut Effects<W>) {
         if self.is_preparing(index) {
-            effects.push(ApplyEffect::WakeAfter { wake: Wake::CheckpointPreparation, after: self.capacity_poll_interval });
+            effects.push(ApplyEffect::WakeAfter {
+                wake: Wake::CheckpointPreparation,
+                after: self.capacity_poll_interval,
+            });
         }
     }
 

@@ -45,10 +45,7 @@ pub enum ApplyEffect<W> {
     /// The replica has applied the index that this caller waited for.
     IndexReached(W),
     /// Fail a caller's request.
-    Refused {
-        waiter: W,
-        reason: ReplicaRefusal,
-    },
+    Refused { waiter: W, reason: ReplicaRefusal },
     /// Run a lifecycle callback on an observer, after all earlier callbacks.
     Callback {
         /// The state at the time of the event.
@@ -76,19 +73,11 @@ pub enum ApplyEffect<W> {
     /// A new snapshot is on disk.
     SnapshotSaved(SnapshotInfo),
     /// Answer a caller that requested a snapshot.
-    SnapshotTaken {
-        waiter: W,
-        snapshot: SnapshotTaken,
-    },
+    SnapshotTaken { waiter: W, snapshot: SnapshotTaken },
     /// Answer a caller that requested the current state.
-    State {
-        waiter: W,
-        state: StoreSnapshot,
-    },
+    State { waiter: W, state: StoreSnapshot },
     /// Delete a received snapshot that will not be used.
-    RemoveSnapshot {
-        index: u64,
-    },
+    RemoveSnapshot { index: u64 },
     /// Prepare this checkpoint in the background. Answered by
     /// [`CheckpointPrepared`](super::ApplyInput::CheckpointPrepared).
     PrepareCheckpoint(BackgroundCheckpoint),
@@ -97,10 +86,7 @@ pub enum ApplyEffect<W> {
     Compile(CodeId),
     /// Set a timer, which replaces any pending timer of the same kind. Answered by
     /// [`Woken`](super::ApplyInput::Woken).
-    WakeAfter {
-        wake: Wake,
-        after: Duration,
-    },
+    WakeAfter { wake: Wake, after: Duration },
     /// Send the replica's digest to the leader. Delivery is best effort.
     SendAttestation {
         /// The leader's node.
@@ -124,21 +110,15 @@ pub enum ApplyEffect<W> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplicaRefusal {
     /// The replica has stopped.
-    Stopped {
-        reason: String,
-    },
+    Stopped { reason: String },
     /// The replica was closed.
     Closed,
     /// The request needs the leader, and this replica is not, or is no longer, the leader.
     NotLeader,
     /// The state cannot be read.
-    Unreadable {
-        reason: String,
-    },
+    Unreadable { reason: String },
     /// The snapshot failed.
-    SaveFailed {
-        reason: String,
-    },
+    SaveFailed { reason: String },
 }
 
 /// The result of a successful snapshot request.
@@ -188,9 +168,7 @@ pub enum Notice {
         agreed: u64,
     },
     /// The group has switched to another plugin.
-    Activated {
-        plugin: PluginDigest,
-    },
+    Activated { plugin: PluginDigest },
     /// An upgrade failed, and the group keeps its current plugin.
     ActivationFailed {
         /// The plugin that failed to activate.

@@ -28,9 +28,7 @@ pub enum ApplyInput<W> {
         at: Duration,
     },
     /// The replica is the leader, and Raft has delivered all entries of earlier terms.
-    LeaderEstablished {
-        term: u64,
-    },
+    LeaderEstablished { term: u64 },
     /// The group has started hibernating.
     Hibernated,
     /// A read that can be served once `index` is applied.
@@ -46,9 +44,7 @@ pub enum ApplyInput<W> {
     /// The snapshot interval has elapsed. A snapshot is taken if enough has changed.
     SnapshotDue,
     /// A follower needs a snapshot of `index_min` or later.
-    FollowerNeedsSnapshot {
-        index_min: u64,
-    },
+    FollowerNeedsSnapshot { index_min: u64 },
     /// A caller requests the current state of a store machine, to send it to another node.
     StateRequested(W),
     /// The outcome of [`SaveSnapshot`](super::ApplyEffect::SaveSnapshot).
@@ -62,9 +58,7 @@ pub enum ApplyInput<W> {
     /// The node's policy, after the replica is opened and whenever it changes.
     LocalSnapshots(LocalSnapshotPolicy),
     /// Raft does not need the snapshot that was received for this index.
-    SnapshotUnused {
-        index: u64,
-    },
+    SnapshotUnused { index: u64 },
     /// Sets the kind of checkpoint that the replica proposes as the leader.
     CheckpointMode(CheckpointMode),
     /// Whether the group is paused. The timers of a paused group do not fire.

@@ -41,7 +41,12 @@ pub(super) enum SnapshotNeed {
 }
 
 impl LocalSnapshotPolicy {
-    pub(super) fn need(&self, configuration: &Configuration, state_bytes: u64, lacks_snapshot: bool) -> SnapshotNeed {
+    pub(super) fn need(
+        &self,
+        configuration: &Configuration,
+        state_bytes: u64,
+        lacks_snapshot: bool,
+    ) -> SnapshotNeed {
         if self.level < Level::SYNCED_STATE && !planted!(SyncBeforeFinalized) {
             return SnapshotNeed::Periodic;
         }
@@ -61,7 +66,11 @@ impl LocalSnapshotPolicy {
                 } else {
                     !configuration.is_joint() && survives_state_loss(voters, witnesses)
                 };
-                if is_replaceable && state_bytes > self.bytes_max { SnapshotNeed::None } else { SnapshotNeed::Periodic }
+                if is_replaceable && state_bytes > self.bytes_max {
+                    SnapshotNeed::None
+                } else {
+                    SnapshotNeed::Periodic
+                }
             }
         }
     }

@@ -23,9 +23,9 @@ mod steps;
 mod syncing;
 mod timers;
 
-pub use answers::{Answer, AppliedEntry, PluginOutput, AppliedCommand};
+pub use answers::{Answer, AppliedCommand, AppliedEntry, PluginOutput};
 pub use blocked::BlockedOn;
-pub use effect::{ApplyEffect, ReplicaRefusal, Notice, SnapshotTaken};
+pub use effect::{ApplyEffect, Notice, ReplicaRefusal, SnapshotTaken};
 pub use input::{ApplyInput, Wake};
 pub use local_snapshots::{LocalSnapshotPolicy, LocalSnapshots};
 pub use policy::ApplyPolicy;
@@ -139,7 +139,10 @@ impl<W> Applier<W> {
             }
         };
         self.failure = Some(reason.clone());
-        effects.extend([ApplyEffect::Notice(Notice::Stopped { why: reason.clone() }), ApplyEffect::PublishStatus]);
+        effects.extend([
+            ApplyEffect::Notice(Notice::Stopped { why: reason.clone() }),
+            ApplyEffect::PublishStatus,
+        ]);
         effects.push(ApplyEffect::CloseRaft);
         running.notify_plugin(LifecycleEvent::Error { message: reason.clone() }, effects);
         let replica = running.shut_down(&ReplicaRefusal::Stopped { reason }, effects);
@@ -155,8 +158,13 @@ impl<W> Applier<W> {
                 let requests = entries.into_iter().flat_map(|(_, requests)| requests);
                 effects.push(ApplyEffect::Answered(answers::unknown_outcomes(requests)));
             }
-            ApplyInput::Read { waiter, .. } | ApplyInput::SnapshotRequested(waiter) | ApplyInput::StateRequested(waiter) => {
-                let reason = self.failure.clone().map_or(ReplicaRefusal::Closed, |reason| ReplicaRefusal::Stopped { reason });
+            ApplyInput::Read { waiter, .. }
+            | ApplyInput::SnapshotRequested(waiter)
+            | ApplyInput::StateRequested(waiter) => {
+                let reason = self
+                    .failure
+                    .clone()
+                    .map_or(ReplicaRefusal::Closed, |reason| ReplicaRefusal::Stopped { reason });
                 effects.push(ApplyEffect::Refused { waiter, reason });
             }
             ApplyInput::SnapshotUnused { index } => effects.push(ApplyEffect::RemoveSnapshot { index }),
@@ -188,8 +196,14 @@ mod tests {
         let discards = |effect: &ApplyEffect<()>| matches!(effect, ApplyEffect::Discard { .. });
         let stops = |effect: &ApplyEffect<()>| matches!(effect, ApplyEffect::CloseRaft);
         let diverged = effects_after(ReplicaFault::Diverged { base: 1, index: 3 });
-        assert!(diverged.iter().any(discards) && diverged.iter().any(stops), "a diverged replica is replaced");
+        assert!(
+            diverged.iter().any(discards) && diverged.iter().any(stops),
+            "a diverged replica is replaced"
+        );
         let lagging = effects_after(ReplicaFault::StaleReadPoint { index: 3 });
-        assert!(matches!(lagging[..], [ApplyEffect::ReplaceObserver { slot: 1, .. }]), "only the observer is replaced");
+        assert!(
+            matches!(lagging[..], [ApplyEffect::ReplaceObserver { slot: 1, .. }]),
+            "only the observer is replaced"
+        );
     }
 }

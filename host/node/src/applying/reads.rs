@@ -22,7 +22,12 @@ impl<W> Default for PendingReads<W> {
 
 impl<W> PendingReads<W> {
     /// Serves the read if its index has been applied, and queues it otherwise.
-    pub(super) fn serve_or_queue(&mut self, replica: &Replica, read: PendingRead<W>, effects: &mut Effects<W>) {
+    pub(super) fn serve_or_queue(
+        &mut self,
+        replica: &Replica,
+        read: PendingRead<W>,
+        effects: &mut Effects<W>,
+    ) {
         if replica.applied().index < read.index {
             self.0.push(read);
             return;
@@ -33,9 +38,10 @@ impl<W> PendingReads<W> {
         } else {
             match replica.read_point() {
                 Ok(point) => ApplyEffect::Query { point, waiter },
-                Err(fault) => {
-                    ApplyEffect::Refused { waiter, reason: ReplicaRefusal::Unreadable { reason: fault.to_string() } }
-                }
+                Err(fault) => ApplyEffect::Refused {
+                    waiter,
+                    reason: ReplicaRefusal::Unreadable { reason: fault.to_string() },
+                },
             }
         });
     }
@@ -55,6 +61,7 @@ impl<W> PendingReads<W> {
     /// Fails all queued reads.
     pub(super) fn refuse_all(&mut self, reason: &ReplicaRefusal, effects: &mut Effects<W>) {
         let refused = mem::take(&mut self.0).into_iter();
-        effects.extend(refused.map(|read| ApplyEffect::Refused { waiter: read.waiter, reason: reason.clone() }));
+        effects
+            .extend(refused.map(|read| ApplyEffect::Refused { waiter: read.waiter, reason: reason.clone() }));
     }
 }

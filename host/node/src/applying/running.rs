@@ -1,7 +1,7 @@
 //! Holds the state of a running replica, and dispatches each input to the component that handles it.
 
 use super::{
-    ApplyEffect, ApplyInput, ApplyPolicy, BlockedOn, ReplicaRefusal, ReplicaLocation, Wake, answers,
+    ApplyEffect, ApplyInput, ApplyPolicy, BlockedOn, ReplicaLocation, ReplicaRefusal, Wake, answers,
     blocked::BlockedState,
     checkpoints::{Checkpoints, propose_takeover},
     comparison::DigestComparison,
@@ -99,7 +99,9 @@ impl<W> RunningReplica<W> {
             ApplyInput::SnapshotRequested(waiter) => {
                 self.snapshots.request(waiter, &mut self.replica, is_leader, effects)?;
             }
-            ApplyInput::SnapshotDue => self.snapshots.interval_elapsed(&mut self.replica, is_leader, effects)?,
+            ApplyInput::SnapshotDue => {
+                self.snapshots.interval_elapsed(&mut self.replica, is_leader, effects)?
+            }
             ApplyInput::MeasurementDue => {
                 self.snapshots.save_or_measure(&mut self.replica, is_leader, effects)?;
             }
@@ -151,7 +153,9 @@ impl<W> RunningReplica<W> {
             ApplyInput::Woken(Wake::Takeover) => propose_takeover(&self.replica, is_leader, effects),
             // `Applier` has already handled this timer.
             ApplyInput::Woken(Wake::FlushWrites) => {}
-            ApplyInput::CallbackReadPointMissed => effects.extend(self.callback_read_point().map(ApplyEffect::CallbackReadPoint)),
+            ApplyInput::CallbackReadPointMissed => {
+                effects.extend(self.callback_read_point().map(ApplyEffect::CallbackReadPoint))
+            }
             ApplyInput::ObserverFailed { slot, fault } => {
                 // A permanent fault that an observer finds in the local state affects the whole replica.
                 if fault.is_permanent() {

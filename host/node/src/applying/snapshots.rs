@@ -3,7 +3,7 @@
 //! snapshots](super::local_snapshots) is synced and measured instead.
 
 use super::{
-    ApplyEffect, ReplicaRefusal, Notice, SnapshotTaken,
+    ApplyEffect, Notice, ReplicaRefusal, SnapshotTaken,
     effect::Effects,
     local_snapshots::{LocalSnapshotPolicy, SnapshotNeed},
     syncing::{Syncing, allow_compaction},
@@ -261,7 +261,12 @@ impl<W> Snapshots<W> {
 
     /// Handles a failed checkpoint at `index`: the plugin could not save its state, or could not load what it
     /// saved.
-    pub(super) fn on_checkpoint_failed(&mut self, index: u64, failure: CallFailure, effects: &mut Effects<W>) {
+    pub(super) fn on_checkpoint_failed(
+        &mut self,
+        index: u64,
+        failure: CallFailure,
+        effects: &mut Effects<W>,
+    ) {
         self.retry_from = index + self.retry_entries;
         let reason = ReplicaRefusal::SaveFailed { reason: failure.to_string() };
         // Emit the notice first, so that a refused caller finds the failure among the group's alarms.
@@ -292,7 +297,11 @@ impl<W> Snapshots<W> {
 }
 
 /// Answers a request for the current state of a store machine.
-pub(super) fn serve_state<W>(waiter: W, replica: &Replica, effects: &mut Effects<W>) -> Result<(), ReplicaFault> {
+pub(super) fn serve_state<W>(
+    waiter: W,
+    replica: &Replica,
+    effects: &mut Effects<W>,
+) -> Result<(), ReplicaFault> {
     effects.push(match replica.current_state()? {
         Some(state) => ApplyEffect::State { waiter, state },
         None => ApplyEffect::Refused { waiter, reason: ReplicaRefusal::Closed },

@@ -81,7 +81,12 @@ impl<W> RunningReplica<W> {
                     // Without snapshots, a sync ends the dependence on the previous code.
                     self.snapshots.syncing.request();
                 }
-                self.snapshots.snapshot_if(execution_version_changed, &mut self.replica, self.lifecycle.is_leader(), effects)?;
+                self.snapshots.snapshot_if(
+                    execution_version_changed,
+                    &mut self.replica,
+                    self.lifecycle.is_leader(),
+                    effects,
+                )?;
                 Ok(())
             }
             // The entry had no effect, and is retried once there is capacity.
@@ -120,7 +125,9 @@ impl<W> RunningReplica<W> {
         }
         match checkpoint {
             Some(CheckpointResult::Taken(info)) => self.snapshots.on_taken(info, effects),
-            Some(CheckpointResult::Failed(failure)) => self.snapshots.on_checkpoint_failed(index, failure, effects),
+            Some(CheckpointResult::Failed(failure)) => {
+                self.snapshots.on_checkpoint_failed(index, failure, effects)
+            }
             Some(CheckpointResult::InProgress { .. }) | None => {}
         }
         if is_digest_request {
@@ -200,7 +207,12 @@ impl<W> RunningReplica<W> {
     }
 
     /// Handles the point at which a new leader has applied all entries of earlier terms.
-    fn on_leader_established(&mut self, now: Now, term: u64, effects: &mut Effects<W>) -> Result<(), StopReason> {
+    fn on_leader_established(
+        &mut self,
+        now: Now,
+        term: u64,
+        effects: &mut Effects<W>,
+    ) -> Result<(), StopReason> {
         let member = self.location.member(&self.replica.applied().configuration);
         if let Some(event) = self.lifecycle.on_leader_established(term, member) {
             self.notify_plugin(event, effects);

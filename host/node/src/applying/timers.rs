@@ -51,7 +51,13 @@ enum WakeUp {
 
 impl Timers {
     /// Schedules the next wake-up or proposal. Call it whenever the applied state or the leadership changes.
-    pub(super) fn schedule<W>(&mut self, now: Now, replica: &Replica, is_leader: bool, effects: &mut Effects<W>) {
+    pub(super) fn schedule<W>(
+        &mut self,
+        now: Now,
+        replica: &Replica,
+        is_leader: bool,
+        effects: &mut Effects<W>,
+    ) {
         let applied = replica.applied();
         if !is_leader || self.is_paused || applied.holds_timers(replica.limits()) {
             if !planted!(WakeUpNotReset) {
@@ -190,7 +196,11 @@ mod tests {
         assert_eq!(wake_up.next_step(Some(1_500), 1_500), TimerStep::Propose);
         assert_eq!(wake_up.next_step(Some(1_500), 1_600), TimerStep::Nothing, "the proposal is in flight");
         wake_up = WakeUp::Idle;
-        assert_eq!(wake_up.next_step(Some(1_500), 1_700), TimerStep::Propose, "leadership was lost and regained");
+        assert_eq!(
+            wake_up.next_step(Some(1_500), 1_700),
+            TimerStep::Propose,
+            "leadership was lost and regained"
+        );
     }
 
     #[test]

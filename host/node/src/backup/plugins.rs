@@ -30,6 +30,8 @@ pub fn may_download(state: &CatalogState, tenant: &TenantName, digest: PluginDig
         [group.digest, group.initial_plugin].contains(&digest)
             || group.upgrades.iter().any(|upgrade| upgrade.digest == digest)
     };
-    state.plugins().any(|plugin| plugin.digest == digest && state.is_plugin_visible(tenant, &plugin.reference))
+    state
+        .plugins()
+        .any(|plugin| plugin.digest == digest && state.is_plugin_visible(tenant, &plugin.reference))
         || state.groups().any(|group| group.name.tenant() == tenant.as_str() && has_run(group))
 }

@@ -18,7 +18,13 @@ fn bootstrap(node: u64) -> Bootstrap {
 /// Returns the response of a node that belongs to no cluster.
 fn non_member(node: u64) -> DiscoveryReply {
     let (is_member, cluster, caller_status) = (false, None, RegistrationStatus::Unknown);
-    DiscoveryReply { directory: directory(node), configured_nodes: nodes(&[1, 2, 3]), is_member, cluster, caller_status }
+    DiscoveryReply {
+        directory: directory(node),
+        configured_nodes: nodes(&[1, 2, 3]),
+        is_member,
+        cluster,
+        caller_status,
+    }
 }
 
 fn cluster(initial_nodes: &[u64]) -> ClusterIdentity {
@@ -44,8 +50,10 @@ fn all_listed_nodes_bootstrap_the_same_cluster() {
     let mut ids = BTreeSet::new();
     for node in 1..=3 {
         let mut bootstrap = bootstrap(node);
-        let others =
-            (1..=3).filter(|other| *other != node).map(|other| (NodeId(other), Ok(non_member(other)))).collect();
+        let others = (1..=3)
+            .filter(|other| *other != node)
+            .map(|other| (NodeId(other), Ok(non_member(other))))
+            .collect();
         assert_eq!(bootstrap.on_responses(&others), BootstrapStep::ProbeAgain);
         let BootstrapStep::Join(Some(cluster)) = bootstrap.on_responses(&others) else {
             panic!("two identical rounds must complete the bootstrap")
@@ -67,35 +75,51 @@ fn bootstrap_waits_for_unreachable_outdated_or_misconfigured_nodes() {
     let mut bootstrap = bootstrap(1);
     let expect_wait = |bootstrap: &mut Bootstrap, third| {
         let responses = responses([(2, Ok(non_member(2))), (3, third)]);
-        let BootstrapStep::Wait(wait) = bootstrap.on_responses(&responses) else { panic!("expected the node to wait") };
+        let BootstrapStep::Wait(wait) = bootstrap.on_responses(&responses) else {
+            panic!("expected the node to wait")
+        };
         wait
     };
-    assert_eq!(bootstrap.on_responses(&responses([(2, Ok(non_member(2))), (3, Ok(non_member(3)))])), BootstrapStep::ProbeAgain);
+    assert_eq!(
+        bootstrap.on_responses(&responses([(2, Ok(non_member(2))), (3, Ok(non_member(3)))])),
+        BootstrapStep::ProbeAgain
+    );
     let wait = expect_wait(&mut bootstrap, unreachable_response());
     assert!(wait.to_string().ends_with("are reachable: it is down"), "{wait}");
-    assert_eq!(expect_wait(&mut bootstrap, Err(ProbeError::Outdated)), BootstrapWait::Outdated(vec![NodeId(3)]));
+    assert_eq!(
+        expect_wait(&mut bootstrap, Err(ProbeError::Outdated)),
+        BootstrapWait::Outdated(vec![NodeId(3)])
+    );
     let other = DiscoveryReply { configured_nodes: nodes(&[1, 3]), ..non_member(3) };
     let wait = expect_wait(&mut bootstrap, Ok(other));
     assert!(wait.to_string().contains("lists 1, 3 on node 3, but 1, 2, 3 on this node"), "{wait}");
     // The waits have invalidated the earlier round.
-    assert_eq!(bootstrap.on_responses(&responses([(2, Ok(non_member(2))), (3, Ok(non_member(3)))])), BootstrapStep::ProbeAgain);
+    assert_eq!(
+        bootstrap.on_responses(&responses([(2, Ok(non_member(2))), (3, Ok(non_member(3)))])),
+        BootstrapStep::ProbeAgain
+    );
 }
 
 #[test]
 fn late_initial_node_joins_the_bootstrapped_cluster() {
     let bootstrapped = cluster(&[1, 2, 3]);
-    let step = bootstrap(3).on_responses(&responses([(1, Ok(member(1, Some(bootstrapped.clone())))), (2, unreachable_response())]));
+    let step = bootstrap(3).on_responses(&responses([
+        (1, Ok(member(1, Some(bootstrapped.clone())))),
+        (2, unreachable_response()),
+    ]));
     assert_eq!(step, BootstrapStep::Join(Some(bootstrapped.clone())));
     let mut wiped = bootstrap(3);
     wiped.directory = DirectoryId(7);
-    let step = wiped.on_responses(&responses([(1, unreachable_response()), (2, Ok(member(2, Some(bootstrapped))))]));
+    let step =
+        wiped.on_responses(&responses([(1, unreachable_response()), (2, Ok(member(2, Some(bootstrapped))))]));
     assert_eq!(step, BootstrapStep::DirectoryLost { by: NodeId(2) });
 }
 
 #[test]
 fn new_node_joins_the_cluster_of_a_listed_node() {
     let older = cluster(&[1]);
-    let step = bootstrap(2).on_responses(&responses([(1, Ok(member(1, Some(older.clone())))), (3, Ok(non_member(3)))]));
+    let step = bootstrap(2)
+        .on_responses(&responses([(1, Ok(member(1, Some(older.clone())))), (3, Ok(non_member(3)))]));
     assert_eq!(step, BootstrapStep::Join(Some(older)));
     let step = bootstrap(2).on_responses(&responses([(1, Ok(member(1, None))), (3, unreachable_response())]));
     assert_eq!(step, BootstrapStep::Join(None), "the cluster has no ID yet");
@@ -107,8 +131,10 @@ fn new_node_joins_the_cluster_of_a_listed_node() {
 #[test]
 fn node_listing_two_clusters_joins_neither() {
     let (one, other) = (cluster(&[1]), cluster(&[3]));
-    let step = bootstrap(2)
-        .on_responses(&responses([(1, Ok(member(1, Some(one.clone())))), (3, Ok(member(3, Some(other.clone()))))]));
+    let step = bootstrap(2).on_responses(&responses([
+        (1, Ok(member(1, Some(one.clone())))),
+        (3, Ok(member(3, Some(other.clone())))),
+    ]));
     let wait = BootstrapWait::TwoClusters([(NodeId(1), one.id), (NodeId(3), other.id)]);
     assert_eq!(step, BootstrapStep::Wait(wait));
 }
@@ -137,13 +163,20 @@ impl SimulatedNode {
     }
 
     fn respond(&self, to: &Bootstrap) -> DiscoveryReply {
-        let caller_status = match self.cluster.as_ref().and_then(|cluster| cluster.initial_nodes.get(&to.node)) {
-            None => RegistrationStatus::Unknown,
-            Some(directory) if *directory == to.directory => RegistrationStatus::Registered,
-            Some(_) => RegistrationStatus::OtherDirectory,
-        };
+        let caller_status =
+            match self.cluster.as_ref().and_then(|cluster| cluster.initial_nodes.get(&to.node)) {
+                None => RegistrationStatus::Unknown,
+                Some(directory) if *directory == to.directory => RegistrationStatus::Registered,
+                Some(_) => RegistrationStatus::OtherDirectory,
+            };
         let (directory, cluster) = (self.bootstrap.directory, self.cluster.clone());
-        DiscoveryReply { directory, is_member: cluster.is_some(), cluster, caller_status, ..non_member(self.bootstrap.node.0) }
+        DiscoveryReply {
+            directory,
+            is_member: cluster.is_some(),
+            cluster,
+            caller_status,
+            ..non_member(self.bootstrap.node.0)
+        }
     }
 }
 
@@ -152,7 +185,8 @@ impl SimulatedNode {
 fn clusters_with_majority(all: &[SimulatedNode]) -> Vec<ClusterId> {
     let has_majority = |cluster: &&ClusterIdentity| {
         let is_member = |node: &&SimulatedNode| {
-            let is_initial_node = cluster.initial_nodes.get(&node.bootstrap.node) == Some(&node.bootstrap.directory);
+            let is_initial_node =
+                cluster.initial_nodes.get(&node.bootstrap.node) == Some(&node.bootstrap.directory);
             is_initial_node && node.cluster.as_ref() == Some(*cluster)
         };
         all.iter().filter(is_member).count() >= 2
@@ -186,7 +220,11 @@ fn simulate_bootstrap(seed: u64, wipes_max: u64, skips_second_round: bool) -> BT
             wiped += 1;
             all[one] = SimulatedNode::new(all[one].bootstrap.node.0, 1_000 + step);
         } else if one != other && all[one].cluster.is_none() {
-            let response = if below(4) == 0 { unreachable_response() } else { Ok(all[other].respond(&all[one].bootstrap)) };
+            let response = if below(4) == 0 {
+                unreachable_response()
+            } else {
+                Ok(all[other].respond(&all[one].bootstrap))
+            };
             let from = all[other].bootstrap.node;
             let node = &mut all[one];
             node.responses.entry(from).or_insert(response);
@@ -215,5 +253,8 @@ fn wiped_disk_never_leads_to_two_viable_clusters() {
         assert!(clusters.len() <= 1, "seed {seed}: {clusters:?}");
     }
     let is_caught = (1..3_000).any(|seed| simulate_bootstrap(seed, 1, true).len() > 1);
-    assert!(is_caught, "the simulation must detect the two clusters that result from skipping the second round");
+    assert!(
+        is_caught,
+        "the simulation must detect the two clusters that result from skipping the second round"
+    );
 }

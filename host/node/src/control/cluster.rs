@@ -2,7 +2,7 @@
 //! catalog's leader also raises the level, adds newly configured nodes as catalog voters, and expires deleted
 //! groups.
 
-use super::{Attempts, ChangeId, ControlEffect, LeadingReplica, Pass, NodeIdentity, View};
+use super::{Attempts, ChangeId, ControlEffect, LeadingReplica, NodeIdentity, Pass, View};
 use crate::{finalization, planted::planted};
 use quorate_catalog::{Change, LifecycleChange, NodeStatus, PlacementChange};
 use quorate_types::{Level, Member, NodeId};
@@ -24,7 +24,9 @@ impl ClusterReconciler {
         let level = view.catalog.level();
         let write = match (view.catalog.cluster_id(), view.cluster) {
             (Some(id), None) => Some(ControlEffect::StoreClusterId(id)),
-            _ if level > view.stored_level.max(Level::AUTOMATIC_MAX) => Some(ControlEffect::StoreLevel(level)),
+            _ if level > view.stored_level.max(Level::AUTOMATIC_MAX) => {
+                Some(ControlEffect::StoreLevel(level))
+            }
             _ => None,
         };
         if let Some(write) = write.filter(|_| self.writes.may_begin(())) {
@@ -75,7 +77,9 @@ fn raise_level(view: &View<'_>, identity: &NodeIdentity, own: &LeadingReplica, p
     let nodes = catalog.nodes().map(|node| node.id).filter(|node| !is_abandoned(*node));
     let lowest_supported = nodes.map(|node| view.supported_levels.get(&node).copied()).min().flatten();
     let highest_supported = view.supported_levels.values().copied().max().filter(|_| planted!(RaiseEarly));
-    let Some(level) = highest_supported.or(lowest_supported).filter(|level| *level > catalog.level()) else { return };
+    let Some(level) = highest_supported.or(lowest_supported).filter(|level| *level > catalog.level()) else {
+        return;
+    };
     if pass.may_change(view, ChangeId::Level) {
         let raise = finalization::raise_level(
             catalog,

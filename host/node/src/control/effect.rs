@@ -62,10 +62,7 @@ pub enum ControlEffect {
     },
     /// Permanently remove a replica, whether or not it is running: first from Raft, then from the disk.
     /// Answered by [`Removed`](super::ControlInput::Removed).
-    Remove {
-        group: GroupId,
-        replica: ReplicaId,
-    },
+    Remove { group: GroupId, replica: ReplicaId },
     /// Fetch a plugin's file from another node. Answered by [`Fetched`](super::ControlInput::Fetched).
     Fetch {
         plugin: PluginDigest,
@@ -80,10 +77,7 @@ pub enum ControlEffect {
     /// upload stores a plugin's file before the catalog refers to it.
     RemovePlugins(BTreeSet<PluginDigest>),
     /// Pass a compiled plugin to a replica that is [`Blocked`](super::ControlInput::Blocked) on it.
-    ProvidePlugin {
-        group: GroupId,
-        plugin: CodeId,
-    },
+    ProvidePlugin { group: GroupId, plugin: CodeId },
     /// Quarantine a broken replica's data for diagnosis, before the replica is removed. Answered by
     /// [`EvidencePreserved`](super::ControlInput::EvidencePreserved).
     PreserveEvidence {
@@ -136,10 +130,7 @@ pub enum Notice {
         renew: bool,
     },
     /// The group's replicas keep breaking on this node, so this replica is not replaced.
-    BrokenRepeatedly {
-        group: GroupId,
-        replica: ReplicaId,
-    },
+    BrokenRepeatedly { group: GroupId, replica: ReplicaId },
     /// A membership change has been proposed.
     ChangingMembers {
         group: GroupId,

@@ -1,9 +1,9 @@
 //! Reconciles a node's replicas with the catalog: creates and opens the replicas that are assigned to the
 //! node, and removes those that are no longer members.
 
-use super::{ControlEffect, HeldReplica, Pass, NodeIdentity, View, attempts::Attempts, plugins::Plugins};
+use super::{ControlEffect, HeldReplica, NodeIdentity, Pass, View, attempts::Attempts, plugins::Plugins};
 use crate::{opening::ReplicaOpenError, planted::planted};
-use quorate_catalog::{Group, NodeInventory, Instruction, reconcile};
+use quorate_catalog::{Group, Instruction, NodeInventory, reconcile};
 use quorate_types::{CodeId, GroupId, ReplicaId};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -69,11 +69,17 @@ impl Hosting {
     /// matches any ID.
     #[must_use]
     pub fn has_stopped(&self, group: GroupId, replica: ReplicaId) -> bool {
-        let is_same_replica = self.held.get(&group).is_some_and(|held| held.is_none_or(|held| held == replica));
+        let is_same_replica =
+            self.held.get(&group).is_some_and(|held| held.is_none_or(|held| held == replica));
         is_same_replica && matches!(self.states.get(&group), Some(ReplicaState::Failed { .. }))
     }
 
-    pub(super) fn on_created(&mut self, group: GroupId, result: Result<ReplicaId, String>, retry_at: Duration) {
+    pub(super) fn on_created(
+        &mut self,
+        group: GroupId,
+        result: Result<ReplicaId, String>,
+        retry_at: Duration,
+    ) {
         match result {
             Ok(replica) => {
                 self.held.insert(group, Some(replica));
@@ -97,7 +103,9 @@ impl Hosting {
                 self.tasks.end(group, None);
             }
             // The state on disk requires a different plugin from the one that was supplied.
-            Err(ReplicaOpenError::PluginMissing(plugin)) if self.state_plugins.get(&group) != Some(&plugin) => {
+            Err(ReplicaOpenError::PluginMissing(plugin))
+                if self.state_plugins.get(&group) != Some(&plugin) =>
+            {
                 self.state_plugins.insert(group, plugin);
                 self.tasks.end(group, None);
             }

@@ -38,15 +38,9 @@ pub enum ControlInput {
         result: Result<ReplicaId, String>,
     },
     /// The outcome of [`Open`](super::ControlEffect::Open).
-    Opened {
-        group: GroupId,
-        result: Result<(), ReplicaOpenError>,
-    },
+    Opened { group: GroupId, result: Result<(), ReplicaOpenError> },
     /// The outcome of [`Remove`](super::ControlEffect::Remove).
-    Removed {
-        group: GroupId,
-        result: Result<(), String>,
-    },
+    Removed { group: GroupId, result: Result<(), String> },
     /// The outcome of [`Fetch`](super::ControlEffect::Fetch).
     Fetched {
         plugin: PluginDigest,
@@ -54,16 +48,10 @@ pub enum ControlInput {
         is_stored: bool,
     },
     /// The outcome of [`Compile`](super::ControlEffect::Compile).
-    Compiled {
-        plugin: CodeId,
-        result: Result<(), CompileError>,
-    },
+    Compiled { plugin: CodeId, result: Result<(), CompileError> },
     /// The group's replica cannot apply entries until it has this plugin. Answered by
     /// [`ProvidePlugin`](super::ControlEffect::ProvidePlugin).
-    Blocked {
-        group: GroupId,
-        plugin: CodeId,
-    },
+    Blocked { group: GroupId, plugin: CodeId },
     /// The leading replica of this group has applied a new term, configuration or activation.
     LeaderAdvanced(GroupId),
     /// A replica on this node is permanently broken.

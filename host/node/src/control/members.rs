@@ -2,7 +2,7 @@
 //! and the group's leader moves toward them step by step. Each step is derived from the current state, so a
 //! new leader can resume after a crash.
 
-use super::{ChangeId, ControlEffect, LeadingReplica, Pass, Notice, View};
+use super::{ChangeId, ControlEffect, LeadingReplica, Notice, Pass, View};
 use crate::planted::planted;
 use quorate_catalog::{CatalogState, Change};
 use quorate_consensus::{MemberProgress, ReadMode, ReplicaStatus, Request, Role};
@@ -73,7 +73,8 @@ impl<'a> DesiredMembers<'a> {
     /// `current` lists the group's current members.
     fn for_group(catalog: &'a CatalogState, group: GroupId, current: &[Member]) -> Option<Self> {
         if group.is_catalog() {
-            let (number, members) = (catalog.catalog_members().changes, catalog.desired_catalog_members(current));
+            let (number, members) =
+                (catalog.catalog_members().changes, catalog.desired_catalog_members(current));
             return Some(Self { number, members: members.into(), awaits_report: false });
         }
         let group = catalog.group(group)?;
@@ -123,13 +124,16 @@ impl MembershipChanges {
     /// Takes the next step toward the desired members.
     fn step(&mut self, view: &View<'_>, status: &ReplicaStatus, pass: &mut Pass<'_>) {
         let (group, configuration) = (status.group, &status.configuration);
-        let Some(desired) = DesiredMembers::for_group(view.catalog, group, &configuration.members) else { return };
+        let Some(desired) = DesiredMembers::for_group(view.catalog, group, &configuration.members) else {
+            return;
+        };
         let number = desired.number;
         if self.in_progress.get(&group).is_none_or(|in_progress| in_progress.number != number) {
             self.in_progress.insert(group, ChangeProgress { number, ..ChangeProgress::default() });
         }
         let Some(in_progress) = self.in_progress.get_mut(&group) else { return };
-        if let Some(why) = in_progress.refusal.clone().filter(|_| mem::take(&mut in_progress.is_refusal_new)) {
+        if let Some(why) = in_progress.refusal.clone().filter(|_| mem::take(&mut in_progress.is_refusal_new))
+        {
             pass.notice(Notice::MembersRefused { group, why });
         }
         let facts = member_facts(status, view.reachable, pass.policy.catch_up_lag_entries_max);

@@ -13,8 +13,8 @@ mod cluster;
 mod effect;
 mod hosting;
 mod input;
-mod pass;
 mod members;
+mod pass;
 mod plugins;
 mod policy;
 mod recovery;
@@ -27,7 +27,7 @@ mod view;
 
 pub use effect::{ChangeId, ControlEffect, Notice};
 pub use hosting::{Hosting, ReplicaState};
-pub use input::{BrokenReplica, ControlInput, HeldReplica, NodeIdentity, CompileError};
+pub use input::{BrokenReplica, CompileError, ControlInput, HeldReplica, NodeIdentity};
 pub use members::member_facts;
 pub use policy::ControlPolicy;
 pub use view::{LeadingReplica, View};
@@ -36,8 +36,8 @@ use crate::opening::ReplicaOpenError;
 use agenda::Agenda;
 use attempts::Attempts;
 use cluster::ClusterReconciler;
-use pass::Pass;
 use members::MembershipChanges;
+use pass::Pass;
 use plugins::Plugins;
 use quorate_catalog::CatalogState;
 use quorate_types::{GroupId, Labels};
@@ -126,7 +126,9 @@ impl Controller {
             ControlInput::MembersAnswered { group, change_number, refusal } => {
                 self.members.on_answered(group, change_number, refusal);
             }
-            ControlInput::ClusterStored { is_stored } => self.cluster.on_stored((!is_stored).then_some(retry_at)),
+            ControlInput::ClusterStored { is_stored } => {
+                self.cluster.on_stored((!is_stored).then_some(retry_at))
+            }
             ControlInput::Created { group, result } => self.hosting.on_created(group, result, retry_at),
             ControlInput::Opened { group, result: opened } => {
                 if let Err(ReplicaOpenError::Permanent(fault)) = &opened {

@@ -1,7 +1,7 @@
 //! Manages a node's plugins: fetches them from other nodes, compiles them for pending upgrades and blocked
 //! replicas, and removes unreferenced ones.
 
-use super::{ChangeId, ControlEffect, ControlPolicy, Pass, CompileError, View, attempts::Attempts};
+use super::{ChangeId, CompileError, ControlEffect, ControlPolicy, Pass, View, attempts::Attempts};
 use crate::planted::planted;
 use quorate_catalog::{Change, Group, plugin_sources, unused_plugins};
 use quorate_types::{CodeId, GroupId, NodeId, PluginDigest};
@@ -128,8 +128,11 @@ impl Plugins {
         plugin: CodeId,
         pass: &mut Pass<'_>,
     ) {
-        let capacity_error = view.catalog.group(group).and_then(|group| exceeded_capacity(group, pass.policy));
-        if let Some(compiled) = capacity_error.map(Err).or_else(|| self.ensure_compiled(view, group, plugin, pass)) {
+        let capacity_error =
+            view.catalog.group(group).and_then(|group| exceeded_capacity(group, pass.policy));
+        if let Some(compiled) =
+            capacity_error.map(Err).or_else(|| self.ensure_compiled(view, group, plugin, pass))
+        {
             let change = Change::RecordPrepared { group, number, node: view.node, failure: compiled.err() };
             pass.propose_change(ChangeId::Prepared(group), change);
         }
@@ -204,7 +207,8 @@ impl Plugins {
 /// Returns why this node cannot provide the limits of a group's pending reconfiguration, if it cannot. Its
 /// replica would stop at that entry.
 fn exceeded_capacity(group: &Group, policy: &ControlPolicy) -> Option<String> {
-    let wanted = group.pending_upgrade()?.edit.as_ref()?.applied_to(&group.settings()).limits.memory_bytes_max;
+    let wanted =
+        group.pending_upgrade()?.edit.as_ref()?.applied_to(&group.settings()).limits.memory_bytes_max;
     let max = policy.group_memory_bytes_max;
     (wanted > max)
         .then(|| format!("its address space limits memory_bytes_max to {max}, but {wanted} is required"))

@@ -1,6 +1,6 @@
 //! Registers the node in the catalog, and keeps its record up to date.
 
-use super::{ChangeId, Pass, NodeIdentity, View};
+use super::{ChangeId, NodeIdentity, Pass, View};
 use quorate_catalog::{CatalogState, Change, PlacementChange};
 use quorate_types::Level;
 

@@ -1,7 +1,7 @@
 //! Replaces broken replicas: each is removed from its group, and added again with a new replica ID. This is
 //! as safe as a manual replacement, because a replica that may have lost its vote never votes again.
 
-use super::{BrokenReplica, ChangeId, ControlEffect, Pass, Notice, View};
+use super::{BrokenReplica, ChangeId, ControlEffect, Notice, Pass, View};
 use crate::planted::planted;
 use quorate_catalog::{Change, Group, ReplacementPlan};
 use quorate_types::{GroupId, NodeId, ReplicaId};
@@ -67,7 +67,10 @@ impl Repair {
             match local.filter(|(_, replica)| broken.replica.is_none_or(|known| known == *replica)) {
                 Some((group, replica)) => {
                     broken.decide(view, (group, replica), replacements.get(id).copied().unwrap_or(0), pass);
-                    let is_replaceable = matches!(group.replacement_plan(replica), ReplacementPlan::ReplaceMember | ReplacementPlan::ReplaceJoining);
+                    let is_replaceable = matches!(
+                        group.replacement_plan(replica),
+                        ReplacementPlan::ReplaceMember | ReplacementPlan::ReplaceJoining
+                    );
                     is_replaceable || !planted!(ForgetBroken)
                 }
                 // A stale catalog may not list the replica yet.
@@ -91,7 +94,8 @@ impl RepairTask {
         let renew = pass.policy.rebuild_replicas && !exceeds_limit;
         // A membership change is waiting for a broken new member, so it must continue with a replacement, or
         // be reverted.
-        let is_due = renewal == ReplacementPlan::ReplaceJoining || (renewal == ReplacementPlan::ReplaceMember && renew);
+        let is_due = renewal == ReplacementPlan::ReplaceJoining
+            || (renewal == ReplacementPlan::ReplaceMember && renew);
         let id = ChangeId::Broken(group.id);
         let is_reported = group.has_alarm(replica) && !is_due;
         if is_reported || self.evidence == Evidence::InProgress || !pass.may_change(view, id) {
@@ -109,7 +113,16 @@ impl RepairTask {
         }
         pass.notice(Notice::Broken { group: group.id, replica, why: reason.clone(), renewal, renew });
         let (node, replica) = replica_to_replace(view.node, group, replica);
-        pass.propose_change(id, Change::RecordBrokenReplica { group: group.id, node, replica, description: reason, replace: renew });
+        pass.propose_change(
+            id,
+            Change::RecordBrokenReplica {
+                group: group.id,
+                node,
+                replica,
+                description: reason,
+                replace: renew,
+            },
+        );
     }
 }
 

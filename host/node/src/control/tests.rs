@@ -7,7 +7,7 @@ use quorate_catalog::{
 use quorate_consensus::{Configuration, LogPoint, MemberProgress, Order, ReplicaStatus, Request, Role};
 use quorate_replica::ports::{ActivationRecord, AppliedPoint, GroupLimits};
 use quorate_types::{
-    CheckpointMode, ClusterId, CodeId, ExecutionVersion, DirectoryId, GroupPlacement, Labels, Level,
+    CheckpointMode, ClusterId, CodeId, DirectoryId, ExecutionVersion, GroupPlacement, Labels, Level,
     MachineKind, Member, MemberRole, NodeId, PlacementMode, PluginDigest, Position, ReplicaId,
 };
 use std::{
@@ -222,7 +222,13 @@ fn voter(id: u64) -> Member {
 
 fn broken(node: u64, replica: u64, replace: bool) -> Change {
     let description = "it is wrong".to_owned();
-    Change::RecordBrokenReplica { group: GROUP, node: NodeId(node), replica: ReplicaId(replica), description, replace }
+    Change::RecordBrokenReplica {
+        group: GROUP,
+        node: NodeId(node),
+        replica: ReplicaId(replica),
+        description,
+        replace,
+    }
 }
 
 #[test]
@@ -231,7 +237,11 @@ fn broken_replica_is_replaced_once_its_group_can_spare_it() {
     node.change(broken(2, 2, false));
     node.break_replica(3);
     assert_eq!(node.apply_proposed_change(), Some(broken(3, 3, true)), "the broken replica is reported");
-    assert_eq!(node.catalog.group(GROUP).expect("the group").pending_change, None, "a replacement would lose the quorum");
+    assert_eq!(
+        node.catalog.group(GROUP).expect("the group").pending_change,
+        None,
+        "a replacement would lose the quorum"
+    );
     assert_eq!(node.apply_proposed_change(), None, "no further change is possible");
     // An operator replaces the other broken replica.
     let edit = |add: &[u64], remove: &[u64]| Change::ChangeMembers {
@@ -245,7 +255,10 @@ fn broken_replica_is_replaced_once_its_group_can_spare_it() {
     node.change(edit(&[4], &[2]));
     node.complete_membership_changes();
     assert_eq!(node.apply_proposed_change(), Some(broken(3, 3, true)));
-    assert!(node.catalog.group(GROUP).expect("the group").pending_change.is_some(), "the replacement has started");
+    assert!(
+        node.catalog.group(GROUP).expect("the group").pending_change.is_some(),
+        "the replacement has started"
+    );
     node.complete_membership_changes();
     assert_eq!(node.apply_proposed_change(), None);
     assert_eq!(node.decide_for_group(false), [], "the replaced replica is no longer tracked");
@@ -263,7 +276,10 @@ fn repeatedly_broken_replica_is_no_longer_replaced() {
         node.controller.handle(node.now, failed);
         assert_eq!(node.reconcile(), []);
         node.now += ControlPolicy::default().retry_delay;
-        assert!(matches!(node.apply_proposed_change(), Some(Change::RecordBrokenReplica { replace: true, .. })));
+        assert!(matches!(
+            node.apply_proposed_change(),
+            Some(Change::RecordBrokenReplica { replace: true, .. })
+        ));
         node.complete_membership_changes();
     }
     let replica = node.catalog.group(GROUP).and_then(|group| group.replica_on(NodeId(3)));
@@ -276,9 +292,13 @@ fn repeatedly_broken_replica_is_no_longer_replaced() {
 fn evidence_is_preserved_before_a_broken_replica_is_reported() {
     let mut node = Node::new(3);
     let reason = "it is wrong".to_owned();
-    let broken_replica = BrokenReplica { group: GROUP, replica: None, reason: reason.clone(), has_evidence: true };
+    let broken_replica =
+        BrokenReplica { group: GROUP, replica: None, reason: reason.clone(), has_evidence: true };
     node.controller.handle(node.now, ControlInput::ReplicaBroken(broken_replica));
-    assert_eq!(node.reconcile(), [ControlEffect::PreserveEvidence { group: GROUP, replica: ReplicaId(3), reason }]);
+    assert_eq!(
+        node.reconcile(),
+        [ControlEffect::PreserveEvidence { group: GROUP, replica: ReplicaId(3), reason }]
+    );
     assert_eq!(node.reconcile(), []);
     node.controller.handle(node.now, ControlInput::EvidencePreserved(GROUP));
     assert_eq!(node.apply_proposed_change(), Some(broken(3, 3, true)));
@@ -313,7 +333,8 @@ fn learner_is_promoted_once_it_has_caught_up() {
     let lag_max = ControlPolicy::default().catch_up_lag_entries_max;
     assert!(is_promoted(1_000 - lag_max, |_| {}));
     assert!(!is_promoted(999 - lag_max, |_| {}));
-    let short_log = |node: &mut Node| node.statuses.get_mut(&GROUP).expect("the node is the leader").last.index = 5;
+    let short_log =
+        |node: &mut Node| node.statuses.get_mut(&GROUP).expect("the node is the leader").last.index = 5;
     assert!(!is_promoted(0, short_log), "the learner has not responded yet");
     let lacks_snapshot = |node: &mut Node| {
         node.statuses.get_mut(&GROUP).expect("the node is the leader").progress[3].awaits_snapshot = true;
@@ -334,7 +355,10 @@ fn member_removal_completes_once_a_majority_knows_the_commit() {
     let edit = MembersEdit::Full(all);
     node.change(Change::ChangeMembers { name: "acme/a".parse().expect("a name"), edit });
     node.lead_group(&[(voter(1), 1_000), (voter(2), 999)]);
-    assert!(matches!(node.reconcile().as_slice(), [ControlEffect::Request { request: Request::Read(_), .. }]));
+    assert!(matches!(
+        node.reconcile().as_slice(),
+        [ControlEffect::Request { request: Request::Read(_), .. }]
+    ));
     // The voters need to know only that the change is committed, not any later entry.
     node.lead_group(&[(voter(1), 2_000), (voter(2), 1_000)]);
     assert_eq!(node.apply_proposed_change(), Some(Change::CompleteMembersChange { group: GROUP, number: 1 }));
@@ -350,7 +374,10 @@ fn recovery_is_reported_before_any_membership_change() {
     assert_eq!(node.reconcile(), [], "Raft knows of the recovery before it is applied");
     node.leading[0].applied = Arc::new(AppliedPoint::initial(recovered));
     let survivors = vec![voter(1)];
-    assert_eq!(node.apply_proposed_change(), Some(Change::RecordRecovery { group: GROUP, epoch: 1, survivors }));
+    assert_eq!(
+        node.apply_proposed_change(),
+        Some(Change::RecordRecovery { group: GROUP, epoch: 1, survivors })
+    );
     assert_eq!(node.apply_proposed_change(), None, "the group now has the desired members");
 }
 
@@ -530,10 +557,18 @@ fn backoff_doubles_up_to_a_maximum() {
     });
     assert_eq!(backoffs, [1, 2, 4, 8, 16, 32, 64, 64]);
     attempts.end(GROUP, None);
-    assert_eq!(attempts.fail_with_backoff(GROUP, now, initial_backoff), now + initial_backoff, "a success resets the backoff");
+    assert_eq!(
+        attempts.fail_with_backoff(GROUP, now, initial_backoff),
+        now + initial_backoff,
+        "a success resets the backoff"
+    );
     now += 2 * initial_backoff;
     attempts.expire(now);
-    assert_eq!(attempts.fail_with_backoff(GROUP, now, initial_backoff), now + initial_backoff, "an unused backoff expires");
+    assert_eq!(
+        attempts.fail_with_backoff(GROUP, now, initial_backoff),
+        now + initial_backoff,
+        "an unused backoff expires"
+    );
 }
 
 #[test]
@@ -629,7 +664,8 @@ fn level_is_raised_and_cluster_id_and_level_are_stored() {
     node.supported_levels.remove(&NodeId(3));
     assert_eq!(node.apply_cluster_change(), None, "the unreachable node may run an older release");
     node.supported_levels.extend(third.map(|supported| (NodeId(3), supported)));
-    let Some(Change::RaiseLevel { level, cluster, supported_by, is_new_cluster: false, .. }) = node.apply_cluster_change()
+    let Some(Change::RaiseLevel { level, cluster, supported_by, is_new_cluster: false, .. }) =
+        node.apply_cluster_change()
     else {
         panic!("the level must be raised once all nodes support it")
     };
@@ -659,7 +695,10 @@ fn a_new_cluster_needs_no_finalization() {
     let mut node = Node::new(1);
     node.cluster = Some(ClusterId::derive("test", &BTreeMap::new()));
     node.lead_catalog(&[1, 2, 3, 4]);
-    assert!(matches!(node.apply_cluster_change(), Some(Change::RaiseLevel { level: Level::SUPPORTED_MAX, .. })));
+    assert!(matches!(
+        node.apply_cluster_change(),
+        Some(Change::RaiseLevel { level: Level::SUPPORTED_MAX, .. })
+    ));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //! compile it. The leader then proposes the activation in the group's own log, and reports its outcome to the
 //! catalog. A new leader can resume after a crash.
 
-use super::{ChangeId, ControlEffect, LeadingReplica, Pass, Notice, View};
+use super::{ChangeId, ControlEffect, LeadingReplica, Notice, Pass, View};
 use crate::planted::planted;
 use quorate_catalog::{Change, Group, Upgrade};
 use quorate_consensus::{Activation, Order, Request};
@@ -46,7 +46,9 @@ impl fmt::Display for UpgradeWait {
         let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
         match self {
             Self::Compilation(nodes) => write!(formatter, "node {} to compile the plugin", list(nodes)),
-            Self::UnreachableNodes(nodes) => write!(formatter, "node {}, which cannot be reached", list(nodes)),
+            Self::UnreachableNodes(nodes) => {
+                write!(formatter, "node {}, which cannot be reached", list(nodes))
+            }
             Self::Activation => formatter.write_str("the activation to be applied"),
         }
     }
@@ -147,7 +149,12 @@ fn pending_upgrade<'a>(view: &View<'_>, group: &'a Group, replica: &LeadingRepli
     // A recovery can undo an upgrade. The group repeats it, so that it runs the version that the catalog reports.
     let was_recovered = group.epoch > 0 && view.catalog.repeats_lost_upgrades(group);
     let may_be_lost = |upgrade: &&Upgrade| was_recovered && upgrade.has_succeeded();
-    group.upgrades.iter().filter(may_be_lost).chain(group.pending_upgrade()).find(|upgrade| upgrade.number > last)
+    group
+        .upgrades
+        .iter()
+        .filter(may_be_lost)
+        .chain(group.pending_upgrade())
+        .find(|upgrade| upgrade.number > last)
 }
 
 /// Returns the nodes that have yet to compile the plugin, or `None` if there is no need to wait.

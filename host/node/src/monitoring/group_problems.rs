@@ -1,6 +1,6 @@
 //! Provides the description and remedy for each health issue of a group.
 
-use super::{LimitUsage, Problem, HealthIssue};
+use super::{HealthIssue, LimitUsage, Problem};
 use quorate_types::GroupName;
 
 /// Describes a group's health issue. Returns `None` if it only repeats the problem of a node.
@@ -8,12 +8,15 @@ pub(super) fn group_problem(name: &GroupName, issue: HealthIssue) -> Option<Prob
     let (state, remedy) = match issue {
         HealthIssue::Limit(usage) => near_limit(name, usage),
         _ => {
-            let (state, remedy) = describe_replica_issue(name, issue).or_else(|| describe_application_issue(name, issue))?;
+            let (state, remedy) =
+                describe_replica_issue(name, issue).or_else(|| describe_application_issue(name, issue))?;
             (state.to_owned(), remedy)
         }
     };
     let node = match issue {
-        HealthIssue::ReplicaFailed(node) | HealthIssue::Alarm(node) | HealthIssue::SnapshotFailed(node) => Some(node),
+        HealthIssue::ReplicaFailed(node) | HealthIssue::Alarm(node) | HealthIssue::SnapshotFailed(node) => {
+            Some(node)
+        }
         _ => None,
     };
     let location = node.map(|node| format!(" on node {node}")).unwrap_or_default();
@@ -90,7 +93,9 @@ fn describe_application_issue(name: &GroupName, issue: HealthIssue) -> Option<(&
         format!("Find the cause with `quorate group logs {name} --traps`, and upgrade to a corrected plugin.")
     };
     let fix_consumer = || {
-        format!("Find the slowest consumer with `quorate consumer list {logical_name}`, and restart or delete it.")
+        format!(
+            "Find the slowest consumer with `quorate consumer list {logical_name}`, and restart or delete it."
+        )
     };
     Some(match issue {
         HealthIssue::Frozen => (

@@ -224,12 +224,12 @@ impl Observations {
     /// known to be gone.
     fn diagnose_no_leader(&self, group: GroupId, members: &[Member]) -> HealthIssue {
         // A node that reports no replica of the group has yet to create it.
-        let run_state = |member: &Member| match self.reports.get(&member.node).map(|replicas| replicas.get(&group))
-        {
-            _ if self.down.contains(&member.node) => ReplicaRunState::Failed,
-            Some(report) => report.map_or(ReplicaRunState::Starting, |report| report.run_state),
-            None => ReplicaRunState::Running,
-        };
+        let run_state =
+            |member: &Member| match self.reports.get(&member.node).map(|replicas| replicas.get(&group)) {
+                _ if self.down.contains(&member.node) => ReplicaRunState::Failed,
+                Some(report) => report.map_or(ReplicaRunState::Starting, |report| report.run_state),
+                None => ReplicaRunState::Running,
+            };
         let is_alive = |member: &&Member| run_state(member) != ReplicaRunState::Failed;
         let mut voters = members.iter().filter(|member| member.role.is_voting());
         if members.iter().filter(is_alive).all(|member| member.role.is_witness()) {

@@ -7,7 +7,7 @@ mod problems;
 #[cfg(test)]
 mod tests;
 
-pub use health::{GroupStatus, Health, Observations, ReplicaReport, ReplicaRunState, HealthIssue};
+pub use health::{GroupStatus, Health, HealthIssue, Observations, ReplicaReport, ReplicaRunState};
 pub use limits::{Limit, LimitUsage, near_limits};
 pub use problems::{Condition, Problem, quota_conditions};
 

@@ -66,7 +66,8 @@ fn causes_are_listed_before_their_effects_and_warnings_last() {
 #[test]
 fn recovery_is_advised_only_after_quorum_loss_with_a_survivor() {
     let with = |run_state| ReplicaReport { run_state, ..ReplicaReport::default() };
-    let (running, starting, failed) = (ReplicaRunState::Running, ReplicaRunState::Starting, ReplicaRunState::Failed);
+    let (running, starting, failed) =
+        (ReplicaRunState::Running, ReplicaRunState::Starting, ReplicaRunState::Failed);
     let cases: [([ReplicaRunState; 3], &[u64], bool, &str); 6] = [
         ([running, starting, starting], &[], false, "Wait."),
         ([running, running, running], &[], false, "Wait."),

@@ -3,7 +3,7 @@
 use super::facts::registered_facts;
 use quorate_catalog::{CatalogState, Group, Node, RangeNodes};
 use quorate_placement::{
-    Candidate, DiskFacts, NodeFacts, NodeHealth, Requirements, place, place_witnesses, most_common_engine,
+    Candidate, DiskFacts, NodeFacts, NodeHealth, Requirements, most_common_engine, place, place_witnesses,
 };
 use quorate_types::{MemberRole, NodeId};
 use std::collections::BTreeSet;
@@ -68,7 +68,11 @@ pub fn range_nodes(
         if !model.placement.is_pinned {
             return place_among(candidates).map_err(|error| error.to_string());
         }
-        let pinned: Vec<_> = candidates.iter().filter(|candidate_node| model_nodes.contains(&candidate_node.node.id)).cloned().collect();
+        let pinned: Vec<_> = candidates
+            .iter()
+            .filter(|candidate_node| model_nodes.contains(&candidate_node.node.id))
+            .cloned()
+            .collect();
         place_among(&pinned).map_err(|error| format!("it is pinned to its nodes, and there are {error}"))
     };
     let voters = choose(MemberRole::Voter, &[])?;

@@ -218,12 +218,8 @@ impl Driver {
         let transfers_max =
             self.observed.transfers.budget(facts.settings.transfers_per_second_max, &mut horizon);
         let mut full = plan(&facts, PlanOptions { transfers_max, drains_only: false });
-        let ranges = plan_ranges(
-            (view.catalog, &facts, &full),
-            &self.observed.stats,
-            &mut self.streaks,
-            &mut horizon,
-        );
+        let ranges =
+            plan_ranges((view.catalog, &facts, &full), &self.observed.stats, &mut self.streaks, &mut horizon);
         full.decisions.extend(ranges.decisions);
         self.metrics.plans += 1;
         self.metrics.groups = full.counts;
@@ -251,7 +247,8 @@ impl Driver {
         // Plan more than once per round only while moves are active, to refill the slots of finished ones.
         let interval = self.policy.plan_interval(facts.groups.len());
         let is_busy = has_moves || !decisions.is_empty();
-        self.schedule.on_planned(&horizon, if is_busy { interval } else { interval.max(self.policy.survey_interval) });
+        self.schedule
+            .on_planned(&horizon, if is_busy { interval } else { interval.max(self.policy.survey_interval) });
         decisions
     }
 

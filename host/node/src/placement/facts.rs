@@ -144,9 +144,12 @@ impl Observations {
     /// progress is not used, because it is outdated while a group hibernates.
     fn lagging(&self, group: &Group, leader: Option<NodeId>) -> Vec<NodeId> {
         let observed = leader.and_then(|leader| self.liveness.node(leader));
-        let is_unreachable = |node| Some(node) != leader && observed.is_some_and(|leader| !leader.has_contact_with(node));
-        let lagging =
-            group.members.iter().filter(|member| group.has_alarm(member.replica) || is_unreachable(member.node));
+        let is_unreachable =
+            |node| Some(node) != leader && observed.is_some_and(|leader| !leader.has_contact_with(node));
+        let lagging = group
+            .members
+            .iter()
+            .filter(|member| group.has_alarm(member.replica) || is_unreachable(member.node));
         lagging.map(|member| member.node).collect()
     }
 }
@@ -172,7 +175,8 @@ fn catalog_facts(driver: NodeId, view: &DriverView<'_>) -> CatalogFacts {
     let mut voters: Vec<NodeId> = view.catalog_members.iter().filter_map(voter).collect();
     voters.sort_unstable();
     CatalogFacts {
-        wanted: (!catalog_members.voters.is_empty() && catalog_members.voters != voters).then(|| catalog_members.voters.clone()),
+        wanted: (!catalog_members.voters.is_empty() && catalog_members.voters != voters)
+            .then(|| catalog_members.voters.clone()),
         voters,
         changes: catalog_members.changes,
         leader: Some(driver),

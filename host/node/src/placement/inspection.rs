@@ -175,7 +175,11 @@ impl Inspection {
             (self.facts.settings.mode == PlacementMode::Advise).then_some(DriverWait::Advising),
             (!self.has_enough_reports).then_some(DriverWait::Reports),
         ];
-        driver_waits.into_iter().flatten().chain(planner_waits.iter().cloned().map(DriverWait::Planner)).collect()
+        driver_waits
+            .into_iter()
+            .flatten()
+            .chain(planner_waits.iter().cloned().map(DriverWait::Planner))
+            .collect()
     }
 
     fn catalog_as_group(&self) -> GroupFacts {

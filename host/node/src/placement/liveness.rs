@@ -128,7 +128,8 @@ impl Liveness {
             return Staleness::Changed.when(node.planning_status(&settings) != planning_status);
         };
         vitals.reachable_peers.sort_unstable();
-        let contacts_changed = node.vitals.as_ref().is_none_or(|last| last.reachable_peers != vitals.reachable_peers);
+        let contacts_changed =
+            node.vitals.as_ref().is_none_or(|last| last.reachable_peers != vitals.reachable_peers);
         node.is_failed = vitals.is_failed
             || catalog.node(id).is_none_or(|registered| registered.directory != vitals.directory)
             || catalog.catalog_members().lost.contains(&id);
@@ -147,8 +148,9 @@ impl Liveness {
 
     /// Adds one round to the silence of each missing node that no peer has contact with.
     pub(super) fn count_round(&mut self, now: Duration, round: Duration) {
-        let has_contact =
-            |id: NodeId| !planted!(TrustOwnView) && self.nodes.values().any(|other| other.has_contact_with(id));
+        let has_contact = |id: NodeId| {
+            !planted!(TrustOwnView) && self.nodes.values().any(|other| other.has_contact_with(id))
+        };
         let missing = self.nodes.iter().filter(|(_, node)| node.is_missing());
         let contacts: Vec<bool> = missing.map(|(id, node)| !node.is_failed && has_contact(*id)).collect();
         for (node, has_contact) in self.nodes.values_mut().filter(|node| node.is_missing()).zip(contacts) {

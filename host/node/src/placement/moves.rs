@@ -126,10 +126,14 @@ impl Moves {
                 .map(|done| done.bytes)
                 .fold(0, u64::saturating_add)
         };
-        let used = disk.used_bytes.saturating_add(sum(&|done| done.details.to == node && done.at > reported_at));
+        let used =
+            disk.used_bytes.saturating_add(sum(&|done| done.details.to == node && done.at > reported_at));
         // Space that is not free yet may end an eviction, but must not attract replicas.
         let floor = (disk.capacity_bytes / 100).saturating_mul(evict_percent.into()).min(used);
-        DiskFacts { used_bytes: used.saturating_sub(sum(&|done| done.details.from == node)).max(floor), ..disk }
+        DiskFacts {
+            used_bytes: used.saturating_sub(sum(&|done| done.details.from == node)).max(floor),
+            ..disk
+        }
     }
 
     pub(super) fn count_round(

@@ -4,7 +4,7 @@ use super::{
     creation::range_nodes, group_stats::GroupStats, resizing, schedule::Horizon, smoothing::LOAD_WINDOW_MIN,
 };
 use quorate_catalog::{
-    CatalogState, ReshardingGoal, Group, Range, RangeNodes, RangePolicy, Resharding, ShardedGroup,
+    CatalogState, Group, Range, RangeNodes, RangePolicy, Resharding, ReshardingGoal, ShardedGroup,
     limits::DRIVEN_RESHARDINGS_MAX,
 };
 use quorate_placement::{
@@ -65,8 +65,16 @@ pub(super) fn plan_ranges(
 ) -> RangePlan {
     let claimed = moves.decisions.iter().map(|decision| decision.group).collect();
     let previous_streaks = mem::take(streaks);
-    let mut planner =
-        Planner { catalog, facts, moves, previous_streaks, streaks, horizon, claimed, plan: RangePlan::default() };
+    let mut planner = Planner {
+        catalog,
+        facts,
+        moves,
+        previous_streaks,
+        streaks,
+        horizon,
+        claimed,
+        plan: RangePlan::default(),
+    };
     planner.resize();
     let driven = catalog
         .sharded_groups()
@@ -97,7 +105,8 @@ pub(super) fn plan_ranges(
 /// epoch, or 0 if there is none.
 fn held_until_ms(sharded: &ShardedGroup, range: GroupId) -> u64 {
     let history = sharded.finished.iter().rev().filter(|finished| finished.resharding.involves(range));
-    let mut failed = history.take_while(|finished| finished.failure.is_some() || finished.resharding.is_stopping);
+    let mut failed =
+        history.take_while(|finished| finished.failure.is_some() || finished.resharding.is_stopping);
     let Some(last) = failed.next() else { return 0 };
     last.ended_ms.saturating_add(FAILURE_HOLD_MS << failed.count().min(FAILURE_HOLD_DOUBLINGS_MAX))
 }
@@ -137,7 +146,8 @@ impl<'a> Planner<'a> {
             let is_due = |group: &&Group| group.compare_replicas().is_ne() && group.phase.is_active();
             let Some(group) = catalog.group(facts.id).filter(is_due) else { continue };
             let wanted = facts.placement.replicas.unwrap_or_default();
-            let step = if facts.leader.is_none() || facts.change.is_some() || self.claimed.contains(&facts.id) {
+            let step = if facts.leader.is_none() || facts.change.is_some() || self.claimed.contains(&facts.id)
+            {
                 Err("it has no leader, or its members are changing".to_owned())
             } else if slots == 0 {
                 Err("it waits for the changes of other groups to end".to_owned())
@@ -162,7 +172,9 @@ impl<'a> Planner<'a> {
                         format!("the group should have {wanted} replicas"),
                     );
                 }
-                Err(obstacle) => self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, why: obstacle })),
+                Err(obstacle) => {
+                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, why: obstacle }))
+                }
             }
         }
     }
@@ -182,7 +194,11 @@ impl<'a> Planner<'a> {
 
     /// Returns the sharded group's ranges in order, with `None` for each range that the rules must not
     /// change.
-    fn measured_ranges(&mut self, sharded: &'a ShardedGroup, stats: &'a GroupStats) -> Vec<Option<MeasuredRange<'a>>> {
+    fn measured_ranges(
+        &mut self,
+        sharded: &'a ShardedGroup,
+        stats: &'a GroupStats,
+    ) -> Vec<Option<MeasuredRange<'a>>> {
         let groups = &self.facts.groups;
         let measured = sharded.ranges.iter().map(|entry| {
             let is_held = self.horizon.is_before_wall(held_until_ms(sharded, entry.group));
@@ -210,7 +226,9 @@ impl<'a> Planner<'a> {
     /// Returns whether another split or merge may start. A resharding without a quorum moves no data, so it
     /// blocks only its own group.
     fn has_slot(&self, range: &MeasuredRange<'_>) -> bool {
-        let is_moving = |resharding: &&Resharding| self.has_quorum(resharding.source) && self.has_quorum(resharding.target);
+        let is_moving = |resharding: &&Resharding| {
+            self.has_quorum(resharding.source) && self.has_quorum(resharding.target)
+        };
         let moving = self.catalog.driven_reshardings().filter(is_moving).count();
         let sharded = self.catalog.group(range.entry.group).and_then(|group| self.catalog.sharded_of(group));
         let free = sharded.map_or(0, |sharded| self.catalog.free_resharding_slots(sharded));

@@ -14,7 +14,8 @@ use std::{collections::VecDeque, sync::Arc};
 
 const AUTO: LocalSnapshotPolicy =
     LocalSnapshotPolicy { mode: LocalSnapshots::Auto, bytes_max: 0, level: Level::SYNCED_STATE };
-const LOCATION: ReplicaLocation = ReplicaLocation { group: GroupId(7), replica: ReplicaId(1), node: NodeId(1) };
+const LOCATION: ReplicaLocation =
+    ReplicaLocation { group: GroupId(7), replica: ReplicaId(1), node: NodeId(1) };
 /// The number of entries between syncs. For any state, measurements are `STRETCH` times as far apart.
 const ENTRIES: u64 = 10;
 const STRETCH: u64 = 4;
@@ -219,7 +220,9 @@ fn an_idle_group_retries_a_failed_sync_after_the_interval() {
 fn full_group_reserve_follows_the_measured_size() {
     let (host, mut effects) = (Host::large(), Vec::<ApplyEffect<()>>::new());
     crate::applying::fullness::propose(true, host.replica(), true, &mut effects).expect("runs");
-    let [ApplyEffect::NotifyRaft(GroupInput::ProposeEntry(body))] = &effects[..] else { panic!("no proposal") };
+    let [ApplyEffect::NotifyRaft(GroupInput::ProposeEntry(body))] = &effects[..] else {
+        panic!("no proposal")
+    };
     assert!(matches!(body, EntryBody::Order { order: Order::Full { bytes: 1.. }, .. }), "{body:?}");
 }
 
