@@ -56,7 +56,8 @@ impl RefusalBuffer {
 }
 
 fn sorted_by_time(refusals: impl Iterator<Item = (LocalAuditRecord, Occurrences)>) -> Vec<LocalAuditRecord> {
-    let with_occurrences = |(refusal, Occurrences { time_ms, count, .. })| LocalAuditRecord { time_ms, count, ..refusal };
+    let with_occurrences =
+        |(refusal, Occurrences { time_ms, count, .. })| LocalAuditRecord { time_ms, count, ..refusal };
     let mut refusals: Vec<LocalAuditRecord> = refusals.map(with_occurrences).collect();
     refusals.sort_by_key(|refusal| refusal.time_ms);
     refusals

@@ -97,7 +97,9 @@ pub fn place(
         return Err(PlacementError::ZeroReplicas);
     }
     let mut chosen = choose(candidates, taken, requirements, MemberRole::Voter)?;
-    chosen.sort_by_key(|candidate| (!candidate.node.can_lead, !is_preferred(candidate, requirements), candidate.first_choices));
+    chosen.sort_by_key(|candidate| {
+        (!candidate.node.can_lead, !is_preferred(candidate, requirements), candidate.first_choices)
+    });
     Ok(chosen.iter().map(|candidate| candidate.node.id).collect())
 }
 
@@ -126,17 +128,23 @@ fn choose<'a>(
     role: MemberRole,
 ) -> Result<Vec<&'a Candidate>, PlacementError> {
     let mut eligible = eligible(candidates, taken, requirements, role)?;
-    let topology = Topology::new(candidates.iter().map(|candidate| &candidate.node), &spread_keys(requirements.placement));
+    let topology = Topology::new(
+        candidates.iter().map(|candidate| &candidate.node),
+        &spread_keys(requirements.placement),
+    );
     let taken = (0..candidates.len()).filter(|index| taken.contains(&candidates[*index].node.id));
     let mut voters: Vec<_> = taken.map(|index| (index, MemberRole::Voter)).collect();
     let mut chosen: Vec<&Candidate> = Vec::new();
     while chosen.len() < requirements.replicas {
         let peers = Peers::new(role, voters.iter().copied());
-        let needs_leader = !role.is_witness() && !chosen.iter().any(|candidate| is_preferred(candidate, requirements));
+        let needs_leader =
+            !role.is_witness() && !chosen.iter().any(|candidate| is_preferred(candidate, requirements));
         let best = eligible.iter().copied().min_by_key(|index| {
             let candidate = &candidates[*index];
-            let is_full =
-                candidate.node.disk.is_some_and(|disk| disk.headroom(requirements.disk_fill_percent) < Some(requirements.bytes));
+            let is_full = candidate
+                .node
+                .disk
+                .is_some_and(|disk| disk.headroom(requirements.disk_fill_percent) < Some(requirements.bytes));
             let cannot_lead = needs_leader && !is_preferred(candidate, requirements);
             // The first node chosen has no peers to conflict with, but if it is unlabeled, it counts as
             // sharing a domain with every later node.

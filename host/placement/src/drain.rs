@@ -2,7 +2,7 @@
 
 use crate::{
     ClusterFacts, DrainMove, DrainStep, Problem,
-    model::{Model, Assignment, only_in},
+    model::{Assignment, Model, only_in},
     rules::catalog::Voters,
     targets::{Targets, no_target},
 };
@@ -47,7 +47,8 @@ fn step(model: &mut Model<'_>, targets: &mut Targets, group: usize, assignment: 
         return DrainStep::Blocked(Problem::NoQuorum);
     }
     let replica = model.replica(group, assignment);
-    let Some(to) = targets.best_unbounded(model, replica).and_then(|tier| targets.choose(model, &tier)) else {
+    let Some(to) = targets.best_unbounded(model, replica).and_then(|tier| targets.choose(model, &tier))
+    else {
         return DrainStep::Blocked(no_target(model, &replica));
     };
     model.apply_move(&replica, to);

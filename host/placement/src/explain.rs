@@ -3,7 +3,7 @@
 use crate::{
     ClusterFacts, Explanation, GroupPhase, LeaderHold, NodeFacts, NodeHealth, NodeVerdict, Obstacle,
     PlanOptions, Problem, Wait, disk_warnings,
-    model::{Measure, Model, Replica, Assignment},
+    model::{Assignment, Measure, Model, Replica},
     placement_warnings, plan,
     rules::{catalog::Voters, evacuate, leaders, spread},
     targets::{Targets, hard_obstacle, no_target},
@@ -124,7 +124,9 @@ fn explain_group(model: &Model<'_>, group: usize, decision: Option<PlacementDeci
         }
         _ => (None, None),
     };
-    let due = moving.or_else(|| member_to_move(model, &mut targets, group)).map(|assignment| model.replica(group, assignment));
+    let due = moving
+        .or_else(|| member_to_move(model, &mut targets, group))
+        .map(|assignment| model.replica(group, assignment));
     let best = due.and_then(|replica| match chosen {
         Some(node) => Some(model.crowding(&replica, node)),
         None => targets.best_unbounded(model, replica).map(|tier| tier.crowding),
@@ -190,12 +192,19 @@ fn member_to_move(model: &Model<'_>, targets: &mut Targets, group: usize) -> Opt
 
 fn unmet_preferences(model: &Model<'_>, targets: &mut Targets, group: usize) -> Vec<Problem> {
     let (facts, assignments) = (model.groups[group].facts, model.assignments(group));
-    let voters: Vec<_> =
-        assignments.iter().filter(|assignment| assignment.role.is_voting()).map(|assignment| &*model.nodes[assignment.node].facts).collect();
+    let voters: Vec<_> = assignments
+        .iter()
+        .filter(|assignment| assignment.role.is_voting())
+        .map(|assignment| &*model.nodes[assignment.node].facts)
+        .collect();
     // Five voters in three zones must share zones, but still survive the loss of any one zone.
-    let is_at_risk = assignments.iter().any(|assignment| spread::voters_in_domain(model, group, *assignment) * 2 >= voters.len());
+    let is_at_risk = assignments
+        .iter()
+        .any(|assignment| spread::voters_in_domain(model, group, *assignment) * 2 >= voters.len());
     let mut problems = Vec::new();
-    if is_at_risk || facts.placement.spread.is_some() || spread::best_improvement(model, targets, group).is_some()
+    if is_at_risk
+        || facts.placement.spread.is_some()
+        || spread::best_improvement(model, targets, group).is_some()
     {
         problems = shared_domains(&voters, &spread_keys(&facts.placement));
     }

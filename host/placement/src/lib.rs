@@ -19,7 +19,7 @@ mod targets;
 mod topology;
 mod warnings;
 
-pub use creation::{Candidate, PlacementError, Requirements, place, place_witnesses, most_common_engine};
+pub use creation::{Candidate, PlacementError, Requirements, most_common_engine, place, place_witnesses};
 pub use drain::plan_drain;
 pub use explain::{availability_problems, explain};
 pub use facts::{
@@ -28,7 +28,7 @@ pub use facts::{
 };
 pub use members::{MemberFacts, MembersStep, MembersWait, members_step, same_members, successor};
 pub use outcome::{
-    DrainMove, DrainStep, Explanation, GroupCounts, PlannedTransfer, NodeStats, NodeVerdict, Plan, Rebalance,
+    DrainMove, DrainStep, Explanation, GroupCounts, NodeStats, NodeVerdict, Plan, PlannedTransfer, Rebalance,
 };
 pub use plan::{PlanOptions, plan};
 pub use reasons::{Obstacle, Problem, Wait, bytes_text, load_text};

@@ -96,8 +96,10 @@ pub fn successor<'a>(
         let MemberFacts { member, is_live, may_lead, .. } = facts;
         *is_live && *may_lead && member.role == MemberRole::Voter && member.replica != leader
     };
-    let best =
-        members.into_iter().filter(is_eligible).max_by_key(|facts| (!facts.is_apply_lagging, facts.matched))?;
+    let best = members
+        .into_iter()
+        .filter(is_eligible)
+        .max_by_key(|facts| (!facts.is_apply_lagging, facts.matched))?;
     Some(best.member)
 }
 

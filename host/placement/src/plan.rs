@@ -4,7 +4,7 @@ use crate::{
     ClusterFacts, GroupCounts, GroupPhase, NodeHealth, NodeIntent, Plan, Wait,
     model::{Model, Node, Replica},
     rules::{balance, catalog, evacuate, leaders, spread},
-    targets::{Targets, TargetTier},
+    targets::{TargetTier, Targets},
 };
 use quorate_types::{NodeId, PlacementAction, PlacementDecision, PlacementRule, PlacementSettings};
 
@@ -116,7 +116,8 @@ impl<'a> Planner<'a> {
 
     pub(crate) fn start_move(&mut self, replica: &Replica, to: usize, rule: PlacementRule, reason: String) {
         self.model.apply_move(replica, to);
-        let action = PlacementAction::Move { from: self.model.id(replica.assignment.node), to: self.model.id(to) };
+        let action =
+            PlacementAction::Move { from: self.model.id(replica.assignment.node), to: self.model.id(to) };
         self.decide(replica.group, action, rule, reason);
     }
 

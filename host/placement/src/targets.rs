@@ -36,8 +36,9 @@ impl Targets {
     /// Returns the targets with the best spread, with no limit on crowding. Nodes to which a move failed are
     /// the last resort.
     pub(crate) fn best_unbounded(&mut self, model: &Model<'_>, replica: Replica) -> Option<TargetTier> {
-        self.best_within(model, replica, Crowding::MAX)
-            .or_else(|| self.narrow(model, TargetTier { replica, crowding: Crowding::MAX, includes_failed: true }))
+        self.best_within(model, replica, Crowding::MAX).or_else(|| {
+            self.narrow(model, TargetTier { replica, crowding: Crowding::MAX, includes_failed: true })
+        })
     }
 
     fn narrow(&mut self, model: &Model<'_>, mut tier: TargetTier) -> Option<TargetTier> {
@@ -120,8 +121,9 @@ pub(crate) fn hard_obstacle(model: &Model<'_>, replica: &Replica, index: usize) 
 
 /// Describes a replica that has no target.
 pub(crate) fn no_target(model: &Model<'_>, replica: &Replica) -> Problem {
-    let others = (0..model.nodes.len())
-        .filter(|node| model.nodes[*node].is_registered && model.assignment_on(replica.group, *node).is_none());
+    let others = (0..model.nodes.len()).filter(|node| {
+        model.nodes[*node].is_registered && model.assignment_on(replica.group, *node).is_none()
+    });
     let obstacles = others.filter_map(|node| Some((model.id(node), hard_obstacle(model, replica, node)?)));
     Problem::no_target(model.id(replica.assignment.node), obstacles)
 }

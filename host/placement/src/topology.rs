@@ -99,7 +99,9 @@ impl<'a> Topology<'a> {
         let (mut still_near, mut cost) = (0, 0);
         for peer in 0..peers.count {
             let peer_domain = domains[peers.nodes[peer]];
-            if near & (1 << peer) != 0 && (peer_domain == domain || peer_domain == UNLABELED || domain == UNLABELED) {
+            if near & (1 << peer) != 0
+                && (peer_domain == domain || peer_domain == UNLABELED || domain == UNLABELED)
+            {
                 still_near |= 1 << peer;
                 cost += peers.costs[peer];
             }

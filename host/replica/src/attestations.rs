@@ -72,7 +72,8 @@ impl Attestations {
         for (_, digest) in &self.digests {
             counts.entry(digest.0).or_default();
         }
-        let voter_reports: Vec<_> = self.digests.iter().filter(|(replica, _)| voters.contains(replica)).collect();
+        let voter_reports: Vec<_> =
+            self.digests.iter().filter(|(replica, _)| voters.contains(replica)).collect();
         for (_, digest) in &voter_reports {
             *counts.entry(digest.0).or_default() += 1;
         }
@@ -117,7 +118,8 @@ mod tests {
     }
 
     fn record(attestations: &mut Attestations, reports: &[(u64, u64, u8)]) -> Vec<Finding> {
-        reports.iter()
+        reports
+            .iter()
             .map(|&(replica, index, digest)| {
                 attestations.record(ReplicaId(replica), attested(index, digest), &VOTERS)
             })
@@ -139,7 +141,11 @@ mod tests {
             let reports: Vec<_> =
                 (1..=3).map(|replica| (replica, 9, if replica == diverged { 8 } else { 7 })).collect();
             let findings = record(&mut attestations, &reports);
-            assert_eq!(findings.iter().filter(|findings| **findings == verdict).count(), 1, "{diverged}: {findings:?}");
+            assert_eq!(
+                findings.iter().filter(|findings| **findings == verdict).count(),
+                1,
+                "{diverged}: {findings:?}"
+            );
             assert!(!findings.contains(&Finding::Agreed));
         }
     }
@@ -160,7 +166,11 @@ mod tests {
         record(&mut attestations, &[(1, 5, 7), (2, 5, 7), (3, 5, 7)]);
         let findings = record(&mut attestations, &[(1, 9, 6), (2, 9, 6), (3, 9, 6), (4, 9, 8)]);
         let verdict = |index, digest| Finding::Verdict { attested: attested(index, digest), agreed: 5 };
-        assert_eq!(findings[2..], [Finding::Agreed, verdict(9, 6)], "5 is the last index at which all replicas agreed");
+        assert_eq!(
+            findings[2..],
+            [Finding::Agreed, verdict(9, 6)],
+            "5 is the last index at which all replicas agreed"
+        );
         let findings = record(&mut attestations, &[(1, 12, 6), (2, 12, 6), (4, 12, 8)]);
         assert_eq!(findings[2], verdict(12, 6));
     }
@@ -169,7 +179,10 @@ mod tests {
     fn undecided_when_no_majority_is_possible() {
         let undecided = Finding::Undecided { index: 5, agreed: 0 };
         let findings = record(&mut Attestations::default(), &[(1, 5, 7), (2, 5, 8), (3, 5, 9), (3, 5, 9)]);
-        assert_eq!(findings, [Finding::Inconclusive, Finding::Inconclusive, undecided, Finding::Inconclusive]);
+        assert_eq!(
+            findings,
+            [Finding::Inconclusive, Finding::Inconclusive, undecided, Finding::Inconclusive]
+        );
         let mut two = Attestations::default();
         let mut record = |replica, digest| two.record(ReplicaId(replica), attested(5, digest), &VOTERS[..2]);
         assert_eq!((record(1, 7), record(2, 8)), (Finding::Inconclusive, undecided));

@@ -197,7 +197,8 @@ mod tests {
     #[test]
     fn oversized_command_traps_without_calling_plugin() {
         assert_eq!(oversized_trap(&Bytes::from_static(b"four"), &limits(), BUDGET), None);
-        let call = oversized_trap(&Bytes::from_static(b"large"), &limits(), BUDGET).expect("five bytes exceed the limit");
+        let call = oversized_trap(&Bytes::from_static(b"large"), &limits(), BUDGET)
+            .expect("five bytes exceed the limit");
         assert_eq!((kind(&call), call.fuel), (Some(TrapKind::LimitExceeded), BUDGET));
     }
 

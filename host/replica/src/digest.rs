@@ -234,8 +234,10 @@ mod tests {
         let text = Bytes::from_static;
         let no_changes = StoreChanges::default();
         let set = |value| StoreChanges { keys: [(text(b"k"), value)].into(), ..no_changes.clone() };
-        let removed =
-            |end| StoreChanges { removed_ranges: vec![KeyRange { start: text(b"k"), end }], ..no_changes.clone() };
+        let removed = |end| StoreChanges {
+            removed_ranges: vec![KeyRange { start: text(b"k"), end }],
+            ..no_changes.clone()
+        };
         let all = [
             digest_of(&[], &no_changes),
             digest_of(&[Outcome::Reply(text(b"a"))], &no_changes),

@@ -259,11 +259,7 @@ impl LedGroup {
         let stats = GroupReport {
             group,
             term,
-            bytes: if differs(self.stats.bytes, bytes, SIZE_STEP_BYTES) {
-                bytes
-            } else {
-                self.stats.bytes
-            },
+            bytes: if differs(self.stats.bytes, bytes, SIZE_STEP_BYTES) { bytes } else { self.stats.bytes },
             command_load: self.commands.sample(now, command_time),
             query_load: self.queries.sample(now, query_time),
             priorities,

@@ -1,7 +1,7 @@
 //! The driver's rule that adds or removes one replica at a time, until a group has its desired number.
 
 use quorate_catalog::Group;
-use quorate_placement::{Candidate, GroupFacts, NodeHealth, Requirements, place, most_common_engine};
+use quorate_placement::{Candidate, GroupFacts, NodeHealth, Requirements, most_common_engine, place};
 use quorate_types::{MemberRole, NodeId, PlacementAction};
 
 /// Returns the next step for a group that has too few or too many replicas. The error describes what prevents
@@ -25,16 +25,18 @@ pub(super) fn next_step(
     };
     if group.compare_replicas().is_lt() {
         // A node hosts at most one replica of a group, whatever its role.
-        let is_usable =
-            |candidate: &&Candidate| voters.contains(&candidate.node.id) || group.replica_on(candidate.node.id).is_none();
+        let is_usable = |candidate: &&Candidate| {
+            voters.contains(&candidate.node.id) || group.replica_on(candidate.node.id).is_none()
+        };
         let usable: Vec<_> = candidates.iter().filter(is_usable).cloned().collect();
         let chosen = place(&usable, &voters, wanted).ok().and_then(|nodes| nodes.first().copied());
         let to = chosen.ok_or("every node has a replica of it, is unreachable or is draining")?;
         return Ok(PlacementAction::AddReplica { to });
     }
-    let current: Vec<_> = candidates.iter().filter(|candidate| voters.contains(&candidate.node.id)).cloned().collect();
-    let kept =
-        place(&current, &[], Requirements { replicas: voters.len() - 1, bytes: 0, ..wanted }).unwrap_or_default();
+    let current: Vec<_> =
+        candidates.iter().filter(|candidate| voters.contains(&candidate.node.id)).cloned().collect();
+    let kept = place(&current, &[], Requirements { replicas: voters.len() - 1, bytes: 0, ..wanted })
+        .unwrap_or_default();
     // Removing a live replica while another one is down could cost the quorum.
     let victim = current.iter().max_by_key(|candidate| {
         let node = &candidate.node;

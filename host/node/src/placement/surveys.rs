@@ -26,7 +26,9 @@ impl Surveys {
     pub(super) fn sync_with_catalog(&mut self, catalog: &CatalogState) {
         self.nodes.retain(|node, _| catalog.node(*node).is_some());
         for node in catalog.nodes() {
-            self.nodes.entry(node.id).or_insert_with(|| SurveyState { is_due: true, ..SurveyState::default() });
+            self.nodes
+                .entry(node.id)
+                .or_insert_with(|| SurveyState { is_due: true, ..SurveyState::default() });
         }
     }
 

@@ -67,7 +67,8 @@ impl Transfers {
 
     /// Records a manual transfer, unless another node has reported a later one.
     pub(super) fn record_manual(&mut self, now: Duration, group: GroupId, age: Duration) {
-        let is_latest = |known: &ManualTransferRecord| age < known.age + now.saturating_sub(known.reported_at);
+        let is_latest =
+            |known: &ManualTransferRecord| age < known.age + now.saturating_sub(known.reported_at);
         if self.manual.get(&group).is_none_or(is_latest) {
             self.manual.insert(group, ManualTransferRecord { reported_at: now, age });
         }

@@ -1,7 +1,9 @@
 //! Sums up the tenants' usage over all nodes, and divides each rate limit among the nodes by max-min
 //! fairness.
 
-use quorate_types::{NodeId, PerNodeResources, RateUsage, Rates, StoredBytes, TenantName, TenantShare, UsageByTenant};
+use quorate_types::{
+    NodeId, PerNodeResources, RateUsage, Rates, StoredBytes, TenantName, TenantShare, UsageByTenant,
+};
 use std::{collections::BTreeMap, time::Duration};
 
 /// A node's usage report expires after this time, and the node then counts as using nothing.
@@ -35,7 +37,8 @@ impl QuotaAllocator {
     /// Returns the tenants that appear in any unexpired report, sorted by name.
     #[must_use]
     pub fn tenants(&self, now: Duration) -> Vec<TenantName> {
-        let mut tenants: Vec<_> = self.current_reports(now).flat_map(|(_, report)| report.usage.keys().cloned()).collect();
+        let mut tenants: Vec<_> =
+            self.current_reports(now).flat_map(|(_, report)| report.usage.keys().cloned()).collect();
         tenants.sort_unstable();
         tenants.dedup();
         tenants
@@ -51,15 +54,17 @@ impl QuotaAllocator {
         max: Rates<Option<u64>>,
     ) -> TenantShare {
         let usage_by_node = |item: fn(&Rates<RateUsage>) -> RateUsage| {
-            let uses =
-                self.current_reports(now).filter_map(|(node, report)| Some((*node, item(&report.usage.get(tenant)?.rates))));
+            let uses = self
+                .current_reports(now)
+                .filter_map(|(node, report)| Some((*node, item(&report.usage.get(tenant)?.rates))));
             uses.collect::<BTreeMap<_, _>>()
         };
         let (commands, fuel) = (usage_by_node(|uses| uses.commands), usage_by_node(|uses| uses.fuel));
         let uses = || self.current_reports(now).filter_map(move |(_, report)| report.usage.get(tenant));
         let stored = uses().map(|uses| uses.stored);
-        let max_over_nodes =
-            |item: fn(&PerNodeResources<u64>) -> u64| uses().map(|uses| item(&uses.resources)).max().unwrap_or_default();
+        let max_over_nodes = |item: fn(&PerNodeResources<u64>) -> u64| {
+            uses().map(|uses| item(&uses.resources)).max().unwrap_or_default()
+        };
         TenantShare {
             peak_resources: PerNodeResources {
                 watches: max_over_nodes(|held| held.watches),
@@ -130,7 +135,8 @@ mod tests {
     }
 
     fn node_shares(max: u64, uses: &[(u64, bool)]) -> Vec<u64> {
-        let uses = (1..).map(NodeId).zip(uses.iter().map(|&(used, was_limited)| RateUsage { used, was_limited }));
+        let uses =
+            (1..).map(NodeId).zip(uses.iter().map(|&(used, was_limited)| RateUsage { used, was_limited }));
         let uses: BTreeMap<_, _> = uses.collect();
         uses.keys().map(|node| node_share(max, *node, &uses)).collect()
     }
@@ -140,7 +146,11 @@ mod tests {
         assert_eq!(node_shares(900, &[(500, true)]), [900], "a single node gets the whole quota");
         assert_eq!(node_shares(900, &[(0, false), (0, false), (900, true)]), [30, 30, 900]);
         assert_eq!(node_shares(900, &[(80, false), (900, true), (10, true)]), [100, 400, 400]);
-        assert_eq!(node_shares(900, &[(80, false), (400, false)]), [400, 800], "every node may use the spare capacity");
+        assert_eq!(
+            node_shares(900, &[(80, false), (400, false)]),
+            [400, 800],
+            "every node may use the spare capacity"
+        );
         assert_eq!(node_shares(1, &[(9, true), (9, true), (9, true)]), [1, 1, 1], "no share is zero");
     }
 
@@ -157,7 +167,11 @@ mod tests {
         let shares = |now, node| allocator.shares(now, NodeId(node), &acme(), max);
         assert_eq!(shares(second * 3, 1).used.commands, 14);
         assert_eq!(shares(second * 3, 1).stored, StoredBytes { measured: 200, since_measured: 2 });
-        assert_eq!(shares(second * 3, 1).peak_resources, held, "per-node resources report the maximum, not the sum");
+        assert_eq!(
+            shares(second * 3, 1).peak_resources,
+            held,
+            "per-node resources report the maximum, not the sum"
+        );
         assert_eq!(shares(second * 3, 1).local_shares, Rates { commands: Some(5), fuel: None });
         assert_eq!(shares(second * 5, 2).used.commands, 7);
         assert_eq!(shares(second * 5, 2).local_shares.commands, Some(10));

@@ -58,11 +58,19 @@ impl FullnessTracker {
             self.checks_over_quota = 0;
             return FullnessDecision { is_full: Some(false), should_measure: false };
         };
-        self.checks_over_quota = if stored.measured > max { self.checks_over_quota.saturating_add(1) } else { 0 };
-        let low_watermark = u64::try_from(u128::from(max) * u128::from(LOW_WATERMARK_PERCENT) / 100).unwrap_or(max);
-        let is_full =
-            if self.checks_over_quota >= CHECKS_OVER_QUOTA_MIN { Some(true) } else { (stored.measured <= low_watermark).then_some(false) };
-        FullnessDecision { is_full, should_measure: stored.measured.saturating_add(stored.since_measured) > low_watermark }
+        self.checks_over_quota =
+            if stored.measured > max { self.checks_over_quota.saturating_add(1) } else { 0 };
+        let low_watermark =
+            u64::try_from(u128::from(max) * u128::from(LOW_WATERMARK_PERCENT) / 100).unwrap_or(max);
+        let is_full = if self.checks_over_quota >= CHECKS_OVER_QUOTA_MIN {
+            Some(true)
+        } else {
+            (stored.measured <= low_watermark).then_some(false)
+        };
+        FullnessDecision {
+            is_full,
+            should_measure: stored.measured.saturating_add(stored.since_measured) > low_watermark,
+        }
     }
 }
 
@@ -84,7 +92,11 @@ mod tests {
             assert_eq!(check(101, 0), FullnessDecision { is_full: None, should_measure: true });
         }
         assert_eq!(check(101, 0).is_full, Some(true));
-        assert_eq!(check(96, 0), FullnessDecision { is_full: None, should_measure: true }, "no change between the low watermark and the quota");
+        assert_eq!(
+            check(96, 0),
+            FullnessDecision { is_full: None, should_measure: true },
+            "no change between the low watermark and the quota"
+        );
         assert_eq!(check(95, 0).is_full, Some(false));
         assert_eq!(check(101, 0).is_full, None, "the count of checks starts over");
     }

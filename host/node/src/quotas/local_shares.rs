@@ -64,7 +64,10 @@ impl LocalShares {
             let is_fresh = now.saturating_sub(updated_at) <= SHARES_TTL;
             max.map(|max| if is_fresh { assigned.unwrap_or(max).min(max) } else { max / nodes })
         };
-        Rates { commands: local_limit(max.commands, shares.local_shares.commands), fuel: local_limit(max.fuel, shares.local_shares.fuel) }
+        Rates {
+            commands: local_limit(max.commands, shares.local_shares.commands),
+            fuel: local_limit(max.fuel, shares.local_shares.fuel),
+        }
     }
 }
 
@@ -81,16 +84,23 @@ mod tests {
         let rates = Rates { commands: RateUsage { used: 1, was_limited: false }, ..Rates::default() };
         let busy = UsageByTenant::from([(acme.clone(), TenantUsage { rates, ..TenantUsage::default() })]);
         let mut local_shares = LocalShares::default();
-        let command_limit = |local_shares: &LocalShares, now| local_shares.rate_limits(now, &acme, max, 3).commands;
+        let command_limit =
+            |local_shares: &LocalShares, now| local_shares.rate_limits(now, &acme, max, 3).commands;
         assert!(!local_shares.should_report(at(1), &idle));
         assert_eq!(command_limit(&local_shares, at(1)), Some(90), "no other node is known to need the quota");
         assert!(local_shares.should_report(at(2), &busy));
-        assert_eq!((command_limit(&local_shares, at(2)), command_limit(&local_shares, at(13))), (Some(90), Some(30)));
+        assert_eq!(
+            (command_limit(&local_shares, at(2)), command_limit(&local_shares, at(13))),
+            (Some(90), Some(30))
+        );
         let shares =
             TenantShare { local_shares: Rates { commands: Some(40), fuel: None }, ..TenantShare::default() };
         local_shares.update(at(3), [(acme.clone(), shares)].into());
         assert!(local_shares.should_report(at(9), &busy), "reports continue without a response");
-        assert_eq!((command_limit(&local_shares, at(13)), command_limit(&local_shares, at(14))), (Some(40), Some(30)));
+        assert_eq!(
+            (command_limit(&local_shares, at(13)), command_limit(&local_shares, at(14))),
+            (Some(40), Some(30))
+        );
         assert!(local_shares.should_report(at(15), &idle), "a final report announces zero usage");
         assert!(!local_shares.should_report(at(16), &idle));
         assert_eq!(command_limit(&local_shares, at(16)), Some(90));

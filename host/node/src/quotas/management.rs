@@ -188,8 +188,9 @@ mod tests {
             let mut queue = Queue::default();
             queue.mark_active("steady");
             push(&mut queue, "busy", 100, 1_000);
-            let reads =
-                from_fn(|| queue.pop(|_| false).map(|_| queue.finish_read(Duration::from_millis(duration_ms))));
+            let reads = from_fn(|| {
+                queue.pop(|_| false).map(|_| queue.finish_read(Duration::from_millis(duration_ms)))
+            });
             assert_eq!(reads.count(), burst);
         }
     }

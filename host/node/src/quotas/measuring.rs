@@ -23,7 +23,8 @@ impl MeasurementSchedule {
         if self.next_due.contains_key(&group) {
             return false;
         }
-        self.next_due.insert(group, now + INTERVAL_MIN.max(Duration::from_secs(bytes / BYTES_PER_SECOND_MAX)));
+        self.next_due
+            .insert(group, now + INTERVAL_MIN.max(Duration::from_secs(bytes / BYTES_PER_SECOND_MAX)));
         true
     }
 }

@@ -191,7 +191,10 @@ mod tests {
     #[test]
     fn timers_and_keep_alives_are_charged_without_admission() {
         let meter = Meter::default();
-        meter.set_rate_limits(Rates { commands: Some(10), fuel: None }, Rates { commands: Some(10), fuel: None });
+        meter.set_rate_limits(
+            Rates { commands: Some(10), fuel: None },
+            Rates { commands: Some(10), fuel: None },
+        );
         assert_eq!(meter.check_fuel(|| SECOND), Ok(()));
         assert_eq!(meter.admit_command(|| SECOND), Ok(()));
         meter.charge_commands(500);

@@ -6,21 +6,21 @@
 //! enough. In contrast, a group is marked as full through its log, so that all replicas refuse the same
 //! commands from that entry on.
 
-mod token_bucket;
 mod allocator;
 mod eviction;
 mod fullness;
-mod throttling;
+mod local_shares;
 mod management;
 mod measuring;
 mod meter;
-mod local_shares;
+mod throttling;
+mod token_bucket;
 
 pub use allocator::QuotaAllocator;
 pub use eviction::Eviction;
-pub use fullness::{FullnessTracker, FullnessDecision, can_be_full};
-pub use throttling::{Load, update_throttling};
+pub use fullness::{FullnessDecision, FullnessTracker, can_be_full};
+pub use local_shares::LocalShares;
 pub use management::{Admitted, ManagementQueue};
 pub use measuring::MeasurementSchedule;
 pub use meter::{Meter, RateExceeded};
-pub use local_shares::LocalShares;
+pub use throttling::{Load, update_throttling};

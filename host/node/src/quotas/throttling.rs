@@ -63,7 +63,11 @@ impl Load {
         let worked = u128::from(self.recent_cpu_ns.swap(0, Relaxed)) * Duration::from_secs(1).as_nanos();
         let used = (previous + worked) / (decay_ns + elapsed.as_nanos());
         self.used_ns_per_second.store(u64::try_from(used).unwrap_or(u64::MAX), Relaxed);
-        count_down(&self.active_remaining_ns, elapsed, self.has_requests.swap(false, Relaxed).then_some(ACTIVE_DURATION));
+        count_down(
+            &self.active_remaining_ns,
+            elapsed,
+            self.has_requests.swap(false, Relaxed).then_some(ACTIVE_DURATION),
+        );
     }
 }
 
@@ -128,7 +132,11 @@ mod tests {
     #[test]
     fn busy_tenant_is_throttled_for_active_light_tenant() {
         assert_eq!(throttled([(100, ACTIVE, 100), (2, ACTIVE, 100)]), [true, false]);
-        assert_eq!(throttled([(100, !ACTIVE, 100), (0, ACTIVE, 100)]), [true, false], "load from timers counts without any client request");
+        assert_eq!(
+            throttled([(100, !ACTIVE, 100), (0, ACTIVE, 100)]),
+            [true, false],
+            "load from timers counts without any client request"
+        );
     }
 
     #[test]
@@ -156,7 +164,11 @@ mod tests {
         let loads = [Load::default(), Load::default()];
         assert_eq!(simulate(&loads, [(100, ACTIVE, 100), (4, ACTIVE, 100)]), [true, false]);
         assert_eq!(simulate(&loads, [(12, ACTIVE, 100), (4, ACTIVE, 100)]), [true, false]);
-        assert_eq!(simulate(&loads, [(6, ACTIVE, 100), (4, ACTIVE, 100)]), [false; 2], "the throttled tenant must not starve");
+        assert_eq!(
+            simulate(&loads, [(6, ACTIVE, 100), (4, ACTIVE, 100)]),
+            [false; 2],
+            "the throttled tenant must not starve"
+        );
         assert_eq!(simulate(&loads, [(100, ACTIVE, 100), (4, ACTIVE, 100)]), [true, false]);
         assert_eq!(simulate(&loads, [(100, ACTIVE, 100), (0, !ACTIVE, 100)]), [false; 2]);
     }

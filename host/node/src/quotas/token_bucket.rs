@@ -97,7 +97,9 @@ impl TokenBucket {
         let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
         let refilled_at_ms = self.refilled_at_ms.load(Relaxed);
         // Only one thread performs the refill for any given millisecond.
-        if now_ms <= refilled_at_ms || self.refilled_at_ms.compare_exchange(refilled_at_ms, now_ms, Relaxed, Relaxed).is_err() {
+        if now_ms <= refilled_at_ms
+            || self.refilled_at_ms.compare_exchange(refilled_at_ms, now_ms, Relaxed, Relaxed).is_err()
+        {
             return;
         }
         let gained = to_i64_saturating((now_ms - refilled_at_ms).saturating_mul(rate));

@@ -15,9 +15,7 @@ pub enum Consistency {
     Lease,
     /// The state reflects every command that was acknowledged at least `max_staleness` before the query
     /// began.
-    Bounded {
-        max_staleness: Duration,
-    },
+    Bounded { max_staleness: Duration },
     /// The state that this node has applied, however stale.
     Local,
 }

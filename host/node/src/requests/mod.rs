@@ -11,8 +11,8 @@ mod unanswered;
 
 pub use batches::PendingBatches;
 pub use freshness::{Consistency, Freshness};
-pub use pending::{RequestOutcome, PendingRequests};
-pub use reads::{ReadRetryPolicy, ReadAttemptFailure, ReadStep, FinalReadError};
+pub use pending::{PendingRequests, RequestOutcome};
+pub use reads::{FinalReadError, ReadAttemptFailure, ReadRetryPolicy, ReadStep};
 pub use routes::select_range;
 pub use sessions::open_session;
 pub use unanswered::Unanswered;

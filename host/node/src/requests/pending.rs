@@ -48,7 +48,11 @@ impl<T> PendingRequests<T> {
 
     /// Removes a finished request, and returns its waiter with the result to deliver. Returns `None` if the
     /// caller no longer waits.
-    pub fn complete(&mut self, request: RequestId, outcome: RequestOutcome) -> Option<(T, Result<Answer, Unanswered>)> {
+    pub fn complete(
+        &mut self,
+        request: RequestId,
+        outcome: RequestOutcome,
+    ) -> Option<(T, Result<Answer, Unanswered>)> {
         Some((self.remove(request)?, outcome.into_answer()))
     }
 

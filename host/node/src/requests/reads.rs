@@ -85,8 +85,10 @@ impl ReadRetryPolicy {
 mod tests {
     use super::*;
 
-    const POLICY: ReadRetryPolicy =
-        ReadRetryPolicy { attempt_timeout_max: Duration::from_secs(2), retry_delay: Duration::from_millis(25) };
+    const POLICY: ReadRetryPolicy = ReadRetryPolicy {
+        attempt_timeout_max: Duration::from_secs(2),
+        retry_delay: Duration::from_millis(25),
+    };
 
     fn next_step(remaining_ms: u64, failure: ReadAttemptFailure) -> ReadStep {
         POLICY.next_step(Duration::from_millis(remaining_ms), failure)
@@ -97,18 +99,31 @@ mod tests {
         let not_leader = || ReadAttemptFailure::Unanswered(Refusal::NotLeader { leader: None }.into());
         assert_eq!(next_step(26, not_leader()), ReadStep::Retry(POLICY.retry_delay));
         assert_eq!(next_step(25, not_leader()), ReadStep::Fail(FinalReadError::Unconfirmed));
-        assert_eq!(next_step(26, ReadAttemptFailure::Unanswered(Refusal::LeadershipLost.into())), ReadStep::Retry(POLICY.retry_delay));
+        assert_eq!(
+            next_step(26, ReadAttemptFailure::Unanswered(Refusal::LeadershipLost.into())),
+            ReadStep::Retry(POLICY.retry_delay)
+        );
         let queue_full = Refusal::TooManyReads { waiting_reads_max: 1 };
         let failure = ReadAttemptFailure::Unanswered(queue_full.clone().into());
-        assert_eq!(next_step(26, failure), ReadStep::Fail(FinalReadError::Refused(queue_full)), "retries would only add to the overload");
+        assert_eq!(
+            next_step(26, failure),
+            ReadStep::Fail(FinalReadError::Refused(queue_full)),
+            "retries would only add to the overload"
+        );
     }
 
     #[test]
     fn only_unconfirmed_read_is_retried_after_timeout() {
-        assert_eq!(next_step(1, ReadAttemptFailure::NoResponse { is_confirmed: false }), ReadStep::Retry(Duration::ZERO));
+        assert_eq!(
+            next_step(1, ReadAttemptFailure::NoResponse { is_confirmed: false }),
+            ReadStep::Retry(Duration::ZERO)
+        );
         assert_eq!(next_step(1, ReadAttemptFailure::NoResponse { is_confirmed: true }), ReadStep::Wait);
         let unconfirmed = next_step(0, ReadAttemptFailure::NoResponse { is_confirmed: false });
         assert_eq!(unconfirmed, ReadStep::Fail(FinalReadError::Unconfirmed));
-        assert_eq!(next_step(0, ReadAttemptFailure::NoResponse { is_confirmed: true }), ReadStep::Fail(FinalReadError::TimedOut));
+        assert_eq!(
+            next_step(0, ReadAttemptFailure::NoResponse { is_confirmed: true }),
+            ReadStep::Fail(FinalReadError::TimedOut)
+        );
     }
 }

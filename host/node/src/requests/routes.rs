@@ -23,7 +23,8 @@ pub fn select_range(
     let Some(resharding) = sharded.reshardings.iter().find(|resharding| resharding.source == mapped) else {
         return Some(mapped);
     };
-    let has_arrived = local(resharding.target).is_some_and(|target| target.bounds.contains_location(&location));
+    let has_arrived =
+        local(resharding.target).is_some_and(|target| target.bounds.contains_location(&location));
     let has_left = local(mapped).is_some_and(|source| {
         source.progress.resharding == resharding.number
             && !source.bounds.contains_location(&location)

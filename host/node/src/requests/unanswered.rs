@@ -26,7 +26,9 @@ impl From<Refusal> for Unanswered {
     fn from(refusal: Refusal) -> Self {
         match refusal {
             refusal if planted!(AppendedIsRefused) => Self::Refused(refusal),
-            Refusal::LeadershipLost => Self::Unknown { cause: "this node lost the leadership before it was applied" },
+            Refusal::LeadershipLost => {
+                Self::Unknown { cause: "this node lost the leadership before it was applied" }
+            }
             Refusal::Closed { appended: true } => {
                 Self::Unknown { cause: "the replica was closed before it was applied" }
             }

@@ -4,15 +4,15 @@
 //! A [`Resharder`] takes one [`Step`] at a time, and derives each from the range's state and the catalog. A
 //! successor therefore continues after a crash, and the control entries of a deposed leader have no effect.
 
-mod reconciling;
 mod measuring;
 mod moving;
+mod reconciling;
 #[cfg(test)]
 mod tests;
 mod throttle;
 
-pub use reconciling::deletion_waits_for;
 pub use measuring::{RangeSize, SizeChecks};
+pub use reconciling::deletion_waits_for;
 pub use throttle::{Throttle, WriteAdmission};
 
 use quorate_catalog::{CatalogState, Change, ShardedGroup};

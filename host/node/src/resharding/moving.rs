@@ -1,9 +1,9 @@
 //! The source's side of a split or a merge: release, adopt and settle for each slice, and then the report to the catalog.
 
-use super::{Facts, Inheritance, Resharder, RangeContext, Step};
+use super::{Facts, Inheritance, RangeContext, Resharder, Step};
 use crate::{placement::priorities, planted::planted};
 use bytes::Bytes;
-use quorate_catalog::{Change, FailureRecord, ReshardingGoal, RangeChange, Resharding, ReshardingEnd};
+use quorate_catalog::{Change, FailureRecord, RangeChange, Resharding, ReshardingEnd, ReshardingGoal};
 use quorate_replica::{RangeOrder, Release};
 use quorate_types::{Level, ReshardingFailure, ReshardingProgress, Slice, Verdict};
 use std::time::Duration;
@@ -34,15 +34,17 @@ impl RangeContext<'_> {
     fn next_release(&self, resharding: &Resharding) -> Option<Release> {
         let slice = self.range.next_slice(resharding.number).filter(|_| !resharding.is_stopping)?;
         let limit = self.facts.catalog.group(resharding.source)?.limits.changed_bytes_per_migration_max;
-        let slice_bytes =
-            u32::try_from(limit / SLICE_LIMIT_DIVISOR).unwrap_or(u32::MAX).min(self.facts.move_rate.slice_bytes);
+        let slice_bytes = u32::try_from(limit / SLICE_LIMIT_DIVISOR)
+            .unwrap_or(u32::MAX)
+            .min(self.facts.move_rate.slice_bytes);
         let bounds = &self.range.bounds;
         let (floor, bytes) = match &resharding.goal {
             ReshardingGoal::At(position) => (position, slice_bytes),
             ReshardingGoal::Merge => (&bounds.start, slice_bytes),
             ReshardingGoal::Bytes(goal) => {
                 let moved = self.progress(resharding).map_or(0, |progress| progress.bytes);
-                let remaining = goal.checked_sub(moved).filter(|remaining| *remaining > goal / GOAL_TOLERANCE_DIVISOR)?;
+                let remaining =
+                    goal.checked_sub(moved).filter(|remaining| *remaining > goal / GOAL_TOLERANCE_DIVISOR)?;
                 (&bounds.start, u32::try_from(remaining).unwrap_or(u32::MAX).min(slice_bytes))
             }
         };
@@ -154,15 +156,14 @@ impl Resharder {
             self.closed_at_target = resharding.number;
             return Step::Call { group: resharding.target, order: Some(close) };
         }
-        let failure =
-            context.progress(resharding).and_then(|progress| match progress.failure.as_ref()? {
-                // The range was smaller than estimated, but has been split.
-                ReshardingFailure::Indivisible if progress.bytes > 0 => None,
-                failure => {
-                    let is_key_too_large = matches!(failure, ReshardingFailure::KeyTooLarge { .. });
-                    Some(FailureRecord { is_key_too_large, cause: failure.to_string() })
-                }
-            });
+        let failure = context.progress(resharding).and_then(|progress| match progress.failure.as_ref()? {
+            // The range was smaller than estimated, but has been split.
+            ReshardingFailure::Indivisible if progress.bytes > 0 => None,
+            failure => {
+                let is_key_too_large = matches!(failure, ReshardingFailure::KeyTooLarge { .. });
+                Some(FailureRecord { is_key_too_large, cause: failure.to_string() })
+            }
+        });
         context.finish(resharding, range.bounds.end.clone(), range.generation, failure)
     }
 

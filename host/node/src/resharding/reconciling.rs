@@ -5,7 +5,7 @@
 //! map. A recovered catalog takes a border from the upper of its two ranges, which has the newer data, since
 //! keys only ever move up.
 
-use super::{Facts, RETRY_BACKOFF_MAX, Resharder, RangeContext, Step};
+use super::{Facts, RETRY_BACKOFF_MAX, RangeContext, Resharder, Step};
 use crate::planted::planted;
 use quorate_catalog::{Change, RangeChange};
 use quorate_replica::{

@@ -4,7 +4,7 @@
 use super::*;
 use crate::placement::tests::cluster::Cluster;
 use bytes::Bytes;
-use quorate_catalog::{ReshardingGoal, RangeChange, RangeNodes, RangePolicyEdit};
+use quorate_catalog::{RangeChange, RangeNodes, RangePolicyEdit, ReshardingGoal};
 use quorate_consensus::Configuration;
 use quorate_replica::{
     Command, EntryBody,
@@ -125,9 +125,10 @@ impl World {
             let mut resharder = self.resharders.remove(&group).unwrap_or_default();
             let (applied, move_rate) =
                 (self.ranges[&group].replica.applied(), MoveRate { slice_bytes: 1, time_percent: 100 });
-            let outcome = match resharder
-                .next(now, &Facts { catalog: &self.cluster.catalog, group, applied, wall_ms: time_ms, move_rate })
-            {
+            let outcome = match resharder.next(
+                now,
+                &Facts { catalog: &self.cluster.catalog, group, applied, wall_ms: time_ms, move_rate },
+            ) {
                 Step::Done => continue,
                 Step::Wait(_) => None,
                 Step::Refresh | Step::Inherit(_) => Some(StepOutcome::Done),

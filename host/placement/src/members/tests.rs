@@ -92,7 +92,11 @@ fn learner_is_promoted_only_after_catching_up() {
     current[4].is_live = false;
     let wait = MembersStep::Wait(MembersWait::CatchUp(vec![NodeId(40), NodeId(50)]));
     assert_eq!(step(&current, &voters(&[1, 2, 3, 4, 5])), wait);
-    assert_eq!(step(&current, &voters(&[1, 4, 5])), wait, "no member is removed before the learners catch up");
+    assert_eq!(
+        step(&current, &voters(&[1, 4, 5])),
+        wait,
+        "no member is removed before the learners catch up"
+    );
     // The change does not wait for members that remain learners.
     let wanted = [voters(&[1, 2]), vec![learner(4), learner(5)]].concat();
     assert_eq!(step(&current, &wanted), MembersStep::Propose(wanted.clone()));
@@ -104,7 +108,11 @@ fn change_that_would_lose_quorum_waits() {
     current[2].is_live = false;
     let wait = MembersStep::Wait(MembersWait::Majority(vec![NodeId(30)]));
     assert_eq!(step(&current, &voters(&[1, 3])), wait);
-    assert_eq!(step(&current, &voters(&[1, 2])), MembersStep::Propose(voters(&[1, 2])), "the dead voter can be removed");
+    assert_eq!(
+        step(&current, &voters(&[1, 2])),
+        MembersStep::Propose(voters(&[1, 2])),
+        "the dead voter can be removed"
+    );
     let MembersStep::Wait(wait) = wait else { unreachable!() };
     assert!(wait.to_string().contains("node 30"), "{wait}");
 }
@@ -114,7 +122,11 @@ fn joint_configuration_blocks_further_steps() {
     let current = healthy(&voters(&[1, 2]));
     let wait = MembersStep::Wait(MembersWait::Joint);
     assert_eq!(members_step(ReplicaId(1), &current, true, &voters(&[1])), wait);
-    assert_eq!(members_step(ReplicaId(1), &current, true, &voters(&[1, 2])), wait, "a joint configuration never counts as done");
+    assert_eq!(
+        members_step(ReplicaId(1), &current, true, &voters(&[1, 2])),
+        wait,
+        "a joint configuration never counts as done"
+    );
 }
 
 #[test]
@@ -126,7 +138,10 @@ fn member_order_does_not_matter() {
 #[test]
 fn voters_become_learners_in_one_change() {
     let wanted = [voters(&[1, 2]), vec![learner(3)]].concat();
-    assert_eq!(run_steps(voters(&[1, 2, 3]), &wanted), [MembersStep::Propose(wanted.clone()), MembersStep::Done]);
+    assert_eq!(
+        run_steps(voters(&[1, 2, 3]), &wanted),
+        [MembersStep::Propose(wanted.clone()), MembersStep::Done]
+    );
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Builds the model from the facts.
 
-use super::{Amounts, Group, Measure, Model, Node, Pools, Scale, Assignment};
+use super::{Amounts, Assignment, Group, Measure, Model, Node, Pools, Scale};
 use crate::{
     ClusterFacts, DiskFacts, GroupFacts, GroupPhase, NodeFacts, NodeHealth, facts::DISK_BYTES_PER_STATE_BYTE,
 };
@@ -64,8 +64,9 @@ impl<'a> Model<'a> {
     ) {
         let start = self.assignments.len();
         let wanted = facts.wanted().iter();
-        self.assignments
-            .extend(wanted.filter_map(|member| Some(Assignment { node: index(member.node)?, role: member.role })));
+        self.assignments.extend(
+            wanted.filter_map(|member| Some(Assignment { node: index(member.node)?, role: member.role })),
+        );
         if facts.change.is_some() {
             for member in &facts.members {
                 index(member.node);

@@ -146,7 +146,10 @@ impl Model<'_> {
         if assignment.role.is_witness() {
             pool.engine = Filter::ANY;
         }
-        let peers = Peers::new(assignment.role, self.remaining_members(group, assignment).map(|other| (other.node, other.role)));
+        let peers = Peers::new(
+            assignment.role,
+            self.remaining_members(group, assignment).map(|other| (other.node, other.role)),
+        );
         Replica { group, assignment, weight: self.groups[group].weight(assignment.role), pool, peers }
     }
 
@@ -198,7 +201,9 @@ impl Model<'_> {
         group: usize,
         matches: impl Fn(&NodeFacts, MemberRole) -> bool,
     ) -> usize {
-        let counts = |assignment: &Assignment| assignment.role.is_voting() && matches(&self.nodes[assignment.node].facts, assignment.role);
+        let counts = |assignment: &Assignment| {
+            assignment.role.is_voting() && matches(&self.nodes[assignment.node].facts, assignment.role)
+        };
         if !self.groups[group].is_changing {
             return self.assignments(group).iter().filter(|assignment| counts(assignment)).count();
         }

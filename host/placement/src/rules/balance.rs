@@ -40,7 +40,8 @@ fn balance_measure(planner: &mut Planner<'_>, measure: Measure) {
     };
     let mut trees = DomainTrees::new(&planner.model, |node| node.usage[measure]);
     let open = nodes.iter().enumerate().filter(|(_, node)| node.facts.accepts_replicas());
-    let mut sources: BinaryHeap<_> = open.map(|(index, node)| (node.usage[measure], Reverse(index))).collect();
+    let mut sources: BinaryHeap<_> =
+        open.map(|(index, node)| (node.usage[measure], Reverse(index))).collect();
     while let Some((_, Reverse(node))) = sources.pop()
         && !planner.is_saturated()
     {
@@ -173,8 +174,8 @@ impl<'a> Source<'a> {
                 limits.rank = limits.rank.min(rank);
             }
             while let Some((to, _)) = trees.find(model, &replica, limits, |to| {
-                let is_suitable =
-                    best.is_none_or(|best| order(to) < order(best)) && self.is_suitable_target(&replica, limits, to);
+                let is_suitable = best.is_none_or(|best| order(to) < order(best))
+                    && self.is_suitable_target(&replica, limits, to);
                 rejections_left = rejections_left.saturating_sub(usize::from(!is_suitable));
                 is_suitable
             }) {

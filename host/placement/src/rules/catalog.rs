@@ -154,10 +154,9 @@ impl<'a> Voters<'a> {
 
     fn drain(&self) -> Option<Change> {
         let is_changing = self.model.facts.catalog.wanted.is_some();
-        let voter = *self
-            .nodes
-            .iter()
-            .find(|node| self.facts(**node).is_draining() && (!is_changing || self.is_pending_voter(**node)))?;
+        let voter = *self.nodes.iter().find(|node| {
+            self.facts(**node).is_draining() && (!is_changing || self.is_pending_voter(**node))
+        })?;
         let nodes = self.after_drain(voter)?;
         let reason = format!(
             "node {} is draining; the catalog continues with {}",
@@ -216,11 +215,9 @@ impl<'a> Voters<'a> {
     }
 
     fn spread(&self) -> Option<Change> {
-        let crowded = self
-            .nodes
-            .iter()
-            .copied()
-            .filter(|node| self.facts(*node).accepts_replicas() && self.voters_in_zone(*node, &self.nodes) > 1);
+        let crowded = self.nodes.iter().copied().filter(|node| {
+            self.facts(*node).accepts_replicas() && self.voters_in_zone(*node, &self.nodes) > 1
+        });
         let swaps = crowded.filter_map(|voter| {
             let nodes = self.replace(voter, false)?;
             let (before, after) = (self.crowding(voter, &self.nodes), self.crowding(*nodes.last()?, &nodes));

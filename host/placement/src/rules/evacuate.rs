@@ -3,7 +3,7 @@
 use crate::{
     GroupPhase, NodeIntent, Wait,
     facts::DISK_BYTES_PER_STATE_BYTE,
-    model::{Measure, Model, Node, Assignment, only_in},
+    model::{Assignment, Measure, Model, Node, only_in},
     plan::Planner,
     reasons::{bytes_text, count_text},
     topology::Crowding,
@@ -43,7 +43,9 @@ pub(crate) fn repair(planner: &mut Planner<'_>) {
         {
             continue;
         }
-        let dead = || model.assignments(index).iter().filter(|assignment| model.nodes[assignment.node].facts.is_dead());
+        let dead = || {
+            model.assignments(index).iter().filter(|assignment| model.nodes[assignment.node].facts.is_dead())
+        };
         // A change cannot complete while it waits for a dead node to catch up, so such new members are
         // replaced first.
         let is_blocking = |assignment: &Assignment| {
@@ -62,7 +64,9 @@ pub(crate) fn repair(planner: &mut Planner<'_>) {
         if planner.model.groups[group].is_decided || awaits_leader(planner, group) {
             continue;
         }
-        let Some(tier) = planner.targets.best_unbounded(&planner.model, planner.model.replica(group, assignment)) else {
+        let Some(tier) =
+            planner.targets.best_unbounded(&planner.model, planner.model.replica(group, assignment))
+        else {
             stranded += 1;
             continue;
         };

@@ -122,7 +122,9 @@ impl LeaderGraph {
         let leaders = |node: usize| self.nodes[node].leaders;
         let leaders_min =
             leaders(origin).saturating_sub(Measure::Count.margin(leaders(origin), self.tolerance_percent));
-        let order = |candidate: &Transfer| (leaders(candidate.edge.to), Reverse(leaders(candidate.from)), candidate.edge.query_load);
+        let order = |candidate: &Transfer| {
+            (leaders(candidate.edge.to), Reverse(leaders(candidate.from)), candidate.edge.query_load)
+        };
         visited[origin] = true;
         let mut layer = vec![origin];
         let mut best: Option<Transfer> = None;

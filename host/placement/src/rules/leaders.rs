@@ -2,8 +2,8 @@
 
 use super::leader_graph::{Edge, LeaderGraph, Transfer, Vertex};
 use crate::{
-    ClusterFacts, GroupPhase, PlannedTransfer, LeaderHold, NodeFacts, Rebalance, Wait,
-    model::{Model, Assignment},
+    ClusterFacts, GroupPhase, LeaderHold, NodeFacts, PlannedTransfer, Rebalance, Wait,
+    model::{Assignment, Model},
     plan::Planner,
     reasons::load_text,
 };
@@ -195,7 +195,11 @@ pub fn rebalance_leaders(
     {
         graph.apply(next);
         let group = model.groups[next.edge.group].facts.id;
-        rebalance.transfers.push(PlannedTransfer { group, from: model.id(next.from), to: model.id(next.edge.to) });
+        rebalance.transfers.push(PlannedTransfer {
+            group,
+            from: model.id(next.from),
+            to: model.id(next.edge.to),
+        });
     }
     rebalance
 }

@@ -3,9 +3,9 @@
 
 use crate::{
     GroupPhase,
-    model::{Filter, Measure, Model, Assignment},
+    model::{Assignment, Filter, Measure, Model},
     plan::Planner,
-    targets::{Targets, TargetTier},
+    targets::{TargetTier, Targets},
     topology::Crowding,
 };
 use quorate_types::{MemberRole, PlacementRule};
@@ -51,7 +51,8 @@ pub(crate) fn voters_in_domain(model: &Model<'_>, group: usize, assignment: Assi
 /// the first few.
 pub(crate) fn best_improvement(model: &Model<'_>, targets: &mut Targets, group: usize) -> Option<TargetTier> {
     let crowded = model.assignments(group).iter().filter(|assignment| {
-        voters_in_domain(model, group, **assignment) > 1 && model.nodes[assignment.node].facts.accepts_replicas()
+        voters_in_domain(model, group, **assignment) > 1
+            && model.nodes[assignment.node].facts.accepts_replicas()
     });
     let tiers = crowded.filter_map(|assignment| {
         let replica = model.replica(group, *assignment);
@@ -85,8 +86,10 @@ fn spread_reason(model: &Model<'_>, tier: &TargetTier) -> String {
     let (group, node) = (tier.replica.group, tier.replica.assignment.node);
     let topology = model.pools.topology(tier.replica.pool);
     let key = topology.differing_key(model.crowding(&tier.replica, node), tier.crowding).unwrap_or_default();
-    let voters: Vec<_> = model.assignments(group).iter().filter(|assignment| assignment.role.is_voting()).collect();
-    let labels = voters.iter().map(|assignment| model.nodes[assignment.node].facts.label(key).unwrap_or("(none)"));
+    let voters: Vec<_> =
+        model.assignments(group).iter().filter(|assignment| assignment.role.is_voting()).collect();
+    let labels =
+        voters.iter().map(|assignment| model.nodes[assignment.node].facts.label(key).unwrap_or("(none)"));
     format!(
         "the {} voters have the {key} labels {}; replacing the one on node {} spreads them better",
         voters.len(),
@@ -98,10 +101,9 @@ fn spread_reason(model: &Model<'_>, tier: &TargetTier) -> String {
 /// Whether the group has a leader preference that none of its data voters meets.
 pub(crate) fn lacks_preferred_voter(model: &Model<'_>, group: usize) -> bool {
     model.groups[group].pool.lead != Filter::ANY
-        && !model
-            .assignments(group)
-            .iter()
-            .any(|assignment| assignment.role == MemberRole::Voter && model.is_preferred(group, assignment.node))
+        && !model.assignments(group).iter().any(|assignment| {
+            assignment.role == MemberRole::Voter && model.is_preferred(group, assignment.node)
+        })
 }
 
 /// Returns the move that gives the group a voter on a preferred node without worsening its spread.
@@ -110,10 +112,9 @@ pub(crate) fn preferred_move(model: &Model<'_>, targets: &mut Targets, group: us
     if !lacks_preferred_voter(model, group) || !model.groups[group].facts.outranked.is_empty() {
         return None;
     }
-    let voters = model
-        .assignments(group)
-        .iter()
-        .filter(|assignment| assignment.role == MemberRole::Voter && model.nodes[assignment.node].facts.accepts_replicas());
+    let voters = model.assignments(group).iter().filter(|assignment| {
+        assignment.role == MemberRole::Voter && model.nodes[assignment.node].facts.accepts_replicas()
+    });
     let tiers = voters.filter_map(|assignment| {
         let mut replica = model.replica(group, *assignment);
         replica.pool = model.groups[group].pool;

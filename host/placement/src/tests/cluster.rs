@@ -149,7 +149,8 @@ impl Cluster {
             PlacementAction::CancelMove => self.group(decision.group.0).change = None,
             PlacementAction::Move { from, to } => self.start_move(decision, from, to),
             PlacementAction::TransferLeader { from, to } => {
-                let (source, target) = (&self.facts.nodes[node_index(from.0)], &self.facts.nodes[node_index(to.0)]);
+                let (source, target) =
+                    (&self.facts.nodes[node_index(from.0)], &self.facts.nodes[node_index(to.0)]);
                 let group = &mut self.facts.groups[node_index(decision.group.0)];
                 assert!(
                     group.leader == Some(from) && group.change.is_none() && !group.outranked.contains(&to)
@@ -172,8 +173,11 @@ impl Cluster {
     }
 
     fn start_move(&mut self, decision: &PlacementDecision, from: NodeId, to: NodeId) {
-        let (group, target, rule) =
-            (&self.facts.groups[node_index(decision.group.0)], &self.facts.nodes[node_index(to.0)], decision.rule);
+        let (group, target, rule) = (
+            &self.facts.groups[node_index(decision.group.0)],
+            &self.facts.nodes[node_index(to.0)],
+            decision.rule,
+        );
         assert!(group.change.is_none() && group.changes == decision.membership_changes, "{decision:?}");
         assert!(
             target.accepts_replicas() && group.members.iter().all(|member| member.node != to),
@@ -218,10 +222,9 @@ impl Cluster {
                 );
             }
             if group.leader == Some(old.node) {
-                let voters = change
-                    .wanted
-                    .iter()
-                    .filter(|member| member.role == MemberRole::Voter && nodes[node_index(member.node.0)].is_live());
+                let voters = change.wanted.iter().filter(|member| {
+                    member.role == MemberRole::Voter && nodes[node_index(member.node.0)].is_live()
+                });
                 group.leader = voters.min_by_key(|member| *member == new).map(|member| member.node);
             }
             group.members = change.wanted;

@@ -13,7 +13,10 @@ fn three(cluster: &Cluster) -> Vec<NodeId> {
 #[test]
 fn emptiest_nodes_are_chosen_regardless_of_order() {
     let mut candidates = Cluster::new("-----").candidates();
-    candidates.iter_mut().zip([5, 1, 9, 0, 5]).for_each(|(candidate, replicas)| candidate.replicas = replicas);
+    candidates
+        .iter_mut()
+        .zip([5, 1, 9, 0, 5])
+        .for_each(|(candidate, replicas)| candidate.replicas = replicas);
     for _ in 0..candidates.len() {
         candidates.rotate_left(1);
         assert_eq!(place(&candidates, &[], wanted(3, &GroupPlacement::default())), Ok(ids(&[4, 2, 1])));

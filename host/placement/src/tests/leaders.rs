@@ -44,7 +44,8 @@ fn a_requested_rebalance_counts_only_the_selected_groups() {
     let mut cluster = Cluster::new("---");
     cluster.add_many(2, &[1, 2], pin);
     cluster.add_many(9, &[2, 3], pin);
-    let Rebalance { transfers: planned, leaders } = rebalance_leaders(&cluster.facts, |group| group.0 <= 2, 9);
+    let Rebalance { transfers: planned, leaders } =
+        rebalance_leaders(&cluster.facts, |group| group.0 <= 2, 9);
     assert_eq!(planned, [PlannedTransfer { group: GroupId(1), from: NodeId(1), to: NodeId(2) }]);
     assert_eq!(leaders, [(NodeId(1), 2), (NodeId(2), 0)]);
 }

@@ -1,6 +1,6 @@
 //! An in-memory replica for the determinism check.
 
-use super::{DeterminismFailure, CheckSubject, log::Entry};
+use super::{CheckSubject, DeterminismFailure, log::Entry};
 use crate::{
     CommittedEntry, EntryResult, ReplicaFault, ReplicaStart,
     in_memory::{InMemoryReplica, MemoryDisk},

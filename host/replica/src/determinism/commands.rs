@@ -29,7 +29,8 @@ pub fn derived_commands() -> Vec<Bytes> {
     let byte = |random: &mut Random| u8::try_from(random.below(256)).unwrap_or_default();
     let mut commands = vec![Bytes::new()];
     for index in 1..COUNT {
-        let word = COMMON_COMMANDS.get(random.below_usize(COMMON_COMMANDS.len())).copied().unwrap_or_default();
+        let word =
+            COMMON_COMMANDS.get(random.below_usize(COMMON_COMMANDS.len())).copied().unwrap_or_default();
         commands.push(match index % 4 {
             0 => (0..random.below(40)).map(|_| byte(random)).collect(),
             1 => Bytes::from(vec![byte(random)]),

@@ -71,7 +71,11 @@ pub(super) fn compare_calls(
         (first, second) => first == second,
     };
     let describe_count = |count: usize, call: &Call, noun: &str| {
-        if count == 0 { format!("no {noun}") } else { format!("{count} {noun} with {}", describe_outcome(call)) }
+        if count == 0 {
+            format!("no {noun}")
+        } else {
+            format!("{count} {noun} with {}", describe_outcome(call))
+        }
     };
     if !same_outcome {
         Some(("the outcome was", describe_outcome(first), describe_outcome(second)))

@@ -1,10 +1,10 @@
 //! The undisturbed reference run of the determinism check, and the comparison of the other runs with it.
 
 use super::{
-    CHECK_FUEL_MAX, Conditions, DeterminismFailure, Difference, CheckSubject,
+    CHECK_FUEL_MAX, CheckSubject, Conditions, DeterminismFailure, Difference,
     checked_replica::{CheckedReplica, EntryRecord},
     difference::compare_calls,
-    log::{self, Entry, PositionMapper, Packing},
+    log::{self, Entry, Packing, PositionMapper},
 };
 use crate::{
     CheckpointResult, EntryBody, ReplicaFault,
@@ -113,7 +113,14 @@ impl<'a> FirstRun<'a> {
         }
         log.truncate(records.len());
         let count = log.iter().map(log::command_count).sum();
-        Ok(Self { subject, commands: &commands[..count], log, records, final_replica: replica, midpoint_snapshots })
+        Ok(Self {
+            subject,
+            commands: &commands[..count],
+            log,
+            records,
+            final_replica: replica,
+            midpoint_snapshots,
+        })
     }
 
     /// Returns the number of commands that were run.
@@ -142,7 +149,9 @@ impl<'a> FirstRun<'a> {
     /// Returns the result of each command.
     pub(super) fn calls(&self) -> impl Iterator<Item = &Call> {
         let entries = self.log.iter().zip(&self.records);
-        entries.filter(|(entry, _)| log::command_count(entry) > 0).flat_map(|(_, record)| &record.result.commands)
+        entries
+            .filter(|(entry, _)| log::command_count(entry) > 0)
+            .flat_map(|(_, record)| &record.result.commands)
     }
 
     /// Runs the same log on a replica that is disturbed before every entry, and compares the results.
@@ -150,7 +159,8 @@ impl<'a> FirstRun<'a> {
         let conditions = Conditions::Disturbed;
         let mut replica = CheckedReplica::open(self.subject)?;
         for entry_offset in 0..self.log.len() {
-            let command = self.commands.get(self.log[entry_offset].command_offset).cloned().unwrap_or_default();
+            let command =
+                self.commands.get(self.log[entry_offset].command_offset).cloned().unwrap_or_default();
             let disturbed = disturb(&mut replica, entry_offset, &command);
             disturbed.map_err(|fault| self.classify_fault(fault, entry_offset, conditions))?;
             // After a restart, first reapply the entries that were lost.
@@ -167,7 +177,12 @@ impl<'a> FirstRun<'a> {
     pub(super) fn compare_with_snapshot_start(&self) -> Result<(), DeterminismFailure> {
         let conditions = Conditions::FromSnapshot;
         let mut replica = CheckedReplica::open(self.subject)?;
-        if replica.memory.install_newest(&self.midpoint_snapshots).map_err(DeterminismFailure::Host)?.is_none() {
+        if replica
+            .memory
+            .install_newest(&self.midpoint_snapshots)
+            .map_err(DeterminismFailure::Host)?
+            .is_none()
+        {
             return Ok(());
         }
         while self.log.last().is_some_and(|last| replica.memory.index() < last.index) {
@@ -185,7 +200,8 @@ impl<'a> FirstRun<'a> {
         let next = replica.memory.index() + 1;
         let Some(entry_offset) = self.log.iter().position(|entry| entry.index == next) else { return Ok(()) };
         let (entry, first) = (&self.log[entry_offset], &self.records[entry_offset]);
-        let second = replica.apply(entry).map_err(|fault| self.classify_fault(fault, entry_offset, conditions))?;
+        let second =
+            replica.apply(entry).map_err(|fault| self.classify_fault(fault, entry_offset, conditions))?;
         let calls = first.result.commands.iter().zip(&second.result.commands);
         for (ordinal, (first, second)) in calls.enumerate() {
             if let Some(difference) = compare_calls(first, second, true) {
@@ -226,7 +242,8 @@ impl<'a> FirstRun<'a> {
         let subject = CheckSubject { plugin: Arc::new(plugin), ..self.subject.clone() };
         let mut replica = CheckedReplica::open(&subject)?;
         let mut calls = self.calls();
-        let non_command_records = self.log.iter().zip(&self.records).filter(|(entry, _)| log::command_count(entry) == 0);
+        let non_command_records =
+            self.log.iter().zip(&self.records).filter(|(entry, _)| log::command_count(entry) == 0);
         let mut non_command_records = non_command_records.map(|(_, record)| record);
         for entry in &log {
             let second = match replica.apply(entry) {
@@ -236,7 +253,11 @@ impl<'a> FirstRun<'a> {
             if log::command_count(entry) > 0 {
                 for (ordinal, (second, first)) in second.result.commands.iter().zip(&mut calls).enumerate() {
                     if let Some(difference) = compare_calls(first, second, false) {
-                        return Err(self.difference_at(entry.command_offset + ordinal, difference, conditions));
+                        return Err(self.difference_at(
+                            entry.command_offset + ordinal,
+                            difference,
+                            conditions,
+                        ));
                     }
                 }
             } else if let Some(first) = non_command_records.next() {
@@ -246,7 +267,11 @@ impl<'a> FirstRun<'a> {
                     }
                 }
                 if first.snapshot != second.snapshot {
-                    return Err(self.difference_at(entry.command_offset, snapshot_difference(first, &second), conditions));
+                    return Err(self.difference_at(
+                        entry.command_offset,
+                        snapshot_difference(first, &second),
+                        conditions,
+                    ));
                 }
             } else {
                 break;
@@ -260,7 +285,8 @@ impl<'a> FirstRun<'a> {
         replica: &CheckedReplica,
         conditions: Conditions,
     ) -> Result<(), DeterminismFailure> {
-        let (first, second) = (self.final_replica.memory.disk.state.pairs(), replica.memory.disk.state.pairs());
+        let (first, second) =
+            (self.final_replica.memory.disk.state.pairs(), replica.memory.disk.state.pairs());
         if first == second {
             return Ok(());
         }
@@ -283,10 +309,16 @@ impl<'a> FirstRun<'a> {
 
     /// Converts a fault into a failure of the check. A divergence that the replica detected itself counts as
     /// a difference.
-    fn classify_fault(&self, fault: ReplicaFault, entry_offset: usize, conditions: Conditions) -> DeterminismFailure {
+    fn classify_fault(
+        &self,
+        fault: ReplicaFault,
+        entry_offset: usize,
+        conditions: Conditions,
+    ) -> DeterminismFailure {
         match fault {
             ReplicaFault::Diverged { index, .. } => {
-                let entry = self.log.iter().find(|entry| entry.index == index).unwrap_or(&self.log[entry_offset]);
+                let entry =
+                    self.log.iter().find(|entry| entry.index == index).unwrap_or(&self.log[entry_offset]);
                 let difference = ("replaying the log gave", "one result".into(), "another".into());
                 self.difference_at(entry.command_offset, difference, conditions)
             }

@@ -2,7 +2,7 @@
 
 use crate::{
     Activation, EntryBody, Order,
-    interception::{Interceptor, CallKind},
+    interception::{CallKind, Interceptor},
     ports::{HostFault, Instance},
 };
 use bytes::Bytes;
@@ -108,7 +108,10 @@ impl PositionMapper {
         if let Some(other) = self.0.commands.get(&(position.index, position.ordinal)) {
             return *other;
         }
-        Position { index: self.0.other_indexes.get(&position.index).copied().unwrap_or(position.index), ..position }
+        Position {
+            index: self.0.other_indexes.get(&position.index).copied().unwrap_or(position.index),
+            ..position
+        }
     }
 }
 

@@ -222,7 +222,10 @@ impl Instance for MigrationProbeInstance {
     }
 }
 
-fn check_migration(kind: MachineKind, migrate_fn: MigrateFn) -> Result<DeterminismReport, DeterminismFailure> {
+fn check_migration(
+    kind: MachineKind,
+    migrate_fn: MigrateFn,
+) -> Result<DeterminismReport, DeterminismFailure> {
     let plugin = MigrationProbePlugin { kind, shared: Arc::default(), migrate_fn };
     check_determinism(Arc::new(plugin), PluginDigest::of(b"odd"), &derived_commands())
 }
@@ -250,7 +253,8 @@ fn nondeterministic_migration_is_detected() {
         _ => Err(CallFailure::Refused("once is enough".into())),
     };
     for kind in [MachineKind::Memory, MachineKind::Store] {
-        let DeterminismFailure::NotDeterministic(found) = check_migration(kind, migrate_fn).expect_err("the migration is nondeterministic")
+        let DeterminismFailure::NotDeterministic(found) =
+            check_migration(kind, migrate_fn).expect_err("the migration is nondeterministic")
         else {
             panic!("expected a difference, not a host fault");
         };

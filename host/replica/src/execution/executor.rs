@@ -82,8 +82,8 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
             self.calls.push(result);
             return Admission::Answered;
         }
-        let is_timer_held =
-            matches!(task, Task::Timer(_)) && (self.machine.holds_timers() || self.entry_tables.holds_timers());
+        let is_timer_held = matches!(task, Task::Timer(_))
+            && (self.machine.holds_timers() || self.entry_tables.holds_timers());
         let refusal = match self.refusal() {
             Some(refusal) => refusal,
             None if is_timer_held => Call::from_outcome(Outcome::Full),

@@ -16,7 +16,7 @@ mod tests;
 
 pub(crate) use apply_instance::{ApplyInstance, LogCalls};
 pub(crate) use executor::{EntryExecutor, EntryMachine};
-pub(crate) use replay::{ReplayBase, PAGE_BYTES_MAX, Replay, load_base, missing_entry_fault, rebuild};
+pub(crate) use replay::{PAGE_BYTES_MAX, Replay, ReplayBase, load_base, missing_entry_fault, rebuild};
 pub(crate) use skipped::SkippedCalls;
 pub(crate) use tables::{EntryTables, refuse_events};
 pub(crate) use task::{EntryTasks, Task, check_call};

@@ -13,7 +13,7 @@ use quorate_catalog::{
 };
 use quorate_placement::NodeHealth;
 use quorate_types::{
-    CheckpointMode, ExecutionVersion, DirectoryId, GroupId, GroupLimits, GroupPlacement, Level, MachineKind,
+    CheckpointMode, DirectoryId, ExecutionVersion, GroupId, GroupLimits, GroupPlacement, Level, MachineKind,
     NodeId, NodeReport, NodeVitals, PlacementDecision, PlacementMode, PlacementRule, PlacementSettings,
     PluginDigest, Position, Survey,
 };
@@ -91,7 +91,13 @@ impl Cluster {
             health_changes: Vec::new(),
         };
         (1..=nodes).for_each(|node| cluster.add_node(node));
-        cluster.apply(raise_level(&cluster.catalog, Level::SUPPORTED_MAX, None, "test", PlacementMode::Advise));
+        cluster.apply(raise_level(
+            &cluster.catalog,
+            Level::SUPPORTED_MAX,
+            None,
+            "test",
+            PlacementMode::Advise,
+        ));
         cluster.apply(Change::ChangeCatalogVoters { voters: (1..=3).map(NodeId).collect(), changes: 0 });
         cluster.set_mode(PlacementMode::Act);
         cluster.apply(Change::PublishPlugin(PluginToPublish {
@@ -209,7 +215,10 @@ impl Cluster {
     fn finish_moves(&mut self) {
         for group in self.catalog.clone().changing_groups() {
             if self.finishes_moves || group.driven_move().is_none() {
-                self.apply(Change::CompleteMembersChange { group: group.id, number: group.membership_changes });
+                self.apply(Change::CompleteMembersChange {
+                    group: group.id,
+                    number: group.membership_changes,
+                });
             }
         }
     }
@@ -258,7 +267,12 @@ impl Cluster {
         let reachable_peers = reachable.map(|(id, _)| *id).collect();
         let node = self.nodes.get_mut(&id).filter(|node| node.is_up && !node.is_cut_off_from_driver)?;
         let led = self.groups.values().filter(|(leader, _)| *leader == id).map(|(_, sample)| sample.clone());
-        let report = node.reporter.report(self.now, survey, NodeVitals { reachable_peers, ..node.vitals.clone() }, led);
+        let report = node.reporter.report(
+            self.now,
+            survey,
+            NodeVitals { reachable_peers, ..node.vitals.clone() },
+            led,
+        );
         for transfer in &survey.transfers {
             let (leader, sample) = self.groups.get_mut(&transfer.group).unwrap();
             if self.executes_transfers && (*leader, sample.term) == (id, transfer.term) {

@@ -109,8 +109,13 @@ fn any_node_avoids_full_disks_for_a_new_group() {
     let chooses_node_4 = |full: &[NodeId]| {
         let candidates = creation_facts(&cluster.catalog, &(1..=4).map(NodeId).collect(), full);
         let placement = &GroupPlacement::default();
-        let wanted =
-            Requirements { replicas: 3, engine_fingerprint: "engine", placement, bytes: 0, disk_fill_percent: 80 };
+        let wanted = Requirements {
+            replicas: 3,
+            engine_fingerprint: "engine",
+            placement,
+            bytes: 0,
+            disk_fill_percent: 80,
+        };
         place(&candidates, &[], wanted).unwrap().contains(&NodeId(4))
     };
     assert!(chooses_node_4(&[]) && !chooses_node_4(&full));

@@ -2,8 +2,8 @@
 
 use super::cluster::{Cluster, GIB, sample};
 use quorate_catalog::{
-    Change, FailureRecord, ReshardingGoal, PlacementChange, RangeChange, RangeNodes, RangePolicyEdit, ReshardingEnd,
-    ShardedGroup,
+    Change, FailureRecord, PlacementChange, RangeChange, RangeNodes, RangePolicyEdit, ReshardingEnd,
+    ReshardingGoal, ShardedGroup,
 };
 use quorate_types::{
     GroupId, NodeId, PlacementAction, PlacementDecision, PlacementMode, PlacementRule, RangeReport,

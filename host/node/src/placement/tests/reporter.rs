@@ -22,7 +22,8 @@ impl Reader {
         let survey = Survey { seen: self.seen, ..Survey::default() };
         let report = reporter.report(Duration::from_secs(second), &survey, vitals(1), led);
         assert!(
-            report.led_groups.len() + report.resigned_groups.len() + report.manual_transfers.len() <= REPORT_CHANGES_MAX
+            report.led_groups.len() + report.resigned_groups.len() + report.manual_transfers.len()
+                <= REPORT_CHANGES_MAX
         );
         self.seen = report.sequence;
         self.led.retain(|group| !report.is_reset && !report.resigned_groups.contains(&GroupId(*group)));
