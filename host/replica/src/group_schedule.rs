@@ -42,7 +42,8 @@ impl GroupSchedule {
     fn first_due_nanos(&self, group: GroupId) -> u64 {
         const GROUP_MULTIPLIER: u64 = 0xC13F_A9A9_02A6_328F;
         const NODE_MULTIPLIER: u64 = 0x91E1_0DA5_C79E_7B1D;
-        let fraction = group.0.wrapping_mul(GROUP_MULTIPLIER).wrapping_add(self.node.0.wrapping_mul(NODE_MULTIPLIER));
+        let fraction =
+            group.0.wrapping_mul(GROUP_MULTIPLIER).wrapping_add(self.node.0.wrapping_mul(NODE_MULTIPLIER));
         // Less than the interval, since `fraction` is less than 2^64, and at least 1.
         let offset = (u128::from(nanos(self.interval)) * u128::from(fraction)) >> u64::BITS;
         u64::try_from(offset).unwrap_or(u64::MAX).max(1)

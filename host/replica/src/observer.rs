@@ -193,7 +193,8 @@ impl Observer {
                 Some(shared) => shared,
                 None => SharedInstance::start(at)?,
             };
-            let call = run_query(shared.instance.as_mut(), at.applied.position(), at, request, caller, route)?;
+            let call =
+                run_query(shared.instance.as_mut(), at.applied.position(), at, request, caller, route)?;
             match &call.outcome {
                 // Retry on a fresh instance: an answer must not depend on what earlier queries did to the
                 // instance.
@@ -248,7 +249,11 @@ impl Observer {
     }
 
     /// Returns an instance that is at or past the applied point.
-    fn catch_up(&mut self, applied: &AppliedPoint, memory: &MemoryPoint) -> Result<ObserverInstance, ReplicaFault> {
+    fn catch_up(
+        &mut self,
+        applied: &AppliedPoint,
+        memory: &MemoryPoint,
+    ) -> Result<ObserverInstance, ReplicaFault> {
         self.try_catch_up(applied, memory).map_err(|fault| {
             // The snapshot or the entries after it may have been removed, because the replica now has a newer
             // snapshot.
@@ -270,7 +275,8 @@ impl Observer {
         // skipped calls are no longer recorded.
         let plugin = self.start.plugin_digest;
         let previous = self.retained.take();
-        let previous = previous.filter(|previous| previous.plugin == plugin && previous.position.index >= memory.base.index);
+        let previous = previous
+            .filter(|previous| previous.plugin == plugin && previous.position.index >= memory.base.index);
         if let Some(mut retained) = previous
             && self.replay_to(&mut retained, applied, memory)?
         {
@@ -285,7 +291,8 @@ impl Observer {
         let instance = loaded.map_err(|failure| ReplicaFault::Snapshot { index: base.index, failure })?;
         let position = Position { index: base.index, ..Position::default() };
         let instance = instance.into_observer();
-        let mut retained = ObserverInstance { plugin, instance, position, timers: base.timers.clone(), generation: None };
+        let mut retained =
+            ObserverInstance { plugin, instance, position, timers: base.timers.clone(), generation: None };
         if self.replay_to(&mut retained, applied, memory)? {
             return Ok(retained);
         }

@@ -33,7 +33,11 @@ fn check_header(
     let expected = start.header(header.point.clone());
     let identity = |header: &SnapshotHeader| (header.kind, header.plugin, header.state_version);
     if identity(&header) != identity(&expected) {
-        return Err(ReplicaFault::SnapshotMismatch { index, found: describe(&header), expected: describe(&expected) });
+        return Err(ReplicaFault::SnapshotMismatch {
+            index,
+            found: describe(&header),
+            expected: describe(&expected),
+        });
     }
     Ok((header, source))
 }

@@ -138,8 +138,7 @@ impl Replay<'_> {
             // The limit on timers is disabled, because the call satisfied it when it first ran.
             let performed =
                 call.perform(self.start, u64::MAX, self.instance, position, Overlay::empty(), self.timers);
-            let (output, _) =
-                performed.map_err(ReplicaFault::context("replaying the move of a slice"))?;
+            let (output, _) = performed.map_err(ReplicaFault::context("replaying the move of a slice"))?;
             if output.call.outcome != Outcome::Reply(reply.clone()) {
                 return Ok(Err(UnexpectedTrap));
             }
@@ -163,7 +162,8 @@ struct EntryReplay<'a> {
 
 impl Execution for EntryReplay<'_> {
     fn admit(&mut self, _task: &Task, position: Position) -> Admission {
-        let is_finished = self.has_trapped || position.ordinal >= self.end_ordinal || self.skipped.is_past_end(position);
+        let is_finished =
+            self.has_trapped || position.ordinal >= self.end_ordinal || self.skipped.is_past_end(position);
         if is_finished { Admission::End } else { Admission::Call }
     }
 

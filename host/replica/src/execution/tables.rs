@@ -2,8 +2,8 @@
 
 use super::Task;
 use crate::ports::{
-    AppliedPoint, Call, EntryId, EventStream, GroupLimits, CachedReply, OpenPage, Outcome, RetentionAnswer,
-    RetentionRefusal, SessionAnswer, SessionRefusal, TableRows, Tables, SessionDecision,
+    AppliedPoint, CachedReply, Call, EntryId, EventStream, GroupLimits, OpenPage, Outcome, RetentionAnswer,
+    RetentionRefusal, SessionAnswer, SessionDecision, SessionRefusal, TableRows, Tables,
 };
 use crate::{ReplicaStart, range::RangeGate};
 use bytes::Bytes;
@@ -74,7 +74,10 @@ impl EntryTables {
         let gate = &self.gate;
         let out_of_range =
             |routing| gate.refuse_command(routing).map(|refusal| Call::from_outcome(Outcome::Range(refusal)));
-        let repeat = |cached: CachedReply| Call { duplicate_of: Some(cached.position), ..Call::from_outcome(cached.outcome(gate)) };
+        let repeat = |cached: CachedReply| Call {
+            duplicate_of: Some(cached.position),
+            ..Call::from_outcome(cached.outcome(gate))
+        };
         let refuse = |refusal| Call::from_outcome(Outcome::Session(SessionAnswer::Refused(refusal)));
         let time_ms = self.entry.time_ms;
         match task {
@@ -86,11 +89,15 @@ impl EntryTables {
             Task::SessionCommand(ticket, command, caller, routing) => {
                 match tables.sessions.begin(ticket, fingerprint(command), time_ms, limits, &mut self.rows) {
                     SessionDecision::Apply => out_of_range(routing).inspect(|refused| {
-                        if let Some(cached) = CachedReply::from_outcome(position, fingerprint(command), &refused.outcome) {
+                        if let Some(cached) =
+                            CachedReply::from_outcome(position, fingerprint(command), &refused.outcome)
+                        {
                             tables.sessions.cache_reply(ticket, cached, &mut self.rows);
                         }
                     }),
-                    SessionDecision::Duplicate(cached) if cached.is_visible_to(*caller) => Some(repeat(cached)),
+                    SessionDecision::Duplicate(cached) if cached.is_visible_to(*caller) => {
+                        Some(repeat(cached))
+                    }
                     SessionDecision::Duplicate(_) => Some(refuse(SessionRefusal::OtherCommand)),
                     SessionDecision::Refused(refusal) => Some(refuse(refusal)),
                 }
@@ -154,7 +161,8 @@ impl EntryTables {
         let owner = task.caller().filter(|_| start.plugin.imports_caller());
         match task {
             Task::SessionCommand(ticket, command, ..) => {
-                if let Some(cached) = CachedReply::from_outcome(position, fingerprint(command), &call.outcome) {
+                if let Some(cached) = CachedReply::from_outcome(position, fingerprint(command), &call.outcome)
+                {
                     tables.sessions.cache_reply(ticket, cached.owned_by(owner), &mut self.rows);
                 }
             }

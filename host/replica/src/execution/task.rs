@@ -46,7 +46,9 @@ impl<'a> EntryTasks<'a> {
 
 fn tasks<'a>(body: &'a EntryBody, timers: &PendingTimers) -> (u64, Vec<Task<'a>>) {
     match body {
-        EntryBody::Commands { time_ms, commands } => (*time_ms, commands.iter().map(Task::from_command).collect()),
+        EntryBody::Commands { time_ms, commands } => {
+            (*time_ms, commands.iter().map(Task::from_command).collect())
+        }
         EntryBody::Timers { time_ms } => {
             (*time_ms, timers.due(*time_ms).into_iter().map(Task::Timer).collect())
         }

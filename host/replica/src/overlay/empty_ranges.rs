@@ -74,7 +74,10 @@ impl EmptyRangeCache {
     pub(super) fn skip_empty(&mut self, rest: &mut KeyRange, reverse: bool) -> bool {
         let mut has_skipped = false;
         while !rest.is_empty() {
-            let recent = self.entry.find_at_scan_start(rest, reverse).or_else(|| self.command.find_at_scan_start(rest, reverse));
+            let recent = self
+                .entry
+                .find_at_scan_start(rest, reverse)
+                .or_else(|| self.command.find_at_scan_start(rest, reverse));
             let Some(empty) = recent.or_else(|| {
                 let old = self.old.find_at_scan_start(rest, reverse)?;
                 self.add_to_entry(&old);

@@ -41,7 +41,8 @@ impl Overlay {
             let range =
                 ScanRange { keys, limit: REMOVED_PAIRS_MAX, bytes_max: SCAN_BYTES_MAX, reverse: false };
             let (empty_layer, mut empty_ranges) = (Layer::default(), EmptyRangeCache::default());
-            let removed = scan::scan(self.0.view.as_ref(), &self.0.entry, &empty_layer, &mut empty_ranges, &range)?;
+            let removed =
+                scan::scan(self.0.view.as_ref(), &self.0.entry, &empty_layer, &mut empty_ranges, &range)?;
             // Keys that the command wrote again were counted above.
             let removed = removed.iter().filter(|(key, _)| !self.0.command.keys.contains_key(key));
             for (key, value) in removed {

@@ -1,7 +1,7 @@
 //! Idempotency keys: the first outcome of each keyed command, until it expires.
 
 use super::{
-    GroupLimits, HostFault, CachedReply, RetentionRefusal, TableRows,
+    CachedReply, GroupLimits, HostFault, RetentionRefusal, TableRows,
     tables::{RowKind, damaged},
 };
 use bytes::Bytes;

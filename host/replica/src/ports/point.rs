@@ -1,7 +1,8 @@
 //! The applied point, which is a replica's replicated metadata at one log index, and its stored encoding.
 
 use super::{
-    ActivationRecord, ActivePlugin, QuotaFull, GroupLimits, HostFault, PendingTimers, Poison, Sessions, Tables,
+    ActivationRecord, ActivePlugin, GroupLimits, HostFault, PendingTimers, Poison, QuotaFull, Sessions,
+    Tables,
 };
 use prost::Message;
 use quorate_proto::{
@@ -375,7 +376,8 @@ mod tests {
             })),
             activation: Some(Arc::new(ActivationRecord {
                 edit: Some(
-                    SettingsEdit::new(Some(ExecutionVersion::V1), [("timers_max", 0)]).expect("a valid limit"),
+                    SettingsEdit::new(Some(ExecutionVersion::V1), [("timers_max", 0)])
+                        .expect("a valid limit"),
                 ),
                 number: 3,
                 plugin: PluginDigest::of(b"third"),

@@ -65,7 +65,11 @@ pub trait StoreView: Send + Sync {
 
     /// Like `scan`, for data that is read only once, as when writing a snapshot. Implementations need not
     /// cache the pairs, and can pass them to `visit` without copying.
-    fn visit_uncached(&self, range: &ScanRange, visit: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), HostFault> {
+    fn visit_uncached(
+        &self,
+        range: &ScanRange,
+        visit: &mut dyn FnMut(&[u8], &[u8]),
+    ) -> Result<(), HostFault> {
         self.scan(range)?.iter().for_each(|(key, value)| visit(key, value));
         Ok(())
     }

@@ -202,8 +202,9 @@ impl RangeEntry<'_> {
         let Some(Ok(moved)) = is_complete.then(|| MovedRows::decode(data.split_off(state_bytes))) else {
             return Ok(Err(plugin_failure("the slice is damaged".to_owned())));
         };
-        let adopted = self
-            .try_call(SliceCall::Adopt { state: data }, widened.clone(), |output, _| output.check_adopted())?;
+        let adopted = self.try_call(SliceCall::Adopt { state: data }, widened.clone(), |output, _| {
+            output.check_adopted()
+        })?;
         Ok(adopted.map(|_| {
             let is_new = self.range.bounds.is_empty() && self.range.outgoing.is_none();
             moved.adopt(&mut self.point.tables, is_new, self.rows);

@@ -84,12 +84,13 @@ impl ReplayedEntry {
             CallInput::Command(_) => u64::from(call.ordinal),
             CallInput::Timer(id) => id,
         };
-        let difference = |replayed: &ReplayedCall, recorded: Option<&Call>, candidate: Option<&Call>| Difference {
-            ordinal: replayed.ordinal,
-            input: replayed.input.clone(),
-            recorded: recorded.cloned(),
-            candidate: candidate.cloned(),
-        };
+        let difference =
+            |replayed: &ReplayedCall, recorded: Option<&Call>, candidate: Option<&Call>| Difference {
+                ordinal: replayed.ordinal,
+                input: replayed.input.clone(),
+                recorded: recorded.cloned(),
+                candidate: candidate.cloned(),
+            };
         let mut unmatched: BTreeMap<_, _> = candidate.plugin_calls().map(|call| (key(call), call)).collect();
         let mut differences = Vec::new();
         for recorded in self.plugin_calls() {

@@ -60,7 +60,15 @@ impl Replayer {
         // Drop the log lines from loading the base, because they belong to no entry.
         drop(logs.take());
         let (observer, verified_index) = (replica.observer(), header.point.index);
-        Ok(Self { replica, observer, identity: identity.clone(), ports, logs, verified_index, last_recorded: None })
+        Ok(Self {
+            replica,
+            observer,
+            identity: identity.clone(),
+            ports,
+            logs,
+            verified_index,
+            last_recorded: None,
+        })
     }
 
     /// Returns the position and the host's replicated state after the last applied entry.

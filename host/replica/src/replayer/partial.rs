@@ -160,7 +160,9 @@ impl<'a> PartialEntry<'a> {
             skipped: &memory.skipped,
             on_call: &mut |_, _| {},
         };
-        replay.replay_entries(memory.base.index + 1, self.point.applied.index)?.map_err(|_| self.diverged())?;
+        replay
+            .replay_entries(memory.base.index + 1, self.point.applied.index)?
+            .map_err(|_| self.diverged())?;
         Ok(instance.into_observer())
     }
 

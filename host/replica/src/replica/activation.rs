@@ -9,7 +9,8 @@ use crate::{
     execution::EntryTables,
     overlay::EmptyRangeCache,
     ports::{
-        ActivationRecord, ActivePlugin, AppliedPoint, QuotaFull, Plugin, SnapshotInfo, StoreChanges, TableRows,
+        ActivationRecord, ActivePlugin, AppliedPoint, Plugin, QuotaFull, SnapshotInfo, StoreChanges,
+        TableRows,
     },
 };
 use bytes::Bytes;
@@ -95,7 +96,11 @@ impl Replica {
         match order {
             Order::Activate(activation) | Order::ActivateWhole(activation) => {
                 let must_read_all = matches!(order, Order::ActivateWhole(_));
-                self.activate(RequestedChange::Plugin { activation: *activation, must_read_all }, point, digest)
+                self.activate(
+                    RequestedChange::Plugin { activation: *activation, must_read_all },
+                    point,
+                    digest,
+                )
             }
             Order::Reconfigure { number, edit } => {
                 self.activate(RequestedChange::Settings { number: *number, edit }, point, digest)

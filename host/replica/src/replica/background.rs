@@ -9,7 +9,7 @@ use super::ReplicaStart;
 use crate::{
     CommittedEntry, ReplicaFault,
     digest::ReplayDigest,
-    execution::{self, ApplyInstance, ReplayBase, PAGE_BYTES_MAX, Replay, SkippedCalls},
+    execution::{self, ApplyInstance, PAGE_BYTES_MAX, Replay, ReplayBase, SkippedCalls},
     ports::{
         AppliedPoint, CallFailure, HostFault, PendingTimers, SnapshotInfo, SnapshotTail, SnapshotWriter,
     },
@@ -107,7 +107,12 @@ fn lock(progress: &Mutex<ApplyProgress>) -> MutexGuard<'_, ApplyProgress> {
 }
 
 impl PendingCheckpoint {
-    pub(super) fn new(point: AppliedPoint, base: ReplayBase, skipped: Arc<SkippedCalls>, replay_digest: ReplayDigest) -> Self {
+    pub(super) fn new(
+        point: AppliedPoint,
+        base: ReplayBase,
+        skipped: Arc<SkippedCalls>,
+        replay_digest: ReplayDigest,
+    ) -> Self {
         let progress = Arc::new(Mutex::new(ApplyProgress { applied: point.index, skipped: skipped.clone() }));
         let point = Arc::new(point);
         Self { point, base, skipped, replay_digest, progress, is_dispatched: false, prepared: None }
@@ -316,7 +321,8 @@ impl Successor {
         if replay.replay_entry(entry, None)?.is_err() {
             // This is not a host fault. The successor needs more memory or fuel than the apply instance did,
             // and the same happens on every replica.
-            let reason = format!("a command of entry {} trapped when replayed on the saved state", entry.index);
+            let reason =
+                format!("a command of entry {} trapped when replayed on the saved state", entry.index);
             return Ok(Err(CallFailure::Refused(reason)));
         }
         let written = tail::write(self.writer.as_mut(), entry, skipped);

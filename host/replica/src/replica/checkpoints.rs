@@ -1,7 +1,8 @@
 //! Decides when a replica's next checkpoint is due, and dispatches the work of background checkpoints.
 
 use super::{
-    BackgroundCheckpoint, Machine, PreparedCheckpoint, Replica, background::PendingCheckpoint, memory::MemoryMachine,
+    BackgroundCheckpoint, Machine, PreparedCheckpoint, Replica, background::PendingCheckpoint,
+    memory::MemoryMachine,
 };
 use crate::{CheckpointPolicy, ReplicaFault, checkpoint_policy::LogGrowth};
 

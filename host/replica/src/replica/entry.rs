@@ -35,7 +35,11 @@ impl Replica {
             return Err(ReplicaFault::Gap { index: entry.index, expected });
         }
         assert!(entry.term >= self.applied.term, "the term of entry {expected} is that of an earlier leader");
-        assert_eq!(self.start.code_at(&self.applied), self.code(), "the running code differs from the code that the log specifies");
+        assert_eq!(
+            self.start.code_at(&self.applied),
+            self.code(),
+            "the running code differs from the code that the log specifies"
+        );
         let point = self.next_point(entry)?;
         self.growth.add(entry);
         let mut digest = EntryDigest::new(self.applied.digest, entry.index);

@@ -8,7 +8,7 @@ use crate::{
     execution::{ApplyInstance, EntryTables, LogCalls},
     overlay::EmptyRangeCache,
     ports::{
-        AppliedPoint, QuotaFull, GroupLimits, HostFault, Outcome, PendingTimers, ScanRange, StoreChanges,
+        AppliedPoint, GroupLimits, HostFault, Outcome, PendingTimers, QuotaFull, ScanRange, StoreChanges,
         StoreView,
     },
     range::{RangeChange, RangeEntry, SliceCall, SliceMachine, SliceOutput, state_in_entry},
@@ -105,11 +105,14 @@ impl Replica {
 fn slice_limits(order: &RangeOrder, range: &RangeState, limits: &GroupLimits) -> GroupLimits {
     // The timer limit still applies to the target, because exceeding it would prevent the target from setting
     // other timers.
-    let without_size_limits = || GroupLimits { timers_max: limits.timers_max, ..limits.relaxed_for_existing_state() };
+    let without_size_limits =
+        || GroupLimits { timers_max: limits.timers_max, ..limits.relaxed_for_existing_state() };
     match order {
         RangeOrder::Release(release) if release.is_exempt => limits.relaxed_for_existing_state(),
         RangeOrder::Adopt(part) if part.slice.is_exempt_from_limits => without_size_limits(),
-        RangeOrder::Settle { .. } if range.outgoing.as_ref().is_some_and(|slice| slice.is_exempt_from_limits) => {
+        RangeOrder::Settle { .. }
+            if range.outgoing.as_ref().is_some_and(|slice| slice.is_exempt_from_limits) =>
+        {
             limits.relaxed_for_existing_state()
         }
         _ => limits.clone(),
@@ -174,10 +177,8 @@ impl SliceMachine for OrderMachine<'_> {
         let mut fresh;
         let (instance, store) = match self.machine {
             Machine::Store(_) => {
-                let view = start
-                    .state
-                    .writer_view()
-                    .map_err(ReplicaFault::context("taking a view of the state"))?;
+                let view =
+                    start.state.writer_view().map_err(ReplicaFault::context("taking a view of the state"))?;
                 fresh = ApplyInstance::start(start, None)?;
                 (&mut fresh, Overlay::for_migration(Arc::new(UncachedView(view)), &self.limits))
             }

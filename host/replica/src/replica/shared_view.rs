@@ -41,7 +41,11 @@ impl SharedView {
             return Ok(view);
         }
         let view = create()?;
-        *last = Some(CachedView { applied: Arc::downgrade(applied), view: Arc::downgrade(&view), read_points: 1 });
+        *last = Some(CachedView {
+            applied: Arc::downgrade(applied),
+            view: Arc::downgrade(&view),
+            read_points: 1,
+        });
         Ok(view)
     }
 }

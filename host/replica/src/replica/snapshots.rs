@@ -41,8 +41,7 @@ impl Replica {
         if self.kind() == MachineKind::Memory {
             return Ok(None);
         }
-        let view =
-            self.start.state.view().map_err(ReplicaFault::context("taking a view of the state"))?;
+        let view = self.start.state.view().map_err(ReplicaFault::context("taking a view of the state"))?;
         let header = self.start.header(AppliedPoint::clone(&self.applied));
         Ok(Some(StoreSnapshot { header, view, snapshots: self.start.snapshots.clone() }))
     }

@@ -109,7 +109,10 @@ impl ReplicaStart {
     /// Returns a copy with the plugin and limits of a snapshot. Returns `None` if the snapshot is the
     /// intermediate result of a migration that a crash interrupted, and so does not belong to the plugin that
     /// the group runs at that point.
-    pub(crate) fn for_complete_snapshot(&self, header: &SnapshotHeader) -> Result<Option<Self>, ReplicaFault> {
+    pub(crate) fn for_complete_snapshot(
+        &self,
+        header: &SnapshotHeader,
+    ) -> Result<Option<Self>, ReplicaFault> {
         let point = &header.point;
         let running = self.for_point(point)?;
         let is_activation = || point.activation.as_ref().is_some_and(|last| last.index == point.index);

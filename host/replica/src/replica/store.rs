@@ -6,7 +6,7 @@ use crate::{
     CommittedEntry, Overlay, ReplicaFault,
     execution::{ApplyInstance, EntryExecutor, EntryMachine, EntryTables, EntryTasks, Task, refuse_events},
     overlay::EmptyRangeCache,
-    ports::{AppliedPoint, Call, CallFailure, QuotaFull, Outcome, PendingTimers, StoreChanges},
+    ports::{AppliedPoint, Call, CallFailure, Outcome, PendingTimers, QuotaFull, StoreChanges},
     snapshot_source::open_snapshot,
     store_snapshot::load_pairs,
 };
@@ -20,7 +20,8 @@ pub(super) fn open(start: &ReplicaStart) -> Result<(ReplicaStart, AppliedPoint),
     let newest = start.snapshots.newest().map_err(ReplicaFault::context("listing the snapshots"))?;
     let newest = newest.map(|newest| newest.header.point.index);
     // Checked first, because an outdated state may name a plugin that no node has any more.
-    let recoverable_index = applied.as_ref().map(|applied| applied.index).max(newest).unwrap_or(start.initial.index);
+    let recoverable_index =
+        applied.as_ref().map(|applied| applied.index).max(newest).unwrap_or(start.initial.index);
     let compacted_index = start.compacted_index()?;
     if recoverable_index < compacted_index {
         return Err(ReplicaFault::StateBehindLog { applied: recoverable_index, compacted_index });

@@ -55,7 +55,12 @@ impl Replica {
         self.synced_index = index;
         (self.growth.synced_entries, self.growth.synced_bytes) = (self.growth.entries, self.growth.bytes);
         let (state, snapshots) = (self.start.state.clone(), self.start.snapshots.clone());
-        Ok(Some(StateSync { index, state, snapshots, redundant_index: newest.map_or(0, |newest| newest.index) }))
+        Ok(Some(StateSync {
+            index,
+            state,
+            snapshots,
+            redundant_index: newest.map_or(0, |newest| newest.index),
+        }))
     }
 
     /// Returns the index of the last sync that was started, or else the start of the log when the replica was
@@ -88,10 +93,7 @@ impl Replica {
         if self.state_size()?.is_some_and(|known| known.index > size.index) {
             return Ok(false);
         }
-        self.start
-            .state
-            .record_size(size)
-            .map_err(ReplicaFault::context("recording the state's size"))?;
+        self.start.state.record_size(size).map_err(ReplicaFault::context("recording the state's size"))?;
         self.recorded_size = Some(size);
         Ok(true)
     }

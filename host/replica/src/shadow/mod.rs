@@ -131,7 +131,8 @@ impl ShadowRun {
                 let mut entry = recorded.entry.clone();
                 recorded.adapt_acknowledgements(&mut entry.body, candidate_copy.replica.applied());
                 let candidate = apply(&mut candidate_copy, entry)?;
-                let fuel_used = recorded.calls.iter().chain(&candidate.calls).map(|replayed| replayed.call.fuel);
+                let fuel_used =
+                    recorded.calls.iter().chain(&candidate.calls).map(|replayed| replayed.call.fuel);
                 fuel = fuel_used.fold(fuel, u64::saturating_add);
                 report.compare(&recorded, &candidate, limits.differences_max);
             }

@@ -97,7 +97,8 @@ fn shadow_copies_deduplicate_session_commands() {
         assert_eq!((report.commands, report.differing), (4, 0), "{report:?}");
         // The candidate's migration multiplies the state by ten. Only the retry of the command that the
         // snapshot has cached gets the same reply.
-        let report = group.shadow(NativePlugin::with_state_version(kind, 1), LIMITS).expect("the shadow run succeeds");
+        let report =
+            group.shadow(NativePlugin::with_state_version(kind, 1), LIMITS).expect("the shadow run succeeds");
         let first =
             report.differences.first().map(|difference| (difference.ordinal, difference.command.clone()));
         assert_eq!(first, Some((2, Some(b"add a 1".as_slice().into()))), "{report:?}");
@@ -192,7 +193,8 @@ fn extra_events_are_no_difference_despite_a_consumer() {
     (0..2).for_each(|_| _ = group.apply(&["emit-times a"]));
     let cursor = group.0.replica.applied().tables.events.as_ref().unwrap().newest();
     group.append(consumer(ConsumerChange::Acknowledge(cursor)));
-    let report =
-        group.shadow(NativePlugin::with_state_version(MachineKind::Store, 1), LIMITS).expect("the shadow run succeeds");
+    let report = group
+        .shadow(NativePlugin::with_state_version(MachineKind::Store, 1), LIMITS)
+        .expect("the shadow run succeeds");
     assert_eq!((report.entries, report.commands, report.differences), (3, 2, Vec::new()));
 }

@@ -238,7 +238,8 @@ impl StreamDecoder {
             };
             self.position.check_end(pairs, checksum)?;
             self.consume(TRAILER_BYTES);
-            self.position.offset = self.position.offset.saturating_add(u64::try_from(TRAILER_BYTES).unwrap_or(0));
+            self.position.offset =
+                self.position.offset.saturating_add(u64::try_from(TRAILER_BYTES).unwrap_or(0));
             self.has_ended = true;
             return self.next_block();
         }
@@ -260,11 +261,7 @@ impl StreamDecoder {
     }
 
     fn consume(&mut self, bytes: usize) -> Bytes {
-        if self.buffer.is_empty() {
-            self.chunk.split_to(bytes)
-        } else {
-            self.buffer.split_to(bytes).freeze()
-        }
+        if self.buffer.is_empty() { self.chunk.split_to(bytes) } else { self.buffer.split_to(bytes).freeze() }
     }
 }
 

@@ -163,7 +163,8 @@ fn check_tail(mut bytes: &[u8]) -> bool {
     let Ok((entry, skipped)) = tail::read(&mut bytes, 2) else { return false };
     let mut written: Vec<u8> = Vec::new();
     tail::write(&mut written, &entry, &skipped).expect("writing to a Vec cannot fail");
-    let (decoded, decoded_skipped) = tail::read(&mut written.as_slice(), 2).expect("a written entry must be readable");
+    let (decoded, decoded_skipped) =
+        tail::read(&mut written.as_slice(), 2).expect("a written entry must be readable");
     assert_eq!((decoded, decoded_skipped.for_entry(2)), (entry, skipped.for_entry(2)));
     true
 }

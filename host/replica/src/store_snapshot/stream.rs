@@ -62,7 +62,8 @@ impl StoreStream {
     /// Fails if the state cannot be read.
     pub fn read_at(&mut self, offset: u64, bytes_max: usize) -> Result<Bytes, HostFault> {
         if offset < self.chunk_offset() {
-            let from = self.seek_points.partition_point(|seek_point| seek_point.offset <= offset).saturating_sub(1);
+            let from =
+                self.seek_points.partition_point(|seek_point| seek_point.offset <= offset).saturating_sub(1);
             let Some(seek_point) = self.seek_points.get(from) else { return Ok(Bytes::new()) };
             self.next = seek_point.clone();
             self.chunk = Bytes::new();
@@ -83,7 +84,11 @@ impl StoreStream {
     /// Encodes the next chunk. Returns `false` at the end of the stream.
     pub(super) fn advance(&mut self) -> Result<bool, HostFault> {
         let SeekPoint { offset, mut encoder, next_chunk } = self.next.clone();
-        if self.seek_points.last().is_none_or(|last| offset >= last.offset.saturating_add(SEEK_POINT_INTERVAL_BYTES)) {
+        if self
+            .seek_points
+            .last()
+            .is_none_or(|last| offset >= last.offset.saturating_add(SEEK_POINT_INTERVAL_BYTES))
+        {
             self.seek_points.push(self.next.clone());
         }
         let (chunk, next_chunk) = match next_chunk {

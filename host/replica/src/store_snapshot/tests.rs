@@ -189,7 +189,11 @@ fn view_fault_aborts_the_stream() {
             Err(HostFault::from_message("broken"))
         }
         fn scan(&self, range: &ScanRange) -> Result<Pairs, HostFault> {
-            if range.keys == KeyRange::all() { Ok(pairs(1, 1)) } else { Err(HostFault::from_message("broken")) }
+            if range.keys == KeyRange::all() {
+                Ok(pairs(1, 1))
+            } else {
+                Err(HostFault::from_message("broken"))
+            }
         }
     }
     assert!(read_stream(&mut stream(Arc::new(FailingView)), usize::MAX).is_err());
@@ -234,7 +238,12 @@ fn decoder_detects_damaged_and_truncated_streams() {
         assert!(decode_in_chunks(&content[..position], 11).is_err(), "{position} bytes");
     }
     let longer = [&content[..], b"x"].concat();
-    assert!(decode_in_chunks(&longer, 1_000).expect_err("one byte too many").to_string().contains("trailing data"));
+    assert!(
+        decode_in_chunks(&longer, 1_000)
+            .expect_err("one byte too many")
+            .to_string()
+            .contains("trailing data")
+    );
 }
 
 #[test]

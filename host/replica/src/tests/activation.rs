@@ -1,6 +1,6 @@
 //! Tests of plugin upgrades, which take effect at one log entry.
 
-use super::harness::{KINDS, Host, commands_entry, reply_text};
+use super::harness::{Host, KINDS, commands_entry, reply_text};
 use crate::{
     Activation, EntryBody, EntryResult, Order, ReplicaFault,
     in_memory::{CompiledPlugins, InMemoryReplica, MemoryDisk, MemorySnapshots, MemoryStore},
@@ -76,7 +76,11 @@ fn upgrade_keeps_the_state() {
         host.apply(&["add a 1", "trap"]);
         let result = host.append(activate(1, digest(0)));
         assert_eq!(record(&result).failure, None);
-        assert_eq!(result.checkpoint.is_some(), kind == MachineKind::Memory, "an upgrade of a memory machine is also a checkpoint");
+        assert_eq!(
+            result.checkpoint.is_some(),
+            kind == MachineKind::Memory,
+            "an upgrade of a memory machine is also a checkpoint"
+        );
         assert_eq!(host.replica.plugin_digest(), digest(0));
         let applied = host.replica.applied();
         assert_eq!(applied.active_plugin, Some(ActivePlugin { plugin: digest(0), state_version: 0 }));
@@ -104,7 +108,8 @@ fn upgrade_migrates_a_different_state_version() {
 fn upgrade_fails_if_state_is_left_unread() {
     let activation = |must_read_all| {
         let activation = Activation { number: 1, plugin: digest(0) };
-        let order = if must_read_all { Order::ActivateWhole(activation) } else { Order::Activate(activation) };
+        let order =
+            if must_read_all { Order::ActivateWhole(activation) } else { Order::Activate(activation) };
         EntryBody::Order { time_ms: 7, order }
     };
     let mut host = host(MachineKind::Memory, &[0]);
@@ -274,12 +279,15 @@ fn crash_during_upgrade_does_not_bypass_unread_state_check() {
     host.disk.plugins.add(digest(0), Arc::new(CrashingPlugin));
     host.apply(&["add a 1", "half-load"]);
     let order = Order::ActivateWhole(Activation { number: 1, plugin: digest(0) });
-    InMemoryReplica::append(&mut host, EntryBody::Order { time_ms: 7, order })
-        .expect_err("the node crashes");
+    InMemoryReplica::append(&mut host, EntryBody::Order { time_ms: 7, order }).expect_err("the node crashes");
 
     host.disk.plugins.add(digest(0), Arc::new(NativePlugin::new(MachineKind::Memory)));
     host.restart();
-    assert_eq!(host.replica.plugin_digest(), PluginDigest::of(b"native"), "the upgrade must fail, as on the other replicas");
+    assert_eq!(
+        host.replica.plugin_digest(),
+        PluginDigest::of(b"native"),
+        "the upgrade must fail, as on the other replicas"
+    );
     assert_reproducible(&mut host);
 }
 

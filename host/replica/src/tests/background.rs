@@ -75,7 +75,11 @@ fn restart_before_takeover_uses_previous_checkpoint() {
     assert_eq!(host.replica.applied().index, first.header.point.index);
     assert_eq!(host.disk.snapshots.indexes(), [first.header.point.index]);
     host.catch_up().expect("no fault");
-    assert_eq!(host.replica.checkpoint_in_progress(), Some((checkpoint, false)), "the checkpoint starts again");
+    assert_eq!(
+        host.replica.checkpoint_in_progress(),
+        Some((checkpoint, false)),
+        "the checkpoint starts again"
+    );
 }
 
 /// Applies `before`, starts a background checkpoint, applies the entries in `between`, takes over, and
@@ -124,13 +128,18 @@ fn successor_has_the_heap_of_a_freshly_loaded_instance() {
     snapshot_index(result);
     assert_eq!(trap_kind(&call), None, "memory allocated before the checkpoint is free again");
     let (_, call) = call_after_takeover(&["add a 1"], &[&[&take_most_memory]], "take 100");
-    assert_eq!(trap_kind(&call), Some(TrapKind::OutOfMemory), "memory allocated after the checkpoint is still in use");
+    assert_eq!(
+        trap_kind(&call),
+        Some(TrapKind::OutOfMemory),
+        "memory allocated after the checkpoint is still in use"
+    );
 }
 
 #[test]
 fn failed_save_or_load_keeps_the_apply_instance() {
     for break_command in ["break-save", "break-load"] {
-        let (result, call) = call_after_takeover(&["add a 1", break_command], &[&["add a 1"], &["mend"]], "add a 1");
+        let (result, call) =
+            call_after_takeover(&["add a 1", break_command], &[&["add a 1"], &["mend"]], "add a 1");
         assert!(matches!(result, Some(CheckpointResult::Failed(_))), "{break_command}: {result:?}");
         assert_eq!(reply_text(&call), "3");
     }

@@ -3,7 +3,7 @@
 
 use super::{
     activation::assert_reproducible,
-    harness::{KINDS, Host, reply_text},
+    harness::{Host, KINDS, reply_text},
 };
 use crate::{
     Command, EntryBody, Ticket,

@@ -3,7 +3,7 @@
 use super::{
     activation::assert_reproducible,
     events::{BYTES_MAX, host_with_retention, topics},
-    harness::{KINDS, Host, reply_text},
+    harness::{Host, KINDS, reply_text},
 };
 use crate::{
     Command, ConsumerChange, ConsumerCommand, EntryBody,
@@ -70,8 +70,13 @@ fn a_full_stream_undoes_commands_that_emit_and_holds_timers() {
         assert_eq!(reply_text(&host.apply_one("add emitted 4")), "5");
         let keyed = Command::keyed("emit b 1", "key".parse().unwrap());
         assert_eq!(host.apply_at(5, keyed.clone()).outcome, full);
-        assert_eq!((host.get("emitted"), reply_text(&host.apply_one("add emitted 0"))), ("5".into(), "5".into()));
-        assert!(host.replica.applied().holds_timers(host.replica.limits()) && host.fire_timers(100).is_empty());
+        assert_eq!(
+            (host.get("emitted"), reply_text(&host.apply_one("add emitted 0"))),
+            ("5".into(), "5".into())
+        );
+        assert!(
+            host.replica.applied().holds_timers(host.replica.limits()) && host.fire_timers(100).is_empty()
+        );
 
         let acknowledge = command("slow", ConsumerChange::Acknowledge(host.events().newest()));
         host.append(EntryBody::commands(100, [acknowledge, keyed]));

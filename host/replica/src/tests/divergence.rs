@@ -1,7 +1,7 @@
 //! Tests of divergence detection: replicas record their digests, and a `VerifyDigest` entry stops any replica
 //! whose digest differs from the majority's.
 
-use super::harness::{KINDS, Host, reply_text};
+use super::harness::{Host, KINDS, reply_text};
 use crate::{
     EntryBody, ReplicaFault,
     ports::{Attested, Snapshots, StateDigest},
@@ -35,7 +35,8 @@ fn replica_with_majority_digest_continues() {
         let first = attest(&mut host);
         verify_digest(&mut host, first, 0).expect("the digests match");
         let second = attest(&mut host);
-        verify_digest(&mut host, with_wrong_digest(first), 0).expect("the check is ignored, because a newer digest has been recorded");
+        verify_digest(&mut host, with_wrong_digest(first), 0)
+            .expect("the check is ignored, because a newer digest has been recorded");
         assert_ne!(first.digest, second.digest, "the digest covers all earlier entries");
         assert_eq!(reply_text(&host.apply_one("add a 1")), "2");
     }
@@ -48,7 +49,8 @@ fn diverged_replica_stops_and_reports_last_agreement() {
         host.apply(&["add a 1"]);
         let attested = attest(&mut host);
         host.apply(&["add a 1"]);
-        let fault = verify_digest(&mut host, with_wrong_digest(attested), 2).expect_err("the replica has diverged");
+        let fault =
+            verify_digest(&mut host, with_wrong_digest(attested), 2).expect_err("the replica has diverged");
         assert!(matches!(fault, ReplicaFault::Outvoted { agreed: 2, index } if index == attested.index));
         let message = fault.to_string();
         assert!(message.contains("all replicas still agreed at entry 2"), "{message}");
@@ -69,7 +71,8 @@ fn recorded_digest_survives_restart_and_snapshot() {
         }
         host.reopen().expect("the replica reopens");
         assert_eq!(host.replica.applied().attested, Some(attested));
-        verify_digest(&mut host, with_wrong_digest(attested), 0).expect_err("the recorded digest survived the restart");
+        verify_digest(&mut host, with_wrong_digest(attested), 0)
+            .expect_err("the recorded digest survived the restart");
     }
 }
 
@@ -94,8 +97,15 @@ fn diverged_state_can_be_saved_for_diagnosis() {
         let attested = attest(&mut host);
         verify_digest(&mut host, with_wrong_digest(attested), 0).expect_err("the replica has diverged");
         let snapshots = host.disk.snapshots.clone();
-        let snapshot = host.into_replica().write_diagnostic_snapshot().expect("no fault").expect("the replica has a state to save");
-        assert_eq!(snapshot.header.point.index, attested.index, "the snapshot ends before the `VerifyDigest` entry");
+        let snapshot = host
+            .into_replica()
+            .write_diagnostic_snapshot()
+            .expect("no fault")
+            .expect("the replica has a state to save");
+        assert_eq!(
+            snapshot.header.point.index, attested.index,
+            "the snapshot ends before the `VerifyDigest` entry"
+        );
         assert_eq!(snapshots.newest().expect("no fault"), Some(snapshot));
     }
 }

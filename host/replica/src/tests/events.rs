@@ -2,7 +2,7 @@
 
 use super::{
     activation::assert_reproducible,
-    harness::{KINDS, Host},
+    harness::{Host, KINDS},
 };
 use crate::{
     Command,

@@ -26,7 +26,11 @@ fn full_group_refuses_growth_until_space_is_freed() {
     assert_eq!((reply_text(&calls[1]), reply_text(&calls[4])), ("2".to_owned(), "100".to_owned()));
     assert_eq!([host.get("b"), host.get("d")], ["0", "0"]);
     let before = host.replica.applied().clone();
-    assert_eq!(before.full.expect("the group is full").growth_bytes, 0, "two bytes were removed and two were added");
+    assert_eq!(
+        before.full.expect("the group is full").growth_bytes,
+        0,
+        "two bytes were removed and two were added"
+    );
     host.restart();
     assert_eq!(*host.replica.applied(), before);
     assert!(is_full(&host.apply_one("add d 1")));

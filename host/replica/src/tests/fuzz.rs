@@ -1,7 +1,7 @@
 //! Checks that replicas agree on random histories. The native plugin simulates the effect of heap history on
 //! fuel and memory, which keeps these tests fast.
 
-use super::harness::{KINDS, FUEL, MEMORY_BYTES, limits, trap_kind};
+use super::harness::{FUEL, KINDS, MEMORY_BYTES, limits, trap_kind};
 use crate::{
     CheckpointResult,
     testing::{

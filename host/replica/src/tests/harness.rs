@@ -37,8 +37,7 @@ pub(super) fn limits() -> GroupLimits {
 }
 
 pub(super) fn configuration(replicas: u64) -> Configuration {
-    let member =
-        |id| Member { replica: ReplicaId(id), node: NodeId(id), role: MemberRole::Voter };
+    let member = |id| Member { replica: ReplicaId(id), node: NodeId(id), role: MemberRole::Voter };
     Configuration::new((1..=replicas).map(member).collect())
 }
 
@@ -69,7 +68,8 @@ impl Host {
 
     /// Creates a replica that has the log `history`, on an otherwise empty disk.
     pub(super) fn with_history(kind: MachineKind, history: Arc<MemoryHistory>) -> Self {
-        Self::open_with_disk(kind, MemoryDisk { history, ..MemoryDisk::default() }).expect("an empty disk opens")
+        Self::open_with_disk(kind, MemoryDisk { history, ..MemoryDisk::default() })
+            .expect("an empty disk opens")
     }
 
     /// Opens a replica on `disk`.

@@ -2,7 +2,7 @@
 
 use super::{
     activation::assert_reproducible,
-    harness::{KINDS, Host, reply_text, trap_kind},
+    harness::{Host, KINDS, reply_text, trap_kind},
 };
 use crate::{
     Command, EntryBody, KeyedCommand,
@@ -22,7 +22,9 @@ fn retry_returns_the_first_outcome_of_any_kind() {
         let first = host.append(EntryBody::commands(5, commands.clone()));
         host.restart();
         let retried = host.append(EntryBody::commands(6, commands)).commands;
-        assert!(retried.iter().all(|call| call.duplicate_of.map(|position| position.index) == Some(first.index)));
+        assert!(
+            retried.iter().all(|call| call.duplicate_of.map(|position| position.index) == Some(first.index))
+        );
         assert_eq!(reply_text(&retried[0]), "1");
         assert_eq!(retried[1].outcome, first.commands[1].outcome);
         assert_eq!(trap_kind(&retried[2]), trap_kind(&first.commands[2]));

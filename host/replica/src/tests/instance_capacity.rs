@@ -1,7 +1,7 @@
 //! Tests of a node that has no capacity for another instance. Each instance start is refused in turn, and
 //! retrying the entry must give the same results.
 
-use super::harness::{KINDS, Host, commands_entry};
+use super::harness::{Host, KINDS, commands_entry};
 use crate::{
     Activation, CheckpointResult, EntryBody, EntryResult, Order, Replica,
     ports::{GroupInfo, GroupLimits, HostFault, Instance, Plugin},

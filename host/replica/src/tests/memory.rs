@@ -22,9 +22,17 @@ fn apply_instance_lives_until_the_next_checkpoint() {
     let mut host = host();
     let half = format!("take {}", MEMORY_BYTES / 2 + 1);
     assert_eq!(trap_kind(&host.apply_one(&half)), None);
-    assert_eq!(trap_kind(&host.apply_one(&half)), Some(TrapKind::OutOfMemory), "the first allocation is still in use");
+    assert_eq!(
+        trap_kind(&host.apply_one(&half)),
+        Some(TrapKind::OutOfMemory),
+        "the first allocation is still in use"
+    );
     assert!(is_taken(&host.checkpoint()));
-    assert_eq!(trap_kind(&host.apply_one(&half)), None, "the checkpoint started a fresh instance with a fresh heap");
+    assert_eq!(
+        trap_kind(&host.apply_one(&half)),
+        None,
+        "the checkpoint started a fresh instance with a fresh heap"
+    );
 }
 
 #[test]
@@ -67,7 +75,11 @@ fn out_of_memory_on_apply_instance_is_not_retried() {
     let mut host = host();
     host.apply_one("take 1");
     let call = host.apply_one(&format!("take {MEMORY_BYTES}"));
-    assert_eq!(trap_kind(&call), Some(TrapKind::OutOfMemory), "every replica's instance has allocated the same byte");
+    assert_eq!(
+        trap_kind(&call),
+        Some(TrapKind::OutOfMemory),
+        "every replica's instance has allocated the same byte"
+    );
     assert_eq!(call.fuel, FUEL);
 }
 
@@ -93,8 +105,10 @@ fn restart_from_checkpoint_reproduces_results() {
     host.apply(&["add a 1", "take 600", "add b 1"]);
     host.checkpoint();
     host.disk.history.compact_through(host.replica.applied().index);
-    let later =
-        [host.append(commands_entry(&["take 600", "add a 1"])), host.append(commands_entry(&["take 600", "add a 1"]))];
+    let later = [
+        host.append(commands_entry(&["take 600", "add a 1"])),
+        host.append(commands_entry(&["take 600", "add a 1"])),
+    ];
     assert_eq!(trap_kind(&later[1].commands[0]), Some(TrapKind::OutOfMemory));
     let applied = host.replica.applied().clone();
     assert_eq!(host.restart(), later);
@@ -191,7 +205,11 @@ fn missing_log_entry_stops_a_rebuild() {
     let mut host = host();
     host.apply(&["add a 1"]);
     host.disk.history.compact_through(2);
-    assert_eq!(trap_kind(&host.apply_one("trap")), Some(TrapKind::Instruction), "the rebuild is deferred until the next command");
+    assert_eq!(
+        trap_kind(&host.apply_one("trap")),
+        Some(TrapKind::Instruction),
+        "the rebuild is deferred until the next command"
+    );
     let next = host.disk.history.push(1, commands_entry(&["add a 1"]));
     let fault = host.replica.apply(&next).expect_err("entry 2 is missing");
     assert!(matches!(fault, ReplicaFault::Host { .. }) && fault.to_string().contains("entry 2"), "{fault}");
@@ -243,7 +261,10 @@ fn timed_checkpoint_needs_a_minimum_of_new_entries() {
         let mut replica =
             Replica::open(ReplicaStart { checkpoint_policy: policy, ..host.start.clone() }).expect("empty");
         for applied in 0..entries {
-            assert!(!replica.checkpoint_due_by_time(), "{applied} entries were applied, but {min} are required");
+            assert!(
+                !replica.checkpoint_due_by_time(),
+                "{applied} entries were applied, but {min} are required"
+            );
             replica.apply(&host.disk.history.push(1, commands_entry(&["add a 1"]))).expect("no fault");
         }
         assert!(replica.checkpoint_due_by_time());

@@ -1,6 +1,6 @@
 //! Tests of observers, which run queries and lifecycle callbacks without affecting the apply instance.
 
-use super::harness::{KINDS, FUEL, Host, MEMORY_BYTES, commands_entry, limits, reply_text, trap_kind};
+use super::harness::{FUEL, Host, KINDS, MEMORY_BYTES, commands_entry, limits, reply_text, trap_kind};
 use crate::{
     Observer, ReadPoint, ReplicaFault,
     observer::QUERIES_PER_INSTANCE_MAX,
@@ -116,12 +116,20 @@ fn batched_store_queries_share_an_instance() {
     for _ in 0..QUERIES_PER_INSTANCE_MAX {
         query_batched(&mut host.observer, &point, "get a");
     }
-    assert_eq!(query_batched(&mut host.observer, &point, "get a").fuel, fresh, "an instance answers a limited number of queries");
+    assert_eq!(
+        query_batched(&mut host.observer, &point, "get a").fuel,
+        fresh,
+        "an instance answers a limited number of queries"
+    );
     host.restart();
     let mut observer = host.replica.observer();
     assert_eq!(query_batched(&mut observer, &point, "get a").fuel, fresh);
     let point = host.replica.read_point().expect("no fault");
-    assert_eq!(query_batched(&mut observer, &point, "get a").fuel, fresh, "the plugin may have changed, so the instance is not reused");
+    assert_eq!(
+        query_batched(&mut observer, &point, "get a").fuel,
+        fresh,
+        "the plugin may have changed, so the instance is not reused"
+    );
 }
 
 #[test]
@@ -179,7 +187,11 @@ fn memory_observer_never_moves_backward() {
     let older = host.replica.read_point().expect("no fault");
     host.apply(&["add a 1"]);
     assert_eq!(host.get("a"), "2");
-    assert_eq!(query(&mut host.observer, &older, "get a"), "2", "a state newer than the read point is acceptable");
+    assert_eq!(
+        query(&mut host.observer, &older, "get a"),
+        "2",
+        "a state newer than the read point is acceptable"
+    );
     let mut other_observer = host.replica.observer();
     assert_eq!(query(&mut other_observer, &older, "get a"), "1");
     assert_eq!(older.applied().index, 2);
@@ -220,7 +232,8 @@ fn observer_reports_compacted_entries_as_behind() {
     let point = host.replica.read_point().expect("no fault");
     host.checkpoint();
     host.disk.history.compact_through(host.replica.applied().index);
-    let fault = host.observer.query(&point, &Bytes::from_static(b"get a")).expect_err("entry 3 was compacted");
+    let fault =
+        host.observer.query(&point, &Bytes::from_static(b"get a")).expect_err("entry 3 was compacted");
     assert!(matches!(fault, ReplicaFault::StaleReadPoint { index: 3 }), "{fault}");
     assert_eq!(host.get("a"), "2");
 }

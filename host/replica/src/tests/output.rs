@@ -1,6 +1,6 @@
 //! Tests of `entry_output_bytes_max`, the limit on the total output of one entry's calls.
 
-use super::harness::{KINDS, Host, commands_entry, limits, set_initial_limits, reply_text, trap_kind};
+use super::harness::{Host, KINDS, commands_entry, limits, reply_text, set_initial_limits, trap_kind};
 use crate::{
     EntryBody, Replica,
     ports::{Call, GroupLimits, TrapKind},
@@ -45,7 +45,11 @@ fn commands_after_the_output_limit_trap_without_running() {
         }
         let added = FULL_ENTRY[..executed].iter().filter(|command| **command == "add n 1").count();
         assert_eq!(host.get("n"), added.to_string(), "{kind}: skipped commands have no effect");
-        assert_eq!(reply_text(&host.apply_one("add a 1")), "1", "{kind}: the limit resets for the next entry");
+        assert_eq!(
+            reply_text(&host.apply_one("add a 1")),
+            "1",
+            "{kind}: the limit resets for the next entry"
+        );
     }
 }
 
@@ -101,13 +105,21 @@ fn timers_after_the_output_limit_fire_in_the_next_entry() {
         host.apply(&["timer 30 50"]);
         for remaining in [2, 1, 0] {
             let calls = host.fire_timers(100);
-            assert_eq!((calls.len(), executed_count(&calls)), (1, 1), "{kind}: at least one timer fires per entry");
+            assert_eq!(
+                (calls.len(), executed_count(&calls)),
+                (1, 1),
+                "{kind}: at least one timer fires per entry"
+            );
             assert_eq!(host.replica.applied().timers.len(), remaining, "{kind}");
         }
         host.apply(&["trap"]);
         host.apply(&["add a 1"]);
         for timer in [10, 20, 30] {
-            assert_eq!(host.get(&format!("fired-{timer}")), "1", "{kind}: timer {timer} must fire once, even after a rebuild");
+            assert_eq!(
+                host.get(&format!("fired-{timer}")),
+                "1",
+                "{kind}: timer {timer} must fire once, even after a rebuild"
+            );
         }
         let applied = host.replica.applied().clone();
         host.disk.state.crash();

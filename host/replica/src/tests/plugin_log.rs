@@ -1,6 +1,6 @@
 //! Tests of the lines that a plugin logs while its state is saved, loaded or migrated.
 
-use super::harness::{KINDS, Host};
+use super::harness::{Host, KINDS};
 use crate::{
     Activation, EntryBody, Order,
     ports::{LogLine, LogSink},
@@ -45,7 +45,10 @@ fn every_save_and_load_of_a_replica_is_logged_once() {
     host.checkpoint();
     assert_eq!(lines.take(), ["3 saving", "3 loading"]);
     assert_eq!(host.get("a"), "1");
-    assert!(lines.take().is_empty(), "an observer only repeats the apply instance's load, so it logs nothing");
+    assert!(
+        lines.take().is_empty(),
+        "an observer only repeats the apply instance's load, so it logs nothing"
+    );
     host.apply(&["trap", "add a 1"]);
     assert_eq!(lines.take(), ["3 loading"], "the apply instance is rebuilt");
     host.reopen().expect("the replica reopens");

@@ -1,6 +1,6 @@
 //! Tests of groups that freeze after too many consecutive traps.
 
-use super::harness::{KINDS, Host, reply_text, trap_kind};
+use super::harness::{Host, KINDS, reply_text, trap_kind};
 use crate::{
     Activation, EntryBody, Order,
     ports::{Call, Outcome, TrapKind},
@@ -102,7 +102,8 @@ fn freezing_does_not_depend_on_batching() {
         let outcomes =
             |calls: Vec<Call>| -> Vec<Outcome> { calls.into_iter().map(|call| call.outcome).collect() };
         let together = outcomes(batched.apply(&commands));
-        let apart = commands.iter().flat_map(|command| outcomes(unbatched.apply(&[command]))).collect::<Vec<_>>();
+        let apart =
+            commands.iter().flat_map(|command| outcomes(unbatched.apply(&[command]))).collect::<Vec<_>>();
         assert_eq!(together, apart);
     }
 }

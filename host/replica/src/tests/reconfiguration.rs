@@ -3,12 +3,12 @@
 
 use super::{
     activation::assert_reproducible,
-    harness::{KINDS, FUEL, Host, commands_entry, limits, reply_text, trap_kind},
+    harness::{FUEL, Host, KINDS, commands_entry, limits, reply_text, trap_kind},
 };
 use crate::{
     Command, EntryBody, Order, Ticket,
     in_memory::InMemoryReplica,
-    interception::{InterceptedPlugin, Interceptor, CallKind},
+    interception::{CallKind, InterceptedPlugin, Interceptor},
     ports::{HostFault, Instance, Outcome, SessionAnswer, StateDigest, TrapKind},
     testing::NativePlugin,
 };
@@ -24,7 +24,9 @@ fn order(number: u64, execution: Option<ExecutionVersion>, limits: &[(&str, u64)
 }
 
 fn compile(host: &Host, execution: ExecutionVersion) {
-    host.disk.plugins.add(PluginDigest::of(b"native"), Arc::new(NativePlugin::new(host.kind).with_execution(execution)));
+    host.disk
+        .plugins
+        .add(PluginDigest::of(b"native"), Arc::new(NativePlugin::new(host.kind).with_execution(execution)));
 }
 
 /// Creates a replica on execution version 1, whose node has compiled the plugin for every execution version.
@@ -107,7 +109,10 @@ fn a_replica_waits_for_the_code_of_the_new_version() {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
         let order = order(1, Some(ExecutionVersion::V2), &[]);
-        assert_eq!(host.replica.missing_code_for(&order).map(|code| code.execution), Some(ExecutionVersion::V2));
+        assert_eq!(
+            host.replica.missing_code_for(&order).map(|code| code.execution),
+            Some(ExecutionVersion::V2)
+        );
         compile(&host, ExecutionVersion::V2);
         assert_eq!(host.replica.missing_code_for(&order), None);
         assert_eq!(failure(&mut host, order), None);

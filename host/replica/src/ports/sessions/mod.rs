@@ -85,7 +85,9 @@ impl Table {
     }
 
     fn all(&self) -> impl Iterator<Item = (SessionId, &Session)> {
-        self.partitions.iter().flat_map(|partition| partition.iter().map(|(id, session)| (*id, session.as_ref())))
+        self.partitions
+            .iter()
+            .flat_map(|partition| partition.iter().map(|(id, session)| (*id, session.as_ref())))
     }
 
     fn insert(&mut self, id: SessionId, session: Session) {
@@ -172,7 +174,8 @@ impl Sessions {
         if self.table.as_ref().is_none_or(|table| time_ms < table.earliest_expiry_ms) {
             return;
         }
-        let expired = |(id, session): (SessionId, &Session)| (session.expires_at_ms() <= time_ms).then_some(id);
+        let expired =
+            |(id, session): (SessionId, &Session)| (session.expires_at_ms() <= time_ms).then_some(id);
         let expired: Vec<SessionId> = self.table().all().filter_map(expired).collect();
         for id in expired {
             self.remove_session(id, rows);

@@ -101,7 +101,9 @@ impl CachedReply {
             OutcomeRow::WrongRange(()) => CachedOutcome::WrongRange,
             OutcomeRow::Trapped(code) => {
                 let kind = u8::try_from(code).ok().and_then(TrapKind::from_code);
-                CachedOutcome::Trapped(kind.ok_or_else(|| damaged("a stored reply has an unknown trap kind"))?)
+                CachedOutcome::Trapped(
+                    kind.ok_or_else(|| damaged("a stored reply has an unknown trap kind"))?,
+                )
             }
         };
         Ok(Self { position: Position { index, ordinal, time_ms }, fingerprint, outcome, owner })
@@ -179,7 +181,8 @@ impl Sessions {
             Row::Session(..) => return Err(damaged("duplicate session")),
             Row::Reply(id, sequence, cached) => {
                 let has_session = self.get(id).is_some();
-                let added = has_session.then(|| self.table().update(id, |session| session.cache_reply(sequence, cached)));
+                let added = has_session
+                    .then(|| self.table().update(id, |session| session.cache_reply(sequence, cached)));
                 if !added.flatten().ok_or_else(|| damaged("a stored reply has no session"))? {
                     return Err(damaged("duplicate reply"));
                 }

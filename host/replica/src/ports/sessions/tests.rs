@@ -63,7 +63,13 @@ impl Fixture {
         }
     }
 
-    fn begin(&mut self, session: SessionId, sequence: u64, answered_below: u64, time_ms: u64) -> SessionDecision {
+    fn begin(
+        &mut self,
+        session: SessionId,
+        sequence: u64,
+        answered_below: u64,
+        time_ms: u64,
+    ) -> SessionDecision {
         let ticket = Ticket { session, sequence, answered_below };
         self.run(|sessions, rows| sessions.begin(&ticket, 1, time_ms, &limits(), rows))
     }
@@ -95,7 +101,9 @@ fn cached_reply_is_returned_until_acknowledged() {
         fixture.answer(session, sequence, answer);
     }
     for (sequence, answer) in (1..).zip(&answers) {
-        let SessionDecision::Duplicate(cached) = fixture.begin(session, sequence, 0, 200) else { panic!("not a duplicate") };
+        let SessionDecision::Duplicate(cached) = fixture.begin(session, sequence, 0, 200) else {
+            panic!("not a duplicate")
+        };
         assert_eq!(cached.position.index, 9);
         match (cached.outcome(&crate::range::RangeGate::default()), answer) {
             (Outcome::Trapped(again), Outcome::Trapped(first)) => assert_eq!(again.kind, first.kind),
@@ -103,7 +111,10 @@ fn cached_reply_is_returned_until_acknowledged() {
         }
     }
     assert!(matches!(fixture.begin(session, 3, 3, 300), SessionDecision::Duplicate(_)));
-    assert_eq!(fixture.begin(session, 2, 0, 300), SessionDecision::Refused(SessionRefusal::Answered { answered_below: 3 }));
+    assert_eq!(
+        fixture.begin(session, 2, 0, 300),
+        SessionDecision::Refused(SessionRefusal::Answered { answered_below: 3 })
+    );
     // A client cannot acknowledge the command that it is sending.
     assert_eq!(fixture.begin(session, 4, 9, 300), SessionDecision::Apply);
     assert_eq!(fixture.sessions.reply_bytes(), 0);
@@ -127,7 +138,10 @@ fn commands_are_accepted_in_any_order_within_window() {
         assert_eq!(fixture.begin(session, sequence, 1, 100), SessionDecision::Apply);
         fixture.answer(session, sequence, &reply(0));
     }
-    assert_eq!(fixture.begin(session, 0, 0, 100), SessionDecision::Refused(SessionRefusal::Answered { answered_below: 1 }));
+    assert_eq!(
+        fixture.begin(session, 0, 0, 100),
+        SessionDecision::Refused(SessionRefusal::Answered { answered_below: 1 })
+    );
     let refused = SessionDecision::Refused(SessionRefusal::TooFarAhead { answered_below: 1, max: 4 });
     assert_eq!(fixture.begin(session, 5, 1, 100), refused);
     assert_eq!(fixture.begin(session, u64::MAX, 1, 100), refused);
@@ -146,7 +160,10 @@ fn cached_replies_are_bounded_per_session_and_in_total() {
     let refused = |bytes, max| SessionDecision::Refused(SessionRefusal::RepliesFull { bytes, max });
     assert_eq!(fixture.begin(one, 2, 0, 100), refused(264, 200));
     assert_eq!(fixture.begin(three, 1, 0, 100), refused(528, 400), "the total limit is reached");
-    assert!(matches!(fixture.begin(one, 1, 0, 100), SessionDecision::Duplicate(_)), "a cached reply is still returned");
+    assert!(
+        matches!(fixture.begin(one, 1, 0, 100), SessionDecision::Duplicate(_)),
+        "a cached reply is still returned"
+    );
     assert_eq!(fixture.begin(one, 2, 2, 100), SessionDecision::Apply, "an acknowledgment frees space");
     assert_eq!(fixture.begin(three, 1, 0, 100), SessionDecision::Apply);
 }
@@ -171,7 +188,10 @@ fn session_expires_only_after_its_timeout() {
     fixture.run(|sessions, rows| sessions.keep_alive(one, 0, 3_000, rows));
     fixture.expire(5_101);
     assert_eq!(fixture.sessions.len(), 1);
-    assert_eq!(fixture.begin(two, 1, 0, 5_101), SessionDecision::Refused(SessionRefusal::Unknown { session: two }));
+    assert_eq!(
+        fixture.begin(two, 1, 0, 5_101),
+        SessionDecision::Refused(SessionRefusal::Unknown { session: two })
+    );
     fixture.expire(8_000);
     assert_eq!(fixture.begin(one, 1, 0, 8_000), SessionDecision::Apply);
     fixture.answer(one, 1, &reply(1));
@@ -222,7 +242,10 @@ fn damaged_rows_are_refused() {
     assert!(load(&rows[1..]).is_err(), "a reply without a session");
     assert!(load(&[rows[0].clone(), rows[0].clone()]).is_err(), "a duplicate row");
     assert!(load(&[(Bytes::from_static(b"key"), Bytes::new())]).is_err(), "an invalid key");
-    assert!(load(&[rows[0].clone(), (rows[1].0.clone(), Bytes::new())]).is_err(), "a reply without an outcome");
+    assert!(
+        load(&[rows[0].clone(), (rows[1].0.clone(), Bytes::new())]).is_err(),
+        "a reply without an outcome"
+    );
     let garbage = Bytes::from_static(&[255; 9]);
     assert!(load(&[(rows[0].0.clone(), garbage)]).is_err());
 }

@@ -73,7 +73,8 @@ impl MemoryMachine {
         checkpoint: u64,
         point: &AppliedPoint,
     ) -> Result<Option<SaveResult>, ReplicaFault> {
-        let in_progress = self.pending_checkpoint.as_deref_mut().filter(|pending| pending.index() == checkpoint);
+        let in_progress =
+            self.pending_checkpoint.as_deref_mut().filter(|pending| pending.index() == checkpoint);
         let Some(pending) = in_progress else { return Ok(None) };
         // Prepare before taking `self.pending`, so that it is still there for the retry if the node has no
         // capacity for another instance.

@@ -30,7 +30,9 @@ impl MemoryMachine {
     ) -> Result<Result<SnapshotInfo, CallFailure>, ReplicaFault> {
         let mut instance = self.take_instance(start, point, growth)?;
         let migrated = match migration {
-            StateMigration::Unchanged { must_read_all: true } => self.transfer_full_state(next, instance, point)?,
+            StateMigration::Unchanged { must_read_all: true } => {
+                self.transfer_full_state(next, instance, point)?
+            }
             StateMigration::Unchanged { must_read_all: false } => {
                 let saved = save(next, instance, point)?;
                 self.load_if_saved(saved, next, point)?

@@ -11,10 +11,10 @@ use crate::{
     checkpoint_policy::LogGrowth,
     digest::ReplayDigest,
     execution::{
-        self, ApplyInstance, ReplayBase, EntryExecutor, EntryMachine, EntryTables, EntryTasks, LogCalls, Replay,
-        SkippedCalls, Task,
+        self, ApplyInstance, EntryExecutor, EntryMachine, EntryTables, EntryTasks, LogCalls, Replay,
+        ReplayBase, SkippedCalls, Task,
     },
-    ports::{AppliedPoint, Call, CallFailure, QuotaFull, Outcome, PendingTimers},
+    ports::{AppliedPoint, Call, CallFailure, Outcome, PendingTimers, QuotaFull},
     range::RangeChange,
 };
 use quorate_types::Position;
@@ -124,7 +124,13 @@ impl MemoryMachine {
         index: u64,
     ) -> Result<(), ReplicaFault> {
         let UndoState { skipped, replay_digest } = undo_state;
-        *self = Self { instance: None, skipped, replay_digest, base: self.base.clone(), pending_checkpoint: self.pending_checkpoint.take() };
+        *self = Self {
+            instance: None,
+            skipped,
+            replay_digest,
+            base: self.base.clone(),
+            pending_checkpoint: self.pending_checkpoint.take(),
+        };
         // Discard the entry's snapshot, in case the entry was a checkpoint.
         discard(start, index)
     }

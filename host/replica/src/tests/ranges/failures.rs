@@ -93,7 +93,9 @@ fn refused_slice_returns_intact_to_its_source() {
             (prepared(Range::recover), "recovered"),
             (prepared(|target| target.order(RangeOrder::Close { resharding: 1 })), "has left"),
             (
-                prepared(|target| target.order(RangeOrder::SetBounds(target.set_bounds_order("a", Some("b"))))),
+                prepared(|target| {
+                    target.order(RangeOrder::SetBounds(target.set_bounds_order("a", Some("b"))))
+                }),
                 "its start",
             ),
         ] {

@@ -1,7 +1,7 @@
 //! Records the calls that plugin instances receive, for the golden tests.
 
 use crate::{
-    interception::{Interceptor, CallKind},
+    interception::{CallKind, Interceptor},
     ports::{HostFault, Instance},
 };
 use quorate_types::Position;
@@ -26,7 +26,10 @@ impl Interceptor for CallLog {
     ) -> Result<Position, HostFault> {
         let Position { index, ordinal, time_ms } = position;
         let request = format!("{request:?}").to_lowercase();
-        self.0.lock().expect("the lock is not poisoned").push(format!("{request}@{index}/{ordinal}/{time_ms}"));
+        self.0
+            .lock()
+            .expect("the lock is not poisoned")
+            .push(format!("{request}@{index}/{ordinal}/{time_ms}"));
         Ok(position)
     }
 }

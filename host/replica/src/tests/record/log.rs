@@ -8,7 +8,8 @@ use quorate_types::{PluginDigest, SessionId};
 
 pub(super) const TIMEOUT_MS: u64 = 10_000;
 /// A command that is longer than the group allows.
-const OVERSIZED_COMMAND: &str = "add a 1 0123456789012345678901234567890123456789012345678901234567890123456789";
+const OVERSIZED_COMMAND: &str =
+    "add a 1 0123456789012345678901234567890123456789012345678901234567890123456789";
 const FIRST_SESSION: SessionId = SessionId { term: 1, number: 1 };
 const SECOND_SESSION: SessionId = SessionId { term: 1, number: 2 };
 const UNKNOWN_SESSION: SessionId = SessionId { term: 9, number: 9 };
@@ -158,7 +159,10 @@ pub(super) fn fixed() -> Vec<EntryBody> {
         commands(703, &["trap", "add e 4"]),
         activate(704, 1, 2),
         activate(705, 2, 2),
-        sessions(706, [ticketed(SECOND_SESSION, 4, "trap"), plain("add a 1"), plain("trap"), plain("add a 1")]),
+        sessions(
+            706,
+            [ticketed(SECOND_SESSION, 4, "trap"), plain("add a 1"), plain("trap"), plain("add a 1")],
+        ),
         commands(707, &["break-save"]),
         EntryBody::Checkpoint { time_ms: 708 },
         commands(709, &["mend", "break-load"]),

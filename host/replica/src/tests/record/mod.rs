@@ -2,18 +2,18 @@
 //! a log. Replicas that run different versions of Quorate must agree on all of these, so the recorded files
 //! must not change.
 
-mod log;
 mod call_log;
+mod log;
 
-use super::harness::{KINDS, Host, limits, set_initial_limits, trap_kind};
+use super::harness::{Host, KINDS, limits, set_initial_limits, trap_kind};
 use crate::{
     CheckpointResult, Command, EntryBody, EntryResult,
     interception::InterceptedPlugin,
     ports::{AppliedPoint, Call, GroupLimits, Outcome, Plugin},
     testing::{NativePlugin, Random},
 };
-use log::plugins;
 use call_log::CallLog;
+use log::plugins;
 use quorate_types::MachineKind;
 use sha2::{Digest, Sha256};
 use std::{fmt::Write, sync::Arc};
@@ -188,7 +188,10 @@ fn random_logs_match_golden_file() {
 }
 
 fn without_calls(record: &[String]) -> Vec<String> {
-    record.iter().map(|result_text| result_text.split_inclusive("  asked ").next().unwrap_or_default().to_owned()).collect()
+    record
+        .iter()
+        .map(|result_text| result_text.split_inclusive("  asked ").next().unwrap_or_default().to_owned())
+        .collect()
 }
 
 #[test]
@@ -199,11 +202,21 @@ fn restart_or_hibernation_after_any_entry_gives_same_results() {
         for restart_position in 1..log.len() {
             let mut recorder = Recorder::new(kind);
             for (position, body) in log.iter().enumerate() {
-                check(&expected, position, &recorder.append(body.clone()), &format!("{kind}, restart after {restart_position}"));
+                check(
+                    &expected,
+                    position,
+                    &recorder.append(body.clone()),
+                    &format!("{kind}, restart after {restart_position}"),
+                );
                 if position == restart_position {
                     for (index, reapplied) in recorder.restart() {
                         let position = usize::try_from(index - 2).expect("small");
-                        check(&expected, position, &reapplied, &format!("{kind}, again behind {restart_position}"));
+                        check(
+                            &expected,
+                            position,
+                            &reapplied,
+                            &format!("{kind}, again behind {restart_position}"),
+                        );
                     }
                 } else if position > restart_position && (position + restart_position).is_multiple_of(3) {
                     recorder.host.replica.release_instance();
