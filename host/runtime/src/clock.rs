@@ -81,6 +81,9 @@ mod tests {
         let seconds = uptime.split(' ').next().and_then(|seconds| seconds.parse().ok()).expect("a number");
         let uptime = Duration::from_secs_f64(seconds);
         let after = monotonic();
-        assert!(before <= uptime + UPTIME_RESOLUTION && uptime <= after + UPTIME_RESOLUTION, "{before:?} {uptime:?} {after:?}");
+        assert!(
+            before <= uptime + UPTIME_RESOLUTION && uptime <= after + UPTIME_RESOLUTION,
+            "{before:?} {uptime:?} {after:?}"
+        );
     }
 }

@@ -52,19 +52,13 @@ pub enum RequestError {
     },
     /// No plugin has the requested name and version.
     #[error("plugin {reference} not found")]
-    PluginNotFound {
-        reference: String,
-    },
+    PluginNotFound { reference: String },
     /// No node has the requested ID.
     #[error("node {node} not found")]
-    NodeNotFound {
-        node: NodeId,
-    },
+    NodeNotFound { node: NodeId },
     /// The node is being drained, and accepts no new replicas.
     #[error("node {node} is draining and accepts no new replicas")]
-    NodeDraining {
-        node: NodeId,
-    },
+    NodeDraining { node: NodeId },
     /// The node has no replica of the group with the role that the request needs.
     #[error("node {node} {why} of group {name}")]
     MemberNotFound {
@@ -75,26 +69,16 @@ pub enum RequestError {
     },
     /// A leadership transfer did not reach its target.
     #[error("failed to transfer leadership of group {name}: {why}")]
-    TransferFailed {
-        name: GroupName,
-        why: String,
-    },
+    TransferFailed { name: GroupName, why: String },
     /// A recovery from quorum loss was refused or failed.
     #[error("failed to recover group {name}: {why}")]
-    RecoveryRefused {
-        name: GroupName,
-        why: String,
-    },
+    RecoveryRefused { name: GroupName, why: String },
     /// A group with this name already exists.
     #[error("group {name} already exists")]
-    NameTaken {
-        name: GroupName,
-    },
+    NameTaken { name: GroupName },
     /// This plugin version is already published with different contents.
     #[error("{reference} is already published with different contents; published versions are immutable")]
-    VersionTaken {
-        reference: PluginReference,
-    },
+    VersionTaken { reference: PluginReference },
     /// The plugin cannot be deleted or changed while groups run it.
     #[error("{reference} is in use by group {group}")]
     PluginInUse {
@@ -104,29 +88,16 @@ pub enum RequestError {
     },
     /// The command exceeds the group's size limit.
     #[error("the command is {bytes} bytes, but group {group} accepts at most {bytes_max}")]
-    CommandTooLarge {
-        group: GroupId,
-        bytes: usize,
-        bytes_max: usize,
-    },
+    CommandTooLarge { group: GroupId, bytes: usize, bytes_max: usize },
     /// The query exceeds the group's size limit.
     #[error("the request is {bytes} bytes, but group {group} accepts at most {bytes_max}")]
-    RequestTooLarge {
-        group: GroupId,
-        bytes: usize,
-        bytes_max: usize,
-    },
+    RequestTooLarge { group: GroupId, bytes: usize, bytes_max: usize },
     /// The group refuses commands because too many in a row have trapped.
     #[error("group {name} is frozen: it reached its limit of consecutive traps")]
-    GroupFrozen {
-        name: GroupName,
-    },
+    GroupFrozen { name: GroupName },
     /// The session refused the request, which had no effect.
     #[error("group {group}: {refusal}")]
-    SessionRefused {
-        group: GroupId,
-        refusal: SessionRefusal,
-    },
+    SessionRefused { group: GroupId, refusal: SessionRefusal },
     /// A request that involves retained events, a consumer or an idempotency key had no effect.
     #[error("group {name}: {refusal}")]
     RetentionRefused {
@@ -136,31 +107,19 @@ pub enum RequestError {
     },
     /// A range did not pass the request to its plugin.
     #[error("range {name}: {:.200}", .refusal.to_string())]
-    RangeRefused {
-        name: GroupName,
-        refusal: RangeRefusal,
-    },
+    RangeRefused { name: GroupName, refusal: RangeRefusal },
     /// A request to a sharded group has no routing key.
     #[error("group {name} is sharded, so the request needs a routing key or the name of a range")]
-    KeyRequired {
-        name: GroupName,
-    },
+    KeyRequired { name: GroupName },
     /// The request applies to one range, but names a sharded group.
     #[error("group {name} is sharded, so the request must name one of its ranges")]
-    RangeRequired {
-        name: GroupName,
-    },
+    RangeRequired { name: GroupName },
     /// The request applies only to sharded groups.
     #[error("group {name} is not sharded")]
-    NotSharded {
-        name: GroupName,
-    },
+    NotSharded { name: GroupName },
     /// A split or merge cannot start.
     #[error("cannot reshard group {name}: {why}")]
-    ReshardingRefused {
-        name: GroupName,
-        why: String,
-    },
+    ReshardingRefused { name: GroupName, why: String },
     /// An error from a range that this node contacted on the client's behalf.
     #[error("{message}")]
     Relayed {
@@ -170,19 +129,13 @@ pub enum RequestError {
     },
     /// There is no older version to roll a group back to.
     #[error("group {name} has no previous version to roll back to")]
-    NothingToRollBack {
-        name: GroupName,
-    },
+    NothingToRollBack { name: GroupName },
     /// A reconfiguration would overlap with another upgrade or reconfiguration.
     #[error("another upgrade or reconfiguration of group {name} is in progress")]
-    ChangeInProgress {
-        name: GroupName,
-    },
+    ChangeInProgress { name: GroupName },
     /// A feature needs a finalized upgrade.
     #[error("{feature} is not available until the cluster's upgrade is finalized")]
-    NotFinalized {
-        feature: &'static str,
-    },
+    NotFinalized { feature: &'static str },
     /// Nodes prevent the finalization of an upgrade.
     #[error("the upgrade cannot be finalized: {why}")]
     FinalizationBlocked {
@@ -191,40 +144,22 @@ pub enum RequestError {
     },
     /// The group has no upgrade in progress.
     #[error("no upgrade of group {name} is in progress")]
-    NoUpgrade {
-        name: GroupName,
-    },
+    NoUpgrade { name: GroupName },
     /// A deleted group cannot be undeleted, because its name has been reused.
     #[error("cannot undelete group {name}: another group has had its name since")]
-    UndeleteRefused {
-        name: GroupName,
-    },
+    UndeleteRefused { name: GroupName },
     /// The uploaded state of an import is invalid.
     #[error("cannot import group {name}: {why}")]
-    ImportInvalid {
-        name: GroupName,
-        why: String,
-    },
+    ImportInvalid { name: GroupName, why: String },
     /// The uploaded state of an import could not be written to disk.
     #[error("node {node} failed to store the imported state: {why}")]
-    ImportNotStored {
-        node: NodeId,
-        why: String,
-    },
+    ImportNotStored { node: NodeId, why: String },
     /// The plugin cannot take over the group's state.
     #[error("group {name} cannot run {reference}: {why}")]
-    UpgradeRefused {
-        name: GroupName,
-        reference: String,
-        why: String,
-    },
+    UpgradeRefused { name: GroupName, reference: String, why: String },
     /// A plugin version could not be tested on a copy of the group.
     #[error("failed to verify {reference} on a copy of group {name}: {why}")]
-    UpgradeUnverified {
-        name: GroupName,
-        reference: String,
-        why: String,
-    },
+    UpgradeUnverified { name: GroupName, reference: String, why: String },
     /// A bounded queue is full.
     #[error("the node is overloaded: {queue} is full")]
     Overloaded {
@@ -233,9 +168,7 @@ pub enum RequestError {
     },
     /// A range is far above its split threshold.
     #[error("range {group} is growing faster than it can be split, so its writers are throttled")]
-    RangeThrottled {
-        group: GroupId,
-    },
+    RangeThrottled { group: GroupId },
     /// A majority of the group did not respond in time. The request definitely had no effect.
     #[error("group {group} has no quorum: {why} within {waited:.1?}")]
     NoQuorum {
@@ -246,10 +179,7 @@ pub enum RequestError {
     },
     /// The deadline passed. The request definitely had no effect.
     #[error("deadline exceeded after {waited:.1?} while waiting for {waiting_for}")]
-    DeadlineExceeded {
-        waiting_for: String,
-        waited: Duration,
-    },
+    DeadlineExceeded { waiting_for: String, waited: Duration },
     /// The command may or may not have been applied, because its response was lost.
     #[error("the command may or may not have been applied to group {group}: {why}")]
     OutcomeUnknown {
@@ -303,9 +233,7 @@ pub enum RequestError {
     },
     /// The catalog refused a change for a reason that has no code of its own.
     #[error("the catalog refused the change: {why}")]
-    CatalogRefused {
-        why: String,
-    },
+    CatalogRefused { why: String },
     /// The node's disk is full.
     #[error("the disk of node {node} is full: {why}")]
     StorageFull {
@@ -315,17 +243,14 @@ pub enum RequestError {
     },
     /// A disk write failed for a reason other than lack of space.
     #[error("storage failed on node {node}: {why}")]
-    StorageFailed {
-        node: NodeId,
-        why: String,
-    },
+    StorageFailed { node: NodeId, why: String },
     /// Disk writes neither complete nor fail.
     #[error("the disk of node {node} is stalled; the node is unavailable until writes complete again")]
-    StorageStalled {
-        node: NodeId,
-    },
+    StorageStalled { node: NodeId },
     /// The node has lost its data directory, including the votes and entries that it had acknowledged.
-    #[error("node {node} is unavailable: its data directory is not the one that node {reported_by} has on record")]
+    #[error(
+        "node {node} is unavailable: its data directory is not the one that node {reported_by} has on record"
+    )]
     DirectoryLost {
         node: NodeId,
         /// The peer that has a different data directory on record for the node.
@@ -343,10 +268,7 @@ pub enum RequestError {
     },
     /// The node was removed from the cluster.
     #[error("node {node} is unavailable: node {reported_by} reports that it was removed from the cluster")]
-    NodeRemoved {
-        node: NodeId,
-        reported_by: NodeId,
-    },
+    NodeRemoved { node: NodeId, reported_by: NodeId },
     /// The node has not bootstrapped or joined a cluster yet.
     #[error("node {node} has not bootstrapped or joined a cluster yet: {why}")]
     NotBootstrapped {
@@ -356,25 +278,16 @@ pub enum RequestError {
     },
     /// Two nodes belong to different clusters that have the same name.
     #[error("node {node} and node {reported_by} belong to different clusters with the same name")]
-    ClusterMismatch {
-        node: NodeId,
-        reported_by: NodeId,
-    },
+    ClusterMismatch { node: NodeId, reported_by: NodeId },
     /// The node's release cannot read the cluster's data formats.
     #[error("node {node} runs a release that cannot read this cluster's data formats")]
-    NodeOutdated {
-        node: NodeId,
-    },
+    NodeOutdated { node: NodeId },
     /// The observer that ran the query had a host fault.
     #[error("the query failed on this node: {why}")]
-    QueryFailed {
-        why: String,
-    },
+    QueryFailed { why: String },
     /// A requested snapshot could not be taken.
     #[error("failed to take a snapshot: {why}")]
-    SnapshotFailed {
-        why: String,
-    },
+    SnapshotFailed { why: String },
     /// The caller is not authenticated or not authorized.
     #[error(transparent)]
     Denied(#[from] Denied),
@@ -382,14 +295,10 @@ pub enum RequestError {
     #[error(
         "node {node} has outdated permissions: it has not reached the catalog for longer than rights_kept_ms"
     )]
-    PermissionsOutdated {
-        node: NodeId,
-    },
+    PermissionsOutdated { node: NodeId },
     /// No tenant has the requested name.
     #[error("tenant {tenant} not found")]
-    TenantNotFound {
-        tenant: TenantName,
-    },
+    TenantNotFound { tenant: TenantName },
     /// The tenant cannot be deleted because a group belongs to it or runs one of its plugins.
     #[error("cannot delete tenant {tenant}: group {group} belongs to it or runs one of its plugins")]
     TenantInUse {
@@ -399,9 +308,7 @@ pub enum RequestError {
     },
     /// No token has the requested ID.
     #[error("token {token} not found")]
-    TokenNotFound {
-        token: TokenId,
-    },
+    TokenNotFound { token: TokenId },
     /// The request would exceed one of the tenant's quotas.
     #[error("{why}")]
     QuotaExceeded {
@@ -427,9 +334,7 @@ pub enum RequestError {
     ShuttingDown,
     /// An unexpected failure in the node itself.
     #[error("internal error: {why}")]
-    Internal {
-        why: String,
-    },
+    Internal { why: String },
 }
 
 fn leader_text(leader: Option<&LeaderHint>) -> String {
@@ -528,9 +433,9 @@ impl RequestError {
             Self::SnapshotFailed { .. } => errors::SNAPSHOT_FAILED,
             Self::Denied(Denied::TokenMissing) => errors::TOKEN_MISSING,
             Self::Denied(Denied::TokenInvalid { .. }) => errors::TOKEN_INVALID,
-            Self::Denied(Denied::InsufficientRole { .. } | Denied::OtherTenant { .. } | Denied::PluginNotShared { .. }) => {
-                errors::PERMISSION_DENIED
-            }
+            Self::Denied(
+                Denied::InsufficientRole { .. } | Denied::OtherTenant { .. } | Denied::PluginNotShared { .. },
+            ) => errors::PERMISSION_DENIED,
             Self::Denied(Denied::Paused { .. }) => errors::PAUSED,
             Self::PermissionsOutdated { .. } => errors::RIGHTS_OUTDATED,
             Self::TenantNotFound { .. } => errors::TENANT_NOT_FOUND,

@@ -16,6 +16,7 @@
 
 mod applying;
 mod attestations;
+mod authorization;
 pub mod backups;
 mod blocking;
 mod catalog;
@@ -44,15 +45,14 @@ pub mod placement;
 mod plugins;
 mod pool;
 mod quotas;
+mod raft_worker;
 mod ranges;
 mod reload;
 mod replicas;
 mod requester;
 mod requests;
 mod resharding;
-mod authorization;
 mod routing;
-mod raft_worker;
 mod snapshot_source;
 mod start;
 #[cfg(test)]
@@ -65,6 +65,7 @@ mod view;
 mod waiters;
 mod watches;
 
+pub use authorization::{AnonymousClient, AuditLog, Authorizer, PendingAuditRecord, Tenants, TokenSpec};
 pub use blocking::spawn_blocking;
 pub use config::{LiveConfig, NodeConfig};
 pub use deadline::Deadline;
@@ -77,7 +78,7 @@ pub use metrics::NodeMetrics;
 pub use node::{Node, NodeHandle};
 pub use nodes::{ClusterVersion, Nodes};
 pub use placement::Placement;
-pub use plugins::{ValidatedPlugin, PluginLoader, PublishedPlugins, validate, validate_and_log};
+pub use plugins::{PluginLoader, PublishedPlugins, ValidatedPlugin, validate, validate_and_log};
 pub use quorate_catalog::{Upgrade, UpgradeOutcome};
 pub use quorate_machine::WASMTIME_VERSION;
 pub use quorate_node::quotas::RateExceeded;
@@ -85,21 +86,20 @@ pub use quorate_node::watching::{
     EventId, GroupEvent, ShardedCursor, Topics, WatchCursor, WatchMessage, WatchSpec, WatchStart,
 };
 pub use quorate_storage::DIRECTORY_FORMAT;
-pub use quotas::{ConnectionTasks, SlotGuard, ManagementPermit, TenantQuotas};
+pub use quotas::{ConnectionTasks, ManagementPermit, SlotGuard, TenantQuotas};
 pub use ranges::{RangeView, Ranges, RangesView, ReshardingView};
 pub use reload::{KeyChange, KeyValue, ReloadError, Reloader};
 pub use replicas::{EventReceiver, WatchItem};
 pub use requester::on_behalf_of;
 pub use requests::{BatchedCommand, BatchedOutcome, Batches, Requests};
-pub use authorization::{PendingAuditRecord, AuditLog, Authorizer, AnonymousClient, Tenants, TokenSpec};
 pub use routing::{Destination, Routing};
 pub use start::{RunningNode, StartError};
 pub use thread_priority::configure_tokio_workers;
 pub use traces::{Span, Traces, current_trace, in_trace};
 pub use versions::{Verification, Versions};
 pub use view::{
-    Consistency, CreateGroup, RecoveryResult, GroupView, LeadershipTransferResult, MemberView, MembersChangeView,
-    NodeStatus, NodeView, QueryResult, ReplicaRole, ReplicaState, ReplicaView, RetainedEventsView, Sharding,
-    SnapshotFailureView, SnapshotTaken, AppliedCommand, LeaderTerm,
+    AppliedCommand, Consistency, CreateGroup, GroupView, LeaderTerm, LeadershipTransferResult, MemberView,
+    MembersChangeView, NodeStatus, NodeView, QueryResult, RecoveryResult, ReplicaRole, ReplicaState,
+    ReplicaView, RetainedEventsView, Sharding, SnapshotFailureView, SnapshotTaken,
 };
 pub use watches::{ShardedConsumer, ShardedConsumers, Watch, Watches, watch_ended};

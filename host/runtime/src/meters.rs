@@ -46,7 +46,8 @@ mod tests {
     #[test]
     fn tenant_meter_is_shared_and_evicted_when_unused() {
         let meters = Meters::default();
-        let (a, b, other) = (meters.for_tenant("acme"), meters.for_tenant("acme"), meters.for_tenant("other"));
+        let (a, b, other) =
+            (meters.for_tenant("acme"), meters.for_tenant("acme"), meters.for_tenant("other"));
         assert!(Arc::ptr_eq(&a, &b) && !Arc::ptr_eq(&a, &other));
         drop((a, other));
         let remaining: Vec<String> = meters.all().into_iter().map(|(tenant, _)| tenant).collect();

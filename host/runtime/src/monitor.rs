@@ -3,8 +3,8 @@
 
 pub use crate::replicas::LogRecord;
 pub use quorate_node::monitoring::{
-    Condition, GroupStatus, Health, Limit, LimitUsage, Observations, Problem, ReplicaReport, ReplicaRunState,
-    HealthIssue, quota_conditions,
+    Condition, GroupStatus, Health, HealthIssue, Limit, LimitUsage, Observations, Problem, ReplicaReport,
+    ReplicaRunState, quota_conditions,
 };
 
 use crate::{

@@ -2,6 +2,7 @@
 
 use crate::{
     LiveConfig, Reloader,
+    authorization::{Authorizer, Tenants},
     backups::Backups,
     groups::Groups,
     imports::Imports,
@@ -15,7 +16,6 @@ use crate::{
     quotas::TenantQuotas,
     ranges::Ranges,
     requests::Requests,
-    authorization::{Authorizer, Tenants},
     routing::Routing,
     traces::Traces,
     versions::Versions,

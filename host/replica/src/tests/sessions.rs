@@ -1,7 +1,7 @@
 //! Tests that a session's commands are applied exactly once, across retries, restarts, snapshots and
 //! upgrades.
 
-use super::harness::{KINDS, Host, reply_text, trap_kind};
+use super::harness::{Host, KINDS, reply_text, trap_kind};
 use crate::{
     Activation, CheckpointResult, Command, EntryBody, EntryResult, Order, Ticket,
     ports::{Call, Outcome, SessionAnswer, SessionRefusal, TrapKind},
@@ -63,12 +63,21 @@ fn retried_command_is_not_applied_again() {
         assert_eq!(reply_text(&first.commands[1]), "3");
         assert_eq!(first.commands[1].duplicate_of, None);
         let retried = apply(&mut host, &[ticketed(session, 1, "add a 2"), plain("add a 10")]);
-        assert_eq!((reply_text(&retried.commands[0]), reply_text(&retried.commands[1])), ("3".into(), "13".into()));
+        assert_eq!(
+            (reply_text(&retried.commands[0]), reply_text(&retried.commands[1])),
+            ("3".into(), "13".into())
+        );
         let at = |index, ordinal| Some(Position { index, ordinal, time_ms: 100 });
-        assert_eq!([retried.commands[0].duplicate_of, retried.commands[1].duplicate_of], [at(first.index, 1), None]);
+        assert_eq!(
+            [retried.commands[0].duplicate_of, retried.commands[1].duplicate_of],
+            [at(first.index, 1), None]
+        );
         // Duplicates within one entry are detected too.
         let twice = apply(&mut host, &[ticketed(session, 2, "add a 100"), ticketed(session, 2, "add a 100")]);
-        assert_eq!((reply_text(&twice.commands[0]), reply_text(&twice.commands[1])), ("113".into(), "113".into()));
+        assert_eq!(
+            (reply_text(&twice.commands[0]), reply_text(&twice.commands[1])),
+            ("113".into(), "113".into())
+        );
         assert_eq!(twice.commands[1].duplicate_of, at(twice.index, 0));
         assert_eq!(host.get("a"), "113");
     }
@@ -81,7 +90,8 @@ fn duplicate_is_recognized_after_refused_commands() {
         let session = open(&mut host);
         host.append(EntryBody::Order { time_ms: 7, order: Order::FreezeAfter { traps: 1 } });
         let first = apply(&mut host, &[ticketed(session, 1, "add a 1"), plain("trap")]);
-        let retried = apply(&mut host, &[plain("add a 1"), plain("add a 1"), ticketed(session, 1, "add a 1")]);
+        let retried =
+            apply(&mut host, &[plain("add a 1"), plain("add a 1"), ticketed(session, 1, "add a 1")]);
         let repeats: Vec<_> = retried.commands.iter().map(|call| call.duplicate_of).collect();
         assert_eq!(repeats, [None, None, Some(Position { index: first.index, ordinal: 0, time_ms: 100 })]);
     }
@@ -92,7 +102,8 @@ fn rejections_and_traps_are_deduplicated() {
     for kind in KINDS {
         let mut host = Host::new(kind);
         let session = open(&mut host);
-        let commands = [ticketed(session, 1, "reject"), ticketed(session, 2, "trap"), ticketed(session, 3, "add a 1")];
+        let commands =
+            [ticketed(session, 1, "reject"), ticketed(session, 2, "trap"), ticketed(session, 3, "add a 1")];
         let first = apply(&mut host, &commands);
         let retried = apply(&mut host, &commands);
         assert!(matches!(first.commands[0].outcome, Outcome::Rejection(_)));
@@ -193,7 +204,8 @@ fn snapshots_include_sessions() {
         new_replica.replica.install_snapshot(index).expect("no fault");
         assert_eq!(new_replica.replica.applied(), host.replica.applied());
         new_replica.restart();
-        let retried = apply(&mut new_replica, &[ticketed(session, 1, "add a 1"), ticketed(session, 2, "trap")]);
+        let retried =
+            apply(&mut new_replica, &[ticketed(session, 1, "add a 1"), ticketed(session, 2, "trap")]);
         assert_eq!((reply_text(&retried.commands[0]), duplicate_count(&retried)), ("1".into(), 2));
         assert_eq!(new_replica.get("a"), "1");
     }
@@ -269,7 +281,11 @@ fn command_refused_while_frozen_can_be_retried() {
         let first = apply(&mut host, &[ticketed(session, 1, "trap"), ticketed(session, 2, "add a 1")]);
         assert_eq!(first.commands[1].outcome, Outcome::Frozen);
         let retried = apply(&mut host, &[ticketed(session, 1, "trap")]);
-        assert_eq!(trap_kind(&retried.commands[0]), Some(TrapKind::Instruction), "a frozen group still returns cached outcomes");
+        assert_eq!(
+            trap_kind(&retried.commands[0]),
+            Some(TrapKind::Instruction),
+            "a frozen group still returns cached outcomes"
+        );
         host.append(EntryBody::Order { time_ms: 7, order: Order::Unfreeze });
         let retried = apply(&mut host, &[ticketed(session, 2, "add a 1")]);
         assert_eq!((reply_text(&retried.commands[0]), duplicate_count(&retried)), ("1".into(), 0));
@@ -299,7 +315,10 @@ fn session_operations_change_the_digest() {
             digest(Command::CloseSession { session }),
         ];
         for (position, case_digest) in all.iter().enumerate() {
-            assert!(!all[..position].contains(case_digest), "case {position} has the same digest as an earlier case");
+            assert!(
+                !all[..position].contains(case_digest),
+                "case {position} has the same digest as an earlier case"
+            );
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Tests of taking, installing and recovering from snapshots, for both kinds of machine.
 
-use super::harness::{KINDS, Host, commands_entry, reply_text};
+use super::harness::{Host, KINDS, commands_entry, reply_text};
 use crate::{
     CheckpointPolicy, EntryBody, ReplicaFault, ReplicaStart,
     in_memory::{MemoryDisk, MemoryStore},
@@ -31,7 +31,9 @@ fn gap_between_state_and_log_is_refused() {
         }
         host.disk.history.compact_through(4);
         let disk = MemoryDisk { history: host.disk.history.clone(), ..MemoryDisk::default() };
-        let fault = Host::open_with_disk(kind, disk).err().expect("entries 2 to 4 are in neither the state nor the log");
+        let fault = Host::open_with_disk(kind, disk)
+            .err()
+            .expect("entries 2 to 4 are in neither the state nor the log");
         assert!(matches!(fault, ReplicaFault::StateBehindLog { applied: 1, compacted_index: 4 }), "{fault}");
     }
 }
@@ -149,7 +151,11 @@ fn a_damaged_snapshot_of_a_store_stops_the_replica() {
         other.replica.apply(&host.disk.history.entry(2).expect("entry 2 exists")),
         Err(ReplicaFault::Stopped { .. })
     ));
-    assert_eq!(other.disk.state.applied().expect("no fault"), None, "a partly loaded state has no applied point");
+    assert_eq!(
+        other.disk.state.applied().expect("no fault"),
+        None,
+        "a partly loaded state has no applied point"
+    );
 }
 
 #[test]
@@ -174,7 +180,10 @@ fn a_snapshot_of_another_plugin_or_kind_is_refused() {
         let index = take_snapshot(&mut host);
         let mut other = Host::new(other_kind);
         other.disk.snapshots.receive_newest(&host.disk.snapshots);
-        let fault = other.replica.install_snapshot(index).expect_err("the snapshot belongs to a different kind of machine");
+        let fault = other
+            .replica
+            .install_snapshot(index)
+            .expect_err("the snapshot belongs to a different kind of machine");
         assert!(matches!(fault, ReplicaFault::SnapshotMismatch { .. }), "{fault}");
 
         let mut start = host.start.clone();

@@ -1,6 +1,8 @@
 //! Tests of applying entries to store machines, and of the rules that they share with memory machines.
 
-use super::harness::{KINDS, FUEL, Host, MEMORY_BYTES, committed, configuration, commands_entry, reply_text, trap_kind};
+use super::harness::{
+    FUEL, Host, KINDS, MEMORY_BYTES, commands_entry, committed, configuration, reply_text, trap_kind,
+};
 use crate::{
     EntryBody, ReplicaFault,
     ports::{HostFault, Outcome, StateStore, TrapKind},
@@ -116,7 +118,10 @@ fn lost_commits_are_reapplied_with_the_same_result() {
     let mut host = host();
     host.apply(&["add a 1"]);
     host.disk.state.flush();
-    let later = [host.append(commands_entry(&["add a 1", "trap"])), host.append(commands_entry(&["clear", "add b 1"]))];
+    let later = [
+        host.append(commands_entry(&["add a 1", "trap"])),
+        host.append(commands_entry(&["clear", "add b 1"])),
+    ];
     let (pairs, applied) = (host.disk.state.pairs(), host.replica.applied().clone());
     host.disk.state.crash();
     assert_eq!(host.restart(), later);

@@ -2,7 +2,7 @@
 
 use super::{
     activation::assert_reproducible,
-    harness::{KINDS, Host, reply_text},
+    harness::{Host, KINDS, reply_text},
 };
 use crate::{Activation, EntryBody, Order, testing::NativePlugin};
 use quorate_types::{MachineKind, PluginDigest, SettingsEdit};
@@ -52,7 +52,11 @@ fn the_backoff_doubles_up_to_the_limit_and_survives_restarts_and_snapshots() {
         for (traps, due_ms) in (1..).zip([1_100, 3_100, 7_100, 12_100, 17_100]) {
             host.restart();
             assert_eq!(reported(&host), [(9000, traps, Some(due_ms))], "{kind}");
-            assert_eq!((host.fire_timers(due_ms - 1).len(), host.fire_timers(due_ms).len()), (0, 1), "{kind}");
+            assert_eq!(
+                (host.fire_timers(due_ms - 1).len(), host.fire_timers(due_ms).len()),
+                (0, 1),
+                "{kind}"
+            );
         }
         if kind == MachineKind::Memory {
             host.checkpoint();
@@ -70,7 +74,11 @@ fn a_successful_retry_takes_effect_once_also_in_a_replay() {
         assert_eq!((host.fire_timers(3_100).len(), host.fire_timers(60_000).len()), (1, 0), "{kind}");
         assert_eq!(reported(&host), [], "{kind}");
         assert_eq!(host.get("fired-9000"), "1", "{kind}: in the observer");
-        assert_eq!(reply_text(&host.apply(&["trap", "add fired-9000 0"])[1]), "1", "{kind}: in a rebuilt instance");
+        assert_eq!(
+            reply_text(&host.apply(&["trap", "add fired-9000 0"])[1]),
+            "1",
+            "{kind}: in a rebuilt instance"
+        );
     }
 }
 

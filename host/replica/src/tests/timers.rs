@@ -1,6 +1,6 @@
 //! Tests of setting, canceling and firing timers, for both kinds of machine.
 
-use super::harness::{KINDS, FUEL, Host, reply_text, trap_kind};
+use super::harness::{FUEL, Host, KINDS, reply_text, trap_kind};
 use crate::{
     EntryBody,
     ports::{Outcome, TrapKind},
@@ -40,7 +40,11 @@ fn canceled_or_rescheduled_timer_skips_its_old_time() {
         host.apply(&["timer 10 95", "timer 20 95", "cancel 10", "timer 20 195"]);
         assert!(host.fire_timers(150).is_empty(), "{kind}");
         assert_eq!(host.fire_timers(200).len(), 1, "{kind}");
-        assert_eq!((fire_count(&mut host, 10), fire_count(&mut host, 20)), ("0".into(), "1".into()), "{kind}");
+        assert_eq!(
+            (fire_count(&mut host, 10), fire_count(&mut host, 20)),
+            ("0".into(), "1".into()),
+            "{kind}"
+        );
     }
 }
 
@@ -71,7 +75,11 @@ fn timer_canceled_by_an_earlier_timer_does_not_fire() {
         host.apply(&["timer 24 20", "timer 25 30", "timer 26 40"]);
         let calls = host.fire_timers(1_000);
         assert_eq!(calls.len(), 2, "{kind}: 24 cancels 25");
-        assert_eq!((fire_count(&mut host, 25), fire_count(&mut host, 26)), ("0".into(), "1".into()), "{kind}");
+        assert_eq!(
+            (fire_count(&mut host, 25), fire_count(&mut host, 26)),
+            ("0".into(), "1".into()),
+            "{kind}"
+        );
     }
 }
 

@@ -34,7 +34,9 @@ impl ApplyWorker {
     pub(super) fn execute(&mut self, effect: ApplyEffect<Caller>) {
         let (shared, handles) = (&self.shared, &self.handles);
         match effect {
-            ApplyEffect::NotifyRaft(event) => handles.inbox.push_feedback([Input::group(shared.group, event)]),
+            ApplyEffect::NotifyRaft(event) => {
+                handles.inbox.push_feedback([Input::group(shared.group, event)])
+            }
             ApplyEffect::CloseRaft => handles.inbox.push_feedback([Input::Close { group: shared.group }]),
             ApplyEffect::PublishStatus => self.publish_progress(),
             ApplyEffect::LeadersSeen(leaders) => shared.progress().leaders_seen = leaders,
@@ -54,7 +56,9 @@ impl ApplyWorker {
             ApplyEffect::Callback { point, event } => {
                 self.observers.callback(ObserveWork::Callback { point, event });
             }
-            ApplyEffect::CallbackReadPoint(point) => self.observers.callback(ObserveWork::RetryCallbacks(point)),
+            ApplyEffect::CallbackReadPoint(point) => {
+                self.observers.callback(ObserveWork::RetryCallbacks(point))
+            }
             ApplyEffect::ReplaceObserver { slot, observer } => {
                 self.observers.replace_observer(slot, ObserveWork::Replace(observer));
             }
@@ -198,11 +202,15 @@ impl ApplyWorker {
         }
         let mut deliveries = 0;
         let answers = applied.into_answers(|PluginOutput { position, key, events, logs }| {
-            let span = usize::try_from(position.ordinal).ok().and_then(|ordinal| spans.get(ordinal)?.as_ref());
+            let span =
+                usize::try_from(position.ordinal).ok().and_then(|ordinal| spans.get(ordinal)?.as_ref());
             self.shared.log.write_lines(position.index, &logs, span.map(Span::context));
             deliveries += self.shared.events.publish(position, key.as_ref(), &events);
         });
-        self.shared.meter.load().record_work(EVENT_DELIVERY_COST * u32::try_from(deliveries).unwrap_or(u32::MAX));
+        self.shared
+            .meter
+            .load()
+            .record_work(EVENT_DELIVERY_COST * u32::try_from(deliveries).unwrap_or(u32::MAX));
         drop(spans);
         self.handles.waiters.answer(answers);
     }
@@ -251,7 +259,12 @@ fn prepare_checkpoint(runtime: &Handle, shared: &Arc<ReplicaShared>, work: Backg
 }
 
 /// Preserves a failed replica's state for diagnosis, then asks the controller to replace the replica.
-fn discard_replica(handles: &ApplyHandles, shared: Arc<ReplicaShared>, replica: Box<Replica>, reason: String) {
+fn discard_replica(
+    handles: &ApplyHandles,
+    shared: Arc<ReplicaShared>,
+    replica: Box<Replica>,
+    reason: String,
+) {
     let replica_id = Some(shared.replica);
     let broken = BrokenReplica { group: shared.group, replica: replica_id, reason, has_evidence: true };
     let control = handles.control.clone();

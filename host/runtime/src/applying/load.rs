@@ -49,7 +49,10 @@ mod tests {
     fn tenant_with_high_write_volume_is_throttled() {
         assert!(is_throttled(&[commands(10 << 20)], &commands(10)));
         assert!(!is_throttled(&[commands(10 << 10)], &commands(10)), "a small write volume is not throttled");
-        assert!(!is_throttled(&[commands(10 << 20)], &EntryBody::Empty), "the other tenant has no client request to protect");
+        assert!(
+            !is_throttled(&[commands(10 << 20)], &EntryBody::Empty),
+            "the other tenant has no client request to protect"
+        );
     }
 
     #[test]

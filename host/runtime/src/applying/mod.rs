@@ -88,8 +88,10 @@ impl ApplyWorker {
         observers: Observers,
         replica: Replica,
     ) -> Self {
-        let policy =
-            ApplyPolicy { entries_between_comparisons: shared.divergence_check_entries, ..ApplyPolicy::default() };
+        let policy = ApplyPolicy {
+            entries_between_comparisons: shared.divergence_check_entries,
+            ..ApplyPolicy::default()
+        };
         let applier = Applier::new(shared.location(), policy, replica);
         Self {
             config: config.subscribe(),
@@ -109,7 +111,8 @@ impl ApplyWorker {
 
     /// Passes a reloaded configuration, and the finalization of an upgrade, to the applier.
     fn refresh_settings(&mut self) {
-        let mut policy = LocalSnapshotPolicy { level: self.handles.directory.level(), ..self.local_snapshots };
+        let mut policy =
+            LocalSnapshotPolicy { level: self.handles.directory.level(), ..self.local_snapshots };
         if let Some(config) = config::changed(&mut self.config) {
             self.applier.set_intervals(config.checkpoint_policy(), config.check_entries);
             (policy.mode, policy.bytes_max) = (config.local_snapshots, config.local_snapshot_bytes_max);

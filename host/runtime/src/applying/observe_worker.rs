@@ -3,12 +3,12 @@
 use super::CloseSignal;
 use crate::{
     RequestError,
-    counters::{CallKind, CpuAccount, Metrics, CallTally},
+    counters::{CallKind, CallTally, CpuAccount, Metrics},
     inbox::RaftInbox,
     pool::Worker,
     replicas::{Caller, ReplicaShared},
     view::QueryResult,
-    waiters::{ReadFailure, PendingRead, Waiters},
+    waiters::{PendingRead, ReadFailure, Waiters},
 };
 use quorate_consensus::{Command, Input};
 use quorate_node::{ObserveEffect, ObserverDriver, QueryOutcome, applying::ApplyInput};
@@ -88,7 +88,8 @@ impl ObserveWorker {
         let failure = match unanswered {
             None | Some(QueryOutcome::Answered(_)) => None,
             Some(QueryOutcome::ReadPointMissed) if calls.is_empty() => {
-                let read = ApplyInput::Read { index: 0, waiter: Caller::Read(vec![ticket]), runs_query: true };
+                let read =
+                    ApplyInput::Read { index: 0, waiter: Caller::Read(vec![ticket]), runs_query: true };
                 return self.shared.send_to_apply(read);
             }
             Some(QueryOutcome::ReadPointMissed) => None,
@@ -146,7 +147,9 @@ impl ObserveWorker {
                     }
                     callback.proposals.into_iter().for_each(|command| self.propose(command));
                 }
-                ObserveEffect::CallbackReadPointMissed => self.shared.send_to_apply(ApplyInput::CallbackReadPointMissed),
+                ObserveEffect::CallbackReadPointMissed => {
+                    self.shared.send_to_apply(ApplyInput::CallbackReadPointMissed)
+                }
                 ObserveEffect::Failed(fault) => {
                     tracing::warn!(group = %self.shared.info.name, %fault, "callback failed with a host fault");
                     self.request_replacement(fault);
@@ -162,8 +165,11 @@ impl ObserveWorker {
             return;
         }
         self.shared.meter.charge_commands(1);
-        let command =
-            if self.shared.applied_point().range.is_some() { Command::local(command) } else { Command::new(command) };
+        let command = if self.shared.applied_point().range.is_some() {
+            Command::local(command)
+        } else {
+            Command::new(command)
+        };
         let propose = Input::command(self.shared.group, self.waiters.next_request_id(), command);
         let name = &self.shared.info.name;
         if self.inbox.push_request(name.tenant(), propose).is_err() {
@@ -201,7 +207,9 @@ impl Worker for ObserveWorker {
             ObserveWork::Callback { point, event } => {
                 self.run_callbacks(|driver, effects| driver.callback(&point, event, effects));
             }
-            ObserveWork::RetryCallbacks(point) => self.run_callbacks(|driver, effects| driver.run_pending_callbacks(&point, effects)),
+            ObserveWork::RetryCallbacks(point) => {
+                self.run_callbacks(|driver, effects| driver.run_pending_callbacks(&point, effects))
+            }
             ObserveWork::Replace(observer) => {
                 self.run_callbacks(|driver, effects| driver.replace_observer(observer, effects));
             }

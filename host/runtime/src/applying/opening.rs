@@ -6,13 +6,14 @@ use crate::{
     health::StorageFailure,
     meters::Meters,
     replicas::{
-        ApplyQueue, LocalReplica, LocalWitness, PluginLog, ReplicaProgress, Registry, ReplicaShared, ReplicaStores,
+        ApplyQueue, LocalReplica, LocalWitness, PluginLog, Registry, ReplicaProgress, ReplicaShared,
+        ReplicaStores,
     },
     view::ReplicaState,
 };
 use quorate_catalog::{CatalogHandle, CatalogPlugin, Group, catalog_digest, catalog_group};
 use quorate_consensus::LogPoint;
-use quorate_node::opening::{ReplicaOpenError, OpenedReplica, ReplicaDisk, ReplicaSpec, open, open_witness};
+use quorate_node::opening::{OpenedReplica, ReplicaDisk, ReplicaOpenError, ReplicaSpec, open, open_witness};
 use quorate_replica::{
     CheckpointPolicy, Replica, ReplicaFault,
     ports::{History, HostFault, LogSink, NoOtherPlugins, SnapshotInfo, Snapshots, StateStore},
@@ -126,8 +127,11 @@ impl ReplicaOpener {
             tracing::info!(%group, ?foreign, "removed snapshots that the log does not reference");
         }
         let size = replica.state_size().map_err(ReplicaOpenError::from)?;
-        let synced_index =
-            if replica.lacks_local_snapshot().map_err(ReplicaOpenError::from)? { replica.synced_index() } else { 0 };
+        let synced_index = if replica.lacks_local_snapshot().map_err(ReplicaOpenError::from)? {
+            replica.synced_index()
+        } else {
+            0
+        };
         let progress = ReplicaProgress {
             state: ReplicaState::Running,
             plugin: replica.code(),
@@ -203,8 +207,9 @@ impl ReplicaOpener {
             )
         };
         let tenant = shared.info.name.tenant();
-        let mailbox =
-            |observer_index| self.handles.workers.observe.mailbox(tenant, shared.meter.load(), worker(observer_index));
+        let mailbox = |observer_index| {
+            self.handles.workers.observe.mailbox(tenant, shared.meter.load(), worker(observer_index))
+        };
         let mailboxes = (0..count).map(mailbox).collect();
         Observers::new(mailboxes, self.live_config.clone())
     }
@@ -231,13 +236,18 @@ impl ReplicaOpener {
         if store.replica(group)?.is_none() {
             let replica_id = ReplicaId(self.config.node.0);
             let initial_nodes = cluster.map(|cluster| &cluster.initial_nodes);
-            let initial_nodes = initial_nodes.filter(|initial_nodes| initial_nodes.contains_key(&self.config.node));
+            let initial_nodes =
+                initial_nodes.filter(|initial_nodes| initial_nodes.contains_key(&self.config.node));
             let mut batch = RaftBatch::new();
             batch.create(match initial_nodes {
                 Some(initial_nodes) => {
                     let voter =
                         |node: NodeId| Member { replica: ReplicaId(node.0), node, role: MemberRole::Voter };
-                    NewReplica::bootstrap(group, replica_id, initial_nodes.keys().copied().map(voter).collect())
+                    NewReplica::bootstrap(
+                        group,
+                        replica_id,
+                        initial_nodes.keys().copied().map(voter).collect(),
+                    )
                 }
                 None => NewReplica::joining(group, replica_id),
             });
@@ -271,7 +281,8 @@ mod tests {
         for error in [storage_error(io::ErrorKind::StorageFull), replica_error(io::ErrorKind::StorageFull)] {
             assert!(matches!(StorageFailure::from(error), StorageFailure::Full(_)));
         }
-        for error in [storage_error(io::ErrorKind::PermissionDenied), replica_error(io::ErrorKind::PermissionDenied)]
+        for error in
+            [storage_error(io::ErrorKind::PermissionDenied), replica_error(io::ErrorKind::PermissionDenied)]
         {
             assert!(matches!(StorageFailure::from(error), StorageFailure::Failed(_)));
         }

@@ -51,13 +51,17 @@ impl SnapshotThrottle {
 /// Writes a snapshot in the background, and reports the outcome to the applier.
 pub(super) fn write_snapshot(workers: &Arc<Workers>, shared: &Arc<ReplicaShared>, snapshot: StoreSnapshot) {
     spawn_scan(workers, shared, move |shared, pause| {
-        ApplyInput::SnapshotWritten(catch_failure(|| write_durably(snapshot, &shared.state, pause)).map(Box::new))
+        ApplyInput::SnapshotWritten(
+            catch_failure(|| write_durably(snapshot, &shared.state, pause)).map(Box::new),
+        )
     });
 }
 
 /// Measures a state, and reports the outcome to the applier.
 pub(super) fn measure_state(workers: &Arc<Workers>, shared: &Arc<ReplicaShared>, state: StoreSnapshot) {
-    spawn_scan(workers, shared, move |_, pause| ApplyInput::StateMeasured(catch_failure(|| state.measure(pause))));
+    spawn_scan(workers, shared, move |_, pause| {
+        ApplyInput::StateMeasured(catch_failure(|| state.measure(pause)))
+    });
 }
 
 /// Syncs a state, and reports the outcome to the applier. The write pool would make it wait for long scans.
@@ -97,7 +101,8 @@ fn spawn_scan(
 fn throttle_callback(workers: &Workers, shared: &ReplicaShared) -> impl FnMut(u64) {
     let (mut throttle, mut started) = (SnapshotThrottle::default(), Instant::now());
     move |bytes| {
-        let pause = throttle.delay_after_chunk(started.elapsed(), bytes, shared.progress().bytes_since_measurement);
+        let pause =
+            throttle.delay_after_chunk(started.elapsed(), bytes, shared.progress().bytes_since_measurement);
         // Do not sleep while other snapshots wait for this thread, because their groups' logs keep growing.
         if !pause.is_zero() && workers.write.queued_mailboxes() == 0 {
             thread::sleep(pause);
@@ -128,11 +133,16 @@ mod tests {
 
     #[test]
     fn snapshot_is_slowed_only_if_large_busy_and_outgrowing_the_log() {
-        let (mut throttle, elapsed, large) = (SnapshotThrottle::default(), Duration::from_millis(2), 4 * UNTHROTTLED_BYTES);
+        let (mut throttle, elapsed, large) =
+            (SnapshotThrottle::default(), Duration::from_millis(2), 4 * UNTHROTTLED_BYTES);
         assert_eq!(throttle.delay_after_chunk(elapsed, UNTHROTTLED_BYTES, 1), Duration::ZERO, "small");
         assert_eq!(throttle.delay_after_chunk(elapsed, large, 2), elapsed * CHUNK_PAUSE_FACTOR);
         assert_eq!(throttle.delay_after_chunk(elapsed, large, 2), Duration::ZERO, "idle");
         assert_eq!(throttle.delay_after_chunk(Duration::from_secs(1), large, 3), CHUNK_PAUSE_MAX);
-        assert_eq!(throttle.delay_after_chunk(elapsed, large, UNTHROTTLED_BYTES), Duration::ZERO, "the log grows as fast as the snapshot");
+        assert_eq!(
+            throttle.delay_after_chunk(elapsed, large, UNTHROTTLED_BYTES),
+            Duration::ZERO,
+            "the log grows as fast as the snapshot"
+        );
     }
 }

@@ -56,8 +56,12 @@ impl AnonymousClients {
             let oldest = oldest.map(|client| client.address);
             oldest.and_then(|oldest| list.clients.remove(&oldest));
         }
-        let client =
-            list.clients.entry(address).or_insert(AnonymousClient { address, action, last_seen_ms: now_ms, calls: 0 });
+        let client = list.clients.entry(address).or_insert(AnonymousClient {
+            address,
+            action,
+            last_seen_ms: now_ms,
+            calls: 0,
+        });
         (client.action, client.last_seen_ms, client.calls) = (action, now_ms, client.calls + calls);
     }
 
@@ -86,7 +90,8 @@ mod tests {
         anonymous.record(from(8, 1), Action::Query, 11, 1);
         anonymous.record(from(9, 2), Action::Watch, 12, 1);
         let (since, clients) = anonymous.list();
-        let listed: Vec<_> = clients.iter().map(|client| (client.action, client.last_seen_ms, client.calls)).collect();
+        let listed: Vec<_> =
+            clients.iter().map(|client| (client.action, client.last_seen_ms, client.calls)).collect();
         assert_eq!((since, listed), (Some(5), vec![(Action::Query, 11, 1), (Action::Watch, 12, 2)]));
         anonymous.record(from(8, 1), Action::Watch, 14, 0);
         assert_eq!(anonymous.list().1[1].calls, 1, "an open stream does not count as another call");

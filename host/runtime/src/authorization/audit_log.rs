@@ -5,10 +5,10 @@
 //! are lost, and counted.
 
 use crate::{RequestError, blocking::run_blocking, clock, counters::Metrics};
-use quorate_catalog::{Action, Caller, CatalogState, Denied, ResourceScope, Principal};
+use quorate_catalog::{Action, Caller, CatalogState, Denied, Principal, ResourceScope};
 use quorate_node::RefusalBuffer;
 use quorate_proto::reason;
-use quorate_storage::{DataDirectory, AuditCategory};
+use quorate_storage::{AuditCategory, DataDirectory};
 use quorate_types::LocalAuditRecord;
 use std::{
     net::SocketAddr,
@@ -84,9 +84,19 @@ impl Drop for PendingAuditRecord {
 impl AuditLog {
     pub(crate) fn new(directory: Arc<DataDirectory>, metrics: Arc<Metrics>) -> Self {
         let [denied_with_token, denied_without_token, allowed] = [(); 3].map(|()| Mutex::default());
-        let (subscribers, write_permit) = (broadcast::Sender::new(SUBSCRIBER_LAG_MAX), Arc::new(Semaphore::new(1)));
+        let (subscribers, write_permit) =
+            (broadcast::Sender::new(SUBSCRIBER_LAG_MAX), Arc::new(Semaphore::new(1)));
         let flush_lock = tokio::sync::Mutex::default();
-        Self { directory, metrics, denied_with_token, denied_without_token, allowed, subscribers, write_permit, flush_lock }
+        Self {
+            directory,
+            metrics,
+            denied_with_token,
+            denied_without_token,
+            allowed,
+            subscribers,
+            write_permit,
+            flush_lock,
+        }
     }
 
     fn buffer(&self, category: AuditCategory) -> &Mutex<RefusalBuffer> {
@@ -98,14 +108,28 @@ impl AuditLog {
     }
 
     /// Records a denied call.
-    pub(super) fn record_denial(&self, state: &CatalogState, caller: &Caller, action: Action, target: ResourceScope<'_>, denied: &Denied) {
+    pub(super) fn record_denial(
+        &self,
+        state: &CatalogState,
+        caller: &Caller,
+        action: Action,
+        target: ResourceScope<'_>,
+        denied: &Denied,
+    ) {
         // A caller that finds a group paused does have the permission, so this is not a denial.
         if matches!(denied, Denied::Paused { .. }) {
             return;
         }
         let reason = RequestError::from(denied.clone()).reason().to_owned();
         let refusal = LocalAuditRecord { reason, ..new_record(state, caller, action, target) };
-        self.add(if refusal.token.is_some() { AuditCategory::Authenticated } else { AuditCategory::Unauthenticated }, refusal);
+        self.add(
+            if refusal.token.is_some() {
+                AuditCategory::Authenticated
+            } else {
+                AuditCategory::Unauthenticated
+            },
+            refusal,
+        );
     }
 
     /// Records a login with an invalid token.
@@ -131,7 +155,11 @@ impl AuditLog {
     ) -> PendingAuditRecord {
         // The default, unless `PendingAuditRecord::finish` reports the outcome.
         let reason = reason::OUTCOME_UNKNOWN.to_owned();
-        let action = LocalAuditRecord { reason, tenant: tenant_of(target), ..new_record(state, caller, action, target) };
+        let action = LocalAuditRecord {
+            reason,
+            tenant: tenant_of(target),
+            ..new_record(state, caller, action, target)
+        };
         PendingAuditRecord { audit_log: self.clone(), record: Some(action), is_in_catalog: false }
     }
 
@@ -220,7 +248,12 @@ impl AuditLog {
 }
 
 /// Builds a record with the caller, the action and its target.
-fn new_record(state: &CatalogState, caller: &Caller, action: Action, target: ResourceScope<'_>) -> LocalAuditRecord {
+fn new_record(
+    state: &CatalogState,
+    caller: &Caller,
+    action: Action,
+    target: ResourceScope<'_>,
+) -> LocalAuditRecord {
     let token = match caller.principal {
         Principal::Token(id) => state.access().token(id),
         Principal::Anonymous | Principal::Local => None,
@@ -276,7 +309,8 @@ mod tests {
     async fn final_flush_waits_for_write_in_progress() {
         let disk = tempfile::tempdir().expect("a temporary directory");
         let (audit_log, metrics) = audit_log(&disk.path().join("data"));
-        let write_in_progress = audit_log.write_permit.clone().try_acquire_owned().expect("no write is in progress");
+        let write_in_progress =
+            audit_log.write_permit.clone().try_acquire_owned().expect("no write is in progress");
         audit_log.record_failed_login(None, Action::Submit, &RequestError::from(Denied::TokenMissing));
         tokio::join!(audit_log.flush(Duration::MAX), async { drop(write_in_progress) });
         assert_eq!(metrics.audit_records_lost.get(), 0);
@@ -287,7 +321,8 @@ mod tests {
     async fn records_being_flushed_are_listed() {
         let disk = tempfile::tempdir().expect("a temporary directory");
         let (audit_log, _) = audit_log(&disk.path().join("data"));
-        let write_in_progress = audit_log.write_permit.clone().try_acquire_owned().expect("no write is in progress");
+        let write_in_progress =
+            audit_log.write_permit.clone().try_acquire_owned().expect("no write is in progress");
         audit_log.record_failed_login(None, Action::Submit, &RequestError::from(Denied::TokenMissing));
         let ((), listed, ()) =
             tokio::join!(audit_log.flush(Duration::MAX), audit_log.list(), async { drop(write_in_progress) });

@@ -1,6 +1,6 @@
 //! Runs the background task that keeps the node's tokens, permissions and authentication mode up to date.
 
-use super::{CONFIRM_TIMEOUT, Authorizer};
+use super::{Authorizer, CONFIRM_TIMEOUT};
 use crate::{Deadline, NodeConfig, blocking::run_blocking, clock};
 use quorate_catalog::{AccessChange, Change};
 use quorate_tls::TlsSettings;
@@ -55,7 +55,8 @@ impl Authorizer {
         let directory = self.directory.clone();
         match run_blocking(move || directory.save_security(Some(security))).await {
             Ok(()) => {
-                *self.persisted_security.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = Some(security);
+                *self.persisted_security.lock().unwrap_or_else(std::sync::PoisonError::into_inner) =
+                    Some(security);
                 if persisted.unwrap_or_default() != security {
                     tracing::info!(step = %security.step, "client authentication mode changed");
                 }

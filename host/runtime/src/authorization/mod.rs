@@ -3,19 +3,22 @@
 //! The API identifies each caller with [`Authorizer::identify`], and checks [`Authorizer::allow`] before it
 //! passes a request on. Permissions are never checked during apply.
 
-mod freshness;
-mod background_refresh;
-mod audit_log;
 mod anonymous_clients;
+mod audit_log;
+mod background_refresh;
+mod freshness;
 mod tenants;
 
-pub use audit_log::{PendingAuditRecord, AuditLog};
 pub use anonymous_clients::AnonymousClient;
+pub use audit_log::{AuditLog, PendingAuditRecord};
 pub use tenants::{Tenants, TokenSpec};
 
 use crate::{Deadline, RequestError, catalog::Catalog, clock, cluster::Cluster};
+use anonymous_clients::AnonymousClients;
 use freshness::{CONFIRM_TIMEOUT, CatalogFreshness};
-use quorate_catalog::{Action, Allowed, AnyResource, AuthContext, Caller, CatalogState, Denied, Scoped, Token, Principal};
+use quorate_catalog::{
+    Action, Allowed, AnyResource, AuthContext, Caller, CatalogState, Denied, Principal, Scoped, Token,
+};
 use quorate_storage::DataDirectory;
 use quorate_types::{PluginReference, SecurityState, SecurityStep, TenantName, TokenText};
 use std::{
@@ -23,7 +26,6 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
-use anonymous_clients::AnonymousClients;
 
 /// How often the permissions of a client with an open stream are checked again.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -138,11 +140,16 @@ impl Authorizer {
     async fn ensure_security_known(&self, action: Action, deadline: Deadline) -> Result<(), RequestError> {
         let persisted_security = self.persisted_security();
         let never_required_tokens = persisted_security == Some(SecurityState::default());
-        let requires_tokens = persisted_security.is_some_and(|persisted_security| persisted_security.step == SecurityStep::Required);
+        let requires_tokens = persisted_security
+            .is_some_and(|persisted_security| persisted_security.step == SecurityStep::Required);
         // Before the node is in a cluster, these calls reveal nothing but the node itself.
         let is_node_level_action = matches!(
             action,
-            Action::ListNodes | Action::NodeStatus | Action::ReadMetrics | Action::Reflect | Action::ReflectAlpha
+            Action::ListNodes
+                | Action::NodeStatus
+                | Action::ReadMetrics
+                | Action::Reflect
+                | Action::ReflectAlpha
         );
         let reveals_only_this_node = is_node_level_action && self.state().nodes().next().is_none();
         if self.freshness.is_confirmed() || reveals_only_this_node || requires_tokens {
@@ -182,12 +189,19 @@ impl Authorizer {
     ///
     /// # Errors
     /// If the call is denied.
-    pub fn allow<T: Scoped>(&self, caller: &Caller, action: Action, target: T) -> Result<Allowed<T>, RequestError> {
+    pub fn allow<T: Scoped>(
+        &self,
+        caller: &Caller,
+        action: Action,
+        target: T,
+    ) -> Result<Allowed<T>, RequestError> {
         let state = self.state();
-        state.allow_or_return(caller, action, target, &self.access_context(caller.principal)).map_err(|(denied, target)| {
-            self.audit_log.record_denial(&state, caller, action, target.resource_scope(), &denied);
-            denied.into()
-        })
+        state.allow_or_return(caller, action, target, &self.access_context(caller.principal)).map_err(
+            |(denied, target)| {
+                self.audit_log.record_denial(&state, caller, action, target.resource_scope(), &denied);
+                denied.into()
+            },
+        )
     }
 
     /// Starts the audit record of an authorized action.
@@ -229,7 +243,9 @@ impl Authorizer {
     /// If the caller's token is no longer valid.
     pub fn visible_tenant(&self, caller: &Caller) -> Result<Option<TenantName>, RequestError> {
         let state = self.state();
-        Ok(state.grant(caller, &self.access_context(caller.principal))?.and_then(|grant| grant.tenant().cloned()))
+        Ok(state
+            .grant(caller, &self.access_context(caller.principal))?
+            .and_then(|grant| grant.tenant().cloned()))
     }
 
     /// The caller as plugins see it; `None` without a token.

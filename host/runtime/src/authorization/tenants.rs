@@ -139,7 +139,11 @@ impl Tenants {
         self.change(AccessChange::SetSecurity { step }, deadline).await.map(drop)
     }
 
-    async fn wait_for_acknowledgments(&self, without: &[NodeId], deadline: Deadline) -> Result<(), RequestError> {
+    async fn wait_for_acknowledgments(
+        &self,
+        without: &[NodeId],
+        deadline: Deadline,
+    ) -> Result<(), RequestError> {
         let wait_deadline = deadline.at_most(ACKNOWLEDGMENT_TIMEOUT);
         let mut state = self.state(deadline).await?;
         // Nodes of older releases do not acknowledge.

@@ -84,7 +84,10 @@ struct CursorResponse {
 }
 
 impl CursorPoll {
-    fn respond(&self, FollowCursor { group, stored, wants_entries }: FollowCursor) -> Result<CursorResponse, Gap> {
+    fn respond(
+        &self,
+        FollowCursor { group, stored, wants_entries }: FollowCursor,
+    ) -> Result<CursorResponse, Gap> {
         let record = self.catalog.group(group).ok_or(Gap::NoReplica)?;
         if self.tenant.as_ref().is_some_and(|tenant| tenant.as_str() != record.name.tenant()) {
             return Err(Gap::NoReplica);
@@ -146,14 +149,15 @@ impl Iterator for CursorPoll {
             }
         };
         let group = response.log.group;
-        let part = match response.indexes.as_mut().map_or(Ok(None), |indexes| response.log.next_batch(indexes)) {
-            Ok(Some(batch)) => {
-                self.unfinished = Some(response);
-                FollowPart::Entries(batch)
-            }
-            Ok(None) => response.end,
-            Err(gap) => FollowPart::Gap(gap),
-        };
+        let part =
+            match response.indexes.as_mut().map_or(Ok(None), |indexes| response.log.next_batch(indexes)) {
+                Ok(Some(batch)) => {
+                    self.unfinished = Some(response);
+                    FollowPart::Entries(batch)
+                }
+                Ok(None) => response.end,
+                Err(gap) => FollowPart::Gap(gap),
+            };
         Some((group, part))
     }
 }

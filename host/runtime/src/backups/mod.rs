@@ -16,7 +16,8 @@ pub use quorate_node::backup::{Cursor, Gap, PluginIdentity, TransferKind};
 pub use transfer::{Transfer, TransferPermit, TransferPool};
 
 use crate::{
-    Deadline, RequestError, catalog::Catalog, clock, plugins::PluginExchange, requests::Router, view::GroupView,
+    Deadline, RequestError, catalog::Catalog, clock, plugins::PluginExchange, requests::Router,
+    view::GroupView,
 };
 use bytes::Bytes;
 use quorate_catalog::{CatalogState, Group, Principal};

@@ -4,7 +4,9 @@
 use super::{Catalog, response};
 use crate::{Deadline, LeaderHint, RequestError, clock, replicas::Registry, requester::current_requester};
 use bytes::Bytes;
-use quorate_catalog::{AuthContext, CatalogCommand, CatalogError, CatalogReply, Change, Denied, Requester, Principal};
+use quorate_catalog::{
+    AuthContext, CatalogCommand, CatalogError, CatalogReply, Change, Denied, Principal, Requester,
+};
 use quorate_consensus::Role;
 use quorate_proto::reason;
 use quorate_replica::ports::Outcome;
@@ -118,7 +120,8 @@ impl Catalog {
     pub(crate) fn command_for(&self, change: Change) -> CatalogCommand {
         let (state, node) = (self.cluster.catalog_state(), self.cluster.node());
         // Older nodes would mistake an unauthenticated requester for a node's local user.
-        let is_supported = |who: Principal| who != Principal::Anonymous || state.level() >= Level::ROLE_CHANGES;
+        let is_supported =
+            |who: Principal| who != Principal::Anonymous || state.level() >= Level::ROLE_CHANGES;
         let requester = current_requester().filter(|requester| is_supported(requester.principal()));
         let actor = match requester.as_ref().map(Requester::principal) {
             None => format!("node {node}"),
@@ -148,11 +151,17 @@ impl Catalog {
         }
     }
 
-    async fn propose_locally(&self, command: Bytes, deadline: Deadline) -> Result<(u64, Outcome), AttemptError> {
+    async fn propose_locally(
+        &self,
+        command: Bytes,
+        deadline: Deadline,
+    ) -> Result<(u64, Outcome), AttemptError> {
         self.authorize(&command).map_err(AttemptError::Fatal)?;
         match self.requests.propose(GroupId::CATALOG, command.into(), deadline).await {
             Ok(submitted) => Ok((submitted.position.index, submitted.outcome)),
-            Err(RequestError::NotLeader { leader, .. }) => Err(AttemptError::Retry(leader.map(|hint| hint.node))),
+            Err(RequestError::NotLeader { leader, .. }) => {
+                Err(AttemptError::Retry(leader.map(|hint| hint.node)))
+            }
             Err(RequestError::GroupNotReady { .. } | RequestError::Overloaded { .. }) => {
                 Err(AttemptError::Retry(None))
             }
@@ -167,7 +176,8 @@ impl Catalog {
         deadline: Deadline,
     ) -> Result<(u64, Outcome), AttemptError> {
         let peers = &self.cluster.peers;
-        let unknown = |why| AttemptError::Fatal(RequestError::OutcomeUnknown { group: GroupId::CATALOG, why });
+        let unknown =
+            |why| AttemptError::Fatal(RequestError::OutcomeUnknown { group: GroupId::CATALOG, why });
         match peers.change_catalog(node, command, deadline.remaining()).await {
             Ok(CatalogResponse::Changed(answer)) => {
                 response::decode(answer).ok_or_else(|| unknown("the catalog leader sent an invalid response"))
@@ -206,7 +216,11 @@ impl Catalog {
     }
 
     /// Proposes a change that another node has forwarded, if this node leads the catalog.
-    pub(crate) async fn handle_forwarded_change(&self, command: Bytes, deadline: Deadline) -> CatalogResponse {
+    pub(crate) async fn handle_forwarded_change(
+        &self,
+        command: Bytes,
+        deadline: Deadline,
+    ) -> CatalogResponse {
         let refused = |error: &RequestError, outcome_unknown| CatalogResponse::Refused {
             reason: error.reason().to_owned(),
             message: error.to_string(),

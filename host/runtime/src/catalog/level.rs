@@ -37,7 +37,9 @@ impl Catalog {
         while self.cluster.catalog_state().level() < level {
             if !wait_deadline.wait_for_next_poll().await {
                 let readable_levels = self.cluster.readable_levels();
-                let is_outdated = |node: &NodeId| readable_levels.get(node).is_none_or(|readable_levels| *readable_levels < level);
+                let is_outdated = |node: &NodeId| {
+                    readable_levels.get(node).is_none_or(|readable_levels| *readable_levels < level)
+                };
                 let nodes = self.cluster.known_nodes().into_iter().filter(is_outdated);
                 let nodes: Vec<String> = nodes.map(|node| node.to_string()).collect();
                 let why = format!(

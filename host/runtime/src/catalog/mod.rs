@@ -1,11 +1,11 @@
 //! The node's interface to the catalog: lookups, changes through its leader, and the status of its Raft
 //! group.
 
-mod response;
 mod changes;
 mod group_status;
 mod level;
 mod raft_group;
+mod response;
 
 use crate::{
     Deadline, RequestError,
@@ -16,7 +16,9 @@ use crate::{
     view::{GroupView, MembersChangeView},
 };
 use group_status::GroupStatus;
-use quorate_catalog::{AuthContext, Caller, CatalogReply, CatalogState, Change, Group, Principal, catalog_group};
+use quorate_catalog::{
+    AuthContext, Caller, CatalogReply, CatalogState, Change, Group, Principal, catalog_group,
+};
 use quorate_types::{GroupId, GroupName, NodeId};
 use std::{collections::BTreeSet, sync::Arc};
 use tokio_util::sync::CancellationToken;
@@ -143,10 +145,10 @@ impl Catalog {
             members: group.members.clone(),
             placement: group.placement.clone(),
             member_changes_requested: group.membership_changes,
-            pending_member_change: group
-                .pending_change
-                .as_ref()
-                .map(|change| MembersChangeView { target: change.desired.clone(), started_ms: change.started_ms }),
+            pending_member_change: group.pending_change.as_ref().map(|change| MembersChangeView {
+                target: change.desired.clone(),
+                started_ms: change.started_ms,
+            }),
             upgrades_requested: group.upgrades_requested,
             upgrades: group.upgrades.clone(),
             leader: status.leader_of(group.id, &group.members, reachable).filter(|_| !group.is_sharded()),

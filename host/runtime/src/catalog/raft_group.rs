@@ -72,7 +72,8 @@ impl Catalog {
                 ..GroupPlacement::default()
             },
             member_changes_requested: state.catalog_members().changes,
-            pending_member_change: (!is_settled).then_some(MembersChangeView { target: wanted, started_ms: 0 }),
+            pending_member_change: (!is_settled)
+                .then_some(MembersChangeView { target: wanted, started_ms: 0 }),
             leader,
             local: None,
         })

@@ -3,7 +3,7 @@
 use super::Cluster;
 use crate::RequestError;
 use quorate_node::recognize_peer;
-use quorate_types::{ClusterId, Handshake, DiscoveryReply, NodeId};
+use quorate_types::{ClusterId, DiscoveryReply, Handshake, NodeId};
 use std::collections::BTreeSet;
 
 /// A node's progress in joining a cluster.
@@ -36,13 +36,21 @@ impl Cluster {
         let cluster = self.identity.get().cloned();
         let (node, directory) = (handshake.node, handshake.directory);
         let caller_status = recognize_peer(&self.catalog_state(), cluster.as_ref(), node, directory);
-        DiscoveryReply { directory: self.directory, configured_nodes: self.configured_nodes(), is_member, cluster, caller_status }
+        DiscoveryReply {
+            directory: self.directory,
+            configured_nodes: self.configured_nodes(),
+            is_member,
+            cluster,
+            caller_status,
+        }
     }
 
     /// Returns the `NOT_FOUNDED` error, with its cause, if this node belongs to no cluster.
     pub(crate) fn not_joined_error(&self) -> Option<RequestError> {
         match &*self.join_state.borrow() {
-            JoinState::NotJoined(why) => Some(RequestError::NotBootstrapped { node: self.node(), why: why.clone() }),
+            JoinState::NotJoined(why) => {
+                Some(RequestError::NotBootstrapped { node: self.node(), why: why.clone() })
+            }
             JoinState::OpeningCatalog | JoinState::Joined => None,
         }
     }

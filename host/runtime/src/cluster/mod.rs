@@ -127,7 +127,8 @@ impl Cluster {
     /// Returns the highest `Level` that each connected node can read, including this node.
     pub(crate) fn readable_levels(&self) -> BTreeMap<NodeId, Level> {
         let peers = self.peers.status();
-        let connected = peers.iter().filter(|peer| peer.is_connected()).map(|peer| (peer.node, peer.max_level));
+        let connected =
+            peers.iter().filter(|peer| peer.is_connected()).map(|peer| (peer.node, peer.max_level));
         connected.chain([(self.node(), Level::SUPPORTED_MAX)]).collect()
     }
 
@@ -175,7 +176,10 @@ impl Cluster {
         let detected = refusal.and_then(|admission| match admission {
             // If two processes run as the same node, one of them keeps serving, so the node is still
             // available.
-            Admission::Accepted | Admission::Unknown | Admission::OtherIncarnation | Admission::DuplicateProcess => None,
+            Admission::Accepted
+            | Admission::Unknown
+            | Admission::OtherIncarnation
+            | Admission::DuplicateProcess => None,
             Admission::OtherDirectory => Some(RequestError::DirectoryLost { node, reported_by: by }),
             Admission::OtherCluster => Some(RequestError::ClusterMismatch { node, reported_by: by }),
             Admission::Removed => Some(RequestError::NodeRemoved { node, reported_by: by }),

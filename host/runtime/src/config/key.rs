@@ -43,7 +43,8 @@ impl Key {
         if !is_in_range {
             return Err(format!("{} is {value}, and must be {}", self.name, self.range()));
         }
-        (self.set)(config, value).map_err(|expected| format!("{} is {value}, and must be {expected}", self.name))
+        (self.set)(config, value)
+            .map_err(|expected| format!("{} is {value}, and must be {expected}", self.name))
     }
 
     /// Returns the keywords that the key accepts besides values of its default's type, for an error message.

@@ -2,7 +2,7 @@
 
 use super::{
     notices,
-    task::{REQUEST_TIMEOUT, ControlTask},
+    task::{ControlTask, REQUEST_TIMEOUT},
 };
 use crate::{Deadline, blocking::run_blocking, clock, waiters::Waiter};
 use quorate_catalog::Change;
@@ -25,7 +25,9 @@ impl ControlTask {
             }
             ControlEffect::Request { group, request } => self.send_raft_request(group, request),
             ControlEffect::ProposeMembers { group, change_number, members, replacing } => {
-                tasks.spawn(async move { task.propose_members(group, change_number, members, replacing).await });
+                tasks.spawn(
+                    async move { task.propose_members(group, change_number, members, replacing).await },
+                );
             }
             ControlEffect::StoreClusterId(id) => {
                 tasks.spawn(async move { task.persist_cluster_id(id).await });
@@ -75,7 +77,10 @@ impl ControlTask {
     }
 
     async fn persist_cluster_id(&self, id: ClusterId) {
-        let result = self.joining.persist_cluster_identity(ClusterIdentity { id, initial_nodes: BTreeMap::new() }).await;
+        let result = self
+            .joining
+            .persist_cluster_identity(ClusterIdentity { id, initial_nodes: BTreeMap::new() })
+            .await;
         match &result {
             Ok(()) => tracing::info!(%id, "cluster ID stored"),
             Err(why) => tracing::warn!(%id, why, "failed to store the cluster ID"),

@@ -3,10 +3,10 @@
 use crate::{
     blocking::run_blocking,
     controller::ControllerHandle,
-    plugins::{PluginExchange, PluginCache, PluginFailure},
+    plugins::{PluginCache, PluginExchange, PluginFailure},
     replicas::{ApplyWork, Registry},
 };
-use quorate_node::control::{ControlInput, CompileError};
+use quorate_node::control::{CompileError, ControlInput};
 use quorate_replica::ports::Plugin;
 use quorate_storage::StorageError;
 use quorate_types::{CodeId, GroupId, NodeId, PluginDigest};

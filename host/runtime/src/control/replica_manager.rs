@@ -4,7 +4,7 @@ use crate::{
     applying::{OpenError, ReplicaOpener},
     blocking::run_blocking,
     controller::ControllerHandle,
-    inbox::{ReplicaRemoval, RaftInbox},
+    inbox::{RaftInbox, ReplicaRemoval},
     plugins::{PluginCache, PluginFailure},
     replicas::{ApplyWork, Registry},
 };
@@ -28,7 +28,10 @@ use tokio_util::sync::CancellationToken;
 const CONCURRENT_OPENS_MAX: usize = 2;
 
 fn host_fault(operation: &'static str, why: &dyn Display) -> ReplicaOpenError {
-    ReplicaOpenError::Transient(ReplicaFault::Host { operation, fault: HostFault::from_message(why.to_string()) })
+    ReplicaOpenError::Transient(ReplicaFault::Host {
+        operation,
+        fault: HostFault::from_message(why.to_string()),
+    })
 }
 
 /// Flattens the result of a blocking task that opened a replica.

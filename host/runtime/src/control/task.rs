@@ -95,7 +95,11 @@ impl ControlTask {
 
     /// Runs one pass: gives the controller a view of the groups that need attention, and executes its
     /// effects. Returns the maximum delay before the next pass.
-    fn reconcile(&self, refreshed: Option<RefreshResult>, refreshes: &mut JoinSet<RefreshResult>) -> Duration {
+    fn reconcile(
+        &self,
+        refreshed: Option<RefreshResult>,
+        refreshes: &mut JoinSet<RefreshResult>,
+    ) -> Duration {
         // After a permanent storage failure, the node is unavailable until it restarts, so there is nothing
         // to reconcile.
         if !self.health.is_intact() {

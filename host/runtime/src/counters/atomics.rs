@@ -41,7 +41,8 @@ pub(crate) struct DurationHistogram {
 
 impl DurationHistogram {
     pub(crate) fn record(&self, duration: Duration) {
-        let bucket = BUCKET_BOUNDS_US.partition_point(|bound| Duration::from_micros(u64::from(*bound)) < duration);
+        let bucket =
+            BUCKET_BOUNDS_US.partition_point(|bound| Duration::from_micros(u64::from(*bound)) < duration);
         self.buckets[bucket].fetch_add(1, Ordering::Relaxed);
         self.sum_ns.fetch_add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
@@ -62,7 +63,8 @@ impl DurationHistogram {
     }
 
     pub(crate) fn read(&self) -> Distribution {
-        let bounds = BUCKET_BOUNDS_US.iter().map(|bound| f64::from(*bound) / MICROS_PER_SECOND).chain([f64::INFINITY]);
+        let bounds =
+            BUCKET_BOUNDS_US.iter().map(|bound| f64::from(*bound) / MICROS_PER_SECOND).chain([f64::INFINITY]);
         let counts = self.buckets.iter().map(|count| count.load(Ordering::Relaxed));
         Distribution {
             buckets: bounds.zip(counts).collect(),

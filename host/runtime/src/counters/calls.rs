@@ -124,8 +124,7 @@ pub(crate) fn families(calls: &[CallCounters; CallKind::ALL.len()]) -> Vec<Famil
         TRAP_CAUSES.iter().map(labels).zip(calls.traps.iter().map(Counter::get))
     });
     let has_fuel = |(kind, _): &(CallKind, &CallCounters)| *kind != CallKind::Callback;
-    let fuel =
-        by_kind().filter(has_fuel).map(|(kind, calls)| (label("call", kind.name()), calls.fuel.get()));
+    let fuel = by_kind().filter(has_fuel).map(|(kind, calls)| (label("call", kind.name()), calls.fuel.get()));
     vec![
         commands.family("quorate_commands_total", "Commands applied by groups that this node leads."),
         timers.family("quorate_timers_total", "Timers fired in groups that this node leads."),

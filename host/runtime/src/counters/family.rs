@@ -119,7 +119,9 @@ impl Family {
         help: &'static str,
         samples: impl IntoIterator<Item = (Labels, Distribution)>,
     ) -> Self {
-        let samples = samples.into_iter().map(|(labels, distribution)| (labels, SampleValue::Distribution(distribution)));
+        let samples = samples
+            .into_iter()
+            .map(|(labels, distribution)| (labels, SampleValue::Distribution(distribution)));
         Self::new(MetricKind::Histogram, name, help, samples)
     }
 }

@@ -1,15 +1,15 @@
 //! The counters and histograms that workers update. The `metrics` module reads them for a scrape.
 
 mod activity;
-pub(crate) mod calls;
 mod atomics;
+pub(crate) mod calls;
 mod family;
 
-pub use family::{Distribution, Family, MetricKind, Labels, Sample, SampleValue};
+pub use family::{Distribution, Family, Labels, MetricKind, Sample, SampleValue};
 
 pub(crate) use activity::{ActiveGroups, Activity, CpuAccount};
-pub(crate) use calls::{CallKind, GroupCounters, CallTally};
 pub(crate) use atomics::{Counter, DurationHistogram};
+pub(crate) use calls::{CallKind, CallTally, GroupCounters};
 pub(crate) use family::label;
 
 use calls::CallCounters;

@@ -3,7 +3,7 @@
 use crate::{
     Deadline, RequestError,
     catalog::Catalog,
-    plugins::{PluginExchange, PluginCache, PluginFailure, PluginPreferences},
+    plugins::{PluginCache, PluginExchange, PluginFailure, PluginPreferences},
 };
 use quorate_replica::ports::Plugin;
 use quorate_types::{CodeId, ExecutionVersion, Level, PluginDigest};
@@ -31,7 +31,8 @@ impl ExecutionSelector {
     ) -> Result<Arc<dyn Plugin>, RequestError> {
         self.select(code.plugin, deadline).await?;
         let plugin = self.plugins.get(code).await;
-        plugin.map_err(|error| RequestError::InvalidArgument { argument: "the plugin", why: error.to_string() })
+        plugin
+            .map_err(|error| RequestError::InvalidArgument { argument: "the plugin", why: error.to_string() })
     }
 
     pub(super) async fn select(
@@ -60,7 +61,10 @@ impl ExecutionSelector {
                         timeout(deadline.remaining(), self.bytes.fetch(plugin, &others)).await == Ok(true);
                     if !is_fetched && !deadline.wait_for_next_poll().await {
                         let waiting_for = "another node to send the plugin".to_owned();
-                        return Err(RequestError::DeadlineExceeded { waiting_for, waited: deadline.elapsed() });
+                        return Err(RequestError::DeadlineExceeded {
+                            waiting_for,
+                            waited: deadline.elapsed(),
+                        });
                     }
                 }
                 Err(error) => return Err(RequestError::Internal { why: error.to_string() }),

@@ -132,7 +132,10 @@ impl Groups {
         let nodes = if nodes.is_empty() {
             let voters = REPLICAS_DEFAULT.min(self.cluster.known_nodes().len());
             let wanted = replicas.unwrap_or_else(|| voters.saturating_sub(witnesses).max(1));
-            let chosen = self.node_selector.select_data_nodes(wanted, &witness_nodes, &placement, &reservation, deadline).await;
+            let chosen = self
+                .node_selector
+                .select_data_nodes(wanted, &witness_nodes, &placement, &reservation, deadline)
+                .await;
             chosen.map_err(|(available, why)| RequestError::GroupUnplaced {
                 name: name.clone(),
                 plugin: plugin.clone(),
@@ -143,11 +146,14 @@ impl Groups {
             self.node_selector.reserve_named_nodes(nodes, &reservation, deadline).await?
         };
         let witnesses = if witness_nodes.is_empty() {
-            self.node_selector.select_witness_nodes(&nodes, witnesses, &placement, &reservation, deadline).await?
+            self.node_selector
+                .select_witness_nodes(&nodes, witnesses, &placement, &reservation, deadline)
+                .await?
         } else {
             self.node_selector.reserve_named_nodes(witness_nodes, &reservation, deadline).await?
         };
-        let PluginPreferences { execution, retries_timers } = self.execution_selector.select(digest, deadline).await?;
+        let PluginPreferences { execution, retries_timers } =
+            self.execution_selector.select(digest, deadline).await?;
         if plugin_chooses_timer_retries && retries_timers {
             limits.timer_retry_ms_max = GroupLimits::REQUESTED_TIMER_RETRY_MS;
         }

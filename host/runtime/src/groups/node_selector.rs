@@ -2,7 +2,7 @@
 
 use super::reservations::{Reservation, Reservations};
 use crate::{Deadline, RequestError, clock, cluster::Cluster};
-use quorate_placement::{Candidate, Requirements, place, place_witnesses, most_common_engine};
+use quorate_placement::{Candidate, Requirements, most_common_engine, place, place_witnesses};
 use quorate_types::{GroupPlacement, NodeId};
 use std::{sync::Arc, time::Duration};
 
@@ -112,7 +112,8 @@ impl NodeSelector {
         loop {
             let state = self.cluster.catalog_state();
             let is_labeled = |node| state.node(node).is_some_and(|node| !node.labels().is_empty());
-            if self.cluster.reachable().into_iter().all(is_labeled) || !wait_deadline.wait_for_next_poll().await
+            if self.cluster.reachable().into_iter().all(is_labeled)
+                || !wait_deadline.wait_for_next_poll().await
             {
                 return;
             }

@@ -80,5 +80,6 @@ impl Groups {
 fn has_layout(sharded: &ShardedGroup, request: &Sharding) -> bool {
     let manual =
         sharded.ranges.iter().skip(1).filter(|range| range.is_manual).map(|range| &range.bounds.start);
-    (sharded.partitioning, sharded.policy) == (request.partitioning, request.policy) && manual.eq(&request.boundaries)
+    (sharded.partitioning, sharded.policy) == (request.partitioning, request.policy)
+        && manual.eq(&request.boundaries)
 }

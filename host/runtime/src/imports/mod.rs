@@ -17,7 +17,7 @@ use crate::{
     view::{CreateGroup, GroupView},
 };
 use quorate_catalog::{
-    Change, Group, LifecycleChange, NewGroup, NewImport, Phase, ImportSource, limits::IMPORT_STALL_MS_MAX,
+    Change, Group, ImportSource, LifecycleChange, NewGroup, NewImport, Phase, limits::IMPORT_STALL_MS_MAX,
 };
 use quorate_machine::Engine;
 use quorate_storage::DataDirectory;
@@ -173,7 +173,10 @@ impl Imports {
         let group = found.await?.ok_or_else(|| RequestError::GroupNotFound { name: name.to_string() })?;
         if group.phase != Phase::Active
             && !group.is_sharded()
-            && !group.placed_members().chain(&group.initial_members).any(|member| member.node == self.catalog.cluster.node())
+            && !group
+                .placed_members()
+                .chain(&group.initial_members)
+                .any(|member| member.node == self.catalog.cluster.node())
         {
             let why = format!("this node holds no replica of {name}; call the node that Begin named");
             return Err(RequestError::InvalidArgument { argument: "the node", why });
@@ -181,7 +184,11 @@ impl Imports {
         Ok(group)
     }
 
-    async fn pending_step(&self, group: &Group, wait_deadline: Deadline) -> Result<Option<String>, RequestError> {
+    async fn pending_step(
+        &self,
+        group: &Group,
+        wait_deadline: Deadline,
+    ) -> Result<Option<String>, RequestError> {
         if group.is_sharded() {
             // The catalog refuses to finish while a range is incomplete.
             return Ok(None);
@@ -196,7 +203,10 @@ impl Imports {
             return Ok(Some(format!("the first replica to start: {error}")));
         }
         let step = || self.control.lock().members_wait_reason(group.id);
-        Ok(group.pending_change.is_some().then(|| step().unwrap_or_else(|| "the other replicas to join".to_owned())))
+        Ok(group
+            .pending_change
+            .is_some()
+            .then(|| step().unwrap_or_else(|| "the other replicas to join".to_owned())))
     }
 
     fn finished_progress(&self, group: GroupView) -> ImportProgress {

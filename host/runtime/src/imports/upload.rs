@@ -104,8 +104,10 @@ impl Imports {
         }
         // Start a new deadline, because compiling the plugin may have taken a long time.
         let deadline = Deadline::after(STEP_TIMEOUT);
-        let claim =
-            self.active_uploads.claim(group.id).ok_or_else(|| invalid(&name, &"another upload is in progress"))?;
+        let claim = self
+            .active_uploads
+            .claim(group.id)
+            .ok_or_else(|| invalid(&name, &"another upload is in progress"))?;
         let quota = self.storage_quota(&group.name, deadline).await?;
         if tables_bytes > 0 {
             self.catalog

@@ -1,12 +1,12 @@
 //! The inbox of the node's Raft workers. Routes each input to the queue of its group's worker, preserving
 //! order.
 
-mod wakeable_mutex;
 mod queue;
+mod wakeable_mutex;
 
 use crate::counters::DurationHistogram;
 use queue::{RaftWorkerQueue, Wakeup};
-use quorate_consensus::{Input, Partition, ReplicaLag, ReplicaStatus, RaftWorker, RaftWorkerStats};
+use quorate_consensus::{Input, Partition, RaftWorker, RaftWorkerStats, ReplicaLag, ReplicaStatus};
 use quorate_storage::StorageError;
 use quorate_types::{GroupId, ReplicaId};
 use std::{
@@ -95,20 +95,25 @@ impl RaftInbox {
     /// refuses only tenants that have used their share of it.
     pub(crate) fn push_request(&self, tenant: &str, input: Input) -> Result<(), InboxError> {
         let (max, mut result) = (self.requests_max.load(Ordering::Relaxed), Ok(()));
-        self.partition.route(input, |raft_worker, input| result = self.queues[raft_worker].push_request(tenant, input, max));
+        self.partition.route(input, |raft_worker, input| {
+            result = self.queues[raft_worker].push_request(tenant, input, max)
+        });
         result
     }
 
     /// Queues a session's keep-alive. Keep-alives have their own capacity, equal to that of requests.
     pub(crate) fn push_keep_alive(&self, input: Input) -> Result<(), InboxError> {
         let (max, mut result) = (self.requests_max.load(Ordering::Relaxed), Ok(()));
-        self.partition.route(input, |raft_worker, input| result = self.queues[raft_worker].push_keep_alive(input, max));
+        self.partition
+            .route(input, |raft_worker, input| result = self.queues[raft_worker].push_keep_alive(input, max));
         result
     }
 
     /// Queues a peer's messages, and returns how many were dropped.
     pub(crate) fn push_messages(&self, messages: impl Into<Vec<Input>>) -> usize {
-        self.split(messages.into()).map(|(queue, messages, wakeup)| queue.push_messages(messages, wakeup)).sum()
+        self.split(messages.into())
+            .map(|(queue, messages, wakeup)| queue.push_messages(messages, wakeup))
+            .sum()
     }
 
     /// Queues the results of a log write. The caller must hold no lock that a Raft worker needs, because the
@@ -127,7 +132,8 @@ impl RaftInbox {
 
     /// Queues feedback that is not urgent, without waking the Raft worker.
     pub(crate) fn push_without_wakeup(&self, input: Input) {
-        self.partition.route(input, |raft_worker, input| self.queues[raft_worker].push_feedback([input], Wakeup::None));
+        self.partition
+            .route(input, |raft_worker, input| self.queues[raft_worker].push_feedback([input], Wakeup::None));
     }
 
     /// Splits `inputs` by Raft worker, and returns each affected queue with its inputs and the way to wake
@@ -170,8 +176,9 @@ impl RaftInbox {
 
     /// Collects load statistics from all Raft workers.
     pub(crate) async fn stats(&self) -> Result<RaftStats, RecvError> {
-        let raft_workers =
-            self.inspect(|raft_worker, busy| (raft_worker.stats(), busy, raft_worker.lags().collect::<Vec<_>>())).await?;
+        let raft_workers = self
+            .inspect(|raft_worker, busy| (raft_worker.stats(), busy, raft_worker.lags().collect::<Vec<_>>()))
+            .await?;
         let work = raft_workers.iter().map(|(work, ..)| *work).sum();
         let busy_times = raft_workers.iter().map(|(_, busy, _)| *busy).collect();
         let mut lags: Vec<_> = raft_workers.into_iter().flat_map(|(.., lags)| lags).collect();
@@ -188,7 +195,9 @@ impl RaftInbox {
         for queue in &self.queues {
             let (sender, reply) = oneshot::channel();
             let read = read.clone();
-            queue.push_call(RaftWorkerCall::Inspect(Box::new(move |raft_worker, busy| _ = sender.send(read(raft_worker, busy)))));
+            queue.push_call(RaftWorkerCall::Inspect(Box::new(move |raft_worker, busy| {
+                _ = sender.send(read(raft_worker, busy))
+            })));
             replies.push(reply);
         }
         let mut results = Vec::new();

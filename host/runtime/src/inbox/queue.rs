@@ -5,7 +5,7 @@
 
 use super::{
     InboxError, RaftWorkerCall,
-    wakeable_mutex::{WakeableMutex, WakeState},
+    wakeable_mutex::{WakeState, WakeableMutex},
 };
 use crate::counters::DurationHistogram;
 use quorate_consensus::{GroupInput, Input};
@@ -60,7 +60,12 @@ impl RaftWorkerQueue {
         Self { state: WakeableMutex::default(), messages_bytes_max, queue_delay }
     }
 
-    pub(super) fn push_request(&self, tenant: &str, input: Input, requests_max: usize) -> Result<(), InboxError> {
+    pub(super) fn push_request(
+        &self,
+        tenant: &str,
+        input: Input,
+        requests_max: usize,
+    ) -> Result<(), InboxError> {
         let (count, half) = (request_count(&input), requests_max / 2);
         let mut state = self.lock_if_running()?;
         if state.requests >= requests_max && !state.shares.is_below_fair_share(tenant, half) {

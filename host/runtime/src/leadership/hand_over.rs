@@ -33,7 +33,9 @@ impl Leadership {
             let applied = shared.progress().applied.clone();
             let is_reachable = |node| self.cluster.is_reachable(node);
             let progress = statuses.get(&shared.group).map_or(&[][..], |status| &status.progress);
-            let is_lagging = |node| progress.iter().any(|follower| follower.member.node == node && follower.is_apply_lagging);
+            let is_lagging = |node| {
+                progress.iter().any(|follower| follower.member.node == node && follower.is_apply_lagging)
+            };
             let is_ready = |node| is_reachable(node) && !is_lagging(node);
             let (configuration, this_node) = (&applied.configuration, self.cluster.node());
             // A lagging successor is still better than an election.

@@ -144,13 +144,17 @@ impl Leadership {
                     && reachable.contains(&progress.member.node)
             });
             let members = member_facts(&status, &reachable, 0);
-            let has_good_clock = |facts: &&MemberFacts| !self.cluster.clocks.borrow().is_wrong(facts.member.node);
+            let has_good_clock =
+                |facts: &&MemberFacts| !self.cluster.clocks.borrow().is_wrong(facts.member.node);
             let with_good_clock: Vec<MemberFacts> = members.iter().filter(has_good_clock).copied().collect();
             // A node with a skewed wall clock is chosen only if no other can lead, or if the request names
             // it. In the latter case it leads only temporarily.
             let successor = choose_successor(name, status.replica, &with_good_clock, to)
                 .or_else(|_| choose_successor(name, status.replica, &members, to));
-            if successor.is_ok() || !expects_progress || wait_deadline.remaining() <= self.config.heartbeat_interval {
+            if successor.is_ok()
+                || !expects_progress
+                || wait_deadline.remaining() <= self.config.heartbeat_interval
+            {
                 return successor;
             }
             self.keep_awake(group);
@@ -166,10 +170,20 @@ impl Leadership {
     }
 
     /// Returns the new leader, once this node knows that another node leads in a term after `term`.
-    fn observed_transfer(&self, group: GroupId, replica: &LocalReplica, term: u64) -> Option<LeadershipTransferResult> {
+    fn observed_transfer(
+        &self,
+        group: GroupId,
+        replica: &LocalReplica,
+        term: u64,
+    ) -> Option<LeadershipTransferResult> {
         // The replica may have been reopened in the meantime.
-        let leadership = self.registry.get(group).map_or_else(|| replica.shared.raft_role(), |current| current.shared.raft_role());
-        let leader = leadership.leader.filter(|leader| leadership.term > term && leader.node != self.cluster.node())?;
+        let leadership = self
+            .registry
+            .get(group)
+            .map_or_else(|| replica.shared.raft_role(), |current| current.shared.raft_role());
+        let leader = leadership
+            .leader
+            .filter(|leader| leadership.term > term && leader.node != self.cluster.node())?;
         Some(LeadershipTransferResult { from: self.cluster.node(), to: leader.node, term: leadership.term })
     }
 }

@@ -101,8 +101,14 @@ mod tests {
     #[test]
     fn voters_are_added_and_removed_together() {
         let before = nodes(&[1, 2, 3]);
-        assert_eq!(edit_voters(&before, partial_edit(&[4], &[1], &[])).expect("a valid edit"), nodes(&[2, 3, 4]));
-        assert_eq!(edit_voters(&before, partial_edit(&[], &[], &[5])).expect("a valid edit"), nodes(&[1, 2, 3, 5]));
+        assert_eq!(
+            edit_voters(&before, partial_edit(&[4], &[1], &[])).expect("a valid edit"),
+            nodes(&[2, 3, 4])
+        );
+        assert_eq!(
+            edit_voters(&before, partial_edit(&[], &[], &[5])).expect("a valid edit"),
+            nodes(&[1, 2, 3, 5])
+        );
         let set = MembersEdit::Full(vec![(NodeId(2), MemberRole::Voter)]);
         assert_eq!(edit_voters(&before, set).expect("a valid edit"), nodes(&[2]));
     }

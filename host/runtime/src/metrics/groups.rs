@@ -1,6 +1,6 @@
 //! Builds the metrics of replicas: node-wide totals, and per-group series for a bounded number of groups.
 
-use super::{Family, Labels, NodeMetrics, retention, problems};
+use super::{Family, Labels, NodeMetrics, problems, retention};
 use crate::{
     cluster::has_lost_quorum,
     counters::label,
@@ -91,7 +91,9 @@ impl NodeMetrics {
                 counts.without_snapshot,
             ),
         ];
-        families.extend(stats.map(|stats| raft_worker_families(stats, counts.without_quorum)).unwrap_or_default());
+        families.extend(
+            stats.map(|stats| raft_worker_families(stats, counts.without_quorum)).unwrap_or_default(),
+        );
         families.extend(self.per_group(&replicas, stats));
         families.extend(retention::families(&replicas, self.config.current().metrics_groups_max));
         families.extend(problems::families(&replicas, &catalog, &self.cluster.reachable()));
@@ -188,7 +190,11 @@ fn reported_lags(catalog: &CatalogState, lags: &[ReplicaLag]) -> Vec<ReplicaLag>
         let skipped =
             catalog.group(lag.group).and_then(|group| group.origin.as_ref()).map_or(0, |origin| origin.index);
         let without_skipped = |entries: u64| entries.checked_sub(skipped).unwrap_or(entries);
-        ReplicaLag { follower_lag_max: without_skipped(lag.follower_lag_max), unapplied: without_skipped(lag.unapplied), ..*lag }
+        ReplicaLag {
+            follower_lag_max: without_skipped(lag.follower_lag_max),
+            unapplied: without_skipped(lag.unapplied),
+            ..*lag
+        }
     };
     lags.iter().filter(|lag| !catalog.is_detached(lag.group)).map(corrected).collect()
 }

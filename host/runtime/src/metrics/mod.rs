@@ -5,12 +5,12 @@
 
 mod groups;
 mod placement;
+mod problems;
 mod ranges;
 mod retention;
 mod scrape;
 mod system;
 mod tenants;
-mod problems;
 
-pub use crate::counters::{Distribution, Family, MetricKind, Labels, Sample, SampleValue};
+pub use crate::counters::{Distribution, Family, Labels, MetricKind, Sample, SampleValue};
 pub use scrape::NodeMetrics;

@@ -10,7 +10,8 @@ impl NodeMetrics {
     pub(super) fn placement(&self) -> Vec<Family> {
         let (stats, disk) = (self.placement.stats().clone(), self.placement.reports.disk());
         let state = self.placement.state();
-        let is_acting = state.as_ref().is_some_and(|state| state.placement_settings().mode == PlacementMode::Act);
+        let is_acting =
+            state.as_ref().is_some_and(|state| state.placement_settings().mode == PlacementMode::Act);
         let is_paused =
             state.is_some_and(|state| state.placement_paused_until(clock::now().wall_ms).is_some());
         let mut families = vec![

@@ -114,7 +114,9 @@ impl CatchUp {
                 }
                 if replica.shared.raft_role().leader.is_some() {
                     leader_seen_at = Instant::now();
-                } else if leader_seen_at.elapsed() > self.cluster.config.election_timeout * LEADERLESS_ELECTIONS_MAX {
+                } else if leader_seen_at.elapsed()
+                    > self.cluster.config.election_timeout * LEADERLESS_ELECTIONS_MAX
+                {
                     tracing::warn!(group = %group.name, "not waiting for a group that has no leader");
                     return None;
                 }

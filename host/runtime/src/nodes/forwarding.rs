@@ -3,7 +3,7 @@
 use super::Nodes;
 use quorate_node::recognize_peer;
 use quorate_tls::ConnectionInfo;
-use quorate_types::{RegistrationStatus, NodeId};
+use quorate_types::{NodeId, RegistrationStatus};
 use std::net::SocketAddr;
 
 impl Nodes {
@@ -20,7 +20,8 @@ impl Nodes {
         let (handshake, from) = self.cluster.peers.verify_forwarding(header, connection)?;
         let (state, own_cluster) = (self.cluster.catalog_state(), self.cluster.identity.get());
         // Anyone could forge the header of a node that the cluster does not know.
-        let is_known = recognize_peer(&state, own_cluster, handshake.node, handshake.directory) == RegistrationStatus::Registered;
+        let is_known = recognize_peer(&state, own_cluster, handshake.node, handshake.directory)
+            == RegistrationStatus::Registered;
         is_known.then(|| {
             connection.mark_as_peer();
             from

@@ -9,7 +9,7 @@ use crate::{
     view::SnapshotFailureView,
 };
 use quorate_consensus::Input;
-use quorate_transport::{NodeFailure, SnapshotFailure, NodeProblems};
+use quorate_transport::{NodeFailure, NodeProblems, SnapshotFailure};
 use std::{sync::Arc, time::Duration};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 

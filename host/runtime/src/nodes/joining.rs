@@ -9,8 +9,8 @@ use crate::{
     peers::PeerReceiver,
 };
 use futures::future::join_all;
-use quorate_node::{ProbeResponses, Bootstrap, BootstrapStep, BootstrapWait, ProbeError};
-use quorate_types::{Admission, Backoff, ClusterId, ClusterIdentity, GroupId, DiscoveryReply, NodeId};
+use quorate_node::{Bootstrap, BootstrapStep, BootstrapWait, ProbeError, ProbeResponses};
+use quorate_types::{Admission, Backoff, ClusterId, ClusterIdentity, DiscoveryReply, GroupId, NodeId};
 use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -44,7 +44,8 @@ impl ClusterJoiner {
         if cluster.is_some() || self.opener.directory.raft().replica(GroupId::CATALOG)?.is_some() {
             return self.enter(cluster.as_ref());
         }
-        if self.cluster.config.initial_nodes.iter().any(|initial_node| initial_node.0 != self.cluster.node()) {
+        if self.cluster.config.initial_nodes.iter().any(|initial_node| initial_node.0 != self.cluster.node())
+        {
             return Ok(());
         }
         let initial_nodes = [(self.cluster.node(), self.cluster.directory)].into();
@@ -76,7 +77,8 @@ impl ClusterJoiner {
     /// Queries the other initial nodes until this node has entered a cluster or is permanently refused.
     pub(crate) async fn run(self: Arc<Self>) {
         let (name, node) = (self.cluster.config.cluster.clone(), self.cluster.node());
-        let mut bootstrap = Bootstrap::new(name, node, self.cluster.directory, self.cluster.configured_nodes());
+        let mut bootstrap =
+            Bootstrap::new(name, node, self.cluster.directory, self.cluster.configured_nodes());
         let (mut backoff, mut logged) = (Backoff::new(BACKOFF_MIN, BACKOFF_MAX), Vec::new());
         let cluster = loop {
             let Some(answers) = self.stopping.run_until_cancelled(self.query_peers()).await else { return };
@@ -89,7 +91,9 @@ impl ClusterJoiner {
                     }
                 }
                 BootstrapStep::Join(cluster) => break cluster,
-                BootstrapStep::DirectoryLost { by } => return self.handle_refusal(by, Admission::OtherDirectory).await,
+                BootstrapStep::DirectoryLost { by } => {
+                    return self.handle_refusal(by, Admission::OtherDirectory).await;
+                }
                 BootstrapStep::Removed { by } => return self.handle_refusal(by, Admission::Removed).await,
             }
         };
@@ -135,14 +139,23 @@ impl ClusterJoiner {
 
     /// Asks all other initial nodes which cluster they belong to.
     async fn query_peers(&self) -> ProbeResponses {
-        let others = self.cluster.config.initial_nodes.iter().filter(|initial_node| initial_node.0 != self.cluster.node());
+        let others = self
+            .cluster
+            .config
+            .initial_nodes
+            .iter()
+            .filter(|initial_node| initial_node.0 != self.cluster.node());
         let queries = others.map(|(node, address)| self.query_peer(*node, address));
         join_all(queries).await.into_iter().flatten().collect()
     }
 
     /// Queries one initial node. If it was replaced, the replacement's response is returned in addition to
     /// the failure, so it never counts towards bootstrapping.
-    async fn query_peer(&self, node: NodeId, address: &str) -> Vec<(NodeId, Result<DiscoveryReply, ProbeError>)> {
+    async fn query_peer(
+        &self,
+        node: NodeId,
+        address: &str,
+    ) -> Vec<(NodeId, Result<DiscoveryReply, ProbeError>)> {
         match self.cluster.peers.discover_cluster(node, address, QUERY_TIMEOUT).await {
             Ok(met) => vec![(node, met.ok_or(ProbeError::Outdated))],
             Err(error) => {
@@ -158,9 +171,8 @@ impl ClusterJoiner {
     /// that ID.
     pub(crate) async fn learn_cluster_id(&self) {
         // A node that has received the catalog learns the ID from there.
-        let needs_cluster_id = || {
-            self.cluster.identity.get().is_none() && self.cluster.catalog_state().nodes().next().is_none()
-        };
+        let needs_cluster_id =
+            || self.cluster.identity.get().is_none() && self.cluster.catalog_state().nodes().next().is_none();
         while needs_cluster_id() {
             sleep(CLUSTER_ID_POLL_INTERVAL).await;
             if !needs_cluster_id() {

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    inbox::{ReplicaRemoval, RaftInbox},
+    inbox::{RaftInbox, ReplicaRemoval},
     thread_priority::use_short_slices,
 };
 use quorate_consensus::{Command, Partition, ReadMode, Request, RequestId};
@@ -156,13 +156,20 @@ fn each_raft_worker_has_its_own_ordered_queue_and_limit() {
     assert_eq!(inbox.push_request(TENANT, read(2)), Err(InboxError::Full));
     assert_eq!(inbox.push_request(TENANT, other.clone()), Ok(()));
     inbox.push_messages([unreachable.clone()]);
-    inbox.remove_replica(ReplicaRemoval { group, replica: ReplicaId(1), done: tokio::sync::oneshot::channel().0 });
+    inbox.remove_replica(ReplicaRemoval {
+        group,
+        replica: ReplicaId(1),
+        done: tokio::sync::oneshot::channel().0,
+    });
     inbox.stop();
 
     let (mut inputs, mut calls) = (Vec::new(), Vec::new());
     assert!(inbox.queue(0).drain_into(&mut inputs, &mut calls) && calls.is_empty());
     assert_eq!(inputs, [other, unreachable.clone()]);
-    assert!(inbox.queue(1).drain_into(&mut inputs, &mut calls) && matches!(calls[..], [RaftWorkerCall::RemoveReplica(_)]));
+    assert!(
+        inbox.queue(1).drain_into(&mut inputs, &mut calls)
+            && matches!(calls[..], [RaftWorkerCall::RemoveReplica(_)])
+    );
     assert_eq!(inputs, [read(1), unreachable, Input::Close { group }]);
     assert!(!inbox.queue(1).drain_into(&mut inputs, &mut calls));
 }
