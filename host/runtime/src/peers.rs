@@ -18,15 +18,17 @@ use crate::{
 use bytes::Bytes;
 use quorate_consensus::{Input, RaftMessage};
 use quorate_machine::Engine;
-use quorate_node::{Delivery, HeldReplicas, SnapshotDecision, applying::ApplyInput, route_message, receive_snapshot};
+use quorate_node::{
+    Delivery, HeldReplicas, SnapshotDecision, applying::ApplyInput, receive_snapshot, route_message,
+};
 use quorate_proto::peer::v1::{RangeReply, RangeRequest};
 use quorate_transport::{
-    Background, CatalogResponse, EventsReplies, EventsRequests, Lane, PeerInbound, PluginUpload, SnapshotOffer,
-    SnapshotReceiver, SnapshotRefusal, NodeProblems, UploadRefusal,
+    Background, CatalogResponse, EventsReplies, EventsRequests, Lane, NodeProblems, PeerInbound,
+    PluginUpload, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, UploadRefusal,
 };
 use quorate_types::{
-    RegistrationStatus, Admission, Attestation, Handshake, GroupId, DiscoveryReply, NodeId, NodeReport, PluginDigest,
-    ReplicaId, Survey, TenantShares, UsageByTenant,
+    Admission, Attestation, DiscoveryReply, GroupId, Handshake, NodeId, NodeReport, PluginDigest,
+    RegistrationStatus, ReplicaId, Survey, TenantShares, UsageByTenant,
 };
 use std::{
     sync::{Arc, OnceLock, Weak},
@@ -150,7 +152,9 @@ impl PeerReceiver {
         let has_caught_up = catalog.is_some_and(|catalog| catalog.shared.is_within_staleness(Duration::MAX));
         let description = self.cluster.discovery_response(handshake);
         // A pod treats an unknown ID as free, but a catalog that is still being replayed may lack it.
-        let may_mislead = self.cluster.config.is_ordinal && description.is_member && description.caller_status == RegistrationStatus::Unknown;
+        let may_mislead = self.cluster.config.is_ordinal
+            && description.is_member
+            && description.caller_status == RegistrationStatus::Unknown;
         (has_caught_up || !may_mislead).then_some(description)
     }
 
@@ -292,7 +296,9 @@ impl PeerInbound for InboundHandle {
 
     async fn change_catalog(&self, _from: NodeId, command: Bytes, deadline: Duration) -> CatalogResponse {
         match self.receiver() {
-            Some(receiver) => receiver.catalog.handle_forwarded_change(command, Deadline::after(deadline)).await,
+            Some(receiver) => {
+                receiver.catalog.handle_forwarded_change(command, Deadline::after(deadline)).await
+            }
             None => CatalogResponse::NotLeader { leader: None },
         }
     }

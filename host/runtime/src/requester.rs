@@ -1,7 +1,7 @@
 //! Tracks the caller on whose behalf a task runs. Catalog changes carry this identity to the catalog's
 //! leader.
 
-use quorate_catalog::{Caller, Requester, Principal};
+use quorate_catalog::{Caller, Principal, Requester};
 
 tokio::task_local! {
     static CALLER: Caller;

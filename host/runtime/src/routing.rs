@@ -4,7 +4,7 @@ use crate::{
     Deadline, RequestError,
     catalog::Catalog,
     requests::BatchedCommand,
-    view::{Consistency, QueryResult, AppliedCommand},
+    view::{AppliedCommand, Consistency, QueryResult},
     watches::{Watch, Watches},
 };
 use bytes::Bytes;

@@ -39,7 +39,10 @@ pub(crate) fn lower_priority(thread: Option<Pid>, priority: Priority) {
     if let Ok(niceness) = getpriority_process(thread) {
         let _ = setpriority_process(thread, niceness.saturating_add(priority.niceness()));
     }
-    time_slice::set(thread, if priority == Priority::Lowest { time_slice::LONG_NS } else { time_slice::DEFAULT_NS });
+    time_slice::set(
+        thread,
+        if priority == Priority::Lowest { time_slice::LONG_NS } else { time_slice::DEFAULT_NS },
+    );
 }
 
 /// Lowers the calling thread's priority. Does nothing on systems without per-thread priorities.
@@ -158,7 +161,8 @@ mod tests {
 
     /// Whether the kernel supports per-thread time slices (Linux 6.12 or later).
     fn supports_custom_slices() -> bool {
-        let release = fs::read_to_string("/proc/sys/kernel/osrelease").expect("the kernel version is readable");
+        let release =
+            fs::read_to_string("/proc/sys/kernel/osrelease").expect("the kernel version is readable");
         let mut numbers = release.split(['.', '-']).map_while(|number| number.parse::<u32>().ok());
         (numbers.next(), numbers.next()) >= (Some(6), Some(12))
     }
@@ -184,7 +188,8 @@ mod tests {
         };
         let (short, spawned, lowered, lowest) = thread::spawn(|| {
             use_short_slices();
-            let (short, spawned) = (current_slice_ns(), thread::spawn(current_slice_ns).join().expect("no panic"));
+            let (short, spawned) =
+                (current_slice_ns(), thread::spawn(current_slice_ns).join().expect("no panic"));
             lower_priority(None, Priority::Lower);
             let lowered = current_slice_ns();
             lower_priority(None, Priority::Lowest);
@@ -192,7 +197,10 @@ mod tests {
         })
         .join()
         .expect("no panic");
-        assert_eq!([short, spawned, lowered], [Some(time_slice::SHORT_NS), Some(default_slice), Some(default_slice)]);
+        assert_eq!(
+            [short, spawned, lowered],
+            [Some(time_slice::SHORT_NS), Some(default_slice), Some(default_slice)]
+        );
         assert!(lowest > Some(default_slice), "the lowest priority must have the longest slice: {lowest:?}");
     }
 }

@@ -3,17 +3,17 @@
 mod catch_up;
 mod disk_space;
 mod finalization;
-mod joining;
 mod forwarding;
+mod health_reports;
+mod joining;
 mod pods;
 mod readiness;
 mod removal;
-mod health_reports;
 
 pub(crate) use catch_up::CatchUp;
 pub use finalization::ClusterVersion;
-pub(crate) use joining::ClusterJoiner;
 pub(crate) use health_reports::HealthReporter;
+pub(crate) use joining::ClusterJoiner;
 
 use crate::{
     Deadline, NodeConfig, RequestError,

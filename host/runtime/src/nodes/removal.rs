@@ -21,7 +21,9 @@ impl Nodes {
         }
         let record = state.node(node).ok_or(RequestError::NodeNotFound { node })?;
         let catalog_if_voter = self.catalog.has_voter_on(node).then(|| catalog_group().name);
-        if let Some(group) = catalog_if_voter.or_else(|| state.any_group_on(node).map(|group| group.name.clone())) {
+        if let Some(group) =
+            catalog_if_voter.or_else(|| state.any_group_on(node).map(|group| group.name.clone()))
+        {
             return Err(RequestError::NodeInUse { node, group });
         }
         if state.level() < Level::CLUSTER_ID {

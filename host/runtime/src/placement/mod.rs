@@ -12,8 +12,8 @@ pub use quorate_node::placement::{
     DriverWait, GroupExplanation, Inspection, MoveInFlight, NodeOverview, Overview, RebalancePlan,
 };
 pub use quorate_placement::{
-    DrainMove, DrainStep, Explanation, GroupCounts, GroupFacts, PlannedTransfer, NodeFacts, NodeStats, NodeHealth,
-    NodeIntent, NodeVerdict, Obstacle, Problem, Rebalance,
+    DrainMove, DrainStep, Explanation, GroupCounts, GroupFacts, NodeFacts, NodeHealth, NodeIntent, NodeStats,
+    NodeVerdict, Obstacle, PlannedTransfer, Problem, Rebalance,
 };
 pub(crate) use reports::SurveyResponder;
 pub(crate) use stats::PlacementStats;
@@ -55,7 +55,11 @@ crate::thread_safety::impl_send_sync!(Placement {
 });
 
 impl Placement {
-    pub(crate) fn new(catalog: Arc<Catalog>, reports: Arc<SurveyResponder>, background: Arc<Background>) -> Self {
+    pub(crate) fn new(
+        catalog: Arc<Catalog>,
+        reports: Arc<SurveyResponder>,
+        background: Arc<Background>,
+    ) -> Self {
         Self {
             reports,
             catalog,

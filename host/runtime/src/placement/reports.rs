@@ -119,7 +119,9 @@ impl SurveyResponder {
     fn peers_in_contact(&self) -> Vec<NodeId> {
         let cluster = &self.leadership.cluster;
         let mut nodes = cluster.reachable();
-        nodes.extend(cluster.incarnations().contacted_since(clock::monotonic().saturating_sub(CONTACT_WINDOW)));
+        nodes.extend(
+            cluster.incarnations().contacted_since(clock::monotonic().saturating_sub(CONTACT_WINDOW)),
+        );
         nodes.retain(|node| *node != cluster.node() && cluster.peer_problems.failure_of(*node).is_none());
         nodes.into_iter().collect()
     }

@@ -2,17 +2,17 @@
 //! the nodes, and then published in the catalog.
 
 mod cache;
-mod validation;
-mod validator;
 mod exchange;
 mod stored;
+mod validation;
+mod validator;
 
 pub use cache::PluginLoader;
 pub(crate) use cache::{PluginCache, PluginFailure, PluginPreferences};
-pub use validation::{ValidatedPlugin, validate, validate_and_log};
-pub(crate) use validator::UploadValidator;
 pub(crate) use exchange::PluginExchange;
 pub(crate) use stored::StoredPlugins;
+pub use validation::{ValidatedPlugin, validate, validate_and_log};
+pub(crate) use validator::UploadValidator;
 
 use crate::{Deadline, RequestError, catalog::Catalog, cluster::Cluster, health::StorageHealth};
 use bytes::Bytes;
@@ -33,7 +33,14 @@ pub struct PublishedPlugins {
     pub(crate) tasks: TaskTracker,
 }
 
-crate::thread_safety::impl_send_sync!(PublishedPlugins { cluster, catalog, exchange, validator, health, tasks });
+crate::thread_safety::impl_send_sync!(PublishedPlugins {
+    cluster,
+    catalog,
+    exchange,
+    validator,
+    health,
+    tasks
+});
 
 impl PublishedPlugins {
     /// Validates a plugin, stores it on a majority of the nodes, and publishes it. Uploading the same bytes
@@ -67,7 +74,8 @@ impl PublishedPlugins {
         }
         // Also compile and test-run the plugin, so that a broken one is never published.
         let newest = self.catalog.cluster.newest_execution(deadline).await;
-        let checked = self.validator.validate(reference.name.tenant(), bytes.clone(), newest, deadline).await?;
+        let checked =
+            self.validator.validate(reference.name.tenant(), bytes.clone(), newest, deadline).await?;
         let digest = checked.digest;
         if let Some(published) = published(digest) {
             return Ok(published);
@@ -152,7 +160,8 @@ impl PublishedPlugins {
             .into_iter()
             .filter(|node| *node != self.cluster.node())
             .map(|node| {
-                let (exchange, reference, bytes) = (self.exchange.clone(), reference.to_string(), bytes.clone());
+                let (exchange, reference, bytes) =
+                    (self.exchange.clone(), reference.to_string(), bytes.clone());
                 self.tasks.spawn(async move {
                     exchange.push_with_retries(node, digest, &reference, bytes, deadline).await
                 })

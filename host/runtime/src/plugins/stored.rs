@@ -95,11 +95,17 @@ mod tests {
         let is_removed = |at: Instant| plugins.remove_unused(digest, at).expect("the disk works");
 
         let unused_since_start = plugins.started + UNUSED_MIN;
-        assert!(!is_removed(unused_since_start - Duration::from_secs(1)), "it may have been stored just before the restart");
+        assert!(
+            !is_removed(unused_since_start - Duration::from_secs(1)),
+            "it may have been stored just before the restart"
+        );
         // Let the clock advance.
         thread::sleep(Duration::from_millis(1));
         plugins.put(digest, &bytes).expect("already stored");
-        assert!(!is_removed(unused_since_start), "a repeated put counts as a use, although it writes nothing");
+        assert!(
+            !is_removed(unused_since_start),
+            "a repeated put counts as a use, although it writes nothing"
+        );
         assert!(is_removed(Instant::now() + UNUSED_MIN));
         assert!(!store.has_plugin(digest));
     }

@@ -125,7 +125,9 @@ mod tests {
             (Guest::store().apply("unreachable"), "trapped on all"),
             (Guest::memory().load("unreachable"), "failed to resume from its own saved state"),
         ] {
-            let Err(error) = validate(&engine, &guest.bytes(), &[]) else { panic!("the plugin passed validation") };
+            let Err(error) = validate(&engine, &guest.bytes(), &[]) else {
+                panic!("the plugin passed validation")
+            };
             assert_eq!(error.kind(), errors::PLUGIN_DOES_NOT_RUN);
             assert!(error.to_string().contains(expected), "{error}");
         }

@@ -33,7 +33,11 @@ pub(crate) struct UploadValidator {
 
 impl UploadValidator {
     pub(crate) fn new(engine: &Engine, meters: Arc<Meters>) -> Self {
-        Self { normal: engine.clone(), throttled: Arc::new(Mutex::new(engine.with_own_compile_lock())), meters }
+        Self {
+            normal: engine.clone(),
+            throttled: Arc::new(Mutex::new(engine.with_own_compile_lock())),
+            meters,
+        }
     }
 
     /// Validates a plugin, and returns the result of its static checks.
@@ -44,8 +48,9 @@ impl UploadValidator {
         newest: ExecutionVersion,
         deadline: Deadline,
     ) -> Result<CheckedPlugin, RequestError> {
-        let validation = self
-            .run_on_dedicated_threads(tenant, move |engine| validate_and_log(engine, &bytes, newest, &[], &mut |_| {}));
+        let validation = self.run_on_dedicated_threads(tenant, move |engine| {
+            validate_and_log(engine, &bytes, newest, &[], &mut |_| {})
+        });
         let validated = timeout(deadline.remaining(), validation).await.map_err(|_| {
             let waiting_for = "the plugin to be checked".to_owned();
             RequestError::DeadlineExceeded { waiting_for, waited: deadline.elapsed() }
@@ -65,7 +70,9 @@ impl UploadValidator {
             if meter.load().is_throttled() { Some(self.throttled.clone().lock_owned().await) } else { None };
         run_blocking(move || {
             let (engine, threads) = match throttled.as_deref() {
-                Some(engine) => (engine, compiler_pool(Priority::Lowest).num_threads(lowest_priority_cores())),
+                Some(engine) => {
+                    (engine, compiler_pool(Priority::Lowest).num_threads(lowest_priority_cores()))
+                }
                 None => (&normal, compiler_pool(Priority::Lower)),
             };
             let threads = threads
@@ -91,8 +98,7 @@ mod tests {
     use rustix::process::getpriority_process;
 
     #[tokio::test]
-    async fn uploads_of_throttled_tenant_compile_at_lowest_priority()
-    {
+    async fn uploads_of_throttled_tenant_compile_at_lowest_priority() {
         let engine = Engine::new(&EngineConfig { instances_max: 16, ..EngineConfig::default() });
         let validator = UploadValidator::new(&engine.expect("the engine starts"), Arc::default());
         let (busy, quiet) = (validator.meters.for_tenant("busy"), Load::default());

@@ -1,6 +1,6 @@
 //! Detects long-running turns of a pool's threads, starts spare threads for them, and lowers their priority.
 
-use super::{PoolState, PoolShared, lock, start_thread};
+use super::{PoolShared, PoolState, lock, start_thread};
 use crate::{
     clock::ThreadClock,
     thread_priority::{Priority, lower_priority},
@@ -67,7 +67,9 @@ impl ThreadSlot {
         let Some(turn) = &mut self.turn else { return };
         let wanted = if turn.load.is_throttled() {
             Priority::Lowest
-        } else if cpu_time.saturating_sub(*turn.cpu_time_when_long.get_or_insert(cpu_time)) >= LONG_TURN_CPU_MAX {
+        } else if cpu_time.saturating_sub(*turn.cpu_time_when_long.get_or_insert(cpu_time))
+            >= LONG_TURN_CPU_MAX
+        {
             Priority::Lower
         } else {
             return;
@@ -101,8 +103,12 @@ impl CurrentTurn {
 impl ThreadSlots {
     /// Registers the calling thread, and returns its slot index.
     pub(super) fn register(&mut self, id: Option<Pid>, priority: Priority) -> usize {
-        let thread =
-            Some(ThreadSlot { id: id.zip(ThreadClock::current()), turn: None, priority, recorded_cpu_time: Duration::ZERO });
+        let thread = Some(ThreadSlot {
+            id: id.zip(ThreadClock::current()),
+            turn: None,
+            priority,
+            recorded_cpu_time: Duration::ZERO,
+        });
         match self.threads.iter().position(Option::is_none) {
             Some(free) => {
                 self.threads[free] = thread;
@@ -131,8 +137,14 @@ impl ThreadSlots {
 
     pub(super) fn begin_turn(&mut self, slot: usize, tenant: usize, load: Arc<Load>, started: Instant) {
         if let Some(thread) = &mut self.threads[slot] {
-            thread.turn =
-                Some(CurrentTurn { tenant, load, started, charged_until: started, is_long: false, cpu_time_when_long: None });
+            thread.turn = Some(CurrentTurn {
+                tenant,
+                load,
+                started,
+                charged_until: started,
+                is_long: false,
+                cpu_time_when_long: None,
+            });
         }
     }
 
@@ -208,7 +220,9 @@ pub(super) fn run_monitor(shared: &Arc<PoolShared>) {
         // After these charges, a tenant that was held back may be eligible to run.
         let sleeper = state.take_sleeper(shared.tenant_turns_max);
         let is_drained = state.stopped && state.mailboxes.is_empty();
-        let needs_thread = !is_drained && state.threads < shared.base_thread_count() + state.slots.long_turn_count().min(SPARE_THREADS_MAX);
+        let needs_thread = !is_drained
+            && state.threads
+                < shared.base_thread_count() + state.slots.long_turn_count().min(SPARE_THREADS_MAX);
         let has_free_thread = state.has_free_thread();
         drop(state);
         if let Some(sleeper) = sleeper {
@@ -223,7 +237,9 @@ pub(super) fn run_monitor(shared: &Arc<PoolShared>) {
                 "failed to start a spare thread during long-running plugin calls"
             );
         }
-        if has_free_thread && last_long_turn.is_none_or(|last_long_turn| last_long_turn.elapsed() >= FREQUENT_CHECK_PERIOD) {
+        if has_free_thread
+            && last_long_turn.is_none_or(|last_long_turn| last_long_turn.elapsed() >= FREQUENT_CHECK_PERIOD)
+        {
             shared.monitor_signal.sleep();
         }
         // Limits how often the monitor can be woken.

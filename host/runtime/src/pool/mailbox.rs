@@ -1,6 +1,6 @@
 //! Defines mailboxes: queues whose work runs in order, on one pool thread at a time.
 
-use super::{TenantQueue, Runnable, lock};
+use super::{Runnable, TenantQueue, lock};
 use crate::{counters::CpuAccount, thread_priority::Priority};
 use quorate_node::quotas::Load;
 use std::{

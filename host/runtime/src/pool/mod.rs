@@ -169,7 +169,9 @@ impl PoolShared {
                 let (woken, timeout) = waited.unwrap_or_else(PoisonError::into_inner);
                 state = woken;
                 state.sleeping.retain(|sleeper| !Arc::ptr_eq(sleeper, &wakeup));
-                if timeout.timed_out() && state.threads > self.base_thread_count() + state.slots.long_turn_count() {
+                if timeout.timed_out()
+                    && state.threads > self.base_thread_count() + state.slots.long_turn_count()
+                {
                     break;
                 }
                 continue;

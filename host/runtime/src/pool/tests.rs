@@ -109,7 +109,8 @@ fn tenant_weight_applies_from_its_first_mailbox() {
             None
         }
     }
-    let mut state = PoolState { weights: [("heavy".to_owned(), 2 * WEIGHT_DEFAULT)].into(), ..PoolState::default() };
+    let mut state =
+        PoolState { weights: [("heavy".to_owned(), 2 * WEIGHT_DEFAULT)].into(), ..PoolState::default() };
     let (light, heavy) = (state.tenant_index("light"), state.tenant_index("heavy"));
     for tenant in [&light, &heavy] {
         state.mailboxes.charge(**tenant, 1_000_000);
@@ -310,8 +311,11 @@ fn throttled_tenant_runs_on_low_priority_threads() {
         }
         fn on_panic(&mut self, _: String) {}
     }
-    let (pools, busy, quiet) =
-        (Pools::start("test", 1, Priority::Normal).expect("threads"), Arc::<Load>::default(), Load::default());
+    let (pools, busy, quiet) = (
+        Pools::start("test", 1, Priority::Normal).expect("threads"),
+        Arc::<Load>::default(),
+        Load::default(),
+    );
     let ((sender, names), (release, released)) = (mpsc::channel(), mpsc::channel());
     let mailbox = pools.mailbox("busy", &busy, ThreadNameReporter(sender, released));
     (0..3).for_each(|_| mailbox.push(()));
@@ -330,10 +334,14 @@ fn throttled_tenant_runs_on_low_priority_threads() {
 #[test]
 fn queued_work_moves_to_low_priority_pool_when_throttled() {
     use quorate_node::quotas::update_throttling;
-    let (pools, busy, quiet) =
-        (Pools::start("test", 1, Priority::Normal).expect("threads"), Arc::<Load>::default(), Load::default());
+    let (pools, busy, quiet) = (
+        Pools::start("test", 1, Priority::Normal).expect("threads"),
+        Arc::<Load>::default(),
+        Load::default(),
+    );
     let ((sender, names), (release, released)) = (mpsc::channel(), mpsc::channel::<()>());
-    let report_thread = move || sender.send(thread::current().name().map(str::to_owned)).expect("the receiver is alive");
+    let report_thread =
+        move || sender.send(thread::current().name().map(str::to_owned)).expect("the receiver is alive");
     let first = report_thread.clone();
     pools.spawn("busy", &busy, move || {
         first();

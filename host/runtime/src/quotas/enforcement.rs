@@ -6,10 +6,11 @@ use quorate_catalog::{CatalogState, Change, LifecycleChange, Tenant, catalog_gro
 use quorate_consensus::{GroupInput, Input};
 use quorate_node::{
     applying::ApplyInput,
-    quotas::{Eviction, FullnessTracker, MeasurementSchedule, Meter, LocalShares, can_be_full},
+    quotas::{Eviction, FullnessTracker, LocalShares, MeasurementSchedule, Meter, can_be_full},
 };
 use quorate_types::{
-    GroupName, MachineKind, PerNodeResources, StoredBytes, TenantName, TenantUsage, UsageByTenant, shares::WEIGHT_DEFAULT,
+    GroupName, MachineKind, PerNodeResources, StoredBytes, TenantName, TenantUsage, UsageByTenant,
+    shares::WEIGHT_DEFAULT,
 };
 use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 use tokio_util::sync::CancellationToken;
@@ -35,7 +36,8 @@ impl TenantQuotas {
     /// Reports the local usage and enforces the quotas on the local groups, until the node stops.
     pub(crate) async fn run_enforcement(self: Arc<Self>, stopping: CancellationToken) {
         let enforce = async {
-            let mut enforcement = EnforcementState { last_pass: clock::monotonic(), ..EnforcementState::default() };
+            let mut enforcement =
+                EnforcementState { last_pass: clock::monotonic(), ..EnforcementState::default() };
             loop {
                 tokio::time::sleep(ENFORCEMENT_INTERVAL).await;
                 self.enforce_once(&mut enforcement, clock::monotonic()).await;
@@ -149,7 +151,8 @@ fn usage(
                 sum.measured = sum.measured.saturating_add(measured);
                 sum.since_measured = sum.since_measured.saturating_add(since_measured);
             }
-            let resources = PerNodeResources { memory_bytes: meter.memory_bytes(), ..PerNodeResources::default() };
+            let resources =
+                PerNodeResources { memory_bytes: meter.memory_bytes(), ..PerNodeResources::default() };
             let used = TenantUsage { rates, stored: sum, resources };
             usage.insert(tenant.name.clone(), used);
         }
@@ -171,11 +174,17 @@ fn stored_bytes(replica: &LocalReplica) -> StoredBytes {
 fn needs_expiry(state: &CatalogState, replica: &LocalReplica) -> bool {
     state.group(replica.shared.group).is_some_and(|group| {
         let may_fire_timers = !state.is_paused(&group.name) && !state.is_detached(group.id);
-        may_fire_timers && replica.shared.applied_point().tables.has_expired(clock::now().wall_ms, &group.limits)
+        may_fire_timers
+            && replica.shared.applied_point().tables.has_expired(clock::now().wall_ms, &group.limits)
     })
 }
 
-fn apply_limits(state: &CatalogState, local_shares: &LocalShares, now: Duration, meters: &[(String, Arc<Meter>)]) {
+fn apply_limits(
+    state: &CatalogState,
+    local_shares: &LocalShares,
+    now: Duration,
+    meters: &[(String, Arc<Meter>)],
+) {
     let nodes = state.nodes().count();
     for (tenant, meter) in meters {
         let max = rates_max(state, tenant);
@@ -201,7 +210,8 @@ fn update_full_groups(
     for (tenant, groups) in leaders {
         let record = state.access().tenant(tenant.as_str());
         let (Some(share), Some(record)) = (shares.get(tenant), record) else { continue };
-        let (storage_fullness, memory_fullness, eviction) = enforcement.fullness.entry(tenant.clone()).or_default();
+        let (storage_fullness, memory_fullness, eviction) =
+            enforcement.fullness.entry(tenant.clone()).or_default();
         let storage = storage_fullness.check(share.stored, record.quotas.stored_bytes_max);
         let in_memory = StoredBytes { measured: share.peak_resources.memory_bytes, since_measured: 0 };
         let memory = memory_fullness.check(in_memory, record.quotas.per_node_max.memory_bytes);
@@ -231,7 +241,10 @@ fn update_full_groups(
                 inbox.push_feedback([Input::group(group.shared.group, GroupInput::ProposeTimers)]);
             }
             let StoredBytes { measured, since_measured } = stored_bytes(group);
-            if step.should_measure && since_measured > 0 && enforcement.measurement_schedule.is_due(now, group.shared.group, measured) {
+            if step.should_measure
+                && since_measured > 0
+                && enforcement.measurement_schedule.is_due(now, group.shared.group, measured)
+            {
                 group.apply(ApplyInput::MeasurementDue);
             }
         }

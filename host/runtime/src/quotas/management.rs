@@ -1,6 +1,6 @@
 //! Holds management calls until the [`ManagementQueue`] admits them.
 
-use super::{SlotGuard, LEADER_CALL_TIMEOUT, TenantQuotas, slots::SlotPool, enforcement::weight};
+use super::{LEADER_CALL_TIMEOUT, SlotGuard, TenantQuotas, enforcement::weight, slots::SlotPool};
 use crate::{Deadline, LiveConfig, RequestError, clock};
 use quorate_catalog::ManagementKind;
 use quorate_node::quotas::{Admitted, ManagementQueue};
@@ -101,7 +101,8 @@ impl TenantQuotas {
 
     /// Records the tenants that are active on other nodes, since a call to this node causes work there too.
     pub(super) async fn record_remote_activity(&self) {
-        let has_calls = self.management.has_calls.swap(false, Relaxed) || self.management.slots.total_held() > 0;
+        let has_calls =
+            self.management.has_calls.swap(false, Relaxed) || self.management.slots.total_held() > 0;
         let has_tenants = self.cluster.catalog_state().access().tenants().next().is_some();
         if has_calls && has_tenants && self.cluster.config.neighbour_delay_max.is_some() {
             let shares = self.cluster_usage(Deadline::after(LEADER_CALL_TIMEOUT)).await.unwrap_or_default();

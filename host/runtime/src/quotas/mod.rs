@@ -1,27 +1,27 @@
 //! Tracks the tenants' usage and enforces their quotas. Each node measures the groups that it leads, and the
 //! catalog's leader sums the usage and divides the quotas among the nodes.
 
-mod throttling;
-mod slots;
 mod enforcement;
 mod management;
+mod slots;
 mod tasks;
+mod throttling;
 
-pub use slots::SlotGuard;
 pub use management::ManagementPermit;
+pub use slots::SlotGuard;
 pub use tasks::ConnectionTasks;
 
 use crate::{
     Deadline, LiveConfig, RequestError, catalog::Catalog, clock, cluster::Cluster, inbox::RaftInbox,
     meters::Meters, pool::Workers, replicas::Registry,
 };
-use slots::SlotPool;
 use management::ManagementLimiter;
 use quorate_catalog::CatalogState;
 use quorate_node::quotas::QuotaAllocator;
 use quorate_tls::ConnectionInfo;
 use quorate_transport::Background;
 use quorate_types::{NodeId, PerNodeResources, Rates, TenantName, TenantShares, UsageByTenant};
+use slots::SlotPool;
 use std::{
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
@@ -125,7 +125,8 @@ impl TenantQuotas {
         let (mut runtime, mut buffer_delay) = (Handle::current(), Duration::ZERO);
         if slot.ordinal > UNBUFFERED_WATCHES_MAX {
             let steps = u32::try_from(slot.ordinal % EVENT_BUFFER_JITTER_STEPS).unwrap_or_default();
-            (runtime, buffer_delay) = (self.background.handle(), EVENT_BUFFER_DELAY + EVENT_BUFFER_JITTER_STEP * steps);
+            (runtime, buffer_delay) =
+                (self.background.handle(), EVENT_BUFFER_DELAY + EVENT_BUFFER_JITTER_STEP * steps);
             let meter = self.meters.for_tenant(tenant);
             connection.inspect(|connection| connection.throttle_while(move || meter.load().is_throttled()));
         }

@@ -37,7 +37,11 @@ impl SlotPool {
 
     /// Acquires a slot for a tenant that is below its `quota`. If the pool is exhausted, only tenants that
     /// already hold their fair share are refused.
-    pub(super) fn acquire(self: &Arc<Self>, tenant: &str, quota: Option<u64>) -> Result<SlotGuard, RequestError> {
+    pub(super) fn acquire(
+        self: &Arc<Self>,
+        tenant: &str,
+        quota: Option<u64>,
+    ) -> Result<SlotGuard, RequestError> {
         self.acquire_under(tenant, tenant, quota)
     }
 
@@ -51,8 +55,9 @@ impl SlotPool {
         let mut usage = self.usage();
         if let Some(max) = quota.filter(|max| to_u64(usage.used_by(key)) >= *max) {
             let quota_name = self.quota_name;
-            let why =
-                format!("tenant {tenant} has reached its per-node quota of {max} for {quota_name} on this node");
+            let why = format!(
+                "tenant {tenant} has reached its per-node quota of {max} for {quota_name} on this node"
+            );
             return Err(RequestError::QuotaExceeded { quota: quota_name.to_owned(), max: Some(max), why });
         }
         let max = self.max.load(Ordering::Relaxed);
@@ -107,7 +112,8 @@ mod tests {
     #[test]
     fn exhausted_pool_still_grants_others_their_fair_share() {
         let pool = SlotPool::new("watches", "the number of watches", 4);
-        let take = |tenant| std::iter::from_fn(|| pool.acquire(tenant, None).ok()).collect::<Vec<SlotGuard>>();
+        let take =
+            |tenant| std::iter::from_fn(|| pool.acquire(tenant, None).ok()).collect::<Vec<SlotGuard>>();
         let busy = take("busy");
         let other = take("other");
         assert_eq!((busy.len(), other.len(), pool.total_held()), (4, 2, 6));

@@ -39,7 +39,10 @@ impl ConnectionTasks {
     }
 
     fn runtime_if_throttled(&self) -> Option<&Background> {
-        self.throttling.as_ref().filter(|(connection, _)| connection.is_throttled()).map(|(_, throttled_runtime)| &**throttled_runtime)
+        self.throttling
+            .as_ref()
+            .filter(|(connection, _)| connection.is_throttled())
+            .map(|(_, throttled_runtime)| &**throttled_runtime)
     }
 
     fn spawn_on_current_priority(self, mut task: Task) {
@@ -80,13 +83,15 @@ mod tests {
         let (connection, is_throttled) = (ConnectionInfo::new(None), Arc::<AtomicBool>::default());
         let flag = is_throttled.clone();
         connection.throttle_while(move || flag.load(Ordering::Relaxed));
-        let tasks = ConnectionTasks::on(Handle::current()).throttling(connection, Arc::new(throttled_runtime()));
+        let tasks =
+            ConnectionTasks::on(Handle::current()).throttling(connection, Arc::new(throttled_runtime()));
         let (requests, mut incoming) = mpsc::channel::<oneshot::Sender<_>>(1);
         tasks.spawn(async move {
             while let Some(reply) = incoming.recv().await {
                 // The task may have been running when the test changed the throttling state.
                 tokio::task::yield_now().await;
-                let started = tokio::spawn(async move { niceness() }).await.expect("the child task does not panic");
+                let started =
+                    tokio::spawn(async move { niceness() }).await.expect("the child task does not panic");
                 reply.send((niceness(), started)).expect("the receiver is alive");
             }
         });

@@ -3,7 +3,7 @@
 use super::{TenantQuotas, enforcement::weight};
 use crate::clock;
 use quorate_catalog::catalog_group;
-use quorate_consensus::{ThrottledGroups, Input};
+use quorate_consensus::{Input, ThrottledGroups};
 use quorate_node::quotas::update_throttling;
 use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 use tokio_util::sync::CancellationToken;
@@ -23,7 +23,8 @@ impl TenantQuotas {
             loop {
                 tokio::time::sleep(DECISION_INTERVAL).await;
                 let now = clock::monotonic();
-                let groups = self.update_throttled_groups(now.saturating_sub(mem::replace(&mut decided_at, now)));
+                let groups =
+                    self.update_throttled_groups(now.saturating_sub(mem::replace(&mut decided_at, now)));
                 if groups != reported {
                     self.inbox.push_feedback([Input::Throttle(groups.clone())]);
                     reported = groups;

@@ -68,7 +68,11 @@ mod tests {
     fn leader_entry_is_measured_until_commit() {
         let mut sampler = CommitLatencySampler::default();
         assert_eq!(sampler.observe(&[written(5)], seconds(1), |_| false), None);
-        assert_eq!(sampler.observe(&[committed(GROUP, 5)], seconds(2), |_| true), None, "this node was not the leader");
+        assert_eq!(
+            sampler.observe(&[committed(GROUP, 5)], seconds(2), |_| true),
+            None,
+            "this node was not the leader"
+        );
         assert_eq!(sampler.observe(&[written(6), written(7)], seconds(3), |_| true), None);
         assert_eq!(
             sampler.observe(&[committed(GroupId(8), 9), committed(GROUP, 5)], seconds(4), |_| true),

@@ -34,7 +34,8 @@ pub(crate) fn start(
 ) -> io::Result<(mpsc::Sender<Vec<LogWork>>, JoinHandle<()>)> {
     // The queue needs no bound, because Raft limits the unpersisted entries of each group.
     let (sender, receiver) = mpsc::channel();
-    let mut writer = LogWriterThread { writer: LogWriter::default(), store, inbox, health, metrics, registry };
+    let mut writer =
+        LogWriterThread { writer: LogWriter::default(), store, inbox, health, metrics, registry };
     let run = move || {
         use_short_slices();
         if catch_unwind(AssertUnwindSafe(|| writer.run(&receiver))).is_err() {
@@ -98,7 +99,8 @@ impl LogWriterThread {
         self.metrics.log_write_latency.record_since(started);
         match written {
             Ok(refused) => {
-                let refused = refused.into_iter().map(|(group, error)| (group, to_refused_write(group, &error)));
+                let refused =
+                    refused.into_iter().map(|(group, error)| (group, to_refused_write(group, &error)));
                 let WriteOutcome { inputs, stopped } = self.writer.on_written(refused);
                 self.inbox.push_write_results(inputs);
                 stopped.into_iter().for_each(|(group, why)| self.stop_replica(group, why));
@@ -197,14 +199,19 @@ mod tests {
     fn inconsistent_write_stops_only_its_group() {
         let result = write_and_collect(vec![persist(HOSTED, 99), persist(GroupId(8), 2)]);
         let close = Input::Close { group: HOSTED };
-        assert_eq!(result, (vec![close, Input::group(GroupId(8), GroupInput::Persisted { sequence: 4 })], true));
+        assert_eq!(
+            result,
+            (vec![close, Input::group(GroupId(8), GroupInput::Persisted { sequence: 4 })], true)
+        );
     }
 
     #[test]
     fn replica_is_removed_despite_inconsistent_last_write() {
         let (done, removed) = oneshot::channel();
-        let (_, is_healthy) =
-            write_and_collect(vec![persist(HOSTED, 99), LogWork::Remove { group: HOSTED, replica: ReplicaId(1), waiter: done }]);
+        let (_, is_healthy) = write_and_collect(vec![
+            persist(HOSTED, 99),
+            LogWork::Remove { group: HOSTED, replica: ReplicaId(1), waiter: done },
+        ]);
         assert!(is_healthy && matches!(removed.blocking_recv(), Ok(Ok(()))));
     }
 }

@@ -114,7 +114,10 @@ impl Outbound {
 type OpenedSnapshot = (Box<dyn SnapshotSource>, RaftMessage);
 
 /// Opens the stored snapshot that `message` refers to.
-async fn open_stored_snapshot(replica: &LocalReplica, message: RaftMessage) -> Result<OpenedSnapshot, String> {
+async fn open_stored_snapshot(
+    replica: &LocalReplica,
+    message: RaftMessage,
+) -> Result<OpenedSnapshot, String> {
     let index = message.snapshot.as_ref().map_or(0, |point| point.index);
     let snapshots = replica.shared.snapshots.clone();
     let source = run_blocking(move || StoredSource::open(&snapshots, index)).await?;

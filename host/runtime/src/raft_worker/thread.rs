@@ -1,19 +1,21 @@
 //! Drives a Raft worker, on its own thread or, while that sleeps, inline on a thread that delivers input. A
 //! step only computes and dispatches effects, and never blocks.
 
-use super::{Outbound, commit_latency::CommitLatencySampler, confirmed_reads::ConfirmedReads, log_writer::LogWork};
+use super::{
+    Outbound, commit_latency::CommitLatencySampler, confirmed_reads::ConfirmedReads, log_writer::LogWork,
+};
 use crate::{
     NodeConfig, clock,
     cluster::log_clocks,
     config,
     counters::Metrics,
     health::StorageHealth,
-    inbox::{ReplicaRemoval, RaftWorkerCall, RaftInbox},
+    inbox::{RaftInbox, RaftWorkerCall, ReplicaRemoval},
     replicas::{Caller, Registry, raft_failure_message},
     thread_priority::use_short_slices,
     waiters::Waiters,
 };
-use quorate_consensus::{ClockReport, Effect, Input, Partition, Refusal, Role, RaftWorker};
+use quorate_consensus::{ClockReport, Effect, Input, Partition, RaftWorker, Refusal, Role};
 use quorate_node::{
     RoleChange,
     applying::{ApplyInput, Wake},
@@ -157,7 +159,9 @@ impl RaftThread {
             Effect::SetLogTime { group, time_ms, at } => {
                 self.apply(group, ApplyInput::TimeSet { time_ms, at });
             }
-            Effect::LeaderEstablished { group, term } => self.apply(group, ApplyInput::LeaderEstablished { term }),
+            Effect::LeaderEstablished { group, term } => {
+                self.apply(group, ApplyInput::LeaderEstablished { term })
+            }
             // Run the divergence check now. At its scheduled time it would wake the group, which would then
             // need a full idle period to hibernate again.
             Effect::HibernationImminent { group } if self.config.borrow().check_interval.is_some() => {

@@ -120,7 +120,11 @@ impl Ranges {
         }))
     }
 
-    async fn fetch_stats(&self, ranges: BTreeSet<GroupId>, deadline: Deadline) -> BTreeMap<GroupId, RangeReply> {
+    async fn fetch_stats(
+        &self,
+        ranges: BTreeSet<GroupId>,
+        deadline: Deadline,
+    ) -> BTreeMap<GroupId, RangeReply> {
         let query = |range| async move {
             Some((range, self.resharders.call(range, Ask::Figures(true), deadline).await.ok()?))
         };

@@ -7,7 +7,8 @@ pub use listing::{RangeView, RangesView, ReshardingView};
 use crate::{Deadline, GroupView, RequestError, catalog::Catalog, groups::Groups, resharding::Resharders};
 use bytes::Bytes;
 use quorate_catalog::{
-    CatalogReply, Change, ReshardingGoal, Group, RangeChange, RangeNodes, RangePolicyEdit, Resharding, ShardedGroup,
+    CatalogReply, Change, Group, RangeChange, RangeNodes, RangePolicyEdit, Resharding, ReshardingGoal,
+    ShardedGroup,
 };
 use quorate_node::placement::range_nodes;
 use quorate_proto::peer::v1::range_request::Ask;

@@ -66,7 +66,10 @@ mod tests {
         assert!(receiver.has_changed().expect("the channel is open"));
         assert_eq!(*receiver.borrow_and_update(), 6);
         assert_eq!(*applied.subscribe().borrow(), 6);
-        assert!(!receiver.has_changed().expect("the channel is open"), "a second subscription is not a change");
+        assert!(
+            !receiver.has_changed().expect("the channel is open"),
+            "a second subscription is not a change"
+        );
     }
 
     #[test]

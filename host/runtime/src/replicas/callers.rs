@@ -3,7 +3,7 @@
 use crate::{
     RequestError,
     view::SnapshotTaken,
-    waiters::{ReadFailure, PendingRead},
+    waiters::{PendingRead, ReadFailure},
 };
 use quorate_consensus::Refusal;
 use quorate_node::applying::ReplicaRefusal;

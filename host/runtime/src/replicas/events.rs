@@ -315,7 +315,8 @@ mod tests {
         assert!(poll!(&mut next).is_pending());
         events.publish(position_at(2), None, &single_event("one"));
         assert!(poll!(&mut next).is_pending(), "the event is buffered");
-        (3..=BUFFERED_EVENTS_MAX as u64).for_each(|index| _ = events.publish(position_at(index), None, &single_event("many")));
+        (3..=BUFFERED_EVENTS_MAX as u64)
+            .for_each(|index| _ = events.publish(position_at(index), None, &single_event("many")));
         assert_eq!(next.await.expect("no event is lost"), item(2, "one"));
 
         let mut watcher = events.subscribe().expect("not stalled").with_buffering(Duration::from_millis(1));
@@ -343,7 +344,9 @@ mod tests {
     fn gap_is_reported_to_current_and_resuming_watchers() {
         let events = Events::default();
         let mut watcher = events.subscribe().expect("not stalled");
-        let missed = || events.subscribe_after(EventId::next(None, position_at(1)), |_| true).expect("not stalled").recent;
+        let missed = || {
+            events.subscribe_after(EventId::next(None, position_at(1)), |_| true).expect("not stalled").recent
+        };
         events.publish(position_at(1), None, &single_event("before"));
         assert_eq!(missed(), Some(Vec::new()));
         events.report_gap();

@@ -11,7 +11,7 @@ use crate::{
 };
 use quorate_consensus::Role;
 use quorate_node::{
-    RoleChange, LeaderTerm,
+    LeaderTerm, RoleChange,
     applying::{ApplyInput, ReplicaLocation},
     quotas::Meter,
     requests::Freshness,

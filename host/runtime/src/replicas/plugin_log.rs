@@ -47,7 +47,13 @@ enum LineDecision {
 impl LineBudget {
     fn new(lines_per_second_max: u32, now: Instant) -> Self {
         let per_second = f64::from(lines_per_second_max);
-        Self { per_second, available: per_second * BURST_SECONDS, refilled_at: now, consecutive_dropped: 0, dropped: 0 }
+        Self {
+            per_second,
+            available: per_second * BURST_SECONDS,
+            refilled_at: now,
+            consecutive_dropped: 0,
+            dropped: 0,
+        }
     }
 
     fn admit_line(&mut self, now: Instant) -> LineDecision {
@@ -176,7 +182,10 @@ mod tests {
         let start = Instant::now();
         let mut budget = LineBudget::new(2, start);
         let write = LineDecision::Write { dropped_before: 0 };
-        assert!((0..20).all(|_| budget.admit_line(start) == write), "the burst is ten seconds' worth of lines");
+        assert!(
+            (0..20).all(|_| budget.admit_line(start) == write),
+            "the burst is ten seconds' worth of lines"
+        );
         assert_eq!(budget.admit_line(start), LineDecision::BeginDropping);
         assert!((0..7).all(|_| budget.admit_line(start) == LineDecision::Drop));
         let later = start + Duration::from_secs(1);
@@ -189,7 +198,10 @@ mod tests {
         assert_eq!(budget.dropped, 9);
         let much_later = later + Duration::from_secs(3600);
         assert_eq!(budget.admit_line(much_later), LineDecision::Write { dropped_before: 1 });
-        assert!((0..19).all(|_| budget.admit_line(much_later) == write), "the burst never exceeds ten seconds' worth of lines");
+        assert!(
+            (0..19).all(|_| budget.admit_line(much_later) == write),
+            "the burst never exceeds ten seconds' worth of lines"
+        );
         assert_eq!(budget.admit_line(much_later), LineDecision::BeginDropping);
     }
 

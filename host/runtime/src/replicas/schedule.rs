@@ -26,8 +26,8 @@ pub(crate) async fn run_schedule(config: LiveConfig, registry: Arc<Registry>, st
         let schedule = |interval: Option<Duration>| GroupSchedule::new(interval?, config.node);
         let (snapshots, checks) = (schedule(config.snapshot_interval), schedule(config.check_interval));
         let shortest = config.snapshot_interval.into_iter().chain(config.check_interval).min();
-        let poll_interval =
-            shortest.map_or(POLL_INTERVAL_MAX, |shortest| (shortest / POLLS_PER_INTERVAL).min(POLL_INTERVAL_MAX));
+        let poll_interval = shortest
+            .map_or(POLL_INTERVAL_MAX, |shortest| (shortest / POLLS_PER_INTERVAL).min(POLL_INTERVAL_MAX));
         tokio::select! {
             () = stopping.cancelled() => return,
             Ok(()) = reloads.changed() => continue,
@@ -35,7 +35,9 @@ pub(crate) async fn run_schedule(config: LiveConfig, registry: Arc<Registry>, st
         }
         let now = started.elapsed();
         let due = |schedule: Option<GroupSchedule>| {
-            let is_due = |schedule: GroupSchedule| registry.filter_by_group(|group| schedule.is_due(group, last_poll, now));
+            let is_due = |schedule: GroupSchedule| {
+                registry.filter_by_group(|group| schedule.is_due(group, last_poll, now))
+            };
             schedule.map(is_due).unwrap_or_default()
         };
         due(snapshots).iter().for_each(|replica| replica.apply(ApplyInput::SnapshotDue));

@@ -45,7 +45,9 @@ impl ReplicaViews {
             replicas.insert(witness.group, self.witness_view(&witness, statuses.get(&witness.group)));
         }
         for (group, replica, state) in self.not_running() {
-            replicas.entry(group).or_insert_with(|| not_running_view(group, replica, self.cluster.node(), state));
+            replicas
+                .entry(group)
+                .or_insert_with(|| not_running_view(group, replica, self.cluster.node(), state));
         }
         replicas.values_mut().for_each(|replica| self.apply_node_failure(replica));
         replicas
@@ -93,14 +95,17 @@ impl ReplicaViews {
     /// evidence. Omits unreadable information, because disk failures are reported elsewhere.
     async fn read_disk_info(&self, group: GroupId) -> (Option<u64>, Vec<PathBuf>) {
         let directory = self.directory.clone();
-        let read = move || Ok::<_, Infallible>((directory.raft().log_bytes(group).ok(), directory.evidence_paths(group)));
+        let read = move || {
+            Ok::<_, Infallible>((directory.raft().log_bytes(group).ok(), directory.evidence_paths(group)))
+        };
         timeout(DISK_READ_TIMEOUT, run_blocking(read)).await.ok().and_then(Result::ok).unwrap_or_default()
     }
 
     /// Returns the replicas that this node holds or is assigned, but that are not running.
     pub(crate) fn not_running(&self) -> Vec<(GroupId, ReplicaId, ReplicaState)> {
         let state = self.cluster.catalog_state();
-        let local_replica = |group: &Group| group.replica_on(self.cluster.node()).map(|replica| (group.id, replica));
+        let local_replica =
+            |group: &Group| group.replica_on(self.cluster.node()).map(|replica| (group.id, replica));
         let mut idle: BTreeMap<GroupId, ReplicaId> = state.groups().filter_map(local_replica).collect();
         let held = self.control.lock().hosting().held().clone();
         // A replica with damaged records may have no known ID. It is then listed only if the catalog assigns

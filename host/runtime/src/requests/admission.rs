@@ -5,7 +5,7 @@ use crate::{
     Deadline, RequestError, clock,
     counters::GroupCounters,
     replicas::{LocalReplica, ReplicaShared},
-    traces::{TracedRequestGuard, Span, current_trace},
+    traces::{Span, TracedRequestGuard, current_trace},
     view::AppliedCommand,
     waiters::{Waiter, WaiterGuard, await_answer},
 };
@@ -140,7 +140,8 @@ fn admit_each(
     commands: Vec<BatchedCommand>,
     call: Option<Deadline>,
 ) -> (Vec<Command>, Vec<PendingCommand>, Vec<BatchedOutcome>) {
-    let (mut accepted, mut pending) = (Vec::with_capacity(commands.len()), Vec::with_capacity(commands.len()));
+    let (mut accepted, mut pending) =
+        (Vec::with_capacity(commands.len()), Vec::with_capacity(commands.len()));
     let (mut refused, mut rate) = (Vec::new(), Ok(()));
     let is_throttled = replica.shared.is_throttled();
     for BatchedCommand { sequence, command, deadline, span } in commands {

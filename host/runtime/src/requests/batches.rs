@@ -185,7 +185,9 @@ impl Batches {
         for (first, batch) in &self.batches {
             for (request, command) in (first.0..).map(RequestId).zip(&batch.commands) {
                 match command {
-                    Some(command) if command.deadline <= now => expired.push((request, Err(Unanswered::TIMED_OUT))),
+                    Some(command) if command.deadline <= now => {
+                        expired.push((request, Err(Unanswered::TIMED_OUT)))
+                    }
                     Some(command) => next_deadline = next_deadline.min(command.deadline),
                     None => {}
                 }

@@ -16,7 +16,7 @@ use crate::{
     inbox::{InboxError, RaftInbox},
     replicas::{Caller, EventReceiver, ReplicaShared},
     traces::Traces,
-    view::{SnapshotTaken, AppliedCommand},
+    view::{AppliedCommand, SnapshotTaken},
     waiters::{Waiter, Waiters, await_answer},
 };
 use quorate_consensus::{Command, Input, ReplicaStatus, Request};

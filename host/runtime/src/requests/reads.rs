@@ -6,11 +6,11 @@ use crate::{
     Deadline, RequestError, clock,
     traces::current_trace,
     view::{Consistency, QueryResult},
-    waiters::{ReadFailure, PendingRead, Waiter, WaiterGuard},
+    waiters::{PendingRead, ReadFailure, Waiter, WaiterGuard},
 };
 use bytes::Bytes;
 use quorate_consensus::{Input, ReadMode, Request};
-use quorate_node::requests::{ReadAttemptFailure, ReadStep, FinalReadError};
+use quorate_node::requests::{FinalReadError, ReadAttemptFailure, ReadStep};
 use quorate_replica::ports::Outcome;
 use quorate_types::{Caller, GroupId, Level, Route};
 use std::sync::{
@@ -126,18 +126,21 @@ impl Requests {
             Box::pin(self.router.wait_for_membership(deadline)).await?;
         }
         loop {
-            let mut attempt = self.start_attempt(group, requests.to_vec(), routes.to_vec(), caller, consistency)?;
+            let mut attempt =
+                self.start_attempt(group, requests.to_vec(), routes.to_vec(), caller, consistency)?;
             let mut attempt_timeout = self.attempts.attempt_timeout(deadline.remaining());
             let retry_delay = loop {
                 let attempt_result = match timeout(attempt_timeout, &mut attempt.answer).await {
                     Ok(Ok(Ok(queried))) => return Ok(queried),
                     Ok(Ok(Err(ReadFailure::Error(error)))) => return Err(error),
-                    Ok(Ok(Err(ReadFailure::Unanswered(unanswered)))) => ReadAttemptFailure::Unanswered(unanswered),
+                    Ok(Ok(Err(ReadFailure::Unanswered(unanswered)))) => {
+                        ReadAttemptFailure::Unanswered(unanswered)
+                    }
                     Ok(Err(_)) if self.stopping.is_cancelled() => return Err(RequestError::ShuttingDown),
                     Ok(Err(_)) => ReadAttemptFailure::Dropped,
-                    Err(_) => {
-                        ReadAttemptFailure::NoResponse { is_confirmed: attempt.is_confirmed.load(Ordering::Relaxed) }
-                    }
+                    Err(_) => ReadAttemptFailure::NoResponse {
+                        is_confirmed: attempt.is_confirmed.load(Ordering::Relaxed),
+                    },
                 };
                 match self.attempts.next_step(deadline.remaining(), attempt_result) {
                     ReadStep::Wait => attempt_timeout = deadline.remaining(),

@@ -34,9 +34,10 @@ impl Router {
             // A witness has no state, so it can only redirect the caller.
             return Err(match witness.failure() {
                 Some(why) => RequestError::ReplicaFailed { group, why },
-                None => {
-                    RequestError::NotLeader { group, leader: self.cluster.leader_hint(self.witness_redirect(&witness)) }
-                }
+                None => RequestError::NotLeader {
+                    group,
+                    leader: self.cluster.leader_hint(self.witness_redirect(&witness)),
+                },
             });
         }
         let Some(replica) = self.registry.get(group) else { return Err(self.no_replica_error(group)) };
@@ -49,7 +50,8 @@ impl Router {
     /// Waits until this node is a cluster member and its catalog replica is open.
     pub(crate) async fn wait_for_membership(&self, deadline: Deadline) -> Result<(), RequestError> {
         let mut membership = self.cluster.join_state.subscribe();
-        let decided = membership.wait_for(|membership| *membership == JoinState::Joined || !self.health.is_intact());
+        let decided =
+            membership.wait_for(|membership| *membership == JoinState::Joined || !self.health.is_intact());
         let is_decided = tokio::select! {
             biased;
             () = self.stopping.cancelled() => return Err(RequestError::ShuttingDown),
@@ -150,7 +152,12 @@ impl Router {
     }
 
     /// Returns the caller's error for a request of size `bytes` that got no answer.
-    pub(crate) fn unanswered_error(&self, group: GroupId, bytes: usize, unanswered: Unanswered) -> RequestError {
+    pub(crate) fn unanswered_error(
+        &self,
+        group: GroupId,
+        bytes: usize,
+        unanswered: Unanswered,
+    ) -> RequestError {
         match unanswered {
             Unanswered::Refused(refusal) => self.refusal_error(group, bytes, refusal),
             Unanswered::Unknown { cause } => RequestError::OutcomeUnknown { group, why: cause },
@@ -178,7 +185,9 @@ impl Router {
             | Refusal::NotRecovered { .. }) => {
                 RequestError::GroupNotReady { group, why: refusal.to_string() }
             }
-            Refusal::LeadershipLost | Refusal::Closed { .. } | Refusal::NoLocalReplica => match self.replica(group) {
+            Refusal::LeadershipLost | Refusal::Closed { .. } | Refusal::NoLocalReplica => match self
+                .replica(group)
+            {
                 Err(error) => error,
                 Ok(_) => RequestError::GroupNotReady { group, why: "its replica is being opened".to_owned() },
             },

@@ -21,7 +21,8 @@ impl Resharders {
         let mut why = "none of its nodes is reachable".to_owned();
         for node in self.candidates(range).into_iter().take_while(|_| !deadline.remaining().is_zero()) {
             let timeout_ms = u64::try_from(deadline.remaining().as_millis()).unwrap_or(u64::MAX);
-            let request = RangeRequest { hello: None, range: range.0, timeout_ms, ask: Some(operation.clone()) };
+            let request =
+                RangeRequest { hello: None, range: range.0, timeout_ms, ask: Some(operation.clone()) };
             let reply = if node == cluster.node() {
                 Ok(self.handle_call(request).await)
             } else {
@@ -84,7 +85,8 @@ impl Resharders {
             Some(Ask::Order(order)) => {
                 let order = RangeOrder::try_from(order)
                     .map_err(|error| RequestError::Internal { why: error.to_string() })?;
-                let handle_call = requests.send_raft_request(range, Request::ProposeOrder(order.into()), deadline).await;
+                let handle_call =
+                    requests.send_raft_request(range, Request::ProposeOrder(order.into()), deadline).await;
                 handle_call.map_err(|unanswered| requests.router.unanswered_error(range, 0, unanswered))?;
             }
             Some(Ask::Inherit(inheritance)) => self.inherit(range, &inheritance, deadline).await?,
@@ -115,7 +117,10 @@ impl Resharders {
         let requests = &self.catalog.requests;
         let unanswered = |unanswered| requests.router.unanswered_error(range, 0, unanswered);
         let order = Order::FreezeAfter { traps: inheritance.freeze_after_traps };
-        requests.send_raft_request(range, Request::ProposeOrder(order), deadline).await.map_err(unanswered)?;
+        requests
+            .send_raft_request(range, Request::ProposeOrder(order), deadline)
+            .await
+            .map_err(unanswered)?;
         let point = requests.router.leading_replica(range)?.shared.applied_point();
         let priority = |member: &Member| Some((member.replica, *inheritance.priorities.get(&member.node.0)?));
         let mut priorities: BTreeMap<_, _> =

@@ -186,7 +186,8 @@ impl Resharders {
         order: Option<RangeOrder>,
         deadline: Deadline,
     ) -> Result<StepOutcome, RequestError> {
-        let before = self.led(range).and_then(|replica| replica.applied_point().range.clone()).unwrap_or_default();
+        let before =
+            self.led(range).and_then(|replica| replica.applied_point().range.clone()).unwrap_or_default();
         let operation = order.as_ref().map_or(Ask::Barrier(true), |order| Ask::Order(order.into()));
         let Some(state) = self.call(range, operation, deadline).await?.state else {
             return Ok(StepOutcome::Failed);
@@ -212,7 +213,9 @@ impl Resharders {
             self.counters.ended.add(1);
             self.counters.failed.add(end.failure.is_some().into());
             match end.failure {
-                Some(failure) => tracing::warn!(%group, moved_bytes, why = failure.cause, "resharding failed"),
+                Some(failure) => {
+                    tracing::warn!(%group, moved_bytes, why = failure.cause, "resharding failed")
+                }
                 None => tracing::info!(%group, moved_bytes, "resharding ended"),
             }
         }

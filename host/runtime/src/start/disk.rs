@@ -8,7 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Opens the data directory. Each database keeps at most `table_files_max` table files open. A pod adopts the
 /// node ID that it finds there.
-pub(super) fn open_directory(config: &mut NodeConfig, table_files_max: u16) -> Result<DataDirectory, StorageError> {
+pub(super) fn open_directory(
+    config: &mut NodeConfig,
+    table_files_max: u16,
+) -> Result<DataDirectory, StorageError> {
     let NodeConfig { snapshots_kept, block_cache_bytes, .. } = *config;
     let options =
         StorageOptions { snapshots_kept, block_cache_bytes, table_files_max, ..StorageOptions::default() };
@@ -36,7 +39,9 @@ pub(super) fn open_directory(config: &mut NodeConfig, table_files_max: u16) -> R
 }
 
 /// Finds the replicas on disk, and deletes the leftovers of removals that a crash interrupted.
-pub(super) fn scan_replicas(directory: &DataDirectory) -> Result<BTreeMap<GroupId, HeldReplica>, StorageError> {
+pub(super) fn scan_replicas(
+    directory: &DataDirectory,
+) -> Result<BTreeMap<GroupId, HeldReplica>, StorageError> {
     let loaded = directory.raft().load()?;
     let mut hosted_groups: BTreeSet<GroupId> = loaded.replicas.iter().map(|replica| replica.group).collect();
     hosted_groups.extend(loaded.damaged.iter().map(|damaged| damaged.group));

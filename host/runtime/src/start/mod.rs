@@ -22,8 +22,8 @@ use crate::{
     peers::InboundHandle,
     plugins::PluginLoader,
     pool::Workers,
-    replicas::run_schedule,
     raft_worker::{Outbound, RaftThread, log_writer},
+    replicas::run_schedule,
     thread_priority::{Priority, compiler_pool},
     traces::{Exporter, Traces},
 };
@@ -245,7 +245,12 @@ impl RunningNode {
         if let Some(exporter) = exporter {
             shared.tasks.spawn(exporter.run(shared.stopping.clone()));
         }
-        shared.tasks.spawn(send_attestations(peers, shared.tasks.clone(), shared.stopping.clone(), attestations));
+        shared.tasks.spawn(send_attestations(
+            peers,
+            shared.tasks.clone(),
+            shared.stopping.clone(),
+            attestations,
+        ));
         Ok(Self { shared, parts, raft_workers, log_writer })
     }
 
@@ -325,7 +330,10 @@ impl RunningNode {
 }
 
 /// Starts a thread for each Raft worker, and the log writer thread.
-fn start_threads(shared: &SharedHandles, raft_workers: Vec<RaftWorker>) -> io::Result<(Vec<JoinHandle<()>>, JoinHandle<()>)> {
+fn start_threads(
+    shared: &SharedHandles,
+    raft_workers: Vec<RaftWorker>,
+) -> io::Result<(Vec<JoinHandle<()>>, JoinHandle<()>)> {
     let SharedHandles { config, directory, cluster, registry, .. } = shared;
     let store = directory.raft();
     let (log, log_writer) = log_writer::start(

@@ -4,6 +4,7 @@ use super::shared::SharedHandles;
 use crate::{
     NodeHandle,
     applying::{ApplyHandles, ReplicaOpener},
+    authorization::{AuditLog, Authorizer, Tenants},
     backups::{Backups, Holds, TransferPool},
     catalog::Catalog,
     clock,
@@ -18,14 +19,13 @@ use crate::{
     nodes::{CatchUp, ClusterJoiner, Nodes},
     peers::PeerReceiver,
     placement::{Placement, SurveyResponder},
-    plugins::{UploadValidator, PluginExchange, PluginCache, PluginLoader, PublishedPlugins, StoredPlugins},
+    plugins::{PluginCache, PluginExchange, PluginLoader, PublishedPlugins, StoredPlugins, UploadValidator},
     quotas::TenantQuotas,
     ranges::Ranges,
     reload::{ReloadTargets, Reloader},
     replicas::ReplicaViews,
     requests::{Requests, Router},
     resharding::Resharders,
-    authorization::{AuditLog, Authorizer, Tenants},
     routing::Routing,
     versions::{VerificationQueue, Versions},
     watches::Watches,
@@ -93,7 +93,12 @@ impl SharedHandles {
             }),
             registry: registry.clone(),
         });
-        let held_plugins = PluginManager::new(plugin_exchange.clone(), plugins.clone(), registry.clone(), self.control.clone());
+        let held_plugins = PluginManager::new(
+            plugin_exchange.clone(),
+            plugins.clone(),
+            registry.clone(),
+            self.control.clone(),
+        );
         let quotas = TenantQuotas::new(
             catalog.clone(),
             self.live_config.clone(),
@@ -173,7 +178,8 @@ impl SharedHandles {
             health: health.clone(),
         });
         let audit_log = Arc::new(AuditLog::new(directory.clone(), self.metrics.clone()));
-        let authorizer = Authorizer::new(cluster.clone(), catalog.clone(), directory.clone(), audit_log, self.security);
+        let authorizer =
+            Authorizer::new(cluster.clone(), catalog.clone(), directory.clone(), audit_log, self.security);
         let groups = Arc::new(Groups {
             cluster: cluster.clone(),
             catalog: catalog.clone(),
@@ -205,7 +211,8 @@ impl SharedHandles {
             is_yielding: Arc::default(),
         };
         let resharders = Arc::new(Resharders::new(catalog.clone(), self.live_config.clone()));
-        let reports = Arc::new(SurveyResponder::new(leadership.clone(), self.background.clone(), tasks.clone()));
+        let reports =
+            Arc::new(SurveyResponder::new(leadership.clone(), self.background.clone(), tasks.clone()));
         let placement = Arc::new(Placement::new(catalog.clone(), reports, self.background.clone()));
         let watches = Watches { requests: requests.clone(), background: self.background.clone() };
         Node {

@@ -97,7 +97,10 @@ pub(super) fn start_engine(config: &NodeConfig, directory: &DataDirectory) -> Re
     // Tag the cache with its owner, so that a node loads only its own code even if directories are copied or
     // swapped.
     let owner = Some(format!("{} {}", directory.id(), directory.identity().node));
-    Engine::new(&engine_config(config, CodeCacheConfig { directory: directory.compiled_code_path(), owner, bytes_max }))
+    Engine::new(&engine_config(
+        config,
+        CodeCacheConfig { directory: directory.compiled_code_path(), owner, bytes_max },
+    ))
 }
 
 /// The memory in which a development node caches compiled functions.

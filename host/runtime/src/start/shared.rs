@@ -4,7 +4,7 @@ use super::disk::scan_replicas;
 use crate::{
     LiveConfig, NodeConfig,
     attestations::AttestationSender,
-    cluster::{ClientAddresses, Cluster, PeerProblems, JoinState},
+    cluster::{ClientAddresses, Cluster, JoinState, PeerProblems},
     controller::ControllerHandle,
     counters::Metrics,
     health::StorageHealth,

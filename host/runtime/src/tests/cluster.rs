@@ -1,8 +1,8 @@
 //! Provides an in-process test cluster, in which each node has its own directory and its own loopback port.
 
 use crate::{
-    Consistency, CreateGroup, Deadline, GroupView, NodeConfig, NodeHandle, ReplicaState, ReplicaView,
-    RequestError, RunningNode, AppliedCommand, peers::PeerReceiver, replicas::Registry,
+    AppliedCommand, Consistency, CreateGroup, Deadline, GroupView, NodeConfig, NodeHandle, ReplicaState,
+    ReplicaView, RequestError, RunningNode, peers::PeerReceiver, replicas::Registry,
 };
 use bytes::Bytes;
 use quorate_catalog::{Action, Allowed, AuthContext, Caller, CatalogState, Principal};
@@ -38,7 +38,8 @@ pub(super) fn name(text: &str) -> GroupName {
 /// Returns a group name that has passed authorization, as in a cluster that requires no tokens.
 pub(super) fn allowed(text: &str) -> Allowed<GroupName> {
     let anonymous = Caller { principal: Principal::Anonymous, address: None };
-    let allowed = CatalogState::default().allow(&anonymous, Action::Submit, name(text), &AuthContext::default());
+    let allowed =
+        CatalogState::default().allow(&anonymous, Action::Submit, name(text), &AuthContext::default());
     allowed.expect("no token is required")
 }
 
@@ -106,8 +107,12 @@ impl Cluster {
         let initial_nodes =
             self.slots.iter().zip(1..).map(|(slot, node)| (NodeId(node), slot.address.to_string())).collect();
         let node = node_id(node_number);
-        let mut config =
-            NodeConfig::new("test", node, self.slots[node_number - 1].directory.path().join("data"), initial_nodes);
+        let mut config = NodeConfig::new(
+            "test",
+            node,
+            self.slots[node_number - 1].directory.path().join("data"),
+            initial_nodes,
+        );
         config.consensus_threads = 4;
         config.initial_placement_mode = PlacementMode::Advise;
         config.election_timeout = Duration::from_millis(400);
@@ -190,7 +195,8 @@ impl Cluster {
 
     /// Shuts a node down gracefully.
     pub(super) async fn stop(&mut self, node_number: usize) {
-        let RunningServer { node, stop_server, server } = self.slots[node_number - 1].running.take().expect("the node is running");
+        let RunningServer { node, stop_server, server } =
+            self.slots[node_number - 1].running.take().expect("the node is running");
         node.shut_down().await;
         stop_server.cancel();
         server.await.expect("the server ends");
@@ -198,7 +204,8 @@ impl Cluster {
 
     /// Stops a node abruptly, which is as close to a crash as one process can get.
     pub(super) async fn halt(&mut self, node_number: usize) {
-        let RunningServer { node, stop_server, server } = self.slots[node_number - 1].running.take().expect("the node is running");
+        let RunningServer { node, stop_server, server } =
+            self.slots[node_number - 1].running.take().expect("the node is running");
         node.halt().await;
         stop_server.cancel();
         server.await.expect("the server ends");
@@ -237,7 +244,9 @@ impl Cluster {
         })
         .await;
         wait_until("the group is created", || async {
-            unless_outcome_unknown(node.groups.create(create_request(group, &reference), test_deadline()).await)
+            unless_outcome_unknown(
+                node.groups.create(create_request(group, &reference), test_deadline()).await,
+            )
         })
         .await
     }
@@ -363,7 +372,10 @@ pub(super) fn create_request(group: &str, plugin: &PluginReference) -> CreateGro
 }
 
 /// Polls until `poll` returns a value. Panics with `condition` on timeout.
-pub(super) async fn wait_until<T, F: Future<Output = Option<T>>>(condition: &str, mut poll: impl FnMut() -> F) -> T {
+pub(super) async fn wait_until<T, F: Future<Output = Option<T>>>(
+    condition: &str,
+    mut poll: impl FnMut() -> F,
+) -> T {
     let deadline = test_deadline();
     loop {
         if let Some(answer) = poll().await {

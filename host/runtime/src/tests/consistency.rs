@@ -60,9 +60,17 @@ async fn bounded_query_needs_quorum_only_beyond_its_staleness() {
         (refused == Some("DEADLINE_EXCEEDED")).then_some(())
     })
     .await;
-    assert_eq!(query_counter(&node, group, WITHIN_A_MINUTE).await.0, 1, "the state was confirmed less than a minute ago");
+    assert_eq!(
+        query_counter(&node, group, WITHIN_A_MINUTE).await.0,
+        1,
+        "the state was confirmed less than a minute ago"
+    );
     assert_eq!(query_error(&node, group, WITHIN_A_MILLISECOND).await, Some("NO_QUORUM"));
-    assert_eq!(query_error(&node, group, Consistency::Lease).await, Some("NO_QUORUM"), "the lease has expired");
+    assert_eq!(
+        query_error(&node, group, Consistency::Lease).await,
+        Some("NO_QUORUM"),
+        "the lease has expired"
+    );
     drop(node);
     cluster.start_node(1).await;
     assert_eq!(query_counter(&cluster.node(3), group, WITHIN_A_MILLISECOND).await.0, 1);

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use quorate_consensus::{
     Configuration, Effect, HardState, Input, LogEntry, LogPoint, Now, RaftWorker, RaftWorkerConfig,
 };
-use quorate_node::opening::{ReplicaOpenError, OpenedReplica, ReplicaSpec};
+use quorate_node::opening::{OpenedReplica, ReplicaOpenError, ReplicaSpec};
 use quorate_replica::{
     CheckpointPolicy, CommittedEntry, EntryBody, Replica, ReplicaFault,
     ports::{GroupInfo, NoLogSink, Outcome, Snapshots, StateStore},
@@ -132,7 +132,8 @@ impl Disk {
         let Recovered { replica, inputs, .. } = self.recover().expect("the replica opens");
         let applied = replica.applied().clone();
         let point = replica.read_point().expect("no fault");
-        let outcome = replica.observer().query(&point, &Bytes::from_static(b"get a")).expect("no fault").outcome;
+        let outcome =
+            replica.observer().query(&point, &Bytes::from_static(b"get a")).expect("no fault").outcome;
         let Outcome::Reply(reply) = outcome else { panic!("expected a reply, got {outcome:?}") };
         assert_raft_accepts(inputs, applied.index);
         (applied.index, String::from_utf8(reply.to_vec()).expect("text"))
@@ -140,10 +141,12 @@ impl Disk {
 }
 
 fn assert_raft_accepts(mut inputs: Vec<Input>, applied: u64) {
-    let mut raft_worker = RaftWorker::new(RaftWorkerConfig::new(NodeId(1), 1)).expect("the configuration is valid");
+    let mut raft_worker =
+        RaftWorker::new(RaftWorkerConfig::new(NodeId(1), 1)).expect("the configuration is valid");
     let mut effects = Vec::new();
     raft_worker.step(Now::default(), &mut inputs, &mut effects);
-    let is_unexpected = |effect: &Effect| matches!(effect, Effect::ReplicaFailed { .. } | Effect::Restore { .. });
+    let is_unexpected =
+        |effect: &Effect| matches!(effect, Effect::ReplicaFailed { .. } | Effect::Restore { .. });
     assert!(!effects.iter().any(is_unexpected), "{effects:?}");
     assert_eq!(raft_worker.status(GROUP).expect("the replica is open").applied, applied);
 }
@@ -206,7 +209,8 @@ fn start_receiving(to: &DataDirectory, from: &DataDirectory) -> IncomingSnapshot
 }
 
 fn receive_rest(mut incoming: IncomingSnapshot, from: &DataDirectory) {
-    let mut file = from.snapshots(GROUP).expect("snapshots").send(SNAPSHOT_POINT.index).expect("the snapshot");
+    let mut file =
+        from.snapshots(GROUP).expect("snapshots").send(SNAPSHOT_POINT.index).expect("the snapshot");
     let bytes = file.read_at(incoming.received_bytes(), usize::MAX).expect("read");
     incoming.write(incoming.received_bytes(), &bytes).expect("written");
     incoming.finish().expect("the snapshot is complete");
@@ -238,13 +242,25 @@ fn crash_during_snapshot_install_recovers_old_or_new_state() {
             assert_eq!(disk.crash_copy().recovered_state(), before, "{kind}: the transfer has started");
             incoming.write(0, &[]).expect("nothing is written");
             receive_rest(incoming, &sender);
-            assert_eq!(disk.crash_copy().recovered_state(), before, "{kind}: received, but the log is not reset yet");
+            assert_eq!(
+                disk.crash_copy().recovered_state(),
+                before,
+                "{kind}: received, but the log is not reset yet"
+            );
 
             reset_log_to_snapshot(&directory);
-            assert_eq!(disk.crash_copy().recovered_state(), installed, "{kind}: the log starts after the snapshot");
+            assert_eq!(
+                disk.crash_copy().recovered_state(),
+                installed,
+                "{kind}: the log starts after the snapshot"
+            );
             if kind == MachineKind::Store {
                 let load = recovered.stores.state.begin_load().expect("begun");
-                assert_eq!(disk.crash_copy().recovered_state(), installed, "{kind}: the snapshot is being loaded");
+                assert_eq!(
+                    disk.crash_copy().recovered_state(),
+                    installed,
+                    "{kind}: the snapshot is being loaded"
+                );
                 drop(load);
             }
             recovered.replica.install_snapshot(SNAPSHOT_POINT.index).expect("no fault");

@@ -1,7 +1,9 @@
 //! Tests of a node that needs more plugin instances than `plugin_instances_max` allows.
 
 use super::{
-    cluster::{Cluster, command, count, query_counter, create_request, name, reference, test_deadline, wait_until},
+    cluster::{
+        Cluster, command, count, create_request, name, query_counter, reference, test_deadline, wait_until,
+    },
     machines::{counter, key_value_store},
 };
 use crate::{Consistency, ReplicaState};
@@ -51,8 +53,10 @@ async fn waking_machine_waits_for_a_free_instance() {
         let group = create_request(&format!("acme/counter-{number}"), &reference("acme/counter@1"));
         let group = node.groups.create(group, test_deadline()).await.expect("the group is created").id;
         wait_until("its leader is told", || has_led(group)).await;
-        wait_until("the group holds two instances", || async { (cluster.instances(1) == 2 * number).then_some(()) })
-            .await;
+        wait_until("the group holds two instances", || async {
+            (cluster.instances(1) == 2 * number).then_some(())
+        })
+        .await;
     }
     let waking = {
         let node = node.clone();
@@ -94,7 +98,8 @@ async fn waking_machine_waits_for_a_free_instance() {
     })
     .await;
     // The quota also causes checkpoints, which wake the machine. An attempt counts only if no entry interrupts it.
-    let applied = || cluster.registry(1).get(hibernating).expect("the replica exists").shared.progress().applied.index;
+    let applied =
+        || cluster.registry(1).get(hibernating).expect("the replica exists").shared.progress().applied.index;
     wait_until("an attempt is not interrupted", || async {
         let before = applied();
         let only_others_have_instances = || async {
@@ -106,7 +111,11 @@ async fn waking_machine_waits_for_a_free_instance() {
         };
         cluster.release_instances(1, hibernating);
         wait_until("the other groups hold two instances each", only_others_have_instances).await.ok()?;
-        assert_eq!(query_counter(&node, hibernating, Consistency::Local).await.0, 1, "the query is still answered");
+        assert_eq!(
+            query_counter(&node, hibernating, Consistency::Local).await.0,
+            1,
+            "the query is still answered"
+        );
         wait_until("the instance of the query is gone", only_others_have_instances).await.ok()
     })
     .await;

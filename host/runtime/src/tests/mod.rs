@@ -2,11 +2,11 @@
 
 mod cluster;
 mod consistency;
+mod crash_recovery;
+mod instance_limit;
 mod machines;
 mod one_node;
 mod placement;
-mod crash_recovery;
-mod instance_limit;
 mod three_nodes;
 mod unused_snapshots;
 mod watches;

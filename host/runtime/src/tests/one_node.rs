@@ -2,7 +2,8 @@
 
 use super::{
     cluster::{
-        Cluster, TEST_TIMEOUT, allowed, command, count, query_counter, create_request, name, reference, reply, test_deadline, wait_until,
+        Cluster, TEST_TIMEOUT, allowed, command, count, create_request, name, query_counter, reference,
+        reply, test_deadline, wait_until,
     },
     machines::{counter, key_value_store},
 };
@@ -44,8 +45,9 @@ async fn store_survives_restart_without_rejected_writes() {
     let mut cluster = Cluster::start(1).await;
     let group = cluster.create_group("acme/shelf", key_value_store()).await;
     let node = cluster.node(1);
-    let put =
-        async |text| node.requests.submit(group.id, command(text), test_deadline()).await.expect("an answer").outcome;
+    let put = async |text| {
+        node.requests.submit(group.id, command(text), test_deadline()).await.expect("an answer").outcome
+    };
     assert_eq!(reply(put("a1").await), Bytes::new());
     assert_eq!(reply(put("a2").await), command("a1"));
     assert_eq!(put("").await, Outcome::Rejection(Bytes::new()));
@@ -54,7 +56,8 @@ async fn store_survives_restart_without_rejected_writes() {
     cluster.start_node(1).await;
     let node = cluster.node(1);
     assert_eq!(reply(cluster.submit(group.id, "a3").await.outcome), command("a2"));
-    let get = |key| node.requests.query(group.id, command(key), None, Consistency::Linearizable, test_deadline());
+    let get =
+        |key| node.requests.query(group.id, command(key), None, Consistency::Linearizable, test_deadline());
     assert_eq!(reply(get("a").await.expect("an answer").outcome), command("a3"));
     assert_eq!(
         reply(get("x").await.expect("an answer").outcome),
@@ -110,11 +113,16 @@ async fn checkpoint_mode_changes_while_group_runs() {
     let node = cluster.node(1);
     let mut expected = 0;
     for mode in [CheckpointMode::Inline, CheckpointMode::Background, CheckpointMode::Inline] {
-        let changed =
-            node.groups.set_checkpoints(&name("acme/counter"), mode, test_deadline()).await.expect("the mode is set");
+        let changed = node
+            .groups
+            .set_checkpoints(&name("acme/counter"), mode, test_deadline())
+            .await
+            .expect("the mode is set");
         assert_eq!(changed.checkpoints, mode);
-        wait_until("the replica knows", || async { (cluster.checkpoint_mode(1, group) == mode).then_some(()) })
-            .await;
+        wait_until("the replica knows", || async {
+            (cluster.checkpoint_mode(1, group) == mode).then_some(())
+        })
+        .await;
         expected += 1;
         assert_eq!(count(cluster.submit(group, "a").await.outcome), expected);
         node.requests.snapshot(group, test_deadline()).await.expect("a snapshot");
@@ -206,8 +214,11 @@ async fn invalid_requests_return_their_error_reasons() {
     let reason = |error: RequestError| error.reason();
     let submit = node.requests.submit(missing, command("a"), test_deadline()).await.map_err(reason);
     assert_eq!(submit, Err("GROUP_NOT_FOUND"));
-    let query =
-        node.requests.query(missing, command("a"), None, Consistency::Local, test_deadline()).await.map_err(reason);
+    let query = node
+        .requests
+        .query(missing, command("a"), None, Consistency::Local, test_deadline())
+        .await
+        .map_err(reason);
     assert_eq!(query, Err("GROUP_NOT_FOUND"));
     assert_eq!(
         node.routing.resolve(&allowed("acme/none"), test_deadline()).await.map(drop).map_err(reason),
@@ -244,7 +255,10 @@ async fn invalid_requests_return_their_error_reasons() {
         node.requests.submit(limited, command("12345"), test_deadline()).await.map_err(reason),
         Err("COMMAND_TOO_LARGE")
     );
-    node.requests.submit(limited, command("1234"), test_deadline()).await.expect("a command at the size limit is accepted");
+    node.requests
+        .submit(limited, command("1234"), test_deadline())
+        .await
+        .expect("a command at the size limit is accepted");
     let expired =
         node.requests.submit(group, command("a"), Deadline::after(Duration::ZERO)).await.map_err(reason);
     assert_eq!(expired, Err("DEADLINE_EXCEEDED"));
@@ -279,14 +293,21 @@ async fn deleted_group_leaves_disk_and_frees_its_name() {
         node.groups.delete(&name("acme/counter"), true, test_deadline()).await.expect("deleted"),
         (first, None)
     );
-    wait_until("the replica is removed", || async { cluster.replica(1, first).await.is_none().then_some(()) })
-        .await;
-    let gone = node.requests.submit(first, command("a"), test_deadline()).await.map_err(|error| error.reason());
+    wait_until("the replica is removed", || async {
+        cluster.replica(1, first).await.is_none().then_some(())
+    })
+    .await;
+    let gone =
+        node.requests.submit(first, command("a"), test_deadline()).await.map_err(|error| error.reason());
     assert_eq!(gone, Err("GROUP_NOT_FOUND"));
     let again = create_request("acme/counter", &reference("acme/counter@1"));
     let second = node.groups.create(again, test_deadline()).await.expect("created").id;
     assert!(second > first);
-    assert_eq!(count(cluster.submit(second, "a").await.outcome), 1, "the new group starts with an empty state");
+    assert_eq!(
+        count(cluster.submit(second, "a").await.outcome),
+        1,
+        "the new group starts with an empty state"
+    );
     drop(node);
     cluster.stop(1).await;
     cluster.start_node(1).await;
@@ -317,7 +338,8 @@ async fn compiled_code_is_reused_unless_damaged() {
     cluster.submit(group, "a").await;
     let directory = cluster.data_directory(1).join("compiled");
     let code = || {
-        let mut files = fs::read_dir(&directory).expect("a directory").map(|entry| entry.expect("an entry").path());
+        let mut files =
+            fs::read_dir(&directory).expect("a directory").map(|entry| entry.expect("an entry").path());
         let file = files.next().expect("the upload was compiled");
         assert_eq!(files.next(), None, "once");
         file
@@ -392,7 +414,10 @@ async fn metrics_are_written_on_low_priority_thread() {
     let node = cluster.node(1);
     let written = node.write_metrics(move |families| (families.is_empty(), niceness())).await;
     let (is_empty, writer) = written.expect("the writer does not panic");
-    assert!(!is_empty && (writer > own || own == NICENESS_MAX), "the writer's niceness is {writer}, compared with the test's {own}");
+    assert!(
+        !is_empty && (writer > own || own == NICENESS_MAX),
+        "the writer's niceness is {writer}, compared with the test's {own}"
+    );
     drop(node);
     cluster.stop_all().await;
 }

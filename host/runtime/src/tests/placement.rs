@@ -1,7 +1,7 @@
 //! Tests of the placement driver with real measurements, peer calls and transfers.
 
 use super::{
-    cluster::{Cluster, query_counter, create_request, test_deadline, wait_until},
+    cluster::{Cluster, create_request, query_counter, test_deadline, wait_until},
     machines::counter,
 };
 use crate::{Consistency, CreateGroup, NodeConfig, metrics::SampleValue};
@@ -21,18 +21,30 @@ fn zoned(config: &mut NodeConfig) {
 }
 
 /// Waits until the driver's facts, on fresh reports, satisfy a condition.
-async fn wait_for_facts(cluster: &Cluster, condition: &str, is_satisfied: impl Fn(&ClusterFacts) -> bool) -> ClusterFacts {
+async fn wait_for_facts(
+    cluster: &Cluster,
+    condition: &str,
+    is_satisfied: impl Fn(&ClusterFacts) -> bool,
+) -> ClusterFacts {
     wait_until(condition, || async {
         let node = cluster.node(cluster.leader(GroupId::CATALOG).await);
-        node.placement.inspect(test_deadline(), |inspection| inspection.facts.clone()).await.ok().filter(&is_satisfied)
+        node.placement
+            .inspect(test_deadline(), |inspection| inspection.facts.clone())
+            .await
+            .ok()
+            .filter(&is_satisfied)
     })
     .await
 }
 
 async fn labelled(cluster: &Cluster) {
     let count = |facts: &ClusterFacts| facts.nodes.iter().filter(|node| !node.labels.is_empty()).count();
-    wait_for_facts(cluster, "all nodes have labels", |facts| count(facts) == cluster.running_nodes().len()).await;
-    wait_until("node 1 has the current catalog", || async { cluster.node(1).placement.current(test_deadline()).await.ok() }).await;
+    wait_for_facts(cluster, "all nodes have labels", |facts| count(facts) == cluster.running_nodes().len())
+        .await;
+    wait_until("node 1 has the current catalog", || async {
+        cluster.node(1).placement.current(test_deadline()).await.ok()
+    })
+    .await;
 }
 
 /// The sum over all nodes of the series with this label value.
@@ -100,8 +112,9 @@ async fn concurrent_creations_spread_evenly_and_over_zones() {
     labelled(&cluster).await;
     let plugin = cluster.create_group("acme/first", counter()).await.plugin;
     let node = cluster.node(1);
-    let creations =
-        (0..11).map(|node_number| node.groups.create(create_request(&format!("acme/g{node_number}"), &plugin), test_deadline()));
+    let creations = (0..11).map(|node_number| {
+        node.groups.create(create_request(&format!("acme/g{node_number}"), &plugin), test_deadline())
+    });
     let mut first_members = BTreeSet::new();
     for group in join_all(creations).await {
         let group = group.expect("created");
@@ -118,7 +131,10 @@ async fn concurrent_creations_spread_evenly_and_over_zones() {
     assert!(group.placement.is_pinned && node.placement.warnings(&group).len() == 1);
     assert_eq!(node.groups.create(named.clone(), test_deadline()).await.expect("a retry").id, group.id);
     let other = CreateGroup { placement: GroupPlacement::default(), ..named };
-    assert_eq!(node.groups.create(other, test_deadline()).await.expect_err("the request differs").reason(), "NAME_TAKEN");
+    assert_eq!(
+        node.groups.create(other, test_deadline()).await.expect_err("the request differs").reason(),
+        "NAME_TAKEN"
+    );
     cluster.stop_all().await;
 }
 
@@ -135,14 +151,20 @@ async fn leader_follows_reloaded_label_and_next_driver_repairs_group() {
         GroupPlacement { leader_label: Some("tier=fast".parse().expect("a label")), ..Default::default() };
     let request = CreateGroup { placement, ..create_request("acme/led", &plugin) };
     let node = cluster.node(1);
-    let group =
-        wait_until("the group is created", || async { node.groups.create(request.clone(), test_deadline()).await.ok() }).await.id;
+    let group = wait_until("the group is created", || async {
+        node.groups.create(request.clone(), test_deadline()).await.ok()
+    })
+    .await
+    .id;
     let quick = PlacementChange::EditSettings(PlacementSettingsEdit {
         dead_after_ms: Some(2_000),
         warm_up_ms: Some(0),
         ..Default::default()
     });
-    wait_until("the settings apply", || async { node.placement.change(quick.clone(), test_deadline()).await.ok() }).await;
+    wait_until("the settings apply", || async {
+        node.placement.change(quick.clone(), test_deadline()).await.ok()
+    })
+    .await;
 
     // Every group has a replica on nodes 3 and 4.
     let leader = cluster.leader(group).await;

@@ -1,7 +1,10 @@
 //! Tests of a three-node cluster.
 
 use super::{
-    cluster::{Cluster, allowed, command, count, query_counter, create_request, name, reference, reply, test_deadline, wait_until},
+    cluster::{
+        Cluster, allowed, command, count, create_request, name, query_counter, reference, reply,
+        test_deadline, wait_until,
+    },
     machines::{counter, key_value_store},
 };
 use crate::{
@@ -32,7 +35,10 @@ async fn leader_accepts_commands_and_followers_redirect() {
     let expected = count(cluster.submit(group, "a").await.outcome);
     assert!(expected > 2, "the leader accepted the probe command");
     for node_number in cluster.running_nodes() {
-        assert_eq!(query_counter(&cluster.node(node_number), group, Consistency::Linearizable).await.0, expected);
+        assert_eq!(
+            query_counter(&cluster.node(node_number), group, Consistency::Linearizable).await.0,
+            expected
+        );
     }
     cluster.converge(group).await;
     cluster.stop_all().await;
@@ -47,7 +53,10 @@ async fn follower_applies_entries_without_a_query() {
     let index = cluster.submit(group, "a").await.position.index;
     for node_number in cluster.running_nodes() {
         let replica = cluster.registry(node_number).get(group).expect("the replica exists");
-        wait_until("the entry is applied", || async { (replica.shared.applied.latest() >= index).then_some(()) }).await;
+        wait_until("the entry is applied", || async {
+            (replica.shared.applied.latest() >= index).then_some(())
+        })
+        .await;
     }
     cluster.stop_all().await;
 }
@@ -87,7 +96,8 @@ async fn group_survives_leader_crash_and_old_leader_rejoins() {
     let replicas = cluster.converge(group).await;
     assert_eq!(replicas.len(), 3);
     assert_eq!(count(cluster.submit(group, "a").await.outcome), 21);
-    let survivor = cluster.running_nodes().into_iter().find(|node_number| *node_number != leader).expect("two are left");
+    let survivor =
+        cluster.running_nodes().into_iter().find(|node_number| *node_number != leader).expect("two are left");
     let seen = cluster.replica(survivor, group).await.expect("a replica").leaders_seen;
     assert!(seen.len() >= 2, "the plugin was notified of both leaders: {seen:?}");
     cluster.stop_all().await;
@@ -132,8 +142,11 @@ async fn group_without_quorum_serves_only_local_queries() {
     let linearizable =
         node.requests.query(group, command("a"), None, Consistency::Linearizable, short()).await;
     assert_eq!(linearizable.map_err(|error| error.reason()), Err("NO_QUORUM"));
-    let local =
-        node.requests.query(group, command("a"), None, Consistency::Local, test_deadline()).await.expect("an answer");
+    let local = node
+        .requests
+        .query(group, command("a"), None, Consistency::Local, test_deadline())
+        .await
+        .expect("an answer");
     assert_eq!(reply(local.outcome), command("a1"));
     let submitted = node.requests.submit(group, command("a2"), short()).await.map_err(|error| error.reason());
     assert!(matches!(submitted, Err("NOT_LEADER" | "OUTCOME_UNKNOWN")), "{submitted:?}");
@@ -152,7 +165,8 @@ async fn hibernating_leader_without_quorum_counts_as_leaderless() {
     let group = cluster.create_group("acme/counter", counter()).await.id;
     cluster.submit(group, "a").await;
     let leader = cluster.leader(group).await;
-    let is_hibernating = || async { cluster.replica(leader, group).await.filter(|replica| replica.is_hibernating) };
+    let is_hibernating =
+        || async { cluster.replica(leader, group).await.filter(|replica| replica.is_hibernating) };
     wait_until("the group sleeps", is_hibernating).await;
     for node_number in (1..=3).filter(|node_number| *node_number != leader) {
         cluster.halt(node_number).await;
@@ -212,16 +226,26 @@ async fn group_is_created_while_cluster_is_starting() {
     cluster.start_node(1).await;
     let node = cluster.node(1);
     let creating = tokio::spawn(async move {
-        node.plugins.upload(reference("acme/counter@1"), counter(), test_deadline()).await.expect("published");
-        node.groups.create(create_request("acme/counter", &reference("acme/counter@1")), test_deadline()).await
+        node.plugins
+            .upload(reference("acme/counter@1"), counter(), test_deadline())
+            .await
+            .expect("published");
+        node.groups
+            .create(create_request("acme/counter", &reference("acme/counter@1")), test_deadline())
+            .await
     });
     cluster.start_node(2).await;
     cluster.start_node(3).await;
     let group = creating.await.expect("no panic").expect("created");
     assert_eq!(group.members.len(), 3);
     // Resolve on a node that may not have learned of the group yet.
-    let resolved =
-        cluster.node(3).routing.resolve(&allowed("acme/counter"), test_deadline()).await.expect("the group").id();
+    let resolved = cluster
+        .node(3)
+        .routing
+        .resolve(&allowed("acme/counter"), test_deadline())
+        .await
+        .expect("the group")
+        .id();
     assert_eq!(resolved, group.id);
     assert_eq!(count(cluster.submit(group.id, "a").await.outcome), 1);
     cluster.stop_all().await;
@@ -250,7 +274,10 @@ async fn lists_are_complete_right_after_restart() {
     }
     cluster.start_node(2).await;
     let node = cluster.node(2);
-    let (listed, ()) = tokio::join!(confirmed_in_time(|| node.groups.list_all(None, test_deadline())), cluster.start_node(1));
+    let (listed, ()) = tokio::join!(
+        confirmed_in_time(|| node.groups.list_all(None, test_deadline())),
+        cluster.start_node(1)
+    );
     drop(node);
     assert_eq!(listed.into_iter().map(|group| group.id).collect::<Vec<_>>(), groups);
     // The API waits for the catalog in the same way before it lists plugins.
@@ -290,7 +317,8 @@ async fn lagging_follower_receives_snapshot() {
         }
         cluster.start_node(offline).await;
         let replicas = cluster.converge(group).await;
-        let restored = replicas.iter().find(|replica| replica.node.0 == u64::try_from(offline).expect("small"));
+        let restored =
+            replicas.iter().find(|replica| replica.node.0 == u64::try_from(offline).expect("small"));
         assert!(restored.is_some_and(|replica| replica.log_first > before + 1), "{restored:?}");
         cluster.submit(group, "c").await;
         cluster.converge(group).await;
@@ -315,7 +343,8 @@ async fn largest_command_replicates_to_live_and_restarted_nodes() {
     cluster.converge(group).await;
     let leader = cluster.node(cluster.leader(group).await);
     let too_large = Bytes::from([largest.as_bytes(), b"x"].concat());
-    let refused = leader.requests.submit(group, too_large, test_deadline()).await.map_err(|error| error.reason());
+    let refused =
+        leader.requests.submit(group, too_large, test_deadline()).await.map_err(|error| error.reason());
     assert_eq!(refused.err(), Some("COMMAND_TOO_LARGE"));
     drop(leader);
     cluster.stop_all().await;
@@ -333,7 +362,8 @@ async fn wiped_node_is_excluded_under_its_old_id() {
     cluster.start_node(3).await;
     let wiped = cluster.node(3);
     wait_until("the node learns that its data directory is lost", || async {
-        let refused = wiped.requests.query(group, command("a"), None, Consistency::Local, test_deadline()).await;
+        let refused =
+            wiped.requests.query(group, command("a"), None, Consistency::Local, test_deadline()).await;
         refused.err().filter(|error| error.reason() == "FOLDER_LOST")
     })
     .await;
@@ -388,7 +418,8 @@ async fn node_with_stale_catalog_recreates_deleted_group() {
     let request = CreateGroup { nodes: vec![NodeId(1)], ..create_request("acme/counter", &plugin) };
     let node = cluster.node(1);
     node.plugins.upload(plugin, counter(), test_deadline()).await.expect("the plugin is published");
-    let deleted = node.groups.create(request.clone(), test_deadline()).await.expect("the group is created").id;
+    let deleted =
+        node.groups.create(request.clone(), test_deadline()).await.expect("the group is created").id;
     drop(node);
     // Without a quorum, a restarted node knows at least the catalog state in its snapshot.
     let saved = wait_until("the catalog is saved", || async {
@@ -407,8 +438,11 @@ async fn node_with_stale_catalog_recreates_deleted_group() {
     cluster.stop(2).await;
     cluster.start_node(3).await;
     let node = cluster.node(3);
-    let known =
-        wait_until("node 3 knows the group", || async { node.routing.resolve_locally(&allowed("acme/counter")) }).await.id();
+    let known = wait_until("node 3 knows the group", || async {
+        node.routing.resolve_locally(&allowed("acme/counter"))
+    })
+    .await
+    .id();
     assert_eq!(known, deleted);
     let creating = tokio::spawn(async move { node.groups.create(request, test_deadline()).await });
     cluster.start_node(1).await;
@@ -448,10 +482,16 @@ async fn node_that_missed_upload_fetches_the_plugin() {
     cluster.wait_until_registered().await;
     cluster.stop(3).await;
     let node = cluster.node(1);
-    node.plugins.upload(reference("acme/shelf@1"), key_value_store(), test_deadline()).await.expect("two of three nodes store the plugin");
+    node.plugins
+        .upload(reference("acme/shelf@1"), key_value_store(), test_deadline())
+        .await
+        .expect("two of three nodes store the plugin");
     cluster.start_node(3).await;
-    let group =
-        node.groups.create(create_request("acme/shelf", &reference("acme/shelf@1")), test_deadline()).await.expect("created");
+    let group = node
+        .groups
+        .create(create_request("acme/shelf", &reference("acme/shelf@1")), test_deadline())
+        .await
+        .expect("created");
     drop(node);
     cluster.submit(group.id, "a1").await;
     let answer = wait_until("node 3 answers", || async {

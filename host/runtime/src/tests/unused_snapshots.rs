@@ -25,13 +25,15 @@ async fn obsolete_received_snapshot_is_deleted() {
     })
     .await;
     let sender = cluster.registry(leader).get(group).expect("the leader's replica");
-    let follower = cluster.running_nodes().into_iter().find(|node_number| *node_number != leader).expect("a follower");
+    let follower =
+        cluster.running_nodes().into_iter().find(|node_number| *node_number != leader).expect("a follower");
     let replica = cluster.registry(follower).get(group).expect("the follower's replica");
 
     // Simulate a snapshot that arrived while the follower caught up from the log.
     let mut file = sender.shared.snapshots.send(taken).expect("just taken");
     let snapshots = replica.shared.snapshots.clone();
-    let mut incoming = snapshots.receive(&file.manifest(), file.total_bytes()).expect("the snapshot is accepted");
+    let mut incoming =
+        snapshots.receive(&file.manifest(), file.total_bytes()).expect("the snapshot is accepted");
     incoming.write(0, &file.read_at(0, usize::MAX).expect("read")).expect("written");
     incoming.finish().expect("the snapshot is complete");
     assert_eq!(snapshots.list().len(), 1);

@@ -4,10 +4,10 @@
 //! the Raft log.
 
 mod export;
-mod traced_requests;
 mod retry;
 mod sampler;
 mod span;
+mod traced_requests;
 
 pub use span::Span;
 
@@ -15,12 +15,12 @@ pub(crate) use export::Exporter;
 pub(crate) use traced_requests::TracedRequestGuard;
 
 use export::SpanSender;
-use traced_requests::TracedRequests;
 use quorate_consensus::RequestId;
 use quorate_proto::traces::SpanKind;
 use quorate_types::TraceContext;
 use sampler::Sampler;
 use std::{sync::Arc, time::SystemTime};
+use traced_requests::TracedRequests;
 
 tokio::task_local! {
     static CURRENT: Option<TraceContext>;
@@ -48,11 +48,7 @@ pub struct Traces {
 
 impl Traces {
     pub(crate) fn new(sender: Option<SpanSender>, samples_per_million: u32) -> Self {
-        Self {
-            sender,
-            sampler: Sampler::per_million(samples_per_million),
-            traced: TracedRequests::default(),
-        }
+        Self { sender, sampler: Sampler::per_million(samples_per_million), traced: TracedRequests::default() }
     }
 
     /// Starts the server span of a client request, whose trace context is `parent`. Returns `None` if the
@@ -102,7 +98,11 @@ impl Traces {
 
     /// Starts an `apply` span for each traced request, in the order of `requests`. Returns an empty vector if
     /// no request on this node is traced.
-    pub(crate) fn start_apply_spans(self: &Arc<Self>, requests: &[RequestId], start_time: SystemTime) -> Vec<Option<Span>> {
+    pub(crate) fn start_apply_spans(
+        self: &Arc<Self>,
+        requests: &[RequestId],
+        start_time: SystemTime,
+    ) -> Vec<Option<Span>> {
         let apply = |context: Option<TraceContext>| {
             self.start_span(|| "apply".to_owned(), SpanKind::Internal, Some(context?), || start_time)
         };

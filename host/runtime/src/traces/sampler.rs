@@ -21,7 +21,8 @@ impl Sampler {
             return false;
         }
         let next = |accumulator: u32| Some((accumulator + self.per_million) % MILLION);
-        let accumulator = self.accumulator.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).unwrap_or_default();
+        let accumulator =
+            self.accumulator.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).unwrap_or_default();
         accumulator + self.per_million >= MILLION
     }
 }

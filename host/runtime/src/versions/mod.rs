@@ -11,7 +11,7 @@ use crate::{
     Deadline, RequestError,
     catalog::Catalog,
     cluster::Cluster,
-    plugins::{PluginExchange, PluginCache},
+    plugins::{PluginCache, PluginExchange},
     requests::Router,
     view::GroupView,
 };
