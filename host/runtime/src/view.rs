@@ -6,7 +6,7 @@ use bytes::Bytes;
 use quorate_catalog::{Alarm, ImportOrigin, Phase, RangePolicy, ShardedGroup, Upgrade};
 pub use quorate_node::{
     LeaderTerm,
-    applying::{SnapshotTaken, AppliedCommand},
+    applying::{AppliedCommand, SnapshotTaken},
     control::ReplicaState,
     requests::Consistency,
 };

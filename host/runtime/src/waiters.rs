@@ -5,7 +5,7 @@ use bytes::Bytes;
 use quorate_consensus::{Refusal, RequestId};
 use quorate_node::{
     applying::Answer,
-    requests::{RequestOutcome, PendingBatches, PendingRequests, Unanswered},
+    requests::{PendingBatches, PendingRequests, RequestOutcome, Unanswered},
 };
 use quorate_types::{Member, TraceContext};
 use std::{
@@ -165,7 +165,9 @@ impl Waiters {
                 continue;
             };
             match batched.last_mut() {
-                Some((channel, batch)) if channel.same_channel(reply) => batch.push((request, outcome.into_answer())),
+                Some((channel, batch)) if channel.same_channel(reply) => {
+                    batch.push((request, outcome.into_answer()))
+                }
                 _ => batched.push((reply.clone(), vec![(request, outcome.into_answer())])),
             }
         }

@@ -98,9 +98,11 @@ impl Source<'_> {
     fn error(&self, span: Range<usize>, reason: String) -> ConfigError {
         match (self.environment.variable_at(&span, self.text.len()), self.path) {
             (Some(name), _) => ConfigError::Variable { name, reason },
-            (None, Some(path)) => {
-                ConfigError::InFile { path: path.to_owned(), location: SourceLocation::new(self.text, span), reason }
-            }
+            (None, Some(path)) => ConfigError::InFile {
+                path: path.to_owned(),
+                location: SourceLocation::new(self.text, span),
+                reason,
+            },
             (None, None) => ConfigError::Incomplete { reason },
         }
     }
@@ -136,9 +138,10 @@ impl Source<'_> {
             );
             return Err(self.invalid(&file.node, reason));
         };
-        if let (false, Some((other, _))) =
-            (initial_nodes.contains_key(&own_id), initial_nodes.iter().find(|(_, known)| **known == own_address))
-        {
+        if let (false, Some((other, _))) = (
+            initial_nodes.contains_key(&own_id),
+            initial_nodes.iter().find(|(_, known)| **known == own_address),
+        ) {
             let reason = format!("advertise {own_address:?} is the address of node {other}");
             return Err(self.invalid(&file.node, reason));
         }
@@ -179,14 +182,16 @@ impl Source<'_> {
             node.http_hosts.push(host.get_ref().clone());
         }
         for origin in &section.origins {
-            let invalid =
-                |reason| self.invalid(origin, format!("invalid origins entry {:?}: {reason}", origin.get_ref()));
+            let invalid = |reason| {
+                self.invalid(origin, format!("invalid origins entry {:?}: {reason}", origin.get_ref()))
+            };
             node.http_origins.push(parse_origin(origin.get_ref()).map_err(invalid)?);
         }
         for proxy in &section.trusted_proxies {
             let text = proxy.get_ref();
             let network = text.parse::<IpNet>().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
-            let reason = || format!("invalid trusted_proxies entry {text:?}: not an IP address or a CIDR range");
+            let reason =
+                || format!("invalid trusted_proxies entry {text:?}: not an IP address or a CIDR range");
             node.http_trusted_proxies.push(network.map_err(|_| self.invalid(proxy, reason()))?);
         }
         Ok(())
@@ -202,9 +207,10 @@ impl Source<'_> {
         let files = [&section.public_certificate, &section.public_certificate_key]
             .map(|file| file.as_ref().filter(|file| !file.get_ref().as_os_str().is_empty()));
         let public = match files {
-            [Some(certificate), Some(key)] => {
-                Some(PublicCertificate { certificate: self.resolve_path(certificate), key: self.resolve_path(key) })
-            }
+            [Some(certificate), Some(key)] => Some(PublicCertificate {
+                certificate: self.resolve_path(certificate),
+                key: self.resolve_path(key),
+            }),
             [Some(only), None] | [None, Some(only)] => {
                 return Err(
                     self.invalid(only, "public_certificate and public_certificate_key must be set together")
@@ -238,11 +244,13 @@ impl Source<'_> {
                 return Err(self.invalid(collector, reason));
             };
             let address = Spanned::new(collector.span(), address.to_owned());
-            node.traces_collector = Some(format!("http://{}", self.reachable_address("collector", &address)?));
+            node.traces_collector =
+                Some(format!("http://{}", self.reachable_address("collector", &address)?));
         }
         if let Some(sampling_rate) = &section.begun_per_million {
             if *sampling_rate.get_ref() > MILLION {
-                let reason = format!("begun_per_million is {}, but must be 0 to {MILLION}", sampling_rate.get_ref());
+                let reason =
+                    format!("begun_per_million is {}, but must be 0 to {MILLION}", sampling_rate.get_ref());
                 return Err(self.invalid(sampling_rate, reason));
             }
             node.trace_samples_per_million = *sampling_rate.get_ref();
@@ -268,7 +276,10 @@ impl Source<'_> {
         Ok(self.resolve_path(directory))
     }
 
-    fn initial_nodes(&self, nodes: &Spanned<Vec<NodeEntry>>) -> Result<BTreeMap<NodeId, String>, ConfigError> {
+    fn initial_nodes(
+        &self,
+        nodes: &Spanned<Vec<NodeEntry>>,
+    ) -> Result<BTreeMap<NodeId, String>, ConfigError> {
         let entries = nodes.get_ref();
         if entries.is_empty() || entries.len() > INITIAL_NODES_MAX {
             let reason = format!(
@@ -316,7 +327,8 @@ impl Source<'_> {
     fn reachable_address(&self, key: &str, address: &Spanned<String>) -> Result<String, ConfigError> {
         let text = self.address(key, address)?;
         if text.ends_with(":0") || text.starts_with("0.0.0.0:") || text.starts_with("[::]:") {
-            let reason = format!("{key} {text:?} is not a reachable address: specify this node's own address");
+            let reason =
+                format!("{key} {text:?} is not a reachable address: specify this node's own address");
             return Err(self.invalid(address, reason));
         }
         Ok(text)

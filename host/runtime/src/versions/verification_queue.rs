@@ -95,7 +95,8 @@ mod tests {
     #[tokio::test]
     async fn waiting_verification_times_out_and_frees_its_slot() {
         let queue = Arc::new(VerificationQueue::new());
-        let [running, waiting] = ["busy", "other"].map(|tenant| queue.reserve(tenant).expect("the tenant's slot is free"));
+        let [running, waiting] =
+            ["busy", "other"].map(|tenant| queue.reserve(tenant).expect("the tenant's slot is free"));
         let _turn = running.acquire_permit(TIMEOUT).await.expect("the queue is empty");
         assert!(waiting.acquire_permit(Duration::from_millis(1)).await.is_none());
         drop(waiting);

@@ -124,7 +124,8 @@ impl Versions {
         let run = self
             .prepare_shadow_run(&group, &replica, (running.plugin, plugin), (next_digest, next))
             .map_err(unverified)?;
-        let replay_deadline = deadline.at_most((deadline.remaining() / SHADOW_DEADLINE_DIVISOR).min(SHADOW_RUN_MAX));
+        let replay_deadline =
+            deadline.at_most((deadline.remaining() / SHADOW_DEADLINE_DIVISOR).min(SHADOW_RUN_MAX));
         let stopping = self.stopping.clone();
         let task = spawn_blocking_on(&self.background.handle(), move || -> Result<_, ShadowFailure> {
             // Hold the permit until the replay ends, even if the request was canceled.
@@ -138,8 +139,10 @@ impl Versions {
             };
             let mut started: Option<Instant> = None;
             let report = run.run(SHADOW_LIMITS, &mut || {
-                let has_used_share = started.get_or_insert_with(Instant::now).elapsed() >= CONTENDED_REPLAY_MAX;
-                let must_stop = replay_deadline.remaining().is_zero() || (has_used_share && slot.has_other_tenants());
+                let has_used_share =
+                    started.get_or_insert_with(Instant::now).elapsed() >= CONTENDED_REPLAY_MAX;
+                let must_stop =
+                    replay_deadline.remaining().is_zero() || (has_used_share && slot.has_other_tenants());
                 !must_stop && !stopping.is_cancelled()
             })?;
             Ok(Verification { report, probe_replies })
@@ -205,7 +208,8 @@ impl Versions {
         };
         let base_index = base.as_ref().map_or(0, |base| base.header.point.index);
         let later_activation = activation.filter(|activation| activation.index > base_index);
-        if let Some(activation) = later_activation.as_ref().filter(|activation| activation.failure.is_none()) {
+        if let Some(activation) = later_activation.as_ref().filter(|activation| activation.failure.is_none())
+        {
             return Err(format!(
                 "log entry {}, after the group's latest snapshot, changed its plugin version or settings",
                 activation.index

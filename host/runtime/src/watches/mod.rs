@@ -112,8 +112,9 @@ impl Watches {
         let (recent, events) = match last {
             Some(last) => {
                 let is_wanted = |event: &GroupEvent| spec.topics.matches(&event.topic);
-                let since =
-                    self.requests.begin_watch(group, |replica| replica.events.subscribe_after(last, is_wanted))?;
+                let since = self
+                    .requests
+                    .begin_watch(group, |replica| replica.events.subscribe_after(last, is_wanted))?;
                 (since.recent, since.next)
             }
             None => (Some(Vec::new()), self.requests.watch(group)?),

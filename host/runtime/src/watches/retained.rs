@@ -110,7 +110,12 @@ impl RetainedSource {
 
     fn point(&self) -> Result<Arc<AppliedPoint>, RequestError> {
         let is_open = self.changes.has_changed().is_ok();
-        Ok(self.replica.upgrade().filter(|_| is_open).ok_or_else(|| watch_ended(self.group.id))?.applied_point())
+        Ok(self
+            .replica
+            .upgrade()
+            .filter(|_| is_open)
+            .ok_or_else(|| watch_ended(self.group.id))?
+            .applied_point())
     }
 
     fn accept_page(

@@ -12,7 +12,8 @@ use clap::{Args, Subcommand};
 use quorate_proto::reason;
 use quorate_runtime::NodeConfig;
 use quorate_tls::{
-    CertificateAuthority, CertificateAndKey, TlsError, certified_names, is_valid_name, node_name, verify_node_certificate,
+    CertificateAndKey, CertificateAuthority, TlsError, certified_names, is_valid_name, node_name,
+    verify_node_certificate,
 };
 use quorate_types::NodeId;
 use serde::Serialize;
@@ -127,14 +128,19 @@ fn create(arguments: &CertificatesCreateArguments) -> Result<CertificatesReport,
         issued.push((certified, certificate, key));
     }
     if !issued.is_empty() && remaining < arguments.valid {
-        warnings.push(format!("the certificates expire with their CA, earlier than requested; {EXTEND_CA_HINT}"));
+        warnings
+            .push(format!("the certificates expire with their CA, earlier than requested; {EXTEND_CA_HINT}"));
     }
     for (certified, certificate, key) in issued {
         write(&certified, &certificate, &key)?;
         written.extend([certificate, key]);
     }
     let expiry = expiries.into_iter().min().and_then(|expiry| expiry.duration_since(UNIX_EPOCH).ok());
-    Ok(CertificatesReport { files: written, expires_ms: expiry.map(|expiry| expiry.as_secs() * 1_000), warnings })
+    Ok(CertificatesReport {
+        files: written,
+        expires_ms: expiry.map(|expiry| expiry.as_secs() * 1_000),
+        warnings,
+    })
 }
 
 /// Returns the time until the CA expires. A trial certificate determines which of the trusted CAs is the
@@ -154,8 +160,10 @@ fn remaining_validity(
         )
     })?;
     expiry.duration_since(now).map_err(|_| {
-        let message =
-            format!("the CA in {CA_CERTIFICATE_FILE} expired at {}", humantime::format_rfc3339_seconds(expiry));
+        let message = format!(
+            "the CA in {CA_CERTIFICATE_FILE} expired at {}",
+            humantime::format_rfc3339_seconds(expiry)
+        );
         Failure::new(reason::INVALID_ARGUMENT, message).remedy(EXTEND_CA_HINT)
     })
 }
@@ -165,11 +173,16 @@ fn read(path: &Path) -> Result<Bytes, Failure> {
 }
 
 /// Loads the CA from `directory`, or creates it if there is none. Adds each file that it writes to `written`.
-fn authority(directory: &Path, cluster: &str, written: &mut Vec<PathBuf>) -> Result<CertificateAuthority, Failure> {
+fn authority(
+    directory: &Path,
+    cluster: &str,
+    written: &mut Vec<PathBuf>,
+) -> Result<CertificateAuthority, Failure> {
     let [certificate, key] = [CA_CERTIFICATE_FILE, CA_KEY_FILE].map(|file| directory.join(file));
     match fs::read_to_string(&key) {
         Ok(text) => {
-            let (authority, certified) = CertificateAuthority::with_key(cluster, &text).map_err(tls_failure)?;
+            let (authority, certified) =
+                CertificateAuthority::with_key(cluster, &text).map_err(tls_failure)?;
             if !certificate.exists() {
                 write_file(&certificate, &certified.certificate, 0o644)?;
                 written.push(certificate);
@@ -291,7 +304,8 @@ mod tests {
         arguments.names.clear();
         assert_eq!(create(&arguments).expect("the certificates are renewed").files.len(), 4);
         for (node, address) in [(1, "127.0.0.1"), (2, "::1")] {
-            let names = certified_names(&read(&output_dir.join(format!("node-{node}.pem"))).expect("it exists"));
+            let names =
+                certified_names(&read(&output_dir.join(format!("node-{node}.pem"))).expect("it exists"));
             let [identity, host, extra] = &names[..] else { panic!("{names:?}") };
             assert_eq!((identity, extra.as_str()), (&node_name("blue", NodeId(node)), "quorate.example"));
             assert_eq!(host.parse::<IpAddr>().ok(), address.parse().ok());
@@ -302,7 +316,10 @@ mod tests {
         // Removing the CA certificate recreates it from the same key, and the node certificates stay valid.
         fs::remove_file(output_dir.join(CA_CERTIFICATE_FILE)).expect("the CA certificate exists");
         arguments.renew = false;
-        assert_eq!(create(&arguments).expect("the CA certificate is recreated").files, [output_dir.join(CA_CERTIFICATE_FILE)]);
+        assert_eq!(
+            create(&arguments).expect("the CA certificate is recreated").files,
+            [output_dir.join(CA_CERTIFICATE_FILE)]
+        );
         assert_eq!(first.reload(), Ok(true));
     }
 }

@@ -104,7 +104,11 @@ fn failure(report: &DrainReport, has_driver: bool) -> Option<Failure> {
         _ => "fix the errors that the output shows, then drain the node again",
     };
     let message = format!("failed to move {left} of {total} replicas off node {node}");
-    Some(Failure::new(first.reason.clone(), message).cause(format!("{group}: {}", first.message)).remedy(remedy))
+    Some(
+        Failure::new(first.reason.clone(), message)
+            .cause(format!("{group}: {}", first.message))
+            .remedy(remedy),
+    )
 }
 
 /// Ends a node's drain, and opens it to new replicas.

@@ -272,7 +272,8 @@ pub(super) async fn fetch_details(client: &Client, name: &str) -> Result<GroupDe
         let node = nodes.get(node);
         async move {
             let node = node?;
-            let answer = server::call_with_timeout(node, client.describe_group_at(&node.address, name)).await.ok()?;
+            let answer =
+                server::call_with_timeout(node, client.describe_group_at(&node.address, name)).await.ok()?;
             let is_leader = answer.group.is_some_and(|group| group.leader_node == node.id);
             Some((answer.replica?, is_leader))
         }

@@ -374,7 +374,10 @@ mod tests {
             let failure = open(&path).err().expect("the path is not a readable file");
             assert_eq!(failure.reason, reason::FILE_FAILED);
             assert!(failure.message.contains(&*path.to_string_lossy()), "{}", failure.message);
-            assert_eq!(read_whole(&path, 10).expect_err("the path is not a readable file").reason, reason::FILE_FAILED);
+            assert_eq!(
+                read_whole(&path, 10).expect_err("the path is not a readable file").reason,
+                reason::FILE_FAILED
+            );
         }
         let file = directory.path().join("file");
         std::fs::write(&file, b"12345").expect("the file is written");

@@ -101,7 +101,9 @@ pub(super) async fn build(arguments: &PluginBuildArguments, output: Output) -> R
         Some(Ok(Ok(built))) => built,
         Some(Ok(Err(error))) if !interrupted.is_cancelled() => return Err(error.into()),
         Some(Err(panic)) => return Err(Failure::new(reason::INTERNAL, panic.to_string())),
-        _ => return Err(Failure::new(reason::INTERRUPTED, "the build was interrupted").remedy("run it again")),
+        _ => {
+            return Err(Failure::new(reason::INTERRUPTED, "the build was interrupted").remedy("run it again"));
+        }
     };
     output.print(&BuildReport {
         package: built.package,

@@ -5,7 +5,7 @@ use super::{
     dev::CompactFormat,
     exit::Exit,
     failure::Failure,
-    log_queue::{QueueWriter, LogQueue},
+    log_queue::{LogQueue, QueueWriter},
     masking::MaskingWriter,
 };
 use quorate_proto::reason;
@@ -71,7 +71,9 @@ pub(crate) fn start(
         .with_ansi(io::stderr().is_terminal());
     // A second initialization, which only a test can cause, has no effect.
     let _ = match format {
-        LogFormat::Human if mode == LogMode::PluginDevelopment => builder.event_format(CompactFormat).try_init(),
+        LogFormat::Human if mode == LogMode::PluginDevelopment => {
+            builder.event_format(CompactFormat).try_init()
+        }
         LogFormat::Human => builder.try_init(),
         LogFormat::Json => builder.json().try_init(),
     };

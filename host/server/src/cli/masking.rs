@@ -21,5 +21,9 @@ impl<W: Write> Write for MaskingWriter<W> {
 pub(super) fn mask_usage_error(error: clap::Error) -> clap::Error {
     let text = error.to_string();
     let mask_usage_error = mask_tokens(&text);
-    if mask_usage_error == text { error } else { clap::Error::raw(error.kind(), mask_usage_error.trim_start_matches("error: ")) }
+    if mask_usage_error == text {
+        error
+    } else {
+        clap::Error::raw(error.kind(), mask_usage_error.trim_start_matches("error: "))
+    }
 }

@@ -1,7 +1,6 @@
 //! The `quorate` command line: parses the arguments, sets up logging and the async runtime, and dispatches to
 //! a subcommand.
 
-mod restart;
 mod arguments;
 mod audit;
 mod backup;
@@ -43,6 +42,7 @@ mod query;
 mod reload;
 mod replay;
 mod report;
+mod restart;
 mod routing_key;
 mod security;
 mod server;
@@ -99,7 +99,8 @@ pub fn main() -> ExitCode {
         };
     }
     // Exits the process after printing the help, the version or a usage error.
-    let arguments = Arguments::parse_line(env::args_os()).unwrap_or_else(|error| masking::mask_usage_error(error).exit());
+    let arguments =
+        Arguments::parse_line(env::args_os()).unwrap_or_else(|error| masking::mask_usage_error(error).exit());
     let output = Output::new(arguments.output);
     for warning in &arguments.warnings {
         output::note(&format!("warning: {warning}"));
@@ -141,7 +142,11 @@ fn run(arguments: Arguments, output: Output, log_mode: LogMode) -> Result<Exit, 
             quorate_runtime::configure_tokio_workers(&mut builder);
             // Wait for the tasks, because a database that is still open when the process exits could be left
             // partly written.
-            if log_mode == LogMode::PluginDevelopment { DEVELOPMENT_SHUTDOWN_TIMEOUT } else { NODE_SHUTDOWN_TIMEOUT }
+            if log_mode == LogMode::PluginDevelopment {
+                DEVELOPMENT_SHUTDOWN_TIMEOUT
+            } else {
+                NODE_SHUTDOWN_TIMEOUT
+            }
         }
         // Do not wait: a thread that is blocked on standard input would keep the process alive forever.
         _ => Duration::ZERO,

@@ -207,7 +207,10 @@ pub(super) fn run(arguments: &PluginNewArguments, output: Output) -> Result<(), 
 }
 
 /// Creates the plugin project in a new subdirectory of `base_dir`.
-fn create_project(arguments: &PluginNewArguments, base_dir: &Path) -> Result<NewPluginReport, NewPluginError> {
+fn create_project(
+    arguments: &PluginNewArguments,
+    base_dir: &Path,
+) -> Result<NewPluginReport, NewPluginError> {
     let name = &arguments.name;
     let is_rust = arguments.lang == PluginLanguageArgument::Rust;
     check_name(name, is_rust)?;
@@ -274,7 +277,10 @@ fn sdk_in_clone(arguments: &PluginNewArguments, base_dir: &Path) -> Result<Optio
     let raw = match &arguments.sdk {
         // `join` leaves an absolute path unchanged.
         Some(sdk) => Some(resolve_sdk(&base_dir.join(sdk))?),
-        None => base_dir.ancestors().map(|directory| directory.join(SDK_IN_CLONE)).find(|directory| is_sdk(directory)),
+        None => base_dir
+            .ancestors()
+            .map(|directory| directory.join(SDK_IN_CLONE))
+            .find(|directory| is_sdk(directory)),
     };
     let Some(raw) = raw.as_ref().filter(|_| arguments.typed) else { return Ok(raw) };
     let typed = raw.with_file_name(TYPED_SDK);

@@ -66,6 +66,9 @@ mod tests {
     #[test]
     fn json_uses_string_for_utf8_and_hex_otherwise() {
         assert_eq!(serde_json::to_string(&payload(b"a\"b")).expect("a payload is serializable"), r#""a\"b""#);
-        assert_eq!(serde_json::to_string(&payload(b"\xff\x01")).expect("a payload is serializable"), r#"{"hex":"ff01"}"#);
+        assert_eq!(
+            serde_json::to_string(&payload(b"\xff\x01")).expect("a payload is serializable"),
+            r#"{"hex":"ff01"}"#
+        );
     }
 }

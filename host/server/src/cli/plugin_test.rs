@@ -14,7 +14,7 @@ use quorate_api::ApiError;
 use quorate_proto::reason;
 use quorate_replica::ports::GroupLimits;
 use quorate_runtime::RequestError;
-use quorate_script::{Script, ScriptError, StepLog, PluginUnderTest, Summary, run_and_log, run_resharding};
+use quorate_script::{PluginUnderTest, Script, ScriptError, StepLog, Summary, run_and_log, run_resharding};
 use quorate_types::Partitioning;
 use std::path::PathBuf;
 

@@ -67,7 +67,11 @@ pub(super) async fn run(command: ClusterCommand, output: Output) -> Result<Exit,
             let client = server::client(&arguments.server, ClientConfig::default())?;
             let report = fetch_report(&client).await?;
             output.print(&report)?;
-            Ok(if report.nodes.iter().all(|node| node.error.is_none()) { Exit::Success } else { Exit::Failed })
+            Ok(if report.nodes.iter().all(|node| node.error.is_none()) {
+                Exit::Success
+            } else {
+                Exit::Failed
+            })
         }
         ClusterCommand::DeleteRetention(arguments) => {
             super::group::deletion::retention(&arguments, output).await.map(|()| Exit::Success)
@@ -237,7 +241,8 @@ impl NodeSecurity {
             .map(|client| {
                 let ClientRow { address, method, last_ms, .. } = client;
                 let last_call = time(*last_ms);
-                let message = format!("{address} called {method} at node {id} without a token at {last_call}");
+                let message =
+                    format!("{address} called {method} at node {id} without a token at {last_call}");
                 Blocker { key: format!("{address} at node {id}"), message }
             })
             .collect();

@@ -167,7 +167,8 @@ mod tests {
         let client = Client::lazy([address], ClientConfig::default()).expect("an address");
         for (deadline, option) in [(Duration::ZERO, "--timeout"), (Duration::from_millis(200), "--server")] {
             let submitted = client.with_deadline(deadline).submit("acme/count", "add 1").await;
-            let remedy = Failure::from(submitted.expect_err("no server is listening")).cure.expect("a remedy");
+            let remedy =
+                Failure::from(submitted.expect_err("no server is listening")).cure.expect("a remedy");
             assert_eq!(remedy.matches(option).count(), 1, "{remedy}");
         }
     }

@@ -1,11 +1,11 @@
 //! `quorate serve`, and the lifecycle of a node, which `quorate dev` shares.
 
 use super::{
-    restart::restart_process,
     exit::Exit,
     failure::Failure,
     logging,
-    stop::{stop_on_signals, stop_on_eof},
+    restart::restart_process,
+    stop::{stop_on_eof, stop_on_signals},
     systemd,
 };
 use crate::config::{Config, ConfigError, ConfigSource};
@@ -271,7 +271,9 @@ fn engine_failure(error: &EngineError) -> Failure {
 fn directory_reason(error: &StorageError) -> &'static str {
     match error {
         StorageError::InUse { .. } => reason::FOLDER_IN_USE,
-        StorageError::NodeMismatch { .. } | StorageError::ClusterMismatch { .. } => reason::FOLDER_OF_OTHER_NODE,
+        StorageError::NodeMismatch { .. } | StorageError::ClusterMismatch { .. } => {
+            reason::FOLDER_OF_OTHER_NODE
+        }
         StorageError::UnsupportedFormat { .. } => reason::FOLDER_OF_OTHER_VERSION,
         _ => reason::FOLDER_UNUSABLE,
     }
@@ -318,12 +320,17 @@ mod tests {
             warnings[0].contains("address 127.0.0.1:7300 is") && warnings[0].contains("`advertise`"),
             "{warnings:?}"
         );
-        assert_eq!(warnings_for("127.0.0.1:7300", "localhost:7301", "", "127.0.0.1"), [""; 0], "all nodes are local");
+        assert_eq!(
+            warnings_for("127.0.0.1:7300", "localhost:7301", "", "127.0.0.1"),
+            [""; 0],
+            "all nodes are local"
+        );
     }
 
     #[test]
     fn invalid_config_exits_with_usage_error() {
-        let error = Config::parse("cluster = 1", Path::new("node.toml")).expect_err("the cluster name is not a string");
+        let error = Config::parse("cluster = 1", Path::new("node.toml"))
+            .expect_err("the cluster name is not a string");
         let failure = Failure::from(error);
         assert_eq!((failure.reason.as_str(), failure.exit), (reason::CONFIG_INVALID, Exit::Usage));
         assert!(failure.message.starts_with("node.toml:1:11: "), "{}", failure.message);

@@ -66,7 +66,8 @@ pub(super) async fn run(
     output: Output,
 ) -> Result<Exit, Failure> {
     let started = Instant::now();
-    let submitter = LineSubmitter { keys, ..LineSubmitter::new(client, group, source, print_replies, output) };
+    let submitter =
+        LineSubmitter { keys, ..LineSubmitter::new(client, group, source, print_replies, output) };
     let mut reporter = submitter.run(tokio::signal::ctrl_c()).await?;
     reporter.bar.finish_and_clear();
     reporter.summary.set_elapsed(started.elapsed());
@@ -88,7 +89,13 @@ fn bar(bytes_total: Option<u64>) -> ProgressBar {
 }
 
 impl<'a> LineSubmitter<'a> {
-    fn new(client: &'a Client, group: &'a str, source: LineSource, print_replies: bool, output: Output) -> Self {
+    fn new(
+        client: &'a Client,
+        group: &'a str,
+        source: LineSource,
+        print_replies: bool,
+        output: Output,
+    ) -> Self {
         let reporter = Reporter {
             bar: bar(source.bytes_total),
             output,

@@ -163,7 +163,8 @@ async fn delete(arguments: &TenantDeleteArguments, output: Output) -> Result<Exi
 /// Returns whether only the tenant's own `groups` block its deletion.
 fn is_blocked_only_by(refused: &ClientError, groups: &[String]) -> bool {
     let blocking_group = refused.metadata.get(reason::metadata::GROUP);
-    refused.reason == reason::TENANT_IN_USE && blocking_group.is_none_or(|blocking_group| groups.contains(blocking_group))
+    refused.reason == reason::TENANT_IN_USE
+        && blocking_group.is_none_or(|blocking_group| groups.contains(blocking_group))
 }
 
 /// Treats a not-found error as success, because another admin may have deleted the resource concurrently.

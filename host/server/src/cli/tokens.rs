@@ -268,7 +268,11 @@ impl Drop for TokenFile {
 }
 
 /// Prints a newly created token, or writes its secret to `out`.
-fn deliver_token(response: CreateTokenResponse, mut out: Option<TokenFile>, output: Output) -> Result<(), Failure> {
+fn deliver_token(
+    response: CreateTokenResponse,
+    mut out: Option<TokenFile>,
+    output: Output,
+) -> Result<(), Failure> {
     let token = response.token.map(TokenReport::from);
     let token = token
         .ok_or_else(|| Failure::new(reason::INTERNAL, "the node's response does not include a token"))?;

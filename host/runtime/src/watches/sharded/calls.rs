@@ -51,10 +51,12 @@ impl Watches {
         rounds: Option<&watch::Sender<u64>>,
         deadline: Deadline,
     ) -> Result<Option<(Reply, EventsReplies)>, RequestError> {
-        let (mut backoff, mut leader, mut attempt_index) = (Backoff::new(RETRY_BACKOFF_MIN, RETRY_BACKOFF_MAX), None, 0);
+        let (mut backoff, mut leader, mut attempt_index) =
+            (Backoff::new(RETRY_BACKOFF_MIN, RETRY_BACKOFF_MAX), None, 0);
         loop {
             let Some(candidate) = self.pick_node(range, attempt_index) else { return Ok(None) };
-            let (node, attempt_timeout) = (leader.unwrap_or(candidate), deadline.remaining().min(ATTEMPT_TIMEOUT));
+            let (node, attempt_timeout) =
+                (leader.unwrap_or(candidate), deadline.remaining().min(ATTEMPT_TIMEOUT));
             let timeout_ms = u64::try_from(attempt_timeout.as_millis()).unwrap_or(u64::MAX);
             let first = EventsRequest { range: range.0, timeout_ms, request: Some(request.clone()) };
             let failure = match timeout(attempt_timeout, self.call_node(node, first, rounds)).await {

@@ -139,7 +139,8 @@ impl MergedSource {
             MergeEffect::Open { range, start } => {
                 let open = OpenFeed { start: wire::encode_start(start), ..self.template.clone() };
                 let rounds = watch::Sender::new(0);
-                let feed = run_feed(self.watches.clone(), range, open, rounds.clone(), self.input_sender.clone());
+                let feed =
+                    run_feed(self.watches.clone(), range, open, rounds.clone(), self.input_sender.clone());
                 self.feeds.insert(range, (rounds, self.tasks.spawn(feed)));
             }
             MergeEffect::Read { range, round } => {
@@ -173,8 +174,12 @@ async fn run_feed(
     input_sender: InputSender,
 ) {
     loop {
-        let opened =
-            watches.call_range(range, Request::Open(open.clone()), Some(&rounds), Deadline::after(OUTAGE_MAX));
+        let opened = watches.call_range(
+            range,
+            Request::Open(open.clone()),
+            Some(&rounds),
+            Deadline::after(OUTAGE_MAX),
+        );
         let (mut reply, mut replies) = match opened.await {
             Ok(Some((first, replies))) => (Some(first), replies),
             Ok(None) => return,

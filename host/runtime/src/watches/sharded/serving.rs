@@ -60,8 +60,14 @@ impl Watches {
             Some(Request::Open(open)) => {
                 let mut watch = self.open_range(range, open, deadline).await?;
                 let messages = watch.next().await?;
-                feed.insert(Feed { watches: self.clone(), range, watch, confirmed_round: 0, completed_round: 0 })
-                    .build_page(messages)
+                feed.insert(Feed {
+                    watches: self.clone(),
+                    range,
+                    watch,
+                    confirmed_round: 0,
+                    completed_round: 0,
+                })
+                .build_page(messages)
             }
             Some(Request::Change(change)) => {
                 let command = wire::decode_change(change)?;
@@ -166,7 +172,12 @@ impl Feed {
         }
         Ok(Reply::Page(v1::FeedPage {
             messages: messages.into_iter().map(wire::encode_message).collect(),
-            generation: self.watches.applied_point(self.range)?.range.as_ref().map_or(0, |range| range.generation),
+            generation: self
+                .watches
+                .applied_point(self.range)?
+                .range
+                .as_ref()
+                .map_or(0, |range| range.generation),
             round: self.completed_round,
         }))
     }

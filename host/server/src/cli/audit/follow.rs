@@ -38,7 +38,8 @@ pub(super) async fn follow(
         let (client, tenant, last_change) = (client.clone(), arguments.tenant.clone(), last_change.clone());
         NodeWatch { client, node, tenant, watch, last_change }
     });
-    let mut incoming = select_all(node_watch.map(|node_watch| stream::unfold(node_watch, NodeWatch::unfold_next).boxed()));
+    let mut incoming =
+        select_all(node_watch.map(|node_watch| stream::unfold(node_watch, NodeWatch::unfold_next).boxed()));
     let mut closed = pin!(stdout_closed());
     loop {
         let incoming = tokio::select! {

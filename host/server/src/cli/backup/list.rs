@@ -39,7 +39,9 @@ pub(super) async fn run(arguments: &ListArguments, output: Output) -> Result<(),
     let catalogs = inventory
         .catalogs
         .iter()
-        .filter(|((_, catalog_scope), _)| scope.includes(catalog_scope) && !matches!(catalog_scope, Scope::Group(_)))
+        .filter(|((_, catalog_scope), _)| {
+            scope.includes(catalog_scope) && !matches!(catalog_scope, Scope::Group(_))
+        })
         .map(|((cluster, catalog_scope), times)| CatalogReport {
             scope: catalog_scope.clone(),
             cluster: cluster.to_string(),
@@ -152,7 +154,9 @@ impl From<&History> for GroupReport {
 }
 
 impl From<RunRecord> for RunReport {
-    fn from(RunRecord { cluster, scope, retention_ms, updated_ms, archived_until_ms, .. }: RunRecord) -> Self {
+    fn from(
+        RunRecord { cluster, scope, retention_ms, updated_ms, archived_until_ms, .. }: RunRecord,
+    ) -> Self {
         let group = if let Scope::Group(name) = &scope { Some(name.clone()) } else { None };
         Self {
             cluster: cluster.to_string(),

@@ -13,7 +13,7 @@ use clap::Args;
 use humantime::{format_duration, parse_duration};
 use quorate_backup::{
     BackupError,
-    capture::{ServiceOptions, BackupService},
+    capture::{BackupService, ServiceOptions},
     plan::format_time,
 };
 use quorate_client::ClientConfig;
@@ -83,11 +83,17 @@ pub(super) fn duration(text: &str, range: &RangeInclusive<Duration>) -> Result<D
 }
 
 pub(super) async fn run(arguments: &RunArguments, output: Output) -> Result<(), Failure> {
-    let &RunArguments { every, keep: retention_period, continuous: is_continuous, poll_interval, .. } = arguments;
+    let &RunArguments { every, keep: retention_period, continuous: is_continuous, poll_interval, .. } =
+        arguments;
     // A backup can only start at a poll.
     let poll_interval = poll_interval.min(every);
-    let options =
-        ServiceOptions { scope: arguments.scope.required()?, base_interval: every, retention_period, is_continuous, poll_interval };
+    let options = ServiceOptions {
+        scope: arguments.scope.required()?,
+        base_interval: every,
+        retention_period,
+        is_continuous,
+        poll_interval,
+    };
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let archive = arguments.archive.open_for_writing()?;
     let listener = match arguments.metrics_listen {

@@ -46,7 +46,9 @@ pub(super) async fn run(arguments: &VerifyArguments, output: Output) -> Result<(
     let inventory = archive.inventory(&scope).await?;
     let histories: Vec<_> = inventory.histories_in(&scope).collect();
     if histories.is_empty()
-        && !inventory.catalogs.keys().any(|(_, history_scope)| scope.includes(history_scope) && !matches!(history_scope, Scope::Group(_)))
+        && !inventory.catalogs.keys().any(|(_, history_scope)| {
+            scope.includes(history_scope) && !matches!(history_scope, Scope::Group(_))
+        })
     {
         return Err(BackupError::from(ResolveError::NotFound(scope, None)).into());
     }

@@ -1,10 +1,10 @@
 //! Runs `quorate plugin build` in its own process group, so that a build can be stopped with all its compilers.
 
 use crate::cli::{
-    restart::executable,
     failure::Failure,
     lines::read_whole,
     local_plugin::{BUILD_LOG_TARGET, COMPONENT_BYTES_MAX},
+    restart::executable,
 };
 use bytes::Bytes;
 use quorate_proto::reason;

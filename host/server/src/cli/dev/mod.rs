@@ -123,7 +123,9 @@ pub(super) async fn run(arguments: DevArguments, output: Output) -> Result<(), F
 /// becomes the loopback address.
 fn advertised_address(listen: &str) -> String {
     let loopback = [("0.0.0.0:", "127.0.0.1:"), ("[::]:", "[::1]:")];
-    let found = loopback.iter().find_map(|(wildcard, loopback)| Some(format!("{loopback}{}", listen.strip_prefix(wildcard)?)));
+    let found = loopback
+        .iter()
+        .find_map(|(wildcard, loopback)| Some(format!("{loopback}{}", listen.strip_prefix(wildcard)?)));
     found.unwrap_or_else(|| listen.to_owned())
 }
 

@@ -8,9 +8,9 @@ use super::{
     watcher::Watcher,
 };
 use crate::cli::{
-    restart::has_restarted,
     failure::Failure,
     output::Output,
+    restart::has_restarted,
     typed::{ClientFile, describe},
 };
 use quorate_client::{Client, ClientConfig, Consistency};

@@ -84,7 +84,9 @@ impl Progress {
             .collect();
         // A sharded group has the ID of its first range, but no members.
         for group in after.iter().filter(|group| !group.members.is_empty()) {
-            let Some(tracked) = self.moves.get_mut(&group.id).filter(|tracked| tracked.is_done) else { continue };
+            let Some(tracked) = self.moves.get_mut(&group.id).filter(|tracked| tracked.is_done) else {
+                continue;
+            };
             let mut nodes = group.members.iter().map(|member| member.node);
             if !nodes.clone().any(|node| node == tracked.planned.to_node) {
                 tracked.planned.to_node =
@@ -99,8 +101,8 @@ impl Progress {
         moves.sort_by_key(|tracked| GroupId(tracked.planned.group_id) == GroupId::CATALOG);
         let report = |tracked: &Move| {
             let predicted = MoveReport::from(&tracked.planned);
-            let error =
-                (!tracked.is_done).then(|| predicted.error.unwrap_or_else(|| self.unfinished_error(&tracked.planned)));
+            let error = (!tracked.is_done)
+                .then(|| predicted.error.unwrap_or_else(|| self.unfinished_error(&tracked.planned)));
             MoveReport { error, ..predicted }
         };
         moves.into_iter().map(report).collect()

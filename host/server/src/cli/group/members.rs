@@ -5,7 +5,7 @@ use crate::cli::{
     arguments::{ServerArguments, WaitArguments},
     failure::Failure,
     output::{Output, note},
-    report::{MembersReport, MembersAccepted},
+    report::{MembersAccepted, MembersReport},
     server,
 };
 use clap::{Args, Subcommand};

@@ -6,7 +6,7 @@ use crate::cli::{
     arguments::{ServerArguments, WaitArguments},
     failure::Failure,
     output::Output,
-    report::ranges::{RangeList, RangeReplaced, ReshardingRow, ReshardingsStopped, GroupSharded},
+    report::ranges::{GroupSharded, RangeList, RangeReplaced, ReshardingRow, ReshardingsStopped},
     routing_key::KeyArguments,
     server,
 };

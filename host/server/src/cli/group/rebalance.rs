@@ -113,8 +113,11 @@ pub(crate) struct TransferResult {
 
 impl RebalanceReport {
     pub(crate) fn new(nodes: &[LeaderCount], silent_nodes: Vec<u64>, dry_run: bool) -> Self {
-        let nodes =
-            nodes.iter().map(|counts| NodeLeaderCounts { node: counts.node, before: counts.leaders, after: counts.leaders });
+        let nodes = nodes.iter().map(|counts| NodeLeaderCounts {
+            node: counts.node,
+            before: counts.leaders,
+            after: counts.leaders,
+        });
         Self { hand_overs: Vec::new(), nodes: nodes.collect(), silent_nodes, dry_run }
     }
 

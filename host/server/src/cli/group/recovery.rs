@@ -247,7 +247,8 @@ async fn recover_all(
 /// across terms, the longest log is not necessarily the most up to date. Choosing the wrong survivor is safe,
 /// because the others do not elect it.
 async fn recover(client: &Client, group: &LostGroup, survivors: &[Survivor]) -> RecoveryResult {
-    let last_index = |survivor: &Survivor| survivor.last_indexes.get(&group.name).copied().unwrap_or_default();
+    let last_index =
+        |survivor: &Survivor| survivor.last_indexes.get(&group.name).copied().unwrap_or_default();
     let mut holders: Vec<&Survivor> =
         survivors.iter().filter(|survivor| group.survivors.contains(&survivor.node)).collect();
     holders.sort_by_key(|survivor| std::cmp::Reverse(last_index(survivor)));

@@ -106,7 +106,15 @@ async fn upgrade(arguments: &UpgradeArguments, output: Output) -> Result<(), Fai
     }
     let plugin = plugin.to_string();
     let accepted = client.upgrade_group(&name, &plugin).await?;
-    wait_for_upgrade(&client, &accepted, Some(&plugin), arguments.wait.no_wait, arguments.server.timeout, output).await
+    wait_for_upgrade(
+        &client,
+        &accepted,
+        Some(&plugin),
+        arguments.wait.no_wait,
+        arguments.server.timeout,
+        output,
+    )
+    .await
 }
 
 /// Runs a plugin version in a copy of the group and prints the report. Fails if the migration fails or,
@@ -121,7 +129,8 @@ async fn verify(
 ) -> Result<(), Failure> {
     let verification = client.verify_upgrade(name, &plugin.to_string()).await?;
     let compatibility = compatibility::compare(client, group, plugin).await;
-    let report = VerificationReport::new(name.to_owned(), plugin.to_string(), verification).with_compatibility(&compatibility);
+    let report = VerificationReport::new(name.to_owned(), plugin.to_string(), verification)
+        .with_compatibility(&compatibility);
     output.print(&report)?;
     if let Some(cause) = report.activation_failure() {
         let message = format!("{plugin} failed to migrate the state of {name}: {cause}");
@@ -193,8 +202,8 @@ fn outcome(
     }
     // In a sharded group, requesting the current version starts a rollout to the ranges that run another
     // version.
-    let has_rollout =
-        group.sharding.is_some() && latest.as_ref().is_some_and(|latest| Some(latest.to.as_str()) == requested);
+    let has_rollout = group.sharding.is_some()
+        && latest.as_ref().is_some_and(|latest| Some(latest.to.as_str()) == requested);
     let already_runs = requested == Some(group.plugin.as_str()) && !has_rollout;
     let report = UpgradeReport::new(group, latest);
     Some(if already_runs && report.failure().is_some() { UpgradeReport::new(group, None) } else { report })
@@ -214,7 +223,10 @@ async fn rollout_obstacle(client: &Client, name: &str) -> Result<Option<String>,
             return Ok(Some(format!("{} in range {}", cause.as_deref().unwrap_or("a leader"), range.name)));
         }
     }
-    Ok(listed.reshardings.first().map(|resharding| format!("the split or merge of range {} to end", resharding.source)))
+    Ok(listed
+        .reshardings
+        .first()
+        .map(|resharding| format!("the split or merge of range {} to end", resharding.source)))
 }
 
 /// Waits for the outcome of an upgrade or rollback and prints it. Fails if the upgrade fails or the wait
@@ -231,7 +243,8 @@ async fn wait_for_upgrade(
     if no_wait {
         return output.print(&latest_upgrade(client, accepted).await?);
     }
-    let (deadline, shows_progress) = (Instant::now() + timeout, !output.is_json() && io::stderr().is_terminal());
+    let (deadline, shows_progress) =
+        (Instant::now() + timeout, !output.is_json() && io::stderr().is_terminal());
     let mut last_reported = String::new();
     loop {
         let GroupDetails { group, replicas, upgrades, .. } = fetch_details(client, name).await?;
@@ -287,13 +300,20 @@ mod tests {
         let group = Group { name: "acme/a".to_owned(), plugin: "acme/kv@1".to_owned(), ..Group::default() };
         let failed = UpgradeOutcome { failure: "it traps".to_owned(), ..UpgradeOutcome::default() };
         let latest = Upgrade { to: "acme/kv@2".to_owned(), outcome: Some(failed), ..Upgrade::default() };
-        let outcome = |requested| outcome(&group, &group, Some(latest.clone()), requested).expect("the node has applied the request");
+        let outcome = |requested| {
+            outcome(&group, &group, Some(latest.clone()), requested)
+                .expect("the node has applied the request")
+        };
         let unchanged = outcome(Some("acme/kv@1"));
-        assert_eq!((unchanged.failure(), unchanged.human().as_str()), (None, "acme/a already runs acme/kv@1"));
+        assert_eq!(
+            (unchanged.failure(), unchanged.human().as_str()),
+            (None, "acme/a already runs acme/kv@1")
+        );
         for requested in [Some("acme/kv@2"), None] {
             assert_eq!(outcome(requested).failure(), Some("it traps"));
         }
-        let sharded = Group { plugin: latest.to.clone(), sharding: Some(Default::default()), ..group.clone() };
+        let sharded =
+            Group { plugin: latest.to.clone(), sharding: Some(Default::default()), ..group.clone() };
         let rollout = super::outcome(&sharded, &sharded, Some(latest.clone()), Some(&latest.to));
         assert_eq!(rollout.expect("the node has applied the request").failure(), Some("it traps"));
     }

@@ -1,6 +1,6 @@
 //! Fuzz target for the command files of `submit --lines`. See `tests/fuzz/README.md`.
 
-use super::{Line, LineReader, BOM_BYTES};
+use super::{BOM_BYTES, Line, LineReader};
 use bytes::Bytes;
 use std::io::{BufReader, ErrorKind};
 

@@ -10,7 +10,8 @@ fn fake_clone() -> TempDir {
     let directory = tempfile::Builder::new().prefix(NAME).tempdir().expect("a temporary directory");
     let sdk = directory.path().join(SDK_IN_CLONE);
     fs::create_dir_all(&sdk).expect("the directory is created");
-    fs::write(sdk.join("Cargo.toml"), format!("[package]\n{SDK_PACKAGE}\n")).expect("the manifest is written");
+    fs::write(sdk.join("Cargo.toml"), format!("[package]\n{SDK_PACKAGE}\n"))
+        .expect("the manifest is written");
     directory
 }
 
@@ -80,7 +81,8 @@ fn existing_directory_is_not_modified() {
     let directory = fake_clone.path().join("mine");
     fs::create_dir(&directory).expect("the directory is created");
     fs::write(directory.join("Cargo.toml"), "precious").expect("the file is written");
-    let error = create_project(&arguments("mine"), fake_clone.path()).expect_err("the directory already exists");
+    let error =
+        create_project(&arguments("mine"), fake_clone.path()).expect_err("the directory already exists");
     assert!(matches!(error, NewPluginError::Exists(_)), "{error}");
     assert_eq!(read(&directory, "Cargo.toml"), "precious");
     assert_eq!(Failure::from(error).reason, reason::FILE_FAILED);
@@ -139,7 +141,10 @@ fn non_rust_plugins_get_sdk_copy_without_clone() {
             let script = quorate_script::Script::parse(&read(&directory, "tests.toml")).expect("a script");
             assert!(script.cases.len() > 1);
             let with_sdk = PluginNewArguments { sdk: Some("sdk".into()), ..options };
-            assert!(matches!(create_project(&with_sdk, base_dir.path()), Err(NewPluginError::SdkRequiresRust)));
+            assert!(matches!(
+                create_project(&with_sdk, base_dir.path()),
+                Err(NewPluginError::SdkRequiresRust)
+            ));
         }
     }
 }
@@ -197,7 +202,8 @@ fn options_without_a_typed_template_are_refused() {
         (Rust, true, Store, "update the clone"),
     ] {
         let options = PluginNewArguments { lang, typed, kind, ..arguments("seats") };
-        let failure = Failure::from(create_project(&options, fake_clone.path()).expect_err(expected)).to_string();
+        let failure =
+            Failure::from(create_project(&options, fake_clone.path()).expect_err(expected)).to_string();
         assert!(failure.contains(expected), "{failure}");
         assert!(!fake_clone.path().join("seats").exists());
     }

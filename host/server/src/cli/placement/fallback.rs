@@ -75,8 +75,10 @@ pub(in crate::cli) async fn plan_rebalance(
     nodes: &[Node],
     scope: &RebalanceScope,
 ) -> RebalancePlan {
-    let statuses =
-        join_all(nodes.iter().map(|node| server::call_with_timeout(node, client.node_status_at(&node.address)))).await;
+    let statuses = join_all(
+        nodes.iter().map(|node| server::call_with_timeout(node, client.node_status_at(&node.address))),
+    )
+    .await;
     let silent = nodes.iter().zip(&statuses).filter(|(_, status)| status.is_err());
     let silent: Vec<NodeId> = silent.map(|(node, _)| NodeId(node.id)).collect();
     rebalance(

@@ -34,7 +34,10 @@ impl Mode {
         Ok(if let Some(request) = &arguments.query {
             Self::Query(request.clone().into())
         } else if let Some(request) = &arguments.bisect {
-            Self::Bisect(request.clone().into(), if arguments.every { SearchMode::All } else { SearchMode::First })
+            Self::Bisect(
+                request.clone().into(),
+                if arguments.every { SearchMode::All } else { SearchMode::First },
+            )
         } else if let Some(file) = &arguments.plugin {
             Self::Compare { plugin: lines::read_whole(file, COMPONENT_BYTES_MAX)? }
         } else {

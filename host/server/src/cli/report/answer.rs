@@ -36,13 +36,9 @@ pub(crate) struct Answer {
 #[serde(tag = "outcome", rename_all = "snake_case")]
 pub(crate) enum AnswerKind {
     /// The plugin accepted the request.
-    Reply {
-        reply: Payload,
-    },
+    Reply { reply: Payload },
     /// The plugin rejected the request.
-    Rejection {
-        rejection: Payload,
-    },
+    Rejection { rejection: Payload },
     /// The plugin trapped.
     Trapped {
         /// The kind of trap, such as `out_of_fuel`.
@@ -51,13 +47,9 @@ pub(crate) enum AnswerKind {
         message: String,
     },
     /// The request failed before it reached the plugin.
-    Failed {
-        error: Failure,
-    },
+    Failed { error: Failure },
     /// The command may or may not have been applied.
-    Unknown {
-        error: Failure,
-    },
+    Unknown { error: Failure },
 }
 
 pub(super) fn trap_name(kind: TrapKind) -> &'static str {

@@ -42,7 +42,8 @@ fn groups(rows: &[GroupRow]) -> String {
             &row.commands.to_string(),
             &row.rejected.to_string(),
             &row.unknown.to_string(),
-            &row.failover_ms.map_or("-".to_owned(), |failover_ms| time_text(failover_ms.saturating_mul(1000))),
+            &row.failover_ms
+                .map_or("-".to_owned(), |failover_ms| time_text(failover_ms.saturating_mul(1000))),
             &row.commands_per_second.to_string(),
             &time_text(row.latency_p50_us),
             &time_text(row.latency_p99_us),

@@ -1,6 +1,6 @@
 //! The output of `quorate node drain` and `quorate node activate`.
 
-use super::{role_name, optional_node};
+use super::{optional_node, role_name};
 use crate::{cli::failure::Failure, cli::output::Report, cli::output::table, cli::output::table_text};
 use quorate_client::{DrainMove, DrainState};
 use quorate_proto::reason;
@@ -88,7 +88,9 @@ impl Report for DrainReport {
                  remove {node}`, or allow new replicas on it with `quorate node activate {node}`"
             ),
             (remaining, true) => write!(text, "node {node} would still hold {remaining}"),
-            (remaining, false) => write!(text, "node {node} still holds {remaining}, and accepts no new replicas"),
+            (remaining, false) => {
+                write!(text, "node {node} still holds {remaining}, and accepts no new replicas")
+            }
         };
         text
     }

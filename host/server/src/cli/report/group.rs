@@ -4,11 +4,10 @@ use super::{
     MembersReport, ReplicaReport, UpgradeRow, kind_name,
     lifecycle::{Detached, Source},
     members::role_name,
-    or_dash,
+    optional_node, or_dash,
     placement::{Note, Preferences},
     ranges::ShardingRow,
     replica::time,
-    optional_node,
 };
 use crate::{
     cli::limits, cli::output::Report, cli::output::table, cli::output::table_text, cli::payload::hex,
@@ -209,7 +208,8 @@ impl GroupList {
     /// Returns a warning about groups with a single replica, with the command to add more. Returns `None` if
     /// there is no such group or no other open node.
     fn single_replica_warning(&self) -> Option<String> {
-        let unreplicated: Vec<&GroupRow> = self.groups.iter().filter(|group| group.members.len() == 1).collect();
+        let unreplicated: Vec<&GroupRow> =
+            self.groups.iter().filter(|group| group.members.len() == 1).collect();
         let first = *unreplicated.first()?;
         let others = self.open_nodes.iter().filter(|node| first.members[0].node != **node).take(2);
         let others: Vec<String> = others.map(u64::to_string).collect();

@@ -58,7 +58,10 @@ impl MembersReport {
     /// precedence.
     pub(crate) fn new(group: &v1::Group, replicas: &[v1::ReplicaStatus]) -> Self {
         // If two replicas claim to be the leader, use the one with the higher term.
-        let leader = replicas.iter().filter(|replica| !replica.members.is_empty()).max_by_key(|candidate| candidate.term);
+        let leader = replicas
+            .iter()
+            .filter(|replica| !replica.members.is_empty())
+            .max_by_key(|candidate| candidate.term);
         let known: Vec<(v1::Member, Option<&v1::MemberStatus>)> = match leader {
             Some(leader) => {
                 leader.members.iter().filter_map(|status| Some((status.member?, Some(status)))).collect()

@@ -1,12 +1,12 @@
 //! The output types of the commands. Each defines its JSON fields and its human-readable text.
 
 mod answer;
-mod local_plugin;
 mod demo;
 mod drain;
 mod event;
 mod group;
 mod lifecycle;
+mod local_plugin;
 mod members;
 mod node;
 pub(crate) mod placement;
@@ -19,14 +19,14 @@ mod upgrade;
 mod verification;
 
 pub(crate) use answer::{Answer, AnswerKind};
-pub(crate) use local_plugin::{
-    BuildReport, CheckReport, ExampleReport, NewPluginReport, StepLines, TestReport, TrialSummary,
-};
 pub(crate) use drain::{ActivateReport, DrainReport, MoveReport};
 pub(crate) use event::EventReport;
 pub(crate) use group::{GroupCreated, GroupList, GroupReport, GroupRow};
+pub(crate) use local_plugin::{
+    BuildReport, CheckReport, ExampleReport, NewPluginReport, StepLines, TestReport, TrialSummary,
+};
 use members::role_name;
-pub(crate) use members::{MembersReport, MembersAccepted};
+pub(crate) use members::{MembersAccepted, MembersReport};
 pub(crate) use node::{NodeList, NodeRemoved, NodeReport, NodeStatusList};
 pub(crate) use plugin::{PluginList, PluginReport};
 pub(crate) use replica::{ReplicaReport, time};

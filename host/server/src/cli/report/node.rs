@@ -1,9 +1,9 @@
 //! The output of `quorate node list`, `status` and `remove`.
 
 use super::{
-    ReplicaReport,
+    ReplicaReport, optional_node,
     placement::{DriverStatus, NodeLabels},
-    optional_node, time,
+    time,
 };
 use crate::{
     cli::exit::Exit, cli::failure::Failure, cli::output::Report, cli::output::table, cli::output::table_text,

@@ -1,6 +1,6 @@
 //! The output of the commands for sharded groups.
 
-use super::{or_dash, optional_node};
+use super::{optional_node, or_dash};
 use crate::cli::{
     output::{Report, count, size, table, table_text},
     payload::{Payload, hex},

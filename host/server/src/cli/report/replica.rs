@@ -1,6 +1,6 @@
 //! Formats the status of replicas for `group describe` and `node status`.
 
-use super::{or_dash, retained::Retained, optional_node};
+use super::{optional_node, or_dash, retained::Retained};
 use crate::{cli::output::size, cli::output::table, cli::output::table_text, cli::payload::hex};
 use quorate_proto::v1;
 use serde::Serialize;
@@ -223,11 +223,13 @@ impl ReplicaReport {
         }
         let mut text = table_text(&table);
         for replica in replicas.iter().filter(|replica| !replica.state_reason.is_empty()) {
-            let label = if is_node_view { replica.group_name.clone() } else { format!("node {}", replica.node) };
+            let label =
+                if is_node_view { replica.group_name.clone() } else { format!("node {}", replica.node) };
             let _ = write!(text, "\n{label} ({}): {}", replica.state, replica.state_reason);
         }
         for replica in replicas.iter().filter(|replica| replica.log_lines_dropped > 0) {
-            let label = if is_node_view { replica.group_name.clone() } else { format!("node {}", replica.node) };
+            let label =
+                if is_node_view { replica.group_name.clone() } else { format!("node {}", replica.node) };
             let _ = write!(
                 text,
                 "\n{label} has dropped {} lines of plugin log output: rate limit exceeded",
@@ -236,8 +238,11 @@ impl ReplicaReport {
         }
         for replica in replicas {
             for directory in &replica.evidence {
-                let _ =
-                    write!(text, "\nnode {} has kept the files of a broken replica: {directory}", replica.node);
+                let _ = write!(
+                    text,
+                    "\nnode {} has kept the files of a broken replica: {directory}",
+                    replica.node
+                );
             }
         }
         text

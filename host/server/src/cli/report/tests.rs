@@ -1,8 +1,8 @@
 //! Tests of the text and JSON forms of the command reports.
 
 mod changes;
-mod timers;
 mod rare_fields;
+mod timers;
 
 use super::*;
 use crate::{cli::exit::Exit, cli::failure::Failure, cli::output::Report};
@@ -266,7 +266,11 @@ fn unavailable_node_shows_reason_and_remedy() {
     };
     let list = NodeStatusList { nodes: vec![status.into()], placement: None };
     assert!(list.human().contains(", certificate valid until 1970-01-02"), "{}", list.human());
-    assert!(list.human().contains(expected) && !list.human().contains("not in the catalog"), "{}", list.human());
+    assert!(
+        list.human().contains(expected) && !list.human().contains("not in the catalog"),
+        "{}",
+        list.human()
+    );
     assert_eq!(to_json(&list)["nodes"][0]["failure"]["reason"], reason::FOLDER_LOST);
     assert_eq!(list.exit(), Exit::Failed);
     let node = v1::Node { id: 3, failure, ..v1::Node::default() };

@@ -46,7 +46,10 @@ async fn interruption_drains_in_flight_commands_and_names_resume_line() {
     let received = group.accepted();
     assert!((3..3000).contains(&received.len()), "{}", received.len());
     assert_eq!(received, lines[..received.len()]);
-    assert_eq!((reporter.summary.replies, reporter.summary.commands), (received.len() as u64, received.len() as u64));
+    assert_eq!(
+        (reporter.summary.replies, reporter.summary.commands),
+        (received.len() as u64, received.len() as u64)
+    );
     let failure = reporter.stopped_by.expect("stopped");
     let remedy = format!("resume from line {}", received.len() + 1);
     assert_eq!((failure.reason.as_str(), failure.cure), (reason::INTERRUPTED, Some(remedy)));

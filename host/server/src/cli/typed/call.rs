@@ -137,7 +137,11 @@ fn embedded_json(answer: &Answer) -> Option<String> {
     };
     let mut envelope = serde_json::to_value(answer).ok()?;
     envelope.as_object_mut()?.remove(key);
-    Some(format!("{},\"{key}\":{}}}", envelope.to_string().strip_suffix('}')?, json::compact(&payload.0).ok()?))
+    Some(format!(
+        "{},\"{key}\":{}}}",
+        envelope.to_string().strip_suffix('}')?,
+        json::compact(&payload.0).ok()?
+    ))
 }
 
 fn readable_answer(answer: &Answer) -> String {

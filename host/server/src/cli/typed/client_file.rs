@@ -117,7 +117,11 @@ pub(super) fn file_name(path: &Path) -> String {
 }
 
 fn client_name(name: &str) -> String {
-    if is_identifier(name) && name.starts_with(char::is_uppercase) { name.to_owned() } else { pascal_case(name) }
+    if is_identifier(name) && name.starts_with(char::is_uppercase) {
+        name.to_owned()
+    } else {
+        pascal_case(name)
+    }
 }
 
 /// Returns the package that the language's conventions give to a file at `path`.

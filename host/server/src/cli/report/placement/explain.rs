@@ -8,7 +8,7 @@ use super::{
 use crate::cli::{
     arguments::CATALOG,
     output::{Report, size, table, table_text},
-    report::{role_name, optional_node, time},
+    report::{optional_node, role_name, time},
 };
 use quorate_proto::v1;
 use serde::Serialize;

@@ -8,7 +8,11 @@ fn member_list_shows_pending_changes() {
     let (voter, learner) = (v1::MemberRole::Voter, v1::MemberRole::Learner);
     let stable = MembersReport::new(&group(), &[]);
     assert_eq!(stable.waits_for(), None);
-    assert_eq!(to_json(&stable)["members"][1]["alive"], Value::Null, "liveness is unknown without a leader's report");
+    assert_eq!(
+        to_json(&stable)["members"][1]["alive"],
+        Value::Null,
+        "liveness is unknown without a leader's report"
+    );
 
     let wanted = vec![member(11, 1, voter), member(13, 3, voter), member(14, 4, learner)];
     let change = Some(v1::MembersChange { wanted, began_ms: 5 });
