@@ -8,7 +8,9 @@ const TYPOGRAPHIC_QUOTES: [char; 5] = ['\u{201c}', '\u{201d}', '\u{201e}', '\u{2
 
 /// Strips the surrounding quotes, which are often copied along from a script or an email.
 pub(crate) fn unquoted(text: &str) -> &str {
-    text.trim_matches(|character: char| STRAIGHT_QUOTES.contains(&character) || TYPOGRAPHIC_QUOTES.contains(&character))
+    text.trim_matches(|character: char| {
+        STRAIGHT_QUOTES.contains(&character) || TYPOGRAPHIC_QUOTES.contains(&character)
+    })
 }
 
 /// Returns a remedy if the line of a TOML error uses typographic quotes as delimiters.

@@ -185,7 +185,8 @@ pub(crate) fn family_options(kind: FamilyKind, cache: &Cache) -> Options {
         .expect("RocksDB has this option");
     let buffer_bytes =
         if matches!(kind, FamilyKind::Store) { STATE_MEMTABLE_BYTES } else { OTHER_MEMTABLE_BYTES };
-    let memtable_count = |bytes: usize| i32::try_from(bytes / buffer_bytes).expect("the memtable count is small");
+    let memtable_count =
+        |bytes: usize| i32::try_from(bytes / buffer_bytes).expect("the memtable count is small");
     options.set_write_buffer_size(buffer_bytes);
     options.set_max_write_buffer_number(memtable_count(MEMTABLES_TOTAL_BYTES_MAX));
     options.set_level_zero_file_num_compaction_trigger(memtable_count(L0_COMPACTION_BYTES));
@@ -223,7 +224,8 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let budget = DatabaseBudget { cache: Cache::new_lru_cache(1 << 20), table_files_max: 64 };
         let db =
-            open(directory.path(), true, WalRecovery::Prefix, &[("default", FamilyKind::Store)], &budget).unwrap();
+            open(directory.path(), true, WalRecovery::Prefix, &[("default", FamilyKind::Store)], &budget)
+                .unwrap();
         db.set_options(&[("compression", "kNoCompression")]).unwrap();
         db.put(b"key", vec![7; 33 << 20]).unwrap();
         db.flush().unwrap();

@@ -72,7 +72,9 @@ pub(crate) const TEMPORARY_EXTENSION: &str = "tmp";
 
 /// Makes a directory's entries durable.
 pub(crate) fn sync_directory(path: &Path) -> Result<(), StorageError> {
-    File::open(path).and_then(|directory| sync(&directory)).map_err(StorageError::io("sync the directory", path))
+    File::open(path)
+        .and_then(|directory| sync(&directory))
+        .map_err(StorageError::io("sync the directory", path))
 }
 
 /// Durably creates a directory and its parents. Succeeds if it already exists.

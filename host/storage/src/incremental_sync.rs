@@ -68,7 +68,10 @@ impl BackgroundSync {
         if !mem::take(&mut self.is_busy) {
             return Ok(());
         }
-        self.thread.as_ref().and_then(|thread| thread.results.recv().ok()).unwrap_or_else(|| Err(thread_exited_error()))
+        self.thread
+            .as_ref()
+            .and_then(|thread| thread.results.recv().ok())
+            .unwrap_or_else(|| Err(thread_exited_error()))
     }
 }
 
@@ -105,7 +108,8 @@ impl IncrementalSyncFile {
     pub(crate) fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.run_unless_failed(|this| {
             this.file.write_all(bytes)?;
-            this.unsynced_bytes = this.unsynced_bytes.saturating_add(u64::try_from(bytes.len()).unwrap_or(u64::MAX));
+            this.unsynced_bytes =
+                this.unsynced_bytes.saturating_add(u64::try_from(bytes.len()).unwrap_or(u64::MAX));
             if this.unsynced_bytes >= SYNC_INTERVAL_BYTES {
                 this.background.start_sync(this.file.try_clone()?)?;
                 this.unsynced_bytes = 0;

@@ -16,9 +16,9 @@
 
 mod damage;
 mod database;
+mod directory;
 mod disk;
 mod error;
-mod directory;
 mod incremental_sync;
 mod log_file;
 mod raft;
@@ -29,11 +29,11 @@ mod state;
 mod testing;
 mod torn_write;
 
-pub use error::StorageError;
 pub use directory::{
-    CLUSTER_NAME_BYTES_MAX, DataDirectory, EVIDENCE_REPLICAS_MAX, DIRECTORY_FORMAT, NodeIdentity, AuditCategory,
-    SNAPSHOTS_KEPT_MIN, StorageOptions,
+    AuditCategory, CLUSTER_NAME_BYTES_MAX, DIRECTORY_FORMAT, DataDirectory, EVIDENCE_REPLICAS_MAX,
+    NodeIdentity, SNAPSHOTS_KEPT_MIN, StorageOptions,
 };
+pub use error::StorageError;
 pub use raft::{
     DamagedReplica, GroupHistory, LoadedReplicas, NewReplica, PLUGIN_BYTES_MAX, RaftBatch, RaftStore,
     StoredPlugin, StoredReplica,

@@ -26,8 +26,10 @@ const BATCH_HEADER_BYTES: usize = 12;
 /// Lists the WAL files of a database, oldest first.
 pub(crate) fn log_files(database: &Path) -> Result<Vec<PathBuf>, StorageError> {
     let number = |name: &String| name.strip_suffix(".log")?.parse::<u64>().ok();
-    let mut logs: Vec<_> =
-        list_names(database)?.into_iter().filter_map(|name| Some((number(&name)?, database.join(name)))).collect();
+    let mut logs: Vec<_> = list_names(database)?
+        .into_iter()
+        .filter_map(|name| Some((number(&name)?, database.join(name))))
+        .collect();
     logs.sort();
     Ok(logs.into_iter().map(|(_, path)| path).collect())
 }
@@ -149,9 +151,13 @@ impl Scanner {
                 self.on_fragment(offset, &fragment);
                 position += fragment.bytes();
             } else {
-                let written_bytes = usize::try_from(self.written_bytes.saturating_sub(offset)).unwrap_or(usize::MAX);
+                let written_bytes =
+                    usize::try_from(self.written_bytes.saturating_sub(offset)).unwrap_or(usize::MAX);
                 let ends_here = is_last || written_bytes < rest.len();
-                self.on_broken_record(offset, ends_here && is_truncated_fragment(&rest[..written_bytes.min(rest.len())]));
+                self.on_broken_record(
+                    offset,
+                    ends_here && is_truncated_fragment(&rest[..written_bytes.min(rest.len())]),
+                );
                 position = next_record(block, position);
             }
         }
@@ -173,7 +179,9 @@ impl Scanner {
                 }
             }
             MIDDLE | LAST => {
-                let Some(mut record) = self.partial.take() else { return self.on_broken_record(offset, false) };
+                let Some(mut record) = self.partial.take() else {
+                    return self.on_broken_record(offset, false);
+                };
                 record.add(fragment.content);
                 if fragment.kind == LAST {
                     self.on_record(&record);
@@ -204,7 +212,12 @@ impl Scanner {
     fn on_broken_record(&mut self, offset: u64, is_truncated: bool) {
         let offset = self.partial.take().map_or(offset, |partial| partial.offset);
         let bytes = self.nonzero_bytes.saturating_sub(offset);
-        self.file.broken.get_or_insert(BrokenRecord { offset, bytes, has_intact_successor: false, is_truncated });
+        self.file.broken.get_or_insert(BrokenRecord {
+            offset,
+            bytes,
+            has_intact_successor: false,
+            is_truncated,
+        });
     }
 
     fn finish(mut self) -> LogFile {
@@ -231,7 +244,8 @@ fn is_truncated_fragment(bytes: &[u8]) -> bool {
 fn next_record(block: &[u8], broken: usize) -> usize {
     let starts_record = |position: &usize| {
         // Check the kind first, because checksums are slow and most bytes are not a valid kind.
-        matches!(block.get(position + 6), Some(&(FULL | FIRST))) && Fragment::read(&block[*position..]).is_some()
+        matches!(block.get(position + 6), Some(&(FULL | FIRST)))
+            && Fragment::read(&block[*position..]).is_some()
     };
     // Try the fragment's length first. It is usually intact, and a search could match record-like user data
     // inside the fragment.

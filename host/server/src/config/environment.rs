@@ -40,7 +40,9 @@ impl Environment {
             }
             let refuse = |reason: String| ConfigError::Variable { name: name.to_string(), reason };
             let mut known = Key::all().chain(Key::all().filter_map(Key::table));
-            let key = known.find(|key| key.variable() == name).ok_or_else(|| refuse(unknown_variable_message(&name)))?;
+            let key = known
+                .find(|key| key.variable() == name)
+                .ok_or_else(|| refuse(unknown_variable_message(&name)))?;
             let value = value.to_str().ok_or_else(|| refuse("its value is not UTF-8".to_owned()))?;
             variables.push((key, value.trim().to_owned()));
         }
@@ -58,8 +60,8 @@ impl Environment {
     pub(super) fn merge<'a>(&'a self, file: &mut DeTable<'a>, text_bytes: usize) -> Result<(), ConfigError> {
         for (index, (key, text)) in self.variables.iter().enumerate() {
             let span = text_bytes + index + 1..text_bytes + index + 2;
-            let mut value =
-                parse(key.syntax, text).map_err(|reason| ConfigError::Variable { name: key.variable(), reason })?;
+            let mut value = parse(key.syntax, text)
+                .map_err(|reason| ConfigError::Variable { name: key.variable(), reason })?;
             let mut name = key.name;
             if !key.section.is_empty() {
                 (name, value) = (key.section, table([(key.name, value)]));

@@ -14,28 +14,16 @@ pub enum ConfigError {
     },
     /// The file has a syntax error, an unknown key or an invalid value.
     #[error("{}:{}:{}: {reason}\n{location}", path.display(), location.line, location.column)]
-    InFile {
-        path: PathBuf,
-        location: SourceLocation,
-        reason: String,
-    },
+    InFile { path: PathBuf, location: SourceLocation, reason: String },
     /// An environment variable is unknown, or its value is invalid.
     #[error("environment variable {name}: {reason}")]
-    Variable {
-        name: String,
-        reason: String,
-    },
+    Variable { name: String, reason: String },
     /// A command-line flag is invalid.
     #[error("{name}: {reason}")]
-    Flag {
-        name: &'static str,
-        reason: String,
-    },
+    Flag { name: &'static str, reason: String },
     /// There is no file, and the variables do not replace one.
     #[error("the configuration is incomplete: {reason}")]
-    Incomplete {
-        reason: String,
-    },
+    Incomplete { reason: String },
 }
 
 /// A location in a configuration file. It is displayed as the source line with the span underlined.

@@ -22,7 +22,9 @@ impl Source<'_> {
                     self.invalid(node, reason)
                 })
             }
-            other => Err(self.invalid(node, format!("node is {other}, but must be a node ID or \"ordinal\""))),
+            other => {
+                Err(self.invalid(node, format!("node is {other}, but must be a node ID or \"ordinal\"")))
+            }
         }
     }
 }

@@ -53,9 +53,14 @@ impl Source<'_> {
             _ => None,
         };
         let parsed = parsed.ok_or_else(|| {
-            let alternatives = known.alternatives().map(|alternatives| format!(", or be {alternatives}")).unwrap_or_default();
-            let reason =
-                format!("{key} is {value}, but must be written as in `{key} = {}`{alternatives}", known.default);
+            let alternatives = known
+                .alternatives()
+                .map(|alternatives| format!(", or be {alternatives}"))
+                .unwrap_or_default();
+            let reason = format!(
+                "{key} is {value}, but must be written as in `{key} = {}`{alternatives}",
+                known.default
+            );
             self.invalid(value, reason)
         })?;
         known.set(node, parsed).map_err(|reason| self.invalid(value, reason))
@@ -80,10 +85,15 @@ impl Source<'_> {
         }
         let election_conflict = |key: &str, time: Duration, relation: &str| {
             let (time, election) = (time.as_millis(), election.as_millis());
-            refuse(&[key], format!("{key} is {time}, but must be {relation} election_ms, which is {election}"))
+            refuse(
+                &[key],
+                format!("{key} is {time}, but must be {relation} election_ms, which is {election}"),
+            )
         };
         match (node.lease_margin, node.hibernate_after) {
-            (Some(margin), _) if margin >= election => election_conflict("lease_margin_ms", margin, "0 or less than"),
+            (Some(margin), _) if margin >= election => {
+                election_conflict("lease_margin_ms", margin, "0 or less than")
+            }
             (_, Some(idle)) if idle < election && section.contains_key("hibernate_after_ms") => {
                 election_conflict("hibernate_after_ms", idle, "0 or at least")
             }

@@ -48,7 +48,9 @@ fn parse(text: &str) -> Result<Config, ConfigError> {
 fn error(from: &str, to: &str) -> (usize, usize, String) {
     assert!(VALID_CONFIG.contains(from), "{from}");
     match parse(&VALID_CONFIG.replacen(from, to, 1)) {
-        Err(ConfigError::InFile { location, reason: message, .. }) => (location.line, location.column, message),
+        Err(ConfigError::InFile { location, reason: message, .. }) => {
+            (location.line, location.column, message)
+        }
         other => panic!("{from} -> {to}: {other:?}"),
     }
 }
@@ -156,11 +158,12 @@ fn zero_delay_disables_hibernation() {
 
 #[test]
 fn advertise_overrides_node_and_http_addresses() {
-    let config =
-        parse(&VALID_CONFIG.replacen("listen =", "advertise = \"nat.example:9\"\nlisten =", 1)).expect("valid");
+    let config = parse(&VALID_CONFIG.replacen("listen =", "advertise = \"nat.example:9\"\nlisten =", 1))
+        .expect("valid");
     assert_eq!(config.node.address, "nat.example:9");
     assert_eq!(config.node.initial_nodes[1].1, "nat.example:9");
-    let config = parse(&format!("{VALID_CONFIG}[http]\nadvertise = \"outside.example:80\"\n")).expect("valid").node;
+    let config =
+        parse(&format!("{VALID_CONFIG}[http]\nadvertise = \"outside.example:80\"\n")).expect("valid").node;
     assert_eq!(
         (config.address.as_str(), config.http_address.as_str()),
         ("two.example:7300", "outside.example:80")
@@ -183,7 +186,8 @@ fn tls_paths_are_relative_to_configuration_file() {
         [public.certificate, public.key],
         ["/etc/quorate/web.pem", "/etc/quorate/web.key"].map(Path::new)
     );
-    let refused = parse(&format!("{VALID_CONFIG}{section}plain = \"all\"\n")).expect_err("not a valid value of plain");
+    let refused =
+        parse(&format!("{VALID_CONFIG}{section}plain = \"all\"\n")).expect_err("not a valid value of plain");
     assert!(refused.to_string().contains("everybody, clients or nobody"), "{refused}");
 }
 
@@ -198,7 +202,11 @@ fn syntax_error_reports_its_line() {
 #[test]
 fn common_editor_artifacts_are_accepted_or_explained() {
     let clean = format!("{:?}", parse(VALID_CONFIG).expect("a valid file"));
-    for text in [format!("\u{feff}{VALID_CONFIG}"), VALID_CONFIG.replace('\n', "\r\n"), VALID_CONFIG.trim_end().to_owned()] {
+    for text in [
+        format!("\u{feff}{VALID_CONFIG}"),
+        VALID_CONFIG.replace('\n', "\r\n"),
+        VALID_CONFIG.trim_end().to_owned(),
+    ] {
         assert_eq!(format!("{:?}", parse(&text).expect("the same file")), clean, "{text:?}");
     }
     let (line, _, message) = error("folder = \"data\"", "folder = \u{201c}data\u{201d}");
@@ -208,7 +216,8 @@ fn common_editor_artifacts_are_accepted_or_explained() {
 
     let directory = tempfile::tempdir().expect("a temporary directory");
     let path = directory.path().join("node.toml");
-    let utf16: Vec<u8> = format!("\u{feff}{VALID_CONFIG}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let utf16: Vec<u8> =
+        format!("\u{feff}{VALID_CONFIG}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     fs::write(&path, utf16).expect("written");
     let error = Config::load(&path).expect_err("not UTF-8");
     assert!(error.to_string().contains("invalid encoding; save it as UTF-8"), "{error}");

@@ -84,7 +84,10 @@ fn lists_and_sections_have_short_forms() {
 #[test]
 fn relative_path_in_variable_uses_working_directory() {
     assert!(load(Some(FILE), &[]).expect("valid").node.data_directory.is_absolute());
-    assert_eq!(load(Some(FILE), &[("FOLDER", "data")]).expect("valid").node.data_directory, Path::new("data"));
+    assert_eq!(
+        load(Some(FILE), &[("FOLDER", "data")]).expect("valid").node.data_directory,
+        Path::new("data")
+    );
 }
 
 #[test]

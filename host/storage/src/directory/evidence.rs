@@ -38,7 +38,11 @@ pub(super) fn preserve(
     let root = data_directory.join(EVIDENCE_DIRECTORY);
     create_directory(&root)?;
     let replica_directory = root.join(format!("{group}-{replica}"));
-    let (parent, target) = if replica_directory.exists() { (&replica_directory, replica_directory.join(REPEAT_DIRECTORY)) } else { (&root, replica_directory.clone()) };
+    let (parent, target) = if replica_directory.exists() {
+        (&replica_directory, replica_directory.join(REPEAT_DIRECTORY))
+    } else {
+        (&root, replica_directory.clone())
+    };
     remove_directory(&target)?;
     if snapshots.is_dir() {
         fs::rename(snapshots, &target).map_err(StorageError::io("move aside", snapshots))?;
@@ -48,7 +52,8 @@ pub(super) fn preserve(
     let reason_path = target.join(REASON_FILE);
     fs::write(&reason_path, format!("{reason}\n")).map_err(StorageError::io("write", &reason_path))?;
     sync_directory(parent)?;
-    let mut entries: Vec<_> = list_names(&root)?.into_iter().filter_map(|name| Some((parse_name(&name)?, name))).collect();
+    let mut entries: Vec<_> =
+        list_names(&root)?.into_iter().filter_map(|name| Some((parse_name(&name)?, name))).collect();
     entries.sort();
     let excess = entries.len().saturating_sub(EVIDENCE_REPLICAS_MAX);
     for (_, name) in entries.drain(..excess) {

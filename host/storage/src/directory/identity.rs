@@ -69,7 +69,12 @@ pub(super) struct StoredIdentity {
 
 impl StoredIdentity {
     fn new() -> Self {
-        Self { init_state: InitState::New, id: random_directory_id(), cluster: None, level: Level::AUTOMATIC_MAX }
+        Self {
+            init_state: InitState::New,
+            id: random_directory_id(),
+            cluster: None,
+            level: Level::AUTOMATIC_MAX,
+        }
     }
 
     /// Reads a directory's identity, and checks that it belongs to the `expected` node.
@@ -78,7 +83,8 @@ impl StoredIdentity {
             return Ok(Self::new());
         }
         let path = directory_id.join(IDENTITY_FILE);
-        let damaged = |reason: &str| StorageError::DamagedIdentity { path: path.clone(), reason: reason.to_owned() };
+        let damaged =
+            |reason: &str| StorageError::DamagedIdentity { path: path.clone(), reason: reason.to_owned() };
         let text = match fs::metadata(&path) {
             Ok(metadata) if metadata.len() > FILE_BYTES_MAX || !metadata.is_file() => {
                 return Err(damaged("it is not the file that this node wrote"));
@@ -87,9 +93,11 @@ impl StoredIdentity {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 return match find_foreign_entry(directory_id)? {
                     None => Ok(Self::new()),
-                    Some(found) => {
-                        Err(StorageError::ForeignContent { path: directory_id.to_owned(), found, identity: IDENTITY_FILE })
-                    }
+                    Some(found) => Err(StorageError::ForeignContent {
+                        path: directory_id.to_owned(),
+                        found,
+                        identity: IDENTITY_FILE,
+                    }),
                 };
             }
             Err(source) => return Err(StorageError::io("read", &path)(source)),
@@ -109,7 +117,8 @@ impl StoredIdentity {
                 supported: DIRECTORY_FORMAT,
             });
         }
-        let cluster = parse_field(lines.next(), "cluster").ok_or_else(|| damaged("the cluster name is missing"))?;
+        let cluster =
+            parse_field(lines.next(), "cluster").ok_or_else(|| damaged("the cluster name is missing"))?;
         let node = parse_field(lines.next(), "node").and_then(|value| value.parse().ok());
         let node = NodeId(node.ok_or_else(|| damaged("the node ID is missing or invalid"))?);
         let id = parse_field(lines.next(), "folder").and_then(|value| u64::from_str_radix(value, 16).ok());
@@ -120,7 +129,10 @@ impl StoredIdentity {
             FORMAT_WITHOUT_CLUSTER => None,
             _ => {
                 let joined_cluster = parse_cluster(lines.next(), lines.next());
-                Some(joined_cluster.ok_or_else(|| damaged("the cluster ID or the list of initial nodes is invalid"))?)
+                Some(
+                    joined_cluster
+                        .ok_or_else(|| damaged("the cluster ID or the list of initial nodes is invalid"))?,
+                )
             }
         };
         if lines.next().is_some() || !text.ends_with('\n') {
@@ -166,7 +178,10 @@ impl NodeIdentity {
         if fits && !self.cluster.chars().any(char::is_control) {
             return Ok(());
         }
-        Err(StorageError::InvalidClusterName { cluster: self.cluster.clone(), bytes_max: CLUSTER_NAME_BYTES_MAX })
+        Err(StorageError::InvalidClusterName {
+            cluster: self.cluster.clone(),
+            bytes_max: CLUSTER_NAME_BYTES_MAX,
+        })
     }
 
     pub(super) fn write(
@@ -181,8 +196,10 @@ impl NodeIdentity {
         let (format, joined_cluster) = match joined_cluster {
             None => (FORMAT_WITHOUT_CLUSTER, String::new()),
             Some(ClusterIdentity { id, initial_nodes }) => {
-                let initial_nodes = initial_nodes.iter().map(|(node, data_directory)| format!("{node}:{data_directory}"));
-                let initial_nodes = Some(initial_nodes.collect::<Vec<_>>().join(" ")).filter(|all| !all.is_empty());
+                let initial_nodes =
+                    initial_nodes.iter().map(|(node, data_directory)| format!("{node}:{data_directory}"));
+                let initial_nodes =
+                    Some(initial_nodes.collect::<Vec<_>>().join(" ")).filter(|all| !all.is_empty());
                 let initial_nodes = initial_nodes.as_deref().unwrap_or(UNKNOWN_INITIAL_NODES);
                 (format_at(level), format!("cluster-id = {id}\nfounders = {initial_nodes}\n"))
             }

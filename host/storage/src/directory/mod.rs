@@ -22,7 +22,7 @@ use crate::{
     snapshot::SnapshotDirectories,
     state::StateDatabase,
 };
-use identity::{StoredIdentity, InitState};
+use identity::{InitState, StoredIdentity};
 use quorate_types::{ClusterIdentity, DirectoryId, GroupId, Level, ReplicaId};
 use rocksdb::Cache;
 use std::{
@@ -149,7 +149,11 @@ impl DataDirectory {
             level: AtomicU32::new(level.0),
             raft: Arc::new(raft),
             states: Arc::new(states),
-            snapshots: SnapshotDirectories::new(snapshots, options.snapshots_kept.max(SNAPSHOTS_KEPT_MIN), lock),
+            snapshots: SnapshotDirectories::new(
+                snapshots,
+                options.snapshots_kept.max(SNAPSHOTS_KEPT_MIN),
+                lock,
+            ),
         })
     }
 

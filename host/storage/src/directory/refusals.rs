@@ -50,7 +50,11 @@ impl DataDirectory {
     ///
     /// # Errors
     /// If the records cannot be written.
-    pub fn append_refusals(&self, category: AuditCategory, refusals: &[LocalAuditRecord]) -> Result<(), StorageError> {
+    pub fn append_refusals(
+        &self,
+        category: AuditCategory,
+        refusals: &[LocalAuditRecord],
+    ) -> Result<(), StorageError> {
         create_directory(&self.path.join(REFUSALS_DIRECTORY))?;
         let [old, current] = self.refusal_files(category);
         let mut bytes = Vec::new();
@@ -131,13 +135,15 @@ fn read(path: &Path) -> Result<(Vec<LocalAuditRecord>, u64), StorageError> {
 }
 
 fn to_wire(refusal: &LocalAuditRecord) -> wire::Refusal {
-    let LocalAuditRecord { actor, token, client_ip, tenant, method, target, reason, time_ms, count } = refusal.clone();
+    let LocalAuditRecord { actor, token, client_ip, tenant, method, target, reason, time_ms, count } =
+        refusal.clone();
     let token = token.map_or(0, |token| token.0);
     wire::Refusal { actor, token, from: client_ip, tenant, method, on: target, reason, time_ms, count }
 }
 
 fn from_wire(refusal: wire::Refusal) -> LocalAuditRecord {
-    let wire::Refusal { actor, token, from: client_ip, tenant, method, on: target, reason, time_ms, count } = refusal;
+    let wire::Refusal { actor, token, from: client_ip, tenant, method, on: target, reason, time_ms, count } =
+        refusal;
     let token = (token > 0).then_some(TokenId(token));
     LocalAuditRecord { actor, token, client_ip, tenant, method, target, reason, time_ms, count }
 }
@@ -173,7 +179,11 @@ mod tests {
             directory.append_refusals(AuditCategory::Unauthenticated, &flood).unwrap();
         }
         let retained = times(&directory, AuditCategory::Unauthenticated);
-        assert!((4_000..=10_000).contains(&retained.len()) && retained.last() == Some(&1_000), "{}", retained.len());
+        assert!(
+            (4_000..=10_000).contains(&retained.len()) && retained.last() == Some(&1_000),
+            "{}",
+            retained.len()
+        );
         assert_eq!(times(&directory, AuditCategory::Authenticated), [1]);
         directory.append_refusals(AuditCategory::Allowed, &[refusal(2)]).unwrap();
         assert_eq!(
@@ -189,7 +199,8 @@ mod tests {
         directory.append_refusals(AuditCategory::Authenticated, &[refusal(1), refusal(2)]).unwrap();
         let [_, current] = directory.refusal_files(AuditCategory::Authenticated);
         let intact = fs::read(&current).unwrap();
-        for damaged in [intact[..intact.len() - 1].to_vec(), [&intact[..intact.len() / 2], &[0; 99]].concat()] {
+        for damaged in [intact[..intact.len() - 1].to_vec(), [&intact[..intact.len() / 2], &[0; 99]].concat()]
+        {
             fs::write(&current, damaged).unwrap();
             directory.repair_refusals().unwrap();
             directory.append_refusals(AuditCategory::Authenticated, &[refusal(3)]).unwrap();

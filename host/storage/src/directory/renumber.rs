@@ -38,7 +38,9 @@ mod tests {
 
         let directory = open(1_001).expect("renumbered");
         let founders = [(NodeId(2), directory.id())].into();
-        directory.join(&ClusterIdentity { id: ClusterId::derive("c", &founders), initial_nodes: founders }).expect("written");
+        directory
+            .join(&ClusterIdentity { id: ClusterId::derive("c", &founders), initial_nodes: founders })
+            .expect("written");
         directory.renumber(NodeId(2_001)).expect_err("the directory has joined a cluster");
         drop(directory);
         open(1_001).expect("unchanged");

@@ -19,7 +19,9 @@ impl DataDirectory {
     pub fn security(&self) -> Result<Option<SecurityState>, StorageError> {
         let path = self.path.join(SECURITY_FILE);
         let text = match fs::read_to_string(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Some(SecurityState::default())),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Ok(Some(SecurityState::default()));
+            }
             read => read.map_err(StorageError::io("read", &path))?,
         };
         if text.trim_end() == UNKNOWN_POLICY {

@@ -43,11 +43,16 @@ fn directory_id_is_stable_and_unique() {
 
 #[test]
 fn joining_a_cluster_is_permanent() {
-    for cluster in [cluster_identity(), ClusterIdentity { initial_nodes: BTreeMap::new(), ..cluster_identity() }] {
+    for cluster in
+        [cluster_identity(), ClusterIdentity { initial_nodes: BTreeMap::new(), ..cluster_identity() }]
+    {
         let disk = Disk::new();
         assert_eq!(disk.open().cluster(), None);
         let before = fs::read_to_string(identity_file(&disk)).unwrap();
-        assert!(before.contains("\nformat = 1\n"), "older releases must still be able to open the directory: {before}");
+        assert!(
+            before.contains("\nformat = 1\n"),
+            "older releases must still be able to open the directory: {before}"
+        );
         assert!(!disk.path().join("raft/segments").exists());
         disk.open().join(&cluster).unwrap();
         let after = fs::read_to_string(identity_file(&disk)).unwrap();

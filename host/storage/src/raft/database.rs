@@ -3,7 +3,7 @@
 use super::{KeyAndRecord, keys, overlay::Overlay};
 use crate::{
     StorageError,
-    database::{self, FamilyKind, DatabaseBudget, WalRecovery},
+    database::{self, DatabaseBudget, FamilyKind, WalRecovery},
 };
 use rocksdb::{ColumnFamily, DB, IteratorMode, ReadOptions, WriteBatch, WriteOptions};
 use std::{
@@ -21,8 +21,11 @@ pub(super) struct RaftDatabase {
 
 impl RaftDatabase {
     pub(super) fn open(path: &Path, may_create: bool, budget: &DatabaseBudget) -> Result<Self, StorageError> {
-        let families =
-            [(keys::RECORDS_FAMILY, FamilyKind::Records), (keys::LOG_FAMILY, FamilyKind::Log), (keys::PLUGINS_FAMILY, FamilyKind::Blobs)];
+        let families = [
+            (keys::RECORDS_FAMILY, FamilyKind::Records),
+            (keys::LOG_FAMILY, FamilyKind::Log),
+            (keys::PLUGINS_FAMILY, FamilyKind::Blobs),
+        ];
         let db = database::open(path, may_create, WalRecovery::Strict, &families, budget)?;
         Ok(Self { db, path: path.to_owned(), overlay: RwLock::default() })
     }

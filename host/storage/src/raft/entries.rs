@@ -79,7 +79,8 @@ impl RaftStore {
     pub fn log_bytes(&self, group: GroupId) -> Result<u64, StorageError> {
         let replica = self.intact_replica(group)?;
         let mut bytes = 0_u64;
-        for entry in self.scan(group, replica.metadata.truncated.index.saturating_add(1), replica.last.index) {
+        for entry in self.scan(group, replica.metadata.truncated.index.saturating_add(1), replica.last.index)
+        {
             bytes = bytes.saturating_add(u64::try_from(entry?.data.len()).unwrap_or(u64::MAX));
         }
         Ok(bytes)

@@ -104,7 +104,8 @@ impl RaftStore {
         for entry in self.scan(group, truncated.index.saturating_add(1), cached.last.index) {
             let entry = entry?;
             if entry.term < last.term {
-                let detail = format!("its term {} is lower than the preceding term {}", entry.term, last.term);
+                let detail =
+                    format!("its term {} is lower than the preceding term {}", entry.term, last.term);
                 return Err(corruption(group, Some(entry.index), detail));
             }
             log.push(&entry).map_err(|error| corruption(group, Some(entry.index), error.to_string()))?;

@@ -138,8 +138,9 @@ impl GroupOverlay {
         if let Some(log) = &self.log {
             let locations = log.locations_in_oldest(segment);
             let first = log.first + locations.len() as u64;
-            entries
-                .extend((log.first..first).zip(locations).map(|(index, location)| (group, index, location.clone())));
+            entries.extend(
+                (log.first..first).zip(locations).map(|(index, location)| (group, index, location.clone())),
+            );
             updates.push(group, Update::Appended(AppendedEntries { first, ..AppendedEntries::default() }));
         }
     }
@@ -174,7 +175,10 @@ impl Overlay {
 
     /// Returns the total size of the live entries in `segment`, which must be the oldest.
     pub(super) fn bytes_in_oldest(&self, segment: u64) -> u64 {
-        self.logs().flat_map(|log| log.locations_in_oldest(segment)).map(|location| u64::from(location.bytes)).sum()
+        self.logs()
+            .flat_map(|log| log.locations_in_oldest(segment))
+            .map(|location| u64::from(location.bytes))
+            .sum()
     }
 
     /// Collects the data that the database must store before `segment`, which must be the oldest, can be

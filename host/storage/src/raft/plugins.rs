@@ -66,11 +66,11 @@ impl RaftStore {
         let damaged = |detail: String| StorageError::DamagedPlugin { digest, detail };
         let key = digest.as_bytes();
         let record =
-            self.database.db.get_cf(self.database.family(keys::PLUGINS_FAMILY), key).map_err(|error| match error
-                .kind()
-            {
-                ErrorKind::Corruption => damaged(error.into_string()),
-                _ => StorageError::database("be read", &self.database.path)(error),
+            self.database.db.get_cf(self.database.family(keys::PLUGINS_FAMILY), key).map_err(|error| {
+                match error.kind() {
+                    ErrorKind::Corruption => damaged(error.into_string()),
+                    _ => StorageError::database("be read", &self.database.path)(error),
+                }
             })?;
         let Some(record) = record.map(Bytes::from) else {
             return match self.has_plugin(digest) {

@@ -153,7 +153,8 @@ impl Shared {
 
     fn purge_when_due(&self) -> Result<(), StorageError> {
         loop {
-            let waited = self.changed.wait_while(self.lock(), |queue| !queue.needs_check && !queue.is_stopped);
+            let waited =
+                self.changed.wait_while(self.lock(), |queue| !queue.needs_check && !queue.is_stopped);
             let mut queue = waited.unwrap_or_else(PoisonError::into_inner);
             if queue.is_stopped {
                 return Ok(());
@@ -163,7 +164,10 @@ impl Shared {
             let must_purge = queue.sealed.len() > SEGMENTS_MAX || queue.purges_all;
             drop(queue);
             let overlay = self.database.overlay();
-            if must_purge || overlay.entry_count() > ENTRIES_MAX || overlay.bytes_in_oldest(oldest) <= EAGER_PURGE_BYTES_MAX {
+            if must_purge
+                || overlay.entry_count() > ENTRIES_MAX
+                || overlay.bytes_in_oldest(oldest) <= EAGER_PURGE_BYTES_MAX
+            {
                 let live = overlay.live_data(oldest);
                 drop(overlay);
                 self.move_to_database(oldest, live)?;
@@ -174,7 +178,11 @@ impl Shared {
     }
 
     /// Writes a segment's live data to the database, and records that the segment is purged.
-    fn move_to_database(&self, segment: u64, LiveData { entries, updates }: LiveData) -> Result<(), StorageError> {
+    fn move_to_database(
+        &self,
+        segment: u64,
+        LiveData { entries, updates }: LiveData,
+    ) -> Result<(), StorageError> {
         let RaftDatabase { db, path, .. } = &*self.database;
         if !entries.is_empty() {
             // Skip the WAL, which would be a third copy: the segment holds the entries until they are

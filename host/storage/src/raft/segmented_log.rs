@@ -6,7 +6,7 @@ use super::{
     keys,
     purge::Purger,
     records::{seal_purged_segment, unseal_purged_segment},
-    segments::{SegmentEnd, Segment, SegmentWriter, replay},
+    segments::{Segment, SegmentEnd, SegmentWriter, replay},
     updates::{Updates, each_update, removed_prefix_end},
 };
 use crate::{
@@ -42,7 +42,9 @@ impl SegmentedLog {
     pub(super) fn open(database: &Arc<RaftDatabase>) -> Result<Self, StorageError> {
         let directory = database.path.join(SEGMENTS_DIRECTORY);
         let purged = match database.get(keys::LAST_PURGED_SEGMENT)? {
-            Some(record) => unseal_purged_segment(&record).map_err(|detail| database.damaged_record(detail))?,
+            Some(record) => {
+                unseal_purged_segment(&record).map_err(|detail| database.damaged_record(detail))?
+            }
             None => {
                 create_directory(&directory)?;
                 SegmentWriter::begin(Arc::new(Segment::in_directory(&directory, 1)))?;
@@ -56,7 +58,9 @@ impl SegmentedLog {
         let mut sealed = VecDeque::new();
         let (newest, offset) = loop {
             let segment = Arc::new(Segment::in_directory(&directory, purged + 1 + sealed.len() as u64));
-            match replay(&segment, |write, entries| database.overlay_mut().add_write(&segment, write, entries))? {
+            match replay(&segment, |write, entries| {
+                database.overlay_mut().add_write(&segment, write, entries)
+            })? {
                 SegmentEnd::Sealed => sealed.push_back(segment),
                 SegmentEnd::Open { offset } => break (segment, offset),
             }

@@ -69,15 +69,18 @@ pub(super) fn read_slots(database: &RaftDatabase) -> Result<BTreeMap<GroupId, Re
             Err(StorageError::Corruption { index, detail, .. }) => {
                 ReplicaSlot::Damaged { replica: Some(metadata.replica), index, detail }
             }
-            Err(error) => {
-                ReplicaSlot::Damaged { replica: Some(metadata.replica), index: None, detail: error.to_string() }
-            }
+            Err(error) => ReplicaSlot::Damaged {
+                replica: Some(metadata.replica),
+                index: None,
+                detail: error.to_string(),
+            },
         }
     };
-    let slots = records.into_iter().map(|(group, record)| match record.and_then(ReplicaMetadata::from_record) {
-        Ok(metadata) => (group, slot(group, metadata)),
-        Err(detail) => (group, ReplicaSlot::Damaged { replica: None, index: None, detail }),
-    });
+    let slots =
+        records.into_iter().map(|(group, record)| match record.and_then(ReplicaMetadata::from_record) {
+            Ok(metadata) => (group, slot(group, metadata)),
+            Err(detail) => (group, ReplicaSlot::Damaged { replica: None, index: None, detail }),
+        });
     Ok(slots.collect())
 }
 

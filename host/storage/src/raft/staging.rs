@@ -93,7 +93,8 @@ impl<'a> Staging<'a> {
                 ),
             });
         }
-        let metadata = ReplicaMetadata { truncated, configuration, ..ReplicaMetadata::clone(&current.metadata) };
+        let metadata =
+            ReplicaMetadata { truncated, configuration, ..ReplicaMetadata::clone(&current.metadata) };
         self.put_replica(group, metadata, truncated, Update::Begun);
         Ok(())
     }
@@ -118,7 +119,8 @@ impl<'a> Staging<'a> {
             return invalid(format!("invalid log index {}", u64::MAX));
         }
         self.updates.append(group, entries);
-        self.slots.insert(group, Some(ReplicaSlot::Intact(IntactReplica { metadata, last: new_last.point() })));
+        self.slots
+            .insert(group, Some(ReplicaSlot::Intact(IntactReplica { metadata, last: new_last.point() })));
         Ok(())
     }
 
@@ -182,6 +184,7 @@ impl<'a> Staging<'a> {
         update: fn(ReplicaRecord) -> Update,
     ) {
         self.updates.push(group, update(metadata.to_record(group)));
-        self.slots.insert(group, Some(ReplicaSlot::Intact(IntactReplica { metadata: Arc::new(metadata), last })));
+        self.slots
+            .insert(group, Some(ReplicaSlot::Intact(IntactReplica { metadata: Arc::new(metadata), last })));
     }
 }

@@ -4,10 +4,10 @@ use super::{
     batch::{Change, RaftBatch},
     database::RaftDatabase,
     keys,
-    plugins::read_plugins,
     overlay::ReplicaOverlay,
-    records::{hard_state_from_record, unseal_message},
+    plugins::read_plugins,
     reclaim::reclaim_space,
+    records::{hard_state_from_record, unseal_message},
     segmented_log::SegmentedLog,
     slots::{IntactReplica, ReplicaSlot, read_slots},
     staging::Staging,
@@ -194,9 +194,9 @@ impl RaftStore {
         }
         let (key, RaftDatabase { db, path, .. }) = (keys::hard_state(group), &*self.database);
         match db.get(&key).map_err(|error| read_error(group, None, path, error))? {
-            Some(record) => {
-                unseal_message(&key, &record).map(hard_state_from_record).map_err(|detail| corruption(group, None, detail))
-            }
+            Some(record) => unseal_message(&key, &record)
+                .map(hard_state_from_record)
+                .map_err(|detail| corruption(group, None, detail)),
             None if self.replica(group)?.is_some() => {
                 Err(corruption(group, None, "its hard state is missing"))
             }

@@ -45,7 +45,8 @@ impl<'a> Updates<'a> {
 
     /// Converts the updates to a write batch for this database.
     pub(super) fn to_write_batch(&self, database: &RaftDatabase) -> WriteBatch {
-        let mut writes = DatabaseWrites { database, batch: WriteBatch::default(), last_written: BTreeMap::new() };
+        let mut writes =
+            DatabaseWrites { database, batch: WriteBatch::default(), last_written: BTreeMap::new() };
         let mut appended = self.appended.iter();
         for (group, update) in each_update(&self.write) {
             let entries = match update {

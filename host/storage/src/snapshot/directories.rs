@@ -3,8 +3,8 @@
 use super::{group_directory::GroupDirectory, store::SnapshotStore};
 use crate::{
     StorageError,
-    disk::{list_names, remove_directory, sync_directory},
     directory::DirectoryLock,
+    disk::{list_names, remove_directory, sync_directory},
 };
 use quorate_types::GroupId;
 use std::{
@@ -34,7 +34,8 @@ impl SnapshotDirectories {
             return Ok(Arc::new(SnapshotStore::new(store)));
         }
         let path = self.path.join(group.to_string());
-        let store = Arc::new(GroupDirectory::open(path, group, self.retained_count.clone(), self.lock.clone())?);
+        let store =
+            Arc::new(GroupDirectory::open(path, group, self.retained_count.clone(), self.lock.clone())?);
         stores.insert(group, Arc::downgrade(&store));
         Ok(Arc::new(SnapshotStore::new(store)))
     }

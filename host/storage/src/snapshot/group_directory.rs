@@ -9,8 +9,8 @@ use super::{
 use crate::{
     StorageError,
     damage::corruption,
-    disk::{create_directory, list_names, remove_directory, sync_directory},
     directory::DirectoryLock,
+    disk::{create_directory, list_names, remove_directory, sync_directory},
 };
 use quorate_replica::ports::{SnapshotHeader, SnapshotInfo};
 use quorate_types::GroupId;
@@ -78,7 +78,8 @@ impl GroupDirectory {
                 }
             }
         }
-        let store = Self { path, group, retained_count, snapshots: Mutex::new(snapshots), directory_lock: lock };
+        let store =
+            Self { path, group, retained_count, snapshots: Mutex::new(snapshots), directory_lock: lock };
         let mut snapshots = store.lock();
         for dir in superseded {
             store.remove(&mut snapshots, &dir.path(&store.path))?;
@@ -108,9 +109,11 @@ impl GroupDirectory {
     pub(super) fn remove_through(&self, index: u64) -> Result<(), StorageError> {
         let mut snapshots = self.lock();
         let redundant = snapshots.extract(|snapshot_index, _| snapshot_index <= index);
-        let mut directories: Vec<_> = redundant.iter().map(|finished| finished.dir.path(&self.path)).collect();
+        let mut directories: Vec<_> =
+            redundant.iter().map(|finished| finished.dir.path(&self.path)).collect();
         directories.append(&mut snapshots.damaged);
-        let retired: Vec<_> = directories.iter().map(|directory| self.retire(&mut snapshots, directory)).collect();
+        let retired: Vec<_> =
+            directories.iter().map(|directory| self.retire(&mut snapshots, directory)).collect();
         // Deleting gigabytes is slow, and the apply thread needs the lock.
         drop(snapshots);
         if !retired.is_empty() {
@@ -294,7 +297,11 @@ impl GroupDirectory {
     /// Finds the interrupted transfers that a snapshot at index `installed` makes obsolete.
     fn outdated_transfers(&self, installed: u64) -> Result<Vec<PathBuf>, StorageError> {
         let outdated = |name: &String| matches!(SnapshotDir::parse(name), Some(SnapshotDir::Incoming { index, .. }) if index <= installed);
-        Ok(list_names(&self.path)?.iter().filter(|name| outdated(name)).map(|name| self.path.join(name)).collect())
+        Ok(list_names(&self.path)?
+            .iter()
+            .filter(|name| outdated(name))
+            .map(|name| self.path.join(name))
+            .collect())
     }
 
     pub(super) fn remove(&self, snapshots: &mut SnapshotIndex, directory: &Path) -> Result<(), StorageError> {
@@ -335,7 +342,10 @@ fn check_finished(directory: &Path, group: GroupId, index: u64) -> Result<Manife
 
 /// Checks that the table files have the expected sizes.
 pub(super) fn check_tables(directory: &Path, bytes: &[u64]) -> Result<(), String> {
-    bytes.iter().enumerate().try_for_each(|(number, bytes)| check_size(&directory.join(table_file_name(number)), *bytes))
+    bytes
+        .iter()
+        .enumerate()
+        .try_for_each(|(number, bytes)| check_size(&directory.join(table_file_name(number)), *bytes))
 }
 
 fn check_size(path: &Path, bytes: u64) -> Result<(), String> {

@@ -118,7 +118,10 @@ impl IncomingSnapshot {
                 ));
             };
             let (part, rest) = bytes.split_at(bytes.len().min(chunk.bytes - transfer.chunk.len()));
-            transfer.file.write_all(part).map_err(StorageError::io("write", &transfer.directory.join(DATA_FILE)))?;
+            transfer
+                .file
+                .write_all(part)
+                .map_err(StorageError::io("write", &transfer.directory.join(DATA_FILE)))?;
             transfer.chunk.extend_from_slice(part);
             transfer.received += u64::try_from(part.len()).unwrap_or(0);
             bytes = rest;
@@ -143,16 +146,20 @@ impl IncomingSnapshot {
     /// installed.
     pub fn finish(mut self) -> Result<SnapshotInfo, StorageError> {
         let Some(transfer) = &mut self.transfer else {
-            return self.store.record_redelivery(self.manifest.index(), &self.manifest.info.header).ok_or_else(
-                || StorageError::SnapshotRefused {
+            return self
+                .store
+                .record_redelivery(self.manifest.index(), &self.manifest.info.header)
+                .ok_or_else(|| StorageError::SnapshotRefused {
                     group: self.manifest.group,
                     reason: "the local copy was removed during the transfer; send it again".into(),
-                },
-            );
+                });
         };
         let (received, total) = (transfer.received, self.manifest.info.bytes);
         if received != total {
-            return Err(damaged_in_transit(&self.manifest, format!("received only {received} of {total} bytes")));
+            return Err(damaged_in_transit(
+                &self.manifest,
+                format!("received only {received} of {total} bytes"),
+            ));
         }
         transfer.file.sync_all().map_err(StorageError::io("sync", &transfer.directory.join(DATA_FILE)))?;
         // There is no more progress to save on drop.
@@ -165,8 +172,8 @@ impl IncomingSnapshot {
     fn open(&self) -> Result<Transfer, StorageError> {
         let store = &self.store;
         let directory = store.incoming_directory(&self.manifest)?;
-        let is_same_snapshot =
-            read_manifest(&directory, store.group).is_ok_and(|manifest| manifest.encoded == self.manifest.encoded);
+        let is_same_snapshot = read_manifest(&directory, store.group)
+            .is_ok_and(|manifest| manifest.encoded == self.manifest.encoded);
         if !is_same_snapshot {
             remove_directory(&directory)?;
             create_directory(&directory)?;
@@ -200,7 +207,10 @@ impl Transfer {
         let complete_bytes = self.received - u64::try_from(self.chunk.len()).unwrap_or(0);
         if complete_bytes > self.durable_bytes {
             self.file.sync_all().map_err(StorageError::io("sync", &self.directory.join(DATA_FILE)))?;
-            write_file_atomically(&self.directory.join(PROGRESS_FILE), &seal(PROGRESS_KEY, &[&complete_bytes.to_be_bytes()]))?;
+            write_file_atomically(
+                &self.directory.join(PROGRESS_FILE),
+                &seal(PROGRESS_KEY, &[&complete_bytes.to_be_bytes()]),
+            )?;
             self.durable_bytes = complete_bytes;
         }
         Ok(())

@@ -218,10 +218,14 @@ impl Transfer {
         let (mut completed, progress_directory) = (tables.clone(), directory.clone());
         let save_progress = move |table: &Table, mark: StreamPosition| {
             completed.sizes.push(table.bytes);
-            write_file_atomically(&progress_directory.join(PROGRESS_FILE), &encode_progress(&completed, &mark))
+            write_file_atomically(
+                &progress_directory.join(PROGRESS_FILE),
+                &encode_progress(&completed, &mark),
+            )
         };
         let data = DataKeys::new(store.group, incarnation);
-        let writer = TableWriter::begin(state.database(), directory.clone(), data, tables.sizes.len(), save_progress)?;
+        let writer =
+            TableWriter::begin(state.database(), directory.clone(), data, tables.sizes.len(), save_progress)?;
         let sessions = IncomingSessions { bytes, total };
         Ok(Self { directory, decoder: StreamDecoder::new(mark), writer, tables, sessions })
     }
@@ -284,7 +288,8 @@ fn remove_unfinished(directory: &Path, tables: usize) -> Result<(), StorageError
     let complete_files: Vec<String> = (0..tables).map(table_file_name).collect();
     for name in list_names(directory)? {
         let path = directory.join(&name);
-        if ![MANIFEST_FILE, PROGRESS_FILE, SESSIONS_FILE].contains(&&*name) && !complete_files.contains(&name) {
+        if ![MANIFEST_FILE, PROGRESS_FILE, SESSIONS_FILE].contains(&&*name) && !complete_files.contains(&name)
+        {
             fs::remove_file(&path).map_err(StorageError::io("remove", &path))?;
         }
     }

@@ -138,9 +138,10 @@ impl Manifest {
                 bytes.len()
             ));
         }
-        let message =
-            SnapshotManifest::decode(unseal(MANIFEST_KEY, &bytes).map_err(|detail| format!("its manifest: {detail}"))?)
-                .map_err(|error| format!("its manifest cannot be read: {error}"))?;
+        let message = SnapshotManifest::decode(
+            unseal(MANIFEST_KEY, &bytes).map_err(|detail| format!("its manifest: {detail}"))?,
+        )
+        .map_err(|error| format!("its manifest cannot be read: {error}"))?;
         if message.group != group.0 {
             return Err(format!("its manifest is for group {}", message.group));
         }

@@ -54,7 +54,10 @@ impl SnapshotReader {
     }
 
     /// Opens the snapshot without loading the host's tables, such as sessions, into its header.
-    pub(super) fn open_state(store: &GroupDirectory, finished: FinishedSnapshot) -> Result<Self, StorageError> {
+    pub(super) fn open_state(
+        store: &GroupDirectory,
+        finished: FinishedSnapshot,
+    ) -> Result<Self, StorageError> {
         let path = finished.dir.path(&store.path).join(DATA_FILE);
         let file = File::open(&path).map_err(StorageError::io("open", &path))?;
         let manifest = finished.manifest;
@@ -146,7 +149,9 @@ impl Read for SnapshotReader {
             match &self.status {
                 ReadStatus::InProgress => {}
                 ReadStatus::Complete => return Ok(0),
-                ReadStatus::Failed(detail) => return Err(io::Error::new(io::ErrorKind::InvalidData, detail.clone())),
+                ReadStatus::Failed(detail) => {
+                    return Err(io::Error::new(io::ErrorKind::InvalidData, detail.clone()));
+                }
             }
             if let Err(error) = self.next_chunk() {
                 self.chunk.clear();

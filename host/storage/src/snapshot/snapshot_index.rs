@@ -52,18 +52,27 @@ impl SnapshotIndex {
     /// Removes and returns the snapshots that are obsolete now that the state is at `index`.
     pub(super) fn take_obsolete(&mut self, index: u64, retained_count: usize) -> Vec<FinishedSnapshot> {
         // Raft will never accept a received snapshot that is older than the state.
-        let mut obsolete = self.extract(|snapshot_index, finished| snapshot_index < index && finished.origin != Origin::Own);
+        let mut obsolete =
+            self.extract(|snapshot_index, finished| snapshot_index < index && finished.origin != Origin::Own);
         // Retain the newest ones, and the one at `index` even if it is older, because it is about to be
         // loaded.
         let own = self.finished.iter().filter(|(_, finished)| finished.origin == Origin::Own);
         let own: Vec<u64> = own.map(|(snapshot_index, _)| *snapshot_index).collect();
         let old = &own[..own.len().saturating_sub(retained_count)];
-        obsolete.extend(self.extract(|snapshot_index, _| snapshot_index != index && old.contains(&snapshot_index)));
+        obsolete.extend(
+            self.extract(|snapshot_index, _| snapshot_index != index && old.contains(&snapshot_index)),
+        );
         obsolete
     }
 
-    pub(super) fn extract(&mut self, predicate: impl Fn(u64, &FinishedSnapshot) -> bool) -> Vec<FinishedSnapshot> {
-        self.finished.extract_if(.., |index, finished| predicate(*index, finished)).map(|(_, snapshot)| snapshot).collect()
+    pub(super) fn extract(
+        &mut self,
+        predicate: impl Fn(u64, &FinishedSnapshot) -> bool,
+    ) -> Vec<FinishedSnapshot> {
+        self.finished
+            .extract_if(.., |index, finished| predicate(*index, finished))
+            .map(|(_, snapshot)| snapshot)
+            .collect()
     }
 
     /// Determines the origin of a snapshot that replaces one at the same index. Replacing the replica's own

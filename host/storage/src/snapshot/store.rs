@@ -65,7 +65,9 @@ impl SnapshotStore {
                 let path = finished.dir.path(&self.directory.path);
                 Ok(Box::new(TableReader::open(&self.directory, manifest.clone(), &path, tables)?))
             }
-            DataForm::File | DataForm::Stream => Ok(Box::new(SnapshotReader::open(&self.directory, finished)?)),
+            DataForm::File | DataForm::Stream => {
+                Ok(Box::new(SnapshotReader::open(&self.directory, finished)?))
+            }
         }
     }
 

@@ -45,11 +45,18 @@ impl TableReader {
         tables: &TableFiles,
     ) -> Result<Self, StorageError> {
         let directory = store.new_reader_directory();
-        let reader =
-            Self { manifest, stream: None, store: store.clone(), directory, offset: 0, buffered: Bytes::new() };
+        let reader = Self {
+            manifest,
+            stream: None,
+            store: store.clone(),
+            directory,
+            offset: 0,
+            buffered: Bytes::new(),
+        };
         create_directory(&reader.directory)?;
         for number in 0..tables.sizes.len() {
-            let (from, to) = (from.join(table_file_name(number)), reader.directory.join(table_file_name(number)));
+            let (from, to) =
+                (from.join(table_file_name(number)), reader.directory.join(table_file_name(number)));
             fs::hard_link(&from, to).map_err(StorageError::io("link", &from))?;
         }
         Ok(reader)
@@ -73,7 +80,8 @@ impl TableReader {
         let cache = Cache::new_lru_cache(CACHE_BYTES);
         let lock = self.store.directory_lock();
         let database = Arc::new(OpenDatabase::open_scratch(&self.directory.join("database"), &cache, lock)?);
-        let paths = (0..tables.sizes.len()).map(|number| self.directory.join(table_file_name(number))).collect();
+        let paths =
+            (0..tables.sizes.len()).map(|number| self.directory.join(table_file_name(number))).collect();
         ingest(&database, paths)?;
         let group = self.store.group;
         let view = View::with_snapshot(database, group, DataKeys::new(group, tables.incarnation));

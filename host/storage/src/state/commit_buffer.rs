@@ -42,7 +42,9 @@ impl CommitBuffer {
     /// Returns whether a commit with these changes can be buffered. Range deletions cannot, because they
     /// would have to be checked against every key.
     pub(super) fn accepts(&self, changes: &StoreChanges) -> bool {
-        self.is_enabled && changes.removed_ranges.is_empty() && self.bytes() + estimated_bytes(changes) <= BUFFERED_BYTES_MAX
+        self.is_enabled
+            && changes.removed_ranges.is_empty()
+            && self.bytes() + estimated_bytes(changes) <= BUFFERED_BYTES_MAX
     }
 
     /// Buffers a commit. The caller must first check that the buffer [accepts](Self::accepts) it.

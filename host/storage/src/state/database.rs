@@ -13,9 +13,9 @@ use super::{
 use crate::{
     StorageError,
     damage::read_error,
-    database::{self, FamilyKind, DatabaseBudget, WalRecovery},
-    disk::{remove_directory, sync_directory, write_file_atomically},
+    database::{self, DatabaseBudget, FamilyKind, WalRecovery},
     directory::DirectoryLock,
+    disk::{remove_directory, sync_directory, write_file_atomically},
 };
 use quorate_types::{GroupId, ReplicaId};
 use rocksdb::{

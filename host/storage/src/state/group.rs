@@ -180,7 +180,10 @@ impl GroupState {
         Ok(true)
     }
 
-    fn view_with(&self, create_view: impl FnOnce(Incarnation, DataKeys) -> View) -> Result<View, StorageError> {
+    fn view_with(
+        &self,
+        create_view: impl FnOnce(Incarnation, DataKeys) -> View,
+    ) -> Result<View, StorageError> {
         // Hold the lock, so that this incarnation's keys are not deleted before the view exists.
         let incarnation = self.handle.lock();
         let current = self.handle.require_alive(*incarnation)?;

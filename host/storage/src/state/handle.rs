@@ -1,8 +1,8 @@
 //! Holds the data that all users of a group's state share, and writes the group's commits to the database.
 
 use super::{
-    database::OpenDatabase,
     commit_buffer::{self, CommitBuffer},
+    database::OpenDatabase,
     incarnation::Incarnation,
     keys::{self, DataKeys},
     pair_buffer::Pair,
@@ -72,7 +72,10 @@ impl Handle {
         self.prepared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn require_alive(&self, incarnation: Option<Incarnation>) -> Result<Incarnation, StorageError> {
+    pub(super) fn require_alive(
+        &self,
+        incarnation: Option<Incarnation>,
+    ) -> Result<Incarnation, StorageError> {
         incarnation.ok_or(StorageError::StaleHandle { group: self.group, subject: "keys" })
     }
 
@@ -163,7 +166,12 @@ impl Handle {
 
     /// Builds a batch of the buffered commits, without their applied point. Reserves `more_bytes` of extra
     /// capacity, because a growing batch is copied each time it doubles.
-    fn build_batch(&self, buffered: &CommitBuffer, incarnation: Incarnation, more_bytes: usize) -> WriteBatch {
+    fn build_batch(
+        &self,
+        buffered: &CommitBuffer,
+        incarnation: Incarnation,
+        more_bytes: usize,
+    ) -> WriteBatch {
         let mut writes = WriteBatch::with_capacity_bytes(buffered.bytes() + more_bytes + POINT_BYTES);
         if buffered.point().is_some() {
             self.put_keys(&mut writes, incarnation, buffered.keys().sorted().into_iter());

@@ -55,7 +55,8 @@ impl Loader {
                 }
                 let pairs = mem::take(pairs);
                 let Handle { database, group, .. } = &*self.handle;
-                let directory = database.loading_directory().join(format!("{group}-{}", self.incarnation.number));
+                let directory =
+                    database.loading_directory().join(format!("{group}-{}", self.incarnation.number));
                 let mut tables = StagedTables::begin(database, directory, self.data.clone())?;
                 tables.put(pairs)?;
                 self.pairs = StagedPairs::InTables(tables);

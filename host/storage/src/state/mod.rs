@@ -1,8 +1,8 @@
 //! The database that holds the states of store machines. Commits are not synced automatically, because the
 //! Raft log can replay them. Callers must flush a state before they compact its log.
 
-mod database;
 mod commit_buffer;
+mod database;
 mod group;
 mod handle;
 mod incarnation;

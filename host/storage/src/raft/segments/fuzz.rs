@@ -1,7 +1,7 @@
 //! Fuzz target for segment replay. See `tests/fuzz/README.md`.
 
 use super::{
-    WRITE_HEADER_BYTES, EntryLocation, RecordReader, SegmentEnd, Segment, SegmentWriter, replay,
+    EntryLocation, RecordReader, Segment, SegmentEnd, SegmentWriter, WRITE_HEADER_BYTES, replay,
     sectors::{self, BLOCK_BYTES, SECTOR_BYTES, SectorBuffer},
 };
 use crate::{

@@ -94,7 +94,10 @@ impl RecordReader {
         self.read_sectors(location).map_err(StorageError::io("read", &location.segment.path))
     }
 
-    fn read_sectors(&mut self, EntryLocation { segment, offset, bytes }: &EntryLocation) -> io::Result<Bytes> {
+    fn read_sectors(
+        &mut self,
+        EntryLocation { segment, offset, bytes }: &EntryLocation,
+    ) -> io::Result<Bytes> {
         let file = match &mut self.open_file {
             Some((number, file)) if *number == segment.number => file,
             open => &mut open.insert((segment.number, File::open(&segment.path)?)).1,

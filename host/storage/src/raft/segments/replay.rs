@@ -4,7 +4,7 @@
 //! never acknowledged.
 
 use super::{
-    WRITE_HEADER_BYTES, Segment,
+    Segment, WRITE_HEADER_BYTES,
     sectors::{self, BLOCK_BYTES, SECTOR_BYTES},
 };
 use crate::{StorageError, disk::read_from_disk, raft::updates::each_update, record::unseal};

@@ -106,7 +106,10 @@ impl SectorBuffer {
 
     /// Pads the buffer with zeros, and passes it to `write`.
     pub(super) fn finish<T>(&mut self, write: impl FnOnce(&[u8]) -> T) -> T {
-        assert!(self.memory.len() <= self.start + self.bytes, "a write has more content than its declared size");
+        assert!(
+            self.memory.len() <= self.start + self.bytes,
+            "a write has more content than its declared size"
+        );
         self.memory.resize(self.start + self.bytes, 0);
         let written = write(&self.memory[self.start..]);
         if self.memory.capacity() > REUSED_BUFFER_BYTES_MAX {

@@ -1,7 +1,7 @@
 //! Appends synced writes to the newest log segment, with direct I/O.
 
 use super::{
-    WRITE_HEADER_BYTES, SEGMENT_BYTES, Segment,
+    SEGMENT_BYTES, Segment, WRITE_HEADER_BYTES,
     sectors::{self, BLOCK_BYTES, SectorBuffer},
 };
 use crate::{
@@ -94,7 +94,8 @@ impl SegmentWriter {
         let zeros = if end > self.length && should_preallocate { PREALLOCATION_BYTES } else { 0 };
 
         self.sectors.begin(self.segment.number, bytes + zeros);
-        self.sectors.put(&seal(&key, &[&to_u32(content).to_le_bytes(), &to_u32(changes.len()).to_le_bytes()]));
+        self.sectors
+            .put(&seal(&key, &[&to_u32(content).to_le_bytes(), &to_u32(changes.len()).to_le_bytes()]));
         self.sectors.put(&changes);
         for (group, entry) in updates.entries() {
             self.sectors.put(&entry_header(group, entry));
@@ -105,8 +106,7 @@ impl SegmentWriter {
             .and_then(|()| sync_data(&self.file))
             .map_err(StorageError::io("write", &self.segment.path))?;
 
-        let start =
-            usize::try_from(self.offset).expect("a segment is only a few MiB before its last write");
+        let start = usize::try_from(self.offset).expect("a segment is only a few MiB before its last write");
         (self.offset, self.length) = (end, self.length.max(end + zeros as u64));
         Ok(to_u32(sectors::content_before(start) + before_entries))
     }

@@ -101,7 +101,10 @@ fn maximum_index_is_refused() {
     batch.restore(G, log_point(u64::MAX - 2, 5), Configuration::default());
     raft.write(batch).unwrap();
     append(&raft, G, entries([u64::MAX - 1], 5)).unwrap();
-    assert!(matches!(append(&raft, G, entries([u64::MAX], 5)), Err(StorageError::InvalidLogOperation { .. })));
+    assert!(matches!(
+        append(&raft, G, entries([u64::MAX], 5)),
+        Err(StorageError::InvalidLogOperation { .. })
+    ));
     assert_eq!(all_entries(&raft, G), entries([u64::MAX - 1], 5));
 }
 
@@ -136,8 +139,10 @@ fn dropped_entries_are_deleted_from_the_database() {
     let raft = create_store(&disk, &[G]);
     let stored = || {
         purge_all(&raft);
-        let records =
-            raft.database.db.iterator_cf(raft.database.family(keys::LOG_FAMILY), rocksdb::IteratorMode::Start);
+        let records = raft
+            .database
+            .db
+            .iterator_cf(raft.database.family(keys::LOG_FAMILY), rocksdb::IteratorMode::Start);
         records.map(|record| keys::entry_index(G, &record.unwrap().0).unwrap()).collect::<Vec<_>>()
     };
     append(&raft, G, entries(2..=300, 1)).unwrap();
@@ -190,7 +195,10 @@ fn restored_snapshot_replaces_the_log() {
         batch.persist(Persist {
             group: G,
             sequence: 1,
-            restored: Some(RestoredLog { truncated: log_point(index, 5), configuration: configuration.clone() }),
+            restored: Some(RestoredLog {
+                truncated: log_point(index, 5),
+                configuration: configuration.clone(),
+            }),
             entries: entries([index + 1], 6),
             hard_state: Some(hard_state),
         });

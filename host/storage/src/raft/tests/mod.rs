@@ -9,7 +9,7 @@ mod segments;
 mod torn_writes;
 
 use super::*;
-use crate::testing::{Disk, G, TestRng, R, cluster_identity, members};
+use crate::testing::{Disk, G, R, TestRng, cluster_identity, members};
 use bytes::Bytes;
 use quorate_consensus::{LogEntry, LogPoint};
 use quorate_types::GroupId;

@@ -124,7 +124,11 @@ fn random_histories_match_the_model() {
                     (model.truncated, model.last()),
                     "seed {seed}, round {round}"
                 );
-                assert_eq!(all_entries(&raft, *group), model.entries, "seed {seed}, round {round}, group {group}");
+                assert_eq!(
+                    all_entries(&raft, *group),
+                    model.entries,
+                    "seed {seed}, round {round}, group {group}"
+                );
                 assert_eq!(raft.hard_state(*group).unwrap(), model.hard_state, "seed {seed}, round {round}");
                 let is_removed = |replica| raft.is_removed(*group, ReplicaId(replica)).unwrap();
                 assert!((R.0..model.replica.0).all(is_removed) && !is_removed(model.replica.0));

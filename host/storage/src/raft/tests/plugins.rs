@@ -121,7 +121,9 @@ fn damaged_blob_file_is_detected() {
     raft.put_plugin(digest, &bytes).unwrap();
     raft.database.db.flush_cf(raft.database.family(keys::PLUGINS_FAMILY)).unwrap();
     drop(raft);
-    let [blob] = &files(&disk.path().join("raft"), ".blob")[..] else { panic!("expected exactly one blob file") };
+    let [blob] = &files(&disk.path().join("raft"), ".blob")[..] else {
+        panic!("expected exactly one blob file")
+    };
     let length = usize::try_from(fs::metadata(blob).unwrap().len()).unwrap();
     flip(blob, length / 2);
     let raft = disk.open().raft();

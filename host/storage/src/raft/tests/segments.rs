@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     StorageError,
     raft::{purge::SEGMENTS_MAX, segments::SEGMENT_BYTES},
-    testing::{zero_range, files, flip},
+    testing::{files, flip, zero_range},
 };
 use quorate_consensus::{Configuration, HardState};
 use rocksdb::IteratorMode;
@@ -73,10 +73,18 @@ impl LastWrite {
     /// reopening.
     fn assert_dropped(&self, disk: &Disk, context: &str) {
         let raft = disk.try_open().unwrap_or_else(|error| panic!("{context}: {error}")).raft();
-        assert_eq!((all_entries(&raft, G), raft.hard_state(G).unwrap().term), (self.previous_log.clone(), 1), "{context}");
+        assert_eq!(
+            (all_entries(&raft, G), raft.hard_state(G).unwrap().term),
+            (self.previous_log.clone(), 1),
+            "{context}"
+        );
         append(&raft, G, entries([10], 3)).unwrap();
         drop(raft);
-        assert_eq!(all_entries(&disk.open().raft(), G), [self.previous_log.clone(), entries([10], 3)].concat(), "{context}");
+        assert_eq!(
+            all_entries(&disk.open().raft(), G),
+            [self.previous_log.clone(), entries([10], 3)].concat(),
+            "{context}"
+        );
     }
 }
 
@@ -213,7 +221,11 @@ fn failed_sync_stops_writes_and_keeps_earlier_ones() {
         let raft = disk.open().raft();
         assert!(all_entries(&raft, G).starts_with(&previous_log), "{successful_syncs}");
         append(&raft, G, entries([3, 4], 2)).unwrap();
-        assert_eq!(disk.crash().open().raft().log_bounds(G).unwrap().1, log_point(4, 2), "{successful_syncs}");
+        assert_eq!(
+            disk.crash().open().raft().log_bounds(G).unwrap().1,
+            log_point(4, 2),
+            "{successful_syncs}"
+        );
     }
 }
 

@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     StorageError,
     raft::keys,
-    testing::{zero_range, files, flip, intact_records_bytes},
+    testing::{files, flip, intact_records_bytes, zero_range},
 };
 use std::{
     fs::{self, File},
@@ -69,7 +69,8 @@ fn last_write_with_missing_sector_is_dropped_at_any_offset() {
         append(&raft, G, vec![large_entry(11, usize::try_from(bytes).unwrap())]).unwrap();
         let (previous_log, before) = (all_entries(&raft, G), intact_records_bytes(&newest_wal(&disk)));
         append(&raft, G, vec![large_entry(12, 600)]).unwrap();
-        let (boundary, after) = ((before + 1).next_multiple_of(SECTOR), intact_records_bytes(&newest_wal(&disk)));
+        let (boundary, after) =
+            ((before + 1).next_multiple_of(SECTOR), intact_records_bytes(&newest_wal(&disk)));
         for (from, to) in [(before, boundary), (boundary, after)] {
             let torn = disk.crash();
             zero_range(&newest_wal(&torn), from, to);
@@ -84,7 +85,10 @@ fn corrupt_complete_last_write_is_refused() {
     for bytes in [100, 3_000, 40_000] {
         let disk = Disk::new();
         let (_raft, before, after) = last_write(&disk, bytes);
-        assert!(length(&newest_wal(&disk)) > after + BLOCK, "the write is followed by zeros, which must not make it look torn");
+        assert!(
+            length(&newest_wal(&disk)) > after + BLOCK,
+            "the write is followed by zeros, which must not make it look torn"
+        );
         for offset in (before..after).step_by(bytes / 8).chain(before..before + 7) {
             let damaged = disk.crash();
             flip(&newest_wal(&damaged), usize::try_from(offset).unwrap());

@@ -22,7 +22,12 @@ fn sessions(count: u64) -> Tables {
     sessions
 }
 
-fn take_with_sessions(store: &SnapshotStore, index: u64, content: &[u8], sessions: &Tables) -> SnapshotHeader {
+fn take_with_sessions(
+    store: &SnapshotStore,
+    index: u64,
+    content: &[u8],
+    sessions: &Tables,
+) -> SnapshotHeader {
     let mut writer = store.begin(&header(index)).unwrap();
     writer.write_all(content).unwrap();
     let mut header = header(index);

@@ -156,7 +156,10 @@ fn received_state_and_snapshot_survive_a_crash() {
     assert!(after.pairs() == pairs(1));
 
     assert_eq!(before.state.applied().unwrap(), None);
-    assert!(!before.state.ingest_prepared(&point(40)).unwrap(), "after a restart, the tables may be damaged, so they must be read instead of ingested");
+    assert!(
+        !before.state.ingest_prepared(&point(40)).unwrap(),
+        "after a restart, the tables may be damaged, so they must be read instead of ingested"
+    );
     before.load_snapshot(40);
     assert!(before.pairs() == pairs(1));
     assert_eq!(before.state.applied().unwrap(), Some(point(40)));
