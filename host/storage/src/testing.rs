@@ -3,7 +3,9 @@
 use crate::{DataDirectory, NodeIdentity, StorageError, StorageOptions};
 use quorate_consensus::Configuration;
 use quorate_replica::ports::{AppliedPoint, StateDigest};
-use quorate_types::{ClusterId, ClusterIdentity, DirectoryId, GroupId, Member, MemberRole, NodeId, ReplicaId};
+use quorate_types::{
+    ClusterId, ClusterIdentity, DirectoryId, GroupId, Member, MemberRole, NodeId, ReplicaId,
+};
 use std::{
     collections::BTreeMap,
     fs::{self, File},

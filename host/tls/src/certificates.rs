@@ -1,7 +1,8 @@
 //! Holds a node's certificates, reloads them at run time, and accepts TLS connections with them.
 
 use crate::{
-    ConnectionInfo, Lifetime, Role, TlsError, TlsSettings, files::TlsFiles, configs::TlsConfigs, node_name, verify,
+    ConnectionInfo, Lifetime, Role, TlsError, TlsSettings, configs::TlsConfigs, files::TlsFiles, node_name,
+    verify,
 };
 use quorate_types::NodeId;
 use std::{

@@ -64,13 +64,16 @@ impl TlsConfigs {
         let node_expiry = verify::check_node_chain(&node.chain, authorities, name, SystemTime::now())
             .map_err(|why| TlsError::in_file(&node.chain_file, why))?;
         if let Some(public) = public {
-            verify::check_public_leaf(public.leaf()).map_err(|why| TlsError::in_file(&public.chain_file, why))?;
+            verify::check_public_leaf(public.leaf())
+                .map_err(|why| TlsError::in_file(&public.chain_file, why))?;
         }
 
         let unusable = |error: Error| TlsError::new("the TLS configuration", error);
         let for_clients = |identity: &Identity| -> Result<_, TlsError> {
-            let config =
-                server_builder().map_err(unusable)?.with_no_client_auth().with_cert_resolver(identity.resolver()?);
+            let config = server_builder()
+                .map_err(unusable)?
+                .with_no_client_auth()
+                .with_cert_resolver(identity.resolver()?);
             Ok(finish_server_config(config, &[HTTP2, HTTP1, b"http/1.0"]))
         };
         let peer_server = server_builder()

@@ -1,6 +1,9 @@
 //! Opens outgoing TLS connections, from clients to nodes and between nodes.
 
-use crate::{Certificates, UnexpectedNode, PlaintextPolicy, TlsError, files, configs::finish_client_config, node_name, provider};
+use crate::{
+    Certificates, PlaintextPolicy, TlsError, UnexpectedNode, configs::finish_client_config, files, node_name,
+    provider,
+};
 use futures::{FutureExt, future::BoxFuture};
 use http::Uri;
 use hyper_util::rt::TokioIo;

@@ -6,23 +6,23 @@
 #[cfg(feature = "create")]
 mod authority;
 mod certificates;
+mod configs;
 mod connection;
 mod connector;
 mod error;
 mod files;
 mod identity;
 mod lifetime;
-mod configs;
 mod names;
 mod peer_verifier;
 mod settings;
 mod verify;
 
 #[cfg(feature = "create")]
-pub use authority::{CertificateAuthority, CertificateAndKey};
+pub use authority::{CertificateAndKey, CertificateAuthority};
 pub use certificates::{Certificates, ServerStream};
 pub use connection::ConnectionInfo;
-pub use connector::{RootCertificates, Connector, Duplex};
+pub use connector::{Connector, Duplex, RootCertificates};
 pub use error::TlsError;
 pub use lifetime::{Lifetime, Role};
 pub use names::{certified_names, is_valid_name};

@@ -1,8 +1,8 @@
 //! Tests of TLS between nodes and clients, over real connections.
 
 use quorate_tls::{
-    RootCertificates, CertificateAuthority, Certificates, CertificateAndKey, ConnectionInfo, Connector, UnexpectedNode, PlaintextPolicy, Role,
-    TlsError, TlsSettings, node_name,
+    CertificateAndKey, CertificateAuthority, Certificates, ConnectionInfo, Connector, PlaintextPolicy, Role,
+    RootCertificates, TlsError, TlsSettings, UnexpectedNode, node_name,
 };
 use quorate_types::NodeId;
 use std::{
@@ -28,7 +28,8 @@ struct TestCa {
 
 impl TestCa {
     fn new() -> Self {
-        let (authority, CertificateAndKey { certificate, .. }) = CertificateAuthority::create("test").expect("the CA is created");
+        let (authority, CertificateAndKey { certificate, .. }) =
+            CertificateAuthority::create("test").expect("the CA is created");
         let directory = TempDir::new().expect("a temporary directory");
         fs::write(directory.path().join("authorities.pem"), certificate).expect("the file is written");
         Self { directory, authority }
@@ -105,7 +106,8 @@ async fn peers_authenticate_with_certificates_and_clients_do_not() {
     let info = connect_to_node(&one, to_node(&two, 2, 1)).await.expect("the handshake succeeds");
     let is_node = |cluster, node| info.is_node(cluster, NodeId(node));
     assert!(!info.is_plaintext() && is_node("test", 2) && !is_node("test", 3) && !is_node("other", 2));
-    let info = connect_to_node(&one, Connector::to_address(ca.authorities())).await.expect("the client connects");
+    let info =
+        connect_to_node(&one, Connector::to_address(ca.authorities())).await.expect("the client connects");
     assert!(!info.is_plaintext() && !info.is_node("test", NodeId(2)));
     // A different node at the address is identified by its certificate, even if plaintext fallback is
     // allowed.
@@ -125,7 +127,9 @@ async fn certificates_of_untrusted_ca_are_refused() {
     // trust.
     let foreign = other.node(2, PlaintextPolicy::Nobody);
     let both = ca.directory.path().join("both.pem");
-    let text = |ca: &TestCa| fs::read_to_string(ca.directory.path().join("authorities.pem")).expect("the file is readable");
+    let text = |ca: &TestCa| {
+        fs::read_to_string(ca.directory.path().join("authorities.pem")).expect("the file is readable")
+    };
     fs::write(&both, text(&other) + &text(&ca)).expect("the file is written");
     let foreign = TlsSettings { authorities: both.clone(), ..foreign };
     assert!(connect_to_node(&one, to_node(&foreign, 2, 1)).await.is_err());
@@ -215,8 +219,9 @@ fn pem_files_tolerate_editor_formatting_except_utf16() {
     }
     // In concatenated files, the second certificate is read even after a missing newline or a byte order
     // mark.
-    let [first, second] = [&other, &ca]
-        .map(|ca| fs::read_to_string(ca.directory.path().join("authorities.pem")).expect("the file is readable"));
+    let [first, second] = [&other, &ca].map(|ca| {
+        fs::read_to_string(ca.directory.path().join("authorities.pem")).expect("the file is readable")
+    });
     for joined in [format!("{}{second}", first.trim_end()), format!("{first}\u{feff}{second}")] {
         fs::write(&one.authorities, joined).expect("the file is written");
         load(&one, 1).expect("the node's CA is the second in the file");
@@ -225,7 +230,8 @@ fn pem_files_tolerate_editor_formatting_except_utf16() {
 
 #[test]
 fn ca_is_restored_from_its_key_alone() {
-    let (authority, CertificateAndKey { certificate, key }) = CertificateAuthority::create("test").expect("the CA is created");
+    let (authority, CertificateAndKey { certificate, key }) =
+        CertificateAuthority::create("test").expect("the CA is created");
     let (restored, reissued) = CertificateAuthority::with_key("test", &key).expect("the CA is restored");
     let ca = TestCa::new();
     let settings = ca.settings("1", PlaintextPolicy::Nobody);

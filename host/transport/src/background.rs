@@ -119,6 +119,10 @@ mod tests {
         let (worker, (blocking, child)) = task.await.expect("the task does not panic");
         let lowered = (original + NICENESS).min(19);
         assert_eq!([worker, blocking, child], [lowered; 3]);
-        assert_eq!(getpriority_process(None).expect("the priority is readable"), original, "the calling thread keeps its priority");
+        assert_eq!(
+            getpriority_process(None).expect("the priority is readable"),
+            original,
+            "the calling thread keeps its priority"
+        );
     }
 }

@@ -64,7 +64,9 @@ impl Target {
             .keep_alive_while_idle(true);
         let connecting = async {
             match config.certificates.clone() {
-                Some(certificates) => endpoint.connect_with_connector(Connector::to_node(certificates, self.node)).await,
+                Some(certificates) => {
+                    endpoint.connect_with_connector(Connector::to_node(certificates, self.node)).await
+                }
                 None => endpoint.connect().await,
             }
         };
@@ -101,7 +103,11 @@ impl Target {
 
     /// Returns an error if `admission`, this node's decision about the peer that answered, forbids
     /// communicating with it.
-    pub(crate) fn require_admitted(&self, handshake: &Handshake, admission: Admission) -> Result<(), CallError> {
+    pub(crate) fn require_admitted(
+        &self,
+        handshake: &Handshake,
+        admission: Admission,
+    ) -> Result<(), CallError> {
         let (node, address) = (self.node, self.address.clone());
         Err(match admission {
             // An unknown peer is acceptable, because this node initiated the connection.
@@ -109,7 +115,9 @@ impl Target {
             Admission::OtherDirectory => CallError::OtherDirectory { node, address },
             Admission::OtherCluster => CallError::OtherCluster { node, address, cluster: handshake.cluster },
             Admission::Removed => CallError::Removed { node, address },
-            Admission::OtherIncarnation | Admission::DuplicateProcess => CallError::OtherIncarnation { node, address },
+            Admission::OtherIncarnation | Admission::DuplicateProcess => {
+                CallError::OtherIncarnation { node, address }
+            }
             Admission::Outdated { level } => CallError::Outdated { node, address, level },
         })
     }

@@ -7,7 +7,7 @@ use crate::{
     handshake::{cluster_id_from_wire, cluster_id_to_wire},
 };
 use quorate_proto::peer::v1::{self, Founder, MeetReply, MeetRequest};
-use quorate_types::{RegistrationStatus, ClusterIdentity, DirectoryId, DiscoveryReply, NodeId};
+use quorate_types::{ClusterIdentity, DirectoryId, DiscoveryReply, NodeId, RegistrationStatus};
 use std::time::Duration;
 use tonic::Code;
 
@@ -61,7 +61,9 @@ pub(crate) fn to_wire(discovery: &DiscoveryReply) -> MeetReply {
         lists: discovery.configured_nodes.iter().map(|node| node.0).collect(),
         is_member: discovery.is_member,
         cluster_id: cluster_id_to_wire(discovery.cluster.as_ref().map(|cluster| cluster.id)),
-        founders: initial_nodes.map(|(node, directory)| Founder { node: node.0, folder: directory.0 }).collect(),
+        founders: initial_nodes
+            .map(|(node, directory)| Founder { node: node.0, folder: directory.0 })
+            .collect(),
         knows: caller_status.into(),
     }
 }
@@ -71,7 +73,8 @@ fn from_wire(reply: &MeetReply) -> Result<DiscoveryReply, String> {
     if reply.founders.len() > INITIAL_NODES_MAX {
         return Err(format!("invalid number of bootstrap nodes: {}", reply.founders.len()));
     }
-    let initial_nodes = || reply.founders.iter().map(|founder| (NodeId(founder.node), DirectoryId(founder.folder)));
+    let initial_nodes =
+        || reply.founders.iter().map(|founder| (NodeId(founder.node), DirectoryId(founder.folder)));
     let caller_status = match v1::Acquaintance::try_from(reply.knows).map_err(|error| error.to_string())? {
         v1::Acquaintance::Unspecified => RegistrationStatus::Unknown,
         v1::Acquaintance::Known => RegistrationStatus::Registered,
@@ -103,8 +106,15 @@ mod tests {
             cluster: None,
             caller_status: RegistrationStatus::Unknown,
         };
-        for caller_status in [RegistrationStatus::Registered, RegistrationStatus::OtherDirectory, RegistrationStatus::Removed] {
-            let member = DiscoveryReply { is_member: true, cluster: Some(cluster.clone()), caller_status, ..non_member.clone() };
+        for caller_status in
+            [RegistrationStatus::Registered, RegistrationStatus::OtherDirectory, RegistrationStatus::Removed]
+        {
+            let member = DiscoveryReply {
+                is_member: true,
+                cluster: Some(cluster.clone()),
+                caller_status,
+                ..non_member.clone()
+            };
             assert_eq!(from_wire(&to_wire(&member)), Ok(member));
         }
         assert_eq!(from_wire(&to_wire(&non_member)), Ok(non_member));

@@ -23,11 +23,7 @@ pub enum CallError {
     Connect { node: NodeId, address: String, cause: String },
     /// The peer refused this node's handshake. The request had no effect.
     #[error("node {node} at {address} rejected this node: {refused}")]
-    Refused {
-        node: NodeId,
-        address: String,
-        refused: HandshakeRefusal,
-    },
+    Refused { node: NodeId, address: String, refused: HandshakeRefusal },
     /// The peer's data directory differs from the one that it registered with. Nothing was sent.
     #[error(
         "node {node} at {address} has a different data directory than it registered with, and has lost its Raft \
@@ -83,7 +79,8 @@ impl CallError {
     pub(crate) fn admission(&self) -> Option<Admission> {
         match self {
             Self::OtherDirectory { .. } => Some(Admission::OtherDirectory),
-            Self::OtherCluster { .. } | Self::Refused { refused: HandshakeRefusal::OtherCluster { .. }, .. } => {
+            Self::OtherCluster { .. }
+            | Self::Refused { refused: HandshakeRefusal::OtherCluster { .. }, .. } => {
                 Some(Admission::OtherCluster)
             }
             Self::Removed { .. } => Some(Admission::Removed),
@@ -105,7 +102,10 @@ impl CallError {
             | Self::OtherIncarnation { .. }
             | Self::Outdated { .. }
             | Self::TooLarge { .. } => false,
-            Self::ConnectionLost { .. } | Self::TimedOut { .. } | Self::InvalidResponse { .. } | Self::Closed => true,
+            Self::ConnectionLost { .. }
+            | Self::TimedOut { .. }
+            | Self::InvalidResponse { .. }
+            | Self::Closed => true,
         }
     }
 }

@@ -20,7 +20,11 @@ impl PeersHandle {
     /// `None` if the metadata is invalid, or if node certificates are required and `connection` lacks the
     /// right one.
     #[must_use]
-    pub fn verify_forwarding(&self, metadata: &[u8], connection: &ConnectionInfo) -> Option<(Handshake, SocketAddr)> {
+    pub fn verify_forwarding(
+        &self,
+        metadata: &[u8],
+        connection: &ConnectionInfo,
+    ) -> Option<(Handshake, SocketAddr)> {
         let PassedOn { hello, from } = PassedOn::decode(metadata).ok()?;
         let handshake = self.inner.identity.check_hello(hello.as_ref()).ok()?;
         let settings = self.inner.config.certificates.as_deref().map(Certificates::settings);

@@ -104,7 +104,10 @@ pub(crate) fn cluster_id_from_wire(id: &[u8]) -> Result<Option<ClusterId>, Clust
 }
 
 /// Extracts the peer's identity from its reply to a lane's handshake.
-pub(crate) fn handshake_from_welcome(node: NodeId, welcome: &LaneWelcome) -> Result<Handshake, ClusterIdError> {
+pub(crate) fn handshake_from_welcome(
+    node: NodeId,
+    welcome: &LaneWelcome,
+) -> Result<Handshake, ClusterIdError> {
     Ok(Handshake {
         node,
         directory: DirectoryId(welcome.folder),
@@ -203,7 +206,9 @@ impl PeerIdentity {
             Admission::DuplicateProcess => Kind::RunsTwice,
             // The first release understands this kind, and advises its operator to run the same version on
             // all nodes.
-            Admission::Outdated { level } => return Err(self.refuse_with_version(Kind::ProtocolVersion, level.0)),
+            Admission::Outdated { level } => {
+                return Err(self.refuse_with_version(Kind::ProtocolVersion, level.0));
+            }
         };
         Err(self.refuse(kind))
     }
@@ -322,7 +327,9 @@ mod tests {
     fn node_trusts_only_its_own_cluster() {
         let (one, id) = bootstrap(identity("blue", 1));
         let (_, other) = bootstrap(identity("blue", 2));
-        assert!(one.trusts_cluster(Some(id)) && !one.trusts_cluster(Some(other)) && !one.trusts_cluster(None));
+        assert!(
+            one.trusts_cluster(Some(id)) && !one.trusts_cluster(Some(other)) && !one.trusts_cluster(None)
+        );
         assert!(identity("blue", 3).trusts_cluster(Some(other)), "a node without a cluster trusts any");
     }
 
@@ -335,19 +342,31 @@ mod tests {
             Hello { cluster_id: Bytes::from_static(b"short"), ..identity("blue", 1).hello(NodeId(2)) };
         let itself = identity("blue", 2).hello(NodeId(2));
         assert_eq!(hello_refusal(None), HandshakeRefusal::Missing);
-        assert_eq!(hello_refusal(Some(&green)), HandshakeRefusal::WrongCluster { cluster: "blue".to_owned() });
+        assert_eq!(
+            hello_refusal(Some(&green)),
+            HandshakeRefusal::WrongCluster { cluster: "blue".to_owned() }
+        );
         assert_eq!(hello_refusal(Some(&misaddressed)), HandshakeRefusal::WrongNode { node: NodeId(2) });
-        assert_eq!(hello_refusal(Some(&newer)), HandshakeRefusal::ProtocolVersion { version: PROTOCOL_VERSION });
+        assert_eq!(
+            hello_refusal(Some(&newer)),
+            HandshakeRefusal::ProtocolVersion { version: PROTOCOL_VERSION }
+        );
         assert_eq!(hello_refusal(Some(&garbled)), HandshakeRefusal::Missing);
         assert_eq!(hello_refusal(Some(&itself)), HandshakeRefusal::UnknownCaller);
 
         let cluster = None;
         assert_eq!(admission_refusal(Admission::Unknown), HandshakeRefusal::UnknownCaller);
-        assert_eq!(admission_refusal(Admission::OtherDirectory), HandshakeRefusal::OtherDirectory { cluster });
+        assert_eq!(
+            admission_refusal(Admission::OtherDirectory),
+            HandshakeRefusal::OtherDirectory { cluster }
+        );
         assert_eq!(admission_refusal(Admission::OtherCluster), HandshakeRefusal::OtherCluster { cluster });
         assert_eq!(admission_refusal(Admission::Removed), HandshakeRefusal::Removed { cluster });
         assert_eq!(admission_refusal(Admission::OtherIncarnation), HandshakeRefusal::OtherIncarnation);
-        assert_eq!(admission_refusal(Admission::DuplicateProcess), HandshakeRefusal::DuplicateProcess { cluster });
+        assert_eq!(
+            admission_refusal(Admission::DuplicateProcess),
+            HandshakeRefusal::DuplicateProcess { cluster }
+        );
         let outdated = Admission::Outdated { level: Level(7) };
         assert_eq!(admission_refusal(outdated), HandshakeRefusal::ProtocolVersion { version: 7 });
     }

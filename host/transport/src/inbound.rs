@@ -2,12 +2,13 @@
 //! node.
 
 use crate::{
-    EventsReplies, EventsRequests, Lane, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, NodeProblems,
+    EventsReplies, EventsRequests, Lane, NodeProblems, SnapshotOffer, SnapshotReceiver, SnapshotRefusal,
 };
 use bytes::Bytes;
 use quorate_proto::peer::v1::{RaftMessage, RangeReply, RangeRequest};
 use quorate_types::{
-    Admission, Attestation, Handshake, DiscoveryReply, NodeId, NodeReport, PluginDigest, Survey, TenantShares, UsageByTenant,
+    Admission, Attestation, DiscoveryReply, Handshake, NodeId, NodeReport, PluginDigest, Survey,
+    TenantShares, UsageByTenant,
 };
 
 /// A plugin that a peer has pushed. Its bytes have been verified against the digest.

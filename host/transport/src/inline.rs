@@ -200,7 +200,10 @@ mod tests {
     }
 
     fn join(runtime: &Runtime, task: JoinHandle<()>) {
-        runtime.block_on(async { timeout(TIMEOUT, task).await }).expect("the task finishes").expect("the task does not fail");
+        runtime
+            .block_on(async { timeout(TIMEOUT, task).await })
+            .expect("the task finishes")
+            .expect("the task does not fail");
     }
 
     #[test]
@@ -273,7 +276,8 @@ mod tests {
     #[test]
     fn panic_ends_the_task_but_not_the_waking_thread() {
         let (start_tx, start_rx) = oneshot::channel();
-        let (runtime, task) = spawn_inline(async move { assert_eq!(start_rx.await, Ok(0), "intentional panic") });
+        let (runtime, task) =
+            spawn_inline(async move { assert_eq!(start_rx.await, Ok(0), "intentional panic") });
         run_woken(|| start_tx.send(1).expect("the task is running"));
         join(&runtime, task);
     }

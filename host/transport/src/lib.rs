@@ -17,23 +17,23 @@ mod background;
 mod catalog;
 mod config;
 mod connection;
+mod discovery;
 mod error;
 mod events;
+mod forwarding;
 mod handshake;
 mod inbound;
 mod inline;
 mod lane;
-mod discovery;
 mod outbound;
-mod forwarding;
 mod plugin;
+mod problems;
 mod quotas;
 mod ranges;
+mod refusal_log;
 mod report;
 mod server;
 mod snapshot;
-mod refusal_log;
-mod problems;
 
 pub use background::{Background, spawn_blocking_on};
 pub use config::{PROTOCOL_VERSION, PeerIdentity, PeersConfig};
@@ -45,12 +45,12 @@ pub use inbound::{CatalogResponse, PeerInbound, PluginUpload, UploadRefusal};
 pub(crate) use inline::{INLINE_BYTES_MAX, InlineTask, run_woken};
 pub use lane::Lane;
 pub use outbound::{LaneStatus, PeerStatus, Peers, PeersHandle};
+pub use problems::{NodeFailure, NodeProblems, SnapshotFailure};
 pub use server::PeerServer;
 pub use snapshot::{
     RESUME_AT_END, SnapshotOffer, SnapshotReceiver, SnapshotRefusal, SnapshotSendError, SnapshotSource,
     SnapshotTransfer, Throttle,
 };
-pub use problems::{NodeFailure, SnapshotFailure, NodeProblems};
 
 #[cfg(test)]
 mod tests;

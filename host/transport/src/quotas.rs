@@ -7,8 +7,8 @@ use crate::{
 };
 use quorate_proto::peer::v1::{self, ShareQuotasReply, ShareQuotasRequest};
 use quorate_types::{
-    NodeId, PerNodeResources, RateUsage, Rates, StoredBytes, TenantName, TenantShare, TenantShares, TenantUsage,
-    UsageByTenant,
+    NodeId, PerNodeResources, RateUsage, Rates, StoredBytes, TenantName, TenantShare, TenantShares,
+    TenantUsage, UsageByTenant,
 };
 use std::{sync::PoisonError, time::Duration};
 

@@ -69,7 +69,8 @@ pub(crate) fn decode_survey(request: ReportRequest) -> Survey {
 }
 
 pub(crate) fn encode_report(report: NodeReport) -> ReportReply {
-    let NodeReport { vitals, sequence, is_reset, has_more, led_groups, resigned_groups, manual_transfers } = report;
+    let NodeReport { vitals, sequence, is_reset, has_more, led_groups, resigned_groups, manual_transfers } =
+        report;
     let priority = |(NodeId(node), priority)| v1::NodePriority { node, priority };
     let group = |GroupReport { group, term, bytes, command_load, query_load, priorities, range }| {
         let priorities = priorities.into_iter().map(priority).collect();

@@ -2,13 +2,14 @@
 //! node.
 
 use crate::{
-    Lane, PeerIdentity, PeerInbound, PeersConfig, NodeProblems, UploadRefusal, attest,
+    Lane, NodeProblems, PeerIdentity, PeerInbound, PeersConfig, UploadRefusal, attest,
     background::Background,
     catalog,
     connection::describe_status,
-    discovery, plugin, quotas, report,
-    snapshot::{IncomingSnapshots, ReceiveTask},
+    discovery, plugin, quotas,
     refusal_log::RefusalLog,
+    report,
+    snapshot::{IncomingSnapshots, ReceiveTask},
 };
 use futures::{StreamExt, stream::BoxStream};
 use quorate_proto::peer::v1::{
@@ -111,7 +112,11 @@ fn connection_of<T>(request: &Request<T>) -> Connection {
 }
 
 impl Shared {
-    fn admit_node(&self, hello: Option<&Hello>, connection: Option<&ConnectionInfo>) -> Result<NodeId, Status> {
+    fn admit_node(
+        &self,
+        hello: Option<&Hello>,
+        connection: Option<&ConnectionInfo>,
+    ) -> Result<NodeId, Status> {
         self.admit(hello, connection).map(|handshake| handshake.node)
     }
 
@@ -131,11 +136,7 @@ impl Shared {
     }
 
     /// Authenticates the caller, checks its admission, and records the addresses that it advertises.
-    fn admit(
-        &self,
-        hello: Option<&Hello>,
-        connection: Option<&ConnectionInfo>,
-    ) -> Result<Handshake, Status> {
+    fn admit(&self, hello: Option<&Hello>, connection: Option<&ConnectionInfo>) -> Result<Handshake, Status> {
         if self.shutdown.is_cancelled() {
             return Err(Status::unavailable("the node is shutting down"));
         }
@@ -292,7 +293,8 @@ impl peer_server::Peer for PeerServer {
             return Err(self.shared.identity.missing_hello());
         };
         let from = self.shared.admit_node(begin.hello.as_ref(), connection.as_ref())?;
-        let (replies, response) = mpsc::channel(self.shared.config.snapshot_chunks_in_flight_max.saturating_add(2));
+        let (replies, response) =
+            mpsc::channel(self.shared.config.snapshot_chunks_in_flight_max.saturating_add(2));
         let task = ReceiveTask {
             inbound: self.shared.inbound.clone(),
             config: self.shared.config.clone(),
@@ -380,7 +382,8 @@ impl peer_server::Peer for PeerServer {
         let connection = connection_of(&request);
         let handshake = self.shared.authenticate(request.into_inner().hello.as_ref(), connection.as_ref())?;
         let discovery = self.shared.inbound.discover_cluster(&handshake);
-        let discovery = discovery.ok_or_else(|| Status::unavailable("the node is starting or shutting down"))?;
+        let discovery =
+            discovery.ok_or_else(|| Status::unavailable("the node is starting or shutting down"))?;
         Ok(Response::new(discovery::to_wire(&discovery)))
     }
 

@@ -16,6 +16,7 @@ pub(crate) fn decode_array<const N: usize>(text: &str) -> Option<[u8; N]> {
 /// # Errors
 /// If the text has another character, or an odd length.
 pub fn decode_hex(text: &str) -> Result<bytes::Bytes, &'static str> {
-    let pairs = (0..text.len()).step_by(2).map(|start| Some(decode_array::<1>(text.get(start..start + 2)?)?[0]));
+    let pairs =
+        (0..text.len()).step_by(2).map(|start| Some(decode_array::<1>(text.get(start..start + 2)?)?[0]));
     pairs.collect::<Option<_>>().ok_or("expected pairs of hexadecimal digits, such as 00ff")
 }

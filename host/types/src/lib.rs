@@ -4,6 +4,7 @@
 //! It does no I/O, and depends on no other Quorate crate.
 
 mod attestation;
+mod audit;
 mod backoff;
 mod byte_order_mark;
 mod caller;
@@ -28,7 +29,6 @@ pub mod placement_limits;
 mod position;
 mod range;
 mod range_state;
-mod audit;
 mod report;
 mod security;
 mod session;
@@ -39,6 +39,7 @@ mod trace;
 mod usage;
 
 pub use attestation::Attestation;
+pub use audit::LocalAuditRecord;
 pub use backoff::Backoff;
 pub use byte_order_mark::{BYTE_ORDER_MARK, has_utf_16_bom};
 pub use caller::Caller;
@@ -47,7 +48,7 @@ pub use consumer::{ConsumerName, ConsumerNameError};
 pub use cursor::{Cursor, CursorError};
 pub use digest::{PluginDigest, PluginDigestError};
 pub use execution::{CodeId, ExecutionVersion, UnknownExecutionVersion};
-pub use handshake::{RegistrationStatus, Admission, Handshake, DiscoveryReply};
+pub use handshake::{Admission, DiscoveryReply, Handshake, RegistrationStatus};
 pub use hexadecimal::decode_hex;
 pub use id::{DirectoryId, GroupId, NodeId, ReplicaId, TokenId};
 pub use idempotency::{IdempotencyKey, IdempotencyKeyError};
@@ -71,7 +72,6 @@ pub use range::{
 pub use range_state::{
     RangeRefusal, RangeState, Redirect, ReshardingFailure, ReshardingProgress, Slice, SliceId, Verdict,
 };
-pub use audit::LocalAuditRecord;
 pub use report::{
     GroupReport, LeaderTransfer, NodeReport, NodeVitals, REPORT_CHANGES_MAX, RangeReport, ReportSequence,
     Survey,
@@ -81,4 +81,6 @@ pub use session::{SessionId, SessionIdError};
 pub use settings::{GroupSettings, SettingsEdit, UnknownLimit};
 pub use token::{Secret, SecretDigest, TokenError, TokenText, mask_tokens};
 pub use trace::{TRACEPARENT, TRACESTATE, TraceContext};
-pub use usage::{PerNodeResources, RateUsage, Rates, StoredBytes, TenantShare, TenantShares, TenantUsage, UsageByTenant};
+pub use usage::{
+    PerNodeResources, RateUsage, Rates, StoredBytes, TenantShare, TenantShares, TenantUsage, UsageByTenant,
+};

@@ -29,17 +29,13 @@ pub enum NameError {
         "invalid name {part:?}: expected 1 to {NAME_PART_BYTES_MAX} characters of a-z, 0-9 and '-', \
          beginning and ending with a letter or digit"
     )]
-    Part {
-        part: String,
-    },
+    Part { part: String },
     /// The plugin version has an invalid length or character.
     #[error(
         "invalid version {version:?}: expected 1 to {VERSION_BYTES_MAX} characters of A-Z, a-z, 0-9, '.', '-' and '+', \
          beginning with a letter or digit"
     )]
-    Version {
-        version: String,
-    },
+    Version { version: String },
 }
 
 /// Masks tokens in the input and truncates it, because errors reach clients and logs.
@@ -64,8 +60,7 @@ fn check_part(part: &str) -> Result<(), NameError> {
 }
 
 fn split_tenant_and_name(text: &str, form: &'static str) -> Result<(Arc<str>, Arc<str>), NameError> {
-    let (tenant, name) =
-        text.split_once('/').ok_or_else(|| NameError::Form { text: excerpt(text), form })?;
+    let (tenant, name) = text.split_once('/').ok_or_else(|| NameError::Form { text: excerpt(text), form })?;
     check_part(tenant)?;
     check_part(name)?;
     Ok((tenant.into(), name.into()))

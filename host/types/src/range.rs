@@ -227,7 +227,11 @@ mod tests {
         {
             let route = Route { key: key.into(), before };
             for (index, range) in ranges.iter().enumerate() {
-                assert_eq!(range.contains_location(&Partitioning::Ordered.locate(&route)), index == owner, "{route:?}");
+                assert_eq!(
+                    range.contains_location(&Partitioning::Ordered.locate(&route)),
+                    index == owner,
+                    "{route:?}"
+                );
             }
         }
     }

@@ -40,7 +40,14 @@ struct Tenant<T> {
 
 impl<T> Default for FairQueue<T> {
     fn default() -> Self {
-        Self { tenants: Vec::new(), free_indexes: Vec::new(), active: BTreeSet::new(), virtual_now: 0, credit: 0, len: 0 }
+        Self {
+            tenants: Vec::new(),
+            free_indexes: Vec::new(),
+            active: BTreeSet::new(),
+            virtual_now: 0,
+            credit: 0,
+            len: 0,
+        }
     }
 }
 
@@ -237,7 +244,10 @@ mod tests {
             (0..turns_of_other).for_each(|_| assert_eq!(turn(&mut queue), other));
             queue.push(returning, ());
             let turns = (0..).take_while(|_| turn(&mut queue) == returning).count();
-            assert!(turns.abs_diff(turns_in_a_row) <= 1, "{turns} consecutive turns after the other tenant had {turns_of_other}");
+            assert!(
+                turns.abs_diff(turns_in_a_row) <= 1,
+                "{turns} consecutive turns after the other tenant had {turns_of_other}"
+            );
         }
     }
 
@@ -270,7 +280,10 @@ mod tests {
         ] {
             let received = run_busy_tenants(&tenants, 1_000_000);
             for (received, share) in received.iter().zip(shares) {
-                assert!(received.abs_diff(share * 10_000) < 5_000, "got {received}, expected {share} percent: {tenants:?}");
+                assert!(
+                    received.abs_diff(share * 10_000) < 5_000,
+                    "got {received}, expected {share} percent: {tenants:?}"
+                );
             }
         }
     }

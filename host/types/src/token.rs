@@ -163,8 +163,9 @@ impl FromStr for TokenText {
             let (token, index) = (parse_number(parts.next()?)?, parse_number(parts.next()?)?);
             let secret = Secret(hexadecimal::decode_array(parts.next()?)?);
             let is_lowercase = !sum.bytes().any(|digit| digit.is_ascii_uppercase());
-            let is_valid =
-                parts.next().is_none() && is_lowercase && hexadecimal::decode_array(sum) == Some(checksum(body));
+            let is_valid = parts.next().is_none()
+                && is_lowercase
+                && hexadecimal::decode_array(sum) == Some(checksum(body));
             is_valid.then_some(Self { token: TokenId(token), index, secret })
         };
         parse(text).ok_or(TokenError)
@@ -203,7 +204,9 @@ mod tests {
             assert!(changed.parse::<TokenText>().is_err(), "{changed}");
         }
         assert!("quorate_é_é_é_é".parse::<TokenText>().is_err());
-        assert!(TokenText::has_token_prefix(&valid[..9]) && !TokenText::has_token_prefix("eyJhbGciOiJIUzI1NiJ9"));
+        assert!(
+            TokenText::has_token_prefix(&valid[..9]) && !TokenText::has_token_prefix("eyJhbGciOiJIUzI1NiJ9")
+        );
     }
 
     #[test]
@@ -225,7 +228,8 @@ mod tests {
         let token = sample_token().reveal();
         let line = format!("é \"{token}\", /{}… {token}{token}", &token[..40]);
         assert_eq!(mask_tokens(&line), "é \"quorate_7_***\", /quorate_7_***… quorate_7_***");
-        for unchanged in ["", "quorate", "quorate_é", "quorate_takes_part", "quorate_2026_01_31", "quorate_7_***"]
+        for unchanged in
+            ["", "quorate", "quorate_é", "quorate_takes_part", "quorate_2026_01_31", "quorate_7_***"]
         {
             assert_eq!(mask_tokens(unchanged), unchanged);
         }

@@ -141,7 +141,8 @@ impl Revisions {
         let mut revision = since;
         let end = row_key(u64::MAX, &[]);
         for pair in store.range(row_key(since + 1, &[]), Some(&end)) {
-            let row_revision = pair.key.get(1..9).and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes);
+            let row_revision =
+                pair.key.get(1..9).and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes);
             if names.len() >= NAMES_PER_REPLY && row_revision != revision {
                 return Changes { revision, names, all: false, more: true };
             }

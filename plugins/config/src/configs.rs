@@ -24,7 +24,8 @@ impl Precondition {
         if let (Some(expected_md5), Some(head)) = (&self.cas_md5, stored)
             && *expected_md5 != head.md5
         {
-            let message = format!("the content of {} has the md5 {}, not {expected_md5}", config.data_id, head.md5);
+            let message =
+                format!("the content of {} has the md5 {}, not {expected_md5}", config.data_id, head.md5);
             return Err(Refusal::OtherMd5.with_message(message));
         }
         let actual = stored.map(|head| Expected::Version { id: head.id, modified_ms: head.modified_ms });
@@ -34,7 +35,8 @@ impl Precondition {
             (Some(expected), Some(actual)) if expected != actual => "was changed in the meantime",
             _ => return Ok(()),
         };
-        Err(Refusal::Conflict.with_message(format!("{} {problem}; read it again before retrying", config.data_id)))
+        Err(Refusal::Conflict
+            .with_message(format!("{} {problem}; read it again before retrying", config.data_id)))
     }
 }
 

@@ -40,8 +40,10 @@ impl Configs<'_> {
         about: About,
         by: By,
     ) -> Result<Answer, Refused> {
-        let rule =
-            config.check().and_then(|()| rule.normalized()).map_err(|message| Refusal::Invalid.with_message(message))?;
+        let rule = config
+            .check()
+            .and_then(|()| rule.normalized())
+            .map_err(|message| Refusal::Invalid.with_message(message))?;
         check_content(content)?;
         let name = rule.name();
         let previous = head(self.store, &config, &name);
@@ -100,9 +102,11 @@ impl Configs<'_> {
         let content = self.store.get(keys::content(&gray)).unwrap_or_default();
         let gray_about = gray.about.clone();
         let about = match read::<Head>(self.store, &keys::head(&config)) {
-            Some(published) => {
-                About { kind: gray_about.kind, encrypted_data_key: gray_about.encrypted_data_key, ..published.about }
-            }
+            Some(published) => About {
+                kind: gray_about.kind,
+                encrypted_data_key: gray_about.encrypted_data_key,
+                ..published.about
+            },
             None => gray_about,
         };
         let answer = self.publish(config, &content, published_precondition, about, by)?;

@@ -2,7 +2,7 @@
 
 use crate::configs::Configs;
 use crate::keys;
-use crate::record::{HistorySize, HistoryExpiry, json_line, parse, parse_history_entry, read};
+use crate::record::{HistoryExpiry, HistorySize, json_line, parse, parse_history_entry, read};
 use nacos_rules::config::{ConfigName, Past};
 use quorate_guest::{Pair, Range};
 
@@ -20,8 +20,14 @@ impl Configs<'_> {
     pub(crate) fn add_to_history(&mut self, entry: &Past, content: &[u8]) {
         let config = &entry.head.config;
         let bytes = content.len() as u64;
-        self.store.put(keys::history_entry(config, entry.id), [json_line(entry).as_bytes(), b"\n", content].concat());
-        self.store.put(keys::history_expiry(entry.at_ms, entry.id), json_line(&HistoryExpiry { config: config.clone(), bytes }));
+        self.store.put(
+            keys::history_entry(config, entry.id),
+            [json_line(entry).as_bytes(), b"\n", content].concat(),
+        );
+        self.store.put(
+            keys::history_expiry(entry.at_ms, entry.id),
+            json_line(&HistoryExpiry { config: config.clone(), bytes }),
+        );
         let size: HistorySize = read(self.store, &keys::history_size(config)).unwrap_or_default();
         let size = HistorySize { entries: size.entries + 1, bytes: size.bytes + bytes };
         let size = self.trim_history(config, size);
@@ -56,7 +62,8 @@ impl Configs<'_> {
         self.globals.timer_ms = None;
         let now_ms = self.context.time_ms();
         let is_expired = |pair: &Pair| keys::read_timestamp(&pair.key) + RETENTION_MS <= now_ms;
-        let expired: Vec<Pair> = self.expiry_rows().take_while(is_expired).take(EXPIRED_PER_CALL_MAX).collect();
+        let expired: Vec<Pair> =
+            self.expiry_rows().take_while(is_expired).take(EXPIRED_PER_CALL_MAX).collect();
         for pair in expired {
             self.globals.forgotten_ms = keys::read_timestamp(&pair.key);
             self.store.delete(&pair.key);

@@ -61,7 +61,9 @@ impl<M: Send + 'static> TableWriter<M> {
         let (database, target) = (database.clone(), directory.clone());
         let handle = thread::Builder::new()
             .name("load-writer".to_owned())
-            .spawn(move || write_all(&database.table_options, &target, &data, existing_tables, &receiver, on_written))
+            .spawn(move || {
+                write_all(&database.table_options, &target, &data, existing_tables, &receiver, on_written)
+            })
             .map_err(StorageError::io("start a thread that writes to", &directory))?;
         Ok(Self { directory, pages: Some(pages), thread: Some(handle) })
     }

@@ -3,7 +3,7 @@
 //! RocksDB can instead compact every file that has many tombstones. But sessions delete a row for each command, so each
 //! memtable flush would then rewrite the whole database.
 
-use crate::database::{STATE_MEMTABLE_BYTES, L0_COMPACTION_BYTES};
+use crate::database::{L0_COMPACTION_BYTES, STATE_MEMTABLE_BYTES};
 use rocksdb::{
     AsRawPtr, DB, Range,
     perf::{PerfContext, PerfMetric},

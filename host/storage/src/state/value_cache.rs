@@ -196,7 +196,8 @@ impl ValueCache {
         key: &[u8],
         read: impl FnOnce() -> Result<Option<Bytes>, E>,
     ) -> Result<Option<Bytes>, E> {
-        let (namespace, time, deleted) = (version.namespace, version.time, version.deletions.deletion_time(key));
+        let (namespace, time, deleted) =
+            (version.namespace, version.time, version.deletions.deletion_time(key));
         let id = (namespace, key);
         let hash = self.hasher.hash_one(id);
         if let Some(entry) = self.shard(hash).entries.find_mut(hash, |entry| entry.id() == id)

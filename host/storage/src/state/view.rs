@@ -147,7 +147,11 @@ impl StoreView for View {
         Ok(pairs)
     }
 
-    fn visit_uncached(&self, range: &ScanRange, visit: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), HostFault> {
+    fn visit_uncached(
+        &self,
+        range: &ScanRange,
+        visit: &mut dyn FnMut(&[u8], &[u8]),
+    ) -> Result<(), HostFault> {
         Ok(self.visit(range, true, visit)?)
     }
 }
@@ -170,7 +174,11 @@ impl StoreView for WriterView {
         self.written.scan(range)
     }
 
-    fn visit_uncached(&self, range: &ScanRange, visit: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), HostFault> {
+    fn visit_uncached(
+        &self,
+        range: &ScanRange,
+        visit: &mut dyn FnMut(&[u8], &[u8]),
+    ) -> Result<(), HostFault> {
         self.handle.write_buffered()?;
         self.written.visit_uncached(range, visit)
     }

@@ -107,7 +107,10 @@ mod tests {
         addresses.confirm("a", "wrong");
         assert!(!addresses.advertise("wrong"));
         assert_eq!(addresses.preferred(), "a");
-        assert!(addresses.advertise("b") && addresses.advertise("wrong"), "the peer advertised another address in between");
+        assert!(
+            addresses.advertise("b") && addresses.advertise("wrong"),
+            "the peer advertised another address in between"
+        );
     }
 
     #[test]
@@ -124,6 +127,9 @@ mod tests {
         let names: Vec<String> = (0..FALLBACKS_MAX + 2).map(|number| number.to_string()).collect();
         names.iter().for_each(|name| assert!(addresses.add(name)));
         assert_eq!(addresses.fallbacks.len(), FALLBACKS_MAX);
-        assert_eq!((addresses.for_attempt(1), addresses.preferred()), (names[FALLBACKS_MAX + 1].as_str(), "first"));
+        assert_eq!(
+            (addresses.for_attempt(1), addresses.preferred()),
+            (names[FALLBACKS_MAX + 1].as_str(), "first")
+        );
     }
 }

@@ -1,10 +1,10 @@
 //! Runs the task that connects a lane to a peer, and reconnects it with backoff.
 
 use super::{
+    addresses::PeerAddresses,
     losses::LossReporter,
     peers::PeersInner,
-    addresses::PeerAddresses,
-    queue::{LaneQueue, EnvelopeStream},
+    queue::{EnvelopeStream, LaneQueue},
 };
 use crate::{
     CallError, HandshakeRefusal, Lane, PeerIdentity, PeerInbound, PeersConfig, connection::Target,
@@ -76,7 +76,8 @@ impl LaneTask {
     pub(crate) async fn run(mut self, cancel: CancellationToken) {
         loop {
             let addresses = self.addresses.borrow_and_update().clone();
-            let target = Target { node: self.node, address: addresses.for_attempt(self.failed_attempts).to_owned() };
+            let target =
+                Target { node: self.node, address: addresses.for_attempt(self.failed_attempts).to_owned() };
             let (mut updates, address) = (self.addresses.clone(), target.address.clone());
             let failure = tokio::select! {
                 () = cancel.cancelled() => break,
@@ -209,8 +210,9 @@ impl LaneTask {
             client.exchange(frames).await.map_err(|status| target.status_error(&status))?.into_inner();
         match welcomes.message().await {
             Ok(Some(welcome)) => {
-                let handshake = handshake_from_welcome(target.node, &welcome)
-                    .map_err(|error| CallError::InvalidResponse { node: target.node, cause: error.to_string() })?;
+                let handshake = handshake_from_welcome(target.node, &welcome).map_err(|error| {
+                    CallError::InvalidResponse { node: target.node, cause: error.to_string() }
+                })?;
                 target.require_admitted(&handshake, self.inbound.check_admission(&handshake))?;
                 Ok((welcomes, handshake.max_level))
             }
@@ -226,7 +228,9 @@ impl LaneTask {
             match welcomes.message().await {
                 Ok(Some(LaneWelcome { places, .. })) => {
                     let Some(inner) = self.inner.upgrade() else { return CallError::Closed };
-                    places.iter().for_each(|place| inner.add_address_hint(NodeId(place.node), &place.address));
+                    places
+                        .iter()
+                        .for_each(|place| inner.add_address_hint(NodeId(place.node), &place.address));
                 }
                 Ok(None) => return target.connection_lost("the peer closed the stream"),
                 Err(status) => return target.status_error(&status),

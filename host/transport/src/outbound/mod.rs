@@ -1,14 +1,14 @@
 //! The client side of the transport: maintains the lanes to every known peer, and the state that other calls
 //! share.
 
+mod addresses;
+mod backlog;
 mod lane_task;
 mod losses;
 mod peer;
 mod peers;
-mod addresses;
 mod queue;
 mod status;
-mod backlog;
 
 pub(crate) use peers::PeersInner;
 pub use peers::{Peers, PeersHandle};

@@ -1,9 +1,9 @@
 //! Holds the client-side state of one peer.
 
 use super::{
+    addresses::PeerAddresses,
     lane_task::LaneTask,
     peers::PeersInner,
-    addresses::PeerAddresses,
     queue::LaneQueue,
     status::{LaneStatus, PeerStatus},
 };

@@ -1,10 +1,10 @@
 //! Maintains the set of known peers, and queues Raft messages on their lanes.
 
 use super::{
+    addresses::PeerAddresses,
     losses::LossReporter,
     peer::Peer,
-    addresses::PeerAddresses,
-    queue::{LaneQueue, LanePhase, PushResult},
+    queue::{LanePhase, LaneQueue, PushResult},
     status::PeerStatus,
 };
 use crate::{
@@ -110,7 +110,9 @@ impl PeersHandle {
             match queue.map_or(PushResult::Lost, |queue| queue.push(message)) {
                 PushResult::Queued => {
                     queues_to_wake.extend(
-                        queue.filter(|queue| !queues_to_wake.iter().any(|known| Arc::ptr_eq(known, queue))).cloned(),
+                        queue
+                            .filter(|queue| !queues_to_wake.iter().any(|known| Arc::ptr_eq(known, queue)))
+                            .cloned(),
                     );
                 }
                 PushResult::Lost => self.inner.losses.add(node),

@@ -295,7 +295,8 @@ impl Stream for EnvelopeStream {
         }
         // Send nothing before the handshake succeeds. Messages sent on a refused connection would be lost
         // without a report.
-        let capacity = if state.phase == LanePhase::Connected { limits.envelope_messages_max.max(1) } else { 0 };
+        let capacity =
+            if state.phase == LanePhase::Connected { limits.envelope_messages_max.max(1) } else { 0 };
         let mut envelope = Envelope::default();
         envelope.messages.reserve_exact(capacity.min(state.messages.len()));
         let mut total_bytes = 0_usize;

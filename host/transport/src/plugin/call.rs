@@ -74,7 +74,8 @@ impl PeersHandle {
                 Err(UploadRefusal::from_wire(&refused).into())
             }
             PushPluginReply { reply: None } => {
-                Err(CallError::InvalidResponse { node: target.node, cause: "empty response".to_owned() }.into())
+                Err(CallError::InvalidResponse { node: target.node, cause: "empty response".to_owned() }
+                    .into())
             }
         }
     }

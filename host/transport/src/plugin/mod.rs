@@ -1,7 +1,7 @@
 //! Transfers plugins between nodes. A plugin is addressed by its digest, which the receiver verifies.
 
-mod call;
 mod buffer;
+mod call;
 mod refusal;
 mod serve;
 

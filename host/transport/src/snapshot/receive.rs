@@ -191,8 +191,12 @@ impl ReceiveTask {
             };
             let frame = match frame {
                 Ok(Ok(Some(frame))) => frame.frame,
-                Ok(Ok(None)) => return Err(ReceiveError::Interrupted("the sender closed the stream".to_owned())),
-                Ok(Err(status)) => return Err(ReceiveError::Interrupted(crate::connection::describe_status(&status))),
+                Ok(Ok(None)) => {
+                    return Err(ReceiveError::Interrupted("the sender closed the stream".to_owned()));
+                }
+                Ok(Err(status)) => {
+                    return Err(ReceiveError::Interrupted(crate::connection::describe_status(&status)));
+                }
                 Err(_) => return Err(ReceiveError::Interrupted("timed out waiting for data".to_owned())),
             };
             match frame {
@@ -206,7 +210,9 @@ impl ReceiveTask {
                 Some(Frame::Finish(finish)) => {
                     let total = total_bytes.unwrap_or(finish.total_bytes);
                     if received != total {
-                        return Err(protocol_error(format!("the stream ended at {received} of {total} bytes")));
+                        return Err(protocol_error(format!(
+                            "the stream ended at {received} of {total} bytes"
+                        )));
                     }
                     let message = finish
                         .message

@@ -1,8 +1,8 @@
 //! Sends snapshots in throttled chunks, and resumes interrupted transfers.
 
 use crate::{
-    RESUME_AT_END, CallError, PeersHandle, SnapshotRefusal, SnapshotSendError, SnapshotSource, SnapshotTransfer,
-    connection::Target, outbound::PeersInner, snapshot::Throttle,
+    CallError, PeersHandle, RESUME_AT_END, SnapshotRefusal, SnapshotSendError, SnapshotSource,
+    SnapshotTransfer, connection::Target, outbound::PeersInner, snapshot::Throttle,
 };
 use bytes::Bytes;
 use quorate_proto::peer::v1::{
@@ -135,8 +135,11 @@ impl SendTask {
         let mut stream = SnapshotStream { target, frames, stall_timeout: config.snapshot_stall_timeout };
         stream.send(Frame::Begin(self.begin_frame())).await?;
         let replies = client.send_snapshot(ReceiverStream::new(outgoing));
-        let mut replies =
-            stream.with_timeout(replies).await?.map_err(|status| stream.target.status_error(&status))?.into_inner();
+        let mut replies = stream
+            .with_timeout(replies)
+            .await?
+            .map_err(|status| stream.target.status_error(&status))?
+            .into_inner();
 
         let Reply::Resume(resume) = stream.read_reply(&mut replies).await? else {
             return Err(stream.invalid_response("the start offset is missing").into());
@@ -149,8 +152,9 @@ impl SendTask {
         let chunk_bytes = config.snapshot_chunk_bytes.min(config.snapshot_chunk_bytes_max);
         let chunk_bytes =
             throttles.iter().fold(chunk_bytes, |bytes, throttle| throttle.chunk_bytes(bytes)).max(1);
-        let window_bytes = u64::try_from(chunk_bytes.saturating_mul(config.snapshot_chunks_in_flight_max.max(1)))
-            .unwrap_or(u64::MAX);
+        let window_bytes =
+            u64::try_from(chunk_bytes.saturating_mul(config.snapshot_chunks_in_flight_max.max(1)))
+                .unwrap_or(u64::MAX);
         let mut end = self.total_bytes.or((resume.offset == RESUME_AT_END).then_some(RESUME_AT_END));
         loop {
             while end.is_none_or(|end| next < end) && next - written < window_bytes {
@@ -252,7 +256,10 @@ fn is_retryable(error: &SnapshotSendError) -> bool {
             SnapshotRefusal::Busy | SnapshotRefusal::DamagedChunk(_) | SnapshotRefusal::Damaged(_)
         ),
         SnapshotSendError::Call(error) => {
-            matches!(error, CallError::Connect { .. } | CallError::ConnectionLost { .. } | CallError::TimedOut { .. })
+            matches!(
+                error,
+                CallError::Connect { .. } | CallError::ConnectionLost { .. } | CallError::TimedOut { .. }
+            )
         }
         SnapshotSendError::Source(_) => false,
     }
@@ -286,7 +293,9 @@ impl SnapshotStream {
             }
             Ok(Some(SnapshotReply { reply: Some(reply) })) => Ok(reply),
             Ok(Some(SnapshotReply { reply: None })) => Err(self.invalid_response("empty response").into()),
-            Ok(None) => Err(self.target.connection_lost("the peer ended the transfer without a reason").into()),
+            Ok(None) => {
+                Err(self.target.connection_lost("the peer ended the transfer without a reason").into())
+            }
             Err(status) => Err(self.target.status_error(&status).into()),
         }
     }

@@ -1,7 +1,8 @@
 //! Tests of finding peers that have moved, or whose advertised address is wrong.
 
 use super::support::{
-    NODE_1, Recorder, NODE_3, NODE_2, TestServer, config, identity, message, unreachable_address, start_peers, with_timeout,
+    NODE_1, NODE_2, NODE_3, Recorder, TestServer, config, identity, message, start_peers,
+    unreachable_address, with_timeout,
 };
 use crate::{Lane, PeerIdentity, Peers, PeersHandle};
 use quorate_types::NodeId;
@@ -58,7 +59,10 @@ async fn peers_that_swapped_addresses_are_found() {
     let (two, three) = (Recorder::new(), Recorder::new());
     let server_two = TestServer::start(config(), &two).await;
     let server_three = TestServer::start_as(NODE_3, ANY_PORT, config(), &three).await;
-    let peers = start_with_addresses(identity(NODE_1), &[(NODE_2, &server_three.address), (NODE_3, &server_two.address)]);
+    let peers = start_with_addresses(
+        identity(NODE_1),
+        &[(NODE_2, &server_three.address), (NODE_3, &server_two.address)],
+    );
     for (node, server) in [(NODE_2, server_two), (NODE_3, server_three)] {
         assert!(with_timeout("the peer connects", peers.wait_connected(node)).await);
         assert_eq!(peers.address(node), Some(server.address));
@@ -70,12 +74,18 @@ async fn advertised_address_is_relayed_to_other_peers() {
     let (two, three) = (Recorder::new(), Recorder::new());
     let server_two = TestServer::start(config(), &two).await;
     let server_three = TestServer::start_as(NODE_3, ANY_PORT, config(), &three).await;
-    let one = start_with_addresses(identity(NODE_1), &[(NODE_2, &server_two.address), (NODE_3, &unreachable_address())]);
+    let one = start_with_addresses(
+        identity(NODE_1),
+        &[(NODE_2, &server_two.address), (NODE_3, &unreachable_address())],
+    );
     assert!(with_timeout("connected", one.wait_connected(NODE_2)).await);
 
     let moved = PeerIdentity { address: server_three.address.clone(), ..identity(NODE_3) };
     let _moved_peers = start_with_addresses(moved, &[(NODE_2, &server_two.address)]);
     assert!(with_timeout("the peer connects", one.wait_connected(NODE_3)).await);
     let advertised = two.mock.advertised_addresses.lock().expect("not poisoned").clone();
-    assert_eq!(advertised, [(NODE_1, identity(NODE_1).address), (NODE_3, server_three.address.clone())].into());
+    assert_eq!(
+        advertised,
+        [(NODE_1, identity(NODE_1).address), (NODE_3, server_three.address.clone())].into()
+    );
 }

@@ -1,7 +1,10 @@
 //! Tests of unary calls to peers: catalog changes, attestations and problem reports.
 
-use super::support::{TEST_TIMEOUT, NODE_1, Proxy, Recorder, ScriptedPeer, NODE_2, TestServer, config, unreachable_address, start_peers, with_timeout};
-use crate::{CallError, CatalogResponse, NodeFailure, SnapshotFailure, NodeProblems};
+use super::support::{
+    NODE_1, NODE_2, Proxy, Recorder, ScriptedPeer, TEST_TIMEOUT, TestServer, config, start_peers,
+    unreachable_address, with_timeout,
+};
+use crate::{CallError, CatalogResponse, NodeFailure, NodeProblems, SnapshotFailure};
 use bytes::Bytes;
 use quorate_proto::peer::v1::peer_server;
 use quorate_types::{Attestation, GroupId, NodeId, ReplicaId};
@@ -37,8 +40,14 @@ async fn attestations_arrive_unchanged() {
         index: 9,
         digest: [u8::try_from(replica).expect("fits in u8"); 32],
     };
-    peers.attest(NODE_2, &[attestation(1), attestation(2)], TEST_TIMEOUT).await.expect("the peer is reachable");
-    assert_eq!(*two.mock.attestations.lock().expect("not poisoned"), [(NODE_1, vec![attestation(1), attestation(2)])]);
+    peers
+        .attest(NODE_2, &[attestation(1), attestation(2)], TEST_TIMEOUT)
+        .await
+        .expect("the peer is reachable");
+    assert_eq!(
+        *two.mock.attestations.lock().expect("not poisoned"),
+        [(NODE_1, vec![attestation(1), attestation(2)])]
+    );
     let error = peers.attest(NodeId(9), &[], TEST_TIMEOUT).await.expect_err("unknown");
     assert_eq!(error, CallError::UnknownNode { node: NodeId(9) });
 }
@@ -61,7 +70,10 @@ async fn problem_reports_arrive_unchanged() {
     ];
     let mut sent = vec![NodeProblems::default()];
     sent.extend(
-        failures.map(|failure| NodeProblems { failure: Some(failure), snapshot_failures: vec![snapshot.clone()] }),
+        failures.map(|failure| NodeProblems {
+            failure: Some(failure),
+            snapshot_failures: vec![snapshot.clone()],
+        }),
     );
     for problems in &sent {
         peers.report_problems(NODE_2, problems, TEST_TIMEOUT).await.expect("the peer is reachable");
@@ -94,8 +106,10 @@ async fn lost_connection_leaves_the_outcome_unknown() {
         two.catalog_calls.acquire().await.expect("open").forget();
         proxy.cut();
     };
-    let (response, ()) =
-        with_timeout("the call returns", async { tokio::join!(peers.change_catalog(NODE_2, CHANGE, TEST_TIMEOUT), cut) }).await;
+    let (response, ()) = with_timeout("the call returns", async {
+        tokio::join!(peers.change_catalog(NODE_2, CHANGE, TEST_TIMEOUT), cut)
+    })
+    .await;
     let error = response.expect_err("cut");
     assert!(matches!(error, CallError::ConnectionLost { .. }), "{error:?}");
     assert!(error.outcome_unknown());
@@ -107,14 +121,17 @@ async fn timeout_leaves_the_outcome_unknown() {
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = start_peers(config(), &server.address);
     let timeout = Duration::from_millis(20);
-    let error = with_timeout("the call times out", peers.change_catalog(NODE_2, CHANGE, timeout)).await.expect_err("no response");
+    let error = with_timeout("the call times out", peers.change_catalog(NODE_2, CHANGE, timeout))
+        .await
+        .expect_err("no response");
     assert_eq!(error, CallError::TimedOut { node: NODE_2, waited: timeout });
     assert!(error.outcome_unknown());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn empty_response_leaves_the_outcome_unknown() {
-    let server = TestServer::serve("127.0.0.1:0", peer_server::PeerServer::new(ScriptedPeer::default())).await;
+    let server =
+        TestServer::serve("127.0.0.1:0", peer_server::PeerServer::new(ScriptedPeer::default())).await;
     let (peers, _one) = start_peers(config(), &server.address);
     let error = peers.change_catalog(NODE_2, CHANGE, TEST_TIMEOUT).await.expect_err("an empty response");
     assert!(matches!(error, CallError::InvalidResponse { .. }), "{error:?}");
@@ -142,8 +159,10 @@ async fn shutdown_cancels_pending_calls() {
         two.catalog_calls.acquire().await.expect("open").forget();
         peers.shutdown().await;
     };
-    let (response, ()) =
-        with_timeout("the call returns", async { tokio::join!(peers.change_catalog(NODE_2, CHANGE, TEST_TIMEOUT), shutdown) }).await;
+    let (response, ()) = with_timeout("the call returns", async {
+        tokio::join!(peers.change_catalog(NODE_2, CHANGE, TEST_TIMEOUT), shutdown)
+    })
+    .await;
     assert_eq!(response, Err(CallError::Closed));
     assert_eq!(peers.change_catalog(NODE_2, CHANGE, TEST_TIMEOUT).await, Err(CallError::Closed));
 }

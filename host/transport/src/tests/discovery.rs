@@ -1,11 +1,14 @@
 //! Tests of cluster discovery, and of the isolation between different clusters.
 
 use super::support::{
-    TEST_TIMEOUT, NODE_1, Recorder, ScriptedPeer, InboundCall, NODE_2, TestServer, config, identity, message, start_peers, with_timeout,
+    InboundCall, NODE_1, NODE_2, Recorder, ScriptedPeer, TEST_TIMEOUT, TestServer, config, identity, message,
+    start_peers, with_timeout,
 };
 use crate::{CallError, HandshakeRefusal, Lane, PeerIdentity, Peers};
 use quorate_proto::peer::v1::peer_server::PeerServer;
-use quorate_types::{RegistrationStatus, Admission, ClusterId, ClusterIdentity, DirectoryId, Level, DiscoveryReply, NodeId};
+use quorate_types::{
+    Admission, ClusterId, ClusterIdentity, DirectoryId, DiscoveryReply, Level, NodeId, RegistrationStatus,
+};
 use std::{
     collections::BTreeMap,
     sync::{Arc, OnceLock},
@@ -52,7 +55,8 @@ async fn nodes_of_different_clusters_refuse_each_other() {
     for client_refuses in [true, false] {
         let (mut one, mut two) = (Recorder::new(), Recorder::new());
         let (refusing, refused_node) = if client_refuses { (&one, NODE_2) } else { (&two, NODE_1) };
-        *refusing.mock.admission_override.lock().expect("not poisoned") = Some((refused_node, Admission::OtherCluster));
+        *refusing.mock.admission_override.lock().expect("not poisoned") =
+            Some((refused_node, Admission::OtherCluster));
         let server = TestServer::start(config(), &two).await;
         let addresses = [(NODE_2, server.address.clone())];
         let peers = Peers::start(bootstrap(NODE_1).0, config(), addresses, Arc::new(one.inbound()));

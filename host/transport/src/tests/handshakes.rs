@@ -1,9 +1,12 @@
 //! Tests of the handshake, and of the refusal of peers.
 
 use super::support::{
-    NODE_1, Recorder, NODE_3, NODE_2, TestServer, config, identity, message, start_peers, raw_client, with_timeout,
+    NODE_1, NODE_2, NODE_3, Recorder, TestServer, config, identity, message, raw_client, start_peers,
+    with_timeout,
 };
-use crate::{CallError, HandshakeRefusal, Lane, PROTOCOL_VERSION, PeerIdentity, Peers, handshake::decode_refusal};
+use crate::{
+    CallError, HandshakeRefusal, Lane, PROTOCOL_VERSION, PeerIdentity, Peers, handshake::decode_refusal,
+};
 use bytes::Bytes;
 use quorate_proto::peer::v1::{
     Envelope, FetchPluginRequest, Hello, LaneFrame, LaneHello, LaneKind, PluginBegin, PluginFrame,
@@ -33,8 +36,9 @@ async fn refused_lane(frames: Vec<LaneFrame>) -> Status {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let mut client = raw_client(&server.address).await;
-    let status =
-        with_timeout("the call returns", client.exchange(futures::stream::iter(frames))).await.expect_err("refused");
+    let status = with_timeout("the call returns", client.exchange(futures::stream::iter(frames)))
+        .await
+        .expect_err("refused");
     with_timeout("stopped", server.stop()).await;
     assert_eq!(two.drain(), []);
     status
@@ -58,7 +62,10 @@ async fn lane_for_another_node_is_refused() {
 async fn lane_with_another_protocol_version_is_refused() {
     let hello = Hello { protocol_version: PROTOCOL_VERSION + 1, ..valid_hello() };
     let status = refused_lane(vec![hello_frame(Some(hello), LaneKind::Control), envelope()]).await;
-    assert_eq!(decode_refusal(&status), Some(HandshakeRefusal::ProtocolVersion { version: PROTOCOL_VERSION }));
+    assert_eq!(
+        decode_refusal(&status),
+        Some(HandshakeRefusal::ProtocolVersion { version: PROTOCOL_VERSION })
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -71,7 +78,8 @@ async fn lane_without_hello_is_refused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lane_of_unspecified_kind_is_refused() {
-    let status = refused_lane(vec![hello_frame(Some(valid_hello()), LaneKind::Unspecified), envelope()]).await;
+    let status =
+        refused_lane(vec![hello_frame(Some(valid_hello()), LaneKind::Unspecified), envelope()]).await;
     assert_eq!(status.code(), Code::InvalidArgument);
 }
 
@@ -229,9 +237,17 @@ async fn forwarding_metadata_carries_client_address_to_intended_node() {
     let (two, connection) = (start(NODE_2), ConnectionInfo::new(None));
     let from = "127.0.0.9:5".parse().expect("an address");
     let metadata = start(NODE_1).encode_forwarding(NODE_2, from);
-    let (handshake, client_address) = two.verify_forwarding(&metadata, &connection).expect("the metadata is valid");
-    assert_eq!((handshake.node, handshake.directory, client_address), (NODE_1, identity(NODE_1).directory, from));
-    assert_eq!(start(NODE_3).verify_forwarding(&metadata, &connection), None, "the metadata is addressed to another node");
+    let (handshake, client_address) =
+        two.verify_forwarding(&metadata, &connection).expect("the metadata is valid");
+    assert_eq!(
+        (handshake.node, handshake.directory, client_address),
+        (NODE_1, identity(NODE_1).directory, from)
+    );
+    assert_eq!(
+        start(NODE_3).verify_forwarding(&metadata, &connection),
+        None,
+        "the metadata is addressed to another node"
+    );
     assert_eq!(two.verify_forwarding(b"127.0.0.9:5", &connection), None);
 }
 

@@ -1,7 +1,8 @@
 //! Tests of lanes: ordering, backpressure, reconnection and shutdown.
 
 use super::support::{
-    NODE_1, Proxy, Recorder, ScriptedPeer, InboundCall, NODE_2, TestServer, config, large_message, message, unreachable_address, start_peers, with_timeout,
+    InboundCall, NODE_1, NODE_2, Proxy, Recorder, ScriptedPeer, TestServer, config, large_message, message,
+    start_peers, unreachable_address, with_timeout,
 };
 use crate::{Lane, PeersConfig};
 use quorate_proto::peer::v1::{LaneKind, lane_frame::Frame, peer_server};
@@ -105,7 +106,9 @@ async fn stalled_append_lane_does_not_block_control_lane() {
     for index in 0..100 {
         peers.send(NODE_2, Lane::Control, message(1, index));
         let frame = with_timeout("a heartbeat arrives", control.frames.message()).await.expect("a frame");
-        let Some(Frame::Envelope(envelope)) = frame.expect("the stream is open").frame else { panic!("no envelope") };
+        let Some(Frame::Envelope(envelope)) = frame.expect("the stream is open").frame else {
+            panic!("no envelope")
+        };
         assert_eq!(envelope.messages[0].index, index);
     }
     assert_eq!(peers.status()[0].lanes[0].dropped_messages, 0);

@@ -1,9 +1,13 @@
 //! Tests of the size limits of messages, envelopes and frames.
 
-use super::support::{NODE_1, Recorder, InboundCall, NODE_2, TestServer, config, large_message, message, start_peers, with_timeout};
+use super::support::{
+    InboundCall, NODE_1, NODE_2, Recorder, TestServer, config, large_message, message, start_peers,
+    with_timeout,
+};
 use crate::{Lane, PeersConfig};
 
-const SMALL_LIMITS: PeersConfigLimits = PeersConfigLimits { message_bytes_max: 10_000, envelope_bytes_max: 1_000 };
+const SMALL_LIMITS: PeersConfigLimits =
+    PeersConfigLimits { message_bytes_max: 10_000, envelope_bytes_max: 1_000 };
 
 struct PeersConfigLimits {
     message_bytes_max: usize,
@@ -36,8 +40,8 @@ async fn message_at_the_size_limit_arrives() {
     let mut two = Recorder::new();
     let server = TestServer::start(small_config(), &two).await;
     let (peers, _one) = start_peers(small_config(), &server.address);
-    let overhead =
-        prost::Message::encoded_len(&large_message(1, 1, SMALL_LIMITS.message_bytes_max)) - SMALL_LIMITS.message_bytes_max;
+    let overhead = prost::Message::encoded_len(&large_message(1, 1, SMALL_LIMITS.message_bytes_max))
+        - SMALL_LIMITS.message_bytes_max;
     let largest = large_message(1, 1, SMALL_LIMITS.message_bytes_max - overhead);
     peers.send(NODE_2, Lane::Append, largest.clone());
     assert_eq!(two.next().await, InboundCall::message(NODE_1, Lane::Append, largest));
@@ -82,7 +86,10 @@ async fn small_messages_are_batched_within_envelope_limits() {
     };
     let (mut next, mut envelopes) = (0, 0);
     while next < 200 {
-        let frame = with_timeout("a frame", control.frames.message()).await.expect("a frame").expect("the stream is open");
+        let frame = with_timeout("a frame", control.frames.message())
+            .await
+            .expect("a frame")
+            .expect("the stream is open");
         let Some(Frame::Envelope(envelope)) = frame.frame else { panic!("no envelope") };
         let bytes: usize = envelope.messages.iter().map(prost::Message::encoded_len).sum();
         assert!(

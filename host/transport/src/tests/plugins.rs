@@ -1,6 +1,8 @@
 //! Tests of pushing and fetching plugins.
 
-use super::support::{NODE_1, Recorder, ScriptedPeer, NODE_2, TestServer, config, identity, test_data, start_peers, raw_client};
+use super::support::{
+    NODE_1, NODE_2, Recorder, ScriptedPeer, TestServer, config, identity, raw_client, start_peers, test_data,
+};
 use crate::{CallError, PeersConfig, PluginSendError, UploadRefusal};
 use bytes::Bytes;
 use quorate_proto::peer::v1::{
@@ -123,7 +125,9 @@ async fn fetched_plugin_with_wrong_digest_is_refused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn out_of_order_frames_are_refused_by_either_side() {
-    for frames in [vec![], vec![chunk_frame(b"plugin")], vec![begin_frame(b"plugin", 6), begin_frame(b"plugin", 6)]] {
+    for frames in
+        [vec![], vec![chunk_frame(b"plugin")], vec![begin_frame(b"plugin", 6), begin_frame(b"plugin", 6)]]
+    {
         let script = ScriptedPeer::default();
         *script.plugin.lock().expect("not poisoned") = frames;
         let server = TestServer::serve("127.0.0.1:0", peer_server::PeerServer::new(script)).await;

@@ -1,8 +1,8 @@
 //! Tests of snapshot transfers between a real sender and a real receiver.
 
 use super::support::{
-    CHUNK_BYTES, MemorySource, NODE_1, Proxy, Recorder, InboundCall, NODE_2, TestServer, config, message, unreachable_address,
-    test_data, start_peers, with_timeout,
+    CHUNK_BYTES, InboundCall, MemorySource, NODE_1, NODE_2, Proxy, Recorder, TestServer, config, message,
+    start_peers, test_data, unreachable_address, with_timeout,
 };
 use crate::{
     CallError, Lane, PeersConfig, SnapshotRefusal, SnapshotSendError, SnapshotSource, SnapshotTransfer,
@@ -67,7 +67,8 @@ async fn snapshot_already_on_receiver_is_not_resent() {
         two.mock.snapshots.state().already_stored = true;
         let server = TestServer::start(config(), &two).await;
         let (peers, _one) = start_peers(config(), &server.address);
-        let source = MemorySource { is_open_ended, fail_at: Some(0), ..MemorySource::new(test_data(SNAPSHOT_BYTES)) };
+        let source =
+            MemorySource { is_open_ended, fail_at: Some(0), ..MemorySource::new(test_data(SNAPSHOT_BYTES)) };
         peers.send_snapshot(NODE_2, transfer(source)).await.expect("stored");
         assert_eq!(two.drain(), [InboundCall::message(NODE_1, Lane::Append, message(5, 100))]);
     }
@@ -114,7 +115,10 @@ async fn assert_transfer_resumes(is_open_ended: bool) {
     let state = two.mock.snapshots.state();
     assert!(state.stored[&KEY].1 == test_data(SNAPSHOT_BYTES));
     assert_eq!(state.resume_offsets.len(), 3, "{:?}", state.resume_offsets);
-    assert!(state.resume_offsets[1] >= 5 * CHUNK_BYTES as u64 && state.resume_offsets[2] >= 11 * CHUNK_BYTES as u64);
+    assert!(
+        state.resume_offsets[1] >= 5 * CHUNK_BYTES as u64
+            && state.resume_offsets[2] >= 11 * CHUNK_BYTES as u64
+    );
     // Only the chunks in flight at a cut are read again.
     let final_read = 1;
     assert!(reads.load(Ordering::Relaxed) <= 21 + in_flight + final_read, "{reads:?}");
@@ -126,7 +130,10 @@ async fn damaged_snapshot_is_resent_from_the_beginning() {
     two.mock.snapshots.state().corruptions_left = 1;
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = start_peers(config(), &server.address);
-    peers.send_snapshot(NODE_2, transfer(MemorySource::new(test_data(SNAPSHOT_BYTES)))).await.expect("stored");
+    peers
+        .send_snapshot(NODE_2, transfer(MemorySource::new(test_data(SNAPSHOT_BYTES))))
+        .await
+        .expect("stored");
     let state = two.mock.snapshots.state();
     assert_eq!(state.resume_offsets, [0, 0]);
     assert!(state.stored[&KEY].1 == test_data(SNAPSHOT_BYTES));
@@ -177,7 +184,11 @@ async fn read_error_fails_the_transfer() {
 async fn transfer_to_unreachable_node_fails_after_retries() {
     let address = unreachable_address();
     let (peers, _one) = start_peers(config(), &address);
-    let sent = with_timeout("the transfer fails", peers.send_snapshot(NODE_2, transfer(MemorySource::new(test_data(10))))).await;
+    let sent = with_timeout(
+        "the transfer fails",
+        peers.send_snapshot(NODE_2, transfer(MemorySource::new(test_data(10)))),
+    )
+    .await;
     assert!(matches!(sent, Err(SnapshotSendError::Call(CallError::Connect { .. }))), "{sent:?}");
     let sent = peers.send_snapshot(NodeId(9), transfer(MemorySource::new(test_data(10)))).await;
     assert!(matches!(sent, Err(SnapshotSendError::Call(CallError::UnknownNode { .. }))), "{sent:?}");
@@ -193,8 +204,7 @@ async fn sender_reads_ahead_only_within_its_window() {
     let written = Arc::new(AtomicU64::new(0));
     let furthest_ahead = Arc::new(AtomicU64::new(0));
     let now_written = written.clone();
-    two.mock.snapshots.state().on_write =
-        Some(Box::new(move |end| now_written.store(end, Ordering::SeqCst)));
+    two.mock.snapshots.state().on_write = Some(Box::new(move |end| now_written.store(end, Ordering::SeqCst)));
     let mut source = MemorySource::new(test_data(SNAPSHOT_BYTES));
     let furthest = furthest_ahead.clone();
     source.on_read = Some(Box::new(move |offset| {

@@ -1,8 +1,8 @@
 //! Tests of the snapshot receiver, with a raw sender that can violate the protocol.
 
 use super::support::{
-    CHUNK_BYTES, NODE_1, Recorder, InboundCall, NODE_2, TestServer, config, identity, manifest_of, message, test_data,
-    raw_client, with_timeout,
+    CHUNK_BYTES, InboundCall, NODE_1, NODE_2, Recorder, TestServer, config, identity, manifest_of, message,
+    raw_client, test_data, with_timeout,
 };
 use crate::{Lane, PeersConfig};
 use bytes::Bytes;
@@ -69,7 +69,10 @@ impl RawTransfer {
     }
 
     async fn reply(&mut self) -> Reply {
-        let reply = with_timeout("a reply", self.replies.message()).await.expect("a reply").expect("the stream is open");
+        let reply = with_timeout("a reply", self.replies.message())
+            .await
+            .expect("a reply")
+            .expect("the stream is open");
         reply.reply.expect("not empty")
     }
 

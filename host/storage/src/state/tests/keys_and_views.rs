@@ -129,9 +129,8 @@ fn random_changes_match_a_btree_map() {
     let mut model: BTreeMap<Bytes, Bytes> = BTreeMap::new();
     for index in 2..150 {
         let mut changes = StoreChanges::default();
-        let mut name = || {
-            key([b'a' + u8::try_from(random.below(5)).unwrap(), u8::try_from(random.below(256)).unwrap()])
-        };
+        let mut name =
+            || key([b'a' + u8::try_from(random.below(5)).unwrap(), u8::try_from(random.below(256)).unwrap()]);
         if index % 7 == 0 {
             let (one, other) = (name(), name());
             let removed = KeyRange { start: one.clone().min(other.clone()), end: Some(one.max(other)) };

@@ -142,7 +142,11 @@ fn a_large_load_replaces_everything_and_survives_a_crash() {
     expected[3].1 = key("key-000003");
     expected.push((key("last"), key("last")));
     assert!(all_pairs(&first) == expected);
-    assert_eq!(scan_keys(&*before, &ScanRange::everything()), ["a", "key-000003", "z"], "a view never changes");
+    assert_eq!(
+        scan_keys(&*before, &ScanRange::everything()),
+        ["a", "key-000003", "z"],
+        "a view never changes"
+    );
     assert_eq!(staged_loads(&disk), 0);
     let crashed = disk.crash();
     let reopened = state(&crashed);

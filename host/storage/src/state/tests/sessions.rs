@@ -33,7 +33,12 @@ fn session_rows_are_committed_with_the_point_and_survive_a_crash() {
     let disk = Disk::new();
     let state = state(&disk);
     let (one, two, other) = (row(1, 5), row(2, 6), row(1, 7));
-    state.commit(changes(&[one.clone(), two.clone()], &[]), &point_with_sessions(2, &[one.clone(), two.clone()])).unwrap();
+    state
+        .commit(
+            changes(&[one.clone(), two.clone()], &[]),
+            &point_with_sessions(2, &[one.clone(), two.clone()]),
+        )
+        .unwrap();
     assert_eq!(all_keys(&state), ["a"], "session rows are hidden from the state machine");
     let expected = point_with_sessions(3, std::slice::from_ref(&other));
     state.commit(changes(&[other], &[two]), &expected).unwrap();

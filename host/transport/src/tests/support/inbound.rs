@@ -2,12 +2,12 @@
 
 use super::{SnapshotStore, with_timeout};
 use crate::{
-    CatalogResponse, Lane, PeerInbound, PluginUpload, SnapshotOffer, SnapshotReceiver, SnapshotRefusal,
-    NodeProblems, UploadRefusal,
+    CatalogResponse, Lane, NodeProblems, PeerInbound, PluginUpload, SnapshotOffer, SnapshotReceiver,
+    SnapshotRefusal, UploadRefusal,
 };
 use bytes::Bytes;
 use quorate_proto::peer::v1::RaftMessage;
-use quorate_types::{Admission, Attestation, DirectoryId, Handshake, DiscoveryReply, NodeId, PluginDigest};
+use quorate_types::{Admission, Attestation, DirectoryId, DiscoveryReply, Handshake, NodeId, PluginDigest};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex},
@@ -134,7 +134,9 @@ impl PeerInbound for MockInbound {
             return admission;
         }
         match *self.mock.registered_directory.lock().expect("not poisoned") {
-            Some((registered_node, known)) if registered_node == node && known != directory => Admission::OtherDirectory,
+            Some((registered_node, known)) if registered_node == node && known != directory => {
+                Admission::OtherDirectory
+            }
             _ => Admission::Accepted,
         }
     }

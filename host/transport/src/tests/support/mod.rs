@@ -7,7 +7,7 @@ mod raw;
 mod server;
 mod snapshot;
 
-pub(super) use inbound::{Recorder, InboundCall};
+pub(super) use inbound::{InboundCall, Recorder};
 pub(super) use proxy::Proxy;
 pub(super) use raw::{ScriptedPeer, raw_client};
 pub(super) use server::TestServer;

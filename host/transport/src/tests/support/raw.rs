@@ -28,7 +28,8 @@ type RequestStreamSender<T> = oneshot::Sender<Streaming<T>>;
 pub(in crate::tests) struct ScriptedPeer {
     /// Passes lanes to the test as they connect.
     pub(in crate::tests) lanes: Mutex<Option<mpsc::UnboundedSender<ScriptedLane>>>,
-    pub(in crate::tests) snapshots: Mutex<Vec<(RequestStreamSender<SnapshotFrame>, ScriptedReplies<SnapshotReply>)>>,
+    pub(in crate::tests) snapshots:
+        Mutex<Vec<(RequestStreamSender<SnapshotFrame>, ScriptedReplies<SnapshotReply>)>>,
     pub(in crate::tests) plugin: Mutex<Vec<PluginFrame>>,
 }
 
@@ -75,7 +76,8 @@ impl Peer for ScriptedPeer {
         request: Request<Streaming<SnapshotFrame>>,
     ) -> Result<Response<Self::SendSnapshotStream>, Status> {
         let next = self.snapshots.lock().expect("not poisoned").pop();
-        let (request_sender, replies) = next.ok_or_else(|| Status::unavailable("no more scripted snapshots"))?;
+        let (request_sender, replies) =
+            next.ok_or_else(|| Status::unavailable("no more scripted snapshots"))?;
         let _ = request_sender.send(request.into_inner());
         Ok(Response::new(replies.into()))
     }

@@ -1,6 +1,6 @@
 //! Runs the `Peer` service on a loopback port for tests.
 
-use super::{Recorder, NODE_2, identity};
+use super::{NODE_2, Recorder, identity};
 use crate::{PeerServer, PeersConfig};
 use quorate_proto::peer::v1::peer_server::{self, Peer};
 use quorate_types::NodeId;
