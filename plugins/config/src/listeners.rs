@@ -58,9 +58,8 @@ impl Configs<'_> {
             (Some(lease), _) if lease.sequence + 1 == sequence => {}
             (None, 0) if leases(self.store).len() < GATEWAYS_MAX => {}
             (None, 0) => {
-                return Err(
-                    Refusal::TooLarge.with_message(format!("{GATEWAYS_MAX} gateways already report listeners"))
-                );
+                return Err(Refusal::TooLarge
+                    .with_message(format!("{GATEWAYS_MAX} gateways already report listeners")));
             }
             _ => {
                 return Err(
@@ -73,7 +72,8 @@ impl Configs<'_> {
             if summary.counts.total == 0 {
                 self.store.delete(key);
             } else {
-                self.store.put(key, format!("{}\n{}", json_line(&summary.counts), json_line(&summary.clients)));
+                self.store
+                    .put(key, format!("{}\n{}", json_line(&summary.counts), json_line(&summary.clients)));
             }
         }
         let reported_ms = self.context.time_ms();

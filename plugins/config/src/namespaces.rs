@@ -24,7 +24,9 @@ impl Configs<'_> {
         namespace.check().map_err(|message| Refusal::Invalid.with_message(message))?;
         let key = keys::namespace(&namespace.id);
         if is_new && self.store.contains(&key) {
-            return Err(Refusal::NamespaceExists.with_message(format!("there is a namespace {}", namespace.id)));
+            return Err(
+                Refusal::NamespaceExists.with_message(format!("there is a namespace {}", namespace.id))
+            );
         }
         self.store.put(key, json_line(&Namespace { configs: 0, ..namespace }));
         Ok(())

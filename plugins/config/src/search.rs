@@ -2,7 +2,7 @@
 
 use crate::record::{parse, parse_history_entry};
 use crate::{keys, split_first_line};
-use nacos_rules::config::{ConfigName, SearchPage, Head, matches_pattern};
+use nacos_rules::config::{ConfigName, Head, SearchPage, matches_pattern};
 use nacos_rules::gray::Gray;
 use nacos_rules::search::{Scope, Search};
 use quorate_guest::StoreView;
@@ -22,7 +22,9 @@ impl Scan<'_> {
     /// Returns the version that a scanned row refers to, if it matches the search.
     fn matching(&mut self, config: &ConfigName, value: &[u8]) -> Option<Head> {
         let (store, search) = (self.store, self.search);
-        if !matches_pattern(&config.data_id, &search.data_id) || !matches_pattern(&config.group, &search.group) {
+        if !matches_pattern(&config.data_id, &search.data_id)
+            || !matches_pattern(&config.group, &search.group)
+        {
             return None;
         }
         self.read_bytes += value.len();
@@ -34,7 +36,10 @@ impl Scan<'_> {
                 let entry = store.prefix(keys::history(config)).reversed().page(1).next()?.value;
                 self.read_bytes += entry.len();
                 let removal = parse_history_entry(&entry)?;
-                (Head { modified_ms: removal.at_ms, ..removal.head }, Some(split_first_line(&entry).1.to_vec()))
+                (
+                    Head { modified_ms: removal.at_ms, ..removal.head },
+                    Some(split_first_line(&entry).1.to_vec()),
+                )
             }
         };
         let matches_content = |pattern: &String| {

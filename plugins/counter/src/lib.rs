@@ -27,7 +27,9 @@ impl MemoryMachine for Counter {
 
     fn apply(&mut self, context: &Context, command: &[u8]) -> Result<Reply, Rejection> {
         match Command::parse(command)? {
-            Command::Add(amount) => self.update_value(context, self.state.value.checked_add(amount), "add", amount),
+            Command::Add(amount) => {
+                self.update_value(context, self.state.value.checked_add(amount), "add", amount)
+            }
             Command::Subtract(amount) => {
                 self.update_value(context, self.state.value.checked_sub(amount), "subtract", amount)
             }

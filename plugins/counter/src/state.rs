@@ -71,15 +71,17 @@ impl State {
         }
         let format = u32::from_le_bytes(*format);
         if format != FORMAT_VERSION {
-            return Err(invalid(&format!("a counter of format {format}; this version reads {FORMAT_VERSION}")));
+            return Err(invalid(&format!(
+                "a counter of format {format}; this version reads {FORMAT_VERSION}"
+            )));
         }
         let mut state = Self { value: u64::from_le_bytes(*value), leaders: VecDeque::new() };
         while let Some((term, tail)) = rest.split_first_chunk() {
-            let (index, tail) =
-                tail.split_first_chunk().ok_or_else(|| invalid("half a change of leader"))?;
-            state
-                .leaders
-                .push_back(LeaderChange { term: u64::from_le_bytes(*term), index: u64::from_le_bytes(*index) });
+            let (index, tail) = tail.split_first_chunk().ok_or_else(|| invalid("half a change of leader"))?;
+            state.leaders.push_back(LeaderChange {
+                term: u64::from_le_bytes(*term),
+                index: u64::from_le_bytes(*index),
+            });
             rest = tail;
         }
         if rest.is_empty() { Ok(state) } else { Err(invalid("bytes behind the last change of leader")) }

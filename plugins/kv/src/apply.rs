@@ -42,7 +42,9 @@ impl Command<'_> {
                     replies.push(match change.apply(context, store) {
                         Ok(reply) => reply,
                         Err(ChangeError::OutsideRange) if is_local => layout::SKIPPED.to_owned(),
-                        Err(ChangeError::OutsideRange) => return Err(layout::crosses_ranges_error(change.key())),
+                        Err(ChangeError::OutsideRange) => {
+                            return Err(layout::crosses_ranges_error(change.key()));
+                        }
                         Err(ChangeError::Coded(message)) => return Err(message),
                         Err(ChangeError::Other(message)) => {
                             return Err(format!("command {} of the batch: {message}", index + 1));
@@ -132,7 +134,9 @@ impl Change<'_> {
             Self::Expect { key, value } => {
                 if store.get(keys::entry(slot)).as_deref() != value.as_deref() {
                     let key = words::format_word(key);
-                    return Err(ChangeError::Coded(format!("MISMATCH: {key} does not have the expected value")));
+                    return Err(ChangeError::Coded(format!(
+                        "MISMATCH: {key} does not have the expected value"
+                    )));
                 }
             }
             Self::DeleteRange { start, end } => {
@@ -191,9 +195,9 @@ fn allocate(store: &mut Store, name: &[u8], slot: &[u8], count: u64) -> Result<S
     if count == 0 {
         return Err("at least one number is allocated at a time".to_owned());
     }
-    let last = previous
-        .checked_add(count)
-        .ok_or_else(|| format!("{} stands at {previous} and ends at {}", words::format_word(name), u64::MAX))?;
+    let last = previous.checked_add(count).ok_or_else(|| {
+        format!("{} stands at {previous} and ends at {}", words::format_word(name), u64::MAX)
+    })?;
     store.put(key, last.to_be_bytes());
     Ok(format!("{} {last}", previous + 1))
 }

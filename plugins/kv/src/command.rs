@@ -57,7 +57,9 @@ impl<'text> Command<'text> {
             return Ok(Self::Batch { changes: parse_batch(commands)?, is_local: local.is_some() });
         }
         match words::split(line)?.as_slice() {
-            [name, term] if **name == *b"note-leader" => Ok(Self::NoteLeader { term: words::parse_number(term)? }),
+            [name, term] if **name == *b"note-leader" => {
+                Ok(Self::NoteLeader { term: words::parse_number(term)? })
+            }
             [name, start, end] if **name == *b"local-delete-range" => {
                 Ok(Self::LocalDeleteRange { start: start.clone(), end: end.clone() })
             }

@@ -94,7 +94,9 @@ pub(crate) fn sweep(context: &Context, store: &mut Store, limit: usize) -> Optio
     let page = u32::try_from(limit + 1).unwrap_or(u32::MAX);
     let entries: Vec<_> = index.page(page).take(limit + 1).collect();
     let offset = layout::key_offset(context, store);
-    for (swept, (at_ms, slot)) in entries.iter().filter_map(|entry| keys::parse_deadline_index(&entry.key)).enumerate() {
+    for (swept, (at_ms, slot)) in
+        entries.iter().filter_map(|entry| keys::parse_deadline_index(&entry.key)).enumerate()
+    {
         if swept == limit || at_ms > context.time_ms() {
             store.put(keys::EARLIEST_DEADLINE, at_ms.to_be_bytes());
             return Some(at_ms);

@@ -24,8 +24,8 @@ pub(crate) fn record(store: &mut Store, term: u64, index: u64) {
 
 /// Formats the history with one line per leader change, oldest first.
 pub(crate) fn format_history(store: &StoreView) -> String {
-    let lines = store
-        .prefix([keys::LEADER])
-        .map(|pair| format!("term {} at index {}", keys::decode_u64(&pair.key), keys::decode_u64(&pair.value)));
+    let lines = store.prefix([keys::LEADER]).map(|pair| {
+        format!("term {} at index {}", keys::decode_u64(&pair.key), keys::decode_u64(&pair.value))
+    });
     lines.collect::<Vec<_>>().join("\n")
 }

@@ -95,7 +95,9 @@ impl<'text> Query<'text> {
                 value.map(Reply::from).ok_or_else(|| format!("{} has no value", words::format_word(key)))
             }
             Self::MultiGet { keys } => Ok(multi_get(host, store, keys)?.into()),
-            Self::Contains { key } => Ok(read_row(host, store, keys::entry, key)?.is_some().to_string().into()),
+            Self::Contains { key } => {
+                Ok(read_row(host, store, keys::entry, key)?.is_some().to_string().into())
+            }
             Self::Deadline { key } => {
                 let deadline = read_row(host, store, keys::deadline, key)?;
                 Ok(deadline.map(|at_ms| keys::decode_u64(&at_ms).to_string()).unwrap_or_default().into())
@@ -110,7 +112,8 @@ impl<'text> Query<'text> {
                 Ok(scan.run(store, offset).into())
             }
             Self::Sequence { name } => {
-                let last = read_row(host, store, keys::sequence, name)?.map_or(0, |last| keys::decode_u64(&last));
+                let last =
+                    read_row(host, store, keys::sequence, name)?.map_or(0, |last| keys::decode_u64(&last));
                 Ok(last.to_string().into())
             }
             Self::Leaders => Ok(leaders::format_history(store).into()),

@@ -159,7 +159,11 @@ fn scan_handles_prefix_of_0xff_bytes() {
     let _ = kv.apply("note-leader 1");
     assert_eq!(kv.query(r#"scan "\xff\xff""#).reply_text(), "\"\\xff\\xff\" 1\n\"\\xff\\xff\\x00\" 2");
     assert_eq!(kv.query(r#"scan "\xff\xff" 5 "\xff\xff""#).reply_text(), "\"\\xff\\xff\\x00\" 2");
-    assert_eq!(kv.query("scan \"\"").reply_text().lines().count(), 3, "the scan must not include the leader history");
+    assert_eq!(
+        kv.query("scan \"\"").reply_text().lines().count(),
+        3,
+        "the scan must not include the leader history"
+    );
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use crate::keys;
 use crate::locks::{Locks, WAITERS_MAX};
 use crate::record::{Holder, Waiter};
-use words::{Word, parse_number, format_word};
+use words::{Word, format_word, parse_number};
 
 /// The bounds of a lease and of a wait timeout: from ten milliseconds to one day.
 pub(crate) const DURATION_MS_MIN: u64 = 10;
@@ -33,11 +33,18 @@ impl<'text> Command<'text> {
             }
             (b"acquire", [name, owner, lease, wait]) => {
                 let (name, owner) = (name.clone(), owner.clone());
-                Self::Acquire { name, owner, lease_ms: parse_duration(lease)?, wait_ms: Some(parse_duration(wait)?) }
+                Self::Acquire {
+                    name,
+                    owner,
+                    lease_ms: parse_duration(lease)?,
+                    wait_ms: Some(parse_duration(wait)?),
+                }
             }
-            (b"renew", [name, token, lease]) => {
-                Self::Renew { name: name.clone(), token: parse_number(token)?, lease_ms: parse_duration(lease)? }
-            }
+            (b"renew", [name, token, lease]) => Self::Renew {
+                name: name.clone(),
+                token: parse_number(token)?,
+                lease_ms: parse_duration(lease)?,
+            },
             (b"release", [name, token]) => Self::Release { name: name.clone(), token: parse_number(token)? },
             (b"give-up", [name, owner]) => Self::CancelWait { name: name.clone(), owner: owner.clone() },
             _ => return Err(format!("unknown command `{}`; known are {USAGE}", format_word(verb))),
@@ -79,8 +86,9 @@ impl<'text> Command<'text> {
                 // waiting.
                 locks.holder(name);
                 let waiting = locks.waiters(name).into_iter().find(|(_, waiter)| waiter.owner == **owner);
-                let (sequence, waiter) = waiting
-                    .ok_or_else(|| format!("{} does not wait for {}", format_word(owner), format_word(name)))?;
+                let (sequence, waiter) = waiting.ok_or_else(|| {
+                    format!("{} does not wait for {}", format_word(owner), format_word(name))
+                })?;
                 locks.remove_waiter(name, sequence, &waiter);
                 Ok("ok".to_owned())
             }

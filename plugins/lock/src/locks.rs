@@ -157,15 +157,20 @@ impl<'call> Locks<'call> {
         self.clock.timer_ms = None;
         // End the scan at the current time, because the store must step over the tombstones of deleted keys.
         let scan_end = keys::expiry(now_ms.saturating_add(1), &[]);
-        let due = self.store.range(self.clock.expiry_scan_start(), Some(&scan_end)).take(EXPIRATIONS_PER_CALL_MAX);
+        let due =
+            self.store.range(self.clock.expiry_scan_start(), Some(&scan_end)).take(EXPIRATIONS_PER_CALL_MAX);
         let due: Vec<_> = due.map(|pair| pair.key).collect();
         for key in due {
             let Some((at_ms, record_key, name)) = keys::parse_expiry(&key) else { continue };
             match self.store.get(record_key).as_deref().and_then(Waiter::decode) {
                 // An adopted waiter has replaced one that timed out before the lock left this range.
-                Some(waiter) if keys::is_waiter(record_key) && waiter.until_ms != at_ms => self.store.delete(&key),
+                Some(waiter) if keys::is_waiter(record_key) && waiter.until_ms != at_ms => {
+                    self.store.delete(&key)
+                }
                 None if keys::is_waiter(record_key) => self.store.delete(&key),
-                Some(waiter) if keys::is_waiter(record_key) => self.expire_waiter(name, keys::waiter_sequence(record_key), &waiter),
+                Some(waiter) if keys::is_waiter(record_key) => {
+                    self.expire_waiter(name, keys::waiter_sequence(record_key), &waiter)
+                }
                 _ => drop(self.holder(name)),
             }
             self.clock.expiry_cursor = key;

@@ -3,7 +3,7 @@
 use crate::keys;
 use crate::record::{Holder, Waiter};
 use quorate_guest::StoreView;
-use words::{Word, parse_number, format_word};
+use words::{Word, format_word, parse_number};
 
 /// The maximum number of locks that `list` returns.
 pub(crate) const LISTED_MAX: usize = 1000;
@@ -58,7 +58,8 @@ impl<'text> Query<'text> {
             Self::Waiters { name } => {
                 let waiters = store.prefix(keys::waiters(name));
                 let waiters = waiters.filter_map(|pair| Waiter::decode(&pair.value));
-                let lines = waiters.map(|waiter| format!("{} {}", format_word(&waiter.owner), waiter.until_ms));
+                let lines =
+                    waiters.map(|waiter| format!("{} {}", format_word(&waiter.owner), waiter.until_ms));
                 Ok(lines.collect::<Vec<_>>().join("\n"))
             }
             Self::List { prefix } => {

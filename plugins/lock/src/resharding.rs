@@ -32,7 +32,8 @@ impl StoreResharding for Lock {
     fn adopt(&self, context: &Context, store: &mut Store, slice: &mut SnapshotReader) -> io::Result<()> {
         let mut earliest_ms = u64::MAX;
         store.adopt_pairs(slice, |_, pair| {
-            earliest_ms = keys::parse_expiry(&pair.key).map_or(earliest_ms, |(at_ms, ..)| at_ms.min(earliest_ms));
+            earliest_ms =
+                keys::parse_expiry(&pair.key).map_or(earliest_ms, |(at_ms, ..)| at_ms.min(earliest_ms));
         })?;
         let mut token = [0; 8];
         slice.read_exact(&mut token)?;

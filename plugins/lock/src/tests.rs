@@ -59,7 +59,11 @@ fn timer_expires_lease_and_grants_oldest_waiter() {
     let _ = lock.apply("acquire a ada 1000");
     assert_eq!(lock.apply("acquire a ben 500 9000").reply_text(), "waiting 1");
     assert_eq!(lock.apply("acquire a \"c d\" 500 9000").reply_text(), "waiting 2");
-    assert_eq!(lock.apply("acquire a ben 500 9000").reply_text(), "waiting 1", "a retry keeps its place in the queue");
+    assert_eq!(
+        lock.apply("acquire a ben 500 9000").reply_text(),
+        "waiting 1",
+        "a retry keeps its place in the queue"
+    );
     assert_eq!(lock.timers(), [(0, start + 1000)]);
     lock.advance_ms(999);
     assert!(lock.fire_timers().is_empty());
@@ -178,7 +182,11 @@ fn wait_queue_is_bounded() {
     }
     assert_eq!(lock.apply("acquire a late 1000 1000").rejection_text(), "1000 wait for a already");
     lock.advance_ms(1000);
-    assert_eq!(lock.apply("acquire a late 1000 1000").reply_text(), "waiting 1", "all other waiters have timed out");
+    assert_eq!(
+        lock.apply("acquire a late 1000 1000").reply_text(),
+        "waiting 1",
+        "all other waiters have timed out"
+    );
 }
 
 #[test]

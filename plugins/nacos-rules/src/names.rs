@@ -117,7 +117,10 @@ mod tests {
         );
         assert!(check_data_id(&"d".repeat(256)).is_ok());
         assert!(check_group("a/b").unwrap_err().contains("'/'"));
-        assert!(check_service("providers:com.acme.Shop:1.0:").is_ok(), "Dubbo service names must be accepted");
+        assert!(
+            check_service("providers:com.acme.Shop:1.0:").is_ok(),
+            "Dubbo service names must be accepted"
+        );
         assert!(check_service("a@@b").is_err());
         assert!(check_service("a\0b").is_err(), "zero bytes separate the parts of store keys");
     }

@@ -67,6 +67,9 @@ impl Search {
     pub fn matches_metadata(&self, Head { about, .. }: &Head) -> bool {
         let mut tags = about.tags.as_deref().unwrap_or_default().split(',');
         self.app.as_ref().is_none_or(|app| matches_pattern(about.app.as_deref().unwrap_or_default(), app))
-            && self.tag.as_ref().is_none_or(|tag| tags.any(|candidate| matches_pattern(candidate.trim(), tag)))
+            && self
+                .tag
+                .as_ref()
+                .is_none_or(|tag| tags.any(|candidate| matches_pattern(candidate.trim(), tag)))
     }
 }

@@ -26,7 +26,8 @@ pub fn select(view: &ServiceView, clusters: &[String], healthy_only: bool) -> Se
     let healthy = instances.iter().filter(|instance| instance.healthy).count();
     let healthy_fraction = healthy as f64 / instances.len() as f64;
     // With no instances the fraction is NaN, so the comparison is false.
-    let protected = view.settings.as_ref().is_some_and(|settings| healthy_fraction <= settings.threshold.max(0.0));
+    let protected =
+        view.settings.as_ref().is_some_and(|settings| healthy_fraction <= settings.threshold.max(0.0));
     if protected {
         instances.iter_mut().for_each(|instance| instance.healthy = true);
     }

@@ -44,7 +44,11 @@ impl SliceMover<'_> {
     }
 
     /// Moves the pairs with a prefix. `index_key` returns the key of a pair's index entry, which moves with it.
-    pub fn move_prefix(&mut self, prefix: &[u8], index_key: impl Fn(&Pair) -> Option<Vec<u8>>) -> io::Result<()> {
+    pub fn move_prefix(
+        &mut self,
+        prefix: &[u8],
+        index_key: impl Fn(&Pair) -> Option<Vec<u8>>,
+    ) -> io::Result<()> {
         let (mut keys, mut index_keys) = (Vec::new(), Vec::new());
         for pair in self.store.prefix(prefix) {
             self.bytes += write_pair(self.slice, &pair.key, &pair.value)?;

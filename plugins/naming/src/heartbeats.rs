@@ -35,7 +35,9 @@ enum Health {
 impl Heartbeat {
     fn decode(row: u64, bytes: &[u8; HEARTBEAT_BYTES]) -> Self {
         let read_u16 = |offset: usize| u16::from_le_bytes([bytes[offset], bytes[offset + 1]]);
-        let read_u32 = |offset: usize| u32::from_le_bytes([bytes[offset], bytes[offset + 1], bytes[offset + 2], bytes[offset + 3]]);
+        let read_u32 = |offset: usize| {
+            u32::from_le_bytes([bytes[offset], bytes[offset + 1], bytes[offset + 2], bytes[offset + 3]])
+        };
         Self {
             id: row * IDS_PER_ROW + u64::from(read_u16(0)),
             is_unhealthy: read_u16(2) != 0,
@@ -106,7 +108,14 @@ impl Registry<'_> {
     pub(crate) fn track_heartbeats(&mut self, id: u64, gateway_id: u32, timeouts: HeartbeatTimeouts) {
         let HeartbeatTimeouts { unhealthy_after_s, gone_after_s } = timeouts;
         let last_heartbeat_s = to_seconds(self.clock.served_ms);
-        let heartbeat = Heartbeat { id, is_unhealthy: false, gateway_id, last_heartbeat_s, unhealthy_after_s, gone_after_s };
+        let heartbeat = Heartbeat {
+            id,
+            is_unhealthy: false,
+            gateway_id,
+            last_heartbeat_s,
+            unhealthy_after_s,
+            gone_after_s,
+        };
         self.set_heartbeat(id, Some(heartbeat));
     }
 
@@ -117,8 +126,13 @@ impl Registry<'_> {
 
     /// Records the heartbeats that a gateway reports, and updates the health of every instance that has
     /// recovered or timed out. Returns the reported IDs that belong to no instance.
-    pub(crate) fn record_heartbeats(&mut self, gateway_id: u32, reported_ids: &BTreeSet<u64>) -> BTreeSet<u64> {
-        let gateways = self.leases().into_iter().map(|(_, lease)| (lease.number, to_seconds(lease.served_ms)));
+    pub(crate) fn record_heartbeats(
+        &mut self,
+        gateway_id: u32,
+        reported_ids: &BTreeSet<u64>,
+    ) -> BTreeSet<u64> {
+        let gateways =
+            self.leases().into_iter().map(|(_, lease)| (lease.number, to_seconds(lease.served_ms)));
         let gateways: BTreeMap<u32, u32> = gateways.collect();
         let now_s = to_seconds(self.clock.served_ms);
         let mut unknown = reported_ids.clone();
@@ -131,7 +145,8 @@ impl Registry<'_> {
                     heartbeat.last_heartbeat_s = now_s;
                 }
                 let health = heartbeat.health(&gateways);
-                let previous_health = if heartbeat.is_unhealthy { Health::Unhealthy } else { Health::Healthy };
+                let previous_health =
+                    if heartbeat.is_unhealthy { Health::Unhealthy } else { Health::Healthy };
                 if health == previous_health || self.defers_cleanup() {
                     return true;
                 }
@@ -147,7 +162,9 @@ impl Registry<'_> {
     fn apply_health(&mut self, id: u64, health: Health) {
         let Some(target) = read::<HeartbeatTarget>(self.store, &keys::heartbeat_id(id)) else { return };
         match health {
-            Health::Healthy | Health::Unhealthy => self.set_heartbeat_health(&target, health == Health::Healthy),
+            Health::Healthy | Health::Unhealthy => {
+                self.set_heartbeat_health(&target, health == Health::Healthy)
+            }
             Health::Expired => {
                 self.remove_heartbeat_instance(&target);
                 self.store.delete(keys::heartbeat_id(id));

@@ -3,11 +3,11 @@
 
 use crate::keys;
 use crate::leases::leases;
-use crate::query::{clock, parse_service_name, newest_registrations, estimated_size, view};
+use crate::query::{clock, estimated_size, newest_registrations, parse_service_name, view};
 use crate::record::{Override, Service, read};
 use nacos_rules::config::matches_pattern;
 use nacos_rules::inspection::{
-    ServiceSearchPage, GatewayLease, Gateways, Inspection, Overrides, Publisher, Registration, ServiceSearch,
+    GatewayLease, Gateways, Inspection, Overrides, Publisher, Registration, ServiceSearch, ServiceSearchPage,
     ServiceSummary,
 };
 use nacos_rules::naming::{ServiceName, ServiceView};
@@ -24,7 +24,8 @@ pub(crate) fn search(store: &StoreView, search: &ServiceSearch) -> ServiceSearch
         .as_ref()
         .map_or_else(|| prefix.clone(), |name| [&keys::service(name)[..], &[0]].concat());
     let pairs = store.range(start, None).take_while(|pair| pair.key.starts_with(&prefix));
-    let matches = |text: &str, pattern: Option<&str>| pattern.is_none_or(|pattern| matches_pattern(text, pattern));
+    let matches =
+        |text: &str, pattern: Option<&str>| pattern.is_none_or(|pattern| matches_pattern(text, pattern));
     let (mut found, mut bytes) = (ServiceSearchPage::default(), 0);
     for (scanned, service) in pairs.filter_map(|pair| parse_service_name(&pair.key)).enumerate() {
         let is_full = found.services.len() >= search.limit.max(1);

@@ -2,7 +2,7 @@
 //! registration wins.
 
 use crate::keys::{self, Owner};
-use crate::record::{HeartbeatTarget, Override, OwnedAddresses, PublishedInstance, to_json, parse, read};
+use crate::record::{HeartbeatTarget, Override, OwnedAddresses, PublishedInstance, parse, read, to_json};
 use crate::registry::Registry;
 use nacos_rules::naming::{
     Address, Answer, INSTANCES_MAX, Instance, Refusal, Refused, ServiceName, check_metadata, check_weight,
@@ -22,7 +22,11 @@ pub(crate) struct HeartbeatTimeouts {
 
 impl Registry<'_> {
     /// Returns the most recent registration of an address, among all of its owners.
-    pub(crate) fn newest_registration(&mut self, service: &ServiceName, address: &Address) -> Option<PublishedInstance> {
+    pub(crate) fn newest_registration(
+        &mut self,
+        service: &ServiceName,
+        address: &Address,
+    ) -> Option<PublishedInstance> {
         self.budget.charge_lookup();
         let registrations = self.store.prefix(keys::published_at(service, address)).filter_map(|pair| {
             let published: PublishedInstance = parse(&pair.value)?;
@@ -38,7 +42,9 @@ impl Registry<'_> {
         let before = self.newest_registration(service, address);
         change(self);
         let after = self.newest_registration(service, address);
-        if before.as_ref().map(|published| &published.instance) != after.as_ref().map(|published| &published.instance) {
+        if before.as_ref().map(|published| &published.instance)
+            != after.as_ref().map(|published| &published.instance)
+        {
             self.changed.insert(service.clone());
         }
         match (before, after) {
@@ -89,14 +95,18 @@ impl Registry<'_> {
                 format!("{} instances are published at once; the most is {INSTANCES_MAX}", instances.len());
             return Err(Refusal::Invalid.with_message(message));
         }
-        instances.iter().try_for_each(Instance::check).map_err(|message| Refusal::Invalid.with_message(message))?;
+        instances
+            .iter()
+            .try_for_each(Instance::check)
+            .map_err(|message| Refusal::Invalid.with_message(message))?;
         self.require_lease(gateway)?;
         if !instances.is_empty() {
             self.ensure_service(service, false)?;
         }
         let owner = Owner::Connection { gateway, connection };
         let key = keys::owned(gateway, connection, service);
-        let before = read::<OwnedAddresses>(self.store, &key).map(|owned| owned.addresses).unwrap_or_default();
+        let before =
+            read::<OwnedAddresses>(self.store, &key).map(|owned| owned.addresses).unwrap_or_default();
         let mut addresses = BTreeSet::new();
         for instance in instances {
             let address = instance.address();
@@ -139,7 +149,10 @@ impl Registry<'_> {
     fn registered_at(&self, service: &ServiceName, ip: &str, port: u16) -> Vec<Instance> {
         let registrations = self.store.prefix(keys::instances_at(service, ip, port));
         let registrations = registrations.filter_map(|pair| parse::<PublishedInstance>(&pair.value));
-        registrations.filter(|published| published.gateway.is_none()).map(|published| published.instance).collect()
+        registrations
+            .filter(|published| published.gateway.is_none())
+            .map(|published| published.instance)
+            .collect()
     }
 
     fn remove_registered(&mut self, service: &ServiceName, instance: &Instance) {
@@ -210,7 +223,9 @@ impl Registry<'_> {
         owner: Owner<'_>,
         healthy: bool,
     ) {
-        let Some(published) = read::<PublishedInstance>(self.store, &keys::published(service, address, owner)) else {
+        let Some(published) =
+            read::<PublishedInstance>(self.store, &keys::published(service, address, owner))
+        else {
             return;
         };
         // Call `update_address` even if the health is unchanged, so that the record is charged to the budget.

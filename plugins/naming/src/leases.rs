@@ -4,7 +4,7 @@
 //! gateways are unavailable, so an outage expires no lease.
 
 use crate::keys;
-use crate::record::{Lease, OwnedAddresses, to_json, parse, read};
+use crate::record::{Lease, OwnedAddresses, parse, read, to_json};
 use crate::registry::Registry;
 use nacos_rules::naming::{Answer, Refusal, Refused, check_gateway_name};
 use quorate_guest::{Pair, StoreView};
@@ -26,7 +26,8 @@ fn parse_id_ranges(text: &str) -> Result<BTreeSet<u64>, String> {
     let mut ids = BTreeSet::new();
     for part in text.split(',').filter(|part| !part.is_empty()) {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
-        let parse_id = |text: &str| text.parse::<u64>().map_err(|_| format!("{part:?} is no range of numbers"));
+        let parse_id =
+            |text: &str| text.parse::<u64>().map_err(|_| format!("{part:?} is no range of numbers"));
         let (first, last) = (parse_id(first)?, parse_id(last)?);
         let count = last.saturating_sub(first).saturating_add(1);
         if count > HEARTBEAT_IDS_MAX || ids.len() as u64 + count > HEARTBEAT_IDS_MAX {
@@ -53,7 +54,8 @@ impl Registry<'_> {
 
     pub(crate) fn require_lease(&self, gateway: &str) -> Result<Lease, Refused> {
         self.lease(gateway).ok_or_else(|| {
-            Refusal::UnknownGateway.with_message(format!("the gateway {gateway} has not said that it is there"))
+            Refusal::UnknownGateway
+                .with_message(format!("the gateway {gateway} has not said that it is there"))
         })
     }
 
@@ -64,9 +66,15 @@ impl Registry<'_> {
 
     /// Handles a gateway's keep-alive: renews or creates its lease, records the reported heartbeats, and
     /// expires silent gateways.
-    pub(crate) fn keep_alive(&mut self, gateway: &str, is_first: bool, heartbeat_ids: &str) -> Result<Answer, Refused> {
+    pub(crate) fn keep_alive(
+        &mut self,
+        gateway: &str,
+        is_first: bool,
+        heartbeat_ids: &str,
+    ) -> Result<Answer, Refused> {
         check_gateway_name(gateway).map_err(|message| Refusal::Invalid.with_message(message))?;
-        let heartbeat_ids = parse_id_ranges(heartbeat_ids).map_err(|message| Refusal::Invalid.with_message(message))?;
+        let heartbeat_ids =
+            parse_id_ranges(heartbeat_ids).map_err(|message| Refusal::Invalid.with_message(message))?;
         let now_ms = self.now_ms();
         let gap_ms = now_ms.saturating_sub(self.clock.reported_ms);
         if gap_ms <= KEEP_ALIVE_GAP_MS_MAX {

@@ -2,8 +2,8 @@
 //!
 //! A command consists of JSON operations, one per line; the README lists them.
 
-mod heartbeats;
 mod budget;
+mod heartbeats;
 mod inspection;
 mod instances;
 mod keys;

@@ -1,8 +1,8 @@
 //! Answers read-only queries.
 
-use crate::record::{Clock, Override, PublishedInstance, Service, to_json, parse, read};
+use crate::record::{Clock, Override, PublishedInstance, Service, parse, read, to_json};
 use crate::{inspection, keys};
-use nacos_rules::naming::{Instance, ServiceList, Query, ServiceName, Services, ServiceView};
+use nacos_rules::naming::{Instance, Query, ServiceList, ServiceName, ServiceView, Services};
 use nacos_rules::select;
 use quorate_guest::StoreView;
 use std::collections::BTreeMap;
@@ -26,7 +26,9 @@ pub(crate) fn answer(store: &StoreView, query: Query) -> String {
         Query::Namespaces => to_json(&namespaces(store)),
         Query::Gateways => to_json(&inspection::gateways(store)),
         Query::Persistent { after } => to_json(&persistent_services(store, after.as_ref())),
-        Query::Changes { since } => to_json(&clock(store).revisions.changes_since::<ServiceName>(store, since)),
+        Query::Changes { since } => {
+            to_json(&clock(store).revisions.changes_since::<ServiceName>(store, since))
+        }
     }
 }
 
@@ -122,7 +124,9 @@ fn list(store: &StoreView, namespace: &str, group: Option<&str>, skip: usize, li
 fn namespaces(store: &StoreView) -> Vec<String> {
     let (mut start, end) = (keys::SERVICES.to_vec(), [keys::SERVICES[0] + 1]);
     let mut namespaces = Vec::new();
-    while let Some(first) = store.range(start, Some(&end)).page(1).find_map(|pair| parse_service_name(&pair.key)) {
+    while let Some(first) =
+        store.range(start, Some(&end)).page(1).find_map(|pair| parse_service_name(&pair.key))
+    {
         // A zero byte ends the namespace in a key, so this skips its remaining services.
         start = [keys::SERVICES, first.namespace.as_bytes(), &[1]].concat();
         namespaces.push(first.namespace);

@@ -2,7 +2,7 @@
 
 use crate::budget::Budget;
 use crate::keys;
-use crate::record::{Clock, Service, to_json, read};
+use crate::record::{Clock, Service, read, to_json};
 use change_index::Entry;
 use nacos_rules::naming::ServiceName;
 use quorate_guest::{Context, Store};
@@ -123,7 +123,8 @@ impl<'call> Registry<'call> {
             return;
         }
         self.clock.changed_ms = self.now_ms().max(self.clock.changed_ms + 1);
-        let (changed_ms, revision) = (self.clock.changed_ms, self.clock.revisions.next_revision(self.context));
+        let (changed_ms, revision) =
+            (self.clock.changed_ms, self.clock.revisions.next_revision(self.context));
         let mut keys = Vec::with_capacity(changed.len());
         for name in &changed {
             let previous_revision = self.service(name).as_mut().map(|service| {

@@ -1,7 +1,7 @@
 //! Manages services: whether they are persistent or ephemeral, their settings, and their expiry.
 
 use crate::keys;
-use crate::record::{Expiration, Override, Service, to_json, parse};
+use crate::record::{Expiration, Override, Service, parse, to_json};
 use crate::registry::Registry;
 use nacos_rules::naming::{Address, Refusal, Refused, ServiceName, Settings, check_metadata};
 use quorate_guest::{Pair, Range};
@@ -21,7 +21,8 @@ fn check_settings(settings: &Settings) -> Result<(), Refused> {
 }
 
 fn no_such_service(name: &ServiceName) -> Refused {
-    Refusal::NoSuchService.with_message(format!("there is no service {} in the group {}", name.name, name.group))
+    Refusal::NoSuchService
+        .with_message(format!("there is no service {} in the group {}", name.name, name.group))
 }
 
 impl Registry<'_> {

@@ -2,7 +2,7 @@
 
 use crate::keys::{NAME_BYTES_MAX, PAYLOAD_BYTES_MAX};
 use crate::queues::Queues;
-use words::{Word, parse_number, format_word};
+use words::{Word, format_word, parse_number};
 
 /// The bounds of a delay and of a visibility timeout: from ten milliseconds to one day.
 pub(crate) const DURATION_MS_MIN: u64 = 10;
@@ -46,14 +46,20 @@ impl<'text> Command<'text> {
                 Action::Enqueue { payload: parse_payload(payload)?, delay_ms: parse_duration(delay)? }
             }
             (b"dequeue", []) => Action::Dequeue { visibility_ms: None },
-            (b"dequeue", [visibility]) => Action::Dequeue { visibility_ms: Some(parse_duration(visibility)?) },
-            (b"ack", [id, delivery]) => Action::Acknowledge { id: parse_number(id)?, delivery: parse_number(delivery)? },
+            (b"dequeue", [visibility]) => {
+                Action::Dequeue { visibility_ms: Some(parse_duration(visibility)?) }
+            }
+            (b"ack", [id, delivery]) => {
+                Action::Acknowledge { id: parse_number(id)?, delivery: parse_number(delivery)? }
+            }
             (b"extend", [id, delivery, visibility]) => Action::Extend {
                 id: parse_number(id)?,
                 delivery: parse_number(delivery)?,
                 visibility_ms: parse_duration(visibility)?,
             },
-            (b"return", [id, delivery]) => Action::Return { id: parse_number(id)?, delivery: parse_number(delivery)? },
+            (b"return", [id, delivery]) => {
+                Action::Return { id: parse_number(id)?, delivery: parse_number(delivery)? }
+            }
             (b"revive", [id]) => Action::ResolveDeadLetter { id: parse_number(id)?, discard: false },
             (b"forget", [id]) => Action::ResolveDeadLetter { id: parse_number(id)?, discard: true },
             (b"configure", [deliveries, visibility]) => Action::Configure {
@@ -78,8 +84,9 @@ impl<'text> Command<'text> {
             }
             Action::Dequeue { visibility_ms } => {
                 let delivered = queues.dequeue(name, *visibility_ms);
-                let line = delivered
-                    .map(|(id, receipt, message)| format!("{id} {receipt} {}", format_word(&message.payload)));
+                let line = delivered.map(|(id, receipt, message)| {
+                    format!("{id} {receipt} {}", format_word(&message.payload))
+                });
                 return Ok(line.unwrap_or_default());
             }
             Action::Acknowledge { id, delivery } => queues.acknowledge(name, *id, *delivery)?,

@@ -3,7 +3,7 @@
 use crate::keys::{self, DEAD, MESSAGE, READY};
 use crate::record::{Message, QueueRecord};
 use quorate_guest::StoreView;
-use words::{Word, parse_number, format_word};
+use words::{Word, format_word, parse_number};
 
 /// The default and maximum number of listed messages. The maximum also applies to the list of queues.
 pub(crate) const LIST_LIMIT_DEFAULT: u64 = 10;
@@ -69,10 +69,15 @@ impl<'text> Query<'text> {
                 })))
             }
             Self::Queues => {
-                let found = store.prefix(keys::QUEUE).take(usize::try_from(LIST_LIMIT_MAX).unwrap_or(usize::MAX));
+                let found =
+                    store.prefix(keys::QUEUE).take(usize::try_from(LIST_LIMIT_MAX).unwrap_or(usize::MAX));
                 Ok(join_lines(found.filter_map(|pair| {
                     let name = pair.key.strip_prefix(keys::QUEUE)?;
-                    Some(format!("{} {}", format_word(name), format_depth(&QueueRecord::decode(&pair.value)?)))
+                    Some(format!(
+                        "{} {}",
+                        format_word(name),
+                        format_depth(&QueueRecord::decode(&pair.value)?)
+                    ))
                 })))
             }
         }

@@ -115,7 +115,10 @@ impl<'call> Queues<'call> {
                 message.visible_at_ms > self.context.time_ms() && self.receipt(name, id, message) == delivery
             })
             .ok_or_else(|| {
-                format!("delivery {delivery} of message {id} of {} has ended, or never began", format_word(name))
+                format!(
+                    "delivery {delivery} of message {id} of {} has ended, or never began",
+                    format_word(name)
+                )
             })
     }
 
@@ -178,7 +181,8 @@ impl<'call> Queues<'call> {
         self.clock.timer_ms = None;
         // End the scan at the current time, because the store must step over the tombstones of deleted keys.
         let scan_end = keys::deadline_prefix(now_ms.saturating_add(1));
-        let due = self.store.range(self.clock.deadline_scan_start(), Some(&scan_end)).take(REQUEUES_PER_CALL_MAX);
+        let due =
+            self.store.range(self.clock.deadline_scan_start(), Some(&scan_end)).take(REQUEUES_PER_CALL_MAX);
         let due: Vec<_> = due.map(|pair| pair.key).collect();
         let mut bytes = 0;
         for key in due {
@@ -197,13 +201,15 @@ impl<'call> Queues<'call> {
 
     /// Updates the clock and the timer after adopting a slice whose earliest deadline is `earliest_ms`.
     pub(crate) fn on_slice_adopted(&mut self, earliest_ms: u64) {
-        self.clock.deadline_cursor = keys::deadline_prefix(earliest_ms).min(self.clock.deadline_cursor.clone());
+        self.clock.deadline_cursor =
+            keys::deadline_prefix(earliest_ms).min(self.clock.deadline_cursor.clone());
         self.clock.timer_ms = None;
         self.wake_at_next_deadline();
     }
 
     fn wake_at_next_deadline(&mut self) {
-        let first = self.store.range(self.clock.deadline_scan_start(), Some(keys::DEADLINES_END)).page(1).next();
+        let first =
+            self.store.range(self.clock.deadline_scan_start(), Some(keys::DEADLINES_END)).page(1).next();
         match first.as_ref().and_then(|pair| keys::parse_deadline(&pair.key)) {
             Some((at_ms, ..)) => self.wake_at(at_ms),
             None => self.context.cancel_timer(TIMER),

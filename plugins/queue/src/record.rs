@@ -64,7 +64,8 @@ impl Message {
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let (deliveries, rest) = bytes.split_first_chunk()?;
         let (visible_at_ms, payload) = rest.split_first_chunk()?;
-        let (deliveries, visible_at_ms) = (u64::from_be_bytes(*deliveries), u64::from_be_bytes(*visible_at_ms));
+        let (deliveries, visible_at_ms) =
+            (u64::from_be_bytes(*deliveries), u64::from_be_bytes(*visible_at_ms));
         Some(Self { deliveries, visible_at_ms, payload: payload.to_vec() })
     }
 }

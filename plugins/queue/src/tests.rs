@@ -72,7 +72,10 @@ fn timer_requeues_unacknowledged_message() {
     assert_eq!(events(&queue), ["ready jobs", "ready jobs"], "waiting consumers are notified");
     assert_eq!(queue.apply("dequeue jobs").reply_text(), format!("{FIRST_ID} {SECOND_RECEIPT} a"));
     let stale_ack = queue.apply(format!("ack jobs {FIRST_ID} {RECEIPT}")).rejection_text();
-    assert_eq!(stale_ack, format!("delivery {RECEIPT} of message {FIRST_ID} of jobs has ended, or never began"));
+    assert_eq!(
+        stale_ack,
+        format!("delivery {RECEIPT} of message {FIRST_ID} of jobs has ended, or never began")
+    );
     assert_eq!(queue.apply(format!("ack jobs {FIRST_ID} {SECOND_RECEIPT}")).reply_text(), "ok");
 }
 
@@ -223,7 +226,10 @@ fn ids_and_receipts_from_a_lost_history_are_refused() {
 fn legacy_delivery_can_be_extended_and_acknowledged() {
     let mut queue = queue();
     let back_ms = queue.position().time_ms + 1000;
-    queue.put(keys::queue(b"jobs"), record::QueueRecord { last_id: 7, hidden: 1, ..Default::default() }.encode());
+    queue.put(
+        keys::queue(b"jobs"),
+        record::QueueRecord { last_id: 7, hidden: 1, ..Default::default() }.encode(),
+    );
     let message = record::Message { deliveries: 2, visible_at_ms: back_ms, payload: Vec::new() };
     queue.put(keys::message_key(keys::MESSAGE, b"jobs", 7), message.encode());
     queue.put(keys::deadline(back_ms, b"jobs", 7), []);

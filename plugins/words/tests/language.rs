@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test")]
 
-use words::{split, split_commands, format_word};
+use words::{format_word, split, split_commands};
 
 fn words(line: &str) -> Vec<String> {
     split(line.as_bytes()).unwrap().iter().map(|word| word.escape_ascii().to_string()).collect()
@@ -83,7 +83,11 @@ fn standalone_semicolon_separates_commands() {
         commands.into_iter().map(|words| words.into_iter().map(text).collect()).collect()
     };
     assert_eq!(commands("a b ; c"), [vec!["a", "b"], vec!["c"]]);
-    assert_eq!(commands("a; \";\" b"), [["a;", ";", "b"]], "a `;` inside a word or in quotes does not separate commands");
+    assert_eq!(
+        commands("a; \";\" b"),
+        [["a;", ";", "b"]],
+        "a `;` inside a word or in quotes does not separate commands"
+    );
     assert_eq!(commands(" ; "), [Vec::<String>::new(), vec![]]);
     assert_eq!(format_word(b";"), "\";\"");
 }

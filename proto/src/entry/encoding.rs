@@ -46,16 +46,25 @@ impl EntryBody {
             Self::Commands { time_ms, commands } => {
                 let (callers, routes) = (callers::encode(commands), routes::encode(commands));
                 let commands = commands.iter().filter_map(Command::bytes).cloned().collect();
-                encode_with_header(KIND_COMMANDS, &wire::Commands { time_ms: *time_ms, commands, callers, routes })
+                encode_with_header(
+                    KIND_COMMANDS,
+                    &wire::Commands { time_ms: *time_ms, commands, callers, routes },
+                )
             }
-            Self::Checkpoint { time_ms } => encode_with_header(KIND_CHECKPOINT, &wire::Checkpoint { time_ms: *time_ms }),
-            Self::BackgroundCheckpoint { time_ms } => {
-                encode_with_header(KIND_BACKGROUND_CHECKPOINT, &wire::BackgroundCheckpoint { time_ms: *time_ms })
+            Self::Checkpoint { time_ms } => {
+                encode_with_header(KIND_CHECKPOINT, &wire::Checkpoint { time_ms: *time_ms })
             }
-            Self::TakeOver { time_ms, checkpoint } => {
-                encode_with_header(KIND_TAKE_OVER, &wire::TakeOver { time_ms: *time_ms, checkpoint: *checkpoint })
+            Self::BackgroundCheckpoint { time_ms } => encode_with_header(
+                KIND_BACKGROUND_CHECKPOINT,
+                &wire::BackgroundCheckpoint { time_ms: *time_ms },
+            ),
+            Self::TakeOver { time_ms, checkpoint } => encode_with_header(
+                KIND_TAKE_OVER,
+                &wire::TakeOver { time_ms: *time_ms, checkpoint: *checkpoint },
+            ),
+            Self::ComputeDigest { time_ms } => {
+                encode_with_header(KIND_COMPUTE_DIGEST, &wire::Attest { time_ms: *time_ms })
             }
-            Self::ComputeDigest { time_ms } => encode_with_header(KIND_COMPUTE_DIGEST, &wire::Attest { time_ms: *time_ms }),
             Self::VerifyDigest { time_ms, index, digest, agreed } => {
                 let digest = Bytes::copy_from_slice(digest);
                 let (time_ms, index, agreed) = (*time_ms, *index, *agreed);
@@ -65,7 +74,9 @@ impl EntryBody {
             Self::Order { time_ms, order } => {
                 encode_with_header(KIND_ORDER, &wire::Order { time_ms: *time_ms, order: Some(order.into()) })
             }
-            Self::Withheld { kind } => encode_with_header(KIND_WITHHELD, &wire::Withheld { kind: u32::from(*kind) }),
+            Self::Withheld { kind } => {
+                encode_with_header(KIND_WITHHELD, &wire::Withheld { kind: u32::from(*kind) })
+            }
             Self::Configuration(configuration) => {
                 encode_with_header(KIND_CONFIGURATION, &wire::Configuration::from(configuration))
             }

@@ -179,10 +179,19 @@ fn unknown_format_is_distinguished_from_corruption() {
     assert!(matches!(decode(&[1, 1, 8, 1]), Err(EntryError::Damaged { .. })), "empty command list");
     assert!(matches!(decode(&[1, 11, 8, 1]), Err(EntryError::Damaged { .. })), "empty session command list");
     assert!(matches!(decode(&[1, 11, 0x12, 0]), Err(EntryError::Damaged { .. })), "missing command kind");
-    assert!(matches!(decode(&[1, 11, 0x12, 2, 0x2a, 0]), Err(EntryError::Damaged { .. })), "missing session ID");
+    assert!(
+        matches!(decode(&[1, 11, 0x12, 2, 0x2a, 0]), Err(EntryError::Damaged { .. })),
+        "missing session ID"
+    );
     assert!(matches!(decode(&[1, 10, 8, 1]), Err(EntryError::Damaged { .. })), "missing control operation");
-    assert!(matches!(decode(&[1, 10, 0x12, 3, 0x12, 1, 9]), Err(EntryError::Damaged { .. })), "wrong digest length");
-    assert!(matches!(decode(&[1, 3, 0x0a, 4, 8, 1, 0x18, 9]), Err(EntryError::Damaged { .. })), "unknown member role");
+    assert!(
+        matches!(decode(&[1, 10, 0x12, 3, 0x12, 1, 9]), Err(EntryError::Damaged { .. })),
+        "wrong digest length"
+    );
+    assert!(
+        matches!(decode(&[1, 3, 0x0a, 4, 8, 1, 0x18, 9]), Err(EntryError::Damaged { .. })),
+        "unknown member role"
+    );
 }
 
 #[test]
@@ -209,7 +218,10 @@ fn encoded_size_stays_within_upper_bound() {
     for (count, size) in [(1, 0), (1, 1), (3, 127), (3, 128), (2, 1 << 20), (1_000, 5)] {
         let commands = vec![Command::new(vec![1; size]); count];
         let bytes = EntryBody::commands(u64::MAX, commands).encode().len();
-        assert!(bytes <= EntryBody::commands_bytes_max(count, count * size), "{count} commands of {size} bytes encode to {bytes} bytes");
+        assert!(
+            bytes <= EntryBody::commands_bytes_max(count, count * size),
+            "{count} commands of {size} bytes encode to {bytes} bytes"
+        );
         let session = SessionId { term: u64::MAX, number: u64::MAX };
         let ticket = Ticket { session, sequence: u64::MAX, answered_below: u64::MAX };
         let commands = vec![ticketed(ticket, vec![1; size]); count];

@@ -29,7 +29,8 @@ fn render_section(kind: &ErrorKind, current_page: &str) -> String {
 }
 
 fn render_page(current_page: &str) -> String {
-    let introduction = current_page.split_once("\n## ").map_or(current_page, |(introduction, _)| introduction);
+    let introduction =
+        current_page.split_once("\n## ").map_or(current_page, |(introduction, _)| introduction);
     let sections = ALL.iter().map(|kind| render_section(kind, current_page));
     format!("{introduction}{}", sections.collect::<String>())
 }
@@ -58,8 +59,10 @@ fn errors_are_sorted_alphabetically() {
 #[test]
 fn what_was_written_by_hand_stays_on_the_page() {
     let new = render_page("# Errors\n");
-    let next =
-        format!("\n## {}", ALL[ALL.iter().position(|kind| *kind == NOT_LEADER).expect("NOT_LEADER is in the table") + 1].reason);
+    let next = format!(
+        "\n## {}",
+        ALL[ALL.iter().position(|kind| *kind == NOT_LEADER).expect("NOT_LEADER is in the table") + 1].reason
+    );
     let detailed = new.replace(&next, &format!("\nWhy it leads.\n\n- A list.\n{next}"));
     let outdated = detailed.replace(NOT_LEADER.meaning, "Something else.");
     assert_ne!(outdated, detailed);

@@ -30,7 +30,9 @@ fn keys_expire_at_their_deadlines_and_leave_nothing_behind() {
 fn replacing_clears_deadline_but_merging_keeps_it() {
     let removing = ["put k 2", "swap k 2", "cas k 1 2", "persist k", "expire k 900", "delete k ; merge k 2"];
     let keeping = ["merge k 2", "put-if-absent k 2", "expect k 1"];
-    for (commands, remaining) in [(&removing[..], "k"), (&["delete-range a z ; merge k 2"], "k"), (&keeping, "")] {
+    for (commands, remaining) in
+        [(&removing[..], "k"), (&["delete-range a z ; merge k 2"], "k"), (&keeping, "")]
+    {
         for command in commands {
             let mut kv = kv();
             apply_batch(&mut kv, &format!("put-expiring k 1 100 ; {command}"));

@@ -106,8 +106,11 @@ impl Model {
     }
 
     fn lines(&self, reverse: bool) -> String {
-        let mut lines: Vec<_> =
-            self.values.iter().map(|(key, value)| format!("{} {}", format_word(key), format_word(value))).collect();
+        let mut lines: Vec<_> = self
+            .values
+            .iter()
+            .map(|(key, value)| format!("{} {}", format_word(key), format_word(value)))
+            .collect();
         if reverse {
             lines.reverse();
         }

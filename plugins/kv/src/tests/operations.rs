@@ -83,7 +83,11 @@ fn batch_replies_with_one_line_per_command() {
     let reply = kv.apply("batch put a 1 ; allocate ids 3 ; swap a 2 ; cas a 2 \";\"").reply_text();
     assert_eq!(reply, "ok\n1 3\n1\nok");
     assert_eq!(kv.query("get a").reply_text(), ";");
-    assert_eq!(kv.apply("batch put b ;; ; put c d;").reply_text(), "ok\nok", "only a standalone `;` separates commands");
+    assert_eq!(
+        kv.apply("batch put b ;; ; put c d;").reply_text(),
+        "ok\nok",
+        "only a standalone `;` separates commands"
+    );
     assert_eq!(kv.query("multi-get b c").reply_text(), "b ;;\nc d;");
 }
 

@@ -117,7 +117,9 @@ impl Model {
     fn apply_after_expiry(&mut self, step: &Step) -> Option<String> {
         match *step {
             Step::Acquire { name, owner, lease_ms, wait_ms } => {
-                let Some(held) = self.holders.get(&name) else { return Some(self.grant(name, owner, lease_ms)) };
+                let Some(held) = self.holders.get(&name) else {
+                    return Some(self.grant(name, owner, lease_ms));
+                };
                 if held.owner == owner {
                     return Some(format!("held {} {}", held.token, held.until_ms));
                 }

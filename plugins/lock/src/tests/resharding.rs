@@ -1,6 +1,6 @@
 //! Tests of moving locks between ranges in splits and merges.
 
-use super::{TOKEN_AT_500_MS, FIRST_TOKEN, SECOND_TOKEN, events, lock};
+use super::{FIRST_TOKEN, SECOND_TOKEN, TOKEN_AT_500_MS, events, lock};
 
 #[test]
 fn holders_waiters_and_deadlines_follow_their_lock() {
@@ -42,7 +42,10 @@ fn adopted_lease_expires_despite_later_expiry_cursor() {
     lower.merge_into(&mut upper).unwrap();
     upper.advance_ms(10);
     upper.fire_timers();
-    assert_eq!(events(&upper), [format!("expired z ada {SECOND_TOKEN}"), format!("expired a ada {FIRST_TOKEN}")]);
+    assert_eq!(
+        events(&upper),
+        [format!("expired z ada {SECOND_TOKEN}"), format!("expired a ada {FIRST_TOKEN}")]
+    );
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Tests of the queries with which operators inspect services and gateways.
 
-use super::{apply, naming, advance_time, publish, query};
+use super::{advance_time, apply, naming, publish, query};
 use serde_json::json;
 
 #[test]
@@ -39,7 +39,11 @@ fn gateways_are_listed_until_their_leases_expire() {
     let expected = json!({ "reported_ms": started_ms + 20_000, "gateways": listed });
     assert_eq!(query(&mut naming, &gateways), expected);
     advance_time(&mut naming, 90_000, &[], "");
-    assert_eq!(query(&mut naming, &gateways), expected, "only `reported_ms` reveals an outage of all gateways");
+    assert_eq!(
+        query(&mut naming, &gateways),
+        expected,
+        "only `reported_ms` reveals an outage of all gateways"
+    );
     advance_time(&mut naming, 60_000, &["h"], "");
     assert_eq!(query(&mut naming, &gateways)["gateways"], json!([{ "id": "h", "silent_ms": 0 }]));
 }

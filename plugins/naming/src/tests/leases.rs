@@ -1,6 +1,6 @@
 //! Tests of connections, gateway leases and instance heartbeats.
 
-use super::{Harness, apply, naming, advance_time, ports, publish, refusal_reason, service};
+use super::{Harness, advance_time, apply, naming, ports, publish, refusal_reason, service};
 use serde_json::json;
 
 #[test]

@@ -1,6 +1,6 @@
 //! Tests of service kinds, settings, overrides, listing and validation.
 
-use super::{apply, naming, advance_time, ports, publish, query, refusal_reason, service};
+use super::{advance_time, apply, naming, ports, publish, query, refusal_reason, service};
 use serde_json::{Value, json};
 
 fn register(name: &str, port: u16) -> Value {
@@ -14,7 +14,11 @@ fn first_instance_fixes_service_kind_until_expiry() {
     assert_eq!(refusal_reason(&mut naming, &register("a", 81)), "other-kind");
     publish(&mut naming, 1, "a", &[]);
     advance_time(&mut naming, 55_000, &["g"], "");
-    assert_eq!(refusal_reason(&mut naming, &register("a", 81)), "other-kind", "an empty service is retained for a minute");
+    assert_eq!(
+        refusal_reason(&mut naming, &register("a", 81)),
+        "other-kind",
+        "an empty service is retained for a minute"
+    );
     advance_time(&mut naming, 5_000, &["g"], "");
     assert_eq!(apply(&mut naming, &register("a", 81)), json!({ "registered": {} }));
     advance_time(&mut naming, 600_000, &["g"], "");
@@ -68,11 +72,18 @@ fn override_wins_and_outlives_instance_by_one_minute() {
     publish(&mut naming, 2, "a", &[80]);
     assert_eq!(service(&mut naming, "a")["instances"][0]["enabled"], json!(false));
     advance_time(&mut naming, 60_000, &["g"], "");
-    assert_eq!(service(&mut naming, "a")["instances"][0]["enabled"], json!(false), "an override that is in use again does not expire");
+    assert_eq!(
+        service(&mut naming, "a")["instances"][0]["enabled"],
+        json!(false),
+        "an override that is in use again does not expire"
+    );
     publish(&mut naming, 2, "a", &[]);
     advance_time(&mut naming, 60_000, &["g"], "");
     publish(&mut naming, 2, "a", &[80]);
-    assert!(service(&mut naming, "a")["instances"][0]["enabled"].is_null(), "the unused override has expired");
+    assert!(
+        service(&mut naming, "a")["instances"][0]["enabled"].is_null(),
+        "the unused override has expired"
+    );
 }
 
 #[test]

@@ -152,8 +152,9 @@ impl Model {
     }
 
     fn depth(&self) -> String {
-        let count =
-            |predicate: fn(&MessageState) -> bool| self.messages.values().filter(|(_, state)| predicate(state)).count();
+        let count = |predicate: fn(&MessageState) -> bool| {
+            self.messages.values().filter(|(_, state)| predicate(state)).count()
+        };
         let hidden = count(|state| matches!(state, MessageState::Hidden { .. }));
         let (ready, dead) =
             (count(|state| *state == MessageState::Ready), count(|state| *state == MessageState::Dead));

@@ -1,6 +1,6 @@
 //! Tests of moving queues between ranges in splits and merges.
 
-use super::{FIRST_ID, RECEIPT, SECOND_ID, queue, events};
+use super::{FIRST_ID, RECEIPT, SECOND_ID, events, queue};
 
 #[test]
 fn ready_hidden_and_dead_messages_follow_their_queue() {

@@ -202,7 +202,15 @@ fn program_for_released_client_compiles() {
     assert_shareable::<Client>();
     assert_value_type::<(ClientConfig, Consistency, Outcome, Submitted, Queried)>();
     assert_value_type::<(Watched, UploadProgress, ClientError)>();
-    assert_value_type::<(MemberRole, MemberSet, MemberStatus, Member, MembersChange, ReplicaRole, ReplicaState)>();
+    assert_value_type::<(
+        MemberRole,
+        MemberSet,
+        MemberStatus,
+        Member,
+        MembersChange,
+        ReplicaRole,
+        ReplicaState,
+    )>();
     assert_value_type::<(LeaderSeen, Upgrade, UpgradeDifference, UpgradeOutcome)>();
     assert_default::<(ClientConfig, Consistency)>();
     assert_error::<ClientError>();

@@ -1,7 +1,7 @@
 //! Checks that released commands and their arguments still exist, by walking the clap command tree.
 
 use clap::{Arg, ArgAction, Command};
-use quorate_compatibility::{is_released, assert_still_offered};
+use quorate_compatibility::{assert_still_offered, is_released};
 use std::{collections::BTreeSet, iter};
 
 /// The name of the list of released commands and arguments.
@@ -84,6 +84,9 @@ fn released_commands_keep_their_arguments() {
     assert_still_offered(LIST, &collected.facts);
     for (command, argument) in collected.required {
         let is_breaking = is_released(LIST, &command) && !is_released(LIST, &argument);
-        assert!(!is_breaking, "{argument} is a new required argument, which breaks existing uses of the command");
+        assert!(
+            !is_breaking,
+            "{argument} is a new required argument, which breaks existing uses of the command"
+        );
     }
 }

@@ -82,7 +82,11 @@ fn every_released_key_keeps_its_default() {
     for (name, key) in keys(&complete).into_iter().filter(|(_, key)| has_default(key)) {
         let mut without = complete.clone();
         let default = section(&mut without, &name).remove(&key);
-        assert_eq!(parse_to_debug_text(&without), parse_to_debug_text(&complete), "the released default of {name}.{key} is {default:?}");
+        assert_eq!(
+            parse_to_debug_text(&without),
+            parse_to_debug_text(&complete),
+            "the released default of {name}.{key} is {default:?}"
+        );
     }
 }
 

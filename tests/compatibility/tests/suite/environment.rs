@@ -33,7 +33,8 @@ fn plugin_build_honors_compiler_and_cache_variables() {
     fs::create_dir_all(path("sdk/bin")).expect("the directory is created");
     let compiler = path("sdk/bin/clang");
     fs::write(&compiler, "#!/bin/sh\n: > \"$0.called\"\nexit 1\n").expect("the compiler stub is written");
-    fs::set_permissions(&compiler, fs::Permissions::from_mode(0o755)).expect("the compiler stub becomes executable");
+    fs::set_permissions(&compiler, fs::Permissions::from_mode(0o755))
+        .expect("the compiler stub becomes executable");
     fs::write(path("quorate.toml"), "[plugin]\nname = 'a'\nlanguage = 'c'\n")
         .expect("the manifest is written");
 
@@ -60,8 +61,11 @@ fn both_programs_read_the_token_and_the_ca_file_from_the_environment() {
         let mut gateway = Command::new(binary().with_file_name("quorate-nacos"));
         gateway.args(["import", &address]).env_clear();
         for mut command in [quorate(&["node", "list"], &[]), gateway] {
-            let output =
-                command.args(["--server", &address]).env(variable, value).output().expect("the program starts");
+            let output = command
+                .args(["--server", &address])
+                .env(variable, value)
+                .output()
+                .expect("the program starts");
             let errors = String::from_utf8_lossy(&output.stderr);
             assert!(!output.status.success() && errors.contains(expected_text), "{command:?}: {errors}");
         }
@@ -71,7 +75,8 @@ fn both_programs_read_the_token_and_the_ca_file_from_the_environment() {
 #[test]
 fn backups_read_the_name_of_the_key_file_from_the_environment() {
     let variables = [("QUORATE_BACKUP_KEY_FILE", Path::new("/no/backup.key"))];
-    let output = quorate(&["backup", "list", "/no/archive"], &variables).output().expect("the program starts");
+    let output =
+        quorate(&["backup", "list", "/no/archive"], &variables).output().expect("the program starts");
     assert!(String::from_utf8_lossy(&output.stderr).contains("/no/backup.key"), "{output:?}");
 }
 

@@ -164,14 +164,22 @@ async fn http_keeps_its_routes_statuses_headers_and_fields() {
     cluster.create_on("faulty", "faulty", &[1]).await;
     wait_for_replicas(&[leader.to_owned()], "faulty").await;
     let plugin = fs::read(component("faulty")).expect("a built plugin");
-    add_response("upload", &send_request(leader, "PUT /v1/plugins/test/faulty@2", "", &plugin).await, &mut facts);
+    add_response(
+        "upload",
+        &send_request(leader, "PUT /v1/plugins/test/faulty@2", "", &plugin).await,
+        &mut facts,
+    );
     let session = send_request(leader, &format!("POST {GROUP}/sessions?timeout_ms=600000"), "", b"").await;
     add_response("open session", &session, &mut facts);
 
     let fill = |text: &str| text.replace("GROUP", GROUP).replace("SESSION", session.body.trim());
     for (name, request, headers, body) in REQUESTS {
         let headers = if headers.is_empty() { String::new() } else { fill(headers) + "\r\n" };
-        add_response(name, &send_request(leader, &fill(request), &headers, body.as_bytes()).await, &mut facts);
+        add_response(
+            name,
+            &send_request(leader, &fill(request), &headers, body.as_bytes()).await,
+            &mut facts,
+        );
     }
     let submit = fill("POST GROUP/commands");
     add_response("forwarded", &send_request(other, &submit, "", b"set milk").await, &mut facts);

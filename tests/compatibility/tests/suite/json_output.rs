@@ -274,7 +274,8 @@ async fn run(released: &ReleasedCluster, commands: &[(i32, &str)], facts: &mut B
     for (code, command) in commands {
         let line = command.replace("SCRIPT", script).replace("SDK", sdk);
         let output =
-            until_exit_code(*code, command, || released.quorate_with_input(&json_arguments(&line), INPUT)).await;
+            until_exit_code(*code, command, || released.quorate_with_input(&json_arguments(&line), INPUT))
+                .await;
         add_output_fields(command, &json_lines(&output), facts);
     }
 }
@@ -315,7 +316,8 @@ async fn commands_added_in_0_2_keep_their_fields() {
     let (mut facts, mut token) = (BTreeSet::new(), String::new());
     for (code, command) in COMMANDS_SINCE_0_2 {
         let line = command.replace("TOKEN", &token);
-        let quorate = || quorate_in(cluster.directory(), cluster.node(1).address(), &json_arguments(&line), "");
+        let quorate =
+            || quorate_in(cluster.directory(), cluster.node(1).address(), &json_arguments(&line), "");
         let output = until_exit_code(*code, command, quorate).await;
         if command.starts_with("token create user-1") {
             token = output.json()["id"].to_string();
@@ -328,7 +330,8 @@ async fn commands_added_in_0_2_keep_their_fields() {
 
 /// Whether a fact depends on whether the placement driver has received its first measurements.
 fn depends_on_timing(fact: &str) -> bool {
-    let is_driver_output = ["placement plan:", "placement explain:"].iter().any(|name| fact.starts_with(name));
+    let is_driver_output =
+        ["placement plan:", "placement explain:"].iter().any(|name| fact.starts_with(name));
     (is_driver_output && fact.contains(" is "))
         || [".waits[]", "explain:.nodes[]", ".millicores is ", ".size_bytes is "]
             .iter()

@@ -9,7 +9,7 @@ use prost_types::{
     DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorSet, ServiceDescriptorProto,
     field_descriptor_proto::Label,
 };
-use quorate_compatibility::{is_recording, assert_still_offered};
+use quorate_compatibility::{assert_still_offered, is_recording};
 use std::collections::{BTreeMap, BTreeSet};
 
 const CLIENT_PACKAGE: &str = "quorate.v1.";
@@ -26,14 +26,21 @@ impl Types {
     fn read() -> Self {
         let descriptors = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
         let mut types = Self::default();
-        for file in FileDescriptorSet::decode(&descriptors[..]).expect("the build script wrote valid descriptors").file {
+        for file in FileDescriptorSet::decode(&descriptors[..])
+            .expect("the build script wrote valid descriptors")
+            .file
+        {
             let package = file.package().to_owned();
             for message in file.message_type {
                 types.add(&package, message);
             }
             let qualified = |name: &str| format!("{package}.{name}");
-            types.enums.extend(file.enum_type.into_iter().map(|descriptor| (qualified(descriptor.name()), descriptor)));
-            types.services.extend(file.service.into_iter().map(|descriptor| (qualified(descriptor.name()), descriptor)));
+            types.enums.extend(
+                file.enum_type.into_iter().map(|descriptor| (qualified(descriptor.name()), descriptor)),
+            );
+            types.services.extend(
+                file.service.into_iter().map(|descriptor| (qualified(descriptor.name()), descriptor)),
+            );
         }
         types
     }
@@ -43,7 +50,10 @@ impl Types {
         for nested in &message.nested_type {
             self.add(&name, nested.clone());
         }
-        let enums = message.enum_type.iter().map(|descriptor| (format!("{name}.{}", descriptor.name()), descriptor.clone()));
+        let enums = message
+            .enum_type
+            .iter()
+            .map(|descriptor| (format!("{name}.{}", descriptor.name()), descriptor.clone()));
         self.enums.extend(enums);
         self.messages.insert(name, message);
     }
@@ -82,7 +92,10 @@ impl Types {
                 self.add_field_paths(&path, type_name, &ancestors, facts);
             } else if let Some(enum_type) = self.enums.get(type_name) {
                 facts.extend(
-                    enum_type.value.iter().map(|descriptor| format!("{path}: {}({})", descriptor.name(), descriptor.number())),
+                    enum_type
+                        .value
+                        .iter()
+                        .map(|descriptor| format!("{path}: {}({})", descriptor.name(), descriptor.number())),
                 );
             }
         }
@@ -118,7 +131,8 @@ fn client_api_keeps_its_methods_messages_and_fields() {
     let mut facts = BTreeSet::new();
     for (name, service) in types.services.iter().filter(|(name, _)| name.starts_with(CLIENT_PACKAGE)) {
         facts.extend(service.method.iter().map(|method| {
-            let request = format!("{}{}", stream_prefix(method.client_streaming()), full_name(method.input_type()));
+            let request =
+                format!("{}{}", stream_prefix(method.client_streaming()), full_name(method.input_type()));
             let response =
                 format!("{}{}", stream_prefix(method.server_streaming()), full_name(method.output_type()));
             format!("{name}.{}({request}) returns ({response})", method.name())
@@ -129,12 +143,19 @@ fn client_api_keeps_its_methods_messages_and_fields() {
         for field in &message.field {
             let (shape, type_name) = (shape(message, field), full_name(field.type_name()));
             facts.insert(
-                format!("{name}.{} = {}: {shape} {type_name}", field.name(), field.number()).trim_end().into(),
+                format!("{name}.{} = {}: {shape} {type_name}", field.name(), field.number())
+                    .trim_end()
+                    .into(),
             );
         }
     }
     for (name, enum_type) in types.enums.iter().filter(|(name, _)| name.starts_with(CLIENT_PACKAGE)) {
-        facts.extend(enum_type.value.iter().map(|descriptor| format!("{name}.{} = {}", descriptor.name(), descriptor.number())));
+        facts.extend(
+            enum_type
+                .value
+                .iter()
+                .map(|descriptor| format!("{name}.{} = {}", descriptor.name(), descriptor.number())),
+        );
     }
     assert_still_offered("grpc", &facts);
 }

@@ -13,13 +13,21 @@ const UNKNOWN_WORD: &str = "no-such-word";
 
 /// Returns the valid words that an error message lists.
 fn valid_words(error: &str) -> Vec<&str> {
-    let (_, list) = error.split_once("expected ").unwrap_or_else(|| panic!("the error lists no valid words: {error}"));
+    let (_, list) =
+        error.split_once("expected ").unwrap_or_else(|| panic!("the error lists no valid words: {error}"));
     list.lines().next().unwrap_or_default().split('`').skip(1).step_by(2).collect()
 }
 
-fn add_valid_words(location: &str, arguments: &[&Path], file: &Path, text: &str, facts: &mut BTreeSet<String>) {
+fn add_valid_words(
+    location: &str,
+    arguments: &[&Path],
+    file: &Path,
+    text: &str,
+    facts: &mut BTreeSet<String>,
+) {
     fs::write(file, text).expect("the file is written");
-    let arguments: Vec<&str> = arguments.iter().map(|path| path.to_str().expect("the path is UTF-8")).collect();
+    let arguments: Vec<&str> =
+        arguments.iter().map(|path| path.to_str().expect("the path is UTF-8")).collect();
     let output = quorate("", &arguments, "");
     assert!(output.stderr.contains(UNKNOWN_WORD), "{text}: {output:?}");
     facts.extend(valid_words(&output.stderr).into_iter().map(|word| format!("{location} {word}")));
@@ -48,7 +56,10 @@ fn plugin_files_accept_all_released_keys_and_values() {
         ("", format!("{UNKNOWN_WORD} = 1")),
         ("[[case]]", format!("{case}\n{UNKNOWN_WORD} = 1")),
         ("[[case]] steps =", format!("{case}\nsteps = [{{ {UNKNOWN_WORD} = 1 }}]")),
-        ("[[case]] steps = answers =", format!("{case}\nsteps = [{{ answers = [{{ {UNKNOWN_WORD} = 1 }}] }}]")),
+        (
+            "[[case]] steps = answers =",
+            format!("{case}\nsteps = [{{ answers = [{{ {UNKNOWN_WORD} = 1 }}] }}]"),
+        ),
     ] {
         add_valid_words(&format!("tests.toml {location}"), &test, &script, &text, &mut facts);
     }

@@ -37,10 +37,12 @@ impl Release {
     /// Returns the path of a file that `cargo xtask test` has built from the release's commit, such as
     /// `quorate`. If the file is missing, reports the test as skipped and returns `None`.
     pub(crate) fn built_file(self, file: &str) -> Option<PathBuf> {
-        let path = env::var_os("QUORATE_RELEASES").map(|releases| Path::new(&releases).join(self.commit()).join(file));
+        let path = env::var_os("QUORATE_RELEASES")
+            .map(|releases| Path::new(&releases).join(self.commit()).join(file));
         let path = path.filter(|path| path.exists());
         if path.is_none() {
-            let reason = "it is not built; `cargo xtask test` needs the git history and the toolchain for that";
+            let reason =
+                "it is not built; `cargo xtask test` needs the git history and the toolchain for that";
             quorate_skip::report_skipped(&format!("{file} of release {}", self.commit()), reason);
         }
         path
@@ -61,14 +63,16 @@ pub(crate) fn unpack(release: Release) -> TempDir {
     let directory = TempDir::with_prefix("quorate-compatibility-").expect("a temporary directory");
     let archive = released_path(&format!("{}.tar.lzma", release.commit()));
     let packed = BufReader::new(File::open(archive).expect("the archive is in the repository"));
-    let mut unpacked = LzmaReader::new_mem_limit(packed, UNPACKING_KIB_MAX, None).expect("the archive is valid LZMA");
+    let mut unpacked =
+        LzmaReader::new_mem_limit(packed, UNPACKING_KIB_MAX, None).expect("the archive is valid LZMA");
     let mut tar = Command::new("tar")
         .args(["-x", "-C"])
         .arg(directory.path())
         .stdin(Stdio::piped())
         .spawn()
         .expect("tar is installed");
-    io::copy(&mut unpacked, &mut tar.stdin.take().expect("stdin is piped")).expect("tar reads its whole input");
+    io::copy(&mut unpacked, &mut tar.stdin.take().expect("stdin is piped"))
+        .expect("tar reads its whole input");
     assert!(tar.wait().expect("tar exits").success());
     directory
 }

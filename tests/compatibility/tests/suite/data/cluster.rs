@@ -44,7 +44,8 @@ fn entry_names(directory: &Path) -> Vec<String> {
 
 /// Returns the cluster ID in a data directory's identity file, if it has one.
 pub(crate) fn cluster_id(data: &Path) -> Option<String> {
-    let identity = fs::read_to_string(data.join("identity")).expect("every data directory has an identity file");
+    let identity =
+        fs::read_to_string(data.join("identity")).expect("every data directory has an identity file");
     identity.lines().find_map(|line| Some(line.strip_prefix("cluster-id = ")?.to_owned()))
 }
 
@@ -56,7 +57,8 @@ impl ReleasedCluster {
             // The same tests may be using the addresses from another checkout.
             let description = format!("{address}, which the released configurations name, is free");
             let in_use = |error| format!("another process has it: {error}");
-            wait::until(&description, || async { TcpListener::bind(address).map(drop).map_err(in_use) }).await;
+            wait::until(&description, || async { TcpListener::bind(address).map(drop).map_err(in_use) })
+                .await;
         }
         let directory = archive::unpack(release);
         let clock = ShiftedClock::compile(directory.path());
@@ -74,7 +76,8 @@ impl ReleasedCluster {
 
     /// Returns the cluster ID in each data directory of `cluster`, which is `one` or `three`.
     pub(crate) fn cluster_ids(&self, cluster: &str) -> Vec<Option<String>> {
-        let directories = (1..=ADDRESSES.len()).map(|node| self.node_directory(cluster, node)).filter(|node| node.is_dir());
+        let directories =
+            (1..=ADDRESSES.len()).map(|node| self.node_directory(cluster, node)).filter(|node| node.is_dir());
         directories.map(|node| cluster_id(&node.join("data"))).collect()
     }
 
@@ -85,7 +88,8 @@ impl ReleasedCluster {
             let directory = self.node_directory(cluster, node).join("data/snapshots");
             for group in entry_names(&directory) {
                 for snapshot in entry_names(&directory.join(&group)) {
-                    let (index, _) = snapshot.split_once('-').expect("a snapshot's name has an index and a term");
+                    let (index, _) =
+                        snapshot.split_once('-').expect("a snapshot's name has an index and a term");
                     let newest_index = newest.entry((node as u64, parse_number(&group))).or_default();
                     *newest_index = parse_number(index).max(*newest_index);
                 }
@@ -97,7 +101,11 @@ impl ReleasedCluster {
     /// Starts one node of `cluster`, with its clock starting at `time_ms`.
     fn spawn(&self, cluster: &str, node_id: usize, time_ms: u64) -> Child {
         let directory = self.node_directory(cluster, node_id);
-        let log = File::options().create(true).append(true).open(directory.join("log")).expect("the log file opens");
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(directory.join("log"))
+            .expect("the log file opens");
         let mut node = Command::new(&self.binary);
         // The node stops when its standard input closes, so it cannot outlive this process.
         node.args(["serve", "--stop-with-input", "--config"]).arg(directory.join("node.toml"));
@@ -109,7 +117,8 @@ impl ReleasedCluster {
     /// Starts all nodes of `cluster` (`one` or `three`) with their clocks at `time_ms`, and waits until each
     /// group has a leader.
     pub(crate) async fn start(&mut self, cluster: &str, time_ms: u64) {
-        let existing = (1..=ADDRESSES.len()).filter(|node_id| self.node_directory(cluster, *node_id).is_dir());
+        let existing =
+            (1..=ADDRESSES.len()).filter(|node_id| self.node_directory(cluster, *node_id).is_dir());
         self.nodes = existing.map(|node_id| self.spawn(cluster, node_id, time_ms)).collect();
         wait::until("every group has a leader", || async {
             let listed = self.quorate(&["--output", "json", "group", "list"]);

@@ -66,7 +66,8 @@ struct Call {
 impl Expected {
     pub(crate) fn load(release: Release, cluster: &str) -> Self {
         let text = archive::read_text(&format!("{}.json", release.commit()));
-        let mut all: BTreeMap<String, Self> = serde_json::from_str(&text).expect("the expected answers are valid JSON");
+        let mut all: BTreeMap<String, Self> =
+            serde_json::from_str(&text).expect("the expected answers are valid JSON");
         all.remove(cluster).expect("the release has recorded this cluster")
     }
 
@@ -80,11 +81,12 @@ impl Expected {
 /// Whether `actual` contains everything in `recorded`. Its objects may have additional fields.
 fn is_superset(actual: &Value, recorded: &Value) -> bool {
     match (actual, recorded) {
-        (Value::Object(actual), Value::Object(recorded)) => {
-            recorded.iter().all(|(key, recorded)| actual.get(key).is_some_and(|actual| is_superset(actual, recorded)))
-        }
+        (Value::Object(actual), Value::Object(recorded)) => recorded
+            .iter()
+            .all(|(key, recorded)| actual.get(key).is_some_and(|actual| is_superset(actual, recorded))),
         (Value::Array(actual), Value::Array(recorded)) => {
-            actual.len() == recorded.len() && actual.iter().zip(recorded).all(|(actual, recorded)| is_superset(actual, recorded))
+            actual.len() == recorded.len()
+                && actual.iter().zip(recorded).all(|(actual, recorded)| is_superset(actual, recorded))
         }
         _ => actual == recorded,
     }
@@ -110,15 +112,18 @@ async fn assert_replicas_running(released: &ReleasedCluster, snapshots: &Snapsho
         let status = released.quorate(&["--output", "json", "node", "status"]).json();
         let nodes = status["nodes"].as_array().into_iter().flatten();
         let replicas: Vec<&Value> = nodes.filter_map(|node| node["replicas"].as_array()).flatten().collect();
-        assert!(replicas.iter().all(|replica| replica["evidence"].is_null()), "a replica was replaced: {status:#}");
+        assert!(
+            replicas.iter().all(|replica| replica["evidence"].is_null()),
+            "a replica was replaced: {status:#}"
+        );
         let has_snapshot = |replica: &Value, node: u64, group: u64, index: u64| {
             replica["node"] == node
                 && replica["group"] == group
                 && replica["snapshot_index"].as_u64() >= Some(index)
         };
-        let has_all_snapshots = snapshots
-            .iter()
-            .all(|(&(node, group), &index)| replicas.iter().any(|replica| has_snapshot(replica, node, group, index)));
+        let has_all_snapshots = snapshots.iter().all(|(&(node, group), &index)| {
+            replicas.iter().any(|replica| has_snapshot(replica, node, group, index))
+        });
         let all_running = replicas.iter().all(|replica| replica["state"] == "running");
         if has_all_snapshots && all_running { Ok(()) } else { Err(format!("{snapshots:?}: {status:#}")) }
     })
@@ -265,7 +270,8 @@ async fn assert_opens(release: Release, cluster: &str) {
     })
     .await;
     assert_accepts_released_plugin(&released);
-    let expired = resubmit(&released, &expected.session).await.expect_err("the session expires after 30 days");
+    let expired =
+        resubmit(&released, &expected.session).await.expect_err("the session expires after 30 days");
     let reason = expired.get_details_error_info().map(|info| info.reason);
     assert_eq!(reason.as_deref(), Some("SESSION_EXPIRED"), "{expired:?}");
 }

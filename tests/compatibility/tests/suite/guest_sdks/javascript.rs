@@ -22,8 +22,10 @@ fn exports(source: &str) -> Vec<String> {
 
 /// Returns the parts that the SDK builds from a machine's definition, which the plugin's module may export.
 fn parts(source: &str) -> Vec<String> {
-    let (_, returned) = source.split_once("\n  return {\n").expect("the module returns the parts of a machine");
-    let parts = returned.lines().filter(|line| indentation(line) == 4).map(|line| leading_identifier(line.trim()));
+    let (_, returned) =
+        source.split_once("\n  return {\n").expect("the module returns the parts of a machine");
+    let parts =
+        returned.lines().filter(|line| indentation(line) == 4).map(|line| leading_identifier(line.trim()));
     parts.filter(|part| !part.is_empty()).map(str::to_owned).collect()
 }
 
@@ -64,7 +66,9 @@ fn released_modules_keep_their_exports() {
         for source in [&source, &core] {
             facts.extend(members(source).into_iter().map(|member| format!("{module}: {member}")));
             facts.extend(
-                definition_properties(source).into_iter().map(|name| format!("{module} takes {name} of a definition")),
+                definition_properties(source)
+                    .into_iter()
+                    .map(|name| format!("{module} takes {name} of a definition")),
             );
         }
     }
