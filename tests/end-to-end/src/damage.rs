@@ -36,7 +36,8 @@ fn last_offset_of(content: &[u8], needle: &[u8]) -> Option<usize> {
 #[must_use]
 pub fn file_containing(directory: &Path, suffix: &str, needle: &[u8]) -> PathBuf {
     let candidates = files(directory, suffix);
-    let has_needle = |path: &&PathBuf| last_offset_of(&fs::read(path).expect("the file is readable"), needle).is_some();
+    let has_needle =
+        |path: &&PathBuf| last_offset_of(&fs::read(path).expect("the file is readable"), needle).is_some();
     let found = candidates.iter().rev().find(has_needle);
     found.unwrap_or_else(|| panic!("none of {candidates:?} contains the bytes")).clone()
 }

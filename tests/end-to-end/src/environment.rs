@@ -8,7 +8,11 @@ fn required_path(name: &str) -> PathBuf {
         panic!("{name} is not set: these tests are run by `cargo xtask test`, which builds what they need")
     });
     let path = PathBuf::from(value);
-    assert!(path.exists(), "{name} points to {}, which does not exist: run `cargo xtask test`", path.display());
+    assert!(
+        path.exists(),
+        "{name} points to {}, which does not exist: run `cargo xtask test`",
+        path.display()
+    );
     path
 }
 

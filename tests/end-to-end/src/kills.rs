@@ -156,7 +156,8 @@ pub async fn rounds(rounds: u64, seed: u64, mut on_kill: impl FnMut(&Kill)) -> K
     check_state(&cluster, &client, &workload).await;
     let (added, put) = workload.counts();
     kills.acknowledged = added + put;
-    kills.unknown = workload.adds_unknown.load(Ordering::Relaxed) + workload.puts_unknown.load(Ordering::Relaxed);
+    kills.unknown =
+        workload.adds_unknown.load(Ordering::Relaxed) + workload.puts_unknown.load(Ordering::Relaxed);
     kills
 }
 
@@ -196,9 +197,13 @@ async fn check_state(cluster: &Cluster, client: &Client, workload: &Workload) {
     let added = workload.adds_acknowledged.load(Ordering::Relaxed);
     let unknown = workload.adds_unknown.load(Ordering::Relaxed);
     assert!(value >= added, "{added} increments were acknowledged, but the counter is {value}");
-    assert!(value <= added + unknown, "the counter is {value}, but only {added} increments were acknowledged and {unknown} are \
-         unknown");
-    let put: Vec<String> = workload.put_keys.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect();
+    assert!(
+        value <= added + unknown,
+        "the counter is {value}, but only {added} increments were acknowledged and {unknown} are \
+         unknown"
+    );
+    let put: Vec<String> =
+        workload.put_keys.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect();
     for keys in put.chunks(KEYS_PER_QUERY) {
         let request = format!("multi-get {}", keys.join(" "));
         let queried = client.query("test/pairs", request, Consistency::Linearizable).await.expect("answered");

@@ -4,8 +4,8 @@
 //! wait is for a condition, never for a fixed time. [`wait::PATIENCE`] only fails a test that would otherwise
 //! hang.
 
-pub mod requests;
 mod background;
+pub mod churn;
 mod clock;
 mod cluster;
 pub mod damage;
@@ -13,7 +13,6 @@ mod dev_loop;
 mod environment;
 pub mod kills;
 mod leadership;
-pub mod churn;
 pub mod memory;
 pub mod metrics;
 pub mod mixed;
@@ -21,6 +20,7 @@ pub mod plain_http;
 pub mod power_cuts;
 mod proxy;
 mod quorate;
+pub mod requests;
 mod sessions;
 mod snapshot_files;
 pub mod wait;

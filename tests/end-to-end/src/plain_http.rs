@@ -41,14 +41,26 @@ pub async fn send_request(address: &str, method_and_path: &str, headers: &str, b
 ///
 /// # Panics
 /// If `from` is not a local address, or there is no response.
-pub async fn send_request_from(from: IpAddr, address: &str, method_and_path: &str, headers: &str, body: &[u8]) -> HttpResponse {
+pub async fn send_request_from(
+    from: IpAddr,
+    address: &str,
+    method_and_path: &str,
+    headers: &str,
+    body: &[u8],
+) -> HttpResponse {
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.bind((from, 0).into()).expect("an address of this machine");
     let stream = socket.connect(address.parse().expect("an address")).await.expect("the server is listening");
     send_request_over(stream, address, method_and_path, headers, body).await
 }
 
-async fn send_request_over(mut stream: TcpStream, address: &str, method_and_path: &str, headers: &str, body: &[u8]) -> HttpResponse {
+async fn send_request_over(
+    mut stream: TcpStream,
+    address: &str,
+    method_and_path: &str,
+    headers: &str,
+    body: &[u8],
+) -> HttpResponse {
     let host =
         if headers.to_lowercase().contains("host:") { String::new() } else { format!("host: {address}\r\n") };
     let length = if body.is_empty() { String::new() } else { format!("content-length: {}\r\n", body.len()) };

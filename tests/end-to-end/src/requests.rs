@@ -214,7 +214,8 @@ impl Cluster {
             }
             let mut reasons = String::new();
             for node in self.nodes().iter().filter(|node| node.is_running()) {
-                let mut request = Request::new(SubmitRequest { ticket, ..new_submit_request(group, command) });
+                let mut request =
+                    Request::new(SubmitRequest { ticket, ..new_submit_request(group, command) });
                 request.set_timeout(COMMAND_TIMEOUT);
                 let status = match self.submit_request(node.id(), request).await {
                     Ok(response) => return Ok(response),
@@ -336,7 +337,12 @@ impl Cluster {
     ///
     /// # Panics
     /// If the logs are never compacted.
-    pub async fn submit_until_compacted(&self, group: &str, last: u64, command: impl Fn(u64) -> String) -> u64 {
+    pub async fn submit_until_compacted(
+        &self,
+        group: &str,
+        last: u64,
+        command: impl Fn(u64) -> String,
+    ) -> u64 {
         for number in 1..=COMMANDS_UNTIL_COMPACTION_MAX {
             self.submit(group, &command(number)).await;
             let mut is_compacted = true;

@@ -77,7 +77,8 @@ impl Walkthrough {
         let instructions = lines.into_iter().map(Instruction::Run).collect();
         let directory = cluster.directory().to_owned();
         // Without this setting, curl exits successfully on an HTTP error.
-        fs::write(directory.join(".curlrc"), "fail-with-body\nsilent\nshow-error\n").expect("the directory is writable");
+        fs::write(directory.join(".curlrc"), "fail-with-body\nsilent\nshow-error\n")
+            .expect("the directory is writable");
         let (home, servers) = (directory.clone(), cluster.addresses().join(","));
         Self { instructions, home, directory, servers, variables: Vec::new() }
     }
@@ -146,7 +147,8 @@ impl Walkthrough {
         let binary = binary();
         let real_home = PathBuf::from(env::var_os("HOME").expect("HOME is set"));
         let path = env::var("PATH").unwrap_or_default();
-        let path = format!("{}:{path}", binary.parent().expect("the binary has a parent directory").display());
+        let path =
+            format!("{}:{path}", binary.parent().expect("the binary has a parent directory").display());
         let mut shell = Command::new("sh");
         shell.args(["-c", command]).current_dir(&self.directory).stdin(Stdio::null());
         // A reader's shell does not have the variables that cargo sets for this test.
@@ -208,9 +210,12 @@ pub fn commands_of(page: &str, excluded: &[&str]) -> Vec<String> {
         Instruction::Write { .. } => None,
     });
     let is_run = |line: &String| {
-        ["quorate ", "curl "].iter().any(|program| line.starts_with(program)) || assigned_variable(line).is_some()
+        ["quorate ", "curl "].iter().any(|program| line.starts_with(program))
+            || assigned_variable(line).is_some()
     };
-    instructions.filter(|line| is_run(line) && !excluded.iter().any(|start| line.starts_with(start))).collect()
+    instructions
+        .filter(|line| is_run(line) && !excluded.iter().any(|start| line.starts_with(start)))
+        .collect()
 }
 
 /// Returns the relative paths of all Markdown pages in the repository.
@@ -232,7 +237,9 @@ pub fn pages() -> Vec<String> {
             {
                 directories.push(path);
             } else if name.ends_with(".md") {
-                pages.push(path.strip_prefix(&root).expect("the page is in the repository").display().to_string());
+                pages.push(
+                    path.strip_prefix(&root).expect("the page is in the repository").display().to_string(),
+                );
             }
         }
     }
@@ -268,7 +275,10 @@ fn instructions(page: &str) -> Vec<Instruction> {
                 instructions.push(Instruction::Write { file, text: block.join("\n") + "\n" });
             } else if kind == "sh" {
                 instructions.extend(
-                    block.into_iter().filter(|line| !line.is_empty()).map(|line| Instruction::Run(line.to_owned())),
+                    block
+                        .into_iter()
+                        .filter(|line| !line.is_empty())
+                        .map(|line| Instruction::Run(line.to_owned())),
                 );
             }
         }

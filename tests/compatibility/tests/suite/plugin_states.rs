@@ -13,14 +13,17 @@ use quorate_replica::{
     in_memory::InMemoryReplica,
     ports::{Call, GroupLimits, Outcome},
 };
-use quorate_script::{Case, Script, Step, INITIAL_TIME_MS};
+use quorate_script::{Case, INITIAL_TIME_MS, Script, Step};
 use std::{env, fs, path::Path};
 
 /// The reply of a call, followed by its events.
 fn observed(step: &Step, call: &Call) -> String {
     // A timer may reject, and is then retried.
     assert!(
-        matches!((step, &call.outcome), (_, Outcome::Reply(_)) | (Step::AdvanceTime(_), Outcome::Rejection(_))),
+        matches!(
+            (step, &call.outcome),
+            (_, Outcome::Reply(_)) | (Step::AdvanceTime(_), Outcome::Rejection(_))
+        ),
         "{step:?}: {:?}",
         call.outcome
     );
@@ -69,7 +72,9 @@ fn assert_reads_state(released: &Path, name: &str, file: &str) -> String {
         replica.reopen().expect("the replica opens with the other plugin");
         run(&mut replica, &mut time_ms, read)
     });
-    for (((step, _), released_result), current_result) in read.steps.iter().zip(&released_result).zip(&current_result) {
+    for (((step, _), released_result), current_result) in
+        read.steps.iter().zip(&released_result).zip(&current_result)
+    {
         assert_eq!(current_result, released_result, "today (left) and released (right) differ at {step:?}");
     }
     current_result.concat().concat()

@@ -44,7 +44,11 @@ impl Workload {
         let before = self.acknowledged.load(Relaxed);
         wait::until("clients make progress", || async {
             let now = self.acknowledged.load(Relaxed);
-            if now >= before + COMMANDS_BETWEEN_RESTARTS { Ok(()) } else { Err(format!("{now} after {before}")) }
+            if now >= before + COMMANDS_BETWEEN_RESTARTS {
+                Ok(())
+            } else {
+                Err(format!("{now} after {before}"))
+            }
         })
         .await;
     }
@@ -131,7 +135,8 @@ async fn cluster_upgrades_under_load_and_can_roll_back_until_last_node() {
     cluster.node_mut(2).set_binary(&released);
     cluster.node_mut(2).start();
     let (status, log) = cluster.node_mut(2).wait_for_exit();
-    let reports_reason = log.contains("FOLDER_OF_OTHER_VERSION") && log.contains("run the version that wrote it");
+    let reports_reason =
+        log.contains("FOLDER_OF_OTHER_VERSION") && log.contains("run the version that wrote it");
     assert!(!status.success() && reports_reason, "{status}: {log}");
     cluster.node_mut(2).set_binary(&new);
     cluster.node_mut(2).start();

@@ -5,7 +5,7 @@ use crate::components::{compiled, component};
 use bytes::Bytes;
 use quorate_replica::ports::{Call, LifecycleEvent, Outcome};
 use quorate_replica_testing::Random;
-use quorate_script::{ScriptReplica, PluginUnderTest};
+use quorate_script::{PluginUnderTest, ScriptReplica};
 use std::path::Path;
 
 const ENTRIES: u64 = 300;
@@ -94,7 +94,10 @@ fn assert_matches_source(name: &str, requests: &RequestTemplates) {
     let built_in = compiled(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(&file));
     let current = trace_behavior(&component(&format!("{name}.wasm")), requests);
     for (built_in, current) in trace_behavior(&built_in, requests).iter().zip(&current) {
-        assert_eq!(built_in, current, "{file} behaves differently from its source: run `cargo xtask components`");
+        assert_eq!(
+            built_in, current,
+            "{file} behaves differently from its source: run `cargo xtask components`"
+        );
     }
 }
 

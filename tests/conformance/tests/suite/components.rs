@@ -2,7 +2,7 @@
 
 use quorate_machine::{CodeCacheConfig, CompiledPlugin, Engine, EngineConfig};
 use quorate_replica::ports::GroupLimits;
-use quorate_script::{Script, Step, PluginUnderTest};
+use quorate_script::{PluginUnderTest, Script, Step};
 use quorate_skip::report_skipped;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -94,7 +94,8 @@ fn faulty_command(random: &mut Random) -> Bytes {
         _ => format!("allocate {}", random.below(2_500_000)),
     };
     match random.below(12) {
-        0 => format!("on-save {}", ["log 1", "log 1", "reject no", "trap", "spin"][random.below_usize(5)]).into(),
+        0 => format!("on-save {}", ["log 1", "log 1", "reject no", "trap", "spin"][random.below_usize(5)])
+            .into(),
         1 => format!("on-timer {fault}").into(),
         2 | 3 => format!("set-timer {} {}", random.below(4), random.below(200)).into(),
         4 => format!("cancel-timer {}", random.below(4)).into(),
@@ -159,7 +160,13 @@ fn balance_fuzz(subject: PluginUnderTest, entries: u64) -> Fuzz {
 
 fn dictionary_fuzz(subject: PluginUnderTest, entries: u64) -> Fuzz {
     let final_queries = to_bytes(&["scan k", "scan n"]);
-    Fuzz { command: dictionary_command, query: dictionary_query, harmless_query: dictionary_query, final_queries, ..balance_fuzz(subject, entries) }
+    Fuzz {
+        command: dictionary_command,
+        query: dictionary_query,
+        harmless_query: dictionary_query,
+        final_queries,
+        ..balance_fuzz(subject, entries)
+    }
 }
 
 /// The `faulty` plugin with tight fuel and memory limits, so that whether a command succeeds depends on
@@ -177,7 +184,13 @@ fn faulty_fuzz() -> Fuzz {
     };
     let subject = PluginUnderTest { limits, ..component("faulty.wasm") };
     let final_queries = to_bytes(&["get", "noted"]);
-    Fuzz { command: faulty_command, query: faulty_query, harmless_query: harmless_faulty_query, final_queries, ..balance_fuzz(subject, ENTRIES) }
+    Fuzz {
+        command: faulty_command,
+        query: faulty_query,
+        harmless_query: harmless_faulty_query,
+        final_queries,
+        ..balance_fuzz(subject, ENTRIES)
+    }
 }
 
 /// A store machine with a tight memory limit.
@@ -186,7 +199,8 @@ fn cells_fuzz() -> Fuzz {
     let plugin = engine().compile(&component).unwrap();
     let limits = GroupLimits { memory_bytes_max: 2 << 16, value_bytes_max: 40_000, ..GroupLimits::default() };
     let subject = PluginUnderTest { digest: plugin.digest(), plugin, limits };
-    let (query, harmless_query) = (cells_query as fn(&mut Random) -> Bytes, cells_query as fn(&mut Random) -> Bytes);
+    let (query, harmless_query) =
+        (cells_query as fn(&mut Random) -> Bytes, cells_query as fn(&mut Random) -> Bytes);
     Fuzz {
         variant: Some(engine_without_rewinding().compile(&component).unwrap()),
         command: cells_command,
@@ -263,14 +277,20 @@ fn faulty_memory_machine_agrees_in_all_histories() {
         &coverage,
         &["checkpoint failed", "checkpoint taken", "checkpoint under way", "prepare a checkpoint"],
     );
-    assert_covered(&coverage, &["limit exceeded", "out of fuel", "out of memory", "reply", "rejection", "trap"]);
+    assert_covered(
+        &coverage,
+        &["limit exceeded", "out of fuel", "out of memory", "reply", "rejection", "trap"],
+    );
 }
 
 #[test]
 fn faulty_store_machine_agrees_in_all_histories() {
     let coverage = run("cells", &cells_fuzz(), SEEDS);
     assert_covered(&coverage, &ACTIONS);
-    assert_covered(&coverage, &["limit exceeded", "out of memory", "reply", "rejection", "take a snapshot", "trap"]);
+    assert_covered(
+        &coverage,
+        &["limit exceeded", "out of memory", "reply", "rejection", "take a snapshot", "trap"],
+    );
 }
 
 /// Checks that the histories can detect divergence, by deliberately running some queries on the apply
@@ -287,7 +307,8 @@ fn query_on_apply_instance_is_detected() {
     for (label, fuzz) in all {
         for seed in 0..SEEDS {
             let divergence = fuzz.run_with_misplaced_queries(seed).err();
-            let divergence = divergence.unwrap_or_else(|| panic!("{label}, seed {seed}: no divergence was detected"));
+            let divergence =
+                divergence.unwrap_or_else(|| panic!("{label}, seed {seed}: no divergence was detected"));
             assert!(
                 divergence.contains("made of entry") || divergence.contains("gave different outcomes"),
                 "{label}: {divergence}"

@@ -47,7 +47,10 @@ pub(crate) fn assert_uses_host_randomness(language: &str) {
                 numbers.iter().any(|number| number == found),
                 "{command}: {found} is not among the host's random numbers for its position"
             );
-            assert!(numbers.iter().any(|number| number.len() > 17), "some numbers must be too large for a double");
+            assert!(
+                numbers.iter().any(|number| number.len() > 17),
+                "some numbers must be too large for a double"
+            );
         }
     }
 }

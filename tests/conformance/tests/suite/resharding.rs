@@ -4,7 +4,7 @@
 use crate::components::{component, range_interfaces, script, subject};
 use bytes::Bytes;
 use quorate_replica::ports::Outcome;
-use quorate_script::{Script, ScriptRanges, PluginUnderTest, run, run_resharding};
+use quorate_script::{PluginUnderTest, Script, ScriptRanges, run, run_resharding};
 use quorate_types::Partitioning::{Hashed, Ordered};
 
 #[track_caller]

@@ -1,13 +1,13 @@
 //! A rewound instance of each language's plugin has the memory, globals and tables of a new one.
 
 use crate::{
-    components::{config, load, component_unless_skipped},
+    components::{component_unless_skipped, config, load},
     typed::probe::request,
 };
 use bytes::Bytes;
 use quorate_machine::{Engine, EngineConfig};
 use quorate_replica::ports::Outcome;
-use quorate_script::{ScriptReplica, PluginUnderTest};
+use quorate_script::{PluginUnderTest, ScriptReplica};
 use serde_json::json;
 
 /// Enough entries, with a query after each, for the saved pages to be trimmed once.
@@ -48,7 +48,8 @@ fn assert_rewind_is_clean(language: &str, name: &str) {
     let (expected, baseline_stats) = run_with(EngineConfig { rewind_instances: false, ..config() });
     assert_eq!(baseline_stats.reused, 0);
     for use_page_scan in [true, false] {
-        let (found, rewind_stats) = run_with(EngineConfig { use_page_scan, verify_rewinds: true, ..config() });
+        let (found, rewind_stats) =
+            run_with(EngineConfig { use_page_scan, verify_rewinds: true, ..config() });
         assert_eq!(found, expected);
         assert_eq!((rewind_stats.created, rewind_stats.reused), (1, baseline_stats.created - 1));
     }

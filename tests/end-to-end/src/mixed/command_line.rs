@@ -87,7 +87,9 @@ impl CommandLine {
         wait::until(&format!("`quorate {line}` succeeds"), async || match self.run(line).await {
             Ok(output) => Ok(Some(output)),
             Err(failure) if refusals.contains(&&*failure.reason) => Ok(None),
-            Err(failure) if TRANSIENT_REASONS.iter().chain(retryable).any(|reason| *reason == failure.reason) => {
+            Err(failure)
+                if TRANSIENT_REASONS.iter().chain(retryable).any(|reason| *reason == failure.reason) =>
+            {
                 Err(failure.text)
             }
             Err(failure) => panic!("{failure}"),

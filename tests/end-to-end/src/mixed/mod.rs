@@ -68,7 +68,8 @@ struct MixedRun {
 pub async fn run(seed: u64, duration: Duration) -> Totals {
     let (run, mut seeds) = (MixedRun::start(seed).await, Rng::with_seed(seed));
     let mut random = || seeds.fork();
-    let keys = run.tracked_groups.iter().flat_map(|tracked| (0..tracked.keys.len()).map(move |key| (tracked, key)));
+    let keys =
+        run.tracked_groups.iter().flat_map(|tracked| (0..tracked.keys.len()).map(move |key| (tracked, key)));
     let writers = join_all(keys.map(|(tracked, key)| run.write(tracked, key, random())));
     let readers = join_all(run.tracked_groups.iter().map(|tracked| run.consume(tracked, random())));
     join!(writers, readers, run.inject_faults(random()), run.operate(random(), duration));
@@ -93,7 +94,8 @@ impl MixedRun {
         for plugin in [Plugin::Kv, Plugin::Counter, Plugin::Typed].map(Plugin::name) {
             let mut bytes = fs::read(component(plugin)).expect("the component can be read");
             for version in [1, 2] {
-                fs::write(cluster.directory().join("plugin.wasm"), &bytes).expect("the directory is writable");
+                fs::write(cluster.directory().join("plugin.wasm"), &bytes)
+                    .expect("the directory is writable");
                 admin.ok(&format!("plugin upload test/{plugin}@{version} plugin.wasm")).await;
                 bytes.extend(CUSTOM_SECTION);
             }
@@ -111,7 +113,8 @@ impl MixedRun {
         admin.ok("cluster secure --quiet 1s").await;
         admin.ok("placement set --settle 5s --warm-up 2s --cooldown 10s").await;
         let client = Client::lazy(cluster.addresses(), ClientConfig::default()).expect("valid addresses");
-        let token = fs::read_to_string(cluster.directory().join("application.token")).expect("it was created");
+        let token =
+            fs::read_to_string(cluster.directory().join("application.token")).expect("it was created");
         client.replace_token(token.trim()).expect("a valid token");
         let mut run = Self {
             seed,
@@ -137,7 +140,9 @@ impl MixedRun {
     /// Records an action or a fault in the run's log and totals.
     fn record(&self, kind: &str, detail: &str) {
         *self.totals.borrow_mut().actions.entry(kind.to_owned()).or_default() += 1;
-        self.log.borrow_mut().push(format!("{:7.1} s  {kind} {detail}", self.started_at.elapsed().as_secs_f64()));
+        self.log
+            .borrow_mut()
+            .push(format!("{:7.1} s  {kind} {detail}", self.started_at.elapsed().as_secs_f64()));
     }
 
     /// Waits until the cluster reports no problem, such as a diverged replica. Called after the faults have

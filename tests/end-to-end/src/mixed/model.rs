@@ -91,9 +91,13 @@ impl Model {
         for Delivery { key_filter, events, is_acknowledged } in std::mem::take(&mut self.deliveries) {
             let mut next: Vec<_> = self.keys.iter().map(|key| key.consumed.clone()).collect();
             for event in &events {
-                let is_selected =
-                    |key_filter: usize| event.key.as_ref().is_none_or(|key| key == self.keys[key_filter].name);
-                assert!(key_filter.is_none_or(is_selected), "{group}: the watch of key {key_filter:?} got {event:?}");
+                let is_selected = |key_filter: usize| {
+                    event.key.as_ref().is_none_or(|key| key == self.keys[key_filter].name)
+                };
+                assert!(
+                    key_filter.is_none_or(is_selected),
+                    "{group}: the watch of key {key_filter:?} got {event:?}"
+                );
                 match timer_of(event) {
                     Some(timer) => self.check_timer(group, &timer, event),
                     None => self.check_write(group, event, &mut next),

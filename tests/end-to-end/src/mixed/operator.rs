@@ -1,7 +1,7 @@
 //! Performs the operator's random actions. All except those that replace a group's state run under load.
 
 use super::{
-    INITIAL_NODES, NODES, MixedRun,
+    INITIAL_NODES, MixedRun, NODES,
     model::Model,
     workload::{CONSUMER, KEYS, Plugin, TrackedGroup, now_ms},
 };
@@ -69,8 +69,9 @@ impl MixedRun {
                 random.shuffle(&mut deck);
             }
             let Some(action) = deck.pop() else { break };
-            let is_suitable =
-                |tracked: &&TrackedGroup| ![Split, Merge].contains(&action) || tracked.plugin != Plugin::Counter;
+            let is_suitable = |tracked: &&TrackedGroup| {
+                ![Split, Merge].contains(&action) || tracked.plugin != Plugin::Counter
+            };
             let candidates: Vec<_> = self.tracked_groups.iter().filter(is_suitable).collect();
             let tracked = candidates[random.usize(..candidates.len())];
             // Each action gets its own generator, because its number of draws depends on timing and must not
@@ -98,7 +99,11 @@ impl MixedRun {
             Reconfigure => {
                 let fuel = random.u64(100_000_000..300_000_000);
                 admin
-                    .retry(&format!("group set {name} --limit fuel_per_command={fuel}"), &IN_PROGRESS_REASONS, &[])
+                    .retry(
+                        &format!("group set {name} --limit fuel_per_command={fuel}"),
+                        &IN_PROGRESS_REASONS,
+                        &[],
+                    )
                     .await;
                 self.await_described(name, "/limits/fuel_per_command", fuel.into()).await;
             }

@@ -2,7 +2,7 @@
 
 use super::{
     MixedRun,
-    workload::{CONSUMER, TrackedGroup, now_ms, format_time},
+    workload::{CONSUMER, TrackedGroup, format_time, now_ms},
 };
 use crate::wait;
 use fastrand::Rng;

@@ -260,7 +260,9 @@ impl MixedRun {
             retry(&format!("{name} is watched"), async || group.watch(options.clone()).await).await;
         let mut events = Vec::new();
         while events.len() < DELIVERY_EVENTS_MAX {
-            match timeout(if events.is_empty() { FIRST_EVENT_WAIT } else { NEXT_EVENT_WAIT }, watch.next()).await {
+            match timeout(if events.is_empty() { FIRST_EVENT_WAIT } else { NEXT_EVENT_WAIT }, watch.next())
+                .await
+            {
                 Ok(Some(Ok(WatchItem::Event(event)))) => events.push(event),
                 Ok(Some(Err(error))) if is_retryable(&error) => break,
                 Ok(other) => panic!("{name}: expected an event: {other:?}"),

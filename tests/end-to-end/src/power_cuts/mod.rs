@@ -130,7 +130,10 @@ impl PowerCutCluster {
         let mut cluster = Cluster::prepare(&settings);
         for node in cluster.nodes() {
             let directory = disk.path().join(format!("node-{}", node.id()));
-            node.reconfigure(&format!("folder = {:?}", node.data_directory()), &format!("folder = {directory:?}"));
+            node.reconfigure(
+                &format!("folder = {:?}", node.data_directory()),
+                &format!("folder = {directory:?}"),
+            );
         }
         (1..=nodes).for_each(|node| cluster.node_mut(node).set_environment(state::environment(node, 0)));
         cluster.start_initial_nodes().unwrap_or_else(|error| panic!("{error}"));
@@ -139,7 +142,8 @@ impl PowerCutCluster {
             cluster.upload(plugin).await;
             cluster.create(group, plugin).await;
         }
-        let config = ClientConfig { deadline: ATTEMPT_DEADLINE, backoff_max: BACKOFF_MAX, ..ClientConfig::default() };
+        let config =
+            ClientConfig { deadline: ATTEMPT_DEADLINE, backoff_max: BACKOFF_MAX, ..ClientConfig::default() };
         let client = Client::lazy(cluster.addresses(), config).expect("addresses");
         let (mut writers, mut writer_tasks) = (Vec::new(), JoinSet::new());
         for (id, group) in WRITERS.into_iter().enumerate() {
@@ -235,7 +239,8 @@ impl PowerCutCluster {
         let mut last = (key_indexes.start() * STEPS_PER_KEY).saturating_sub(1);
         let keys: Vec<String> = key_indexes.map(|key_index| writer.key(key_index)).collect();
         for keys in keys.chunks(KEYS_PER_QUERY) {
-            let answer = self.cluster.query_reply(PAIRS_GROUP, &format!("multi-get {}", keys.join(" "))).await;
+            let answer =
+                self.cluster.query_reply(PAIRS_GROUP, &format!("multi-get {}", keys.join(" "))).await;
             for line in answer.lines() {
                 let (key, steps) = line.split_once(' ').unwrap_or((line, ""));
                 for step in steps.split(',').filter(|step| !step.is_empty()) {
@@ -258,7 +263,12 @@ impl PowerCutCluster {
 ///
 /// # Panics
 /// If a node or a replica does not restart, or an acknowledged command is lost or applied twice.
-pub async fn rounds(nodes: u64, cuts: u64, seed: u64, mut on_cut: impl FnMut(u64)) -> io::Result<PowerCutReport> {
+pub async fn rounds(
+    nodes: u64,
+    cuts: u64,
+    seed: u64,
+    mut on_cut: impl FnMut(u64),
+) -> io::Result<PowerCutReport> {
     let mut cluster = PowerCutCluster::start(nodes).await?;
     let mut report = PowerCutReport::default();
     let mut random = seed;

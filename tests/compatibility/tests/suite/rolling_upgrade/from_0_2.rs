@@ -52,8 +52,10 @@ async fn retention_and_keys_are_refused_until_the_cluster_is_finalized() {
         }
         add_and_follow().await;
     }
-    upgrade
-        .assert_refused("group create test/new --plugin test/kv@1 --limit event_retention_ms=1000", "NOT_FINALIZED");
+    upgrade.assert_refused(
+        "group create test/new --plugin test/kv@1 --limit event_retention_ms=1000",
+        "NOT_FINALIZED",
+    );
     upgrade.assert_refused("consumer create test/orders billing", "NOT_FINALIZED");
 
     upgrade.run("cluster finalize --timeout 2min");

@@ -120,7 +120,8 @@ impl Upgrade {
                 }
             }
             let is_behind = |all: &&Vec<Value>| {
-                all.iter().any(|member| member["state"] != "running" || member["applied"] != all[0]["applied"])
+                all.iter()
+                    .any(|member| member["state"] != "running" || member["applied"] != all[0]["applied"])
             };
             groups.values().find(is_behind).map_or(Ok(groups.clone()), |behind| Err(format!("{behind:?}")))
         })

@@ -26,7 +26,9 @@ pub(super) async fn run_procedure(release: Release) {
     upgrade.restart_with(2, &new).await;
     upgrade.run("cluster version");
     assert!(
-        upgrade.assert_refused("cluster finalize", "FINALIZATION_BLOCKED").contains("node 3 runs an older release")
+        upgrade
+            .assert_refused("cluster finalize", "FINALIZATION_BLOCKED")
+            .contains("node 3 runs an older release")
     );
     if let [mixed, _] = tenants {
         features::write(&upgrade, &previous, mixed).await;

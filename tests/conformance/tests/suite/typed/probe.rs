@@ -3,7 +3,7 @@
 use crate::components::component_unless_skipped;
 use bytes::Bytes;
 use quorate_replica::ports::{Call, Outcome};
-use quorate_script::{ScriptReplica, PluginUnderTest, same_json};
+use quorate_script::{PluginUnderTest, ScriptReplica, same_json};
 use serde_json::{Value, json};
 
 pub(crate) struct Probe {

@@ -22,7 +22,13 @@ struct OutcomeCounts {
 }
 
 /// Increments a counter until `stop` is set, optionally in a session, and counts the outcomes.
-async fn increment(client: Client, group: String, in_session: bool, counts: Arc<OutcomeCounts>, stop: Arc<AtomicBool>) {
+async fn increment(
+    client: Client,
+    group: String,
+    in_session: bool,
+    counts: Arc<OutcomeCounts>,
+    stop: Arc<AtomicBool>,
+) {
     let session = match in_session {
         true => Some(client.open_session(&group, Duration::from_secs(300)).await.expect("the session opens")),
         false => None,
@@ -74,7 +80,11 @@ async fn shared_client_survives_leader_transfers_and_kills() {
             let before = counts.applied.load(Ordering::Relaxed);
             wait::until(&format!("callers of group {group} make progress"), || async {
                 let more = counts.applied.load(Ordering::Relaxed) - before;
-                if more >= COMMANDS_PER_PHASE { Ok(()) } else { Err(format!("{more} of {COMMANDS_PER_PHASE}")) }
+                if more >= COMMANDS_PER_PHASE {
+                    Ok(())
+                } else {
+                    Err(format!("{more} of {COMMANDS_PER_PHASE}"))
+                }
             })
             .await;
         }
@@ -117,7 +127,8 @@ async fn shared_client_survives_leader_transfers_and_kills() {
         let name = format!("count-{group}");
         cluster.assert_replicas_converge(&name).await;
         let value: u64 = cluster.query_reply(&name, "get").await.parse().expect("a number");
-        let (applied, unknown) = (counts.applied.load(Ordering::Relaxed), counts.unknown.load(Ordering::Relaxed));
+        let (applied, unknown) =
+            (counts.applied.load(Ordering::Relaxed), counts.unknown.load(Ordering::Relaxed));
         assert!(value >= applied && value <= applied + unknown, "{name}: {value}, {applied}, {unknown}");
         assert!(group != 0 || unknown == 0, "no command in a session has an unknown outcome");
     }

@@ -33,7 +33,14 @@ async fn create_counter(cluster: &Cluster) {
 }
 
 async fn submit(cluster: &Cluster, node: u64, headers: &str) -> HttpResponse {
-    send_request_from(CLIENT_IP, cluster.node(node).address(), &format!("POST {COMMANDS_PATH}"), headers, b"add 1").await
+    send_request_from(
+        CLIENT_IP,
+        cluster.node(node).address(),
+        &format!("POST {COMMANDS_PATH}"),
+        headers,
+        b"add 1",
+    )
+    .await
 }
 
 /// Opens a session through `node`, and returns its ID.
@@ -71,7 +78,8 @@ async fn followers_forward_commands_and_redirect_only_on_request() {
         let (redirected, applied) = (add_nothing(follower).await, add_nothing(leader).await);
         // The redirect uses the leader's advertised client address, which differs from its peer address.
         let location = format!("http://localhost:{}{COMMANDS_PATH}", port(cluster.node(leader).address()));
-        let is_redirected = (redirected.status, redirected.header("location")) == (307, Some(location.as_str()));
+        let is_redirected =
+            (redirected.status, redirected.header("location")) == (307, Some(location.as_str()));
         if is_redirected && applied.body == "3" { Ok(()) } else { Err(format!("{redirected:?} {applied:?}")) }
     })
     .await;
@@ -133,7 +141,8 @@ async fn possibly_applied_command_reports_unknown_outcome() {
             sleep(Duration::from_secs(1)).await;
             cluster.node_mut(leader).kill();
         };
-        let (response, ()) = tokio::join!(send_request(&address, &method_and_path, &headers, b"add 1"), kill_leader);
+        let (response, ()) =
+            tokio::join!(send_request(&address, &method_and_path, &headers, b"add 1"), kill_leader);
         if response.header("quorate-reason") == Some("outcome_unknown") {
             return Ok((follower, response));
         }
@@ -189,7 +198,8 @@ async fn huge_body_is_refused_without_buffering() {
                 transfer-encoding: chunked\r\n\r\n";
     stream.write_all(head.as_bytes()).await.expect("the node reads the request");
     let mut sent = 0;
-    let chunk = [format!("{CHUNK_BYTES:x}\r\n").into_bytes(), vec![b' '; CHUNK_BYTES], b"\r\n".to_vec()].concat();
+    let chunk =
+        [format!("{CHUNK_BYTES:x}\r\n").into_bytes(), vec![b' '; CHUNK_BYTES], b"\r\n".to_vec()].concat();
     while sent < 256 && stream.write_all(&chunk).await.is_ok() {
         sent += 1;
     }
@@ -204,8 +214,18 @@ async fn call(cluster: &Cluster, node: u64, method: &str, headers: &str, json: &
     let headers = format!("content-type: application/json\r\n{headers}");
     let method_and_path = format!("POST /quorate.v1.{method}");
     let json = json.to_string();
-    let response = send_request_from(CLIENT_IP, cluster.node(node).address(), &method_and_path, &headers, json.as_bytes()).await;
-    (response.status, serde_json::from_str(&response.body).unwrap_or_else(|error| panic!("{error}: {response:?}")))
+    let response = send_request_from(
+        CLIENT_IP,
+        cluster.node(node).address(),
+        &method_and_path,
+        &headers,
+        json.as_bytes(),
+    )
+    .await;
+    (
+        response.status,
+        serde_json::from_str(&response.body).unwrap_or_else(|error| panic!("{error}: {response:?}")),
+    )
 }
 
 /// Returns the reason if `node` denies `method` to the caller. `caller` is the caller's authorization header.
@@ -249,7 +269,10 @@ async fn every_node_enforces_permissions_and_ignores_forged_headers() {
         // This includes the leader, to which the other nodes forwarded the commands.
         let response = security(node).await;
         let clients = response["clients"].as_array().expect("a list");
-        assert!(clients.len() == 1 && clients[0]["address"] == CLIENT_IP.to_string(), "node {node}: {response}");
+        assert!(
+            clients.len() == 1 && clients[0]["address"] == CLIENT_IP.to_string(),
+            "node {node}: {response}"
+        );
     }
 
     let metrics = async || send_request(cluster.node(1).address(), "GET /metrics", &root, b"").await.body;
@@ -269,7 +292,11 @@ async fn every_node_enforces_permissions_and_ignores_forged_headers() {
         let announced = format!("{forged}content-length: 1000000\r\n");
         let (address, method_and_path) = (cluster.node(node).address(), format!("POST {COMMANDS_PATH}"));
         let response = send_request_from(CLIENT_IP, address, &method_and_path, &announced, b"").await;
-        assert_eq!((response.status, response.header("www-authenticate")), (401, Some("bearer")), "{response:?}");
+        assert_eq!(
+            (response.status, response.header("www-authenticate")),
+            (401, Some("bearer")),
+            "{response:?}"
+        );
         assert_eq!(submit(&cluster, node, &format!("{ada}{forged}")).await.status, 200, "node {node}");
         let create = |name: String| json!({ "name": name, "plugin": "test/counter@1" });
         let headers = format!("{ada}{forged}");

@@ -30,7 +30,10 @@ async fn counter() -> Cluster {
 /// Sends a whole keep-alive request without reading the response, and returns the connection.
 async fn send(cluster: &Cluster, method_and_path: &str, body: &[u8]) -> TcpStream {
     let mut stream = TcpStream::connect(cluster.node(1).address()).await.expect("the node listens");
-    let head = format!("{method_and_path} HTTP/1.1\r\nhost: localhost\r\n{JSON_HEADER}content-length: {}\r\n\r\n", body.len());
+    let head = format!(
+        "{method_and_path} HTTP/1.1\r\nhost: localhost\r\n{JSON_HEADER}content-length: {}\r\n\r\n",
+        body.len()
+    );
     stream.write_all(&[head.as_bytes(), body].concat()).await.expect("the node reads the request");
     stream
 }
@@ -142,7 +145,8 @@ async fn headers_and_parameters_take_effect_or_are_refused() {
         ("GROUP/sessions", JSON_HEADER, "{}", 201),
     ] {
         let method_and_path = format!("POST {}", path.replace("GROUP", GROUP_PATH));
-        let status = send_request(cluster.node(1).address(), &method_and_path, headers, body.as_bytes()).await.status;
+        let status =
+            send_request(cluster.node(1).address(), &method_and_path, headers, body.as_bytes()).await.status;
         if status != expected {
             mismatches.push(format!("{path} {headers:?}: {status} instead of {expected}"));
         }

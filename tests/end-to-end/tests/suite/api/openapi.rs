@@ -73,14 +73,27 @@ async fn check_operations(search: &[&str]) {
     successes.arg(scripts_directory().join("successes.py")).args([&address, &DEAD_NODE.to_string()]);
     successes.args([component("counter"), component("second-counter")]).current_dir(cluster.directory());
     let stdout = run(&mut successes).unwrap_or_else(|error| panic!("{error}"));
-    let setup: Value = serde_json::from_str(stdout.trim()).unwrap_or_else(|error| panic!("{error}: {stdout}"));
+    let setup: Value =
+        serde_json::from_str(stdout.trim()).unwrap_or_else(|error| panic!("{error}: {stdout}"));
 
     let mut schemathesis = Command::new(python_bin.join("schemathesis"));
     schemathesis.arg("--config-file").arg(scripts_directory().join("schemathesis.toml"));
-    schemathesis.args(["run", &format!("{address}/openapi.json"), "--checks", "all", "--continue-on-failure"]);
+    schemathesis.args([
+        "run",
+        &format!("{address}/openapi.json"),
+        "--checks",
+        "all",
+        "--continue-on-failure",
+    ]);
     schemathesis.args(search).args(["--seed", SEED, "--generation-database", "none"]);
     // These operations stream without end, so they are excluded.
-    schemathesis.args(["--exclude-operation-id", "watch", "--exclude-operation-id", "watchAudit", "--no-color"]);
+    schemathesis.args([
+        "--exclude-operation-id",
+        "watch",
+        "--exclude-operation-id",
+        "watchAudit",
+        "--no-color",
+    ]);
     schemathesis
         .args(["--header", &format!("Authorization: Bearer {}", setup["token"].as_str().expect("a token"))]);
     schemathesis.env("QUORATE_KNOWN", setup["known"].to_string());

@@ -43,7 +43,11 @@ async fn unknown_taken_and_invalid_names_have_specific_reasons() {
         .await
         .expect_err("no such group");
     assert_eq!(reason_of(&refused), reason::GROUP_NOT_FOUND);
-    assert_eq!(cluster.submit_reply("count", "add 1").await, "1", "the refused requests did not change the group");
+    assert_eq!(
+        cluster.submit_reply("count", "add 1").await,
+        "1",
+        "the refused requests did not change the group"
+    );
 }
 
 /// The highest allowed value of a group's `command_bytes_max`.
@@ -93,7 +97,11 @@ async fn follower_returns_leader_address() {
         assert_eq!(reason_of(&refused), reason::NOT_LEADER, "{refused:?}");
         let info = refused.get_details_error_info().expect("an ErrorInfo");
         let leader_address = info.metadata.get(metadata::LEADER_ADDRESS).map(String::as_str);
-        if leader_address == Some(cluster.node(leader).address()) { Ok(()) } else { Err(format!("{refused:?}")) }
+        if leader_address == Some(cluster.node(leader).address()) {
+            Ok(())
+        } else {
+            Err(format!("{refused:?}"))
+        }
     })
     .await;
 }

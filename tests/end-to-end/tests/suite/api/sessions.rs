@@ -119,7 +119,12 @@ async fn commands_apply_once_while_leaders_are_killed() {
         cluster.assert_replicas_converge(group).await;
         let sum: u64 = cluster.query_reply(group, query).await.parse().expect("a number");
         let completed = completed.load(Ordering::Relaxed);
-        assert_eq!(sum, completed, "{group}: {} responses were deduplicated retries", repeated.load(Ordering::Relaxed));
+        assert_eq!(
+            sum,
+            completed,
+            "{group}: {} responses were deduplicated retries",
+            repeated.load(Ordering::Relaxed)
+        );
     }
 }
 
@@ -134,7 +139,9 @@ async fn call_leader<T, Fut: Future<Output = Result<T, Status>>>(
         let leader = cluster.leader(group).await;
         match call(CommandsClient::new(cluster.channel(leader).await)).await {
             Ok(answer) => Ok(Ok(answer)),
-            Err(status) if TRANSIENT_REASONS.contains(&&*reason_of(&status)) => Err(status.message().to_owned()),
+            Err(status) if TRANSIENT_REASONS.contains(&&*reason_of(&status)) => {
+                Err(status.message().to_owned())
+            }
             Err(status) => Ok(Err(Box::new(status))),
         }
     })
@@ -179,7 +186,8 @@ async fn retry_is_deduplicated_after_failover_snapshot_and_full_crash() {
         assert!(!first.repeated);
         let expected = SubmitResponse { repeated: true, ..first.clone() };
         let assert_deduplicated = async |cluster: &Cluster| {
-            let mut response = submit_with_ticket(cluster, group, command, ticket).await.expect("the stored outcome");
+            let mut response =
+                submit_with_ticket(cluster, group, command, ticket).await.expect("the stored outcome");
             // A deduplicated command uses no fuel, so exclude the fuel from the comparison.
             let outcome = response.outcome.as_mut().expect("an outcome");
             outcome.fuel = expected.outcome.as_ref().map_or(0, |outcome| outcome.fuel);
@@ -237,7 +245,9 @@ async fn expired_session_is_refused_and_applies_nothing() {
         let applied = cluster.query_reply(group, query).await;
         for sequence in [1, 2] {
             let ticket = Ticket { sequence, ..ticket };
-            let status = submit_with_ticket(&cluster, group, command, ticket).await.expect_err("the session has expired");
+            let status = submit_with_ticket(&cluster, group, command, ticket)
+                .await
+                .expect_err("the session has expired");
             assert_eq!(reason_of(&status), reason::SESSION_EXPIRED, "{status:?}");
         }
         let keep =
@@ -246,7 +256,10 @@ async fn expired_session_is_refused_and_applies_nothing() {
             let keep = keep.clone();
             async move { node.keep_session(keep).await }
         });
-        assert_eq!(reason_of(&keep_alive.await.expect_err("the session has expired")), reason::SESSION_EXPIRED);
+        assert_eq!(
+            reason_of(&keep_alive.await.expect_err("the session has expired")),
+            reason::SESSION_EXPIRED
+        );
         assert_eq!(cluster.query_reply(group, query).await, applied);
         cluster.assert_replicas_converge(group).await;
     }
@@ -306,7 +319,10 @@ async fn cli_submits_once_and_shows_open_sessions() {
     let output = cluster.quorate(&["submit", "test/count", "add 3", "--once"]);
     assert_eq!((output.code, output.stdout.trim()), (0, "3"), "{output:?}");
     let described = cluster.quorate(&["group", "describe", "test/count"]);
-    assert!(described.code == 0 && !described.stdout.contains("sessions  "), "the session is closed: {described:?}");
+    assert!(
+        described.code == 0 && !described.stdout.contains("sessions  "),
+        "the session is closed: {described:?}"
+    );
     open(&cluster, "count", 60_000).await;
     let described = cluster.quorate(&["group", "describe", "test/count"]);
     assert!(described.stdout.contains("sessions  1 open"), "{described:?}");
@@ -326,7 +342,9 @@ async fn recreated_group_refuses_old_sessions() {
     let deleted = cluster.quorate(&["group", "delete", "test/count"]);
     assert_eq!(deleted.code, 0, "{deleted:?}");
     let new = first_ticket().await;
-    let refused = submit_with_ticket(&cluster, "count", "add 1", old).await.expect_err("the session's group was deleted");
+    let refused = submit_with_ticket(&cluster, "count", "add 1", old)
+        .await
+        .expect_err("the session's group was deleted");
     assert_eq!(reason_of(&refused), reason::SESSION_EXPIRED);
     assert!(!submit_with_ticket(&cluster, "count", "add 1", new).await.expect("applied").repeated);
     assert_eq!(cluster.query_reply("count", "get").await, "1");

@@ -46,7 +46,11 @@ async fn watch_reports_gap_after_snapshot_restore() {
     cluster.submit("count", "add 1").await;
     for expected in 1..=COMMANDS {
         match timeout(WAIT_TIMEOUT, watch.next()).await.expect("in time").expect("open").expect("no error") {
-            Watched::Event(event) => assert_eq!(event.payload, expected.to_string(), "events were skipped without a gap notification"),
+            Watched::Event(event) => assert_eq!(
+                event.payload,
+                expected.to_string(),
+                "events were skipped without a gap notification"
+            ),
             Watched::Missed(count) => return assert_eq!(count, 0),
         }
     }
@@ -58,12 +62,15 @@ async fn isolated_node_ends_and_refuses_watches_until_it_has_leader() {
     let cluster = cluster("").await;
     let client = client(&cluster, 1);
     let mut watch = client.watch(GROUP, ["changed"]).await.expect("the watch starts");
-    let mut audit = client.watch_audit_at(cluster.node(1).address(), None, None).await.expect("the audit stream starts");
+    let mut audit =
+        client.watch_audit_at(cluster.node(1).address(), None, None).await.expect("the audit stream starts");
     cluster.node(2).pause();
     cluster.node(3).pause();
     let ended = timeout(WAIT_TIMEOUT, watch.next()).await.expect("the watch ends").expect("with an error");
     assert_eq!(ended.expect_err("no event").reason, reason::GROUP_NOT_READY);
-    timeout(WAIT_TIMEOUT, async { while audit.next().await.is_ok() {} }).await.expect("the audit stream ends");
+    timeout(WAIT_TIMEOUT, async { while audit.next().await.is_ok() {} })
+        .await
+        .expect("the audit stream ends");
     let again = timeout(Duration::from_millis(200), client.watch(GROUP, ["changed"])).await;
     assert!(!matches!(again, Ok(Ok(_))), "the isolated node accepted a watch");
     cluster.node(2).resume();

@@ -24,7 +24,8 @@ async fn dev_reports_port_when_ready_and_stops_on_eof() {
         let address = report["address"].as_str().expect("an address");
         wait::until("the node lists its address", async || {
             let headers = "Origin: http://localhost:5173\r\nContent-Type: application/json\r\n";
-            let nodes = plain_http::send_request(address, "POST /quorate.v1.Nodes/List", headers, b"{}").await;
+            let nodes =
+                plain_http::send_request(address, "POST /quorate.v1.Nodes/List", headers, b"{}").await;
             assert_eq!(nodes.status, 200, "{nodes:?}");
             assert_eq!(nodes.header("access-control-allow-origin"), Some("http://localhost:5173"));
             if nodes.body.contains(address) { Ok(()) } else { Err(nodes.body) }

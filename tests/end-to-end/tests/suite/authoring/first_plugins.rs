@@ -6,8 +6,9 @@ async fn run_tutorial(nodes: u64, languages: &[(&'static str, &'static str)]) {
     let cluster = Cluster::start_with(Settings { nodes, ..Settings::default() }).await;
     for &(language, heading) in languages {
         let Some(walkthrough) = Walkthrough::for_language(language, heading, &cluster) else { continue };
-        let outputs =
-            tokio::task::spawn_blocking(move || walkthrough.execute()).await.expect("the walkthrough does not panic");
+        let outputs = tokio::task::spawn_blocking(move || walkthrough.execute())
+            .await
+            .expect("the walkthrough does not panic");
         let answers: Vec<&Output> =
             outputs.iter().filter(|output| output.stdout.trim() == "tea: 2").collect();
         assert_eq!(answers.len(), 1, "{language}: {outputs:?}");

@@ -96,17 +96,20 @@ impl Scenario {
         // The first write to a new S3 server can take many seconds, and must not be timed.
         self.fixture.ok("backup create ARCHIVE test/count");
         // Delays are fractions of undisturbed runs, so kills land inside the operations on any machine.
-        let [create, restore] = [CREATE_COMMAND.to_owned(), format!("backup restore ARCHIVE test/pairs --as {COPY_NAME}")]
-            .map(|line| {
-                let started = Instant::now();
-                self.fixture.ok(&line);
-                started.elapsed()
-            });
+        let [create, restore] =
+            [CREATE_COMMAND.to_owned(), format!("backup restore ARCHIVE test/pairs --as {COPY_NAME}")].map(
+                |line| {
+                    let started = Instant::now();
+                    self.fixture.ok(&line);
+                    started.elapsed()
+                },
+            );
         self.fixture.ok(&format!("group delete {COPY_NAME} --purge"));
         for victim in victims {
             for attempt in 0.. {
                 assert!(attempt < ATTEMPTS_MAX, "{victim:?} was never killed during all three operations");
-                let delays = [create, restore].map(|duration| self.random.random_fraction_of(duration) / (1 << attempt));
+                let delays = [create, restore]
+                    .map(|duration| self.random.random_fraction_of(duration) / (1 << attempt));
                 let interrupted_all = self.round(*victim, delays).await;
                 self.check_archive();
                 if interrupted_all {

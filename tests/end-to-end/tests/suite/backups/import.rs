@@ -121,7 +121,8 @@ async fn an_invalid_state_is_refused_and_replaces_nothing() {
     // The state is large enough to be written as table files.
     let value = vec![7; 700_000];
     let large = pairs(&[b"x", &value, b"y", &value, b"z", &value]);
-    let error = replace_by_import(&fixture, "test/pairs", large.clone(), &[], 1).await.expect_err("another version");
+    let error =
+        replace_by_import(&fixture, "test/pairs", large.clone(), &[], 1).await.expect_err("another version");
     assert!(error.message.contains("the plugin expects"), "{error}");
     // The failed imports remain, and must not block a rolling restart.
     for node in 1..=3 {
@@ -129,7 +130,8 @@ async fn an_invalid_state_is_refused_and_replaces_nothing() {
     }
     fixture.ok("tenant create test");
     fixture.ok("tenant quota test --stored-bytes 2000000");
-    let error = replace_by_import(&fixture, "test/pairs", large.clone(), &[], 0).await.expect_err("over the quota");
+    let error =
+        replace_by_import(&fixture, "test/pairs", large.clone(), &[], 0).await.expect_err("over the quota");
     assert_eq!(error.reason, "QUOTA_EXCEEDED");
     assert_eq!(
         [fixture.ok("query test/pairs 'get kept'"), fixture.ok("submit test/count 'add 1'")],

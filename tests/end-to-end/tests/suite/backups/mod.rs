@@ -89,7 +89,12 @@ impl Fixture {
     }
 
     fn run_with_input(&self, line: &str, input: &str) -> Output {
-        quorate_in(self.cluster.directory(), &self.cluster.addresses().join(","), &self.arguments(line), input)
+        quorate_in(
+            self.cluster.directory(),
+            &self.cluster.addresses().join(","),
+            &self.arguments(line),
+            input,
+        )
     }
 
     /// Runs a command that must succeed, and returns its trimmed standard output.

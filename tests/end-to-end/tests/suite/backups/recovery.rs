@@ -3,7 +3,7 @@
 
 use super::{
     Fixture,
-    run::{LOG_ONLY_OPTIONS, archive, wait_for_log, start, stop},
+    run::{LOG_ONLY_OPTIONS, archive, start, stop, wait_for_log},
 };
 use quorate_client::{ClientConfig, reason};
 use quorate_end_to_end::{component, report_skipped, wait};
@@ -20,7 +20,8 @@ async fn restore_applies_settings_changed_after_base() {
     let fixture = Fixture::start(2).await;
     fixture.cluster.upload("counter").await;
     fixture.ok("group create test/count --plugin test/counter@1 --replicas 1");
-    let service = fixture.spawn(&format!("backup run ARCHIVE test/count --poll-interval 100ms {LOG_ONLY_OPTIONS}"));
+    let service =
+        fixture.spawn(&format!("backup run ARCHIVE test/count --poll-interval 100ms {LOG_ONLY_OPTIONS}"));
     wait_for_log(&service, "completed a backup", 1).await;
     let plugin = fs::read(component("second-counter")).expect("the plugin is built");
     fixture.cluster.upload_bytes(1, "test/counter@2", &plugin).await.expect("an upload");

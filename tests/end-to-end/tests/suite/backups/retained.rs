@@ -135,7 +135,8 @@ impl<'a> History<'a> {
     async fn check_restore_from_base(&self) {
         let name = format!("{}-base", self.name);
         assert_eq!(counts(&self.restore(self.base_index, &format!("--as {name} --replicas 1"))), [2, 1, 2]);
-        let pending = read(&group_handle(self.fixture, &name), WatchStart::Consumer("billing".into()), 2).await;
+        let pending =
+            read(&group_handle(self.fixture, &name), WatchStart::Consumer("billing".into()), 2).await;
         assert_eq!(pending.expect("events"), self.events[..2]);
         self.assert_repeats(&name, 1);
     }
@@ -191,7 +192,8 @@ async fn large_tables_are_restored_within_the_limits_or_refused() {
     for key in 0..8 {
         fixture.ok(&format!("submit test/pairs 'put color red' --idempotency-key order-{key}"));
     }
-    let events = read(&group_handle(&fixture, "test/pairs"), WatchStart::Oldest, EVENTS).await.expect("events");
+    let events =
+        read(&group_handle(&fixture, "test/pairs"), WatchStart::Oldest, EVENTS).await.expect("events");
     // A lowered limit evicts no key, and must not make the backup unusable.
     fixture.ok("group set test/pairs --limit idempotency_keys_max=2");
     fixture.ok("backup create ARCHIVE test/pairs");
@@ -222,7 +224,8 @@ async fn large_tables_are_restored_within_the_limits_or_refused() {
     fixture.cluster.node_mut(1).kill();
     fixture.cluster.node_mut(1).start();
     assert!(
-        read(&group_handle(&fixture, "test/copy"), WatchStart::Oldest, EVENTS).await.expect("events") == events
+        read(&group_handle(&fixture, "test/copy"), WatchStart::Oldest, EVENTS).await.expect("events")
+            == events
     );
     fixture
         .fails("submit test/copy 'put color blue' --idempotency-key order-7", reason::IDEMPOTENCY_KEY_REUSED);

@@ -109,7 +109,8 @@ async fn archived_log_survives_store_outage_kill_and_stop() {
     service.kill();
     submit(&fixture, "pairs", "put key while-down").await;
     // After the service's first poll, only its final flush archives anything.
-    let service = fixture.spawn(&format!("backup run ARCHIVE --cluster --poll-interval 5min {LOG_ONLY_OPTIONS}"));
+    let service =
+        fixture.spawn(&format!("backup run ARCHIVE --cluster --poll-interval 5min {LOG_ONLY_OPTIONS}"));
     wait_for_log(&service, "completed a backup", 1).await;
     submit(&fixture, "pairs", "put key last").await;
     submit(&fixture, "late", "add 6").await;
@@ -156,7 +157,8 @@ async fn archiving_follows_an_upgrade_a_failover_and_a_recovery() {
     let mut fixture = fixture(3, "").await;
     fixture.cluster.transfer_leadership("count", 3).await;
     // The archive has no catalog, so the new plugin can only be archived through the log.
-    let service = fixture.spawn(&format!("backup run ARCHIVE test/count --poll-interval 100ms {LOG_ONLY_OPTIONS}"));
+    let service =
+        fixture.spawn(&format!("backup run ARCHIVE test/count --poll-interval 100ms {LOG_ONLY_OPTIONS}"));
     wait_for_log(&service, "completed a backup", 1).await;
     let plugin = fs::read(component("second-counter")).expect("the plugin is built");
     fixture.cluster.upload_bytes(1, "test/counter@2", &plugin).await.expect("an upload");
@@ -206,7 +208,8 @@ async fn deleted_tenant_restores_from_time_in_error_message() {
     submit(&fixture, "pairs", "put key kept").await;
     fixture.ok("backup create ARCHIVE --tenant test");
     fixture.ok("group delete test/count --purge");
-    let service = fixture.spawn(&format!("backup run ARCHIVE --tenant test --poll-interval 5min {LOG_ONLY_OPTIONS}"));
+    let service =
+        fixture.spawn(&format!("backup run ARCHIVE --tenant test --poll-interval 5min {LOG_ONLY_OPTIONS}"));
     wait_for_log(&service, "completed a backup", 1).await;
     fixture.ok("tenant delete test --yes");
     stop(service).await;

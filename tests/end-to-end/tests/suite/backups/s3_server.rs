@@ -62,7 +62,9 @@ impl S3Server {
         let mut server =
             Self { process: None, program: PathBuf::from(programs).join("weed"), ports, directory };
         server.restart().await;
-        let created = plain_http::send_request(&server.ports.address(FILER_SLOT), "POST /buckets/backups/", "", b"").await;
+        let created =
+            plain_http::send_request(&server.ports.address(FILER_SLOT), "POST /buckets/backups/", "", b"")
+                .await;
         assert_eq!(created.status, 201, "{created:?}");
         Some(server)
     }

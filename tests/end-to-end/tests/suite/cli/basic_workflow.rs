@@ -1,9 +1,9 @@
 //! Tests of the basic workflow, from uploading a plugin to receiving replies.
 
 use quorate_end_to_end::{
-    Cluster,
+    Cluster, component,
     requests::{reason_of, reply},
-    component, wait,
+    wait,
 };
 use quorate_proto::{
     reason,
@@ -180,7 +180,11 @@ async fn deleted_group_is_removed_and_name_is_reusable() {
         .await;
     }
     cluster.create("count", "counter").await;
-    assert_eq!(cluster.query_reply("count", "get").await, "0", "the new group does not inherit the old state");
+    assert_eq!(
+        cluster.query_reply("count", "get").await,
+        "0",
+        "the new group does not inherit the old state"
+    );
     let groups = client.list(ListGroupsRequest::default()).await.expect("listed").into_inner().groups;
     assert!(groups.iter().all(|group| group.id != group_id), "{groups:?}");
 }

@@ -77,7 +77,10 @@ fn a_component_is_checked_without_a_cluster() {
     let check = ["plugin", "check", &component_path("counter"), "--commands", "-"];
     let good = quorate_end_to_end::quorate("", &check, "add 1\ntrap\n");
     assert_eq!(good.code, 0, "{good:?}");
-    assert!(good.stdout.contains("the command `trap` always ends so"), "the plugin's own message is shown: {good:?}");
+    assert!(
+        good.stdout.contains("the command `trap` always ends so"),
+        "the plugin's own message is shown: {good:?}"
+    );
     let bad = quorate_end_to_end::quorate("", &["plugin", "check", env!("CARGO_MANIFEST_DIR")], "");
     assert_eq!(bad.code, 1, "{bad:?}");
     assert!(bad.stderr.contains("FILE_FAILED"), "{bad:?}");
@@ -94,7 +97,10 @@ fn plugin_logs_are_shown_for_passing_tests_and_checks() {
     let run = |arguments: &[&str], input| {
         let output = quorate_end_to_end::quorate("", arguments, input);
         assert_eq!(output.code, 0, "{output:?}");
-        assert!(!output.stdout.contains("    info line"), "logs stay out of standard output, which scripts parse: {output:?}");
+        assert!(
+            !output.stdout.contains("    info line"),
+            "logs stay out of standard output, which scripts parse: {output:?}"
+        );
         output
     };
     let tested = run(&["plugin", "test", &faulty, &file], "");
@@ -108,7 +114,11 @@ fn plugin_logs_are_shown_for_passing_tests_and_checks() {
 
     let checked = run(&["plugin", "check", &faulty, "--commands", "-"], "log 2\n");
     assert!(checked.stderr.contains(&format!("the plugin logged:\n{lines}")), "{checked:?}");
-    assert_eq!(checked.stderr.matches("info line 0").count(), 1, "only one replica's log is shown: {checked:?}");
+    assert_eq!(
+        checked.stderr.matches("info line 0").count(),
+        1,
+        "only one replica's log is shown: {checked:?}"
+    );
 }
 
 #[tokio::test]
@@ -154,7 +164,8 @@ fn plugin_check_reuses_compiled_plugin() {
         assert!(output.status.success(), "{output:?}");
     };
     let compiled = || -> Vec<_> {
-        let files = fs::read_dir(directory.path().join("quorate/compiled")).expect("the cache directory exists");
+        let files =
+            fs::read_dir(directory.path().join("quorate/compiled")).expect("the cache directory exists");
         let files = files.map(|file| file.expect("readable"));
         files.map(|file| (file.file_name(), file.metadata().and_then(|data| data.modified()).ok())).collect()
     };

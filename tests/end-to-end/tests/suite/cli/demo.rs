@@ -60,7 +60,8 @@ impl Demo {
 
     /// Returns the names of the files that the demo left in its temporary directory.
     fn leftover_files(&self) -> Vec<String> {
-        let leftovers = fs::read_dir(self.directory.path().join("temporary")).expect("the directory is readable");
+        let leftovers =
+            fs::read_dir(self.directory.path().join("temporary")).expect("the directory is readable");
         leftovers.map(|entry| entry.expect("an entry").file_name().to_string_lossy().into_owned()).collect()
     }
 
@@ -124,7 +125,11 @@ fn demo_stores_packages_from_input_file() {
 fn failed_demo_keeps_its_directory_and_stops_its_nodes() {
     let demo = Demo::new();
     let (code, _, stderr) = wait_for_exit(demo.start(&["--plugins", "."]));
-    assert_eq!((code, demo.leftover_files()), (1, vec![]), "there are no plugins, so nothing is started: {stderr}");
+    assert_eq!(
+        (code, demo.leftover_files()),
+        (1, vec![]),
+        "there are no plugins, so nothing is started: {stderr}"
+    );
     assert!(stderr.contains("counter.wasm") && stderr.contains("code: FILE_FAILED"), "{stderr}");
     demo.write("counter.wasm", "no component");
     demo.write("kv.wasm", "no component");

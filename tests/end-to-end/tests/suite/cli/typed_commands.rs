@@ -105,7 +105,8 @@ async fn http_calls_need_no_routing_key(cluster: &Cluster) {
         let (request, body) =
             (format!("POST /v1/groups/demo/{path}"), json!({ "method": method, "args": args }));
         let response =
-            plain_http::send_request(cluster.node(1).address(), &request, "", body.to_string().as_bytes()).await;
+            plain_http::send_request(cluster.node(1).address(), &request, "", body.to_string().as_bytes())
+                .await;
         assert!(response.status == status && response.body.contains(text), "{body}: {response:?}");
     }
 }
@@ -216,8 +217,9 @@ async fn api_reports_same_breaking_changes(cluster: &Cluster) {
     ] {
         let request = json!({"name": name, "plugin": plugin}).to_string();
         let method = "POST /quorate.v1.Groups/VerifyUpgrade";
-        let body =
-            plain_http::send_request(cluster.node(1).address(), method, &headers, request.as_bytes()).await.body;
+        let body = plain_http::send_request(cluster.node(1).address(), method, &headers, request.as_bytes())
+            .await
+            .body;
         let response: Value = serde_json::from_str(&body).expect("JSON");
         assert!(response["reason"].is_null(), "{request}: {body}");
         assert_eq!(response["descriptionsCompared"], compared, "{request}: {body}");

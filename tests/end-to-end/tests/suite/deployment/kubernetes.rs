@@ -104,7 +104,10 @@ impl Pods {
         local.push((mount.to_owned(), self.volume(ordinal).display().to_string()));
         for (name, value) in &mut variables {
             *value = local.iter().fold(value.clone(), |value, (real, local)| value.replace(real, local));
-            assert!(!value.contains(&format!(":{port}")), "{name} contains an address that belongs to no pod: {value}");
+            assert!(
+                !value.contains(&format!(":{port}")),
+                "{name} contains an address that belongs to no pod: {value}"
+            );
         }
         let directory = ("QUORATE_CONFIG_FOLDER".to_owned(), self.volume(ordinal).display().to_string());
         assert!(variables.contains(&directory), "the data directory is not the volume");
@@ -257,7 +260,8 @@ async fn pods_that_lose_their_volumes_rejoin_the_same_cluster() {
     let mut pods = Pods::new();
     pods.start_all().await;
     let by_service =
-        plain_http::send_request(&pods.address(0), "GET /openapi.json", "host: quorate.prod.svc\r\n", b"").await;
+        plain_http::send_request(&pods.address(0), "GET /openapi.json", "host: quorate.prod.svc\r\n", b"")
+            .await;
     assert_eq!(by_service.status, 200);
     pods.run(&format!("plugin upload test/counter@1 {} --timeout 60s", component("counter").display())).await;
     pods.run("group create test/count --plugin test/counter@1").await;

@@ -191,7 +191,8 @@ async fn stopping_node_is_unready_but_serves_during_shutdown_delay() {
     wait_for_probe_status(cluster.node(1).address(), "/readyz", 503).await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
-    let response = send_request(cluster.node(1).address(), "POST /v1/groups/test/count/commands", "", b"add 1").await;
+    let response =
+        send_request(cluster.node(1).address(), "POST /v1/groups/test/count/commands", "", b"add 1").await;
     assert_eq!((response.status, response.body.as_str()), (200, "1"));
 }
 

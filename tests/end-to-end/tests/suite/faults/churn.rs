@@ -23,7 +23,11 @@ async fn assert_storage_is_bounded(kind: ChurnKind) {
     // A database deletes obsolete files with a delay. Leaked messages would more than double the size.
     wait::until(&format!("{kind:?} takes little more than {initial_bytes} bytes"), || async {
         let final_bytes = workload.stored_bytes();
-        if final_bytes <= initial_bytes / 2 * 3 { Ok(()) } else { Err(format!("{final_bytes} after {ROUNDS_FACTOR} times the rounds")) }
+        if final_bytes <= initial_bytes / 2 * 3 {
+            Ok(())
+        } else {
+            Err(format!("{final_bytes} after {ROUNDS_FACTOR} times the rounds"))
+        }
     })
     .await;
 }

@@ -52,7 +52,11 @@ async fn wrong_clock_is_reported_and_does_not_affect_log_time() {
         let is_shown =
             matches!(&alarms[..], [(node, text)] if *node == skewed_node && text.contains(" ahead of "));
         let leader = cluster.leader("locks").await;
-        if is_shown && leader != skewed_node { Ok(()) } else { Err(format!("{alarms:?}, node {leader} leads")) }
+        if is_shown && leader != skewed_node {
+            Ok(())
+        } else {
+            Err(format!("{alarms:?}, node {leader} leads"))
+        }
     })
     .await;
     let alarm = format!("alarm   node {skewed_node}: its wall clock is 3");

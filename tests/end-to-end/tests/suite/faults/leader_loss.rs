@@ -1,6 +1,6 @@
 //! Tests of a leader that is killed under load, paused or suspended.
 
-use quorate_end_to_end::{Cluster, Node, Settings, ShiftedClock, requests::reason_of, quorate, wait};
+use quorate_end_to_end::{Cluster, Node, Settings, ShiftedClock, quorate, requests::reason_of, wait};
 use quorate_proto::{
     reason,
     v1::{Consistency, SubmitRequest, commands_client::CommandsClient},
@@ -100,8 +100,11 @@ async fn leader_kill_loses_no_acknowledged_command() {
     let value: u64 = cluster.query_reply("count", "get").await.parse().expect("a number");
     let (applied, unknown) = (counts.applied.load(Ordering::Relaxed), counts.unknown.load(Ordering::Relaxed));
     assert!(value >= applied, "{applied} increments were acknowledged, but the counter is {value}");
-    assert!(value <= applied + unknown, "the counter is {value}, but only {applied} increments were acknowledged and {unknown} are \
-         unknown");
+    assert!(
+        value <= applied + unknown,
+        "the counter is {value}, but only {applied} increments were acknowledged and {unknown} are \
+         unknown"
+    );
 }
 
 #[tokio::test]

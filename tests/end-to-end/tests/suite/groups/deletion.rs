@@ -67,7 +67,8 @@ async fn wait_until_removed(cluster: &Cluster, node: u64, group: u64) {
 async fn wait_until_not_found(cluster: &Cluster, group: &str) {
     for node in cluster.nodes().iter().filter(|node| node.is_running()) {
         wait::until(&format!("node {} no longer knows {group}", node.id()), async || {
-            let refused = cluster.submit_to(node.id(), group, "add 1").await.expect_err("the group is deleted");
+            let refused =
+                cluster.submit_to(node.id(), group, "add 1").await.expect_err("the group is deleted");
             if reason_of(&refused) == reason::GROUP_NOT_FOUND { Ok(()) } else { Err(refused.to_string()) }
         })
         .await;

@@ -39,7 +39,10 @@ fn run_members_command(cluster: &Cluster, arguments: &[&str]) -> Output {
 /// Returns the IDs of the nodes whose member has `role` in a `group members` report.
 fn nodes_with_role(report: &Value, role: &str) -> Vec<u64> {
     let members = report["members"].as_array().expect("members").iter();
-    members.filter(|member| member["role"] == role).map(|member| member["node"].as_u64().expect("a node")).collect()
+    members
+        .filter(|member| member["role"] == role)
+        .map(|member| member["node"].as_u64().expect("a node"))
+        .collect()
 }
 
 /// Returns the node, replica ID and role of each member, which only a membership change alters.
@@ -124,13 +127,23 @@ async fn node_joins_store_machine_as_voter() {
 async fn a_learner_follows_and_is_promoted() {
     let cluster = group_on_three_of_four_nodes("counter").await;
     let report = run_members_command(&cluster, &["add", "test/group", "--node", "4", "--learner"]).json();
-    assert_eq!((nodes_with_role(&report, "voter"), nodes_with_role(&report, "learner")), (vec![1, 2, 3], vec![4]));
+    assert_eq!(
+        (nodes_with_role(&report, "voter"), nodes_with_role(&report, "learner")),
+        (vec![1, 2, 3], vec![4])
+    );
     cluster.assert_replicas_converge("group").await;
     assert_eq!(cluster.replica(4, "group").await.expect("a replica").role(), ReplicaRole::Learner);
     // Adding the learner again changes nothing, and `add` cannot change its role.
     let again = run_members_command(&cluster, &["add", "test/group", "--node", "4", "--learner"]).json();
-    assert_eq!((member_placements(&again), &again["change"]), (member_placements(&report), &Value::Null), "{again}");
-    assert_eq!(error_reason(&run_members_command(&cluster, &["add", "test/group", "--node", "4"])), "INVALID_ARGUMENT");
+    assert_eq!(
+        (member_placements(&again), &again["change"]),
+        (member_placements(&report), &Value::Null),
+        "{again}"
+    );
+    assert_eq!(
+        error_reason(&run_members_command(&cluster, &["add", "test/group", "--node", "4"])),
+        "INVALID_ARGUMENT"
+    );
     let report = run_members_command(&cluster, &["promote", "test/group", "--node", "4"]).json();
     assert_eq!(nodes_with_role(&report, "voter"), [1, 2, 3, 4]);
     cluster.transfer_leadership("group", 4).await;
@@ -151,11 +164,13 @@ async fn removed_replica_is_destroyed_and_readded_with_new_id() {
         let before = cluster.replica(node, "group").await.expect("a replica").replica;
         // Make the node the leader first, so that the test covers the removal of a leader.
         cluster.transfer_leadership("group", node).await;
-        let report = run_members_command(&cluster, &["remove", "test/group", "--node", &node.to_string()]).json();
+        let report =
+            run_members_command(&cluster, &["remove", "test/group", "--node", &node.to_string()]).json();
         assert_eq!(nodes_with_role(&report, "voter").len(), 2, "{report}");
         wait_until_removed(&cluster, node, group).await;
         write(&cluster, "kv", 4).await;
-        let report = run_members_command(&cluster, &["add", "test/group", "--node", &node.to_string()]).json();
+        let report =
+            run_members_command(&cluster, &["add", "test/group", "--node", &node.to_string()]).json();
         assert_eq!(nodes_with_role(&report, "voter"), [1, 2, 3], "{report}");
         cluster.assert_replicas_converge_on("group", &[1, 2, 3]).await;
         let after = cluster.replica(node, "group").await.expect("a replica").replica;
@@ -234,7 +249,11 @@ async fn stuck_member_change_can_be_reverted() {
     let accepted = run_members_command(&cluster, &["add", "test/group", "--node", "4", "--no-wait"]).json();
     assert_eq!(accepted["voters"], serde_json::json!([1, 2, 3, 4]), "{accepted}");
     let report = run_members_command(&cluster, &["remove", "test/group", "--node", "4"]).json();
-    assert_eq!((nodes_with_role(&report, "voter"), &report["change"]), (vec![1, 2, 3], &Value::Null), "{report}");
+    assert_eq!(
+        (nodes_with_role(&report, "voter"), &report["change"]),
+        (vec![1, 2, 3], &Value::Null),
+        "{report}"
+    );
     cluster.node_mut(4).start();
     cluster.ready().await;
     wait_until_removed(&cluster, 4, group).await;

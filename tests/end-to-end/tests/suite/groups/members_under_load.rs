@@ -93,8 +93,11 @@ async fn member_changes_and_leader_kills_lose_no_command() {
     let value: u64 = cluster.query_reply("count", "get").await.parse().expect("a number");
     let (applied, unknown) = (counts.applied.load(Ordering::Relaxed), counts.unknown.load(Ordering::Relaxed));
     assert!(value >= applied, "{applied} increments were acknowledged, but the counter is {value}");
-    assert!(value <= applied + unknown, "the counter is {value}, but only {applied} increments were acknowledged and {unknown} are \
-         unknown");
+    assert!(
+        value <= applied + unknown,
+        "the counter is {value}, but only {applied} increments were acknowledged and {unknown} are \
+         unknown"
+    );
 }
 
 async fn check_join_despite_kills(plugin: &str) {

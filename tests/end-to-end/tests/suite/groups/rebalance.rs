@@ -45,11 +45,19 @@ async fn rebalance_spreads_leaders_and_respects_max() {
         cluster.quorate(&[&["group", "rebalance", "--output", "json"][..], extra_args].concat()).json()
     };
     let planned = rebalance(&["--dry-run"]);
-    assert_eq!((transfer_count(&planned), reported_leader_counts(&planned, "before")), (4, vec![6, 0, 0]), "{planned}");
+    assert_eq!(
+        (transfer_count(&planned), reported_leader_counts(&planned, "before")),
+        (4, vec![6, 0, 0]),
+        "{planned}"
+    );
     assert_eq!(leader_counts(&cluster).await, [6, 0, 0], "a dry run changes nothing");
 
     let limited = rebalance(&["--max", "1"]);
-    assert_eq!(reported_leader_counts(&limited, "after").iter().filter(|count| **count == 1).count(), 1, "{limited}");
+    assert_eq!(
+        reported_leader_counts(&limited, "after").iter().filter(|count| **count == 1).count(),
+        1,
+        "{limited}"
+    );
     let rest = rebalance(&[]);
     assert_eq!((transfer_count(&rest), reported_leader_counts(&rest, "after")), (3, vec![2, 2, 2]), "{rest}");
     assert_eq!(leader_counts(&cluster).await, [2, 2, 2]);
@@ -68,7 +76,11 @@ async fn rebalance_skips_unreachable_node() {
     let report = quorate_end_to_end::wait::until("the killed node is reported as silent", || async {
         let output = cluster.quorate(&["group", "rebalance", "--dry-run", "--output", "json"]);
         let report = output.json();
-        let targets_down_node = report["hand_overs"].as_array().expect("a list of transfers").iter().any(|transfer| transfer["to_node"] == 3);
+        let targets_down_node = report["hand_overs"]
+            .as_array()
+            .expect("a list of transfers")
+            .iter()
+            .any(|transfer| transfer["to_node"] == 3);
         if targets_down_node || report["silent_nodes"] != serde_json::json!([3]) {
             Err(report.to_string())
         } else {

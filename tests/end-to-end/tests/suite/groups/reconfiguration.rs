@@ -147,7 +147,8 @@ async fn node_is_caught_up_after_applying_missed_entries() {
     cluster.node_mut(3).start();
     cluster.channel(3).await;
     wait::until("node 3 reports that it has caught up", async || {
-        let answer = plain_http::send_request(cluster.node(3).address(), "GET /readyz?caught-up", "", b"").await;
+        let answer =
+            plain_http::send_request(cluster.node(3).address(), "GET /readyz?caught-up", "", b"").await;
         if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
     })
     .await;

@@ -1,6 +1,6 @@
 //! Tests of recovering groups that have permanently lost a majority of their voters.
 
-use quorate_end_to_end::{Cluster, Settings, requests, damage, quorate, wait};
+use quorate_end_to_end::{Cluster, Settings, damage, quorate, requests, wait};
 use quorate_proto::v1::{Consistency, ReplicaState};
 
 const ACCEPT_DATA_LOSS: &str = "--i-know-that-data-may-be-lost";

@@ -80,7 +80,11 @@ async fn highest_priority_node_leads_whenever_it_is_up() {
     assert!(members.iter().map(priority).any(|entry| entry == (Some(target), Some(200))), "{described}");
 
     cluster.node_mut(target).kill();
-    assert_eq!(cluster.submit_reply("count", "add 1").await, "2", "another node leads while the preferred node is down");
+    assert_eq!(
+        cluster.submit_reply("count", "add 1").await,
+        "2",
+        "another node leads while the preferred node is down"
+    );
     cluster.node_mut(target).start();
     wait_for_preferred_leader(&cluster).await;
     assert_eq!(cluster.submit_reply("count", "add 1").await, "3");

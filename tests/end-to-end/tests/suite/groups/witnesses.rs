@@ -11,7 +11,10 @@ const SECRET_COMMAND: &str = "put where-the-treasure-is under-the-old-oak";
 /// Returns the nodes of the members with this role in a `group members` report.
 fn nodes_with_role(report: &Value, role: &str) -> Vec<u64> {
     let members = report["members"].as_array().expect("members").iter();
-    members.filter(|member| member["role"] == role).map(|member| member["node"].as_u64().expect("a node")).collect()
+    members
+        .filter(|member| member["role"] == role)
+        .map(|member| member["node"].as_u64().expect("a node"))
+        .collect()
 }
 
 fn members(cluster: &Cluster, arguments: &[&str]) -> Value {
@@ -71,12 +74,19 @@ async fn witness_stores_no_commands_and_group_survives_data_node_loss() {
     let needle = "under-the-old-oak";
     assert_eq!(files_containing(&cluster, 3, needle), Vec::<String>::new());
     cluster.assert_replicas_converge_on("group", &[1, 2]).await;
-    assert_ne!(files_containing(&cluster, 1, needle), Vec::<String>::new(), "the search finds the command on a data replica");
+    assert_ne!(
+        files_containing(&cluster, 1, needle),
+        Vec::<String>::new(),
+        "the search finds the command on a data replica"
+    );
 
     let witness = cluster.replica(3, "group").await.expect("a witness");
     assert_eq!((witness.role(), witness.applied, witness.snapshot_bytes), (ReplicaRole::Witness, 0, 0));
     let report = members(&cluster, &["list", "test/group"]);
-    assert_eq!((nodes_with_role(&report, "voter"), nodes_with_role(&report, "witness")), (vec![1, 2], vec![3]));
+    assert_eq!(
+        (nodes_with_role(&report, "voter"), nodes_with_role(&report, "witness")),
+        (vec![1, 2], vec![3])
+    );
 
     // Kill each data node, but only after the other has caught up. Before that, an acknowledged command may
     // be on a single disk.
@@ -147,7 +157,10 @@ async fn witness_is_added_and_removed() {
         cluster.submit("group", "add 1").await;
     }
     let report = members(&cluster, &["add", "test/group", "--node", "3", "--witness"]);
-    assert_eq!((nodes_with_role(&report, "voter"), nodes_with_role(&report, "witness")), (vec![1, 2], vec![3]));
+    assert_eq!(
+        (nodes_with_role(&report, "voter"), nodes_with_role(&report, "witness")),
+        (vec![1, 2], vec![3])
+    );
     // A second witness is refused, and so is promoting a witness.
     for arguments in [["add", "--witness"], ["promote", ""]] {
         let node = if arguments[0] == "add" { "4" } else { "3" };
@@ -165,7 +178,10 @@ async fn witness_is_added_and_removed() {
     // A single change adds a witness on node 4, and a data voter on the former witness's node.
     members(&cluster, &["remove", "test/group", "--node", "3"]);
     let report = members(&cluster, &["set", "test/group", "--voters", "1,2,3", "--witnesses", "4"]);
-    assert_eq!((nodes_with_role(&report, "voter"), nodes_with_role(&report, "witness")), (vec![1, 2, 3], vec![4]));
+    assert_eq!(
+        (nodes_with_role(&report, "voter"), nodes_with_role(&report, "witness")),
+        (vec![1, 2, 3], vec![4])
+    );
     cluster.assert_replicas_converge_on("group", &[1, 2, 3]).await;
     assert_eq!(cluster.submit_reply("group", "add 1").await, "5");
 }
