@@ -28,7 +28,10 @@ impl Group {
     ) -> HostResult<Self> {
         let disk = MemoryDisk::default();
         let start = ReplicaStart {
-            group: GroupInfo { id: GroupId(id), name: format!("acme/group-{id}").parse().expect("the group name is valid") },
+            group: GroupInfo {
+                id: GroupId(id),
+                name: format!("acme/group-{id}").parse().expect("the group name is valid"),
+            },
             ..disk.start(plugin, digest, limits.clone())
         };
         let inner = InMemoryReplica::open_on(start, disk).map_err(|fault| format!("opening: {fault}"))?;
@@ -68,7 +71,10 @@ impl Group {
     pub(crate) fn prepare_checkpoint(&mut self) -> HostResult<()> {
         let work = self.inner.replica.background_checkpoint().ok_or("no checkpoint is in progress")?;
         let prepared = work.run().map_err(|fault| format!("in the background: {fault}"))?;
-        self.inner.replica.checkpoint_prepared(prepared).map_err(|fault| format!("delivering a prepared checkpoint: {fault}"))
+        self.inner
+            .replica
+            .checkpoint_prepared(prepared)
+            .map_err(|fault| format!("delivering a prepared checkpoint: {fault}"))
     }
 
     pub(crate) fn take_over(&mut self, checkpoint: u64) -> HostResult<Option<CheckpointResult>> {
@@ -76,7 +82,11 @@ impl Group {
     }
 
     /// Applies an entry that upgrades the group to `plugin`, if that plugin can load the state.
-    pub(crate) fn upgrade(&mut self, plugin: Arc<dyn Plugin>, digest: PluginDigest) -> HostResult<EntryResult> {
+    pub(crate) fn upgrade(
+        &mut self,
+        plugin: Arc<dyn Plugin>,
+        digest: PluginDigest,
+    ) -> HostResult<EntryResult> {
         self.inner.disk.plugins.add(digest, plugin);
         self.upgrades += 1;
         let order = Order::Activate(Activation { number: self.upgrades, plugin: digest });

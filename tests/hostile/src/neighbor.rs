@@ -43,7 +43,8 @@ fn counter() -> Guest {
 fn compiled_plugins(engine: &Engine) -> &'static [Arc<CompiledPlugin>; 2] {
     static PLUGINS: OnceLock<[Arc<CompiledPlugin>; 2]> = OnceLock::new();
     PLUGINS.get_or_init(|| {
-        [echo_store(), counter()].map(|guest| engine.compile(&guest.bytes()).expect("a healthy plugin compiles"))
+        [echo_store(), counter()]
+            .map(|guest| engine.compile(&guest.bytes()).expect("a healthy plugin compiles"))
     })
 }
 
@@ -62,7 +63,8 @@ pub(crate) fn run(engine: &Engine) -> Result<(), String> {
     let mut counter = Group::open(102, counter.clone(), counter.digest(), &limits)?;
     let mut sent = Vec::new();
     for round in 0..ENTRIES {
-        let commands: Vec<Bytes> = (0..COMMANDS_PER_ENTRY).map(|ordinal| Bytes::from(vec![round, ordinal])).collect();
+        let commands: Vec<Bytes> =
+            (0..COMMANDS_PER_ENTRY).map(|ordinal| Bytes::from(vec![round, ordinal])).collect();
         sent.extend(commands.clone());
         for (call, command) in store.apply_commands(commands.clone())?.commands.iter().zip(&commands) {
             check_reply(reply(&call.outcome)?, command)?;

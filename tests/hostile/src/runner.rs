@@ -39,10 +39,15 @@ pub fn run(case: &Case) -> Result<(), String> {
     thread::scope(|scope| {
         let neighbor_thread = scope.spawn(|| neighbor::run(engine));
         let case_result = match &case.expectation {
-            Expectation::Refused { is_expected, message_contains } => check_refused(engine, &case.component, *is_expected, message_contains),
-            Expectation::Contained { limits, steps } => check_contained(engine, &case.component, limits, steps),
+            Expectation::Refused { is_expected, message_contains } => {
+                check_refused(engine, &case.component, *is_expected, message_contains)
+            }
+            Expectation::Contained { limits, steps } => {
+                check_contained(engine, &case.component, limits, steps)
+            }
         };
-        let neighbor_result = neighbor_thread.join().map_err(|_| "the neighbor's thread panicked".to_owned())?;
+        let neighbor_result =
+            neighbor_thread.join().map_err(|_| "the neighbor's thread panicked".to_owned())?;
         case_result.and(neighbor_result).and_then(|()| neighbor::run(engine))
     })
 }
@@ -59,12 +64,21 @@ fn check_refused(
     if !is_expected(&refusal) {
         return Err(format!("it was refused with {refusal:?}"));
     }
-    if message.contains(message_contains) { Ok(()) } else { Err(format!("\"{message}\" does not contain \"{message_contains}\"")) }
+    if message.contains(message_contains) {
+        Ok(())
+    } else {
+        Err(format!("\"{message}\" does not contain \"{message_contains}\""))
+    }
 }
 
 /// Runs the steps on two replicas, and checks that they agree. The second, the twin, restarts before each
 /// step.
-fn check_contained(engine: &Engine, component: &[u8], limits: &GroupLimits, steps: &[Step]) -> Result<(), String> {
+fn check_contained(
+    engine: &Engine,
+    component: &[u8],
+    limits: &GroupLimits,
+    steps: &[Step],
+) -> Result<(), String> {
     let plugin = engine.compile(component).map_err(|refusal| format!("it was refused: {refusal}"))?;
     let digest = plugin.digest();
     let mut first = Group::open(HOSTILE_GROUP_ID, plugin.clone(), digest, limits)?;
@@ -123,7 +137,9 @@ fn run_step(step: &Step, first: &mut Group, twin: &mut Group) -> Result<(), Stri
         Step::BackgroundCheckpoint(commands, expected) => {
             let (checkpoint, twin_result) = (first.begin_checkpoint()?, twin.begin_checkpoint()?);
             if checkpoint != twin_result {
-                return Err(format!("one replica began a checkpoint at {checkpoint}, its twin at {twin_result}"));
+                return Err(format!(
+                    "one replica began a checkpoint at {checkpoint}, its twin at {twin_result}"
+                ));
             }
             // The first replica prepares the checkpoint in advance. The twin does so only at the takeover.
             run_entry(commands, first, twin)?;
@@ -177,7 +193,11 @@ fn check_failure(failure: Option<&str>, expected: Result<(), &'static str>) -> R
         (None, Ok(())) => Ok(()),
         (Some(message), Err(reason)) => {
             check_message(message)?;
-            if message.contains(reason) { Ok(()) } else { Err(format!("it failed so: {}", truncate(message))) }
+            if message.contains(reason) {
+                Ok(())
+            } else {
+                Err(format!("it failed so: {}", truncate(message)))
+            }
         }
         (Some(message), Ok(())) => Err(format!("the step failed: {}", truncate(message))),
         (None, Err(reason)) => Err(format!("it did not fail with \"{reason}\"")),

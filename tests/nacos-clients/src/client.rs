@@ -84,7 +84,8 @@ impl Client {
         let setup = json!({ "clientVersion": "test", "labels": labels, "abilityTable": {} });
         outgoing.send(payload("ConnectionSetupRequest", &setup)).await.expect("the channel has capacity");
         let mut streams = BiRequestStreamClient::new(channel.clone());
-        let stream = streams.request_bi_stream(ReceiverStream::new(outgoing_receiver)).await.expect("a stream");
+        let stream =
+            streams.request_bi_stream(ReceiverStream::new(outgoing_receiver)).await.expect("a stream");
         let mut stream = stream.into_inner();
         let (push_sender, pushes) = mpsc::unbounded_channel();
         let push_task = tokio::spawn(async move {

@@ -52,7 +52,8 @@ impl Load {
         let mut load = Self { client, group, applied, stop, clients: Vec::new() };
         for _ in 0..CLIENTS {
             let session = load.client.open_session(group, Duration::from_secs(300)).await;
-            let task = run_client(session.expect("the session opens"), load.applied.clone(), load.stop.clone());
+            let task =
+                run_client(session.expect("the session opens"), load.applied.clone(), load.stop.clone());
             load.clients.push(tokio::spawn(task));
         }
         load

@@ -37,7 +37,10 @@ const SKIPPED_COMMANDS: [(&str, &str); 8] = [
     ("quorate cluster secure", "later commands pass no token; `tenants` covers it"),
     ("quorate dev", "it runs until it is stopped; `plugin_logs` starts it"),
     ("quorate node remove", "later commands need all nodes; `removed_nodes` covers it"),
-    ("quorate tenant delete acme  ", "it only asks for confirmation, and exits with 1; the next line deletes the tenant"),
+    (
+        "quorate tenant delete acme  ",
+        "it only asks for confirmation, and exits with 1; the next line deletes the tenant",
+    ),
     ("quorate token change", "token IDs differ between clusters; `tenants` covers it"),
     ("quorate token recover", "it needs the data directory of a secured node; `tenants` has one"),
     ("quorate token revoke", "token IDs differ between clusters"),
@@ -71,8 +74,14 @@ async fn run_pages(pages: &[&str], cluster: &Cluster) -> Vec<Output> {
 
 #[test]
 fn every_page_with_commands_is_tested() {
-    let followed =
-        [RUNNING_CLUSTER_PAGES.as_slice(), &QUORUM_LOSS_PAGES, &TENANT_PAGES, &PLUGIN_PAGES, &PAGES_TESTED_ELSEWHERE.map(|(page, _)| page)].concat();
+    let followed = [
+        RUNNING_CLUSTER_PAGES.as_slice(),
+        &QUORUM_LOSS_PAGES,
+        &TENANT_PAGES,
+        &PLUGIN_PAGES,
+        &PAGES_TESTED_ELSEWHERE.map(|(page, _)| page),
+    ]
+    .concat();
     let not_run = SKIPPED_COMMANDS.map(|(start, _)| start);
     let mut untested = pages();
     untested.retain(|page| !followed.contains(&page.as_str()) && !commands_of(page, &not_run).is_empty());
@@ -89,7 +98,8 @@ async fn running_cluster_pages_work_as_written() {
     create_orders_group(&cluster);
     let create = ["group", "create", "me/visits", "--plugin", "acme/orders@1"];
     assert_eq!(cluster.quorate(&create).code, 0);
-    fs::copy(component("second-counter"), cluster.directory().join("orders.wasm")).expect("the file is copied");
+    fs::copy(component("second-counter"), cluster.directory().join("orders.wasm"))
+        .expect("the file is copied");
     let outputs = run_pages(&RUNNING_CLUSTER_PAGES, &cluster).await;
     assert!(outputs.len() > 25, "{}", outputs.len());
 }
@@ -118,7 +128,8 @@ async fn plugin_pages_work_as_written() {
         fs::copy(component(name), directory.join(format!("{name}.wasm"))).expect("the file is copied");
     }
     fs::copy(component("rust-balance"), directory.join("balance.wasm")).expect("the file is copied");
-    symlink(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), directory.join("tests")).expect("the link is created");
+    symlink(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), directory.join("tests"))
+        .expect("the link is created");
     let outputs = run_pages(&PLUGIN_PAGES, &cluster).await;
     assert!(outputs.len() > 20, "{}", outputs.len());
 }

@@ -53,7 +53,9 @@ impl Subject {
         };
         match &call.outcome {
             Outcome::Reply(reply) => format!("reply {} fuel {}", format_bytes(reply), call.fuel),
-            Outcome::Rejection(rejection) => format!("rejection {} fuel {}", format_bytes(rejection), call.fuel),
+            Outcome::Rejection(rejection) => {
+                format!("rejection {} fuel {}", format_bytes(rejection), call.fuel)
+            }
             Outcome::Trapped(trap) if self.0.execution().depends_on_engine() => {
                 format!("trap {:?}", trap.kind)
             }

@@ -52,7 +52,10 @@ pub(super) fn cases() -> Vec<Case> {
             "a reply that reaches behind the end of memory",
             "(call $ok (i32.const 65535) (i32.const 2))",
         ),
-        invalid_apply_case("a reply that wraps around the address space", "(call $ok (i32.const -8) (i32.const 16))"),
+        invalid_apply_case(
+            "a reply that wraps around the address space",
+            "(call $ok (i32.const -8) (i32.const 16))",
+        ),
         invalid_apply_case(
             "a level that does not exist",
             &format!("(call $log (i32.const 5) (i32.const 0) (i32.const 0)) {OK}"),
@@ -61,7 +64,10 @@ pub(super) fn cases() -> Vec<Case> {
             "a place for an answer behind the end of memory",
             &format!("(call $group (i32.const -16)) {OK}"),
         ),
-        invalid_apply_case("a place for an answer at an odd address", &format!("(call $group (i32.const 65)) {OK}")),
+        invalid_apply_case(
+            "a place for an answer at an odd address",
+            &format!("(call $group (i32.const 65)) {OK}"),
+        ),
         trapping_case("an allocator that traps", with_allocator_prefix("unreachable"), Instruction),
         trapping_case("an allocator that never comes back", with_allocator_prefix(ENDLESS_LOOP), OutOfFuel),
         trapping_case(
@@ -110,9 +116,11 @@ fn reentrant_guest() -> Vec<u8> {
     );
     let table = r#"(type $log (func (param i32 i32 i32))) (table $host (export "host") 1 funcref) (memory (export "memory")"#;
     let realloc_import = r#"(import "libc" "realloc" (func $realloc"#;
-    let import = format!(r#"(import "libc" "host" (table 1 funcref)) (elem (i32.const 0) $log) {realloc_import}"#);
-    wat(&text
-        .replacen(signature, &host_call, 1)
-        .replacen(r#"(memory (export "memory")"#, table, 1)
-        .replacen(realloc_import, &import, 1))
+    let import =
+        format!(r#"(import "libc" "host" (table 1 funcref)) (elem (i32.const 0) $log) {realloc_import}"#);
+    wat(&text.replacen(signature, &host_call, 1).replacen(r#"(memory (export "memory")"#, table, 1).replacen(
+        realloc_import,
+        &import,
+        1,
+    ))
 }

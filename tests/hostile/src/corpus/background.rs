@@ -2,12 +2,12 @@
 //! checkpoint in advance, and restarts before each step. Neither the timing of a save nor the instance that
 //! performs it may affect the results.
 
-use super::{ENDLESS_LOOP, UNIT_OK, TRAP_ON_X, snapshots::counter};
+use super::{ENDLESS_LOOP, TRAP_ON_X, UNIT_OK, snapshots::counter};
 use crate::{
     Case,
     case::{
-        Step, background_checkpoint, command, contained, contained_within, query, replies_anything, replies_number,
-        small_limits, callback, traps,
+        Step, background_checkpoint, callback, command, contained, contained_within, query, replies_anything,
+        replies_number, small_limits, traps,
     },
 };
 use quorate_guests::Guest;
@@ -38,8 +38,16 @@ pub(super) fn cases() -> Vec<Case> {
     let grow = "(if (local.get $len) (then (if (i32.eq (memory.grow (i32.const 100)) (i32.const -1)) (then unreachable))))";
     let increment = "(i64.store (i32.const 64) (i64.add (i64.load (i32.const 64)) (i64.const 1))) (call $ok (i32.const 64) (i32.const 8))";
     vec![
-        failing_checkpoint_case("a save in the background that never ends", &counter().save(ENDLESS_LOOP), "out of fuel"),
-        failing_checkpoint_case("a save in the background that traps", &counter().save("unreachable"), "unreachable"),
+        failing_checkpoint_case(
+            "a save in the background that never ends",
+            &counter().save(ENDLESS_LOOP),
+            "out of fuel",
+        ),
+        failing_checkpoint_case(
+            "a save in the background that traps",
+            &counter().save("unreachable"),
+            "unreachable",
+        ),
         failing_checkpoint_case(
             "a load in the background that never ends",
             &counter_with_load(ENDLESS_LOOP),
@@ -73,7 +81,10 @@ pub(super) fn cases() -> Vec<Case> {
                 .pages(20)
                 .save("(loop $l (call $write (i32.const 0) (i32.const 1048576)) (br $l)) unreachable"),
             GroupLimits { snapshot_bytes_max: 8 << 20, ..small_limits() },
-            vec![background_checkpoint([("", replies_number(1))], Err("8388608")), command("", replies_number(2))],
+            vec![
+                background_checkpoint([("", replies_number(1))], Err("8388608")),
+                command("", replies_number(2)),
+            ],
         ),
         contained(
             "a save in the background that changes the state",

@@ -40,7 +40,10 @@ fn push_length(bytes: &mut Vec<u8>, mut length: usize) {
 /// Returns a component whose only import has these bytes as its name, even if they are not a valid name.
 fn with_import_name(name: &[u8; 7]) -> Vec<u8> {
     let mut bytes = wat(r#"(component (import "badname" (func)))"#);
-    let offset = bytes.windows(7).position(|window| window == b"badname").expect("the placeholder name is in the binary");
+    let offset = bytes
+        .windows(7)
+        .position(|window| window == b"badname")
+        .expect("the placeholder name is in the binary");
     bytes[offset..offset + 7].copy_from_slice(name);
     bytes
 }
@@ -127,7 +130,9 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained_bytes(
             "resources of its own",
-            Guest::store().component_items(r#"(type $file (resource (rep i32))) (export "file" (type $file))"#).bytes(),
+            Guest::store()
+                .component_items(r#"(type $file (resource (rep i32))) (export "file" (type $file))"#)
+                .bytes(),
             small_limits(),
             vec![command("a", replies(b"a"))],
         ),

@@ -4,8 +4,8 @@ use super::{OK, TRAP_ON_X};
 use crate::{
     Case,
     case::{
-        Step, command, contained, contained_within, query, replies, replies_number, small_limits, callback,
-        callback_traps, traps,
+        Step, callback, callback_traps, command, contained, contained_within, query, replies, replies_number,
+        small_limits, traps,
     },
 };
 use quorate_guests::Guest;

@@ -42,7 +42,8 @@ fn huge_adapters(functions: usize) -> Vec<u8> {
     }
     let core = r#"(core module $m (memory (export "m") 1) (func (export "f") (param i32 i32))
         (func (export "r") (param i32 i32 i32 i32) (result i32) i32.const 0)) (core instance $i (instantiate $m))"#;
-    let exports: String = (0..functions).map(|index| format!(r#"(export "f{index}" (func {index}))"#)).collect();
+    let exports: String =
+        (0..functions).map(|index| format!(r#"(export "f{index}" (func {index}))"#)).collect();
     let imports: String =
         (0..functions).map(|index| format!(r#"(import "a" "f{index}" (func (param i32 i32)))"#)).collect();
     wat(&format!(

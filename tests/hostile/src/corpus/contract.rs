@@ -16,11 +16,18 @@ fn with_prefix(text: &str) -> Vec<u8> {
 }
 
 pub(super) fn cases() -> Vec<Case> {
-    let http_import = r#"(import "wasi:http/types@0.2.0" (instance (export "fields" (type (sub resource)))))"#;
+    let http_import =
+        r#"(import "wasi:http/types@0.2.0" (instance (export "fields" (type (sub resource)))))"#;
     let key_value_import = r#"(import "wasi:keyvalue/store@0.2.0" (instance))"#;
-    let many_imports: String = (0..50).map(|i| format!(r#"(import "acme:x/y{i}@1.0.0" (instance))"#)).collect();
+    let many_imports: String =
+        (0..50).map(|i| format!(r#"(import "acme:x/y{i}@1.0.0" (instance))"#)).collect();
     vec![
-        refused!("requests to the web", with_prefix(http_import), ForeignImport { .. }, "wasi:http/types@0.2.0"),
+        refused!(
+            "requests to the web",
+            with_prefix(http_import),
+            ForeignImport { .. },
+            "wasi:http/types@0.2.0"
+        ),
         refused!(
             "a store of another host",
             with_prefix(key_value_import),
@@ -124,14 +131,18 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         refused!(
             "an export that is there twice",
-            Guest::store().component_items(r#"(export "quorate:machine/machine@0.1.0" (instance $i-machine))"#).bytes(),
+            Guest::store()
+                .component_items(r#"(export "quorate:machine/machine@0.1.0" (instance $i-machine))"#)
+                .bytes(),
             Invalid { .. },
             "quorate:machine/machine@0.1.0"
         ),
         refused!(
             "two names that differ only in the case of their letters",
             Guest::store()
-                .component_items(r#"(component $c) (export "extra" (component $c)) (export "EXTRA" (component $c))"#)
+                .component_items(
+                    r#"(component $c) (export "extra" (component $c)) (export "EXTRA" (component $c))"#
+                )
                 .bytes(),
             Invalid { .. },
             "EXTRA"

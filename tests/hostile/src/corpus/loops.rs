@@ -3,7 +3,7 @@
 use super::{ENDLESS_LOOP, OK, UNIT_OK, repeat_forever};
 use crate::{
     Case,
-    case::{Step, command, contained, entry, query, replies, callback_traps, traps},
+    case::{Step, callback_traps, command, contained, entry, query, replies, traps},
 };
 use quorate_guests::Guest;
 use quorate_replica::ports::{

@@ -17,7 +17,9 @@ pub(super) fn counter() -> Guest {
         )
         .query("(call $ok (i32.const 64) (i32.const 8))")
         .save(&format!("(call $write (i32.const 64) (i32.const 8)) {UNIT_OK}"))
-        .load(&format!("{READ_SNAPSHOT} (i64.store (i32.const 64) (i64.load (i32.load (i32.const 80)))) {UNIT_OK}"))
+        .load(&format!(
+            "{READ_SNAPSHOT} (i64.store (i32.const 64) (i64.load (i32.load (i32.const 80)))) {UNIT_OK}"
+        ))
 }
 
 const READ_SNAPSHOT: &str = "(call $read (i32.const 8) (i32.const 80))";

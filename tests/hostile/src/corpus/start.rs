@@ -4,8 +4,8 @@ use super::OK;
 use crate::{
     Case,
     case::{
-        Step, command, contained, contained_within, query, replies, replies_anything, small_limits,
-        callback_traps, traps,
+        Step, callback_traps, command, contained, contained_within, query, replies, replies_anything,
+        small_limits, traps,
     },
     refused,
 };
@@ -89,7 +89,8 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "a start function that logs",
-            &Guest::store().module(&start_function("(call $log (i32.const 2) (i32.const 512) (i32.const 16))")),
+            &Guest::store()
+                .module(&start_function("(call $log (i32.const 2) (i32.const 512) (i32.const 16))")),
             vec![command("a", replies(b"a").logging(0))],
         ),
         contained_within(

@@ -101,17 +101,38 @@ pub(super) fn cases() -> Vec<Case> {
     cases.extend(cases_for_both_kinds(
         ["a timer that traps", "a timer of a memory machine that traps"],
         &format!("{SET_TIMER} unreachable"),
-        || vec![command("", replies(b"")), fire_timers([traps(Instruction)]), fire_timers([]), command("", replies(b""))],
+        || {
+            vec![
+                command("", replies(b"")),
+                fire_timers([traps(Instruction)]),
+                fire_timers([]),
+                command("", replies(b"")),
+            ]
+        },
     ));
     cases.extend(cases_for_both_kinds(
         ["a timer that never ends", "a timer of a memory machine that never ends"],
         ENDLESS_LOOP,
-        || vec![command("", replies(b"")), fire_timers([traps(OutOfFuel)]), fire_timers([]), command("", replies(b""))],
+        || {
+            vec![
+                command("", replies(b"")),
+                fire_timers([traps(OutOfFuel)]),
+                fire_timers([]),
+                command("", replies(b"")),
+            ]
+        },
     ));
     cases.extend(cases_for_both_kinds(
         ["a timer that takes all memory", "a timer of a memory machine that takes all memory"],
         "(loop $grow (br_if $grow (i32.ne (memory.grow (i32.const 1)) (i32.const -1)))) unreachable",
-        || vec![command("", replies(b"")), fire_timers([traps(OutOfMemory)]), fire_timers([]), command("", replies(b""))],
+        || {
+            vec![
+                command("", replies(b"")),
+                fire_timers([traps(OutOfMemory)]),
+                fire_timers([]),
+                command("", replies(b"")),
+            ]
+        },
     ));
     cases.extend(cases_for_both_kinds(
         [

@@ -5,8 +5,8 @@ use super::{ENDLESS_LOOP, UNIT_OK, repeat_forever, snapshots};
 use crate::{
     Case,
     case::{
-        Step, command, contained, contained_within, fire_timers, query, replies, replies_anything, replies_number,
-        small_limits, traps, upgrade,
+        Step, command, contained, contained_within, fire_timers, query, replies, replies_anything,
+        replies_number, small_limits, traps, upgrade,
     },
     refused,
 };
@@ -14,7 +14,8 @@ use quorate_guests::Guest;
 use quorate_replica::ports::{GroupLimits, TrapKind::Instruction};
 
 const STATE_VERSION_2: &str = "(i32.const 2)";
-const EXHAUST_MEMORY: &str = "(loop $l (br_if $l (i32.ne (memory.grow (i32.const 1)) (i32.const -1)))) unreachable";
+const EXHAUST_MEMORY: &str =
+    "(loop $l (br_if $l (i32.ne (memory.grow (i32.const 1)) (i32.const -1)))) unreachable";
 const REMOVE_ALL: &str =
     "(call $delete-range (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0))";
 
@@ -282,8 +283,16 @@ fn state_version_cases() -> Vec<Case> {
 fn memory_machine_cases() -> Vec<Case> {
     let read = "(call $read (i32.const 8) (i32.const 80)) (i64.store (i32.const 64) (i64.load (i32.load (i32.const 80))))";
     vec![
-        failing_memory_upgrade("a migration of a memory machine that never ends", &counter_with_migration(ENDLESS_LOOP), "out of fuel"),
-        failing_memory_upgrade("a migration of a memory machine that traps", &counter_with_migration("unreachable"), "unreachable"),
+        failing_memory_upgrade(
+            "a migration of a memory machine that never ends",
+            &counter_with_migration(ENDLESS_LOOP),
+            "out of fuel",
+        ),
+        failing_memory_upgrade(
+            "a migration of a memory machine that traps",
+            &counter_with_migration("unreachable"),
+            "unreachable",
+        ),
         failing_memory_upgrade(
             "a migration of a memory machine that takes all memory",
             &counter_with_migration(EXHAUST_MEMORY),
@@ -325,7 +334,10 @@ fn memory_machine_cases() -> Vec<Case> {
             &snapshots::counter(),
             vec![
                 command("", replies_number(1)),
-                upgrade(&counter_with_migration(&format!("(i64.store (i32.const 64) (i64.const 41)) {UNIT_OK}")), Ok(())),
+                upgrade(
+                    &counter_with_migration(&format!("(i64.store (i32.const 64) (i64.const 41)) {UNIT_OK}")),
+                    Ok(()),
+                ),
                 command("", replies_number(42)),
                 Step::Restart,
                 command("", replies_number(43)),
@@ -335,7 +347,10 @@ fn memory_machine_cases() -> Vec<Case> {
             "a migration of a memory machine by random numbers",
             &snapshots::counter(),
             vec![
-                upgrade(&counter_with_migration(&format!("(i64.store (i32.const 64) (call $random)) {UNIT_OK}")), Ok(())),
+                upgrade(
+                    &counter_with_migration(&format!("(i64.store (i32.const 64) (call $random)) {UNIT_OK}")),
+                    Ok(()),
+                ),
                 command("", replies_anything()),
                 Step::Restart,
                 command("", replies_anything()),

@@ -15,8 +15,10 @@ fn truncated_plugin_is_refused() {
     let engine = engine();
     let valid = Guest::memory().bytes();
     // Stop before the trailing name section, because the plugin is valid without it.
-    let name_section =
-        valid.windows(14).rposition(|window| window == b"component-name").expect("the guest has a name section");
+    let name_section = valid
+        .windows(14)
+        .rposition(|window| window == b"component-name")
+        .expect("the guest has a name section");
     for end in (0..name_section - 4).step_by(valid.len() / SAMPLED_OFFSETS) {
         let refusal = engine.compile(&valid[..end]).expect_err("a truncated plugin is invalid").to_string();
         assert!(!refusal.chars().any(char::is_control), "truncated at {end}: {refusal:?}");

@@ -12,7 +12,10 @@ const CASES_MIN: usize = 40;
 fn cases(topic: &str) -> &'static [Case] {
     static CASES: [OnceLock<Vec<Case>>; corpus::TOPICS.len()] =
         [const { OnceLock::new() }; corpus::TOPICS.len()];
-    let index = corpus::TOPICS.iter().position(|candidate| candidate.name == topic).expect("the topic is in the corpus");
+    let index = corpus::TOPICS
+        .iter()
+        .position(|candidate| candidate.name == topic)
+        .expect("the topic is in the corpus");
     CASES[index].get_or_init(corpus::TOPICS[index].cases)
 }
 

@@ -24,8 +24,8 @@ impl Checks {
     /// Checks the status of a response, and that its headers or body contain a text.
     pub(crate) fn send(&mut self, call: &str, header: &str, body: &[u8], status: u16, expected: &str) {
         let headers = format!("Content-Length: {}\r\n{header}", body.len());
-        let response =
-            raw_http_request(self.port, call, headers.trim_end(), body).unwrap_or_else(|error| error.to_string());
+        let response = raw_http_request(self.port, call, headers.trim_end(), body)
+            .unwrap_or_else(|error| error.to_string());
         let status = format!("HTTP/1.1 {status} ");
         self.contains(
             &format!("{call} {header}"),

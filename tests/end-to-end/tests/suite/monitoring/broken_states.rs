@@ -206,7 +206,10 @@ async fn perform(cluster: &mut Cluster, name: &str, step: &str) -> Option<Backgr
                 "--server",
                 cluster.node(1).address(),
             ]);
-            return Some(BackgroundProcess::spawn(command.current_dir(cluster.directory()), cluster.directory()));
+            return Some(BackgroundProcess::spawn(
+                command.current_dir(cluster.directory()),
+                cluster.directory(),
+            ));
         }
         Some("session") => {
             let client = cluster.client(quorate_client::ClientConfig::default()).expect("valid addresses");
@@ -250,9 +253,13 @@ async fn perform(cluster: &mut Cluster, name: &str, step: &str) -> Option<Backgr
 /// Calls a method of the monitor service, which the console also uses.
 async fn monitor(cluster: &Cluster, method: &str, body: &[u8]) -> Value {
     let request = format!("POST /quorate.v1.Monitor/{method}");
-    let response =
-        plain_http::send_request(cluster.node(1).address(), &request, "content-type: application/json\r\n", body)
-            .await;
+    let response = plain_http::send_request(
+        cluster.node(1).address(),
+        &request,
+        "content-type: application/json\r\n",
+        body,
+    )
+    .await;
     serde_json::from_str(&response.body).expect("JSON")
 }
 
@@ -276,8 +283,11 @@ async fn alert_fires(cluster: &Cluster, alert: &str) -> Option<bool> {
         let (address, job) =
             (cluster.node(id).address(), if id == SPARE_NODE { "quorate-backup" } else { "quorate" });
         let is_up = TcpStream::connect(address).is_ok();
-        let page =
-            if is_up { plain_http::send_request(address, "GET /metrics", "", b"").await.body } else { String::new() };
+        let page = if is_up {
+            plain_http::send_request(address, "GET /metrics", "", b"").await.body
+        } else {
+            String::new()
+        };
         let up = format!("up {}", u8::from(is_up));
         let gauges = page.lines().filter(|line| line.starts_with("quorate_") && !line.contains("_seconds_"));
         for (name, value) in gauges.chain([&*up]).filter_map(|line| line.rsplit_once(' ')) {
@@ -342,7 +352,8 @@ async fn await_alert(cluster: &Cluster, alert: &str, expected: bool) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn broken_state_is_reported_until_remedy_is_applied() {
     let mut cluster =
-        Cluster::start_with(Settings { nodes: SPARE_NODE, initial_nodes: Some(3), ..Settings::default() }).await;
+        Cluster::start_with(Settings { nodes: SPARE_NODE, initial_nodes: Some(3), ..Settings::default() })
+            .await;
     cluster.upload("faulty").await;
     cluster.upload("kv").await;
     for (name, state) in STATES {

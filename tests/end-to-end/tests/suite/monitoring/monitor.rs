@@ -73,7 +73,12 @@ async fn one_node_shows_whole_cluster_even_without_quorum() {
         "PERMISSION_DENIED"
     );
     admin
-        .wait_for_values("Audit", json!({"refusals": true, "contains": "monitor/logs"}), "refusals/node", json!(["1"]))
+        .wait_for_values(
+            "Audit",
+            json!({"refusals": true, "contains": "monitor/logs"}),
+            "refusals/node",
+            json!(["1"]),
+        )
         .await;
     admin
         .wait_for_values(
@@ -88,13 +93,19 @@ async fn one_node_shows_whole_cluster_even_without_quorum() {
     cluster.node_mut(2).kill();
     cluster.node_mut(3).kill();
     let kinds = json!(["no_quorum", "node_unreachable", "node_unreachable", "no_leader"]);
-    let coverage = &admin.wait_for_values("Problems", json!({"pageSize": 4}), "problems/kind", kinds).await["coverage"];
+    let coverage =
+        &admin.wait_for_values("Problems", json!({"pageSize": 4}), "problems/kind", kinds).await["coverage"];
     assert_eq!([&coverage["stale"], &coverage["missing"][1]["node"]], [&json!(true), &json!("3")]);
     admin.wait_for_values("Nodes", json!({}), "nodes/status/id", json!(["1", null, null])).await;
     check_tenant_sees_last_contact(&owner).await;
     admin.wait_for_values("Tenants", json!({}), "tenants/name", json!(["other", "test"])).await;
     owner
-        .wait_for_values("Groups", json!({"contains": "count"}), "groups/health", json!(["GROUP_HEALTH_UNAVAILABLE"]))
+        .wait_for_values(
+            "Groups",
+            json!({"contains": "count"}),
+            "groups/health",
+            json!(["GROUP_HEALTH_UNAVAILABLE"]),
+        )
         .await;
 }
 
@@ -140,7 +151,9 @@ async fn populate(cluster: &Cluster) {
 }
 
 async fn check_tenant_sees_remote_groups(owner: &Caller) {
-    let names = async |request, expected| owner.wait_for_values("Groups", request, "groups/group/name", expected).await;
+    let names = async |request, expected| {
+        owner.wait_for_values("Groups", request, "groups/group/name", expected).await
+    };
     let first = names(json!({"pageSize": 2}), json!(["test/count", "test/loud"])).await;
     assert_eq!(first["total"], 3);
     let second = names(json!({"pageToken": first["nextPageToken"]}), json!(["test/wide"])).await;
@@ -155,12 +168,22 @@ async fn check_tenant_sees_remote_groups(owner: &Caller) {
             json!(["2", "2"]),
         )
         .await;
-    owner.wait_for_values("Replicas", json!({"name": "test/count"}), "replicas/node", json!(["1", "2", "3"])).await;
+    owner
+        .wait_for_values("Replicas", json!({"name": "test/count"}), "replicas/node", json!(["1", "2", "3"]))
+        .await;
     owner.wait_for_values("Consumers", json!({}), "consumers/pendingEvents", json!(["1"])).await;
     owner.wait_for_values("Plugins", json!({}), "plugins/groups", json!([2, 1])).await;
-    owner.wait_for_values("Logs", json!({"name": "test/loud", "traps": true}), "records/level", json!(["trap"])).await;
-    let metrics =
-        owner.wait_for_values("GroupMetrics", json!({"name": "test/loud"}), "nodes/series/1/value", json!([1.0])).await;
+    owner
+        .wait_for_values(
+            "Logs",
+            json!({"name": "test/loud", "traps": true}),
+            "records/level",
+            json!(["trap"]),
+        )
+        .await;
+    let metrics = owner
+        .wait_for_values("GroupMetrics", json!({"name": "test/loud"}), "nodes/series/1/value", json!([1.0]))
+        .await;
     assert!(metrics["nodes"][0]["series"][3]["value"].as_f64() > Some(0.0), "no command latency: {metrics}");
 }
 

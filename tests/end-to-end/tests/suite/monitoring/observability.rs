@@ -73,7 +73,8 @@ async fn first_scrape_has_all_metrics_and_follows_conventions() {
     let mut queries = Vec::new();
     collect_strings(&dashboard, "expr", &mut queries);
     collect_strings(&dashboard, "query", &mut queries);
-    let referenced: BTreeSet<String> = metric_names(&expressions).union(&metric_names(&queries.join(" "))).cloned().collect();
+    let referenced: BTreeSet<String> =
+        metric_names(&expressions).union(&metric_names(&queries.join(" "))).cloned().collect();
     assert!(referenced.len() > 30, "{referenced:?}");
     // The tests of `backup run` check the metrics of that service.
     let missing: Vec<_> =

@@ -31,7 +31,10 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(8);
 struct Collector(Arc<Mutex<Vec<(String, Span)>>>);
 
 fn string_attribute(attributes: &[KeyValue], key: &str) -> String {
-    let found = attributes.iter().find(|attributes| attributes.key == key).and_then(|attributes| attributes.value.clone()?.value);
+    let found = attributes
+        .iter()
+        .find(|attributes| attributes.key == key)
+        .and_then(|attributes| attributes.value.clone()?.value);
     match found {
         Some(Value::StringValue(text)) => text,
         other => panic!("{key} is {other:?} in {attributes:?}"),
@@ -45,7 +48,10 @@ impl TraceService for Collector {
         request: Request<ExportTraceServiceRequest>,
     ) -> Result<Response<ExportTraceServiceResponse>, Status> {
         for resource_spans in request.into_inner().resource_spans {
-            let node = string_attribute(&resource_spans.resource.expect("a resource").attributes, "service.instance.id");
+            let node = string_attribute(
+                &resource_spans.resource.expect("a resource").attributes,
+                "service.instance.id",
+            );
             let spans = resource_spans.scope_spans.into_iter().flat_map(|scope| scope.spans);
             self.0.lock().expect("not poisoned").extend(spans.map(|span| (node.clone(), span)));
         }
@@ -124,9 +130,12 @@ async fn command_is_traced_from_client_across_nodes_to_plugin_log() {
     assert_eq!(cluster.quorate(&never_leads).code, 0);
 
     let traced = format!("traceparent: 00-{TRACE_ID}-{SPAN_ID}-01\r\ntracestate: vendor=1\r\n");
-    let response = send_request(cluster.node(follower).address(), &format!("POST {COMMANDS_PATH}"), &traced, b"log 1").await;
+    let response =
+        send_request(cluster.node(follower).address(), &format!("POST {COMMANDS_PATH}"), &traced, b"log 1")
+            .await;
     assert_eq!(response.status, 200, "{response:?}");
-    let http_span = collector.wait_for_child(SPAN_ID, follower, "POST /v1/groups/{tenant}/{group}/commands").await;
+    let http_span =
+        collector.wait_for_child(SPAN_ID, follower, "POST /v1/groups/{tenant}/{group}/commands").await;
     assert_eq!(http_span.trace_state, "vendor=1");
     let (leader, submit_span, applied) = collector.wait_for_apply(&hex(&http_span.span_id)).await;
     assert_ne!(leader, follower);
@@ -181,7 +190,11 @@ async fn unresponsive_collector_only_causes_lost_spans() {
     assert!(lost.is_some_and(|lost| lost != "0"), "{metrics}");
     let shutdown_start = Instant::now();
     let status = cluster.node_mut(1).terminate();
-    assert!(status.success() && shutdown_start.elapsed() < EXIT_TIMEOUT, "{status:?} after {:?}", shutdown_start.elapsed());
+    assert!(
+        status.success() && shutdown_start.elapsed() < EXIT_TIMEOUT,
+        "{status:?} after {:?}",
+        shutdown_start.elapsed()
+    );
     let warnings = cluster.node(1).log().matches("trace export failed").count();
     let minutes = usize::try_from(started.elapsed().as_secs() / 60).expect("fits in usize");
     assert!(warnings <= 1 + minutes, "{warnings} lines in {minutes} minutes");

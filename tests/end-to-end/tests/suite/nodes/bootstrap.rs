@@ -17,7 +17,8 @@ async fn await_missing_node_report(cluster: &Cluster, node: u64, missing: u64) {
         let list = node_list(cluster, node)?;
         let failure = &list["nodes"][0]["failure"];
         let message = failure["message"].as_str().unwrap_or_default();
-        let is_waiting = failure["reason"] == "NOT_FOUNDED" && message.contains(cluster.node(missing).address());
+        let is_waiting =
+            failure["reason"] == "NOT_FOUNDED" && message.contains(cluster.node(missing).address());
         if is_waiting { Ok(()) } else { Err(list.to_string()) }
     })
     .await;
@@ -46,7 +47,8 @@ async fn bootstrap_waits_for_all_nodes_and_names_missing_one() {
         if refused.stderr.contains("NOT_FOUNDED") { Ok(()) } else { Err(format!("{refused:?}")) }
     })
     .await;
-    let probe_status = async |probe: &str| plain_http::send_request(cluster.node(1).address(), probe, "", b"").await.status;
+    let probe_status =
+        async |probe: &str| plain_http::send_request(cluster.node(1).address(), probe, "", b"").await.status;
     assert_eq!((probe_status("GET /healthz").await, probe_status("GET /readyz").await), (200, 503));
 
     cluster.node_mut(3).kill();
@@ -66,9 +68,11 @@ async fn single_node_cluster_grows_to_three_voters() {
     assert!(cluster.node_mut(1).terminate().success());
     let addresses = cluster.addresses();
     for node in cluster.nodes() {
-        let mut file = fs::File::options().append(true).open(node.config_file()).expect("the configuration opens");
+        let mut file =
+            fs::File::options().append(true).open(node.config_file()).expect("the configuration opens");
         for (id, address) in (1..).zip(&addresses).skip(1) {
-            write!(file, "\n[[nodes]]\nid = {id}\naddress = {address:?}\n").expect("the configuration is writable");
+            write!(file, "\n[[nodes]]\nid = {id}\naddress = {address:?}\n")
+                .expect("the configuration is writable");
         }
     }
     (1..=3).for_each(|node| cluster.node_mut(node).start());

@@ -14,7 +14,10 @@ fn run_members_command(cluster: &Cluster, arguments: &[&str]) -> Output {
 /// Returns the IDs of the nodes that have `role` in a `group members` report.
 fn nodes_with_role(report: &Value, role: &str) -> Vec<u64> {
     let members = report["members"].as_array().expect("members").iter();
-    members.filter(|member| member["role"] == role).map(|member| member["node"].as_u64().expect("a node")).collect()
+    members
+        .filter(|member| member["role"] == role)
+        .map(|member| member["node"].as_u64().expect("a node"))
+        .collect()
 }
 
 /// Starts three initial nodes, and prepares a fourth that can join later.
@@ -103,7 +106,8 @@ async fn catalog_refuses_change_that_would_lose_quorum() {
 async fn wait_until_unreachable(cluster: &Cluster) {
     wait::until("nodes 3 and 4 are unreachable", || async {
         let nodes = cluster.quorate(&["node", "list", "--output", "json"]).json();
-        let unreachable_nodes = nodes["nodes"].as_array().expect("nodes").iter().filter(|node| node["reachable"] == false);
+        let unreachable_nodes =
+            nodes["nodes"].as_array().expect("nodes").iter().filter(|node| node["reachable"] == false);
         if unreachable_nodes.count() == 2 { Ok(()) } else { Err(nodes.to_string()) }
     })
     .await;

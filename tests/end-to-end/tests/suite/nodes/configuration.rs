@@ -20,7 +20,9 @@ fn reload(cluster: &Cluster) -> Output {
 
 /// Returns the status of an HTTP request with the host name `balancer.example`.
 async fn status_with_host_name(cluster: &Cluster) -> u16 {
-    send_request(cluster.node(1).address(), "GET /openapi.json", "host: balancer.example\r\n", b"").await.status
+    send_request(cluster.node(1).address(), "GET /openapi.json", "host: balancer.example\r\n", b"")
+        .await
+        .status
 }
 
 #[test]
@@ -88,8 +90,8 @@ async fn a_reload_changes_the_limits_of_running_replicas_and_listeners() {
     wait::until("six snapshots are retained, and the log is compacted", async || {
         cluster.submit("count", "add 1").await;
         let replica = cluster.replica(1, "count").await?;
-        let retained =
-            fs::read_dir(node.data_directory().join(format!("snapshots/{}", replica.group))).map_or(0, Iterator::count);
+        let retained = fs::read_dir(node.data_directory().join(format!("snapshots/{}", replica.group)))
+            .map_or(0, Iterator::count);
         if replica.log_first > 10 && replica.log_last < 1_000 && retained >= 6 {
             Ok(())
         } else {
@@ -101,7 +103,8 @@ async fn a_reload_changes_the_limits_of_running_replicas_and_listeners() {
 
 #[tokio::test]
 async fn a_reload_turns_on_timed_snapshots() {
-    let cluster = start_counter_node("[snapshots]\ninterval_ms = 0\n[replicas]\ncheck_interval_ms = 0\n").await;
+    let cluster =
+        start_counter_node("[snapshots]\ninterval_ms = 0\n[replicas]\ncheck_interval_ms = 0\n").await;
     cluster.submit("count", "add 1").await;
     cluster.node(1).reconfigure("\ninterval_ms = 0", "\ninterval_ms = 1000\ninterval_entries_min = 1");
     assert_eq!(reload(&cluster).code, 0);

@@ -29,8 +29,12 @@ async fn copied_data_directory_is_refused_and_reported() {
         })
         .await;
     }
-    let report =
-        ExpectedReport { group: "", kind: "node_alarm", words: "a copy of its data", alert: "QuorateNodeRunsTwice" };
+    let report = ExpectedReport {
+        group: "",
+        kind: "node_alarm",
+        words: "a copy of its data",
+        alert: "QuorateNodeRunsTwice",
+    };
     report.wait(&cluster, true).await;
     // The first node to refuse the copy has notified both the copy and the other node, so only one log need
     // contain its address.

@@ -47,7 +47,10 @@ async fn node_with_lost_directory_is_shown_as_unavailable() {
     })
     .await;
     assert!(output.code == 1 && output.stdout.contains("cure:"), "{output:?}");
-    assert!(!output.stdout.contains("running") && !output.stdout.contains("not in the catalog"), "{output:?}");
+    assert!(
+        !output.stdout.contains("running") && !output.stdout.contains("not in the catalog"),
+        "{output:?}"
+    );
     // The other nodes notice when they next try to reach the node.
     wait::until("the node is listed as unavailable", async || {
         let list = cluster.quorate(&["node", "list"]);
@@ -62,7 +65,8 @@ async fn address_or_directory_in_use_is_refused() {
     let mut cluster = Cluster::start_with(settings()).await;
     let other = cluster.directory().join("other");
     let configuration = fs::read_to_string(cluster.node(1).config_file()).expect("the configuration");
-    let elsewhere = configuration.replace(&format!("{:?}", cluster.node(1).data_directory()), &format!("{other:?}"));
+    let elsewhere =
+        configuration.replace(&format!("{:?}", cluster.node(1).data_directory()), &format!("{other:?}"));
     assert_ne!(configuration, elsewhere);
     let file = cluster.directory().join("other.toml");
     fs::write(&file, elsewhere).expect("the file is written");

@@ -28,7 +28,10 @@ async fn removed_node_can_rejoin_only_under_new_id() {
     for (id, blocking_group) in [("1", "quorate/catalog"), ("4", "test/group")] {
         let refused = node_command(&cluster, &["remove", id]);
         let text = &refused.stderr;
-        assert!(refused.code == 1 && text.contains("NODE_IN_USE") && text.contains(blocking_group), "{refused:?}");
+        assert!(
+            refused.code == 1 && text.contains("NODE_IN_USE") && text.contains(blocking_group),
+            "{refused:?}"
+        );
         assert!(text.contains(&format!("quorate node drain {id}")), "{refused:?}");
     }
     let drained = node_command(&cluster, &["drain", "4"]);

@@ -1,6 +1,8 @@
 //! Tests of balancing, and of how restarts and disk limits restrict it.
 
-use super::{Fixture, LARGE_DISK, SMALL_DISK, has_note, is_idle, node, numbers, is_settled_at, settings, texts};
+use super::{
+    Fixture, LARGE_DISK, SMALL_DISK, has_note, is_idle, is_settled_at, node, numbers, settings, texts,
+};
 use quorate_end_to_end::Settings;
 use serde_json::json;
 
@@ -21,7 +23,9 @@ async fn restarts_move_only_leaders_and_balancing_uses_fewest_moves() {
     fixture.cluster.node_mut(3).kill();
     fixture.wait_for_plan("the outage is noticed", |plan| node(plan, 3)["health"] == "silent").await;
     fixture.join([3]).await;
-    let plan = fixture.wait_for_plan("the leaders are balanced", |plan| is_settled_at(plan, "leaders", &[4, 4, 4, 0])).await;
+    let plan = fixture
+        .wait_for_plan("the leaders are balanced", |plan| is_settled_at(plan, "leaders", &[4, 4, 4, 0]))
+        .await;
     assert!(has_note(&plan["waits"], "unsettled-nodes"), "{plan}");
     assert_eq!(fixture.history("move").await, json!([]));
 
@@ -40,7 +44,9 @@ async fn restarts_move_only_leaders_and_balancing_uses_fewest_moves() {
     fixture.cluster.transfer_leadership("pinned", chosen).await;
     let explain = "placement explain test/pinned";
     fixture
-        .poll_until("the manual transfer is respected", explain, |group| has_note(&group["problems"], "held-leader"))
+        .poll_until("the manual transfer is respected", explain, |group| {
+            has_note(&group["problems"], "held-leader")
+        })
         .await;
 }
 

@@ -2,7 +2,7 @@
 
 #![expect(clippy::print_stdout, reason = "the output is the demo")]
 
-use super::{Fixture, has_note, list, node, is_settled_at, settings, voters};
+use super::{Fixture, has_note, is_settled_at, list, node, settings, voters};
 use quorate_client::{ClientConfig, Outcome, Session};
 use quorate_end_to_end::wait;
 use serde_json::Value;
@@ -27,7 +27,8 @@ async fn cluster_repairs_and_balances_itself_under_load() {
     let (stop, mut writers) = (Arc::new(AtomicBool::new(false)), JoinSet::new());
     for name in (1..=GROUPS).map(|number| format!("counter-{number}")) {
         fixture.create(&name, "").await;
-        let session = client.open_session(&format!("test/{name}"), wait::WAIT_TIMEOUT).await.expect("a session");
+        let session =
+            client.open_session(&format!("test/{name}"), wait::WAIT_TIMEOUT).await.expect("a session");
         let writer = increment(session, stop.clone());
         writers.spawn(async move { (name, writer.await) });
     }

@@ -107,7 +107,12 @@ impl Fixture {
     /// Waits until exactly these nodes are the group's data voters, and no change is in flight.
     async fn wait_for_voters(&self, group: &str, nodes: &[u64]) {
         let condition = |group: &Value| voters(group) == nodes && group["change"].is_null();
-        self.poll_until(&format!("{group} is on {nodes:?}"), &format!("group members list {group}"), condition).await;
+        self.poll_until(
+            &format!("{group} is on {nodes:?}"),
+            &format!("group members list {group}"),
+            condition,
+        )
+        .await;
     }
 
     /// Returns the driver's past decisions with this action, oldest first.

@@ -1,6 +1,6 @@
 //! Tests of repairs: which failures trigger them, their order, and how they are recorded.
 
-use super::{Fixture, has_note, list, node, numbers, is_settled_at, settings, texts};
+use super::{Fixture, has_note, is_settled_at, list, node, numbers, settings, texts};
 use quorate_end_to_end::{Proxy, Settings, plain_http, wait};
 use serde_json::json;
 
@@ -19,7 +19,9 @@ async fn repair_respects_pause_starts_with_weakest_group_and_overrides_spread() 
 
     fixture.cluster.node_mut(3).kill();
     let plan = fixture
-        .wait_for_plan("a repair is due", |plan| texts(&plan["decisions"], "group").contains(&"test/two-copies"))
+        .wait_for_plan("a repair is due", |plan| {
+            texts(&plan["decisions"], "group").contains(&"test/two-copies")
+        })
         .await;
     assert!(has_note(&plan["waits"], "paused") && plan["groups"]["under_replicated"] == 2, "{plan}");
     assert!(fixture.run_ok("node list").await.stdout.contains("placement is paused"));
@@ -28,7 +30,9 @@ async fn repair_respects_pause_starts_with_weakest_group_and_overrides_spread() 
 
     // The shorter pause replaces the first one, and expires without a command.
     fixture.run_ok("placement pause --for 1s").await;
-    fixture.wait_for_plan("the groups are repaired", |plan| is_settled_at(plan, "replicas", &[2, 2, 0, 2])).await;
+    fixture
+        .wait_for_plan("the groups are repaired", |plan| is_settled_at(plan, "replicas", &[2, 2, 0, 2]))
+        .await;
     fixture.wait_for_voters("quorate/catalog", &[1, 2, 4]).await;
     let moves = fixture.history("move").await;
     assert_eq!(texts(&moves, "group"), ["test/two-copies", "test/three-copies"]);

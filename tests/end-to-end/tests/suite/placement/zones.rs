@@ -1,6 +1,6 @@
 //! Tests of node labels, spreading replicas over failure domains, and leader preferences.
 
-use super::{Fixture, has_note, node, is_settled_at, settings, texts, voters};
+use super::{Fixture, has_note, is_settled_at, node, settings, texts, voters};
 use quorate_end_to_end::{Settings, plain_http};
 use serde_json::json;
 
@@ -11,7 +11,9 @@ async fn replicas_are_spread_at_creation_and_follow_changed_labels() {
         fixture.create(&format!("group-{number}"), "").await;
     }
     // Nodes 1 and 4 share zone a. Without zones, each node would have three replicas.
-    fixture.wait_for_plan("each zone has every group", |plan| is_settled_at(plan, "replicas", &[2, 4, 4, 2])).await;
+    fixture
+        .wait_for_plan("each zone has every group", |plan| is_settled_at(plan, "replicas", &[2, 4, 4, 2]))
+        .await;
     assert_eq!(fixture.history("move").await, json!([]));
 
     // Now only nodes 2 and 3 share a rack.
@@ -27,7 +29,9 @@ async fn replicas_are_spread_at_creation_and_follow_changed_labels() {
     assert_eq!(node(&plan, 4)["labels"], json!({ "zone": "d", "rack": "3" }), "a restart keeps the labels");
     assert_eq!(texts(&fixture.history("move").await, "rule")[..4], ["spread"; 4]);
     let catalog = "group members list quorate/catalog";
-    fixture.poll_until("the catalog is spread", catalog, |group| matches!(voters(group)[..], [1, _, 4])).await;
+    fixture
+        .poll_until("the catalog is spread", catalog, |group| matches!(voters(group)[..], [1, _, 4]))
+        .await;
     assert_eq!(fixture.json("node label 4 --remove zone").await["labels"]["zone"], "a");
 }
 
@@ -62,7 +66,8 @@ async fn placement_preferences_are_best_effort() {
     for address in fixture.cluster.addresses() {
         fixture.run_ok(&format!("{explain} --server {address}")).await;
         let json = "content-type: application/json\r\n";
-        let response = plain_http::send_request(&address, "POST /quorate.v1.Placement/Plan", json, b"{}").await;
+        let response =
+            plain_http::send_request(&address, "POST /quorate.v1.Placement/Plan", json, b"{}").await;
         assert!(response.status == 200 && response.body.contains("driverNode"), "{}", response.body);
     }
 }

@@ -1,6 +1,6 @@
 //! Tests of plugin uploads that the node must refuse.
 
-use quorate_end_to_end::{Cluster, Settings, requests::reason_of, component};
+use quorate_end_to_end::{Cluster, Settings, component, requests::reason_of};
 use quorate_proto::reason;
 use std::fs;
 

@@ -77,9 +77,16 @@ async fn trapped_timer_raises_alarm_and_is_retried_if_configured() {
         .await;
     };
     cluster.upload("faulty").await;
-    assert_eq!(create_and_get_backoff("test/locks --plugin test/lock@1"), 60_000, "the plugin requests retries");
+    assert_eq!(
+        create_and_get_backoff("test/locks --plugin test/lock@1"),
+        60_000,
+        "the plugin requests retries"
+    );
     assert_eq!(create_and_get_backoff("test/once --plugin test/lock@1 --limit timer_retry_ms_max=0"), 0);
-    assert_eq!(create_and_get_backoff("test/memory --plugin test/faulty@1 --limit events_per_command_max=0"), 0);
+    assert_eq!(
+        create_and_get_backoff("test/memory --plugin test/faulty@1 --limit events_per_command_max=0"),
+        0
+    );
 
     // A timer of this plugin emits an event, which exceeds the limit.
     cluster.submit_reply("memory", "set-timer 1 10").await;
@@ -198,7 +205,8 @@ async fn watch(cluster: &Cluster, node: u64, group: &str) -> Streaming<WatchResp
 
 async fn next_message(events: &mut Streaming<WatchResponse>) -> watch_response::Message {
     let message = tokio::time::timeout(wait::WAIT_TIMEOUT, events.message()).await;
-    let message = message.expect("an event in time").expect("the watch does not fail").expect("the watch does not end");
+    let message =
+        message.expect("an event in time").expect("the watch does not fail").expect("the watch does not end");
     message.message.expect("a message")
 }
 

@@ -1,7 +1,7 @@
 //! Tests of plugin upgrades, rollbacks and migrations, while clients submit commands.
 
 use quorate_client::{Client, ClientConfig};
-use quorate_end_to_end::{Cluster, Settings, requests::reason_of, component, wait};
+use quorate_end_to_end::{Cluster, Settings, component, requests::reason_of, wait};
 use std::{
     fs,
     sync::{
@@ -105,7 +105,9 @@ fn command(plugin: &str, number: u64, count: u64) -> String {
 /// Checks that every acknowledged command was applied exactly once. Returns the number of applied commands.
 async fn assert_applied_once(cluster: &Cluster, plugin: &str, results: &[Outcomes]) -> u64 {
     if plugin == "kv" {
-        for (number, last) in (0..).zip(results).filter_map(|(number, outcomes)| Some((number, outcomes.last?))) {
+        for (number, last) in
+            (0..).zip(results).filter_map(|(number, outcomes)| Some((number, outcomes.last?)))
+        {
             let stored = cluster.query_reply("group", &format!("get client-{number}-{last}")).await;
             assert_eq!(stored, last.to_string());
         }
@@ -115,7 +117,10 @@ async fn assert_applied_once(cluster: &Cluster, plugin: &str, results: &[Outcome
     let applied = results.iter().map(|outcomes| outcomes.applied).sum::<u64>();
     let unknown = results.iter().map(|outcomes| outcomes.unknown).sum::<u64>();
     assert!(total >= applied, "{applied} commands were acknowledged, but only {total} were applied");
-    assert!(total <= applied + unknown, "{total} commands were applied, but only {applied} were acknowledged and {unknown} are unknown");
+    assert!(
+        total <= applied + unknown,
+        "{total} commands were applied, but only {applied} were acknowledged and {unknown} are unknown"
+    );
     total
 }
 
@@ -158,7 +163,10 @@ async fn upgrade_and_roll_back_under_load(plugin: &'static str) {
     let results = load.finish().await;
     cluster.assert_replicas_converge("group").await;
     let all_outcomes_known = results.iter().all(|client_outcomes| client_outcomes.unknown == 0);
-    assert!(all_outcomes_known || term(&cluster).await > initial_term, "outcomes are unknown although the leader did not change: {results:?}");
+    assert!(
+        all_outcomes_known || term(&cluster).await > initial_term,
+        "outcomes are unknown although the leader did not change: {results:?}"
+    );
     let total = assert_applied_once(&cluster, plugin, &results).await;
 
     let history = cluster.quorate(&["group", "history", "test/group", "--output", "json"]).json();
@@ -276,7 +284,10 @@ async fn migrate_under_load_with_leader_crash(plugin: &'static str) {
     // A rollback is impossible, because the first version cannot read the second version's state.
     let rollback = cluster.quorate(&["group", "rollback", "test/group", "--timeout", "60s"]);
     assert_ne!(rollback.code, 0, "{rollback:?}");
-    assert!(rollback.stderr.contains("UPGRADE_FAILED") && rollback.stderr.contains("does not export"), "{rollback:?}");
+    assert!(
+        rollback.stderr.contains("UPGRADE_FAILED") && rollback.stderr.contains("does not export"),
+        "{rollback:?}"
+    );
     assert_eq!(assert_applied_once(&cluster, plugin, &results).await, total);
 }
 

@@ -23,7 +23,11 @@ pub(super) async fn retries_are_recognized(cluster: &Cluster) {
         json(cluster, &format!("group {step}"));
         for (headers, first) in [(&*ticket(1), "1 1"), (key, "2 2")] {
             let response = allocate("test/once", headers).await;
-            assert_eq!((&*response.body, response.header("quorate-repeated")), (first, Some("true")), "after {step}");
+            assert_eq!(
+                (&*response.body, response.header("quorate-repeated")),
+                (first, Some("true")),
+                "after {step}"
+            );
         }
         assert_eq!(allocate("test/once", "").await.body, format!("{next} {next}"), "after {step}");
     }

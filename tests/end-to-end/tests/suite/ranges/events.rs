@@ -24,9 +24,11 @@ async fn write(addresses: Vec<String>, is_done: Arc<AtomicBool>) -> Histories {
     let mut histories = Histories::new();
     for (key, address) in KEYS.iter().cycle().zip(addresses.iter().cycle()) {
         let request = format!("POST /v1/groups/test/feed/commands?key={key}");
-        let response = plain_http::send_request(address, &request, "", format!("put {key} v").as_bytes()).await;
-        let number =
-            |name| response.header(name).and_then(|text| text.parse().ok()).unwrap_or_else(|| panic!("{response:?}"));
+        let response =
+            plain_http::send_request(address, &request, "", format!("put {key} v").as_bytes()).await;
+        let number = |name| {
+            response.header(name).and_then(|text| text.parse().ok()).unwrap_or_else(|| panic!("{response:?}"))
+        };
         histories
             .entry((*key).to_owned())
             .or_default()

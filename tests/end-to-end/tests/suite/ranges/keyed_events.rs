@@ -91,6 +91,10 @@ async fn watch_of_deleted_group_ends_with_not_found() {
         watch.message().await.expect("the first message arrives");
         json(&cluster, &format!("group delete test/{name}"));
         let ended = watch.message().await.expect_err("the watch ends");
-        assert_eq!(quorate_end_to_end::requests::reason_of(&ended), reason::GROUP_NOT_FOUND, "{name}: {ended:?}");
+        assert_eq!(
+            quorate_end_to_end::requests::reason_of(&ended),
+            reason::GROUP_NOT_FOUND,
+            "{name}: {ended:?}"
+        );
     }
 }

@@ -87,8 +87,9 @@ async fn run_client(group: GroupHandle, client: u64, epoch: Instant, is_done: Ar
             BuildHasherDefault::<DefaultHasher>::new().hash_one((client, history.len())).to_le_bytes();
         let (kind, key) =
             (["get", "swap", "merge"][usize::from(kind) % 3], KEYS[usize::from(key) % KEYS.len()]);
-        history
-            .push(run_operation(&group, client, kind, key, &format!("c{client}n{}", history.len()), epoch).await);
+        history.push(
+            run_operation(&group, client, kind, key, &format!("c{client}n{}", history.len()), epoch).await,
+        );
         tokio::time::sleep(THINK_TIME).await;
     }
     history

@@ -64,7 +64,8 @@ fn text(value: &Value) -> &str {
 async fn post(cluster: &Cluster, node: u64, path: &str, headers: &str, body: &str) -> HttpResponse {
     let request = format!("POST /v1/groups/{path}");
     wait::until(&request, async || {
-        let response = plain_http::send_request(cluster.node(node).address(), &request, headers, body.as_bytes()).await;
+        let response =
+            plain_http::send_request(cluster.node(node).address(), &request, headers, body.as_bytes()).await;
         if response.body.contains(reason::GROUP_NOT_READY) { Err(response.body) } else { Ok(response) }
     })
     .await

@@ -1,7 +1,7 @@
 //! Tests of splits and merges combined with upgrades, quotas, the placement driver, crashes and recoveries.
 
 use super::*;
-use crate::{groups::recovery::recover, api::retained_events::crash};
+use crate::{api::retained_events::crash, groups::recovery::recover};
 use quorate_client::{Consistency, Outcome};
 
 const KEYS: [&str; 8] = ["b", "e", "h", "k", "n", "q", "t", "w"];

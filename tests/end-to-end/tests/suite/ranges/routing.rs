@@ -56,9 +56,13 @@ pub(super) async fn bad_routes_are_refused(cluster: &Cluster) {
                 reason::INVALID_ARGUMENT,
             );
         }
-        let response = post(cluster, 1, &format!("{}/{resource}?key=z", text(&middle["name"])), "", body).await;
+        let response =
+            post(cluster, 1, &format!("{}/{resource}?key=z", text(&middle["name"])), "", body).await;
         assert_refused(&response, 409, reason::WRONG_RANGE);
-        assert!(response.body.contains(r#""67""#) && response.body.contains(r#""70""#), "no bounds: {response:?}");
+        assert!(
+            response.body.contains(r#""67""#) && response.body.contains(r#""70""#),
+            "no bounds: {response:?}"
+        );
     }
     assert_refused(&post(cluster, 1, "test/sums/sessions", "", "").await, 400, reason::KEY_REQUIRED);
     assert_fails(&cluster.quorate(&["submit", "test/sums", "add 1"]), reason::KEY_REQUIRED);

@@ -94,7 +94,8 @@ async fn writers_are_throttled_at_twice_the_split_size() {
     create_kv(&cluster, "flood", &format!("--ordered --split-size {SPLIT_BYTES}B"));
     let value = "x".repeat(VALUE_BYTES);
     for count in 0..4 * SPLIT_BYTES / VALUE_BYTES {
-        let response = post(&cluster, 1, "test/flood/commands", "", &format!("put key-{count} {value}")).await;
+        let response =
+            post(&cluster, 1, "test/flood/commands", "", &format!("put key-{count} {value}")).await;
         if response.status != 200 {
             assert_refused(&response, 429, reason::OVERLOADED);
             assert!(

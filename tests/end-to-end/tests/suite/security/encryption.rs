@@ -4,7 +4,7 @@ use crate::load::{Load, long_deadline_client, wait_until_participating};
 use prost::Message;
 use quorate_client::{Client, ClientConfig, Consistency, Outcome};
 use quorate_end_to_end::{
-    Cluster, Output, Proxy, Settings, Walkthrough, requests::reason_of, binary, plain_http, quorate, wait,
+    Cluster, Output, Proxy, Settings, Walkthrough, binary, plain_http, quorate, requests::reason_of, wait,
 };
 use quorate_proto::{
     peer::v1::{Hello, MeetRequest},
@@ -146,9 +146,12 @@ async fn running_cluster_migrates_to_tls_only() {
 
 /// Runs the commands of the encryption page, in a directory that holds a node's configuration.
 async fn run_encryption_page(cluster: &Cluster) {
-    fs::copy(cluster.node(1).config_file(), cluster.directory().join("node.toml")).expect("the file is copied");
+    fs::copy(cluster.node(1).config_file(), cluster.directory().join("node.toml"))
+        .expect("the file is copied");
     let walkthrough = Walkthrough::for_pages(&["docs/operate/encryption.md"], &[], cluster);
-    let outputs = tokio::task::spawn_blocking(move || walkthrough.execute()).await.expect("the walkthrough does not panic");
+    let outputs = tokio::task::spawn_blocking(move || walkthrough.execute())
+        .await
+        .expect("the walkthrough does not panic");
     assert!(outputs.len() > 1, "{outputs:?}");
 }
 
@@ -211,7 +214,8 @@ async fn check_gateway_over_tls(cluster: &Cluster, authorities: &str) {
 async fn ca_is_rotated_on_running_cluster() {
     let mut cluster = Cluster::prepare(&Settings::default());
     let proxies = start_proxies(&cluster).await;
-    let (certificates, other) = (Certificates::generate(&cluster, "first"), Certificates::generate(&cluster, "second"));
+    let (certificates, other) =
+        (Certificates::generate(&cluster, "first"), Certificates::generate(&cluster, "second"));
     certificates.configure(&cluster, "clients");
     cluster.start_initial_nodes().expect("the nodes start");
     cluster.ready().await;
@@ -339,8 +343,10 @@ async fn peer_without_node_certificate_is_refused() {
             "--header",
             &token,
         ]);
-        let (certificate, key) =
-            (certificates.file("shown.pem").display().to_string(), certificates.file("shown.key").display().to_string());
+        let (certificate, key) = (
+            certificates.file("shown.pem").display().to_string(),
+            certificates.file("shown.key").display().to_string(),
+        );
         if !names.is_empty() {
             let issued = authority.issue(names, Duration::from_secs(3600)).expect("a certificate");
             fs::write(&certificate, &issued.certificate).expect("the file is writable");

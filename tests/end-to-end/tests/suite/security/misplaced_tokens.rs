@@ -59,7 +59,9 @@ async fn a_misplaced_token_reaches_no_error_log_or_data_file() {
     ] {
         let (method_and_path, headers) =
             (format!("POST /quorate.v1.Access/{method}"), "content-type: application/json\r\n");
-        let response = send_request(cluster.node(1).address(), &method_and_path, headers, body.to_string().as_bytes()).await;
+        let response =
+            send_request(cluster.node(1).address(), &method_and_path, headers, body.to_string().as_bytes())
+                .await;
         outputs.push((method_and_path, response.body));
     }
     wait::until("the last error is logged", async || {

@@ -3,7 +3,9 @@
 use crate::load::{Load, long_deadline_client, wait_until_participating};
 use futures::future::join_all;
 use quorate_client::{ChangeTenantRequest, Client, ClientConfig, Quotas, SecurityStep, TokenRole, Watched};
-use quorate_end_to_end::{Cluster, Output, Settings, requests::reason_of, binary, plain_http::send_request, quorate, wait};
+use quorate_end_to_end::{
+    Cluster, Output, Settings, binary, plain_http::send_request, quorate, requests::reason_of, wait,
+};
 use quorate_proto::{
     reason,
     v1::{Consistency, KeepSessionRequest, OpenSessionRequest, commands_client::CommandsClient},
@@ -124,8 +126,7 @@ impl Drop for AuditFollower {
 /// at all if that is `None`.
 fn create_token(cluster: &Cluster, creator: Option<&str>, name: &str, arguments: &[&str]) -> u64 {
     let file = token_path(cluster, name);
-    let create =
-        ["token", "create", name, "--output", "json", "--out", file.to_str().expect("a UTF-8 path")];
+    let create = ["token", "create", name, "--output", "json", "--out", file.to_str().expect("a UTF-8 path")];
     let arguments = [&create, arguments].concat();
     let created = match creator {
         Some(creator) => run(cluster, creator, &arguments),
@@ -181,7 +182,11 @@ async fn new_token_works_immediately_on_every_node_and_is_audited() {
         for node in &nodes {
             wait::until("the node learns of the revocation", || async {
                 let listed = run_at(&cluster, node, &name, &["group", "list"]);
-                if listed.code == 0 { Err("the token is still accepted".to_owned()) } else { Ok(error_code(&listed)) }
+                if listed.code == 0 {
+                    Err("the token is still accepted".to_owned())
+                } else {
+                    Ok(error_code(&listed))
+                }
             })
             .await;
         }
@@ -304,7 +309,11 @@ async fn authentication_is_enabled_under_load_and_survives_restarts() {
         root.revoke_token(ada).await.expect("revoked");
         ada = next;
         if round == 1 {
-            let end = watches[1].next().await.expect("the watch ends with an error").expect_err("the token was revoked");
+            let end = watches[1]
+                .next()
+                .await
+                .expect("the watch ends with an error")
+                .expect_err("the token was revoked");
             assert_eq!(end.reason, reason::TOKEN_INVALID);
             root.submit("test/alone", "add 1").await.expect("applied");
             let watched = watches[0].next().await.expect("the watch continues").expect("no error");
@@ -600,7 +609,10 @@ async fn queue_above_storage_quota_drains_and_resumes_when_quota_is_raised() {
     assert!(dequeued >= enqueued, "{dequeued} of at least {enqueued}");
     assert!(enqueue().await.is_err(), "the empty queue still exceeds a quota of one byte");
     assert_eq!(quota("100000000"), 0);
-    wait::until("the queue accepts messages again", || async { enqueue().await.map_err(|status| status.to_string()) }).await;
+    wait::until("the queue accepts messages again", || async {
+        enqueue().await.map_err(|status| status.to_string())
+    })
+    .await;
 }
 
 /// Makes the memory machine `test/memory` grow until a quota refuses that, and returns the quota.
@@ -609,7 +621,11 @@ async fn quota_that_stops_growth(cluster: &Cluster) -> String {
         // A checkpoint releases the memory of the previous attempt.
         drop(cluster.quorate(&["group", "snapshot", "test/memory"]));
         let submitted = cluster.submit_to(1, "memory", "allocate 4000000").await;
-        submitted.as_ref().err().and_then(|refused| exceeded_quota(refused)).ok_or_else(|| format!("{submitted:?}"))
+        submitted
+            .as_ref()
+            .err()
+            .and_then(|refused| exceeded_quota(refused))
+            .ok_or_else(|| format!("{submitted:?}"))
     })
     .await
 }
@@ -628,7 +644,11 @@ async fn memory_quota_stops_growth_and_quotas_update_individually() {
     assert_eq!(quota("--plugin-memory-bytes 1 --groups 5 --weight 200 --limit timers_max=300").code, 0);
     assert_eq!(quota_that_stops_growth(&cluster).await, "plugin_memory_bytes");
     assert_eq!(cluster.query_reply("memory", "get").await, "before");
-    assert_eq!(cluster.submit_reply("memory", "set after").await, "ok", "this command needs no additional memory");
+    assert_eq!(
+        cluster.submit_reply("memory", "set after").await,
+        "ok",
+        "this command needs no additional memory"
+    );
 
     let updated = quota("--update --groups 6 --output json").json();
     assert_eq!((&updated["groups_max"], &updated["removed_quotas"]), (&json!(6), &json!({})));

@@ -3,7 +3,7 @@
 use crate::load::long_deadline_client;
 use futures::future::join_all;
 use quorate_client::{Client, CreateGroupRequest, GroupLimits, Watched};
-use quorate_end_to_end::{Cluster, Settings, requests::reason_of, plain_http::send_request, wait};
+use quorate_end_to_end::{Cluster, Settings, plain_http::send_request, requests::reason_of, wait};
 use quorate_proto::{
     reason,
     v1::{DeleteGroupRequest, groups_client::GroupsClient},
@@ -41,7 +41,8 @@ async fn busy_tenant_is_throttled_without_losing_commands_or_events() {
     let cluster = Cluster::start().await;
     cluster.upload("faulty").await;
     cluster.create("modest", "faulty").await;
-    let [client, watcher] = [(); 2].map(|()| long_deadline_client(cluster.addresses().iter().map(String::as_str)));
+    let [client, watcher] =
+        [(); 2].map(|()| long_deadline_client(cluster.addresses().iter().map(String::as_str)));
     for name in BUSY_GROUPS {
         let request = CreateGroupRequest {
             name: name.to_owned(),
@@ -77,7 +78,10 @@ async fn busy_tenant_is_throttled_without_losing_commands_or_events() {
     for mut watch in watches {
         for payload in ["first", "second"] {
             let received = watch.next().await;
-            assert!(matches!(&received, Some(Ok(Watched::Event(event))) if event.payload == payload), "{received:?}");
+            assert!(
+                matches!(&received, Some(Ok(Watched::Event(event))) if event.payload == payload),
+                "{received:?}"
+            );
         }
     }
 }

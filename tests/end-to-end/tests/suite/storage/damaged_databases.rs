@@ -83,7 +83,9 @@ fn raft_directory(cluster: &Cluster) -> PathBuf {
 
 /// Returns the path of the only segment of the victim's log.
 fn segment(cluster: &Cluster) -> PathBuf {
-    let [segment] = &damage::files(&raft_directory(cluster), ".segment")[..] else { panic!("the log has exactly one segment") };
+    let [segment] = &damage::files(&raft_directory(cluster), ".segment")[..] else {
+        panic!("the log has exactly one segment")
+    };
     segment.clone()
 }
 
@@ -113,7 +115,11 @@ async fn assert_no_wrong_value(cluster: &Cluster, pairs: u64) -> u64 {
         match cluster.query_at(VICTIM, "pairs", &format!("get key-{key}"), Consistency::Local).await {
             Err(_) => errors += 1,
             Ok(response) => {
-                assert_eq!(quorate_end_to_end::requests::reply(response.outcome.as_ref()), value(key), "{key}");
+                assert_eq!(
+                    quorate_end_to_end::requests::reply(response.outcome.as_ref()),
+                    value(key),
+                    "{key}"
+                );
             }
         }
     }
@@ -286,7 +292,10 @@ async fn missing_log_segment_or_table_file_stops_node() {
 async fn corrupt_state_value_is_never_served_and_restart_repairs_it() {
     let mut cluster = cluster_with_table_files().await;
     let needle = marker(PAIR_COUNT / 2);
-    damage::flip_byte(&damage::file_containing(&state_directory(&cluster), ".sst", needle.as_bytes()), needle.as_bytes());
+    damage::flip_byte(
+        &damage::file_containing(&state_directory(&cluster), ".sst", needle.as_bytes()),
+        needle.as_bytes(),
+    );
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
     wait::until("a read hits the damaged value", || async {

@@ -76,7 +76,8 @@ async fn replica_recovers_from_corrupt_snapshot_manifest() {
 async fn replica_recovers_from_missing_snapshots() {
     let mut cluster = cluster_with_snapshots().await;
     for file in snapshot_files(&cluster, "manifest") {
-        fs::remove_dir_all(file.parent().expect("the snapshot's directory")).expect("the directory is removed");
+        fs::remove_dir_all(file.parent().expect("the snapshot's directory"))
+            .expect("the directory is removed");
     }
     assert_recovers(&mut cluster).await;
 }
@@ -86,7 +87,8 @@ async fn lagging_replica_never_installs_damaged_leader_snapshot() {
     let mut cluster = cluster_with_snapshots().await;
     let last_index = cluster.replica(1, "count").await.expect("a replica").log_last;
     // Advance the other nodes' logs until they have compacted the entries that the victim needs.
-    let mut count = COMMANDS + cluster.submit_until_compacted("count", last_index, |_| "add 1".to_owned()).await;
+    let mut count =
+        COMMANDS + cluster.submit_until_compacted("count", last_index, |_| "add 1".to_owned()).await;
     let leader = cluster.leader("count").await;
     for file in damage::files(&cluster.node(leader).data_directory().join("snapshots"), "data") {
         if !file.to_string_lossy().contains("snapshots/0/") {

@@ -23,7 +23,8 @@ async fn cluster_with(plugin: &str) -> Cluster {
 /// Opens the victim's data directory. The victim must be stopped.
 fn directory(cluster: &Cluster) -> DataDirectory {
     let identity = NodeIdentity { cluster: "end-to-end".to_owned(), node: NodeId(VICTIM) };
-    DataDirectory::open(cluster.node(VICTIM).data_directory(), identity).expect("the victim's data directory opens")
+    DataDirectory::open(cluster.node(VICTIM).data_directory(), identity)
+        .expect("the victim's data directory opens")
 }
 
 async fn stop_victim(cluster: &mut Cluster) -> ReplicaStatus {
@@ -40,8 +41,10 @@ async fn corrupt_store(cluster: &mut Cluster) -> ReplicaStatus {
     let directory = directory(cluster);
     let state = directory.state(GroupId(replica.group), ReplicaId(replica.replica)).expect("the state opens");
     let applied = state.applied().expect("the state is readable").expect("the state is loaded");
-    let pairs = state.view().and_then(|view| view.scan(&ScanRange::everything())).expect("the state is readable");
-    let (key, value) = pairs.iter().find(|(_, value)| value.ends_with(b"right")).expect("the stored value exists");
+    let pairs =
+        state.view().and_then(|view| view.scan(&ScanRange::everything())).expect("the state is readable");
+    let (key, value) =
+        pairs.iter().find(|(_, value)| value.ends_with(b"right")).expect("the stored value exists");
     let wrong = [&value[..value.len() - 5], b"wrong"].concat();
     let changes =
         StoreChanges { keys: [(key.clone(), Some(wrong.into()))].into(), ..StoreChanges::default() };
@@ -80,7 +83,10 @@ async fn assert_replaced(cluster: &Cluster, before: &ReplicaStatus, command: &st
     let evidence_path = std::path::Path::new(replica.evidence.first().expect("evidence"));
     let reason = std::fs::read_to_string(evidence_path.join("why.txt")).expect("the reason");
     assert!(reason.contains("the replica has diverged"), "{reason}");
-    assert!(std::fs::read_dir(evidence_path).expect("the evidence directory is readable").count() > 1, "the replica's state is retained as well");
+    assert!(
+        std::fs::read_dir(evidence_path).expect("the evidence directory is readable").count() > 1,
+        "the replica's state is retained as well"
+    );
     for node in [1, 2] {
         let healthy = cluster.replica(node, "group").await.expect("a replica");
         assert_eq!(healthy.state(), ReplicaState::Running, "{healthy:?}");

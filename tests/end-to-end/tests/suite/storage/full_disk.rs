@@ -1,7 +1,7 @@
 //! Tests of a node whose disk is full.
 
 use crate::monitoring::broken_states::ExpectedReport;
-use quorate_end_to_end::{Cluster, Settings, requests, binary, plain_http, report_skipped, wait};
+use quorate_end_to_end::{Cluster, Settings, binary, plain_http, report_skipped, requests, wait};
 use quorate_proto::{reason, v1::Consistency};
 use std::{
     fs::{self, File},
@@ -136,7 +136,11 @@ async fn full_disk_is_reported_and_node_recovers_when_space_frees() {
         let listed = cluster.node_clients()[0].1.list_nodes().await.map_err(|error| error.message)?;
         let victim = listed.nodes.into_iter().find(|node| node.id == VICTIM);
         let reason = victim.and_then(|node| node.failure).map(|failure| failure.reason).unwrap_or_default();
-        if reason == reason::STORAGE_FULL { Ok(()) } else { Err(format!("the reported reason is {reason:?}")) }
+        if reason == reason::STORAGE_FULL {
+            Ok(())
+        } else {
+            Err(format!("the reported reason is {reason:?}"))
+        }
     })
     .await;
     ExpectedReport::node_failed("space").wait(&cluster, true).await;

@@ -66,7 +66,8 @@ async fn large_snapshot_transfer_survives_receiver_crash() {
 
     // Remove the state database. The received snapshot must serve as the replica's own for the rebuild.
     assert!(cluster.node_mut(NEW_NODE).terminate().success());
-    fs::remove_dir_all(cluster.node(NEW_NODE).data_directory().join("state")).expect("the state directory exists");
+    fs::remove_dir_all(cluster.node(NEW_NODE).data_directory().join("state"))
+        .expect("the state directory exists");
     cluster.submit("pairs", "put key-001 other").await;
     cluster.node_mut(NEW_NODE).start();
     cluster.ready().await;

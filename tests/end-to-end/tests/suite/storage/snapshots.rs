@@ -120,7 +120,8 @@ async fn save_failure_raises_alarm_with_plugin_message_on_all_nodes() {
         wait::until(&format!("node {node} shows the alarm"), || async {
             let groups = client.list_groups(None).await.map_err(|error| error.message)?;
             let alarms: Vec<_> = groups.into_iter().flat_map(|group| group.alarms).collect();
-            let is_shown = alarms.iter().any(|alarm| alarm.what.contains(PANIC_MESSAGE) && alarm.ended_ms == 0);
+            let is_shown =
+                alarms.iter().any(|alarm| alarm.what.contains(PANIC_MESSAGE) && alarm.ended_ms == 0);
             if is_shown { Ok(()) } else { Err(format!("{alarms:?}")) }
         })
         .await;

@@ -1,7 +1,7 @@
 //! Tests that large store machines compact their logs up to the synced state, and keep no local snapshots.
 
 use quorate_client::reason;
-use quorate_end_to_end::{Cluster, Settings, requests, component, snapshot_indexes, wait};
+use quorate_end_to_end::{Cluster, Settings, component, requests, snapshot_indexes, wait};
 use quorate_proto::v1::{Consistency, ReplicaState, ReplicaStatus};
 use serde_json::Value;
 use std::fs;
@@ -143,7 +143,8 @@ async fn state_databases_quarantined_on_all_nodes_can_be_restored() {
     kill_all(&mut cluster);
     for node in NODES {
         // A node writes this marker when it reads a damaged block of any group.
-        fs::write(cluster.node(node).data_directory().join("state/DAMAGED"), "").expect("a writable directory");
+        fs::write(cluster.node(node).data_directory().join("state/DAMAGED"), "")
+            .expect("a writable directory");
         cluster.node_mut(node).start();
     }
     cluster.ready().await;

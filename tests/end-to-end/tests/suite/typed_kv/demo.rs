@@ -86,7 +86,11 @@ async fn count(kv: Kv, mut stopped: oneshot::Receiver<()>) -> u64 {
     }
 }
 
-async fn wait_and_show_ranges(fixture: &Fixture, description: &str, condition: impl Fn(&ListRangesResponse) -> bool) {
+async fn wait_and_show_ranges(
+    fixture: &Fixture,
+    description: &str,
+    condition: impl Fn(&ListRangesResponse) -> bool,
+) {
     let start = Instant::now();
     wait::until(description, async || {
         sleep(INTERVAL).await;
