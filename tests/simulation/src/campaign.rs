@@ -49,7 +49,10 @@ impl Campaign {
     pub fn unreached_counters(&self, scenario: Scenario) -> Vec<&'static str> {
         let counters =
             self.coverage.counters().into_iter().filter(|(name, _)| Scenario::for_counter(name) == scenario);
-        counters.filter(|(name, count)| *count == 0 && !RARE_COUNTERS.contains(name)).map(|(name, _)| name).collect()
+        counters
+            .filter(|(name, count)| *count == 0 && !RARE_COUNTERS.contains(name))
+            .map(|(name, _)| name)
+            .collect()
     }
 }
 

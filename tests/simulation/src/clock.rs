@@ -22,7 +22,12 @@ impl Clock {
     pub(crate) fn draw(random: &mut Random, faults: &Faults) -> Self {
         let drift = random.below(2 * faults.drift_ppm_max + 1);
         let drift_ppm = i64::try_from(drift).unwrap_or(0) - i64::try_from(faults.drift_ppm_max).unwrap_or(0);
-        Self { drift_ppm, wall_offset_ms: draw_offset_ms(random), anchor: Default::default(), slowed_ppm: None }
+        Self {
+            drift_ppm,
+            wall_offset_ms: draw_offset_ms(random),
+            anchor: Default::default(),
+            slowed_ppm: None,
+        }
     }
 
     /// Resets the monotonic clock when the process starts.

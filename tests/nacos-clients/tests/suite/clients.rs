@@ -1,7 +1,7 @@
 //! Runs programs that use published Nacos client libraries, concurrently, while nodes are killed and gateways
 //! restart.
 
-use super::programs::{ProgramCommand, go, java, python, print_status};
+use super::programs::{ProgramCommand, go, java, print_status, python};
 use quorate_cluster::wait::{self, WAIT_TIMEOUT};
 use quorate_nacos_clients::{Deployment, http_request};
 use quorate_skip::report_skipped;
@@ -20,7 +20,12 @@ struct Program {
 }
 
 impl Program {
-    fn start(name: &'static str, program_command: ProgramCommand, servers: &str, directory: &Path) -> Option<Self> {
+    fn start(
+        name: &'static str,
+        program_command: ProgramCommand,
+        servers: &str,
+        directory: &Path,
+    ) -> Option<Self> {
         let mut command = match program_command {
             Ok(command) => command,
             Err(reason) => {
@@ -45,7 +50,11 @@ impl Program {
         let description = format!("the program says \"{line}\"");
         let waiting = wait::until(&description, WAIT_TIMEOUT, async || {
             let has_exited = self.process.try_wait().expect("the process status is readable").is_some();
-            if has_exited || self.output().lines().any(|printed| printed == line) { Ok(()) } else { Err(self.output()) }
+            if has_exited || self.output().lines().any(|printed| printed == line) {
+                Ok(())
+            } else {
+                Err(self.output())
+            }
         });
         waiting.await.unwrap_or_else(|error| panic!("{}: {error}", self.name));
     }
@@ -94,7 +103,9 @@ async fn programs_with_nacos_clients_survive_node_and_gateway_failures() {
     let mut programs: Vec<_> = commands
         .into_iter()
         .zip(&directories[1..])
-        .filter_map(|((name, program_command), directory)| Program::start(name, program_command, &others, directory))
+        .filter_map(|((name, program_command), directory)| {
+            Program::start(name, program_command, &others, directory)
+        })
         .collect();
     for program in &mut programs {
         program.wait_for_line("stays").await;

@@ -20,7 +20,12 @@ async fn programs_with_spring_and_dubbo_discover_services() {
     let directory = deployment.cluster.directory();
     thread::scope(|scope| {
         scope.spawn(|| {
-            assert_program_passes("the Spring Cloud Alibaba application", spring, &[&servers[0]], &directory.join("spring"));
+            assert_program_passes(
+                "the Spring Cloud Alibaba application",
+                spring,
+                &[&servers[0]],
+                &directory.join("spring"),
+            );
         });
         assert_program_passes("the Dubbo application", dubbo, &[&servers[1]], &directory.join("dubbo"));
     });
@@ -31,5 +36,10 @@ async fn programs_with_rust_client_use_configs_and_services() {
     let program = rust();
     let deployment = Deployment::start(2).await;
     let servers = format!("127.0.0.1:{},127.0.0.1:{}", deployment.port(0), deployment.port(1));
-    assert_program_passes("the client in Rust", program, &[&servers], &deployment.cluster.directory().join("rust"));
+    assert_program_passes(
+        "the client in Rust",
+        program,
+        &[&servers],
+        &deployment.cluster.directory().join("rust"),
+    );
 }

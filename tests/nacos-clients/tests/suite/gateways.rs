@@ -65,10 +65,11 @@ async fn instances_survive_gateway_crash_if_owner_reconnects() {
 /// Publishes a configuration, retrying until it succeeds.
 async fn publish(port: u16, content: &str) {
     let path = format!("/nacos/v1/cs/configs?dataId=app&group=g&content={content}");
-    let published = wait::until("it is published", WAIT_TIMEOUT, async || match http_request(port, "POST", &path)? {
-        (200, _) => Ok(()),
-        other => Err(format!("{other:?}")),
-    });
+    let published =
+        wait::until("it is published", WAIT_TIMEOUT, async || match http_request(port, "POST", &path)? {
+            (200, _) => Ok(()),
+            other => Err(format!("{other:?}")),
+        });
     published.await.unwrap_or_else(|error| panic!("{error}"));
 }
 
@@ -145,10 +146,14 @@ async fn http_api_serves_configs_and_services_in_all_versions() {
         request_json(port, "POST", "/nacos/v1/cs/configs?dataId=a.json&group=g&content=%7B%7D&type=json"),
         json!(true)
     );
-    assert_eq!(http_request(port, "GET", "/nacos/v1/cs/configs?dataId=a.json&group=g"), Ok((200, "{}".to_owned())));
+    assert_eq!(
+        http_request(port, "GET", "/nacos/v1/cs/configs?dataId=a.json&group=g"),
+        Ok((200, "{}".to_owned()))
+    );
     let all = request_json(port, "GET", "/nacos/v1/cs/configs?dataId=a.json&group=g&show=all");
     assert_eq!((&all["content"], &all["type"]), (&json!("{}"), &json!("json")));
-    let (status, message) = http_request(port, "GET", "/nacos/v1/cs/configs?dataId=b&group=g").expect("a response");
+    let (status, message) =
+        http_request(port, "GET", "/nacos/v1/cs/configs?dataId=b&group=g").expect("a response");
     assert_eq!((status, message.as_str()), (404, "config data not exist"));
     let found = request_json(port, "GET", "/nacos/v3/client/cs/config?dataId=a.json&groupName=g");
     assert_eq!((&found["code"], &found["data"]["contentType"]), (&json!(0), &json!("json")));
@@ -161,8 +166,8 @@ async fn http_api_serves_configs_and_services_in_all_versions() {
     let instance = format!("ip=127.0.0.1&port={}", listener.local_addr().expect("an address").port());
     let register = format!("/nacos/v1/ns/instance?serviceName=db&{instance}&ephemeral=false&healthy=true");
     assert_eq!(request_json(port, "POST", &register), json!("ok"));
-    let refused =
-        http_request(port, "POST", &register.replace("ephemeral=false", "ephemeral=true")).expect("a response");
+    let refused = http_request(port, "POST", &register.replace("ephemeral=false", "ephemeral=true"))
+        .expect("a response");
     assert_eq!(refused.0, 400, "{refused:?}");
     let wait_for_health = |expected: bool| {
         wait::until("the instance has the expected health", WAIT_TIMEOUT, async move || {
@@ -173,7 +178,8 @@ async fn http_api_serves_configs_and_services_in_all_versions() {
     wait_for_health(true).await.unwrap_or_else(|error| panic!("{error}"));
     drop(listener);
     wait_for_health(false).await.unwrap_or_else(|error| panic!("the instance's port is closed: {error}"));
-    let beat = request_json(port, "PUT", "/nacos/v1/ns/instance/beat?serviceName=unknown&ip=127.0.0.1&port=80");
+    let beat =
+        request_json(port, "PUT", "/nacos/v1/ns/instance/beat?serviceName=unknown&ip=127.0.0.1&port=80");
     assert_eq!(beat["code"], json!(20404));
     let listed = request_json(port, "GET", "/nacos/v2/ns/service/list?pageNo=1&pageSize=10");
     assert_eq!(listed["data"]["services"], json!(["db"]));
@@ -202,10 +208,14 @@ async fn import_copies_persistent_data_to_another_tenant() {
             other => panic!("{other:?}"),
         }
     };
-    let config =
-        query_group("copy/config", r#"{"get":{"config":{"namespace":"dev","group":"g","data_id":"a.yaml"}}}"#).await;
+    let config = query_group(
+        "copy/config",
+        r#"{"get":{"config":{"namespace":"dev","group":"g","data_id":"a.yaml"}}}"#,
+    )
+    .await;
     assert!(config.ends_with("\na: 1") && config.contains(r#""encrypted_data_key":"k""#), "{config}");
-    let service = query_group("copy/naming", r#"{"services":{"names":[{"name":"db"},{"name":"web"}]}}"#).await;
+    let service =
+        query_group("copy/naming", r#"{"services":{"names":[{"name":"db"},{"name":"web"}]}}"#).await;
     assert!(service.contains(r#""threshold":0.5"#) && service.contains(r#""port":80"#), "{service}");
     assert!(service.contains(r#""exists":false"#), "ephemeral instances must not be imported: {service}");
 }

@@ -96,5 +96,10 @@ async fn gray_releases_reach_only_targeted_clients() {
     checks.finish();
     check_grpc(&deployment).await;
     let server = format!("127.0.0.1:{}", deployment.port(0));
-    assert_program_passes("the Java client in a gray release", program, &[&server], &deployment.cluster.directory().join("java"));
+    assert_program_passes(
+        "the Java client in a gray release",
+        program,
+        &[&server],
+        &deployment.cluster.directory().join("java"),
+    );
 }

@@ -24,8 +24,12 @@ pub(crate) fn check_requests(checks: &mut Checks) {
     // The origin matches the host, but a web page could control that name through DNS rebinding.
     checks.send(PUBLISH, "Origin: http://test", b"content=1", 403, "--allow-origin");
     checks.send(PUBLISH, "", &vec![b'a'; 24 * 1024 * 1024], 413, "larger than");
-    let response =
-        raw_http_request(checks.port, PUBLISH, "Transfer-Encoding: gzip, chunked", b"9\r\ncontent=1\r\n0\r\n\r\n");
+    let response = raw_http_request(
+        checks.port,
+        PUBLISH,
+        "Transfer-Encoding: gzip, chunked",
+        b"9\r\ncontent=1\r\n0\r\n\r\n",
+    );
     checks.contains("Transfer-Encoding", response.expect("a response"), "HTTP/1.1 501");
     checks.send(READ, "", b"", 200, "\r\n\r\n订单");
 }
@@ -38,7 +42,9 @@ pub(crate) fn check_token_redaction(deployment: &Deployment, checks: &mut Checks
     checks.run_script(&format!("{PUBLISH}&content=2&username={token} -> 200 true"));
     checks.run_script(&format!("{PUBLISH}&content=2&group={token} -> 400 no token"));
     let body = |method, path: &str| http_request(checks.port, method, path).expect("a response").1;
-    let stderr = |arguments: &[&str]| String::from_utf8_lossy(&deployment.run_nacos_command(arguments).stderr).into_owned();
+    let stderr = |arguments: &[&str]| {
+        String::from_utf8_lossy(&deployment.run_nacos_command(arguments).stderr).into_owned()
+    };
     let gateway = format!("127.0.0.1:{}", checks.port);
     let outputs = [
         ("history", body("GET", history)),
@@ -59,7 +65,10 @@ pub(crate) async fn check_options_and_shutdown(deployment: &mut Deployment) {
         ["--shutdown-delay", "3600", "--allow-origin", "https://admin.example", "--allow-host", "test"];
     deployment.add_gateways(&[&draining, &["--idle-timeout", "2", "--allow-host", "other"]]).await;
     let mut idle = TcpStream::connect(("127.0.0.1", deployment.port(2))).expect("a connection");
-    assert_eq!(http_request(deployment.port(2), "GET", "/v1/cs/configs?dataId=http").expect("a response").0, 403);
+    assert_eq!(
+        http_request(deployment.port(2), "GET", "/v1/cs/configs?dataId=http").expect("a response").0,
+        403
+    );
 
     let mut checks = Checks::new(deployment.port(1));
     deployment.signal_gateway(1, "TERM");

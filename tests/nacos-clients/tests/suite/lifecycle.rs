@@ -28,7 +28,12 @@ fn upload_released_plugins(deployment: &Deployment) {
     assert!(tar.wait().expect("tar ends").success());
     for name in PLUGINS {
         let file = directory.join(format!("plugins/{name}.wasm"));
-        deployment.run_as_admin(&["plugin", "upload", &format!("nacos/{name}@1"), file.to_str().expect("UTF-8")]);
+        deployment.run_as_admin(&[
+            "plugin",
+            "upload",
+            &format!("nacos/{name}@1"),
+            file.to_str().expect("UTF-8"),
+        ]);
     }
 }
 
@@ -97,8 +102,9 @@ async fn groups_of_released_plugins_are_recreated_and_upgraded() {
     let mut checks = Checks::new(deployment.port(0));
     assert_resynchronizes(&deployment, &mut checks).await;
 
-    checks
-        .run_script("POST /v1/ns/instance?serviceName=db&ip=::1&port=1&ephemeral=false&instanceId=own -> 200 ok");
+    checks.run_script(
+        "POST /v1/ns/instance?serviceName=db&ip=::1&port=1&ephemeral=false&instanceId=own -> 200 ok",
+    );
     let large =
         format!("POST /v1/ns/instance?serviceName=rpc&ip=::1&port=3&metadata=m={}", "m".repeat(2_000));
     let new_calls = [

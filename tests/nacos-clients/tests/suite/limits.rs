@@ -1,7 +1,7 @@
 //! Tests of the errors that clients receive at a connection limit or a storage quota.
 
 use quorate_cluster::wait::{self, WAIT_TIMEOUT};
-use quorate_nacos_clients::{Client, Deployment, http_request, check_server, ports};
+use quorate_nacos_clients::{Client, Deployment, check_server, http_request, ports};
 use serde_json::json;
 use std::net::{TcpListener, TcpStream};
 use tonic::Code;
@@ -23,7 +23,8 @@ async fn connections_over_limit_are_refused_until_slot_frees() {
         assert!(refused.message().contains("limit of 2 connections over gRPC"), "{refused}");
     }
     let (_, metrics) = http_request(port, "GET", "/metrics").expect("a response");
-    let expected_metric = format!("quorate_nacos_connections_refused_total{{protocol=\"grpc\"}} {EXCESS_CLIENTS}");
+    let expected_metric =
+        format!("quorate_nacos_connections_refused_total{{protocol=\"grpc\"}} {EXCESS_CLIENTS}");
     assert!(metrics.lines().any(|line| line == expected_metric), "{metrics}");
     let logs = deployment.logs();
     let lines = logs.matches("connections over gRPC").count();
@@ -44,13 +45,18 @@ async fn connections_over_limit_are_refused_until_slot_frees() {
     });
     let (connections, message) = refused.await.unwrap_or_else(|error| panic!("{error}"));
     assert!(message.contains("limit of 2 connections over HTTP"), "{message}");
-    assert_eq!(http_request(port, "GET", READINESS_PATH), Ok((200, "OK".to_owned())), "the connection limit must not fail the readiness probe");
+    assert_eq!(
+        http_request(port, "GET", READINESS_PATH),
+        Ok((200, "OK".to_owned())),
+        "the connection limit must not fail the readiness probe"
+    );
     drop(connections);
-    let answered =
-        wait::until("there is a place for HTTP", WAIT_TIMEOUT, async || match http_request(port, "GET", CONFIG_PATH)? {
+    let answered = wait::until("there is a place for HTTP", WAIT_TIMEOUT, async || {
+        match http_request(port, "GET", CONFIG_PATH)? {
             (404, _) => Ok(()),
             other => Err(format!("{other:?}")),
-        });
+        }
+    });
     answered.await.unwrap_or_else(|error| panic!("{error}"));
 }
 
@@ -88,10 +94,14 @@ async fn gateway_started_over_quota_refuses_registrations_until_quota_is_raised(
     let mut client = Client::connect(new_port).await;
     assert_eq!(ports(&client.subscribe("db").await), [u64::from(db)]);
     let own_instance = json!({ "ip": "127.0.0.1", "port": 80 });
-    let mut register = json!({ "serviceName": "orders", "type": "registerInstance", "instance": own_instance });
+    let mut register =
+        json!({ "serviceName": "orders", "type": "registerInstance", "instance": own_instance });
     let refused = client.request("InstanceRequest", &register).await;
     assert_eq!(refused["errorCode"], json!(503), "{refused}");
-    assert!(refused["message"].as_str().is_some_and(|message| message.contains("1 for stored_bytes")), "{refused}");
+    assert!(
+        refused["message"].as_str().is_some_and(|message| message.contains("1 for stored_bytes")),
+        "{refused}"
+    );
     register["type"] = json!("deregisterInstance");
     let deregistered = client.request("InstanceRequest", &register).await;
     assert_eq!(deregistered["resultCode"], json!(200), "{deregistered}");

@@ -44,7 +44,11 @@ async fn concurrently_started_gateways_agree_on_group_count() {
         let config = format!("/nacos/v1/cs/configs?dataId=a&group=g&tenant={namespace}");
         let publish = format!("{config}&content={index}");
         assert_eq!(http_request(deployment.port(0), "POST", &publish), Ok((200, "true".to_owned())));
-        assert_eq!(http_request(deployment.port(2), "GET", &config), Ok((200, index.to_string())), "{namespace}");
+        assert_eq!(
+            http_request(deployment.port(2), "GET", &config),
+            Ok((200, index.to_string())),
+            "{namespace}"
+        );
 
         let service =
             json!({ "namespace": namespace, "serviceName": "orders", "clusters": "", "subscribe": true });
@@ -63,7 +67,8 @@ async fn concurrently_started_gateways_agree_on_group_count() {
         }
     }
     assert!(groups_in_use(&client, count).await.len() > 1, "all namespaces are in one group");
-    let (_, listed) = http_request(deployment.port(1), "GET", "/nacos/v2/console/namespace/list").expect("a response");
+    let (_, listed) =
+        http_request(deployment.port(1), "GET", "/nacos/v2/console/namespace/list").expect("a response");
     let listed: Value = serde_json::from_str(&listed).expect("JSON");
     let listed = listed["data"]
         .as_array()

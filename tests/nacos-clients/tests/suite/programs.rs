@@ -78,7 +78,8 @@ pub(crate) fn go(package: &str) -> ProgramCommand {
     try_run(Command::new("go").args(["mod", "download"]).current_dir(&source))?;
     let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("go-{package}"));
     let package = format!("./{package}");
-    let built = try_run(Command::new("go").args(BUILD_ARGUMENTS).arg(&program).arg(package).current_dir(source));
+    let built =
+        try_run(Command::new("go").args(BUILD_ARGUMENTS).arg(&program).arg(package).current_dir(source));
     // The dependencies are installed, so a build failure is a bug and not a reason to skip.
     built.unwrap_or_else(|error| panic!("{error}"));
     Ok(Command::new(program))
@@ -96,7 +97,8 @@ pub(crate) fn java(project: &str, class: &str) -> ProgramCommand {
         try_run(Command::new("mvn").args(maven).current_dir(&source))
     })?;
     let classes = directory.join(format!("classes-of-{class}"));
-    let files = fs::read_dir(&source).expect("the project directory exists").map(|file| file.expect("a file").path());
+    let files =
+        fs::read_dir(&source).expect("the project directory exists").map(|file| file.expect("a file").path());
     let files = files.filter(|file| file.extension().is_some_and(|extension| extension == "java"));
     let mut compile = Command::new("javac");
     compile.args(JVM_OPTIONS.map(|argument| format!("-J{argument}")));
@@ -131,7 +133,12 @@ pub(crate) fn rust() -> ProgramCommand {
 
 /// Runs a program in a new directory, which is passed as its last argument. Asserts that it succeeds and
 /// prints `accepted`. Skips an unavailable program.
-pub(crate) fn assert_program_passes(name: &str, command: ProgramCommand, arguments: &[&str], directory: &Path) {
+pub(crate) fn assert_program_passes(
+    name: &str,
+    command: ProgramCommand,
+    arguments: &[&str],
+    directory: &Path,
+) {
     let mut program = match command {
         Ok(program) => program,
         Err(reason) => return quorate_skip::report_skipped(name, &reason),

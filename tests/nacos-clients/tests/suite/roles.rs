@@ -81,7 +81,11 @@ async fn every_call_requires_the_right_role() {
         ),
         ("an operator", deployment.create_token("max", &["--role", "operator"]), Access::None),
         ("a reader", deployment.create_token("eve", &["--tenant", "nacos", "--role", "read"]), Access::Read),
-        ("a writer", deployment.create_token("ada", &["--tenant", "nacos", "--role", "write"]), Access::Write),
+        (
+            "a writer",
+            deployment.create_token("ada", &["--tenant", "nacos", "--role", "write"]),
+            Access::Write,
+        ),
     ];
     let port = deployment.port(0);
 
@@ -99,7 +103,11 @@ async fn every_call_requires_the_right_role() {
                 // Use the gateway's own address as the instance address.
                 let target = format!("/nacos{path}?{PARAMETERS}&port={port}{variant}&accessToken={token}");
                 let (status, body) = http_request(port, method, &target).expect("a response");
-                assert_eq!(status == 403, *granted < required, "{method} {path}{variant} by {caller}: {status} {body}");
+                assert_eq!(
+                    status == 403,
+                    *granted < required,
+                    "{method} {path}{variant} by {caller}: {status} {body}"
+                );
             }
         }
     }

@@ -177,7 +177,15 @@ async fn client_libraries_log_in_and_report_denials() {
     let server = format!("127.0.0.1:{}", deployment.port(0));
     for (language, command) in programs {
         let name = format!("a user with the client in {language}");
-        assert_program_passes(&name, command, &[&server, &writer, &reader], &deployment.cluster.directory().join(language));
+        assert_program_passes(
+            &name,
+            command,
+            &[&server, &writer, &reader],
+            &deployment.cluster.directory().join(language),
+        );
     }
-    assert!(!deployment.logs().contains(&writer) && !deployment.logs().contains(&reader), "a log contains a token");
+    assert!(
+        !deployment.logs().contains(&writer) && !deployment.logs().contains(&reader),
+        "a log contains a token"
+    );
 }

@@ -73,7 +73,8 @@ async fn v2_and_v3_serve_configs_and_namespaces() {
     assert_eq!(call(port, "GET /v3/client/cs/config?dataId=a&groupName=g&namespaceId=dev").0, 20_004);
     assert_eq!(call(port, "GET /v2/console/namespace?namespaceId=test").0, 22_001);
     let (_, listed) = call(port, "GET /v3/admin/core/namespace/list");
-    let ids: Vec<&Value> = listed.as_array().expect("a list").iter().map(|entry| &entry["namespace"]).collect();
+    let ids: Vec<&Value> =
+        listed.as_array().expect("a list").iter().map(|entry| &entry["namespace"]).collect();
     assert_eq!(ids, ["public", "dev"]);
 }
 
@@ -126,7 +127,10 @@ async fn v2_and_v3_serve_services_and_instances() {
     // Heartbeats keep the ephemeral instance registered.
     let beat = "POST /v3/client/ns/instance?serviceName=web&ip=127.0.0.8&port=80&heartBeat=true";
     assert_eq!(call(port, beat).0, 0);
-    assert_responses(port, &[("DELETE /v3/client/ns/instance?serviceName=web&ip=127.0.0.8&port=80", json!("ok"))]);
+    assert_responses(
+        port,
+        &[("DELETE /v3/client/ns/instance?serviceName=web&ip=127.0.0.8&port=80", json!("ok"))],
+    );
     let removed = wait::until("the instance has gone", WAIT_TIMEOUT, async || {
         let (_, hosts) = call(port, "GET /v3/client/ns/instance/list?serviceName=web");
         if hosts == json!([]) { Ok(()) } else { Err(hosts.to_string()) }

@@ -88,7 +88,10 @@ impl Simulation {
     fn new_timer_command(&mut self, node: NodeId) -> (RequestId, Command) {
         let (timer_slot, after_ms) = (self.random.clients.below(5), self.random.clients.below(TIMER_MS_MAX));
         let behavior = self.random.clients.pick(&[0, 0, 1, 4]).unwrap_or(0);
-        (self.register_request(node), Command::new(format!("timer {} {after_ms}", 10 * timer_slot + behavior)))
+        (
+            self.register_request(node),
+            Command::new(format!("timer {} {after_ms}", 10 * timer_slot + behavior)),
+        )
     }
 
     /// Creates a command that exercises an edge case of the state machine, and its request ID.

@@ -59,7 +59,8 @@ impl Simulation {
         let Some(current) = self.healthy_configuration(group) else { return };
         let voters: Vec<Member> =
             current.members.iter().filter(|member| member.role == MemberRole::Voter).copied().collect();
-        let Some(member) = self.random.disruptions.pick(&voters).filter(|_| voters.len() >= DATA_VOTERS_MIN) else {
+        let Some(member) = self.random.disruptions.pick(&voters).filter(|_| voters.len() >= DATA_VOTERS_MIN)
+        else {
             return;
         };
         let Some(local) = self.local_replica(member.node, group) else { return };
@@ -96,25 +97,34 @@ impl Simulation {
     /// vote yet.
     pub(crate) fn break_replica_during_change(&mut self, group: GroupId) {
         let Some(current) = self.configuration(group).filter(|current| !current.is_joint()) else { return };
-        let is_eligible = self.plan.catalog_manages_members && self.quorum_loss.is_none() && !self.has_broken_replica(group);
+        let is_eligible = self.plan.catalog_manages_members
+            && self.quorum_loss.is_none()
+            && !self.has_broken_replica(group);
         let catalog = self.catalog();
-        let Some(record) = catalog.group(group).filter(|group| is_eligible && group.pending_change.is_some()) else {
+        let Some(record) = catalog.group(group).filter(|group| is_eligible && group.pending_change.is_some())
+        else {
             return;
         };
         if self.random.disruptions.chance(500) {
-            return self.if_enabled(FaultKind::Damage, |simulation| simulation.damage_remaining_member(record, &current));
+            return self.if_enabled(FaultKind::Damage, |simulation| {
+                simulation.damage_remaining_member(record, &current)
+            });
         }
-        let is_member = |member: &Member| record.members.iter().any(|existing| existing.replica == member.replica);
+        let is_member =
+            |member: &Member| record.members.iter().any(|existing| existing.replica == member.replica);
         let votes =
             |member: &Member| current.member(member.replica).is_some_and(|member| member.role.is_voting());
         let newcomers = record.desired_members().iter().filter(|member| !is_member(member) && !votes(member));
-        let newcomers: Vec<Member> =
-            newcomers.filter(|member| tolerates_loss_of(record.desired_members(), member.replica)).copied().collect();
+        let newcomers: Vec<Member> = newcomers
+            .filter(|member| tolerates_loss_of(record.desired_members(), member.replica))
+            .copied()
+            .collect();
         let Some(newcomer) = self.random.disruptions.pick(&newcomers) else { return };
         if self.faults.is_enabled(FaultKind::Damage) && self.random.disruptions.chance(600) {
             self.damage_member(group, newcomer);
         } else if self.faults.is_enabled(FaultKind::Corrupt)
-            && current.members.iter().filter(|member| member.role == MemberRole::Voter).count() >= DATA_VOTERS_MIN
+            && current.members.iter().filter(|member| member.role == MemberRole::Voter).count()
+                >= DATA_VOTERS_MIN
             && let Some(local) = self.local_replica(newcomer.node, group)
             && local.replica_id == newcomer.replica
             && corrupt_state(local)
@@ -128,7 +138,8 @@ impl Simulation {
     /// the membership change.
     fn damage_remaining_member(&mut self, group: &Group, current: &Configuration) {
         let all = [&current.members[..], &group.members, group.desired_members()];
-        let is_expendable = |member: &&Member| all.iter().all(|members| tolerates_loss_of(members, member.replica));
+        let is_expendable =
+            |member: &&Member| all.iter().all(|members| tolerates_loss_of(members, member.replica));
         let staying: Vec<Member> = current.members.iter().filter(is_expendable).copied().collect();
         if let Some(member) = self.random.disruptions.pick(&staying) {
             self.damage_member(group.id, member);
@@ -255,7 +266,8 @@ fn corrupt_state(local: &mut crate::node::LocalReplica) -> bool {
     if local.kind == MachineKind::Store {
         return local.state.corrupt(PROBE, CORRUPTION_DELTA, &point);
     }
-    let Some(instance) = local.plugin.as_ref().and_then(crate::machine::SimulatedPlugin::apply_instance) else {
+    let Some(instance) = local.plugin.as_ref().and_then(crate::machine::SimulatedPlugin::apply_instance)
+    else {
         return false;
     };
     let command = Bytes::from(format!("add {PROBE} {CORRUPTION_DELTA}"));

@@ -27,7 +27,9 @@ impl Simulation {
                 continue;
             }
             let as_witness = self.random.disruptions.chance(250);
-            if let Some((replica, is_witness)) = self.find_or_create_replica(node, group, &current, as_witness) {
+            if let Some((replica, is_witness)) =
+                self.find_or_create_replica(node, group, &current, as_witness)
+            {
                 // A new voter with an empty log could keep its group from committing the entries that the
                 // voter needs to catch up.
                 let may_vote = promote_when_caught_up || current.member(replica).is_some();
@@ -100,7 +102,8 @@ impl Simulation {
                 return;
             }
             let nodes: Vec<NodeId> = catalog.nodes().map(|node| node.id).collect();
-            let voters: Vec<NodeId> = nodes.into_iter().filter(|_| self.random.disruptions.chance(750)).collect();
+            let voters: Vec<NodeId> =
+                nodes.into_iter().filter(|_| self.random.disruptions.chance(750)).collect();
             let changes = catalog.catalog_members().changes;
             self.coverage.catalog_voter_changes += 1;
             return self.change_catalog(Change::ChangeCatalogVoters { voters, changes });
@@ -108,7 +111,8 @@ impl Simulation {
         let Some(group) = catalog.group(group).filter(|_| !self.has_broken_replica(group)) else { return };
         let mut all = Vec::new();
         for node in self.plan.node_ids() {
-            let (is_chosen, votes) = (self.random.disruptions.chance(700), self.random.disruptions.chance(800));
+            let (is_chosen, votes) =
+                (self.random.disruptions.chance(700), self.random.disruptions.chance(800));
             let as_witness = self.random.disruptions.chance(200);
             let existing = group.placed_members().find(|member| member.node == node);
             let is_witness = existing.map_or(as_witness, |member| member.role.is_witness());

@@ -35,7 +35,7 @@ use crate::{
     events::Event,
     faults::FaultKind,
     machine::{VERSIONS, digest, reference},
-    node::{ApplyInput, Waiter, LocalReplica, ObserveWork, NodeProcess},
+    node::{ApplyInput, LocalReplica, NodeProcess, ObserveWork, Waiter},
     planted::Bug,
 };
 use quorate_catalog::{Change, NewGroup, Phase, PluginToPublish};
@@ -116,9 +116,13 @@ impl Simulation {
                 self.if_enabled(FaultKind::Observers, |simulation| simulation.fail_observer(node, group));
             }
             890..920 if !self.plan.catalog_manages_members => self.destroy_removed_replicas(),
-            920..930 => self.if_enabled(FaultKind::Versions, |simulation| simulation.request_version_change(group)),
+            920..930 => {
+                self.if_enabled(FaultKind::Versions, |simulation| simulation.request_version_change(group))
+            }
             930..950 => self.unfreeze(group),
-            950..956 => self.if_enabled(FaultKind::Versions, |simulation| simulation.request_settings_change(group)),
+            950..956 => {
+                self.if_enabled(FaultKind::Versions, |simulation| simulation.request_settings_change(group))
+            }
             _ => self.change_groups(),
         }
     }
@@ -146,7 +150,8 @@ impl Simulation {
             self.toggle_throttling();
         }
         self.if_enabled(FaultKind::Damage, Self::maybe_damage_states);
-        let (roll, node) = (self.random.disruptions.below(100), self.random.disruptions.between(1, self.plan.nodes));
+        let (roll, node) =
+            (self.random.disruptions.below(100), self.random.disruptions.between(1, self.plan.nodes));
         let (node, group) = (NodeId(node), self.random_group());
         match roll {
             0..26 => self.if_enabled(FaultKind::Crash, |simulation| {
@@ -178,13 +183,19 @@ impl Simulation {
                 }
             }),
             72..74 => self.recover_needlessly(group),
-            74..79 => self.if_enabled(FaultKind::Transfer, |simulation| simulation.transfer_to_random_voter(group)),
-            79..82 => self.if_enabled(FaultKind::Priorities, |simulation| simulation.change_priorities(group)),
+            74..79 => {
+                self.if_enabled(FaultKind::Transfer, |simulation| simulation.transfer_to_random_voter(group))
+            }
+            79..82 => {
+                self.if_enabled(FaultKind::Priorities, |simulation| simulation.change_priorities(group))
+            }
             82..84 => {
                 let other = self.random_node();
                 self.notify_raft(node, [Input::Unreachable { node: other }]);
             }
-            84..87 => self.if_enabled(FaultKind::Corrupt, |simulation| simulation.corrupt_random_voter(group)),
+            84..87 => {
+                self.if_enabled(FaultKind::Corrupt, |simulation| simulation.corrupt_random_voter(group))
+            }
             87..89 => self.if_enabled(FaultKind::Damage, |simulation| simulation.damage_random_member(group)),
             _ => self.if_enabled(FaultKind::Members, |simulation| {
                 if simulation.plan.catalog_manages_members {
@@ -289,7 +300,8 @@ impl Simulation {
     fn crash_during_change(&mut self) {
         let crashes = self.random.disruptions.chance(500);
         for node in self.plan.node_ids() {
-            let (is_chosen, after) = (self.random.disruptions.chance(400), self.random.disruptions.between(5, 400));
+            let (is_chosen, after) =
+                (self.random.disruptions.chance(400), self.random.disruptions.between(5, 400));
             let incarnation = self.node(node).incarnation;
             if crashes && is_chosen {
                 self.schedule(Duration::from_millis(after), Event::Crash { node, incarnation });
@@ -306,7 +318,8 @@ impl Simulation {
 
     fn partition_network(&mut self) {
         let all: Vec<NodeId> = self.plan.node_ids().collect();
-        let side: BTreeSet<NodeId> = all.iter().copied().filter(|_| self.random.disruptions.chance(400)).collect();
+        let side: BTreeSet<NodeId> =
+            all.iter().copied().filter(|_| self.random.disruptions.chance(400)).collect();
         self.network.partition(&side, &all);
         if self.random.disruptions.chance(TOTAL_PARTITIONS_PER_MILLE) {
             self.isolate_all_nodes();
@@ -359,9 +372,15 @@ impl Simulation {
             1 => format!("burn {}", self.random.actions.below(9_900)),
             _ => "sum".to_owned(),
         };
-        let Some(local) = self.local_replica(node, group).filter(|local| local.plugin.is_some()) else { return };
+        let Some(local) = self.local_replica(node, group).filter(|local| local.plugin.is_some()) else {
+            return;
+        };
         if let Ok(point) = local.replica().read_point() {
-            self.enqueue_observe(node, group, ObserveWork::Query { point, request: None, query: request.into() });
+            self.enqueue_observe(
+                node,
+                group,
+                ObserveWork::Query { point, request: None, query: request.into() },
+            );
         }
     }
 
@@ -371,7 +390,9 @@ impl Simulation {
         let unpublished: Vec<PluginToPublish> =
             plugins().filter(|plugin| catalog.plugin(&plugin.reference).is_none()).collect();
         if !unpublished.is_empty() {
-            return unpublished.into_iter().for_each(|plugin| self.change_catalog(Change::PublishPlugin(plugin)));
+            return unpublished
+                .into_iter()
+                .for_each(|plugin| self.change_catalog(Change::PublishPlugin(plugin)));
         }
         let deletes = self.random.actions.chance(40);
         let count = catalog.groups().filter(|group| group.phase == Phase::Active).count() as u64;
@@ -406,20 +427,23 @@ impl Simulation {
             disk_fill_percent: catalog.placement_settings().disk_fill_percent,
         };
         let Ok(nodes) = place(&facts, &[], wanted) else { return };
-        let Ok(witnesses) = place_witnesses(&facts, &nodes, Requirements { replicas: witnesses, ..wanted }) else {
+        let Ok(witnesses) = place_witnesses(&facts, &nodes, Requirements { replicas: witnesses, ..wanted })
+        else {
             return;
         };
         self.groups_created += 1;
         let kind = if self.random.actions.chance(500) { MachineKind::Memory } else { MachineKind::Store };
         let freeze_after_traps = self.draw_freeze_threshold();
-        let execution =
-            if catalog.level() >= Level::EXECUTION { self.random_execution_version() } else { ExecutionVersion::V1 };
+        let execution = if catalog.level() >= Level::EXECUTION {
+            self.random_execution_version()
+        } else {
+            ExecutionVersion::V1
+        };
         self.coverage.groups_created += 1;
-        let name = self
-            .recreation
-            .deleted
-            .pop()
-            .unwrap_or_else(|| format!("acme/group-{}", self.groups_created).parse().expect("a valid name"));
+        let name =
+            self.recreation.deleted.pop().unwrap_or_else(|| {
+                format!("acme/group-{}", self.groups_created).parse().expect("a valid name")
+            });
         // In runs with backups, the first group uses background checkpoints, because only those produce
         // snapshots with a tail.
         let has_background_checkpoints = self.groups_created.is_multiple_of(2) != self.plan.backups.is_some();

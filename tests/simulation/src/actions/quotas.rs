@@ -27,8 +27,9 @@ impl Simulation {
             return;
         };
         let level = self.catalog().level();
-        let differs =
-            |local: &mut LocalReplica| can_be_full(local.kind, level) && local.applied().full.is_some() != is_full;
+        let differs = |local: &mut LocalReplica| {
+            can_be_full(local.kind, level) && local.applied().full.is_some() != is_full
+        };
         if !group.is_catalog() && self.local_replica(leader, group).is_some_and(differs) {
             self.coverage.groups_full += u64::from(is_full);
             self.enqueue_apply(leader, group, ApplyInput::Full(is_full));

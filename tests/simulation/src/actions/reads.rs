@@ -85,10 +85,12 @@ impl Simulation {
         if self.read_before_first_commit(node, group, read) {
             return;
         }
-        let timeout = Duration::from_millis(self.random.clients.between(READ_TIMEOUT_MS_MAX / 6, READ_TIMEOUT_MS_MAX));
+        let timeout =
+            Duration::from_millis(self.random.clients.between(READ_TIMEOUT_MS_MAX / 6, READ_TIMEOUT_MS_MAX));
         let (deadline, incarnation) = (self.clocks(node).monotonic + timeout, self.node(node).incarnation);
         let attempt = AttemptState::BackingOff;
-        let client_read = ClientRead { node, incarnation, group, consistency, deadline, generation: 0, attempt };
+        let client_read =
+            ClientRead { node, incarnation, group, consistency, deadline, generation: 0, attempt };
         self.reads.pending.insert(read, client_read);
         self.attempt_read(read);
     }
@@ -109,7 +111,10 @@ impl Simulation {
     /// took effect.
     fn read_before_first_commit(&mut self, node: NodeId, group: GroupId, read: RequestId) -> bool {
         let bug = self.settings.bug == Some(Bug::ReadBeforeFirstCommit);
-        let early = bug && self.local_replica(node, group).is_some_and(|local| local.is_leader() && !local.is_established);
+        let early = bug
+            && self
+                .local_replica(node, group)
+                .is_some_and(|local| local.is_leader() && !local.is_established);
         if early {
             self.read_state(node, group, read, 0);
         }
@@ -123,7 +128,8 @@ impl Simulation {
     }
 
     fn attempt_read(&mut self, read: RequestId) {
-        let Some(&ClientRead { node, group, consistency, deadline, .. }) = self.reads.pending.get(&read) else {
+        let Some(&ClientRead { node, group, consistency, deadline, .. }) = self.reads.pending.get(&read)
+        else {
             return;
         };
         let now = self.clocks(node).monotonic;
@@ -163,7 +169,8 @@ impl Simulation {
 
     /// Handles the expiry of a read's attempt timeout or retry delay.
     pub(crate) fn on_read_timer(&mut self, read: RequestId, generation: u32) {
-        let Some(pending) = self.reads.pending.get(&read).filter(|pending| pending.generation == generation) else {
+        let Some(pending) = self.reads.pending.get(&read).filter(|pending| pending.generation == generation)
+        else {
             return;
         };
         let (node, incarnation, attempt) = (pending.node, pending.incarnation, pending.attempt);
@@ -173,7 +180,10 @@ impl Simulation {
         } else if attempt == AttemptState::BackingOff {
             self.attempt_read(read);
         } else {
-            self.on_read_attempt_failed(read, ReadAttemptFailure::NoResponse { is_confirmed: attempt == AttemptState::Confirmed });
+            self.on_read_attempt_failed(
+                read,
+                ReadAttemptFailure::NoResponse { is_confirmed: attempt == AttemptState::Confirmed },
+            );
         }
     }
 

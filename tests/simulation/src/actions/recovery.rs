@@ -49,7 +49,8 @@ impl QuorumLoss {
 impl Simulation {
     /// Returns whether the node must not be restarted for now.
     pub(crate) fn is_kept_down(&self, id: NodeId) -> bool {
-        self.removed_nodes.contains(&id) || self.quorum_loss.as_ref().is_some_and(|loss| loss.down.contains(&id))
+        self.removed_nodes.contains(&id)
+            || self.quorum_loss.as_ref().is_some_and(|loss| loss.down.contains(&id))
     }
 
     /// Returns whether the group is waiting for its recovery.
@@ -65,7 +66,12 @@ impl Simulation {
     }
 
     /// Returns whether `current` is the newest committed configuration on the member's disk.
-    pub(crate) fn has_committed_configuration(&self, member: &Member, group: GroupId, current: &Configuration) -> bool {
+    pub(crate) fn has_committed_configuration(
+        &self,
+        member: &Member,
+        group: GroupId,
+        current: &Configuration,
+    ) -> bool {
         let Some(log) = self.nodes[&member.node].disk.log(group) else { return false };
         let log = lock(log);
         let newest =
@@ -87,7 +93,9 @@ impl Simulation {
         let Some(current) = current.filter(|_| is_eligible) else { return };
         let mut voters: Vec<Member> =
             current.members.iter().filter(|member| member.role.is_voting()).copied().collect();
-        let candidates = |member: &&Member| member.role == MemberRole::Voter && self.has_committed_configuration(member, group, &current);
+        let candidates = |member: &&Member| {
+            member.role == MemberRole::Voter && self.has_committed_configuration(member, group, &current)
+        };
         let candidates: Vec<Member> = voters.iter().filter(candidates).copied().collect();
         let Some(first) = self.random.disruptions.pick(&candidates) else { return };
         let half = voters.len() / 2;
@@ -111,10 +119,13 @@ impl Simulation {
                 survivors.push(*learner);
             }
         }
-        let returning = self.random.disruptions.chance(500).then(|| self.random.disruptions.pick(&lost)).flatten();
+        let returning =
+            self.random.disruptions.chance(500).then(|| self.random.disruptions.pick(&lost)).flatten();
         // A returning replica with an outdated configuration could consider itself a quorum.
         let returning = returning.filter(|candidate| {
-            current.voters().count() > 2 && candidate.role.is_voting() && self.has_committed_configuration(candidate, group, &current)
+            current.voters().count() > 2
+                && candidate.role.is_voting()
+                && self.has_committed_configuration(candidate, group, &current)
         });
         let down: BTreeSet<NodeId> = lost.iter().map(|member| member.node).collect();
         if !self.catalog_has_quorum_without(&down) || !self.survivors_have_plugin(group, &survivors, &down) {
@@ -215,7 +226,9 @@ impl Simulation {
         let is_stable = self.is_stable() && self.quorum_loss.is_none();
         if is_stable && voters.len() > 1 && voters.iter().all(|voter| healthy(voter).is_some()) {
             let target = self.random.disruptions.pick(&voters).map_or(leader, |voter| voter.node);
-            let Some(target_replica) = voters.iter().find(|voter| voter.node == target).map(|voter| voter.replica) else {
+            let Some(target_replica) =
+                voters.iter().find(|voter| voter.node == target).map(|voter| voter.replica)
+            else {
                 return;
             };
             let request = self.register_request(target);
@@ -223,7 +236,11 @@ impl Simulation {
             self.coverage.recoveries_needless += 1;
             self.notify_raft(
                 target,
-                [Input::request(group, request, Request::Recover { survivors: vec![target_replica], is_range: false })],
+                [Input::request(
+                    group,
+                    request,
+                    Request::Recover { survivors: vec![target_replica], is_range: false },
+                )],
             );
         }
     }
@@ -261,8 +278,11 @@ impl Simulation {
         if !self.is_recovering_at(id, group) {
             return;
         }
-        let Some(log_terms) = self.local_replica(id, group).map(|local| local.log_terms.clone()) else { return };
-        let lost = self.checks.record_recovery(group, |index| log_terms.term_at(index), log_terms.compacted_index());
+        let Some(log_terms) = self.local_replica(id, group).map(|local| local.log_terms.clone()) else {
+            return;
+        };
+        let lost =
+            self.checks.record_recovery(group, |index| log_terms.term_at(index), log_terms.compacted_index());
         self.coverage.entries_lost += lost;
         self.record_range_recovery(group, self.quorum_loss.as_ref().map_or(0, |loss| loss.epoch), lost > 0);
         self.history.on_recovery(group);
@@ -303,7 +323,8 @@ impl Simulation {
     fn end_quorum_loss(&mut self) {
         let Some(loss) = self.quorum_loss.take() else { return };
         for node in loss.down {
-            let (incarnation, after) = (self.node(node).incarnation, self.random.disruptions.below(RESTART_DELAY_MS_MAX));
+            let (incarnation, after) =
+                (self.node(node).incarnation, self.random.disruptions.below(RESTART_DELAY_MS_MAX));
             self.schedule(Duration::from_millis(after), Event::Start { node, incarnation });
         }
     }

@@ -56,7 +56,8 @@ impl Simulation {
             return;
         }
         let catalog = self.catalog();
-        let Some(leader) = self.leader_of(GroupId::CATALOG).filter(|_| catalog.level() >= Level::ROLE_CHANGES)
+        let Some(leader) =
+            self.leader_of(GroupId::CATALOG).filter(|_| catalog.level() >= Level::ROLE_CHANGES)
         else {
             return;
         };
@@ -65,8 +66,9 @@ impl Simulation {
         if let Some(deletion) = deletion {
             self.coverage.recreated_tenants_audited += 1;
             let is_by_name = self.settings.bug == Some(Bug::AuditByName);
-            let is_shown =
-                |record: &&AuditRecord| if is_by_name { record.tenant == TENANT } else { view.is_visible(record) };
+            let is_shown = |record: &&AuditRecord| {
+                if is_by_name { record.tenant == TENANT } else { view.is_visible(record) }
+            };
             if let Some(record) = catalog.audit().take_while(|record| *record != deletion).find(is_shown) {
                 self.checks
                     .violate(Invariant::NothingInherited, format!("the re-created tenant sees {record:?}"));

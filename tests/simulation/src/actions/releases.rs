@@ -19,7 +19,8 @@ impl Simulation {
                 self.node(id).supported_level = Level::SUPPORTED_MAX;
                 self.coverage.nodes_upgraded += 1;
             }
-        } else if !self.is_healing && self.may_roll_back && self.random.settings.chance(ROLLED_BACK_PER_MILLE) {
+        } else if !self.is_healing && self.may_roll_back && self.random.settings.chance(ROLLED_BACK_PER_MILLE)
+        {
             self.node(id).supported_level = Level::AUTOMATIC_MAX;
             self.coverage.nodes_rolled_back += 1;
         }
@@ -30,7 +31,8 @@ impl Simulation {
         let is_due = self.plan.starts_on_old_release && self.random.settings.chance(FINALIZED_PER_MILLE);
         let Some(leader) = self.leader_of(GroupId::CATALOG).filter(|_| is_due) else { return };
         let catalog = self.node_catalog(leader);
-        let supported_levels = self.reachable(leader).into_iter().map(|id| (id, self.nodes[&id].supported_level)).collect();
+        let supported_levels =
+            self.reachable(leader).into_iter().map(|id| (id, self.nodes[&id].supported_level)).collect();
         if catalog.level() == Level::AUTOMATIC_MAX
             && blockers(catalog.nodes().map(|node| node.id), &supported_levels).is_empty()
         {

@@ -23,7 +23,8 @@ impl Simulation {
             return self.move_replica_off(&catalog, group, id);
         }
         let current = self.configuration(GroupId::CATALOG);
-        let initial_member = |node: NodeId| Member { replica: ReplicaId(node.0), node, role: MemberRole::Voter };
+        let initial_member =
+            |node: NodeId| Member { replica: ReplicaId(node.0), node, role: MemberRole::Voter };
         let current = current.map_or_else(
             || self.plan.initial_node_ids().map(initial_member).collect(),
             |current| current.members.into_iter().chain(current.outgoing).collect::<Vec<Member>>(),
@@ -56,7 +57,8 @@ impl Simulation {
         if group.pending_change.is_some() || self.has_broken_replica(group.id) {
             return;
         }
-        let is_free = |node: &NodeId| *node != id && group.placed_members().all(|member| member.node != *node);
+        let is_free =
+            |node: &NodeId| *node != id && group.placed_members().all(|member| member.node != *node);
         let free: Vec<NodeId> = catalog.nodes().map(|node| node.id).filter(is_free).collect();
         let role = group.placed_members().find(|member| member.node == id).map(|member| member.role);
         let add = self.random.operators.pick(&free).zip(role).into_iter().collect();

@@ -67,7 +67,8 @@ impl Simulation {
         if let Some(connection) = connection.or_else(|| self.request_watch(group, consumer, &mut watcher)) {
             let node = connection.node;
             if let Err(description) = self.serve_watch(&mut watcher, connection) {
-                self.checks.violate(Invariant::WatchedOnce, format!("node {node}, group {group}: {description}"));
+                self.checks
+                    .violate(Invariant::WatchedOnce, format!("node {node}, group {group}: {description}"));
             }
         }
         self.retained_watchers.entry(key).or_insert(watcher).position.map(|(cursor, _)| cursor)
@@ -112,7 +113,8 @@ impl Simulation {
     ) -> Result<(), String> {
         let Connection { node, group, barrier, applied, .. } = connection;
         let point = self.local_replica(node, group).map(|local| local.applied().clone());
-        let Some(point) = point.filter(|point| point.index >= applied && !self.is_exempt_from_checks(node, group))
+        let Some(point) =
+            point.filter(|point| point.index >= applied && !self.is_exempt_from_checks(node, group))
         else {
             return Ok(());
         };
@@ -200,7 +202,8 @@ impl Simulation {
         point: &AppliedPoint,
     ) -> Result<bool, String> {
         let (_, mut model_cursor) = watcher.position.take().expect("a watch that has started has a position");
-        let stream = self.checks.stream_at(group, point.index).filter(|stream| stream.resume(model_cursor).is_ok());
+        let stream =
+            self.checks.stream_at(group, point.index).filter(|stream| stream.resume(model_cursor).is_ok());
         let (page, stream) = match (reader.read(point), stream) {
             (Ok(page), Some(stream)) => (page, stream),
             (Err(RetentionRefusal::EventsGone), None) => {
@@ -228,8 +231,10 @@ impl Simulation {
             };
             self.coverage.retained_events_read += 1;
             if self.random.retention.chance(BREAKS_PER_MILLE / 4) {
-                watcher.position =
-                    Some((cursor.parse().map_err(|_| format!("{cursor} is not a valid cursor"))?, model_cursor));
+                watcher.position = Some((
+                    cursor.parse().map_err(|_| format!("{cursor} is not a valid cursor"))?,
+                    model_cursor,
+                ));
                 return Ok(false);
             }
         }

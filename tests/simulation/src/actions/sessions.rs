@@ -199,7 +199,14 @@ impl Simulation {
 
     /// Resends a command. With `is_delayed`, it carries an outdated `answered_below`, like a message that was
     /// in flight for a long time.
-    fn retry_command(&mut self, node: NodeId, group: GroupId, id: SessionId, sequence: u64, is_delayed: bool) {
+    fn retry_command(
+        &mut self,
+        node: NodeId,
+        group: GroupId,
+        id: SessionId,
+        sequence: u64,
+        is_delayed: bool,
+    ) {
         let Some(session) = self.sessions.get(group, id) else { return };
         let Some(command) = session.commands.get(&sequence).map(|sent| sent.command.clone()) else {
             return;
@@ -225,7 +232,8 @@ impl Simulation {
             {
                 self.coverage.sessions_opened += 1;
                 self.remember_session(group, opened.session);
-                let session = ClientSession { id: opened.session, next_sequence: 1, commands: BTreeMap::new() };
+                let session =
+                    ClientSession { id: opened.session, next_sequence: 1, commands: BTreeMap::new() };
                 self.sessions.open.entry(group).or_default().push(session);
             }
             return true;

@@ -37,7 +37,8 @@ impl Simulation {
         let mut groups: Vec<GroupId> = self.catalog().groups().map(|group| group.id).collect();
         let Some(group) = self.random.stalls.pick(&groups) else { return false };
         let Some(leader) = self.leader_of(group) else { return false };
-        let duration = self.plan.disk_stall_timeout() + self.plan.election_timeout() * TRANSFER_ELECTION_TIMEOUTS;
+        let duration =
+            self.plan.disk_stall_timeout() + self.plan.election_timeout() * TRANSFER_ELECTION_TIMEOUTS;
         self.stall_disk(leader, duration);
         // A node notices the stall only when it writes.
         self.submit_add(leader, group);
@@ -49,7 +50,8 @@ impl Simulation {
         }
         for group in groups {
             if self.leader_of(group) == Some(leader) {
-                let description = format!("the disk of node {leader} has stalled, and it still leads group {group}");
+                let description =
+                    format!("the disk of node {leader} has stalled, and it still leads group {group}");
                 self.checks.violate(Invariant::Available, description);
             }
         }

@@ -75,7 +75,8 @@ impl Simulation {
                 self.coverage.states_rebuilt += u64::from(rebuilds);
             }
         }
-        let (incarnation, downtime_ms) = (self.node(id).incarnation, self.random.states.below(DOWNTIME_MS_MAX));
+        let (incarnation, downtime_ms) =
+            (self.node(id).incarnation, self.random.states.below(DOWNTIME_MS_MAX));
         self.schedule(Duration::from_millis(downtime_ms), Event::Start { node: id, incarnation });
     }
 

@@ -16,7 +16,8 @@ impl Simulation {
     /// Temporarily exhausts a random node's capacity for plugin instances.
     pub(super) fn exhaust_random_node(&mut self) {
         let id = NodeId(self.random.operators.between(1, self.plan.nodes));
-        let (incarnation, after) = (self.node(id).incarnation, self.random.operators.between(10, AT_CAPACITY_MS_MAX));
+        let (incarnation, after) =
+            (self.node(id).incarnation, self.random.operators.between(10, AT_CAPACITY_MS_MAX));
         self.coverage.nodes_at_capacity += 1;
         self.set_at_capacity(id, true);
         self.schedule(Duration::from_millis(after), Event::RoomAgain { node: id, incarnation });
@@ -38,17 +39,20 @@ impl Simulation {
             leading.map(|(group, local)| (*group, local.applied().configuration.clone())).collect();
         self.coverage.planned_stops += 1;
         for (group, configuration) in led {
-            let successor = successor_on_shutdown(&configuration, id, &clocks, |node| reachable.contains(&node));
+            let successor =
+                successor_on_shutdown(&configuration, id, &clocks, |node| reachable.contains(&node));
             let Some(successor) = successor else { continue };
             if configuration.priority(successor.replica) == 0 {
-                let description = format!("node {id} hands group {group} to {successor:?}, which may never lead");
+                let description =
+                    format!("node {id} hands group {group} to {successor:?}, which may never lead");
                 self.checks.violate(Invariant::SuccessorEligible, description);
             }
             let request = self.register_request(id);
             let transfer = Request::TransferLeader { to: Some(successor.replica) };
             self.notify_raft(id, [Input::request(group, request, transfer)]);
         }
-        let (incarnation, after) = (self.node(id).incarnation, self.random.operators.between(1, SHUTDOWN_MS_MAX));
+        let (incarnation, after) =
+            (self.node(id).incarnation, self.random.operators.between(1, SHUTDOWN_MS_MAX));
         self.schedule(Duration::from_millis(after), Event::Crash { node: id, incarnation });
     }
 }

@@ -72,8 +72,9 @@ impl Simulation {
     }
 
     fn resume_watch(&mut self, node: NodeId, group: GroupId, mut watcher: Watcher) -> Watcher {
-        let missed =
-            self.local_replica(node, group).and_then(|local| local.feed.recent.after(watcher.last_event, |_| true));
+        let missed = self
+            .local_replica(node, group)
+            .and_then(|local| local.feed.recent.after(watcher.last_event, |_| true));
         let Some(missed) = missed else { return Watcher { expects_after: None, ..watcher } };
         self.coverage.watches_resumed += 1;
         missed.iter().for_each(|event| self.deliver_event(group, &mut watcher, event));
@@ -136,14 +137,16 @@ impl Simulation {
 
     /// Checks, at each tick of a node, that no watch outlasts a long isolation.
     pub(crate) fn check_isolated_watches(&mut self, node: NodeId) {
-        let is_isolated = self.plan.node_ids().all(|other| other == node || !self.network.can_reach(other, node));
+        let is_isolated =
+            self.plan.node_ids().all(|other| other == node || !self.network.can_reach(other, node));
         let (tick, max) =
             (self.plan.heartbeat(), self.plan.election_timeout() * ISOLATION_TIMEOUTS_MAX + ISOLATION_MARGIN);
         let Some(running) = self.nodes.get_mut(&node).and_then(|node| node.running.as_mut()) else { return };
         for (group, local) in &mut running.replicas {
             let is_cut_off =
                 is_isolated && local.applied().configuration.voters().any(|voter| voter != local.replica_id);
-            local.feed.isolated_for = if is_cut_off { local.feed.isolated_for + tick } else { Duration::ZERO };
+            local.feed.isolated_for =
+                if is_cut_off { local.feed.isolated_for + tick } else { Duration::ZERO };
             if local.feed.isolated_for > max && !local.feed.watchers.is_empty() {
                 let description = format!(
                     "node {node} has been isolated for {max:?}, and still serves a watch of group {group}"

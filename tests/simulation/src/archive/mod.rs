@@ -6,7 +6,9 @@ mod writes;
 pub(crate) use replay::State;
 
 use bytes::Bytes;
-use quorate_backup_plan::{BaseName, ChunkName, History, HistoryId, Inventory, HistoryPart, follow::Position};
+use quorate_backup_plan::{
+    BaseName, ChunkName, History, HistoryId, HistoryPart, Inventory, follow::Position,
+};
 use quorate_consensus::LogEntry;
 use quorate_replica::replayer::ReplayIdentity;
 use std::collections::BTreeMap;

@@ -89,8 +89,10 @@ impl Archive {
         let (header, bytes) = self.read_base(history, base)?;
         let mut bytes = &bytes[..];
         let state = manifest.chunks.is_some().then_some(&mut bytes as &mut dyn Read);
-        let ports =
-            ReplayPorts { plugins: Arc::new(PluginVersions::all(header.kind)), ..ReplayPorts::in_memory(disk) };
+        let ports = ReplayPorts {
+            plugins: Arc::new(PluginVersions::all(header.kind)),
+            ..ReplayPorts::in_memory(disk)
+        };
         Ok(Replayer::open(&manifest.identity, &header, state, ports)?)
     }
 }

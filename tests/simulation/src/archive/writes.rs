@@ -4,7 +4,7 @@ use super::{Archive, Manifest, Object, TIME_SCALE, Write};
 use crate::{node::Export, random::Random};
 use bytes::Bytes;
 use quorate_backup_plan::{
-    BaseName, ChunkName, HistoryId, LogName, Mark, HistoryPart, follow::Position, is_past_grace,
+    BaseName, ChunkName, HistoryId, HistoryPart, LogName, Mark, follow::Position, is_past_grace,
 };
 use quorate_consensus::{EntryBody, LogEntry};
 use std::collections::BTreeSet;
@@ -48,7 +48,10 @@ impl Archive {
                 .find(|chunk| self.chunk(id, *chunk).is_some_and(|stored| stored == bytes))
                 .unwrap_or_else(|| {
                     let chunk = ChunkName { taken_ms, id: random.next() };
-                    writes.push(Write::Put(HistoryPart::Chunk(chunk), Object::Chunk(Bytes::copy_from_slice(bytes))));
+                    writes.push(Write::Put(
+                        HistoryPart::Chunk(chunk),
+                        Object::Chunk(Bytes::copy_from_slice(bytes)),
+                    ));
                     chunk
                 })
         };
@@ -61,7 +64,8 @@ impl Archive {
             HistoryPart::Base(name),
             Object::Manifest(Box::new(Manifest { identity, header, chunks, end })),
         ));
-        writes.push(Write::Put(HistoryPart::Mark(Mark { index: end.index, time_ms: taken_ms }), Object::Mark));
+        writes
+            .push(Write::Put(HistoryPart::Mark(Mark { index: end.index, time_ms: taken_ms }), Object::Mark));
         writes
     }
 
@@ -94,9 +98,11 @@ impl Archive {
         let (mut old, mut needed) = (BTreeSet::new(), BTreeSet::new());
         for (part, object) in self.objects(id) {
             match (*part, object) {
-                (HistoryPart::Retired { time_ms, .. } | HistoryPart::Chunk(ChunkName { taken_ms: time_ms, .. }), _)
-                    if is_past_grace(time_ms, now_ms) =>
-                {
+                (
+                    HistoryPart::Retired { time_ms, .. }
+                    | HistoryPart::Chunk(ChunkName { taken_ms: time_ms, .. }),
+                    _,
+                ) if is_past_grace(time_ms, now_ms) => {
                     old.insert(*part);
                 }
                 (_, Object::Manifest(manifest)) => needed.extend(manifest.chunks().map(HistoryPart::Chunk)),

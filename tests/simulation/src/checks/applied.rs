@@ -39,7 +39,12 @@ pub(super) struct ReferenceHistory {
 
 impl ReferenceHistory {
     pub(super) fn begin_at(&mut self, model: Model, retention: RetentionModel, point: AppliedPoint) {
-        self.start = Some(ExpectedResult { point, calls: Vec::new(), state_fingerprint: model.fingerprint(), retention });
+        self.start = Some(ExpectedResult {
+            point,
+            calls: Vec::new(),
+            state_fingerprint: model.fingerprint(),
+            retention,
+        });
         (self.initial_model, self.model) = (model.clone(), model);
     }
 
@@ -123,14 +128,22 @@ impl Checks {
             let index = point.index;
             if let Some(expected) = reference.at(index) {
                 if expected.calls != calls {
-                    let description = format!("{label}: entry {index} gave {calls:?}, but {:?} on other replicas", expected.calls);
+                    let description = format!(
+                        "{label}: entry {index} gave {calls:?}, but {:?} on other replicas",
+                        expected.calls
+                    );
                     return Err((Invariant::ReplicasEqual, description));
                 }
-                return if expected.point == *point { Ok(()) } else { Err(divergence(label, &expected.point, point)) };
+                return if expected.point == *point {
+                    Ok(())
+                } else {
+                    Err(divergence(label, &expected.point, point))
+                };
             }
             let next = reference.next_index();
             if index != next {
-                let description = format!("{label}: entry {index} is applied, and nobody has applied entry {next}");
+                let description =
+                    format!("{label}: entry {index} is applied, and nobody has applied entry {next}");
                 return Err((Invariant::AppliedOnce, description));
             }
             if is_sharded {
@@ -144,7 +157,9 @@ impl Checks {
             }
             if !group.is_catalog() {
                 let applied = reference.model.apply(body, &calls, point);
-                applied.map_err(|description| (Invariant::AppliedOnce, format!("{label}: entry {index}: {description}")))?;
+                applied.map_err(|description| {
+                    (Invariant::AppliedOnce, format!("{label}: entry {index}: {description}"))
+                })?;
             }
             if let EntryBody::Commands { commands, .. } = body
                 && commands.iter().zip(&calls).any(|(command, call)| is_probe(command, call))
@@ -155,36 +170,52 @@ impl Checks {
                 reference.at(index - 1).map(|previous| previous.retention.clone()).unwrap_or_default();
             // A planted bug may have changed the body on its way to the replica.
             let committed = checks.committed.body(index).unwrap_or(body);
-            retention
-                .apply(group, committed, &calls, point, limits)
-                .map_err(|(invariant, description)| (invariant, format!("{label}: entry {index}: {description}")))?;
+            retention.apply(group, committed, &calls, point, limits).map_err(
+                |(invariant, description)| (invariant, format!("{label}: entry {index}: {description}")),
+            )?;
             let state_fingerprint = reference.model.fingerprint();
-            reference.applied.push(ExpectedResult { point: point.clone(), calls, state_fingerprint, retention });
+            reference.applied.push(ExpectedResult {
+                point: point.clone(),
+                calls,
+                state_fingerprint,
+                retention,
+            });
             Ok(())
         });
     }
 
     /// Checks a replica that reached `point` by opening its state or loading a snapshot, rather than by
     /// applying entries. `state` is the fingerprint of its counters, if they can be read.
-    pub(crate) fn check_loaded_state(&mut self, group: GroupId, label: &str, point: &AppliedPoint, state: Option<u64>) {
+    pub(crate) fn check_loaded_state(
+        &mut self,
+        group: GroupId,
+        label: &str,
+        point: &AppliedPoint,
+        state: Option<u64>,
+    ) {
         let state = state.filter(|_| !self.is_sharded);
         self.check(group, |checks| {
             // A joining replica is at index 0 until it receives a snapshot.
             if checks.reference.start().is_some_and(|start| (1..start.index).contains(&point.index)) {
-                return Err((Invariant::ImportComplete, format!("{label}: it starts without the imported state")));
+                return Err((
+                    Invariant::ImportComplete,
+                    format!("{label}: it starts without the imported state"),
+                ));
             }
             if point.index < FIRST_INDEX {
                 return Ok(());
             }
             let Some(expected) = checks.reference.at(point.index) else {
-                let description = format!("{label}: it stands at entry {}, which nobody has applied", point.index);
+                let description =
+                    format!("{label}: it stands at entry {}, which nobody has applied", point.index);
                 return Err((Invariant::AppliedOnce, description));
             };
             if expected.point != *point {
                 return Err(divergence(label, &expected.point, point));
             }
             if !group.is_catalog() && state.is_some_and(|state| state != expected.state_fingerprint) {
-                let description = format!("{label}: its numbers at entry {} are not those of others", point.index);
+                let description =
+                    format!("{label}: its numbers at entry {} are not those of others", point.index);
                 return Err((Invariant::ReplicasEqual, description));
             }
             Ok(())
@@ -207,7 +238,8 @@ impl Checks {
             let content = fingerprint(&snapshot.content);
             let expected = *checks.reference.snapshots.entry(index).or_insert(content);
             if expected != content {
-                let description = format!("{label}: the snapshot at entry {index} is another than that of others");
+                let description =
+                    format!("{label}: the snapshot at entry {index} is another than that of others");
                 return Err((Invariant::SnapshotsEqual, description));
             }
             // The plugin's saved state may be older than the snapshot. The entries since then follow it as
@@ -234,7 +266,9 @@ impl Checks {
         let entries = (after.0.max(reference.first_index())..).map_while(|index| reference.at(index));
         let mut calls =
             entries.flat_map(|entry| (0..).map(|ordinal| (entry.point.index, ordinal)).zip(&entry.calls));
-        calls.find(|(position, call)| *position > after && !call.events.is_empty()).map(|(position, _)| position)
+        calls
+            .find(|(position, call)| *position > after && !call.events.is_empty())
+            .map(|(position, _)| position)
     }
 
     /// Returns the points of a group's current history, in order.

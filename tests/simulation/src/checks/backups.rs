@@ -1,7 +1,7 @@
 //! Compares archived entries, replayed states and imported groups with the history that the cluster committed.
 
 use super::{
-    Checks, Invariant, Counters,
+    Checks, Counters, Invariant,
     model::{Model, counters_fingerprint},
 };
 use crate::{archive::State, machine::find_by_digest};

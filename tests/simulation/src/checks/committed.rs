@@ -106,7 +106,8 @@ impl CommittedLog {
         self.entries.push((*term, content, body.clone()));
         if let Some(time_ms) = body.time_ms() {
             if time_ms < self.time_ms {
-                let description = format!("entry {index} is stamped {time_ms}, an earlier one {}", self.time_ms);
+                let description =
+                    format!("entry {index} is stamped {time_ms}, an earlier one {}", self.time_ms);
                 return Err((Invariant::TimestampsMonotonic, description));
             }
             self.time_ms = time_ms;
@@ -190,7 +191,12 @@ impl Checks {
     }
 
     /// Checks that a command that was acknowledged to a client is committed at this position, now or later.
-    pub(crate) fn check_acknowledged(&mut self, group: GroupId, (index, ordinal): (u64, u32), command: &Bytes) {
+    pub(crate) fn check_acknowledged(
+        &mut self,
+        group: GroupId,
+        (index, ordinal): (u64, u32),
+        command: &Bytes,
+    ) {
         let ordinal = usize::try_from(ordinal).unwrap_or(usize::MAX);
         self.check(group, |checks| {
             let committed = &mut checks.committed;

@@ -59,8 +59,9 @@ impl Checks {
             reference.is_probed_after(*since)
                 && reference.at(point.index).is_some_and(|expected| expected.point == *point)
         });
-        let has_applied_probe =
-            reference.and_then(|reference| reference.last_probe_index).is_some_and(|probed| probed <= point.index);
+        let has_applied_probe = reference
+            .and_then(|reference| reference.last_probe_index)
+            .is_some_and(|probed| probed <= point.index);
         if is_healthy && has_applied_probe {
             self.corruption.current.remove(&(group, replica));
         }

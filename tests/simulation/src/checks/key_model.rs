@@ -54,7 +54,8 @@ impl KeyModel {
                 matches!(refusal, Some(RetentionRefusal::KeysFull { .. }))
             }
             None => {
-                call.duplicate_of.is_none() && matches!(refusal, None | Some(RetentionRefusal::StreamFull { .. }))
+                call.duplicate_of.is_none()
+                    && matches!(refusal, None | Some(RetentionRefusal::StreamFull { .. }))
             }
         };
         if !is_correct {

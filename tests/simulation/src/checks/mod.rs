@@ -257,7 +257,8 @@ impl Checks {
     /// `floor_index`.
     pub(crate) fn check_bounded_read(&mut self, group: GroupId, floor_index: u64, index: u64) {
         if index < floor_index {
-            let description = format!("group {group}: a read saw entry {index}, and may not miss {floor_index}");
+            let description =
+                format!("group {group}: a read saw entry {index}, and may not miss {floor_index}");
             self.violate(Invariant::ReadsFresh, description);
         }
     }
@@ -273,7 +274,8 @@ impl Checks {
                 return Err((Invariant::ReadsFresh, description));
             }
             if !is_read && index <= floor_index {
-                let description = format!("a command is entry {index}, and {floor_index} was finished before it came");
+                let description =
+                    format!("a command is entry {index}, and {floor_index} was finished before it came");
                 return Err((Invariant::Acknowledged, description));
             }
             Ok(())

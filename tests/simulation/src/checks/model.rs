@@ -121,7 +121,9 @@ impl Model {
                 self.apply_command(command, time_ms, call)?;
                 // A memory machine may reuse the memory that it had when it became full.
                 let memory_bytes = quorate_replica_testing::NativePlugin::memory_bytes(self.counters.len());
-                if point.full.is_some_and(|full| memory_bytes > full.bytes) && self.counters.len() > count_before {
+                if point.full.is_some_and(|full| memory_bytes > full.bytes)
+                    && self.counters.len() > count_before
+                {
                     return Err(format!("{command:?} has filled a group that is full"));
                 }
             }

@@ -88,9 +88,10 @@ impl RetentionModel {
             return mismatch(Invariant::EventsRetained);
         }
         match (command, &mut self.stream) {
-            (Command::ApplyKeyed(keyed), _) => {
-                self.keys.apply(keyed, position, call, limits).map_err(|description| (Invariant::KeyedOnce, description))
-            }
+            (Command::ApplyKeyed(keyed), _) => self
+                .keys
+                .apply(keyed, position, call, limits)
+                .map_err(|description| (Invariant::KeyedOnce, description)),
             (Command::Consumer(change), Some(stream)) => {
                 if stream.change_consumer(change, &call.outcome) {
                     Ok(())

@@ -41,7 +41,9 @@ impl SessionModel {
             Command::ApplyKeyed(_) | Command::Consumer(_) => {
                 Ok(call.duplicate_of.is_some() || matches!(call.outcome, Outcome::Retention(_)))
             }
-            Command::OpenSession { timeout_ms, .. } => self.apply_open(*timeout_ms, time_ms, call).map(|()| true),
+            Command::OpenSession { timeout_ms, .. } => {
+                self.apply_open(*timeout_ms, time_ms, call).map(|()| true)
+            }
             Command::CloseSession { session } => {
                 self.open.remove(session);
                 Ok(true)
@@ -65,7 +67,8 @@ impl SessionModel {
             return Err(format!("session {} is opened again", opened.session));
         }
         self.issued_ids.push(opened.session);
-        let open = OpenSession { timeout_ms, last_used_ms: time_ms, answered_below: 1, applied: BTreeMap::new() };
+        let open =
+            OpenSession { timeout_ms, last_used_ms: time_ms, answered_below: 1, applied: BTreeMap::new() };
         self.open.insert(opened.session, open);
         Ok(())
     }

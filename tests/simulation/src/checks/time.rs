@@ -50,7 +50,8 @@ impl Checks {
             if (earliest..=latest).contains(&Duration::from_millis(timestamp.time_ms)) {
                 return Ok(());
             }
-            let description = format!("{elapsed:?} after {before:?} an entry is stamped {}", timestamp.time_ms);
+            let description =
+                format!("{elapsed:?} after {before:?} an entry is stamped {}", timestamp.time_ms);
             Err((Invariant::LogTimeAccurate, description))
         });
     }

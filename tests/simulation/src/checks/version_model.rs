@@ -1,7 +1,7 @@
 //! A reference model of a group's plugin version and settings, which determines whether an upgrade or a
 //! reconfiguration must succeed.
 
-use crate::machine::{state_version, find_by_digest};
+use crate::machine::{find_by_digest, state_version};
 use quorate_consensus::Activation;
 use quorate_replica::ports::AppliedPoint;
 use quorate_types::{GroupSettings, MachineKind, SettingsEdit};
@@ -37,19 +37,24 @@ impl VersionModel {
         let record = match record {
             None if number <= self.last_change => return self.check_settings(point),
             Some(record)
-                if number > self.last_change && (record.number, record.edit.as_ref()) == (number, Some(edit)) =>
+                if number > self.last_change
+                    && (record.number, record.edit.as_ref()) == (number, Some(edit)) =>
             {
                 record
             }
             _ => {
-                return Err(format!("reconfiguration {number} after change {} gave {record:?}", self.last_change));
+                return Err(format!(
+                    "reconfiguration {number} after change {} gave {record:?}",
+                    self.last_change
+                ));
             }
         };
         self.last_change = number;
         let is_memory = find_by_digest(record.plugin).is_some_and(|(kind, _)| kind == MachineKind::Memory);
         let drops_consumers = edit.limits().get("event_retention_ms") == Some(&0)
             && point.tables.events.as_ref().is_some_and(|events| events.consumer_count() > 0);
-        let fails = drops_consumers || (is_memory && (has_counter("break-save") || has_counter("break-load")));
+        let fails =
+            drops_consumers || (is_memory && (has_counter("break-save") || has_counter("break-load")));
         if fails != record.failure.is_some() {
             return Err(format!(
                 "reconfiguration {number} must {}: {record:?}",
@@ -100,7 +105,10 @@ impl VersionModel {
             || (kind == MachineKind::Memory && (has_counter("break-save") || has_counter("break-load")));
         if fails != record.failure.is_some() {
             let expectation = if fails { "fail" } else { "succeed" };
-            return Err(format!("the upgrade from version {} to {version} must {expectation}: {record:?}", self.running));
+            return Err(format!(
+                "the upgrade from version {} to {version} must {expectation}: {record:?}",
+                self.running
+            ));
         }
         if fails {
             return Ok(None);

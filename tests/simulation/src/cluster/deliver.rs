@@ -9,7 +9,7 @@ use crate::{
     planted::Bug,
 };
 use quorate_consensus::{Input, RaftMessage, RaftMessageType};
-use quorate_node::{Delivery, HeldReplicas, SnapshotDecision, route_message, receive_snapshot};
+use quorate_node::{Delivery, HeldReplicas, SnapshotDecision, receive_snapshot, route_message};
 use quorate_types::{Admission, GroupId, NodeId, ReplicaId};
 
 /// The share of snapshot arrivals at which the connection back to the sender is cut.
@@ -23,8 +23,9 @@ impl HeldReplicas for Node {
     }
 
     fn has_stopped(&self, group: GroupId, replica: ReplicaId) -> bool {
-        let has_stopped =
-            |running: &NodeProcess| running.failed_groups.contains(&group) || self.disk.damaged().contains_key(&group);
+        let has_stopped = |running: &NodeProcess| {
+            running.failed_groups.contains(&group) || self.disk.damaged().contains_key(&group)
+        };
         self.running.as_ref().is_some_and(has_stopped) && self.disk.holds(group, replica)
     }
 
@@ -106,8 +107,9 @@ impl Simulation {
             self.last_disruption = self.now;
         }
         // The acknowledgment may be lost even though the snapshot arrived.
-        let is_acknowledged =
-            is_accepted && self.can_deliver(to, from) && !self.random.network.chance(self.faults.drop_per_mille);
+        let is_acknowledged = is_accepted
+            && self.can_deliver(to, from)
+            && !self.random.network.chance(self.faults.drop_per_mille);
         if !is_acknowledged {
             self.coverage.snapshots_lost += 1;
         }

@@ -9,8 +9,11 @@ impl Simulation {
     /// Returns whether a message from `from` reaches `to`: the network path is open, and each node accepts
     /// the other as a peer.
     pub(crate) fn can_deliver(&self, from: NodeId, to: NodeId) -> bool {
-        let sender_accepts = || matches!(self.handshake_result(from, to), Admission::Accepted | Admission::Unknown);
-        self.network.can_reach(from, to) && self.handshake_result(to, from) == Admission::Accepted && sender_accepts()
+        let sender_accepts =
+            || matches!(self.handshake_result(from, to), Admission::Accepted | Admission::Unknown);
+        self.network.can_reach(from, to)
+            && self.handshake_result(to, from) == Admission::Accepted
+            && sender_accepts()
     }
 
     /// Returns the decision of node `by` on a handshake from node `other`.
@@ -18,7 +21,8 @@ impl Simulation {
         let node = &self.nodes[&by];
         // The first release does not check its peers' levels. If the node is down, its messages were sent
         // before it crashed.
-        let Some(running) = node.running.as_ref().filter(|_| node.supported_level >= Level::CLUSTER_ID) else {
+        let Some(running) = node.running.as_ref().filter(|_| node.supported_level >= Level::CLUSTER_ID)
+        else {
             return Admission::Accepted;
         };
         let local_cluster = node.cluster.map(|id| ClusterIdentity { id, initial_nodes: BTreeMap::new() });
@@ -38,10 +42,14 @@ impl Simulation {
     /// ID, peers treat it as unknown, unless it is in the catalog.
     pub(crate) fn learn_cluster_id(&mut self, id: NodeId) {
         let node = &self.nodes[&id];
-        if node.cluster.is_some() || node.supported_level < Level::CLUSTER_ID || self.node_catalog(id).node(id).is_some() {
+        if node.cluster.is_some()
+            || node.supported_level < Level::CLUSTER_ID
+            || self.node_catalog(id).node(id).is_some()
+        {
             return;
         }
-        let is_connected = |other: &NodeId| self.network.can_reach(id, *other) && self.network.can_reach(*other, id);
+        let is_connected =
+            |other: &NodeId| self.network.can_reach(id, *other) && self.network.can_reach(*other, id);
         let others = self.nodes.values().filter(|other| other.running.is_some() && is_connected(&other.id));
         let cluster = others.filter_map(|other| other.cluster).next();
         self.node(id).cluster = cluster;

@@ -42,7 +42,9 @@ impl Simulation {
     /// In some runs, isolates every node for a while as the last fault. No later fault or leader change can
     /// then hide what a leader lost when it stepped down. No other fault is injected in the meantime.
     pub(super) fn run_final_isolation(&mut self) {
-        if !self.faults.is_enabled(FaultKind::Partition) || !self.random.disruptions.chance(FINAL_ISOLATIONS_PER_MILLE) {
+        if !self.faults.is_enabled(FaultKind::Partition)
+            || !self.random.disruptions.chance(FINAL_ISOLATIONS_PER_MILLE)
+        {
             return;
         }
         self.isolate_all_nodes();
@@ -95,8 +97,10 @@ impl Simulation {
                 Some(found) => problem = found,
             }
         }
-        self.checks
-            .violate(Invariant::Available, format!("{} s after the last fault: {problem}", HEAL_TIMEOUT.as_secs()));
+        self.checks.violate(
+            Invariant::Available,
+            format!("{} s after the last fault: {problem}", HEAL_TIMEOUT.as_secs()),
+        );
     }
 
     /// Describes a problem that keeps the cluster from being healthy, or returns `None` if it has healed.
@@ -110,7 +114,8 @@ impl Simulation {
                 problem = Some(format!("group {group}: {reason}\n{}", self.describe_group(group)));
             }
         }
-        problem.or_else(|| self.pending_range_work())
+        problem
+            .or_else(|| self.pending_range_work())
             .or_else(|| self.leftover_data().filter(|_| self.plan.catalog_manages_members))
     }
 
@@ -130,7 +135,9 @@ impl Simulation {
         if progress.polls.is_multiple_of(16) {
             self.reset_zero_priorities(group, leader);
         }
-        if let Some(reason) = self.overdue_timer(leader, group).or_else(|| self.leader_with_wrong_clock(leader, group)) {
+        if let Some(reason) =
+            self.overdue_timer(leader, group).or_else(|| self.leader_with_wrong_clock(leader, group))
+        {
             return Some(reason);
         }
         if !group.is_catalog() && progress.polls.is_multiple_of(16) {
@@ -148,7 +155,9 @@ impl Simulation {
         for node in &members {
             if self.witness(*node, group).is_some() {
                 let raft_workers = self.running(*node).map(|running| &running.raft_workers);
-                let witness_commit = raft_workers.and_then(|raft_workers| raft_workers.status(group)).map(|status| status.commit);
+                let witness_commit = raft_workers
+                    .and_then(|raft_workers| raft_workers.status(group))
+                    .map(|status| status.commit);
                 if witness_commit != Some(committed) {
                     return Some(format!(
                         "the witness on node {node} has the commit index {witness_commit:?}, but \
@@ -207,8 +216,10 @@ impl Simulation {
         let (time_ms, set_at) = local.log_time;
         let next_ms = local.applied().timers.next_ms()?;
         let elapsed = monotonic.saturating_sub(set_at);
-        let is_overdue = Duration::from_millis(next_ms) + TIMER_DELAY_MAX < Duration::from_millis(time_ms) + elapsed;
-        is_overdue.then(|| format!("a timer was due at {next_ms}, and the log time was {time_ms} {elapsed:?} ago"))
+        let is_overdue =
+            Duration::from_millis(next_ms) + TIMER_DELAY_MAX < Duration::from_millis(time_ms) + elapsed;
+        is_overdue
+            .then(|| format!("a timer was due at {next_ms}, and the log time was {time_ms} {elapsed:?} ago"))
     }
 
     /// Describes a leader whose wall clock is wrong although another voter could lead, if there is one.
@@ -218,7 +229,8 @@ impl Simulation {
             return None;
         }
         let ids: Vec<NodeId> = self.plan.node_ids().filter(|id| !self.removed_nodes.contains(id)).collect();
-        let wall_clocks: BTreeMap<NodeId, u64> = ids.iter().map(|id| (*id, self.clocks(*id).wall_ms)).collect();
+        let wall_clocks: BTreeMap<NodeId, u64> =
+            ids.iter().map(|id| (*id, self.clocks(*id).wall_ms)).collect();
         let mut sorted: Vec<u64> = wall_clocks.values().copied().collect();
         sorted.sort_unstable();
         let majority = sorted.len() / 2 + 1;
@@ -234,10 +246,13 @@ impl Simulation {
             return None;
         }
         let voters = members.iter().filter(|member| member.role == MemberRole::Voter);
-        let others: Vec<NodeId> =
-            voters.map(|voter| voter.node).filter(|id| *id != leader && off_ms(id) <= CLOCKS_AGREE_MS).collect();
-        let could_lead =
-            others.into_iter().any(|id| !self.is_corrupted(id, group) && self.local_replica(id, group).is_some());
+        let others: Vec<NodeId> = voters
+            .map(|voter| voter.node)
+            .filter(|id| *id != leader && off_ms(id) <= CLOCKS_AGREE_MS)
+            .collect();
+        let could_lead = others
+            .into_iter()
+            .any(|id| !self.is_corrupted(id, group) && self.local_replica(id, group).is_some());
         (off_ms(&leader) > CLOCK_WRONG_MS && could_lead)
             .then(|| format!("node {leader} leads, and clocks show {wall_clocks:?}"))
     }
@@ -254,7 +269,8 @@ impl Simulation {
 
     pub(crate) fn describe_group(&self, group: GroupId) -> String {
         let line = |id: NodeId, local: &LocalReplica| {
-            let status = self.nodes[&id].running.as_ref().and_then(|running| running.raft_workers.status(group));
+            let status =
+                self.nodes[&id].running.as_ref().and_then(|running| running.raft_workers.status(group));
             let applied = local.applied().index;
             let newest = local.snapshots.latest().map(|info| info.header.point.index);
             format!("  node {id}: applied {applied}, snapshot {newest:?}, {status:?}")

@@ -35,7 +35,8 @@ impl Simulation {
         // Plugins are uploaded to the first node.
         let uploaded = plugins().map(|plugin| plugin.digest).filter(|_| id == NodeId(1));
         let plugins = uploaded.collect();
-        let is_old = self.plan.starts_on_old_release && self.plan.initial_node_ids().any(|initial_node| initial_node == id);
+        let is_old = self.plan.starts_on_old_release
+            && self.plan.initial_node_ids().any(|initial_node| initial_node == id);
         self.nodes.insert(
             id,
             Node {
@@ -78,7 +79,8 @@ impl Simulation {
         }
         self.last_disruption = now;
         self.choose_release(id);
-        let (incarnation, mut config) = (self.node(id).incarnation, self.plan.raft_worker(id, self.nodes[&id].incarnation));
+        let (incarnation, mut config) =
+            (self.node(id).incarnation, self.plan.raft_worker(id, self.nodes[&id].incarnation));
         if self.settings.bug == Some(Bug::StallUndetected) {
             config.disk_stall_timeout = Duration::MAX;
         }
@@ -153,7 +155,8 @@ impl Simulation {
         self.last_disruption = self.now;
         let survives = self.random.disk.chance(500);
         let mid_load = self.random.disk.chance(500);
-        let is_torn = self.faults.is_enabled(FaultKind::Tear) && self.random.torn_writes.chance(TORN_PER_MILLE);
+        let is_torn =
+            self.faults.is_enabled(FaultKind::Tear) && self.random.torn_writes.chance(TORN_PER_MILLE);
         let tears = is_torn.then(|| self.random.torn_writes.next());
         let write_fate = match (survives, is_torn) {
             (true, _) => WriteFate::Complete,

@@ -24,7 +24,7 @@ use crate::{
 };
 use quorate_catalog::CatalogState;
 use quorate_consensus::{Refusal, RequestId};
-use quorate_node::requests::{RequestOutcome, PendingRequests, Unanswered};
+use quorate_node::requests::{PendingRequests, RequestOutcome, Unanswered};
 use quorate_types::{GroupId, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -235,58 +235,110 @@ impl Simulation {
 
     fn handle_event(&mut self, event: Event) {
         match event {
-            Event::Tick { node, incarnation } if self.is_current_incarnation(node, incarnation) => self.tick(node),
-            Event::Wake { node, incarnation } if self.is_current_incarnation(node, incarnation) => self.step_raft_workers(node),
+            Event::Tick { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
+                self.tick(node)
+            }
+            Event::Wake { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
+                self.step_raft_workers(node)
+            }
             Event::Deliver { from, message } => self.deliver(from, *message),
             Event::SnapshotArrives { transfer, snapshot, message } => {
                 self.on_snapshot_arrived(transfer, *snapshot, *message);
             }
-            Event::Tell { node, incarnation, input } if self.is_current_incarnation(node, incarnation) => self.notify_raft(node, [*input]),
-            Event::LogWritten { node, incarnation } if self.is_current_incarnation(node, incarnation) => self.on_log_written(node),
-            Event::Fetch { node, incarnation, group, first, last, bytes_max } if self.is_current_incarnation(node, incarnation) => {
+            Event::Tell { node, incarnation, input } if self.is_current_incarnation(node, incarnation) => {
+                self.notify_raft(node, [*input])
+            }
+            Event::LogWritten { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
+                self.on_log_written(node)
+            }
+            Event::Fetch { node, incarnation, group, first, last, bytes_max }
+                if self.is_current_incarnation(node, incarnation) =>
+            {
                 self.fetch_log_entries(node, group, first, last, bytes_max);
             }
-            Event::Apply { node, incarnation, group } if self.is_current_incarnation(node, incarnation) => self.apply_next(node, group),
-            Event::Observe { node, incarnation, group } if self.is_current_incarnation(node, incarnation) => self.observe_next(node, group),
-            Event::ObserverFailed { node, incarnation, group } if self.is_current_incarnation(node, incarnation) => {
+            Event::Apply { node, incarnation, group } if self.is_current_incarnation(node, incarnation) => {
+                self.apply_next(node, group)
+            }
+            Event::Observe { node, incarnation, group } if self.is_current_incarnation(node, incarnation) => {
+                self.observe_next(node, group)
+            }
+            Event::ObserverFailed { node, incarnation, group }
+                if self.is_current_incarnation(node, incarnation) =>
+            {
                 self.on_observer_failed(node, group);
             }
-            Event::SnapshotWritten { node, incarnation, group } if self.is_current_incarnation(node, incarnation) => {
+            Event::SnapshotWritten { node, incarnation, group }
+                if self.is_current_incarnation(node, incarnation) =>
+            {
                 self.on_snapshot_written(node, group);
             }
-            Event::StateSynced { node, incarnation, group } if self.is_current_incarnation(node, incarnation) => {
+            Event::StateSynced { node, incarnation, group }
+                if self.is_current_incarnation(node, incarnation) =>
+            {
                 self.on_state_synced(node, group);
             }
-            Event::StateMeasured { node, incarnation, group } if self.is_current_incarnation(node, incarnation) => {
+            Event::StateMeasured { node, incarnation, group }
+                if self.is_current_incarnation(node, incarnation) =>
+            {
                 self.on_state_measured(node, group);
             }
-            Event::CheckpointPrepared { node, incarnation, group } if self.is_current_incarnation(node, incarnation) => {
+            Event::CheckpointPrepared { node, incarnation, group }
+                if self.is_current_incarnation(node, incarnation) =>
+            {
                 self.on_checkpoint_prepared(node, group);
             }
-            Event::Compiled { node, incarnation, plugin } if self.is_current_incarnation(node, incarnation) => self.on_plugin_compiled(node, plugin),
-            Event::Fetched { node, incarnation, plugin, from } if self.is_current_incarnation(node, incarnation) => {
+            Event::Compiled { node, incarnation, plugin }
+                if self.is_current_incarnation(node, incarnation) =>
+            {
+                self.on_plugin_compiled(node, plugin)
+            }
+            Event::Fetched { node, incarnation, plugin, from }
+                if self.is_current_incarnation(node, incarnation) =>
+            {
                 self.on_plugin_fetched(node, plugin, &from);
             }
             Event::HurtAmidChange { group } if !self.is_healing => self.break_replica_during_change(group),
-            Event::DamageStates { node } if !self.is_healing && !self.in_final_isolation => self.damage_states(node),
+            Event::DamageStates { node } if !self.is_healing && !self.in_final_isolation => {
+                self.damage_states(node)
+            }
             Event::MoveLeader { group, to } if !self.is_healing => self.move_leader(group, to),
-            Event::Look { node, incarnation } if self.is_current_incarnation(node, incarnation) => self.reconcile(node),
-            Event::Host { node, incarnation, group, replica, operation } if self.is_current_incarnation(node, incarnation) => {
+            Event::Look { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
+                self.reconcile(node)
+            }
+            Event::Host { node, incarnation, group, replica, operation }
+                if self.is_current_incarnation(node, incarnation) =>
+            {
                 self.run_replica_operation(node, &group, replica, operation);
             }
-            Event::Crash { node, incarnation } if self.is_current_incarnation(node, incarnation) && !self.is_healing && !self.in_final_isolation => {
+            Event::Crash { node, incarnation }
+                if self.is_current_incarnation(node, incarnation)
+                    && !self.is_healing
+                    && !self.in_final_isolation =>
+            {
                 self.crash_and_restart(node);
             }
-            Event::Restart { node, incarnation } if self.is_current_incarnation(node, incarnation) => self.crash_and_restart(node),
-            Event::Start { node, incarnation } if self.is_current_incarnation(node, incarnation) => self.start_node(node),
-            Event::Resume { node, incarnation, since } if self.is_current_incarnation(node, incarnation) => self.resume(node, since),
-            Event::RoomAgain { node, incarnation } if self.is_current_incarnation(node, incarnation) => self.set_at_capacity(node, false),
+            Event::Restart { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
+                self.crash_and_restart(node)
+            }
+            Event::Start { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
+                self.start_node(node)
+            }
+            Event::Resume { node, incarnation, since } if self.is_current_incarnation(node, incarnation) => {
+                self.resume(node, since)
+            }
+            Event::RoomAgain { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
+                self.set_at_capacity(node, false)
+            }
             Event::Attested { from, to, attestation } => self.deliver_attestation(from, to, attestation),
-            Event::Woken { node, incarnation, group, wake, generation } if self.is_current_incarnation(node, incarnation) => {
+            Event::Woken { node, incarnation, group, wake, generation }
+                if self.is_current_incarnation(node, incarnation) =>
+            {
                 self.on_applier_timer(node, group, wake, generation);
             }
             Event::Answer { request, .. } => self.deliver_control_result(request),
-            Event::ReadDue { read, generation: step_generation, .. } => self.on_read_timer(read, step_generation),
+            Event::ReadDue { read, generation: step_generation, .. } => {
+                self.on_read_timer(read, step_generation)
+            }
             Event::Operate => self.poll_recovery(),
             Event::BackupRound => self.backup_round(),
             Event::Driver { node, event } => self.handle_driver_event(node, *event),
@@ -346,7 +398,11 @@ impl Simulation {
 
     /// Completes a request that Raft has refused. Returns its origin, and whether it certainly failed or has
     /// an unknown outcome.
-    pub(crate) fn fail_request(&mut self, request: RequestId, refusal: Refusal) -> Option<(RequestOrigin, Unanswered)> {
+    pub(crate) fn fail_request(
+        &mut self,
+        request: RequestId,
+        refusal: Refusal,
+    ) -> Option<(RequestOrigin, Unanswered)> {
         let ended = self.pending.complete(request, RequestOutcome::Refused(refusal));
         self.check_answered_once(request, ended.is_some());
         self.finish_control_request(request, false);
@@ -361,7 +417,9 @@ impl Simulation {
 
     /// Returns whether the request is still waiting for an answer from a running node.
     pub(crate) fn is_request_pending(&self, request: RequestId) -> bool {
-        self.pending.get(request).is_some_and(|origin| self.is_current_incarnation(origin.node, origin.incarnation))
+        self.pending
+            .get(request)
+            .is_some_and(|origin| self.is_current_incarnation(origin.node, origin.incarnation))
     }
 
     /// Returns the node whose replica leads the group in the highest term.

@@ -23,7 +23,8 @@ impl Simulation {
         };
         let ready = voters().filter(is_ready).count();
         if ready * 2 <= voters().count() {
-            let description = format!("group {group}: {plugin} is activated, and {ready} voters are ready for it");
+            let description =
+                format!("group {group}: {plugin} is activated, and {ready} voters are ready for it");
             self.checks.violate(Invariant::VersionsReady, description);
         }
     }
@@ -36,7 +37,8 @@ impl Simulation {
         for member in members.iter().filter(|member| member.role == MemberRole::Voter) {
             let current = status.configuration.member(member.replica);
             let disk = &self.nodes[&member.node].disk;
-            if current.is_some_and(|current| current.role.is_voting()) || disk.has_lost(group, member.replica) {
+            if current.is_some_and(|current| current.role.is_voting()) || disk.has_lost(group, member.replica)
+            {
                 continue;
             }
             let log = disk.log(group).map(|log| lock(log)).filter(|log| log.replica == member.replica);
@@ -57,9 +59,11 @@ impl Simulation {
         let Some(current) = self.status(id, group).map(|status| status.configuration) else { return };
         let voters: Vec<Member> =
             current.members.iter().filter(|member| member.role.is_voting()).copied().collect();
-        let committed_count = voters.iter().filter(|voter| self.has_committed_configuration(voter, group, &current)).count();
+        let committed_count =
+            voters.iter().filter(|voter| self.has_committed_configuration(voter, group, &current)).count();
         if committed_count * 2 <= voters.len() {
-            let description = format!("group {group}: {committed_count} of {} voters know that they are", voters.len());
+            let description =
+                format!("group {group}: {committed_count} of {} voters know that they are", voters.len());
             self.checks.violate(Invariant::MembershipDurable, description);
         }
     }

@@ -6,7 +6,7 @@ use crate::{
 use quorate_catalog::Group;
 use quorate_consensus::{Input, RaftState};
 use quorate_node::{
-    control::{ControlInput, CompileError},
+    control::{CompileError, ControlInput},
     opening::{ReplicaOpenError, new_log},
 };
 use quorate_replica::{ReplicaFault, ports::HostFault};
@@ -60,17 +60,28 @@ impl Simulation {
 
     /// Schedules an operation on a replica. The operation fails if another operation on its group is in
     /// progress.
-    pub(crate) fn schedule_replica_operation(&mut self, id: NodeId, group: Group, replica: ReplicaId, operation: ReplicaOperation) {
+    pub(crate) fn schedule_replica_operation(
+        &mut self,
+        id: NodeId,
+        group: Group,
+        replica: ReplicaId,
+        operation: ReplicaOperation,
+    ) {
         let after = delay(&mut self.random.disk, self.faults.disk_delay_us_max * 2);
         let incarnation = self.node(id).incarnation;
         if self.running(id).is_some_and(|running| running.busy_groups.insert(group.id)) {
-            self.schedule(after, Event::Host { node: id, incarnation, group: Box::new(group), replica, operation });
+            self.schedule(
+                after,
+                Event::Host { node: id, incarnation, group: Box::new(group), replica, operation },
+            );
         } else {
             let (group, reason) = (group.id, "something is being done about its group");
             self.notify_controller(
                 id,
                 match operation {
-                    ReplicaOperation::Create => ControlInput::Created { group, result: Err(reason.to_owned()) },
+                    ReplicaOperation::Create => {
+                        ControlInput::Created { group, result: Err(reason.to_owned()) }
+                    }
                     ReplicaOperation::Open(_) => {
                         let fault = HostFault::from_message(reason);
                         let fault = ReplicaFault::Host { operation: "opening it", fault };
@@ -82,7 +93,13 @@ impl Simulation {
     }
 
     /// Creates or opens the replica, and reports the result to the controller.
-    pub(crate) fn run_replica_operation(&mut self, id: NodeId, group: &Group, replica: ReplicaId, operation: ReplicaOperation) {
+    pub(crate) fn run_replica_operation(
+        &mut self,
+        id: NodeId,
+        group: &Group,
+        replica: ReplicaId,
+        operation: ReplicaOperation,
+    ) {
         if let Some(running) = self.running(id) {
             running.busy_groups.remove(&group.id);
         }
@@ -95,7 +112,12 @@ impl Simulation {
                 // The controller does not manage a replica that is not in the catalog, so retry here with the
                 // plugin that its state needs.
                 Err(ReplicaOpenError::PluginMissing(plugin)) if group.replica_on(id) != Some(replica) => {
-                    return self.schedule_replica_operation(id, group.clone(), replica, ReplicaOperation::Open(Some(plugin)));
+                    return self.schedule_replica_operation(
+                        id,
+                        group.clone(),
+                        replica,
+                        ReplicaOperation::Open(Some(plugin)),
+                    );
                 }
                 opened => ControlInput::Opened { group: group.id, result: opened },
             },
@@ -109,10 +131,17 @@ impl Simulation {
             ..new_log(&self.with_planted_origin(group), replica)
         };
         let is_created = self.node(id).disk.create(&new);
-        is_created.then_some(replica).ok_or_else(|| "the replica was removed, or the node has another replica of the group".to_owned())
+        is_created
+            .then_some(replica)
+            .ok_or_else(|| "the replica was removed, or the node has another replica of the group".to_owned())
     }
 
-    fn open_replica(&mut self, id: NodeId, group: &Group, plugin: Option<CodeId>) -> Result<(), ReplicaOpenError> {
+    fn open_replica(
+        &mut self,
+        id: NodeId,
+        group: &Group,
+        plugin: Option<CodeId>,
+    ) -> Result<(), ReplicaOpenError> {
         if self.node(id).disk.log(group.id).is_some_and(|log| lock(log).is_witness) {
             self.open_witness(id, group.id);
             return Ok(());
@@ -160,7 +189,8 @@ impl Simulation {
     /// Completes a plugin fetch, which succeeds if a reachable node in `from` has the plugin.
     pub(crate) fn on_plugin_fetched(&mut self, id: NodeId, plugin: PluginDigest, from: &[NodeId]) {
         let reachable = self.reachable(id);
-        let has_plugin = |node: &NodeId| reachable.contains(node) && self.nodes[node].plugins.contains(&plugin);
+        let has_plugin =
+            |node: &NodeId| reachable.contains(node) && self.nodes[node].plugins.contains(&plugin);
         let is_stored = from.iter().any(has_plugin);
         if is_stored {
             self.coverage.plugins_fetched += 1;

@@ -1,16 +1,15 @@
 //! Runs each node's controller: gives it the node's view of the cluster, and executes its effects in place of
 //! the runtime.
 
+mod convergence;
 mod decisions;
 mod hosting;
 mod requests;
-mod convergence;
 
 pub(crate) use hosting::ReplicaOperation;
-pub(crate) use requests::{ControlRequest, CatalogRefresh};
+pub(crate) use requests::{CatalogRefresh, ControlRequest};
 
 use crate::cluster::Simulation;
-use requests::ControlRequestKind;
 use quorate_catalog::{CatalogState, Change, ReplacementPlan};
 use quorate_consensus::{Configuration, Input, ReplicaStatus, Request};
 use quorate_node::control::{
@@ -19,6 +18,7 @@ use quorate_node::control::{
 use quorate_placement::same_members;
 use quorate_replica::ports::AppliedPoint;
 use quorate_types::{Admission, GroupId, NodeId};
+use requests::ControlRequestKind;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -34,7 +34,8 @@ impl Simulation {
     pub(crate) fn run_controller(&mut self, id: NodeId, is_fresh: bool) -> Option<Duration> {
         let (catalog, mut leading) = (self.node_catalog(id), self.leading_replicas(id));
         let reachable = self.reachable(id);
-        let supported_levels = reachable.iter().map(|other| (*other, self.nodes[other].supported_level)).collect();
+        let supported_levels =
+            reachable.iter().map(|other| (*other, self.nodes[other].supported_level)).collect();
         let statuses = leading.iter().filter(|_| is_fresh);
         let statuses: BTreeMap<GroupId, ReplicaStatus> =
             statuses.filter_map(|replica| Some((replica.group, self.status(id, replica.group)?))).collect();
@@ -85,7 +86,8 @@ impl Simulation {
             ControlEffect::Refresh { .. } => self.refresh_catalog(id),
             ControlEffect::Change { id: change, change: proposed } => {
                 self.coverage.member_changes_completed += u64::from(matches!(change, ChangeId::Members(_)));
-                self.coverage.replacements_requested += u64::from(matches!(proposed, Change::RecordBrokenReplica { .. }));
+                self.coverage.replacements_requested +=
+                    u64::from(matches!(proposed, Change::RecordBrokenReplica { .. }));
                 if let ChangeId::Members(group) = change {
                     self.check_completion(id, group);
                 }
@@ -103,7 +105,8 @@ impl Simulation {
                 if let Request::ProposeOrder(order) = &proposed {
                     self.check_activation(id, group, order);
                 }
-                self.coverage.leader_transfers_requested += u64::from(matches!(proposed, Request::TransferLeader { .. }));
+                self.coverage.leader_transfers_requested +=
+                    u64::from(matches!(proposed, Request::TransferLeader { .. }));
                 let request = self.register_request(id);
                 self.notify_raft(id, [Input::request(group, request, proposed)]);
             }
@@ -113,7 +116,11 @@ impl Simulation {
                 let request = self.register_request(id);
                 let change = Request::ChangeMembers { members, promote_when_caught_up: false, replacing };
                 self.notify_raft(id, [Input::request(group, request, change)]);
-                self.track_control_request(id, Some(request), ControlRequestKind::Members { group, change_number });
+                self.track_control_request(
+                    id,
+                    Some(request),
+                    ControlRequestKind::Members { group, change_number },
+                );
             }
             ControlEffect::StoreClusterId(cluster) => {
                 self.node(id).cluster = Some(cluster);
@@ -124,7 +131,9 @@ impl Simulation {
                 self.announce_snapshot_policy(id);
                 self.notify_controller(id, ControlInput::ClusterStored { is_stored: true });
             }
-            ControlEffect::Create { group, replica } => self.schedule_replica_operation(id, group, replica, ReplicaOperation::Create),
+            ControlEffect::Create { group, replica } => {
+                self.schedule_replica_operation(id, group, replica, ReplicaOperation::Create)
+            }
             ControlEffect::Open { group, replica, plugin } => {
                 self.schedule_replica_operation(id, group, replica, ReplicaOperation::Open(plugin));
             }
@@ -151,7 +160,9 @@ impl Simulation {
                 let is_changing = catalog.group(group).is_some_and(|group| group.pending_change.is_some());
                 match renewal {
                     ReplacementPlan::ReplaceJoining => self.coverage.newcomers_replaced += 1,
-                    ReplacementPlan::ReplaceMember if is_changing => self.coverage.member_changes_reverted += 1,
+                    ReplacementPlan::ReplaceMember if is_changing => {
+                        self.coverage.member_changes_reverted += 1
+                    }
                     _ => {}
                 }
             }
@@ -184,7 +195,9 @@ impl Simulation {
     /// Returns the running nodes that can exchange messages with this node, including itself.
     pub(crate) fn reachable(&self, id: NodeId) -> BTreeSet<NodeId> {
         let is_reachable = |other: &NodeId| {
-            self.nodes[other].running.is_some() && self.can_deliver(id, *other) && self.can_deliver(*other, id)
+            self.nodes[other].running.is_some()
+                && self.can_deliver(id, *other)
+                && self.can_deliver(*other, id)
         };
         self.nodes.keys().copied().filter(is_reachable).collect()
     }
@@ -201,7 +214,11 @@ impl Simulation {
 
 /// Returns `applied` with the members that the catalog expects. In runs that change members directly through
 /// Raft, this keeps the controller from reverting those changes.
-fn with_catalog_members(catalog: &CatalogState, group: GroupId, applied: Arc<AppliedPoint>) -> Arc<AppliedPoint> {
+fn with_catalog_members(
+    catalog: &CatalogState,
+    group: GroupId,
+    applied: Arc<AppliedPoint>,
+) -> Arc<AppliedPoint> {
     let Some(group) = catalog.group(group) else { return applied };
     let current = &applied.configuration;
     if !current.is_joint() && same_members(&current.members, group.desired_members()) {

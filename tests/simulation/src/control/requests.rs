@@ -95,10 +95,16 @@ impl Simulation {
     }
 
     /// Registers a controller's request, and arms its timeout. `request` is `None` if it could not be sent.
-    pub(super) fn track_control_request(&mut self, id: NodeId, request: Option<RequestId>, kind: ControlRequestKind) {
+    pub(super) fn track_control_request(
+        &mut self,
+        id: NodeId,
+        request: Option<RequestId>,
+        kind: ControlRequestKind,
+    ) {
         let request = request.unwrap_or_else(|| self.register_request(id));
         let incarnation = self.node(id).incarnation;
-        self.control_requests.insert(request, ControlRequest { node: id, incarnation, kind, has_succeeded: false });
+        self.control_requests
+            .insert(request, ControlRequest { node: id, incarnation, kind, has_succeeded: false });
         self.schedule(REQUEST_TIMEOUT, Event::Answer { node: id, request });
     }
 
@@ -121,12 +127,18 @@ impl Simulation {
 
     /// Delivers the result of a request to its controller, unless it has already been delivered.
     pub(crate) fn deliver_control_result(&mut self, request: RequestId) {
-        let Some(ControlRequest { node, incarnation, kind, has_succeeded }) = self.control_requests.remove(&request) else { return };
+        let Some(ControlRequest { node, incarnation, kind, has_succeeded }) =
+            self.control_requests.remove(&request)
+        else {
+            return;
+        };
         if self.node(node).incarnation != incarnation {
             return;
         }
         let answer = match kind {
-            ControlRequestKind::Change(change) => ControlInput::ChangeFinished { change, is_applied: has_succeeded },
+            ControlRequestKind::Change(change) => {
+                ControlInput::ChangeFinished { change, is_applied: has_succeeded }
+            }
             ControlRequestKind::Members { group, change_number } => {
                 let refusal = (!has_succeeded).then(|| "Raft did not accept the change".to_owned());
                 ControlInput::MembersAnswered { group, change_number, refusal }

@@ -84,7 +84,11 @@ impl GroupLog {
         Ok(())
     }
 
-    pub(crate) fn compact(&mut self, truncated: LogPoint, configuration: Configuration) -> Result<(), String> {
+    pub(crate) fn compact(
+        &mut self,
+        truncated: LogPoint,
+        configuration: Configuration,
+    ) -> Result<(), String> {
         if truncated.index <= self.truncated.index {
             return Ok(());
         }
@@ -183,7 +187,9 @@ impl History for LogHistory {
     fn entries(&self, first: u64, last: u64, bytes_max: u64) -> Result<Vec<CommittedEntry>, HostFault> {
         let committed = self.commit_index.load(Ordering::Relaxed);
         if last > committed {
-            return Err(HostFault::from_message(format!("entry {last} is asked for, {committed} is committed")));
+            return Err(HostFault::from_message(format!(
+                "entry {last} is asked for, {committed} is committed"
+            )));
         }
         let bytes_max = usize::try_from(bytes_max).unwrap_or(usize::MAX);
         let entries = lock(&self.log).read(first, last, bytes_max);

@@ -57,8 +57,9 @@ impl LogQueue {
         while self.in_flight.is_empty() && !(self.queued.is_empty() && self.scheduler.is_empty()) {
             let items = items_max.min(self.queued.len());
             // Giving each group its own tenant causes the most reordering.
-            let work =
-                self.scheduler.next_batch(self.queued.drain(..items).collect(), |group| (group.to_string(), 1));
+            let work = self
+                .scheduler
+                .next_batch(self.queued.drain(..items).collect(), |group| (group.to_string(), 1));
             self.in_flight = self.writer.begin(work);
         }
         !self.in_flight.is_empty()
@@ -74,7 +75,11 @@ impl LogQueue {
     }
 
     /// Completes the write in flight. The part that belongs to the group `refused` is not written.
-    pub(crate) fn finish(&mut self, disk: &mut Disk, refused: Option<GroupId>) -> Result<WriteResult, String> {
+    pub(crate) fn finish(
+        &mut self,
+        disk: &mut Disk,
+        refused: Option<GroupId>,
+    ) -> Result<WriteResult, String> {
         let mut written = WriteResult::default();
         for work in self.in_flight.drain(..) {
             match work {
@@ -108,7 +113,9 @@ impl LogQueue {
             }
         }
         let refusal_reason = "the disk refused the write".to_owned();
-        written.outcome = self.writer.on_written(refused.map(|group| (group, RefusedWrite::Inconsistent { reason: refusal_reason })));
+        written.outcome = self
+            .writer
+            .on_written(refused.map(|group| (group, RefusedWrite::Inconsistent { reason: refusal_reason })));
         Ok(written)
     }
 

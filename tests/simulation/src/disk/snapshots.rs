@@ -38,7 +38,13 @@ pub(crate) struct SnapshotStore {
 
 impl SnapshotStore {
     pub(crate) fn new(retained_max: usize, bug: Option<Bug>) -> Self {
-        Self { stored: Arc::default(), deliveries: Arc::default(), discarded: Arc::default(), retained_max, bug }
+        Self {
+            stored: Arc::default(),
+            deliveries: Arc::default(),
+            discarded: Arc::default(),
+            retained_max,
+            bug,
+        }
     }
 
     pub(crate) fn get(&self, index: u64) -> Option<WrittenSnapshot> {
@@ -77,7 +83,8 @@ impl SnapshotStore {
         lock(&self.discarded).clear();
         deliveries.remove(&index);
         stored.insert(index, snapshot);
-        let local: Vec<u64> = stored.keys().filter(|local| !deliveries.contains_key(local)).copied().collect();
+        let local: Vec<u64> =
+            stored.keys().filter(|local| !deliveries.contains_key(local)).copied().collect();
         let older = local.len().saturating_sub(self.retained_max);
         for index in local.into_iter().take(older).filter(|old| *old != index) {
             stored.remove(&index);
@@ -145,7 +152,11 @@ impl SnapshotStore {
 
 impl Snapshots for SnapshotStore {
     fn begin(&self, header: &SnapshotHeader) -> Result<Box<dyn SnapshotWriter>, HostFault> {
-        Ok(Box::new(MemorySnapshotWriter { header: self.stored_header(header), content: Vec::new(), snapshots: self.clone() }))
+        Ok(Box::new(MemorySnapshotWriter {
+            header: self.stored_header(header),
+            content: Vec::new(),
+            snapshots: self.clone(),
+        }))
     }
 
     fn newest(&self) -> Result<Option<SnapshotInfo>, HostFault> {
@@ -155,8 +166,8 @@ impl Snapshots for SnapshotStore {
     fn open(&self, index: u64) -> Result<(SnapshotHeader, Box<dyn Read + Send>), HostFault> {
         self.mark_installed(index);
         let snapshot = self.get(index);
-        let snapshot =
-            snapshot.ok_or_else(|| HostFault::from_message(format!("there is no snapshot at entry {index}")))?;
+        let snapshot = snapshot
+            .ok_or_else(|| HostFault::from_message(format!("there is no snapshot at entry {index}")))?;
         Ok((snapshot.info.header, Box::new(Cursor::new(snapshot.content))))
     }
 

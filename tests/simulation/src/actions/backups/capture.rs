@@ -107,7 +107,8 @@ impl Simulation {
         // Pruning by an old catalog would treat newer groups as purged.
         if self.random.backups.chance(POLLS_PER_MILLE) && self.is_catalog_current() {
             self.poll_groups(process, catalog);
-            if let Some(write) = process.schedule.next_catalog_write(process.followers.values(), self.archive_ms())
+            if let Some(write) =
+                process.schedule.next_catalog_write(process.followers.values(), self.archive_ms())
             {
                 process.schedule.catalog_written(write);
             }
@@ -122,7 +123,8 @@ impl Simulation {
         let (mut previous, now_ms) = (mem::take(&mut process.followers), self.archive_ms());
         for group in catalog.groups().filter(|group| !matches!(group.phase, Phase::Importing(_))) {
             let Some(id) = history_of(catalog, group) else { continue };
-            let mut follower = previous.remove(&id).unwrap_or_else(|| HistoryFollower::new(process.is_continuous));
+            let mut follower =
+                previous.remove(&id).unwrap_or_else(|| HistoryFollower::new(process.is_continuous));
             let poll = self.poll(process.id, group, &id, follower.cursor());
             let actions = follower.on_poll(&poll, now_ms, process.schedule.due_ms(now_ms));
             process.jobs.extend(actions.into_iter().map(|action| (id.clone(), Job::Queued(action))));
@@ -187,7 +189,9 @@ impl Simulation {
         let follower = process.followers.get_mut(id)?;
         match goal {
             JobResult::Fetched(result) => {
-                return follower.on_fetch_finished(if is_ok { result } else { FetchResult::Failed }).map(Job::Queued);
+                return follower
+                    .on_fetch_finished(if is_ok { result } else { FetchResult::Failed })
+                    .map(Job::Queued);
             }
             JobResult::Exported(end) if is_ok => follower.on_export_finished(end, started_ms),
             JobResult::Exported(_) => follower.on_export_failed(now_ms),
@@ -235,7 +239,11 @@ impl Simulation {
                     let Some((write, end)) = Write::log(after, entries, None) else { continue };
                     return (
                         Some(write),
-                        if end.index < report.applied.index { FetchResult::Partial(end) } else { FetchResult::CaughtUp(end) },
+                        if end.index < report.applied.index {
+                            FetchResult::Partial(end)
+                        } else {
+                            FetchResult::CaughtUp(end)
+                        },
                     );
                 }
                 Ok(_) | Err(Gap::NoReplica) => {}
@@ -250,7 +258,8 @@ impl Simulation {
         let (archive, now_ms) = (&self.backups.archive, self.archive_ms());
         let (inventory, cutoff_ms) = (archive.inventory(), now_ms - plan.retention_ms);
         for (id, history) in &inventory.histories {
-            let mut steps = inventory.plan_expiry(history, catalog.group(id.group).is_some(), cutoff_ms, now_ms);
+            let mut steps =
+                inventory.plan_expiry(history, catalog.group(id.group).is_some(), cutoff_ms, now_ms);
             if self.settings.bug == Some(Bug::PruneNeededBase) {
                 steps.extend(
                     history

@@ -10,7 +10,7 @@ use crate::{
     planted::Bug,
 };
 use quorate_backup_plan::{History, HistoryId, Selector, Target};
-use quorate_catalog::{CatalogState, Group, LifecycleChange, NewGroup, NewImport, Phase, ImportSource};
+use quorate_catalog::{CatalogState, Group, ImportSource, LifecycleChange, NewGroup, NewImport, Phase};
 use quorate_replica::{ports::SnapshotTail, replayer::StateSummary};
 use quorate_types::{CheckpointMode, GroupPlacement, NodeId};
 use std::{mem, time::Duration};

@@ -6,7 +6,7 @@ use crate::{
     cluster::Simulation,
     faults::FaultKind,
 };
-use quorate_backup_plan::{BaseName, History, HistoryId, ObjectName, HistoryPart};
+use quorate_backup_plan::{BaseName, History, HistoryId, HistoryPart, ObjectName};
 
 const FAILURES_PER_MILLE: u64 = 40;
 
@@ -71,7 +71,9 @@ impl Simulation {
             return None;
         }
         // After a backfilled base, a listing cannot distinguish pruned objects from lost ones.
-        if let Some(span) = after.missing_spans().first().filter(|_| !self.backups.backfilled.contains(&after.id)) {
+        if let Some(span) =
+            after.missing_spans().first().filter(|_| !self.backups.backfilled.contains(&after.id))
+        {
             return Some(format!("indexes {span:?} are reported as lost"));
         }
         let (remaining, cutoff_ms) = (after.ranges(), self.archive_ms() - self.plan.backups?.retention_ms);
