@@ -52,7 +52,13 @@ pub(crate) enum Event {
     /// A replica's applier is notified that its observer has failed.
     ObserverFailed { node: NodeId, incarnation: u64, group: GroupId },
     /// A replica is created on disk, or an existing replica is opened.
-    Host { node: NodeId, incarnation: u64, group: Box<Group>, replica: ReplicaId, operation: ReplicaOperation },
+    Host {
+        node: NodeId,
+        incarnation: u64,
+        group: Box<Group>,
+        replica: ReplicaId,
+        operation: ReplicaOperation,
+    },
     /// An operator restarts a node on which a replica has stopped. This happens even after the faults have
     /// ended.
     Restart { node: NodeId, incarnation: u64 },

@@ -3,7 +3,7 @@
 
 use clap::Parser;
 use quorate_simulation::{
-    Bug, Campaign, BugSearch, FaultKind, Outcome, Scenario, Settings, catch, run, run_seeds, shrink,
+    Bug, BugSearch, Campaign, FaultKind, Outcome, Scenario, Settings, catch, run, run_seeds, shrink,
 };
 use std::{
     io::{IsTerminal, Write},
@@ -107,7 +107,10 @@ fn run_campaign(arguments: &Arguments) -> bool {
     let seeds = arguments.seeds;
     let progress = |campaign: &Campaign| {
         let (done, failures) = (campaign.seeds, campaign.failures.len());
-        show_progress(&format!("{done} of {seeds} seeds, {failures} failed, {} s", started.elapsed().as_secs()));
+        show_progress(&format!(
+            "{done} of {seeds} seeds, {failures} failed, {} s",
+            started.elapsed().as_secs()
+        ));
     };
     let campaign = run_seeds(&arguments.settings(), arguments.first, seeds, arguments.threads(), &progress);
     show_progress("");
@@ -118,8 +121,11 @@ fn run_campaign(arguments: &Arguments) -> bool {
     }
     let (failed, elapsed) = (campaign.failures.len(), started.elapsed().as_secs_f64());
     println!("{} seeds of {} steps, {failed} failed, {elapsed:.1} s", campaign.seeds, arguments.steps);
-    let missed =
-        if arguments.everywhere { campaign.unreached_counters(arguments.settings().scenario) } else { Vec::new() };
+    let missed = if arguments.everywhere {
+        campaign.unreached_counters(arguments.settings().scenario)
+    } else {
+        Vec::new()
+    };
     for name in &missed {
         println!("no seed had any of: {name}");
     }
@@ -171,7 +177,10 @@ fn planted(arguments: &Arguments) -> bool {
 
 fn report_violation(settings: &Settings, outcome: &Outcome, shrinks: bool) {
     let Some(violation) = &outcome.violation else { return };
-    println!("seed {}, step {}: {}: {}", settings.seed, violation.step, violation.invariant, violation.description);
+    println!(
+        "seed {}, step {}: {}: {}",
+        settings.seed, violation.step, violation.invariant, violation.description
+    );
     let reproduction = Settings { steps: violation.step.min(settings.steps), ..settings.clone() };
     println!("  reproduce with: {}", reproduction.command());
     if shrinks {

@@ -47,7 +47,8 @@ fn recording_trace_does_not_change_run() {
 
 #[test]
 fn shrunk_run_violates_same_invariant() {
-    let (_, settings, outcome) = catch(Bug::OwnClock, 1, SEEDS_PER_BUG, STEPS).caught_by.expect("the bug is caught");
+    let (_, settings, outcome) =
+        catch(Bug::OwnClock, 1, SEEDS_PER_BUG, STEPS).caught_by.expect("the bug is caught");
     let violation = outcome.violation.expect("the failing run has a violation");
     let (smaller, smaller_violation) = shrink(&settings, &violation);
     assert_eq!(smaller_violation.invariant, violation.invariant);

@@ -115,7 +115,11 @@ impl Description {
         });
         let enums = client.enums.iter().map(|enum_type| {
             let values: Vec<_> = enum_type.values.iter().map(|value| quoted(value)).collect();
-            entry(&format!("{} = {}", enum_type.name, values.join(" | ")), enum_type.description.as_deref(), &[])
+            entry(
+                &format!("{} = {}", enum_type.name, values.join(" | ")),
+                enum_type.description.as_deref(),
+                &[],
+            )
         });
         let sections: [(&str, String); 5] = [
             ("Commands", methods(MethodKind::Command)),

@@ -18,7 +18,7 @@ mod typed;
 
 pub use data::BytesLiteral;
 pub use failure::{CaseFailure, ScriptError};
-pub use replica::{ScriptReplica, INITIAL_TIME_MS};
+pub use replica::{INITIAL_TIME_MS, ScriptReplica};
 pub use resharding::{ReshardingError, ScriptRanges, run_resharding};
 pub use runner::{PluginUnderTest, Summary, run, run_and_log, run_case};
 pub use script::{Case, Expected, PreviousState, Script, Step};

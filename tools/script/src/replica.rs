@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quorate_replica::in_memory::{InMemoryReplica, MemoryDisk, MemoryLog};
-use quorate_replica::interception::{InterceptedPlugin, Interceptor, CallKind};
+use quorate_replica::interception::{CallKind, InterceptedPlugin, Interceptor};
 use quorate_replica::ports::{
     Call, Callback, GroupLimits, HostFault, Instance, LifecycleEvent, LogLine, Plugin,
 };

@@ -68,7 +68,9 @@ pub fn check(operations: &[Operation]) -> Linearizability {
         if !seen.insert((linearized.clone(), sum)) {
             continue;
         }
-        let Some(earliest_return) = earliest_return(&operations, &linearized) else { return Linearizability::Linearizable };
+        let Some(earliest_return) = earliest_return(&operations, &linearized) else {
+            return Linearizability::Linearizable;
+        };
         let sum_limit = sum_limit(&operations, &linearized);
         for (index, operation) in operations.iter().enumerate() {
             if operation.invoked > earliest_return {
@@ -98,7 +100,8 @@ fn earliest_return(operations: &[&Operation], linearized: &[u64]) -> Option<u64>
 /// Returns an operation that can be linearized next, and that matches no later state.
 fn forced_next(operations: &[&Operation], linearized: &[u64], sum: i64) -> Option<usize> {
     let earliest_return = earliest_return(operations, linearized)?;
-    let remaining = operations.iter().enumerate().take_while(|(_, operation)| operation.invoked < earliest_return);
+    let remaining =
+        operations.iter().enumerate().take_while(|(_, operation)| operation.invoked < earliest_return);
     let mut next = None;
     for (index, operation) in remaining.filter(|(index, _)| !is_bit_set(linearized, *index)) {
         match operation.action {

@@ -79,7 +79,19 @@ impl History {
         let operations = self.operations.entry((group, key)).or_default();
         operations.push(Some(Operation { action, invoked: self.logical_time, returned: None, value: None }));
         let (index, is_read) = (Some(operations.len() - 1), amount.is_none());
-        self.pending.insert(request, PendingOperation { group, node, key, index, is_read, command, floor_index, predates_recovery: false });
+        self.pending.insert(
+            request,
+            PendingOperation {
+                group,
+                node,
+                key,
+                index,
+                is_read,
+                command,
+                floor_index,
+                predates_recovery: false,
+            },
+        );
     }
 
     /// Records a bounded-staleness read, which must include all entries up to `floor_index`.
@@ -91,7 +103,16 @@ impl History {
         floor_index: u64,
     ) {
         let command = Bytes::new();
-        let pending = PendingOperation { group, node, key, index: None, is_read: true, command, floor_index, predates_recovery: false };
+        let pending = PendingOperation {
+            group,
+            node,
+            key,
+            index: None,
+            is_read: true,
+            command,
+            floor_index,
+            predates_recovery: false,
+        };
         self.pending.insert(request, pending);
     }
 
@@ -154,7 +175,9 @@ impl History {
 
     /// Records that a request definitely had no effect.
     pub(crate) fn record_refused(&mut self, request: RequestId) {
-        let Some(pending) = self.pending.remove(&request).filter(|pending| !pending.predates_recovery || pending.is_read) else {
+        let Some(pending) =
+            self.pending.remove(&request).filter(|pending| !pending.predates_recovery || pending.is_read)
+        else {
             return;
         };
         if let (Some(operations), Some(index)) =
@@ -174,8 +197,12 @@ impl History {
 
     /// Marks all pending requests at a crashed node as having an unknown outcome.
     pub(crate) fn on_node_crashed(&mut self, node: NodeId) {
-        let lost: Vec<RequestId> =
-            self.pending.iter().filter(|(_, pending)| pending.node == node).map(|(request, _)| *request).collect();
+        let lost: Vec<RequestId> = self
+            .pending
+            .iter()
+            .filter(|(_, pending)| pending.node == node)
+            .map(|(request, _)| *request)
+            .collect();
         for request in lost {
             self.record_unknown(request);
         }

@@ -14,7 +14,7 @@ use quorate_node::{
     placement::{Driver, DriverEffect, DriverInput, DriverPolicy, DriverView, GroupSample, Reporter},
 };
 use quorate_types::{
-    CheckpointMode, ExecutionVersion, DirectoryId, GroupId, Level, MachineKind, Member, MemberRole, NodeId,
+    CheckpointMode, DirectoryId, ExecutionVersion, GroupId, Level, MachineKind, Member, MemberRole, NodeId,
     NodeVitals, PlacementMode, Position, ReplicaId,
 };
 use std::{collections::BTreeMap, time::Duration};
@@ -80,7 +80,13 @@ impl Cluster {
             directory: DirectoryId(node.0),
         })?;
         if self.catalog.level() < Level::SUPPORTED_MAX {
-            self.apply(raise_level(&self.catalog, Level::SUPPORTED_MAX, None, "simulated", PlacementMode::Act))?;
+            self.apply(raise_level(
+                &self.catalog,
+                Level::SUPPORTED_MAX,
+                None,
+                "simulated",
+                PlacementMode::Act,
+            ))?;
         }
         let role = if node.0 <= CATALOG_VOTERS { MemberRole::Voter } else { MemberRole::Learner };
         self.catalog_members.push(Member { replica: ReplicaId(node.0), node, role });

@@ -7,7 +7,9 @@
 
 mod versions;
 
-pub(crate) use versions::{CompiledPlugins, VERSIONS, PluginVersions, digest, reference, state_version, find_by_digest};
+pub(crate) use versions::{
+    CompiledPlugins, PluginVersions, VERSIONS, digest, find_by_digest, reference, state_version,
+};
 
 use crate::{disk::lock, random::mix, ranges::PLUGIN_FLAW, trace::fingerprint};
 use bytes::Bytes;
@@ -53,7 +55,9 @@ impl SimulatedPlugin {
     fn new(kind: MachineKind, version: u32, execution: ExecutionVersion, versions: &PluginVersions) -> Self {
         Self {
             plugin: NativePlugin::new(kind).with_execution(execution),
-            counters: versions.uses_counter_plugin.then(|| CounterPlugin { flaw: Some(PLUGIN_FLAW), ..CounterPlugin::new(kind) }),
+            counters: versions
+                .uses_counter_plugin
+                .then(|| CounterPlugin { flaw: Some(PLUGIN_FLAW), ..CounterPlugin::new(kind) }),
             cost_version: versions.forced_execution.unwrap_or(execution),
             version,
             is_at_capacity: versions.is_at_capacity.clone(),
@@ -137,7 +141,12 @@ impl Plugin for SimulatedPlugin {
             *lock(&self.apply_instance) = Some(shared.clone());
         }
         let identity = mix(&[group.id.0, fingerprint(group.name.to_string().as_bytes())]);
-        Ok(Box::new(SimulatedInstance { shared, identity, version: self.version, cost_version: self.cost_version }))
+        Ok(Box::new(SimulatedInstance {
+            shared,
+            identity,
+            version: self.version,
+            cost_version: self.cost_version,
+        }))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Defines the versions of the simulated plugins, and tracks which of them a node has compiled.
 
-use super::{SimulatedPlugin, SharedInstance};
+use super::{SharedInstance, SimulatedPlugin};
 use crate::disk::lock;
 use quorate_replica::ports::{Plugin, Plugins};
 use quorate_types::{CodeId, ExecutionVersion, MachineKind, PluginDigest, PluginReference};
@@ -61,7 +61,16 @@ impl PluginVersions {
         forced_execution: Option<ExecutionVersion>,
     ) -> Self {
         let (is_observing, fails_to_start, apply_instance) = Default::default();
-        Self { compiled, is_at_capacity, is_observing, fails_to_start, apply_instance, forced_version, forced_execution, uses_counter_plugin: false }
+        Self {
+            compiled,
+            is_at_capacity,
+            is_observing,
+            fails_to_start,
+            apply_instance,
+            forced_version,
+            forced_execution,
+            uses_counter_plugin: false,
+        }
     }
 
     /// Returns all versions of one kind, already compiled.

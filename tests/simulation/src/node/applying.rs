@@ -1,19 +1,19 @@
 //! Drives each replica's applier, which is the same code that the server runs, and executes its effects.
 
-use super::{ApplyInput, Waiter, ObserveWork};
+use super::{ApplyInput, ObserveWork, Waiter};
 use crate::{
-    checks::{Invariant, parse_number, pairs_fingerprint},
+    checks::{Invariant, pairs_fingerprint, parse_number},
     cluster::Simulation,
     events::Event,
     faults::FaultKind,
-    network::{delivery_delays, delay},
+    network::{delay, delivery_delays},
     planted::Bug,
 };
 use quorate_consensus::{
     Command, CommittedEntry, EntryBody, GroupInput, Input, LogEntry, Now, RequestId, Role,
 };
 use quorate_node::{
-    applying::{Answer, AppliedEntry, ApplyEffect, BlockedOn, Notice, AppliedCommand, Wake},
+    applying::{Answer, AppliedCommand, AppliedEntry, ApplyEffect, BlockedOn, Notice, Wake},
     control::ControlInput,
     waiting_requests,
 };
@@ -50,7 +50,10 @@ impl Simulation {
 
     /// Processes the next queued input of a replica's applier.
     pub(crate) fn apply_next(&mut self, id: NodeId, group: GroupId) {
-        let Some(mut input) = self.local_replica(id, group).and_then(|local| local.apply_queue.pop_front()) else { return };
+        let Some(mut input) = self.local_replica(id, group).and_then(|local| local.apply_queue.pop_front())
+        else {
+            return;
+        };
         if let ApplyInput::Entries(entries) = &mut input {
             self.prepare_entries(id, group, entries);
         }
@@ -84,7 +87,12 @@ impl Simulation {
 
     /// Advances the commit index of the replica's history, and applies the planted bugs that alter committed
     /// entries before they are applied.
-    fn prepare_entries(&mut self, id: NodeId, group: GroupId, entries: &mut [(CommittedEntry, Vec<RequestId>)]) {
+    fn prepare_entries(
+        &mut self,
+        id: NodeId,
+        group: GroupId,
+        entries: &mut [(CommittedEntry, Vec<RequestId>)],
+    ) {
         let (bug, clocks) = (self.settings.bug, self.clocks(id));
         let Some(local) = self.local_replica(id, group) else { return };
         if let Some((last, _)) = entries.last() {
@@ -139,7 +147,9 @@ impl Simulation {
             }
             ApplyEffect::EventsSkipped => self.skip_events(id, group),
             ApplyEffect::IndexReached(_) => self.on_catalog_refreshed(id),
-            ApplyEffect::Refused { waiter: Waiter::Client(request), .. } => self.history.record_refused(request),
+            ApplyEffect::Refused { waiter: Waiter::Client(request), .. } => {
+                self.history.record_refused(request)
+            }
             ApplyEffect::Refused { waiter: Waiter::Transfer { transfer, .. }, .. } => {
                 self.end_transfer(transfer, false);
             }
@@ -152,8 +162,12 @@ impl Simulation {
                 }
                 self.enqueue_observe(id, group, ObserveWork::Callback { point, event });
             }
-            ApplyEffect::CallbackReadPoint(point) => self.enqueue_observe(id, group, ObserveWork::RetryCallbacks(point)),
-            ApplyEffect::ReplaceObserver { observer, .. } => self.enqueue_observe(id, group, ObserveWork::Replace(observer)),
+            ApplyEffect::CallbackReadPoint(point) => {
+                self.enqueue_observe(id, group, ObserveWork::RetryCallbacks(point))
+            }
+            ApplyEffect::ReplaceObserver { observer, .. } => {
+                self.enqueue_observe(id, group, ObserveWork::Replace(observer))
+            }
             ApplyEffect::ReleaseObservers => self.enqueue_observe(id, group, ObserveWork::Release),
             ApplyEffect::SaveSnapshot(snapshot) => self.save_snapshot(id, group, snapshot),
             ApplyEffect::BufferWrites => self.set_buffering(id, group, true),
@@ -162,7 +176,8 @@ impl Simulation {
             ApplyEffect::Measure(state) => self.begin_measurement(id, group, state),
             ApplyEffect::SnapshotSaved(info) => self.check_snapshot(id, group, info.header.point.index),
             ApplyEffect::RemoveSnapshot { index } => {
-                let is_removed = self.local_replica(id, group).is_some_and(|local| local.snapshots.remove_unused(index));
+                let is_removed =
+                    self.local_replica(id, group).is_some_and(|local| local.snapshots.remove_unused(index));
                 self.coverage.snapshots_unused += u64::from(is_removed);
             }
             ApplyEffect::PrepareCheckpoint(work) => self.prepare_checkpoint(id, group, work),
@@ -200,7 +215,14 @@ impl Simulation {
                 self.check_range_entry(id, group, &applied, &point);
             }
             let calls: Vec<Call> = applied.result.commands.clone();
-            self.checks.check_applied(group, &format!("node {id}"), &applied.entry.body, calls, &point, &limits);
+            self.checks.check_applied(
+                group,
+                &format!("node {id}"),
+                &applied.entry.body,
+                calls,
+                &point,
+                &limits,
+            );
         }
         if let Some(record) = &applied.result.activation {
             let coverage = &mut self.coverage;
@@ -253,9 +275,13 @@ impl Simulation {
         for effect in effects {
             match effect {
                 ApplyEffect::Answered(answers) => {
-                    answers.into_iter().for_each(|(request, answer)| self.answer_request(group, request, answer));
+                    answers
+                        .into_iter()
+                        .for_each(|(request, answer)| self.answer_request(group, request, answer));
                 }
-                ApplyEffect::Refused { waiter: Waiter::Client(request), .. } => self.history.record_refused(request),
+                ApplyEffect::Refused { waiter: Waiter::Client(request), .. } => {
+                    self.history.record_refused(request)
+                }
                 _ => {}
             }
         }
@@ -278,7 +304,13 @@ impl Simulation {
         }
     }
 
-    fn acknowledge(&mut self, group: GroupId, applied_at: (u64, u32), request: RequestId, value: Option<i64>) {
+    fn acknowledge(
+        &mut self,
+        group: GroupId,
+        applied_at: (u64, u32),
+        request: RequestId,
+        value: Option<i64>,
+    ) {
         let Some(pending) = self.history.completed(request, value) else { return };
         self.coverage.commands_done += 1;
         self.checks.check_acknowledged(group, applied_at, &pending.command);
@@ -304,7 +336,11 @@ impl Simulation {
                     continue;
                 };
                 let request = RequestId(request);
-                if self.history.pending(request).is_some_and(|pending| pending.node == id && pending.group == group) {
+                if self
+                    .history
+                    .pending(request)
+                    .is_some_and(|pending| pending.node == id && pending.group == group)
+                {
                     self.acknowledge(group, (entry.index, ordinal), request, None);
                 }
             }
@@ -323,7 +359,10 @@ impl Simulation {
     }
 
     pub(crate) fn on_applier_timer(&mut self, id: NodeId, group: GroupId, wake: Wake, generation: u64) {
-        if self.local_replica(id, group).is_some_and(|local| local.timer_generations.get(&wake) == Some(&generation)) {
+        if self
+            .local_replica(id, group)
+            .is_some_and(|local| local.timer_generations.get(&wake) == Some(&generation))
+        {
             self.enqueue_apply(id, group, ApplyInput::Woken(wake));
         }
     }
@@ -369,7 +408,10 @@ impl Simulation {
                 self.checks.record_undecided(group);
                 let voters = self.local_replica(id, group).map_or(0, |local| {
                     let members = &local.applied().configuration.members;
-                    members.iter().filter(|member| member.role.is_voting() && !member.role.is_witness()).count()
+                    members
+                        .iter()
+                        .filter(|member| member.role.is_voting() && !member.role.is_witness())
+                        .count()
                 });
                 if voters >= crate::actions::DATA_VOTERS_MIN {
                     // Only one replica is corrupted at a time, so the others must agree.
@@ -396,7 +438,8 @@ impl Simulation {
         self.coverage.snapshots_installed += 1;
         let Some(local) = self.local_replica(id, group) else { return };
         let (applied, kind, state) = (local.applied().clone(), local.kind, local.state.clone());
-        let state_fingerprint = if kind == MachineKind::Store { pairs_fingerprint(&state.pairs()) } else { None };
+        let state_fingerprint =
+            if kind == MachineKind::Store { pairs_fingerprint(&state.pairs()) } else { None };
         if !self.is_exempt_from_checks(id, group) {
             self.checks.check_loaded_state(group, &format!("node {id}"), &applied, state_fingerprint);
         }

@@ -146,7 +146,11 @@ impl Simulation {
             tail.saved.index += point.index - state.summary.index;
             Box::new(tail)
         });
-        self.node(initial_member.node).disk.directory(group.id, initial_member.replica).snapshots.insert(snapshot);
+        self.node(initial_member.node)
+            .disk
+            .directory(group.id, initial_member.replica)
+            .snapshots
+            .insert(snapshot);
         Some(point)
     }
 
@@ -179,7 +183,8 @@ fn base_of(local: &LocalReplica, group: &Group) -> Option<(SnapshotHeader, Optio
         return Some((header, Some(content)));
     }
     let poison = Poison::freezing_after(group.freeze_after_traps);
-    let point = AppliedPoint { poison, ..AppliedPoint::initial(Configuration::new(group.initial_members.clone())) };
+    let point =
+        AppliedPoint { poison, ..AppliedPoint::initial(Configuration::new(group.initial_members.clone())) };
     let state_version = local.replica().plugin().state_version();
     Some((
         SnapshotHeader { point, kind: group.kind, plugin: group.initial_plugin, state_version, tail: None },

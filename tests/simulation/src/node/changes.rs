@@ -42,8 +42,9 @@ impl Simulation {
         // permanently.
         let supported_level = self.nodes[&id].supported_level;
         if needed > supported_level {
-            let description =
-                format!("node {id}, group {group}: it reads level {supported_level}, and {body:?} is of {needed}");
+            let description = format!(
+                "node {id}, group {group}: it reads level {supported_level}, and {body:?} is of {needed}"
+            );
             self.checks.violate(Invariant::Readable, description);
         }
         if needed > Level::AUTOMATIC_MAX && self.may_roll_back {
@@ -70,10 +71,13 @@ impl Simulation {
             self.checks.violate(Invariant::RemovedNodesExcluded, description);
         }
         let current = self.checks.configuration(GroupId::CATALOG);
-        let mut members = current.into_iter().flat_map(|current| current.members.iter().chain(&current.outgoing));
+        let mut members =
+            current.into_iter().flat_map(|current| current.members.iter().chain(&current.outgoing));
         if members.any(|member| member.node == node && member.role.is_voting()) {
-            self.checks
-                .violate(Invariant::RemovedNodesExcluded, format!("node {node} is removed, and votes in the catalog"));
+            self.checks.violate(
+                Invariant::RemovedNodesExcluded,
+                format!("node {node} is removed, and votes in the catalog"),
+            );
         }
     }
 }

@@ -3,7 +3,9 @@
 //! election.
 
 use crate::{cluster::Simulation, disk::lock, planted::Bug};
-use quorate_consensus::{Effect, GroupInput, Input, Now, RaftMessage, RaftMessageType, RaftState, RaftWorker};
+use quorate_consensus::{
+    Effect, GroupInput, Input, Now, RaftMessage, RaftMessageType, RaftState, RaftWorker,
+};
 use quorate_types::{GroupId, Member, NodeId};
 use std::collections::BTreeSet;
 
@@ -21,8 +23,8 @@ impl Simulation {
         }
         let Some(running) = self.running(id) else { return Vec::new() };
         let led = running.replicas.iter().filter(|(_, local)| local.is_leader()).map(|(group, _)| *group);
-        let hibernating =
-            led.filter(|group| running.raft_workers.status(*group).is_some_and(|status| status.is_hibernating));
+        let hibernating = led
+            .filter(|group| running.raft_workers.status(*group).is_some_and(|status| status.is_hibernating));
         hibernating.collect()
     }
 
@@ -55,7 +57,9 @@ impl Simulation {
                 let Ok(raft_worker) = RaftWorker::new(config) else { return };
                 running.duplicates = Some(DuplicateReplicas { raft_worker, groups: BTreeSet::new() });
             }
-            let Some(duplicates) = running.duplicates.as_mut().filter(|duplicates| !duplicates.groups.contains(&group)) else {
+            let Some(duplicates) =
+                running.duplicates.as_mut().filter(|duplicates| !duplicates.groups.contains(&group))
+            else {
                 continue;
             };
             duplicates.groups.insert(group);
@@ -79,9 +83,11 @@ impl Simulation {
                 Input::Message(message)
             };
             let mut inputs = vec![Input::Open(Box::new(start))];
-            inputs.extend(voters.first().map(|voter| forge_message(voter, RaftMessageType::TimeoutNow, term)));
-            let votes =
-                voters.iter().map(|voter| forge_message(voter, RaftMessageType::RequestVoteResponse, term + 1));
+            inputs
+                .extend(voters.first().map(|voter| forge_message(voter, RaftMessageType::TimeoutNow, term)));
+            let votes = voters
+                .iter()
+                .map(|voter| forge_message(voter, RaftMessageType::RequestVoteResponse, term + 1));
             inputs.extend(votes);
             let mut effects = Vec::new();
             duplicates.raft_worker.step(now, &mut inputs, &mut effects);

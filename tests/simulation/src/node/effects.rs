@@ -1,12 +1,12 @@
 //! Steps a node's Raft workers, and executes their effects in place of the runtime.
 
-use super::{ApplyInput, Waiter, LocalReplica};
+use super::{ApplyInput, LocalReplica, Waiter};
 use crate::{
     checks::Invariant,
     cluster::{RequestOrigin, Simulation},
     disk::LogWork,
     events::Event,
-    network::{delivery_delays, delay},
+    network::{delay, delivery_delays},
     planted::Bug,
     ranges::Reply,
 };
@@ -91,7 +91,9 @@ impl Simulation {
                 let (term, dispatched_index) = (local.term, local.dispatched_index);
                 local.dispatched_index = entries.last().map_or(dispatched_index, |(last, _)| last.index);
                 if entries.first().is_some_and(|(first, _)| first.index != dispatched_index + 1) {
-                    let description = format!("node {id}, group {group}: the applier receives {entries:?} after entry {dispatched_index}");
+                    let description = format!(
+                        "node {id}, group {group}: the applier receives {entries:?} after entry {dispatched_index}"
+                    );
                     self.checks.violate(Invariant::AppliedOnce, description);
                 }
                 if !self.is_fenced(id, group) {

@@ -94,8 +94,11 @@ impl Simulation {
         let Some(running) = self.running(id).filter(|running| running.replicas.contains_key(&group)) else {
             return;
         };
-        let violated =
-            running.holds.requests_for(group).filter_map(|request| request.after).find(|after| *after < through);
+        let violated = running
+            .holds
+            .requests_for(group)
+            .filter_map(|request| request.after)
+            .find(|after| *after < through);
         if let Some(after) = violated {
             let description =
                 format!("node {id}, group {group}: the log is cut through {through}, but held after {after}");

@@ -43,11 +43,14 @@ impl Simulation {
     /// Checks the timestamps of the entries that a leader is about to write.
     fn check_timestamps(&mut self, id: NodeId, persist: &Persist) {
         let monotonic = self.clocks(id).monotonic;
-        let Some(local) = self.local_replica(id, persist.group).filter(|local| local.is_leader()) else { return };
+        let Some(local) = self.local_replica(id, persist.group).filter(|local| local.is_leader()) else {
+            return;
+        };
         // By then, the leader has made any correction to the log time, and has sent the time to its
         // followers.
         let (_, set_at) = local.log_time;
-        let is_time_synced = local.is_established && monotonic > set_at + TIME_PROPAGATION_DELAY && self.is_stable();
+        let is_time_synced =
+            local.is_established && monotonic > set_at + TIME_PROPAGATION_DELAY && self.is_stable();
         let opened = self.coverage.replicas_opened + self.coverage.witnesses_opened;
         let restarts: u64 = self.nodes.values().map(|node| node.incarnation).sum();
         let resets = restarts + opened + self.coverage.suspensions;
@@ -83,8 +86,8 @@ impl Simulation {
         if self.now < stalled_until {
             return self.schedule(STALL_POLL_INTERVAL, Event::LogWritten { node: id, incarnation });
         }
-        let fails =
-            self.faults.is_enabled(FaultKind::Disk) && self.random.disk.chance(self.faults.disk_errors_per_mille);
+        let fails = self.faults.is_enabled(FaultKind::Disk)
+            && self.random.disk.chance(self.faults.disk_errors_per_mille);
         if fails && self.random.disk.chance(500) {
             return self.fail_write(id);
         }
@@ -92,7 +95,9 @@ impl Simulation {
         let node = self.node(id);
         let Some(running) = &mut node.running else { return };
         let written = running.log.finish(&mut node.disk, refused);
-        let Some(WriteResult { outcome, removed, appended }) = self.check_written(id, written) else { return };
+        let Some(WriteResult { outcome, removed, appended }) = self.check_written(id, written) else {
+            return;
+        };
         for (group, _, entries) in &appended {
             self.reply_early(id, *group, entries);
         }
@@ -134,7 +139,11 @@ impl Simulation {
     }
 
     /// Checks the result of a write against the log invariants.
-    pub(crate) fn check_written(&mut self, id: NodeId, written: Result<WriteResult, String>) -> Option<WriteResult> {
+    pub(crate) fn check_written(
+        &mut self,
+        id: NodeId,
+        written: Result<WriteResult, String>,
+    ) -> Option<WriteResult> {
         match written {
             Ok(written) => {
                 for (group, before, entries) in &written.appended {
@@ -150,9 +159,16 @@ impl Simulation {
     }
 
     /// Reads entries from the disk, and passes them to Raft.
-    pub(crate) fn fetch_log_entries(&mut self, id: NodeId, group: GroupId, first: u64, last: u64, bytes_max: usize) {
-        let fails =
-            self.faults.is_enabled(FaultKind::Disk) && self.random.disk.chance(self.faults.disk_errors_per_mille);
+    pub(crate) fn fetch_log_entries(
+        &mut self,
+        id: NodeId,
+        group: GroupId,
+        first: u64,
+        last: u64,
+        bytes_max: usize,
+    ) {
+        let fails = self.faults.is_enabled(FaultKind::Disk)
+            && self.random.disk.chance(self.faults.disk_errors_per_mille);
         let log = self.node(id).disk.log(group);
         let mut entries = log.map(|log| lock(log).read(first, last, bytes_max)).unwrap_or_default();
         if fails {

@@ -4,6 +4,7 @@ mod applying;
 mod backups;
 mod changes;
 mod disk_errors;
+mod duplicate_leaders;
 mod effects;
 mod holds;
 mod log_terms;
@@ -14,16 +15,15 @@ mod raft_workers;
 mod snapshots;
 mod syncing;
 mod transfers;
-mod duplicate_leaders;
 mod witness;
 
 pub(crate) use backups::Export;
+pub(crate) use duplicate_leaders::DuplicateReplicas;
 pub(crate) use log_terms::LogTerms;
 pub(crate) use observing::ObserveWork;
 pub(crate) use raft_workers::RaftWorkers;
 pub(crate) use syncing::draw_snapshot_settings;
 pub(crate) use transfers::Transfers;
-pub(crate) use duplicate_leaders::DuplicateReplicas;
 pub(crate) use witness::LocalWitness;
 
 use crate::{

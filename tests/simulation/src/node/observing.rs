@@ -53,9 +53,14 @@ impl Simulation {
 
     /// Processes the next queued work item of a replica's observer.
     pub(crate) fn observe_next(&mut self, id: NodeId, group: GroupId) {
-        let Some(work) = self.local_replica(id, group).and_then(|local| local.observe_queue.pop_front()) else { return };
+        let Some(work) = self.local_replica(id, group).and_then(|local| local.observe_queue.pop_front())
+        else {
+            return;
+        };
         match work {
-            ObserveWork::Query { point, request, query } => self.run_query(id, group, &point, request, &query),
+            ObserveWork::Query { point, request, query } => {
+                self.run_query(id, group, &point, request, &query)
+            }
             ObserveWork::Callback { point, event } => {
                 self.call_on_apply_instance(id, group, Bug::CallbackOnApplyInstance, |instance| {
                     let _ = instance.lifecycle(point.applied().position(), &event, Arc::new(EmptyView));
@@ -63,7 +68,9 @@ impl Simulation {
                 self.run_callbacks(id, group, |driver, effects| driver.callback(&point, event, effects));
             }
             ObserveWork::RetryCallbacks(point) => {
-                self.run_callbacks(id, group, |driver, effects| driver.run_pending_callbacks(&point, effects));
+                self.run_callbacks(id, group, |driver, effects| {
+                    driver.run_pending_callbacks(&point, effects)
+                });
             }
             ObserveWork::Replace(observer) => {
                 self.run_callbacks(id, group, |driver, effects| driver.replace_observer(observer, effects));
@@ -145,11 +152,16 @@ impl Simulation {
         let (Some(plugin), Ok(point)) = (local.plugin.clone(), local.replica().read_point()) else { return };
         // Otherwise, the observer would reuse its instance instead of starting a new instance.
         local.observer.release();
-        let outcome = plugin.with_start_failure(|| local.observer.query(&point, &Bytes::from_static(b"sum"), None, None));
+        let outcome = plugin
+            .with_start_failure(|| local.observer.query(&point, &Bytes::from_static(b"sum"), None, None));
         if matches!(outcome, QueryOutcome::Failed(_)) {
             self.coverage.observers_renewed += 1;
-            let (incarnation, after) = (self.node(id).incarnation, self.random.work.below(FAILURE_NOTICE_MS_MAX));
-            self.schedule(Duration::from_millis(after), Event::ObserverFailed { node: id, incarnation, group });
+            let (incarnation, after) =
+                (self.node(id).incarnation, self.random.work.below(FAILURE_NOTICE_MS_MAX));
+            self.schedule(
+                Duration::from_millis(after),
+                Event::ObserverFailed { node: id, incarnation, group },
+            );
         }
     }
 
@@ -203,7 +215,9 @@ impl Simulation {
                         self.notify_raft(id, [Input::command(group, request, command)]);
                     }
                 }
-                ObserveEffect::CallbackReadPointMissed => self.enqueue_apply(id, group, ApplyInput::CallbackReadPointMissed),
+                ObserveEffect::CallbackReadPointMissed => {
+                    self.enqueue_apply(id, group, ApplyInput::CallbackReadPointMissed)
+                }
                 ObserveEffect::Failed(fault) => {
                     self.enqueue_apply(id, group, ApplyInput::ObserverFailed { slot: 0, fault });
                 }

@@ -6,7 +6,7 @@ use crate::{
     cluster::Simulation,
     disk::{GroupLog, ReplicaStores, lock},
     events::Event,
-    machine::{SimulatedPlugin, PluginVersions, find_by_digest},
+    machine::{PluginVersions, SimulatedPlugin, find_by_digest},
     planted::Bug,
 };
 use quorate_catalog::{CatalogPlugin, Group, catalog_digest, catalog_group};
@@ -14,7 +14,7 @@ use quorate_consensus::{RaftState, Role};
 use quorate_node::{
     ObserverDriver,
     applying::{Applier, ReplicaLocation},
-    opening::{ReplicaOpenError, OpenedReplica, ReplicaSpec, open},
+    opening::{OpenedReplica, ReplicaOpenError, ReplicaSpec, open},
 };
 use quorate_replica::{
     ReplicaFault,
@@ -63,15 +63,24 @@ impl Simulation {
     }
 
     /// Opens a replica that is on disk, and whose group is in the catalog.
-    pub(crate) fn open_group(&mut self, id: NodeId, group: &Group, code: CodeId) -> Result<(), ReplicaOpenError> {
+    pub(crate) fn open_group(
+        &mut self,
+        id: NodeId,
+        group: &Group,
+        code: CodeId,
+    ) -> Result<(), ReplicaOpenError> {
         let wanted = find_by_digest(code.plugin).map(|(_, version)| version);
         let forced_version = wanted.filter(|_| self.settings.bug == Some(Bug::VersionFromCatalog));
         let forced_execution =
             (self.settings.bug == Some(Bug::ExecutionFromCatalog)).then_some(group.execution);
         let has_ranges = self.has_ranges();
         let Some(running) = self.running(id) else { return Ok(()) };
-        let mut versions =
-            PluginVersions::new(running.compiled.clone(), running.is_at_capacity.clone(), forced_version, forced_execution);
+        let mut versions = PluginVersions::new(
+            running.compiled.clone(),
+            running.is_at_capacity.clone(),
+            forced_version,
+            forced_execution,
+        );
         versions.uses_counter_plugin = has_ranges;
         let Some(plugin) = versions.plugin_for(code) else { return Ok(()) };
         let spec = ReplicaSpec {
@@ -88,7 +97,12 @@ impl Simulation {
         self.open_with_spec(id, spec, Some(plugin))
     }
 
-    fn open_with_spec(&mut self, id: NodeId, spec: ReplicaSpec, plugin: Option<SimulatedPlugin>) -> Result<(), ReplicaOpenError> {
+    fn open_with_spec(
+        &mut self,
+        id: NodeId,
+        spec: ReplicaSpec,
+        plugin: Option<SimulatedPlugin>,
+    ) -> Result<(), ReplicaOpenError> {
         let (group, kind, checkpoint_mode) = (spec.info.id, spec.plugin.kind(), spec.checkpoint_mode);
         let checkpoints = self.plan.checkpoints;
         spec.check_capacity()?;
@@ -109,7 +123,8 @@ impl Simulation {
             };
         let applied = replica.applied().clone();
         let ReplicaStores { state, snapshots, history } = stores;
-        let state_fingerprint = if kind == MachineKind::Store { pairs_fingerprint(&state.pairs()) } else { None };
+        let state_fingerprint =
+            if kind == MachineKind::Store { pairs_fingerprint(&state.pairs()) } else { None };
         let observer = ObserverDriver::new(replica.observer());
         let location = ReplicaLocation { group, replica: replica_id, node: id };
         let local = LocalReplica {

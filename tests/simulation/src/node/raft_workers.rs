@@ -1,7 +1,7 @@
 //! The Raft workers of a simulated node.
 
 use quorate_consensus::{
-    ConfigError, Effect, Input, Now, Partition, ReplicaStatus, RaftWorker, RaftWorkerConfig, RaftWorkerStats,
+    ConfigError, Effect, Input, Now, Partition, RaftWorker, RaftWorkerConfig, RaftWorkerStats, ReplicaStatus,
 };
 use quorate_types::GroupId;
 use std::mem;

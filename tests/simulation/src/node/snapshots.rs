@@ -40,7 +40,10 @@ impl Simulation {
     }
 
     pub(crate) fn on_snapshot_written(&mut self, id: NodeId, group: GroupId) {
-        let Some(snapshot) = self.local_replica(id, group).and_then(|local| local.pending_snapshot.take()) else { return };
+        let Some(snapshot) = self.local_replica(id, group).and_then(|local| local.pending_snapshot.take())
+        else {
+            return;
+        };
         self.coverage.store_snapshots += 1;
         let written = snapshot.write().map(Box::new).map_err(|fault| fault.to_string());
         self.enqueue_apply(id, group, ApplyInput::SnapshotWritten(written));
@@ -57,7 +60,10 @@ impl Simulation {
     }
 
     pub(crate) fn on_checkpoint_prepared(&mut self, id: NodeId, group: GroupId) {
-        let Some(work) = self.local_replica(id, group).and_then(|local| local.pending_checkpoint.take()) else { return };
+        let Some(work) = self.local_replica(id, group).and_then(|local| local.pending_checkpoint.take())
+        else {
+            return;
+        };
         self.coverage.checkpoints_prepared += 1;
         let (index, prepared) = (work.index(), work.run());
         self.enqueue_apply(id, group, ApplyInput::CheckpointPrepared { index, prepared });
@@ -90,7 +96,9 @@ impl Simulation {
         message: RaftMessage,
         state: StoreSnapshot,
     ) {
-        let Some(snapshots) = self.local_replica(from, group).map(|local| local.snapshots.clone()) else { return };
+        let Some(snapshots) = self.local_replica(from, group).map(|local| local.snapshots.clone()) else {
+            return;
+        };
         let mut stream = state.into_stream();
         let mut content = Vec::new();
         while let Ok(chunk) = stream.read_at(content.len() as u64, CHUNK_BYTES_MAX) {
@@ -120,7 +128,8 @@ impl Simulation {
     ) {
         let is_lost = self.random.network.chance(self.faults.lost_snapshots_per_mille);
         let mut after = delay(&mut self.random.network, self.faults.message_delay_us_max * 10);
-        if self.faults.is_enabled(FaultKind::SlowSnapshot) && self.random.transfers.chance(SLOW_TRANSFERS_PER_MILLE)
+        if self.faults.is_enabled(FaultKind::SlowSnapshot)
+            && self.random.transfers.chance(SLOW_TRANSFERS_PER_MILLE)
         {
             after += Duration::from_millis(self.random.transfers.below(SLOW_TRANSFER_MS_MAX));
             // Transfer the leadership away and back in the meantime, so that snapshot transfers of several
@@ -162,7 +171,9 @@ impl Simulation {
             return;
         }
         let Some(local) = self.local_replica(id, group) else { return };
-        let Some(instance) = local.plugin.as_ref().and_then(super::SimulatedPlugin::apply_instance) else { return };
+        let Some(instance) = local.plugin.as_ref().and_then(super::SimulatedPlugin::apply_instance) else {
+            return;
+        };
         let point = local.applied().clone();
         let position = point.position();
         let header = SnapshotHeader {

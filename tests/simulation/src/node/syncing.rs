@@ -66,20 +66,22 @@ impl Simulation {
     }
 
     pub(crate) fn on_state_synced(&mut self, id: NodeId, group: GroupId) {
-        let Some(sync) = self.local_replica(id, group).and_then(|local| local.pending_sync.take()) else { return };
-        let outcome = if self.faults.is_enabled(FaultKind::Disk) && self.random.states.chance(FAILED_SYNCS_PER_MILLE)
-        {
-            self.coverage.syncs_failed += 1;
-            if self.settings.bug == Some(Bug::IgnoreFailedSync) {
-                Ok(())
-            } else {
-                Err("the disk fails".to_owned())
-            }
-        } else {
-            self.coverage.state_syncs += 1;
-            self.coverage.syncs_after_finalization += u64::from(self.plan.starts_on_old_release);
-            sync.run().map_err(|fault| fault.to_string())
+        let Some(sync) = self.local_replica(id, group).and_then(|local| local.pending_sync.take()) else {
+            return;
         };
+        let outcome =
+            if self.faults.is_enabled(FaultKind::Disk) && self.random.states.chance(FAILED_SYNCS_PER_MILLE) {
+                self.coverage.syncs_failed += 1;
+                if self.settings.bug == Some(Bug::IgnoreFailedSync) {
+                    Ok(())
+                } else {
+                    Err("the disk fails".to_owned())
+                }
+            } else {
+                self.coverage.state_syncs += 1;
+                self.coverage.syncs_after_finalization += u64::from(self.plan.starts_on_old_release);
+                sync.run().map_err(|fault| fault.to_string())
+            };
         // The sync has deleted snapshots, on which earlier compactions relied.
         if let Some(log_start) = self.nodes[&id].disk.log_start(group) {
             self.check_durable(id, group, log_start);
@@ -92,13 +94,19 @@ impl Simulation {
         let after = delay(&mut self.random.states, self.faults.disk_delay_us_max * 100);
         let incarnation = self.node(id).incarnation;
         if let Some(local) = self.local_replica(id, group) {
-            assert!(local.pending_measurement.replace(state).is_none(), "a replica runs one measurement at a time");
+            assert!(
+                local.pending_measurement.replace(state).is_none(),
+                "a replica runs one measurement at a time"
+            );
             self.schedule(after, Event::StateMeasured { node: id, incarnation, group });
         }
     }
 
     pub(crate) fn on_state_measured(&mut self, id: NodeId, group: GroupId) {
-        let Some(state) = self.local_replica(id, group).and_then(|local| local.pending_measurement.take()) else { return };
+        let Some(state) = self.local_replica(id, group).and_then(|local| local.pending_measurement.take())
+        else {
+            return;
+        };
         self.coverage.states_measured += 1;
         self.enqueue_apply(
             id,

@@ -102,8 +102,10 @@ impl Simulation {
             self.placement.decisions.last = Some((self.now, decision.clone()));
             let admitted = admit(&catalog, wall_ms, &mut moves, decision);
             if let Err(reason) = admitted.and_then(|()| self.check_disk(id, &catalog, &moves, decision)) {
-                self.checks
-                    .violate(Invariant::MovesBounded, format!("node {id} proposes {decision:?}, but {reason}"));
+                self.checks.violate(
+                    Invariant::MovesBounded,
+                    format!("node {id} proposes {decision:?}, but {reason}"),
+                );
             }
         }
     }
@@ -120,7 +122,8 @@ impl Simulation {
         let used = used.ok_or("the target has never reported")?;
         let carries_state = |candidate: &&Move| {
             let mut members = catalog.group(candidate.group).into_iter().flat_map(Group::placed_members);
-            candidate.to == to && members.any(|member| member.node == candidate.from && !member.role.is_witness())
+            candidate.to == to
+                && members.any(|member| member.node == candidate.from && !member.role.is_witness())
         };
         let incoming: u64 = moves
             .iter()

@@ -63,8 +63,10 @@ impl Simulation {
         }
         self.configure_placement(catalog);
         let is_open = |id: &NodeId| catalog.node(*id).is_none_or(|node| node.drain.is_none());
-        let catalog_voters = self.checks.configuration(GroupId::CATALOG).map_or(3, |current| current.voters().count());
-        let needed = catalog.groups().map(|group| group.desired_members().len()).fold(catalog_voters, usize::max);
+        let catalog_voters =
+            self.checks.configuration(GroupId::CATALOG).map_or(3, |current| current.voters().count());
+        let needed =
+            catalog.groups().map(|group| group.desired_members().len()).fold(catalog_voters, usize::max);
         if self.surviving_nodes().into_iter().filter(is_open).count() < needed {
             self.join();
         }
@@ -86,10 +88,15 @@ impl Simulation {
         for group in catalog.groups().map(|group| group.id).chain([GroupId::CATALOG]) {
             let leaderless = self.leader_of(group).is_none().then(|| "it has no leader".to_owned());
             if let Some(reason) = leaderless.or_else(|| self.membership_mismatch(group)) {
-                return Some(format!("group {group} is not at rest: {reason}\n{}", self.describe_group(group)));
+                return Some(format!(
+                    "group {group} is not at rest: {reason}\n{}",
+                    self.describe_group(group)
+                ));
             }
         }
-        for node in catalog.nodes().filter(|node| node.drain.is_some() || self.removed_nodes.contains(&node.id)) {
+        for node in
+            catalog.nodes().filter(|node| node.drain.is_some() || self.removed_nodes.contains(&node.id))
+        {
             if let Some(group) = self.dependent_group(catalog, node.id) {
                 return Some(format!(
                     "group {group} still depends on node {}, which is dead or draining",

@@ -53,7 +53,11 @@ impl Simulation {
         let (now, monotonic) = (self.now, self.clocks(id).monotonic);
         let Some(running) = self.running(id) else { return };
         let catalog_replica = running.replicas.get(&GroupId::CATALOG);
-        let term = catalog_replica.filter(|catalog_replica| catalog_replica.is_leader() && catalog_replica.applied().term == catalog_replica.term).map(|catalog_replica| catalog_replica.term);
+        let term = catalog_replica
+            .filter(|catalog_replica| {
+                catalog_replica.is_leader() && catalog_replica.applied().term == catalog_replica.term
+            })
+            .map(|catalog_replica| catalog_replica.term);
         if running.driver.as_ref().map(|local| local.term) != term {
             running.driver = term.map(|term| LocalDriver {
                 driver: Driver::new(id, POLICY, monotonic),
@@ -131,7 +135,10 @@ impl Simulation {
                 let command = CatalogCommand { actor: "driver".into(), change, requester: None };
                 let call = self.register_request(id);
                 self.begin_call(id, call, PROPOSAL_TIMEOUT, DriverInput::Decided { accepted: None });
-                self.notify_raft(id, [Input::command(GroupId::CATALOG, call, Command::new(command.encode()))]);
+                self.notify_raft(
+                    id,
+                    [Input::command(GroupId::CATALOG, call, Command::new(command.encode()))],
+                );
             }
             DriverEffect::HealthChanged { .. } => {}
         }

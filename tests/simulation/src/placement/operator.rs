@@ -138,10 +138,11 @@ impl Simulation {
     fn kill(&mut self, catalog: &CatalogState, node: NodeId) {
         let target = catalog.groups().find_map(|group| Some(group.driven_move()?.to));
         let node = target.unwrap_or(node);
-        let is_eligible = node != UPLOAD_NODE && catalog.node(node).is_some() && !self.removed_nodes.contains(&node);
+        let is_eligible =
+            node != UPLOAD_NODE && catalog.node(node).is_some() && !self.removed_nodes.contains(&node);
         // Every group has at least three data voters, so it survives one death at a time.
-        let is_repaired =
-            self.is_catalog_current() && self.removed_nodes.iter().all(|dead| self.dependent_group(catalog, *dead).is_none());
+        let is_repaired = self.is_catalog_current()
+            && self.removed_nodes.iter().all(|dead| self.dependent_group(catalog, *dead).is_none());
         if self.expects_deaths() && is_eligible && is_repaired {
             self.trace.log(format_args!("    operator: node {node} dies"));
             self.coverage.nodes_killed += 1;
@@ -155,7 +156,8 @@ impl Simulation {
         let is_voter = |member: &Member| member.node == node && member.role == MemberRole::Voter;
         let configuration = self.checks.configuration(GroupId::CATALOG);
         let votes = catalog.catalog_members().voters.contains(&node)
-            || configuration.is_none_or(|current| current.members.iter().chain(&current.outgoing).any(is_voter));
+            || configuration
+                .is_none_or(|current| current.members.iter().chain(&current.outgoing).any(is_voter));
         catalog.any_group_on(node).map(|group| group.id).or(votes.then_some(GroupId::CATALOG))
     }
 }

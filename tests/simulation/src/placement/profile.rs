@@ -72,15 +72,20 @@ impl Profile {
         let mut random = Random::new(mix(&[self.seed, 86]), RandomStream::Plan);
         (plan.initial_nodes, plan.nodes, plan.groups) = (3, random.between(3, 6), random.between(6, 12));
         (plan.catalog_manages_members, plan.control.finalizes_upgrades) = (true, true);
-        (plan.lists_all_nodes, plan.starts_on_old_release, plan.removes_nodes, plan.backups) = (false, false, false, None);
+        (plan.lists_all_nodes, plan.starts_on_old_release, plan.removes_nodes, plan.backups) =
+            (false, false, false, None);
         plan.action_interval_us_max = random.between(100_000, 600_000);
         plan.fault_interval_us_max = random.between(1_000_000, 6_000_000);
     }
 
     /// Returns the faults that would require a manual recovery, alone or together with the death of a node.
     pub(crate) fn excluded_faults(&self) -> &'static [FaultKind] {
-        use FaultKind::{Corrupt, Damage, QuorumLoss, Members, Trap};
-        if self.has_deaths { &[QuorumLoss, Corrupt, Trap, Damage, Members] } else { &[QuorumLoss, Corrupt, Trap] }
+        use FaultKind::{Corrupt, Damage, Members, QuorumLoss, Trap};
+        if self.has_deaths {
+            &[QuorumLoss, Corrupt, Trap, Damage, Members]
+        } else {
+            &[QuorumLoss, Corrupt, Trap]
+        }
     }
 
     /// The labels in a node's configuration.

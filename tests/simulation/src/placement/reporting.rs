@@ -70,12 +70,17 @@ impl Simulation {
     }
 
     fn start_transfer(&mut self, id: NodeId, LeaderTransfer { group, term, to }: LeaderTransfer) {
-        let Some(local) = self.local_replica(id, group).filter(|local| local.is_leader() && local.term == term) else {
+        let Some(local) =
+            self.local_replica(id, group).filter(|local| local.is_leader() && local.term == term)
+        else {
             return;
         };
         let members = &local.applied().configuration.members;
         let Some(target) = members.iter().find(|member| member.node == to).copied() else { return };
         let request = self.register_request(id);
-        self.notify_raft(id, [Input::request(group, request, Request::TransferLeader { to: Some(target.replica) })]);
+        self.notify_raft(
+            id,
+            [Input::request(group, request, Request::TransferLeader { to: Some(target.replica) })],
+        );
     }
 }

@@ -64,7 +64,8 @@ impl Simulation {
     /// Returns the slice that `release` would cut from the range if it were the next entry.
     fn speculate_release(&self, range: GroupId, release: RangeOrder) -> Option<SlicePart> {
         let (group, disk) = (self.ranges.catalog.group(range)?, MemoryDisk::default());
-        let plugin = CounterPlugin { state_version: 1, flaw: Some(PLUGIN_FLAW), ..CounterPlugin::new(group.kind) };
+        let plugin =
+            CounterPlugin { state_version: 1, flaw: Some(PLUGIN_FLAW), ..CounterPlugin::new(group.kind) };
         let mut start = disk.start(Arc::new(plugin), group.initial_plugin, group.settings().limits);
         (start.group, start.initial.range) = (group.info(), self.checks.points(range).next()?.range.clone());
         let mut copy = InMemoryReplica::open_on(start, disk).ok()?;

@@ -97,7 +97,13 @@ impl Simulation {
     }
 
     /// Starts a call whose reply reaches `origin` exactly once. The call fails if `node` is `None`.
-    pub(super) fn call(&mut self, origin: CallOrigin, node: Option<NodeId>, group: GroupId, payload: Payload) {
+    pub(super) fn call(
+        &mut self,
+        origin: CallOrigin,
+        node: Option<NodeId>,
+        group: GroupId,
+        payload: Payload,
+    ) {
         let is_proposal = matches!(payload, Payload::Command(_) | Payload::Order(_));
         if is_proposal
             && self.faults.is_enabled(FaultKind::Duplicate)
@@ -197,8 +203,12 @@ impl Simulation {
         key: &str,
     ) -> Option<Outcome> {
         let route = (self.settings.bug != Some(Bug::BoundsBeforeReadIndex)).then(|| route(key));
-        match self.local_replica(node, group)?.observer.query(point, &format!("@{key}").into(), None, route.as_ref())
-        {
+        match self.local_replica(node, group)?.observer.query(
+            point,
+            &format!("@{key}").into(),
+            None,
+            route.as_ref(),
+        ) {
             QueryOutcome::Answered(call) => Some(call.outcome),
             QueryOutcome::Failed(fault) => {
                 self.enqueue_apply(node, group, ApplyInput::ObserverFailed { slot: 0, fault });

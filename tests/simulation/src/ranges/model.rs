@@ -98,7 +98,13 @@ impl Model {
 
     /// Records a client's reply, and returns whether it is linearizable. The counts order a key's history, so
     /// no search is needed.
-    pub(super) fn check_reply(&mut self, key: &str, command: Option<&str>, min_count: i64, count: i64) -> bool {
+    pub(super) fn check_reply(
+        &mut self,
+        key: &str,
+        command: Option<&str>,
+        min_count: i64,
+        count: i64,
+    ) -> bool {
         let counter = self.counters.entry(key.to_owned()).or_default();
         counter.max_seen = counter.max_seen.max(count);
         let is_own = command.is_none_or(|command| self.applied.get(command.as_bytes()) == Some(&count));
@@ -154,8 +160,12 @@ impl Model {
         point: &AppliedPoint,
         coverage: &mut Coverage,
     ) -> CheckResult {
-        let new =
-            || RangeRecord { point: point.clone(), bounds_changed_at: 0, ended_epoch: None, is_drained: false };
+        let new = || RangeRecord {
+            point: point.clone(),
+            bounds_changed_at: 0,
+            ended_epoch: None,
+            is_drained: false,
+        };
         let record = self.ranges.entry(range).or_insert_with(new);
         let before = record.state();
         record.point = point.clone();
@@ -180,14 +190,21 @@ impl Model {
     }
 
     /// Checks an increment made by `command`, or by a deadline if `command` is `None`.
-    fn increment(&mut self, range: GroupId, time_ms: u64, command: Option<&Bytes>, event: &Event) -> CheckResult {
+    fn increment(
+        &mut self,
+        range: GroupId,
+        time_ms: u64,
+        command: Option<&Bytes>,
+        event: &Event,
+    ) -> CheckResult {
         let (key, count) = (&*event.topic, parse_number(&event.payload).expect("a count"));
         let counter = self.counters.entry(key.to_owned()).or_default();
         if counter.is_exempt {
             return Ok(());
         }
-        let is_early =
-            counter.last_increment.is_some_and(|(owner, last_ms)| time_ms < last_ms + u64::from(owner != range));
+        let is_early = counter
+            .last_increment
+            .is_some_and(|(owner, last_ms)| time_ms < last_ms + u64::from(owner != range));
         let is_due = counter.deadline_ms.is_some_and(|deadline_ms| deadline_ms <= time_ms);
         let violated = if command.is_some_and(|command| self.applied.insert(command.clone(), count).is_some())
         {
@@ -204,8 +221,9 @@ impl Model {
             ));
         }
         (counter.count, counter.last_increment) = (count, Some((range, time_ms)));
-        counter.deadline_ms = command
-            .and_then(|command| deadline_delay_ms(command).map(|delay_ms| time_ms + delay_ms).or(counter.deadline_ms));
+        counter.deadline_ms = command.and_then(|command| {
+            deadline_delay_ms(command).map(|delay_ms| time_ms + delay_ms).or(counter.deadline_ms)
+        });
         Ok(())
     }
 
@@ -213,7 +231,9 @@ impl Model {
     /// slice.
     fn check_owners(&mut self) -> CheckResult {
         let served_bounds: Vec<_> = self.ranges.values().map(RangeRecord::served_bounds).collect();
-        if (0..served_bounds.len()).any(|index| served_bounds[..index].iter().any(|other| other.overlaps(&served_bounds[index]))) {
+        if (0..served_bounds.len())
+            .any(|index| served_bounds[..index].iter().any(|other| other.overlaps(&served_bounds[index])))
+        {
             return Err((Invariant::OneOwner, format!("ranges overlap:\n{}", self.describe())));
         }
         let Some(partitioning) = self.ranges.values().next().map(|record| record.state().partitioning) else {

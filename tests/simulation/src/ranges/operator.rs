@@ -11,8 +11,8 @@ use crate::{
     plan::Plan,
 };
 use quorate_catalog::{
-    Change, ReshardingGoal, NewGroup, NewRange, NewSharded, RangeChange, RangeNodes, RangePolicy, RangePolicyEdit,
-    ShardedGroup,
+    Change, NewGroup, NewRange, NewSharded, RangeChange, RangeNodes, RangePolicy, RangePolicyEdit,
+    ReshardingGoal, ShardedGroup,
 };
 use quorate_replica::{EntryBody, Order, RangeOrder, ports::GroupLimits};
 use quorate_types::{
@@ -94,7 +94,9 @@ impl Simulation {
         let (entry, name) = (self.ranges.random.pick(&sharded.ranges)?, sharded.record.name.clone());
         let (range, may_split) = (name.range(entry.group), sharded.owners().count() < RANGES_MAX);
         let goal = match self.ranges.random.below(100) {
-            0..30 if may_split => ReshardingGoal::At(sharded.partitioning.position(self.ranges.random_key().as_bytes())),
+            0..30 if may_split => {
+                ReshardingGoal::At(sharded.partitioning.position(self.ranges.random_key().as_bytes()))
+            }
             30..45 if may_split => ReshardingGoal::Bytes(self.ranges.random.between(30, 200)),
             45..70 => ReshardingGoal::Merge,
             70..72 => return Some(Change::Ranges(RangeChange::Stop(range))),
@@ -123,8 +125,9 @@ impl Simulation {
     /// Makes the partner range lose its majority when this entry depends on a resharding step that one of the
     /// partner's replicas still lacks. Recoveries at random times would rarely lose a release or an adoption.
     pub(super) fn maybe_lose_step(&mut self, body: &EntryBody) {
-        let other =
-            self.partner_range(body).filter(|_| self.faults.is_enabled(FaultKind::QuorumLoss) && !self.in_final_isolation);
+        let other = self
+            .partner_range(body)
+            .filter(|_| self.faults.is_enabled(FaultKind::QuorumLoss) && !self.in_final_isolation);
         let Some((other, index)) =
             other.and_then(|other| Some((other, self.ranges.model.bounds_changed_at(other)?)))
         else {
@@ -142,7 +145,12 @@ impl Simulation {
         match order.as_ref() {
             RangeOrder::Adopt(part) => Some(part.slice.source),
             RangeOrder::Settle { slice, .. } => Some(
-                self.ranges.sharded()?.reshardings.iter().find(|resharding| resharding.number == slice.resharding)?.target,
+                self.ranges
+                    .sharded()?
+                    .reshardings
+                    .iter()
+                    .find(|resharding| resharding.number == slice.resharding)?
+                    .target,
             ),
             _ => None,
         }

@@ -32,8 +32,11 @@ impl Simulation {
     ) -> Option<T> {
         let Leader { node, incarnation, group } = leader;
         let is_alive = self.nodes[&node].incarnation == incarnation;
-        let applied =
-            self.local_replica(node, group).filter(|local| is_alive && local.is_leader())?.replica().applied_point();
+        let applied = self
+            .local_replica(node, group)
+            .filter(|local| is_alive && local.is_leader())?
+            .replica()
+            .applied_point();
         let (catalog, wall_ms) = (self.node_catalog(node), self.clocks(node).wall_ms);
         let slice_bytes = SLICE_BYTES[(mix(&[self.plan.seed, node.0]) % 3) as usize];
         let move_rate = MoveRate { slice_bytes, time_percent: 80 };
@@ -42,8 +45,11 @@ impl Simulation {
 
     pub(super) fn start_resharders(&mut self) {
         let leaders = self.nodes.values().flat_map(|node| {
-            let led =
-                node.running.iter().flat_map(|running| &running.replicas).filter(|(_, local)| local.is_leader());
+            let led = node
+                .running
+                .iter()
+                .flat_map(|running| &running.replicas)
+                .filter(|(_, local)| local.is_leader());
             led.map(|(&group, _)| Leader { node: node.id, incarnation: node.incarnation, group })
         });
         for leader in

@@ -2,7 +2,7 @@
 
 use super::{KEYS, key};
 use crate::{checks::Invariant, cluster::Simulation};
-use quorate_backup_plan::cut::{self, Cut, KeyOwnership, TimelineStep, Timeline};
+use quorate_backup_plan::cut::{self, Cut, KeyOwnership, Timeline, TimelineStep};
 use quorate_replica::ports::AppliedPoint;
 use quorate_types::{GroupId, Partitioning};
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,7 +48,8 @@ impl Simulation {
         let last = self.ranges.entries[..end].iter().rfind(|entry| entry.range == range);
         let last = last.map_or(AppliedPoint::FIRST, |entry| entry.index);
         let mut points = self.checks.points(range);
-        let (initial, mut steps) = (KeyOwnership::from_range_state(points.next()?.range.as_deref()), Vec::<TimelineStep>::new());
+        let (initial, mut steps) =
+            (KeyOwnership::from_range_state(points.next()?.range.as_deref()), Vec::<TimelineStep>::new());
         for point in points.take_while(|point| point.index <= last) {
             let holding = KeyOwnership::from_range_state(point.range.as_deref());
             if holding != *steps.last().map_or(&initial, |step| &step.ownership) {

@@ -218,7 +218,9 @@ impl Guest {
     fn callbacks(&self) -> String {
         let body = &self.callback;
         let export = |name: &str, which: u32, parameters: &str, arguments: &str| {
-            format!(r#"(func (export "{name}") {parameters} (call $callback (i32.const {which}) {arguments}))"#)
+            format!(
+                r#"(func (export "{name}") {parameters} (call $callback (i32.const {which}) {arguments}))"#
+            )
         };
         let zero_i64 = "(i64.const 0)";
         let a = "(local.get $a)";
@@ -230,8 +232,18 @@ impl Guest {
             ),
             export("leader-start", 0, "(param $a i64)", &format!("{a} {zero_i64} {zero_i32}")),
             export("leader-stop", 1, "(param $a i64)", &format!("{a} {zero_i64} {zero_i32}")),
-            export("start-following", 2, "(param $a i64) (param $b i64)", &format!("{a} (local.get $b) {zero_i32}")),
-            export("stop-following", 3, "(param $a i64) (param $b i64)", &format!("{a} (local.get $b) {zero_i32}")),
+            export(
+                "start-following",
+                2,
+                "(param $a i64) (param $b i64)",
+                &format!("{a} (local.get $b) {zero_i32}"),
+            ),
+            export(
+                "stop-following",
+                3,
+                "(param $a i64) (param $b i64)",
+                &format!("{a} (local.get $b) {zero_i32}"),
+            ),
             export(
                 "configuration-committed",
                 4,

@@ -212,8 +212,11 @@ impl Instance for Counters {
         let (key_position, command) =
             (self.take_position(command).unwrap_or_default(), String::from_utf8_lossy(command));
         self.run_mutation(store, |state, range| {
-            let mut counter =
-                state.get(&key_position).expect("the store is readable").map(Counter::decode).unwrap_or_default();
+            let mut counter = state
+                .get(&key_position)
+                .expect("the store is readable")
+                .map(Counter::decode)
+                .unwrap_or_default();
             let mut words = command.split(' ');
             match (words.next(), words.next().and_then(|number| number.parse::<usize>().ok())) {
                 (Some("add"), _) => {}
@@ -228,10 +231,12 @@ impl Instance for Counters {
 
     fn fired(&mut self, position: Position, _: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         self.run_mutation(store, |state, range| {
-            let counters = pairs(state).into_iter().map(|(key_position, value)| (key_position, Counter::decode(value)));
+            let counters =
+                pairs(state).into_iter().map(|(key_position, value)| (key_position, Counter::decode(value)));
             let due = counters.filter(|(_, counter)| (1..=position.time_ms).contains(&counter.deadline_ms));
-            let events =
-                due.map(|(key_position, counter)| Counter { deadline_ms: 0, ..counter }.increment(state, range, key_position));
+            let events = due.map(|(key_position, counter)| {
+                Counter { deadline_ms: 0, ..counter }.increment(state, range, key_position)
+            });
             Ok(reply(Bytes::new(), events.collect()))
         })
     }
@@ -247,7 +252,9 @@ impl Instance for Counters {
         let flaw = self.flaw;
         self.run_mutation(store, |state, range| {
             let (mut data, mut border) = (Vec::new(), Bytes::copy_from_slice(floor));
-            for pair in pairs(state).into_iter().take_while(|(key_position, _)| key_position.as_ref() >= floor) {
+            for pair in
+                pairs(state).into_iter().take_while(|(key_position, _)| key_position.as_ref() >= floor)
+            {
                 encode_pair(&mut data, &pair);
                 if data.len() >= bytes as usize {
                     border = pair.0;

@@ -213,10 +213,9 @@ impl Numbers<'_> {
 
 fn number(text: Option<&Bytes>) -> Result<i64, CallError> {
     let Some(text) = text else { return Ok(0) };
-    std::str::from_utf8(text)
-        .ok()
-        .and_then(|text| text.parse().ok())
-        .ok_or_else(|| CallError::Fault(HostFault::from_message("the store contains a value that the plugin never wrote")))
+    std::str::from_utf8(text).ok().and_then(|text| text.parse().ok()).ok_or_else(|| {
+        CallError::Fault(HostFault::from_message("the store contains a value that the plugin never wrote"))
+    })
 }
 
 /// The fuel and the side effects of a call in progress.
@@ -257,12 +256,18 @@ impl<'a> CallContext<'a> {
                 let (events, timers) = (self.events, self.timers);
                 Call { fuel, events, timers, logs, ..Call::from_outcome(Outcome::Reply(reply)) }
             }
-            Err(CallError::Rejected(reason)) => {
-                Call { fuel, logs, timers: self.timers, ..Call::from_outcome(Outcome::Rejection(reason.into())) }
-            }
-            Err(CallError::Trapped(trap)) => {
-                Call { fuel: self.budget, logs, timers: self.timers, ..Call::from_outcome(Outcome::Trapped(trap)) }
-            }
+            Err(CallError::Rejected(reason)) => Call {
+                fuel,
+                logs,
+                timers: self.timers,
+                ..Call::from_outcome(Outcome::Rejection(reason.into()))
+            },
+            Err(CallError::Trapped(trap)) => Call {
+                fuel: self.budget,
+                logs,
+                timers: self.timers,
+                ..Call::from_outcome(Outcome::Trapped(trap))
+            },
             Err(CallError::Fault(fault)) => return Err(fault),
         })
     }
@@ -347,7 +352,11 @@ fn run_command(
     }
 }
 
-fn query(context: &mut CallContext<'_>, numbers: &BTreeMap<String, i64>, words: &[&str]) -> Result<Bytes, CallError> {
+fn query(
+    context: &mut CallContext<'_>,
+    numbers: &BTreeMap<String, i64>,
+    words: &[&str],
+) -> Result<Bytes, CallError> {
     context.consume_fuel(0)?;
     match words {
         ["get", name] => Ok(numbers.get(*name).copied().unwrap_or(0).to_string().into()),
@@ -389,7 +398,8 @@ impl NativeInstance {
         }
         let pairs = store.scan(&quorate_replica::ports::ScanRange::everything())?;
         let pairs = pairs.into_iter().map(|(key, value)| {
-            let value = number(Some(&value)).map_err(|_| HostFault::from_message("the store holds no number"))?;
+            let value =
+                number(Some(&value)).map_err(|_| HostFault::from_message("the store holds no number"))?;
             Ok((String::from_utf8_lossy(&key).into_owned(), value))
         });
         pairs.collect()
@@ -522,7 +532,8 @@ impl Instance for NativeInstance {
             .scan(&quorate_replica::ports::ScanRange::everything())
             .map_err(|error| HostFault::from_message(format!("the store cannot be scanned: {error}")))?;
         for (key, value) in pairs {
-            let value = number(Some(&value)).map_err(|_| HostFault::from_message("the store holds no number"))?;
+            let value =
+                number(Some(&value)).map_err(|_| HostFault::from_message("the store holds no number"))?;
             numbers.insert(String::from_utf8_lossy(&key).into_owned(), value);
         }
         let migrated = migrate(&mut numbers, from);

@@ -71,7 +71,10 @@ impl ScriptedGroup {
             b"full" => errors::OVERLOADED,
             b"large" => errors::COMMAND_TOO_LARGE,
             text => {
-                self.accepted.lock().expect("the lock is not poisoned").push(String::from_utf8_lossy(text).into_owned());
+                self.accepted
+                    .lock()
+                    .expect("the lock is not poisoned")
+                    .push(String::from_utf8_lossy(text).into_owned());
                 if text != b"lost" {
                     let result = Some(v1::outcome::Result::Reply(command));
                     let outcome = Some(v1::Outcome { result, fuel: 5 });

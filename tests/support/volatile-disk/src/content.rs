@@ -137,7 +137,8 @@ fn copy_page(bytes: &[u8], page: usize) -> Box<[u8; PAGE_BYTES]> {
 /// extending the file.
 fn restore_sectors(bytes: &mut [u8], page: usize, content: &[u8; PAGE_BYTES], sectors: u8) {
     let target = bytes.get_mut(page * PAGE_BYTES..).unwrap_or_default();
-    for (sector, (to, from)) in target.chunks_mut(SECTOR_BYTES).zip(content.chunks(SECTOR_BYTES)).enumerate() {
+    for (sector, (to, from)) in target.chunks_mut(SECTOR_BYTES).zip(content.chunks(SECTOR_BYTES)).enumerate()
+    {
         if (sectors >> sector) & 1 == 1 {
             to.copy_from_slice(&from[..to.len()]);
         }
@@ -177,8 +178,14 @@ mod tests {
         let any = |predicate: fn(&Content) -> bool| (0..1000).any(|seed| predicate(&after_power_cut(seed)));
         assert!(any(|file| file.length() == 100), "no seed loses everything");
         assert!(any(|file| file.length() == 8192 && file.read(100, 8092) == [2; 8092]), "nothing");
-        assert!(any(|file| file.length() == 8192 && file.read(100, 8092) == [0; 8092]), "no seed loses the data but keeps the length");
-        assert!(any(|file| file.read(4096, 512) == [2; 512] && file.read(1024, 512) == [0; 512]), "no seed leaves a hole");
+        assert!(
+            any(|file| file.length() == 8192 && file.read(100, 8092) == [0; 8092]),
+            "no seed loses the data but keeps the length"
+        );
+        assert!(
+            any(|file| file.read(4096, 512) == [2; 512] && file.read(1024, 512) == [0; 512]),
+            "no seed leaves a hole"
+        );
         assert!(any(|file| file.length() > 100 && file.length() < 8192), "no seed keeps a partial length");
     }
 

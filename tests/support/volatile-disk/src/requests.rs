@@ -209,7 +209,13 @@ impl Disk {
         Err(Errno::IO)
     }
 
-    fn rename(&mut self, from: u64, to: u64, flags: u32, mut fields: FieldReader<'_>) -> Result<Reply, Errno> {
+    fn rename(
+        &mut self,
+        from: u64,
+        to: u64,
+        flags: u32,
+        mut fields: FieldReader<'_>,
+    ) -> Result<Reply, Errno> {
         let (name, new_name) = (fields.name(), fields.name());
         match flags {
             0 => {}
@@ -221,7 +227,8 @@ impl Disk {
     }
 
     fn set_attributes(&mut self, inode: u64, mut fields: FieldReader<'_>) -> Result<Reply, Errno> {
-        let (valid_flags, _unused, _handle, length) = (fields.u32(), fields.u32(), fields.u64(), fields.length());
+        let (valid_flags, _unused, _handle, length) =
+            (fields.u32(), fields.u32(), fields.u64(), fields.length());
         let _owner_and_times: [u8; 44] = fields.bytes();
         let mode = fields.u32();
         if valid_flags & SET_LENGTH != 0 {
@@ -236,7 +243,8 @@ impl Disk {
     /// Returns the reply to a lookup of this inode (`fuse_entry_out`).
     fn entry(&self, inode_number: u64) -> Result<Reply, Errno> {
         let inode = self.tree.inode(inode_number)?;
-        let header = Reply::default().u64s([inode_number, 0, CACHE_TTL_SECONDS, CACHE_TTL_SECONDS]).u32s([0, 0]);
+        let header =
+            Reply::default().u64s([inode_number, 0, CACHE_TTL_SECONDS, CACHE_TTL_SECONDS]).u32s([0, 0]);
         Ok(self.add_attributes(header, inode_number, inode))
     }
 
@@ -268,7 +276,12 @@ impl Disk {
     }
 
     fn open_directory(&mut self, directory: u64) -> Result<Reply, Errno> {
-        let names = self.tree.entries(directory)?.iter().map(|(name, inode_number)| (name.clone(), *inode_number)).collect();
+        let names = self
+            .tree
+            .entries(directory)?
+            .iter()
+            .map(|(name, inode_number)| (name.clone(), *inode_number))
+            .collect();
         self.last_directory_handle += 1;
         self.open_directories.insert(self.last_directory_handle, names);
         Ok(Reply::default().u64s([self.last_directory_handle]).u32s([0, 0]))

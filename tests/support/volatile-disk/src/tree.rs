@@ -87,7 +87,13 @@ impl Tree {
         self.entries(directory)?.get(name).copied().ok_or(Errno::NOENT)
     }
 
-    pub(crate) fn create(&mut self, directory: u64, name: &OsStr, kind: InodeKind, mode: u32) -> Result<u64, Errno> {
+    pub(crate) fn create(
+        &mut self,
+        directory: u64,
+        name: &OsStr,
+        kind: InodeKind,
+        mode: u32,
+    ) -> Result<u64, Errno> {
         let number = self.last_inode + 1;
         self.link(number, directory, name)?;
         self.last_inode = number;
@@ -148,7 +154,8 @@ impl Tree {
 
     /// Sets or removes a directory entry, and returns its previous inode number.
     fn set_entry(&mut self, directory: u64, name: OsString, number: Option<u64>) -> Option<u64> {
-        let Some(Inode { kind: InodeKind::Directory(names), modified, .. }) = self.inodes.get_mut(&directory) else {
+        let Some(Inode { kind: InodeKind::Directory(names), modified, .. }) = self.inodes.get_mut(&directory)
+        else {
             return None;
         };
         *modified = SystemTime::now();
@@ -309,8 +316,9 @@ mod tests {
     fn rename_across_directories_is_atomic() {
         for seed in 0..100_u64 {
             let mut tree = Tree::new();
-            let [from, to] = ["from", "to"]
-                .map(|name| tree.create(ROOT, name.as_ref(), InodeKind::Directory(BTreeMap::new()), 0o755).unwrap());
+            let [from, to] = ["from", "to"].map(|name| {
+                tree.create(ROOT, name.as_ref(), InodeKind::Directory(BTreeMap::new()), 0o755).unwrap()
+            });
             let moved = tree.create(from, "old".as_ref(), file(), 0o644).unwrap();
             tree.sync(ROOT).unwrap();
             tree.sync(from).unwrap();

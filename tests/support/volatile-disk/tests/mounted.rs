@@ -52,7 +52,9 @@ fn only_synced_data_survives_power_cut() {
     disk.sync();
     disk.ignore_syncs();
     let file = File::create(disk.path().join("file")).expect("created");
-    file.sync_all().and_then(|()| File::open(disk.path())?.sync_all()).expect("an ignored sync reports success");
+    file.sync_all()
+        .and_then(|()| File::open(disk.path())?.sync_all())
+        .expect("an ignored sync reports success");
     disk.cut_power();
     drop(file);
     disk.restore_power(Loss::Everything).expect("remounted");

@@ -106,7 +106,9 @@ impl<'a> ValueComparison<'a> {
                     self.check_records(&writer[*written], &reader[*read], path);
                 }
             }
-            (Shape::Enum(written), Shape::Enum(read)) => self.check_enums(&writer[*written], &reader[*read], path),
+            (Shape::Enum(written), Shape::Enum(read)) => {
+                self.check_enums(&writer[*written], &reader[*read], path)
+            }
             (Shape::List(written), Shape::List(read)) => self.check(written, read, &format!("{path}[]")),
             (Shape::Map(written), Shape::Map(read)) => self.check(written, read, &format!("{path}.*")),
             (Shape::Tuple(written), Shape::Tuple(read)) if written.len() == read.len() => {
@@ -120,7 +122,14 @@ impl<'a> ValueComparison<'a> {
             (Shape::Integer, Shape::Uint64)
                 if plugin_reads && implies(&written.constraints, "minimum", &0.into()) => {}
             (written, read) if written == read => {}
-            _ => return self.report_changed(path, "the type", &writer.type_name(written), &reader.type_name(read)),
+            _ => {
+                return self.report_changed(
+                    path,
+                    "the type",
+                    &writer.type_name(written),
+                    &reader.type_name(read),
+                );
+            }
         }
         // For a nullable type or a union, the constraints of each member were already checked above.
         if !matches!(written.shape, Shape::Nullable(_) | Shape::Union(_)) {
@@ -163,7 +172,8 @@ impl<'a> ValueComparison<'a> {
             self.visited = visited;
             closest = closest.into_iter().chain([problems]).min_by_key(Vec::len);
         }
-        self.problems = earlier_problems.into_iter().chain(closest.unwrap_or_default()).take(PROBLEMS_MAX).collect();
+        self.problems =
+            earlier_problems.into_iter().chain(closest.unwrap_or_default()).take(PROBLEMS_MAX).collect();
     }
 
     fn check_enums(&mut self, written: &Enum, read: &Enum, path: &str) {

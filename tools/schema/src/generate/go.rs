@@ -99,9 +99,7 @@ impl GoFile<'_> {
 
     fn type_name(&mut self, ty: &Type) -> String {
         match &ty.shape {
-            Shape::Any | Shape::Union(_) | Shape::Tuple(_) => {
-                self.import("encoding/json", "json.RawMessage")
-            }
+            Shape::Any | Shape::Union(_) | Shape::Tuple(_) => self.import("encoding/json", "json.RawMessage"),
             Shape::Null => "typed.None".into(),
             Shape::Boolean => "bool".into(),
             Shape::Integer => "int".into(),
@@ -124,7 +122,8 @@ impl GoFile<'_> {
         let mut members = Scope::new(["Group", "Watch"]);
         let methods = &self.description.methods;
         // The plugin's own names take precedence over the derived `Follow` methods.
-        let names: Vec<_> = methods.iter().map(|method| members.claim(&exported_name(&method.name))).collect();
+        let names: Vec<_> =
+            methods.iter().map(|method| members.claim(&exported_name(&method.name))).collect();
         for (method, name) in methods.iter().zip(names) {
             self.write_method(method, &name, &mut members);
         }
@@ -174,7 +173,8 @@ impl GoFile<'_> {
     fn write_events(&mut self) -> String {
         let mut statements = String::new();
         for event in &self.description.events {
-            let (name, topic) = (self.names.claim(&(exported_name(&event.name) + "Event")), quoted(&event.name));
+            let (name, topic) =
+                (self.names.claim(&(exported_name(&event.name) + "Event")), quoted(&event.name));
             let code =
                 format!("type {name} struct {{\n\ttyped.Event[{}]\n}}", self.type_name(&event.payload));
             self.declare(&format!("{name} is the event {topic}."), event.description.as_deref(), &code);
@@ -206,8 +206,9 @@ impl GoFile<'_> {
         let mut code = format!("type {name} struct {{\n{}", if is_tuple { "\ttyped.Tuple\n\n" } else { "" });
         // `gofmt` aligns the fields from one comment to the next.
         for run in record.fields.chunk_by(|_, next| next.description.is_none()) {
-            let columns =
-                |field: &Field| [members.claim(&exported_name(&field.name)), self.field_type(field), struct_tag(field)];
+            let columns = |field: &Field| {
+                [members.claim(&exported_name(&field.name)), self.field_type(field), struct_tag(field)]
+            };
             let rows: Vec<_> = run.iter().map(columns).collect();
             if let Some(description) = &run[0].description {
                 code += &format!("\t{}\n", comment(&format!("{}:", rows[0][0]), Some(description)));

@@ -113,7 +113,8 @@ impl JavaClass<'_> {
     }
 
     fn write_method(&mut self, method: &Method, name: &str, members: &mut Scope) {
-        let [args, result] = [&method.args, &method.result].map(|ty| JavaType::from_type(self.description, ty));
+        let [args, result] =
+            [&method.args, &method.result].map(|ty| JavaType::from_type(self.description, ty));
         let (parameter, forwarded, value) = match self.description.record(&method.args) {
             Some(record) if record.fields.is_empty() => (String::new(), "", format!("new {}()", record.name)),
             _ => (format!("{} args, ", args.boxed), "args, ", "args".to_owned()),

@@ -28,7 +28,11 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
         (types.claim(&format!("Async{name}")), types.claim(&format!("{name}Event")));
     let module = PythonModule::new(description, &mut types, event_union);
     let mut blocks = module.render_types();
-    blocks.extend([module.render_constants(), module.render_client(name, false), module.render_client(&async_name, true)]);
+    blocks.extend([
+        module.render_constants(),
+        module.render_client(name, false),
+        module.render_client(&async_name, true),
+    ]);
     blocks.retain(|block| !block.is_empty());
     let body = blocks.join("\n\n");
     Ok(format!("# {HEADER}\n\n{}\n\n{body}", imports(&body)))
@@ -85,7 +89,9 @@ impl PythonModule {
             Shape::Enum(id) => self.description[*id].name.clone(),
             Shape::Record(id) => self.description[*id].name.clone(),
             Shape::List(item) => format!("{}[{}]", builtin("list"), self.type_hint(item)),
-            Shape::Map(value) => format!("{}[{}, {}]", builtin("dict"), builtin("str"), self.type_hint(value)),
+            Shape::Map(value) => {
+                format!("{}[{}, {}]", builtin("dict"), builtin("str"), self.type_hint(value))
+            }
             Shape::Tuple(items) => {
                 let items: Vec<_> = items.iter().map(|item| self.type_hint(item)).collect();
                 format!("{}[{}]", builtin("tuple"), items.join(", "))
@@ -176,7 +182,8 @@ impl PythonModule {
             let mut define = |name: &str, verb: &str, options: &str, result: &str, text: Option<&str>| {
                 let parameters = [&parameters[..], &[format!("**options: Unpack[typed.{options}]")]].concat();
                 body += "\n";
-                body += &wrap_list("    ", &format!("{def} {name}("), &parameters, &format!(") -> {result}:"));
+                body +=
+                    &wrap_list("    ", &format!("{def} {name}("), &parameters, &format!(") -> {result}:"));
                 body += &docstring("        ", text);
                 body += &wrap_list("        ", &format!("return {wait}self.{verb}("), &call, ")");
             };

@@ -27,12 +27,17 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
 
     let mut scope = Scope::new(KEYWORDS.split(' ').chain(RESERVED_METHODS.split(' ')));
     let methods: String = methods.iter().map(|method| writer.render_method(method, &mut scope)).collect();
-    let events =
-        writer.render_variants(&event, events.iter().map(|item| (&*item.name, &item.description, Some(&item.payload))));
+    let events = writer.render_variants(
+        &event,
+        events.iter().map(|item| (&*item.name, &item.description, Some(&item.payload))),
+    );
     let rejections = rejections.iter().map(|item| (&*item.code, &item.description, item.data.as_ref()));
     let rejections = writer.render_variants(&rejection, rejections);
-    let types: String =
-        records.iter().map(|record| writer.render_record(record)).chain(enums.iter().map(render_enum)).collect();
+    let types: String = records
+        .iter()
+        .map(|record| writer.render_record(record))
+        .chain(enums.iter().map(render_enum))
+        .collect();
     let keys: String = description.routing_keys().iter().map(|key| format!("        {key:?},\n")).collect();
     let keys = if keys.is_empty() {
         keys
@@ -172,7 +177,8 @@ impl typed::Variants for {name} {{
     fn render_record(&self, record: &Record) -> String {
         let (mut scope, mut fields) = (Scope::new(KEYWORDS.split(' ')), String::new());
         for field in &record.fields {
-            let (name, mut ty) = (scope.claim(&snake_case(&field.name)), self.type_name(&field.ty, field.recursive));
+            let (name, mut ty) =
+                (scope.claim(&snake_case(&field.name)), self.type_name(&field.ty, field.recursive));
             fields += &doc(&field.description, "    ");
             fields += &rename_attribute(&name, &field.name);
             if field.optional {

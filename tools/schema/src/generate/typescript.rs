@@ -18,8 +18,10 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
         return Err(format!("the client name {name} is reserved in TypeScript"));
     }
     let api = format!("{name}Api");
-    let file = TypeScriptFile(description.for_client(&mut Scope::new(GLOBALS.into_iter().chain([name, &api]))));
-    let (types, interface, schema, methods) = (file.render_types(), file.render_interface(), file.render_schema(), file.render_methods());
+    let file =
+        TypeScriptFile(description.for_client(&mut Scope::new(GLOBALS.into_iter().chain([name, &api]))));
+    let (types, interface, schema, methods) =
+        (file.render_types(), file.render_interface(), file.render_schema(), file.render_methods());
     Ok(format!(
         r#"// {HEADER}
 
@@ -82,7 +84,12 @@ impl TypeScriptFile {
             )
         });
         let events = self.0.events.iter().map(|event| {
-            format!("{}{}: {};", doc(event.description.as_deref()), event.name, self.type_name(&event.payload))
+            format!(
+                "{}{}: {};",
+                doc(event.description.as_deref()),
+                event.name,
+                self.type_name(&event.payload)
+            )
         });
         let rejections = self.0.rejections.iter().map(|rejection| {
             let data = rejection.data.as_ref().map_or("undefined".to_owned(), |data| self.type_name(data));
@@ -97,8 +104,11 @@ impl TypeScriptFile {
 
     fn render_methods(&self) -> String {
         let mut members = Scope::new(MEMBERS.split(' '));
-        let methods =
-            self.0.methods.iter().map(|method| self.render_method(method, &members.claim(&camel_case(&method.name))));
+        let methods = self
+            .0
+            .methods
+            .iter()
+            .map(|method| self.render_method(method, &members.claim(&camel_case(&method.name))));
         methods.map(|method| format!("\n{}", indent(&method))).collect()
     }
 
@@ -110,8 +120,11 @@ impl TypeScriptFile {
         let is_optional =
             self.0.record(&method.args).is_some_and(|args| args.fields.iter().all(|field| field.optional));
         let args = self.type_name(&method.args) + if is_optional { " = {}" } else { "" };
-        let result =
-            if method.result.shape == Shape::Null { "void".to_owned() } else { self.type_name(&method.result) };
+        let result = if method.result.shape == Shape::Null {
+            "void".to_owned()
+        } else {
+            self.type_name(&method.result)
+        };
         format!(
             "{}{name}(args: {args}, options?: quorate.{options}): Promise<{result}> {}",
             doc(method.description.as_deref()),
@@ -151,7 +164,11 @@ impl TypeScriptFile {
             None => format!("{}: \"json\",", rejection.code),
         });
         let enums = self.0.enums.iter().map(|enum_type| {
-            format!("{}: {{ enum: [{}] }},", enum_type.name, join(&enum_type.values, ", ", |value| quoted(value)))
+            format!(
+                "{}: {{ enum: [{}] }},",
+                enum_type.name,
+                join(&enum_type.values, ", ", |value| quoted(value))
+            )
         });
         let records = self.0.records.iter().map(|record| {
             let fields = join(&record.fields, ", ", |field| {
@@ -182,7 +199,9 @@ impl TypeScriptFile {
             Shape::List(item) => format!("{{ list: {} }}", self.render_shape(item)),
             Shape::Map(value) => format!("{{ map: {} }}", self.render_shape(value)),
             Shape::Nullable(inner) => format!("{{ nullable: {} }}", self.render_shape(inner)),
-            Shape::Tuple(parts) => format!("{{ tuple: [{}] }}", join(parts, ", ", |part| self.render_shape(part))),
+            Shape::Tuple(parts) => {
+                format!("{{ tuple: [{}] }}", join(parts, ", ", |part| self.render_shape(part)))
+            }
             Shape::Union(members) => {
                 format!("{{ union: [{}] }}", join(members, ", ", |member| self.render_shape(member)))
             }

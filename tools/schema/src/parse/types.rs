@@ -138,7 +138,9 @@ impl<'a> TypeParser<'a> {
                 ty => ty,
             }
         } else {
-            let kinds = json_types(schema).into_iter().map(|kind| self.parse_shape(kind, schema, name).map(Type::from));
+            let kinds = json_types(schema)
+                .into_iter()
+                .map(|kind| self.parse_shape(kind, schema, name).map(Type::from));
             match union(kinds.collect::<Result<Vec<_>, _>>()?) {
                 Type { shape: Shape::Any, .. } => return self.parse_unsupported(schema),
                 ty => ty,
@@ -216,12 +218,15 @@ impl<'a> TypeParser<'a> {
         let Some(parts) = schema["prefixItems"].as_array().or(items.as_array()) else {
             return Ok(Shape::List(Box::new(self.visit_child(items, name, "Item")?)));
         };
-        let has_optional_parts = schema["minItems"].as_u64().is_some_and(|min_items| min_items < parts.len() as u64);
+        let has_optional_parts =
+            schema["minItems"].as_u64().is_some_and(|min_items| min_items < parts.len() as u64);
         if parts.is_empty() || items.is_object() || has_optional_parts {
             return Ok(Shape::Any);
         }
-        let parts =
-            parts.iter().enumerate().map(|(index, part)| self.visit_child(part, name, &format!("Part{}", index + 1)));
+        let parts = parts
+            .iter()
+            .enumerate()
+            .map(|(index, part)| self.visit_child(part, name, &format!("Part{}", index + 1)));
         Ok(Shape::Tuple(parts.collect::<Result<_, _>>()?))
     }
 
@@ -237,7 +242,9 @@ impl<'a> TypeParser<'a> {
             [_, ..] => return Ok(Shape::Any),
             // A record would drop the other keys.
             [] if has_fields && is_open => return Ok(Shape::Any),
-            [] if is_open || (fields.is_none() && additional.is_none()) => additional.unwrap_or(&Value::Bool(true)),
+            [] if is_open || (fields.is_none() && additional.is_none()) => {
+                additional.unwrap_or(&Value::Bool(true))
+            }
             [] => return self.parse_record(schema, name),
         };
         Ok(Shape::Map(Box::new(self.visit_child(values, name, "Value")?)))

@@ -49,7 +49,11 @@ fn narrowing_breaks_inputs_and_widening_breaks_outputs() {
             json!({"oneOf": [variant("c"), variant("b"), variant("a")]}),
         ),
     ] {
-        assert_eq!([broken_subjects(&wide, &narrow), broken_subjects(&narrow, &wide)], ["cst", "qer"], "{narrow} and {wide}");
+        assert_eq!(
+            [broken_subjects(&wide, &narrow), broken_subjects(&narrow, &wide)],
+            ["cst", "qer"],
+            "{narrow} and {wide}"
+        );
     }
 }
 
@@ -60,8 +64,14 @@ fn field_compatibility_depends_on_the_reader() {
     assert_eq!(broken_subjects(&none, &optional), "");
     assert_eq!(broken_subjects(&none, &required), "cst");
     assert_eq!(broken_subjects(&optional, &none), "cqser");
-    assert_eq!(broken_subjects(&type_schema("integer"), &json!({"type": "string", "format": "int64"})), "qer");
-    assert_eq!(broken_subjects(&none, &record(&[("a", json!({"type": ["string", "null"], "default": null}))])), "");
+    assert_eq!(
+        broken_subjects(&type_schema("integer"), &json!({"type": "string", "format": "int64"})),
+        "qer"
+    );
+    assert_eq!(
+        broken_subjects(&none, &record(&[("a", json!({"type": ["string", "null"], "default": null}))])),
+        ""
+    );
     for name in ["a", "a?"] {
         let defaulted = record(&[(name, json!({"type": "string", "default": ""}))]);
         assert_eq!([broken_subjects(&none, &defaulted), broken_subjects(&defaulted, &defaulted)], ["", ""]);
@@ -80,7 +90,8 @@ fn equivalent_schemas_are_compatible() {
 
 #[test]
 fn interface_and_table_changes_are_reported() {
-    let (method, table) = (json!({"args": {}, "result": {}}), json!({"key": type_schema("string"), "row": {}}));
+    let (method, table) =
+        (json!({"args": {}, "result": {}}), json!({"key": type_schema("string"), "row": {}}));
     let old = json!({
         "commands": {"gone": method, "routed": method, "swapped": method},
         "scheduled": {"expire": method},
@@ -111,8 +122,7 @@ fn interface_and_table_changes_are_reported() {
 
 #[test]
 fn exceeding_a_comparison_limit_counts_as_breaking() {
-    let fork =
-        |next: Value| json!({"anyOf": [record(&[("a", next.clone())]), record(&[("a", next)]), type_schema("null")]});
+    let fork = |next: Value| json!({"anyOf": [record(&[("a", next.clone())]), record(&[("a", next)]), type_schema("null")]});
     let fields = |next: Value| record(&[("a", next)]);
     let large = |value: &str| json!({"enum": [value.repeat(10_000)]});
     let [old, new] = ["a", "b"].map(|value| chain(40, fork, large(value)).unwrap());

@@ -92,7 +92,8 @@ impl MemoryMachine for Faulty {
             }
             "set-timer" => {
                 let (id, delay_ms) = rest.split_once(' ').unwrap_or((rest, "0"));
-                context.set_timer(parse_number(id)?, context.time_ms().saturating_add(parse_number(delay_ms)?));
+                context
+                    .set_timer(parse_number(id)?, context.time_ms().saturating_add(parse_number(delay_ms)?));
                 Ok("ok".into())
             }
             "cancel-timer" => {

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use quorate_replica::{
-    interception::{Interceptor, CallKind},
+    interception::{CallKind, Interceptor},
     ports::{EmptyView, HostFault, Instance},
 };
 use quorate_types::Position;

@@ -103,7 +103,9 @@ impl<'a> Run<'a> {
                 replica.memory.observer = replica.memory.replica.observer();
                 "evict an observer"
             }
-            16..=18 => replica.background.step(&mut replica.memory.replica).map_err(describe_fault(replica_index))?,
+            16..=18 => {
+                replica.background.step(&mut replica.memory.replica).map_err(describe_fault(replica_index))?
+            }
             _ => {
                 self.apply(replica_index)?;
                 "apply"
@@ -140,10 +142,14 @@ impl<'a> Run<'a> {
     fn install_snapshot(&mut self, replica_index: usize) -> Result<&'static str, String> {
         let from = self.random.below_usize(self.replicas.len());
         let source_snapshots = self.replicas.get(from).map(|replica| replica.memory.disk.snapshots.clone());
-        let (Some(source_snapshots), Some(replica)) = (source_snapshots, self.replicas.get_mut(replica_index)) else {
+        let (Some(source_snapshots), Some(replica)) =
+            (source_snapshots, self.replicas.get_mut(replica_index))
+        else {
             return Ok("nothing");
         };
-        let Some(index) = replica.memory.install_newest(&source_snapshots).map_err(describe_fault(replica_index))? else {
+        let Some(index) =
+            replica.memory.install_newest(&source_snapshots).map_err(describe_fault(replica_index))?
+        else {
             return Ok("find no snapshot to install");
         };
         match self.reference.point(index) {
@@ -178,7 +184,11 @@ fn random_log(fuzz: &Fuzz, random: &mut Random) -> Vec<CommittedEntry> {
     let mut log = Vec::new();
     for offset in 0..fuzz.entries {
         time_ms += random.below(MILLISECONDS_PER_ENTRY_MAX);
-        let entry = CommittedEntry { index: offset + 2, term: 1, body: random_body(fuzz, random, time_ms, last_checkpoint) };
+        let entry = CommittedEntry {
+            index: offset + 2,
+            term: 1,
+            body: random_body(fuzz, random, time_ms, last_checkpoint),
+        };
         if matches!(entry.body, EntryBody::BackgroundCheckpoint { .. }) {
             last_checkpoint = entry.index;
         }

@@ -1,6 +1,6 @@
 //! Implements the timer commands and callbacks of the native plugin.
 
-use super::{CallError, Numbers, CallContext, parse, trap};
+use super::{CallContext, CallError, Numbers, parse, trap};
 use bytes::Bytes;
 use quorate_replica::ports::{Event, TrapKind};
 use quorate_types::Position;
@@ -12,7 +12,11 @@ const RESCHEDULE_DELAY_MS: u64 = 100;
 const FRAGILE_TIMER_ID: u64 = 9_000;
 
 /// Runs a command that sets or cancels a timer.
-pub(super) fn run_command(context: &mut CallContext<'_>, position: Position, words: &[&str]) -> Result<Bytes, CallError> {
+pub(super) fn run_command(
+    context: &mut CallContext<'_>,
+    position: Position,
+    words: &[&str],
+) -> Result<Bytes, CallError> {
     match words {
         ["timer", id, milliseconds] => {
             let deadline_ms = position.time_ms.saturating_add(parse(milliseconds)?);

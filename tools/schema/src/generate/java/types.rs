@@ -94,7 +94,8 @@ pub(super) fn render_record(description: &Description, record: &Record, is_tuple
     let (name, mut members) = (&record.name, member_scope("build builder"));
     let mut components = Vec::new();
     for field in &record.fields {
-        let (name, ty) = (members.claim(&camel_case(&field.name)), JavaType::from_type(description, &field.ty));
+        let (name, ty) =
+            (members.claim(&camel_case(&field.name)), JavaType::from_type(description, &field.ty));
         components.push(RecordComponent { field, name, ty });
     }
     let kind = if is_tuple { "tuple" } else { "record" };
@@ -121,7 +122,8 @@ pub(super) fn render_record(description: &Description, record: &Record, is_tuple
 }
 
 fn render_builder(record: &str, components: &[RecordComponent<'_>]) -> String {
-    let parameters = comma_list(components.iter().filter(|c| !c.field.optional).map(RecordComponent::declaration), 16);
+    let parameters =
+        comma_list(components.iter().filter(|c| !c.field.optional).map(RecordComponent::declaration), 16);
     let arguments = comma_list(components.iter().map(|c| c.name.clone()), 24);
     let [mut fields, mut assignments, mut setters] = [const { String::new() }; 3];
     for component in components {
@@ -161,8 +163,9 @@ fn render_builder(record: &str, components: &[RecordComponent<'_>]) -> String {
 pub(super) fn render_enum(enum_type: &Enum) -> String {
     let (name, doc) = (&enum_type.name, javadoc("An enum.", enum_type.description.as_deref(), &[]));
     let mut members = Scope::new(["CODEC", "UNRECOGNIZED"]);
-    let constant =
-        |value: &String| format!("        {}({}),\n", members.claim(&screaming_snake_case(value)), quoted(value));
+    let constant = |value: &String| {
+        format!("        {}({}),\n", members.claim(&screaming_snake_case(value)), quoted(value))
+    };
     let constants: String = enum_type.values.iter().map(constant).collect();
     format!(
         "{doc}
