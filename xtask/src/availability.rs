@@ -60,7 +60,8 @@ pub(crate) fn require(tool: &str, command: &mut Command, minimum: (u32, u32)) ->
         return Err(unavailable(format!("{needed}, but it is not installed")));
     };
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    let found = version(&text).with_context(|| format!("{} printed no version: {text}", CommandLine(command)))?;
+    let found =
+        version(&text).with_context(|| format!("{} printed no version: {text}", CommandLine(command)))?;
     if found < minimum {
         return Err(unavailable(format!("{needed}, but {}.{} is installed", found.0, found.1)));
     }

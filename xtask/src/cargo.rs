@@ -51,7 +51,10 @@ fn in_checkout(program: &OsStr) -> Result<Command> {
     // values, `ring` and its dependents would be rebuilt after each plain `cargo test`, and for each checkout
     // that shares the target directory.
     for (name, _) in env::vars_os() {
-        if name.to_str().is_some_and(|name| PACKAGE_VARIABLE_PREFIXES.iter().any(|prefix| name.starts_with(prefix))) {
+        if name
+            .to_str()
+            .is_some_and(|name| PACKAGE_VARIABLE_PREFIXES.iter().any(|prefix| name.starts_with(prefix)))
+        {
             command.env_remove(name);
         }
     }
@@ -64,7 +67,9 @@ fn in_checkout(program: &OsStr) -> Result<Command> {
 /// them.
 pub(crate) fn build_server() -> Result<()> {
     let mut command = cargo("build", &["--locked", "--package", "quorate-server"])?;
-    print_progress("building the server: the first build takes 5 to 14 minutes on 2 cores, later builds take seconds");
+    print_progress(
+        "building the server: the first build takes 5 to 14 minutes on 2 cores, later builds take seconds",
+    );
     run(&mut command)
 }
 
@@ -88,7 +93,8 @@ pub(crate) fn output(command: &mut Command) -> Result<String> {
     if !output.status.success() {
         bail!("{} failed: {}", CommandLine(command), String::from_utf8_lossy(&output.stderr).trim());
     }
-    String::from_utf8(output.stdout).with_context(|| format!("{} printed invalid UTF-8", CommandLine(command)))
+    String::from_utf8(output.stdout)
+        .with_context(|| format!("{} printed invalid UTF-8", CommandLine(command)))
 }
 
 /// Runs git in the checkout, and returns its standard output.

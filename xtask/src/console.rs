@@ -5,7 +5,7 @@ use crate::{
     cargo,
     clients::{
         Server,
-        typescript::{CHROMIUM_VARIABLE, chromium, npm, check_toolchain},
+        typescript::{CHROMIUM_VARIABLE, check_toolchain, chromium, npm},
     },
     paths, stamp,
 };

@@ -64,7 +64,10 @@ pub(crate) fn run(Arguments { targets, seconds, input, no_run }: Arguments) -> R
     print_progress(&format!("fuzzing for {seconds} s; logs are in {}", fuzzer.directory.display()));
     let failures = thread::scope(|scope| {
         let fuzz = move |name: &'static str| {
-            fuzzer.fuzz(name, seconds).inspect_err(|error| print_progress(&format!("{name}: {error:#}"))).is_ok()
+            fuzzer
+                .fuzz(name, seconds)
+                .inspect_err(|error| print_progress(&format!("{name}: {error:#}")))
+                .is_ok()
         };
         let runs: Vec<_> = names.map(|name| scope.spawn(move || fuzz(name))).collect();
         runs.into_iter().map(|run| usize::from(!run.join().unwrap_or(false))).sum::<usize>()
@@ -140,7 +143,10 @@ impl Fuzzer {
         let status = command.env("TMPDIR", temporary.path()).stdout(log.try_clone()?).stderr(log).status()?;
         let log = String::from_utf8_lossy(&fs::read(&path)?).into_owned();
         if status.success() {
-            print_progress(&format!("{name}: {}", log.lines().rfind(|line| line.contains("DONE")).unwrap_or("done")));
+            print_progress(&format!(
+                "{name}: {}",
+                log.lines().rfind(|line| line.contains("DONE")).unwrap_or("done")
+            ));
             return Ok(());
         }
         match log.lines().find_map(|line| line.split_once("Test unit written to ")) {

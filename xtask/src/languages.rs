@@ -29,7 +29,12 @@ pub(crate) const ALL: [Language; 5] = [
         packages: &javascript::DEBIAN_PACKAGES,
         check_toolchain: javascript::check_toolchain,
     },
-    Language { name: "python", title: "Python", packages: &python::DEBIAN_PACKAGES, check_toolchain: python::check_toolchain },
+    Language {
+        name: "python",
+        title: "Python",
+        packages: &python::DEBIAN_PACKAGES,
+        check_toolchain: python::check_toolchain,
+    },
     Language {
         name: "go",
         title: "Go",

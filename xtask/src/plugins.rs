@@ -1,6 +1,6 @@
 //! Builds the repository's plugins, as `quorate plugin build` does.
 
-use crate::{cargo::print_progress, parallel::for_each_parallel, languages, paths, stamp};
+use crate::{cargo::print_progress, languages, parallel::for_each_parallel, paths, stamp};
 use anyhow::{Context, Result};
 use std::{
     env, fs,
@@ -63,7 +63,8 @@ const RUST_INPUTS: [&str; 6] = [
 pub(crate) fn build() -> Result<PathBuf> {
     let directory = paths::plugins()?;
     fs::create_dir_all(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
-    let rust_builds = RUST_PLUGINS.map(|(source, name)| (source.to_owned(), directory.join(format!("{name}.wasm"))));
+    let rust_builds =
+        RUST_PLUGINS.map(|(source, name)| (source.to_owned(), directory.join(format!("{name}.wasm"))));
     let mut language_builds = Vec::new();
     // Reverse the order to put Rust last, because its builds would wait for the standard library (see below).
     for language in languages::ALL.into_iter().rev() {
@@ -82,7 +83,9 @@ pub(crate) fn build() -> Result<PathBuf> {
             let component = directory.join(format!("{}-{name}.wasm", language.name));
             (format!("examples/plugins/{}/{name}", language.name), component)
         }));
-        for (_, source, name) in TYPED_PLUGINS.into_iter().filter(|(plugin_language, ..)| *plugin_language == language.name) {
+        for (_, source, name) in
+            TYPED_PLUGINS.into_iter().filter(|(plugin_language, ..)| *plugin_language == language.name)
+        {
             language_builds.push((source.to_owned(), directory.join(format!("{name}.wasm"))));
         }
         // The execution corpus commits its components for the other languages, but the Python one is too

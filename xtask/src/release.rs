@@ -17,7 +17,9 @@ const BINARIES: [&str; 2] = ["quorate", "quorate-nacos"];
 pub(crate) fn run() -> Result<()> {
     setup::ensure_dependencies()?;
     print_progress("building an optimized quorate: about 20 minutes on 2 cores");
-    cargo::run(cargo("build", &["--locked", "--release", "--package", "quorate-server"])?.args(WITH_LINE_TABLES))?;
+    cargo::run(
+        cargo("build", &["--locked", "--release", "--package", "quorate-server"])?.args(WITH_LINE_TABLES),
+    )?;
     let directory = paths::release()?;
     fs::create_dir_all(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
     for binary in BINARIES {

@@ -44,7 +44,8 @@ pub(crate) fn provide(commit: &str, tests: &mut Command) -> Result<()> {
 fn build_probes(directory: &Path) -> Result<()> {
     for (language, source, name) in plugins::TYPED_PLUGINS {
         let component = directory.join(format!("{name}.wasm"));
-        let is_ready = || languages::ALL.iter().any(|known| known.name == language && known.check_toolchain().is_ok());
+        let is_ready =
+            || languages::ALL.iter().any(|known| known.name == language && known.check_toolchain().is_ok());
         if !component.exists() && is_ready() {
             let mut build = Command::new(directory.join("quorate"));
             let source = unpack(PREVIOUS, directory)?.join(source);

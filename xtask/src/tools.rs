@@ -15,7 +15,9 @@ pub(crate) fn find_or_install(name: &str, version: &str) -> Result<PathBuf> {
 /// Returns exactly this version of a tool: conda-forge's build if it can be installed, and otherwise one from source.
 pub(crate) fn install_pinned(name: &str, version: &str) -> Result<PathBuf> {
     conda::install(name, version).map(|programs| programs.join(name)).or_else(|error| {
-        print_progress(&format!("using {name} from crates.io, because conda-forge's build is unavailable: {error:#}"));
+        print_progress(&format!(
+            "using {name} from crates.io, because conda-forge's build is unavailable: {error:#}"
+        ));
         build(name, version)
     })
 }

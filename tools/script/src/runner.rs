@@ -1,7 +1,7 @@
 //! Runs the cases of a script, and compares each step's results with the expected ones.
 
 use crate::data::DisplayBytes;
-use crate::replica::{ScriptReplica, INITIAL_TIME_MS};
+use crate::replica::{INITIAL_TIME_MS, ScriptReplica};
 use crate::script::ExpectedOutcome;
 use crate::{Case, CaseFailure, Expected, PreviousState, Script, Step, StepLog, typed};
 use bytes::Bytes;
@@ -74,7 +74,11 @@ pub fn run_case(subject: &PluginUnderTest, case: &Case) -> Result<u64, CaseFailu
     run_case_and_log(subject, case, &mut |_| {})
 }
 
-fn run_case_and_log(subject: &PluginUnderTest, case: &Case, on_log: &mut dyn FnMut(StepLog)) -> Result<u64, CaseFailure> {
+fn run_case_and_log(
+    subject: &PluginUnderTest,
+    case: &Case,
+    on_log: &mut dyn FnMut(StepLog),
+) -> Result<u64, CaseFailure> {
     let host_failure = |fault| CaseFailure::Host { case: case.name.clone(), fault };
     let PluginUnderTest { plugin, digest, limits } = subject;
     let replica = ScriptReplica::new(plugin.clone(), *digest, limits.clone()).map_err(host_failure)?;
@@ -192,9 +196,11 @@ fn run_step(
                 let saved = replica.saved_state().unwrap_or_default();
                 match &expected.saved {
                     // The snapshot starts with the host's own data, so compare only its end.
-                    Some(expected_state) if !saved.ends_with(expected_state) => {
-                        Err(format!("expected the saved state {}, found {}", DisplayBytes(expected_state), DisplayBytes(&saved)))
-                    }
+                    Some(expected_state) if !saved.ends_with(expected_state) => Err(format!(
+                        "expected the saved state {}, found {}",
+                        DisplayBytes(expected_state),
+                        DisplayBytes(&saved)
+                    )),
                     _ => Ok(()),
                 }
             }
@@ -336,7 +342,9 @@ fn check_outcome(expected_outcome: &ExpectedOutcome, call: &Call) -> CheckResult
     let expected = match expected_outcome {
         ExpectedOutcome::Reply(bytes) => format!("the reply {}", DisplayBytes(bytes)),
         ExpectedOutcome::Rejected(bytes) => format!("the rejection {}", DisplayBytes(bytes)),
-        ExpectedOutcome::Result(value) => format!("the result {}", DisplayBytes(value.to_string().as_bytes())),
+        ExpectedOutcome::Result(value) => {
+            format!("the result {}", DisplayBytes(value.to_string().as_bytes()))
+        }
         ExpectedOutcome::Code(code) => format!("a rejection with the code {code:?}"),
         ExpectedOutcome::Trapped(text) => format!("a trap containing {text:?}"),
     };

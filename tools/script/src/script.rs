@@ -49,11 +49,7 @@ pub enum Step {
         query: Option<Bytes>,
     },
     /// Migrates the state of version `from` in a fresh instance, and then runs the query, if any.
-    Migrate {
-        state: PreviousState,
-        from: u32,
-        query: Option<Bytes>,
-    },
+    Migrate { state: PreviousState, from: u32, query: Option<Bytes> },
 }
 
 /// The state of another plugin version, as the input of a migration.
@@ -212,7 +208,8 @@ impl StepTable {
     }
 
     fn into_step(self) -> Result<(Step, Expected), String> {
-        let expand_all = |values: Vec<BytesLiteral>| values.iter().map(BytesLiteral::bytes).collect::<Result<Vec<_>, _>>();
+        let expand_all =
+            |values: Vec<BytesLiteral>| values.iter().map(BytesLiteral::bytes).collect::<Result<Vec<_>, _>>();
         let mut steps = Vec::new();
         if let Some(command) = self.apply {
             steps.push(Step::Apply(vec![command.bytes()?]));

@@ -2,9 +2,9 @@
 
 use crate::command::clean_command;
 use crate::component::{OptionalExport, componentize_wasi, find_definitions};
-use crate::plugin_manifest::PluginManifest;
 use crate::error::{BuildError, ToolchainError};
 use crate::language::{BuildOutput, compile};
+use crate::plugin_manifest::PluginManifest;
 use crate::programs::{capture_stdout, path_directories, run_with_input};
 use crate::progress::Progress;
 use std::ffi::OsString;
@@ -163,7 +163,8 @@ pub(crate) fn build(
         path: module_path,
         source,
     })?;
-    let definitions = sources.iter().flat_map(|source| find_definitions(&plugin.directory.join(source), &OPTIONAL_EXPORTS));
+    let definitions =
+        sources.iter().flat_map(|source| find_definitions(&plugin.directory.join(source), &OPTIONAL_EXPORTS));
     let component = componentize_wasi(module, NO_MACHINE_REMEDY, definitions)
         .map_err(|source| BuildError::Component { package: plugin.name.clone(), source })?;
     Ok(BuildOutput { package: plugin.name.clone(), component, compiler: compiler.version })
@@ -178,7 +179,8 @@ fn list_sources(directory: &Path) -> Result<Vec<PathBuf>, BuildError> {
         if !path.is_dir() {
             continue;
         }
-        let entries = fs::read_dir(&path).map_err(|source| BuildError::Io { operation: "list", path, source })?;
+        let entries =
+            fs::read_dir(&path).map_err(|source| BuildError::Io { operation: "list", path, source })?;
         let names = entries.flatten().map(|entry| PathBuf::from(entry.file_name()));
         // Skip hidden files, which editors create next to open files.
         let visible = names.filter(|name| !name.as_os_str().as_encoded_bytes().starts_with(b"."));

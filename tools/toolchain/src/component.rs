@@ -39,7 +39,9 @@ impl ModuleSummary {
                         summary.world.add_import(import.module);
                         if import.module == WASI_SNAPSHOT_PREVIEW1_ADAPTER_NAME {
                             summary.uses_wasi = true;
-                        } else if !import.module.starts_with(INTERFACE_PREFIX) && !import.module.starts_with('[') {
+                        } else if !import.module.starts_with(INTERFACE_PREFIX)
+                            && !import.module.starts_with('[')
+                        {
                             // Module names in brackets belong to the component model itself.
                             summary.foreign_imports.push(format!("{}::{}", import.module, import.name));
                         }

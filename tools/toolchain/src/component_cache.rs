@@ -65,8 +65,9 @@ mod tests {
     fn components_are_reused_and_oldest_are_evicted() {
         let directory = tempfile::tempdir().unwrap();
         let cache = Cache::open_at(directory.path().to_path_buf()).unwrap();
-        let build =
-            |bytes: &'static [u8]| get_or_build(&cache, "a", &mut |_| {}, move |_| Ok(bytes.to_vec())).unwrap();
+        let build = |bytes: &'static [u8]| {
+            get_or_build(&cache, "a", &mut |_| {}, move |_| Ok(bytes.to_vec())).unwrap()
+        };
         assert_eq!(build(b"one"), b"one");
         assert_eq!(build(b"two"), b"one");
         let failed = get_or_build(&cache, "b", &mut |_| {}, |_| Err(BuildError::NoCacheDirectory));

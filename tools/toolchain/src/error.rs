@@ -11,30 +11,20 @@ pub enum BuildError {
     /// The plugin's directory does not exist.
     #[error("directory {} does not exist; specify the directory that contains the plugin's Cargo.toml or \
          quorate.toml", directory.display())]
-    NoDirectory {
-        directory: PathBuf,
-    },
+    NoDirectory { directory: PathBuf },
     /// The directory contains no plugin manifest.
     #[error(
         "{} contains no Cargo.toml (Rust) or quorate.toml (other languages); specify the plugin's \
          directory, or create a plugin with `quorate plugin new NAME`",
         directory.display()
     )]
-    NoManifest {
-        directory: PathBuf,
-    },
+    NoManifest { directory: PathBuf },
     /// The plugin's Cargo.toml is invalid.
     #[error("invalid package manifest {}: {problem}", path.display())]
-    CargoManifest {
-        path: PathBuf,
-        problem: String,
-    },
+    CargoManifest { path: PathBuf, problem: String },
     /// The plugin's quorate.toml is invalid.
     #[error("invalid plugin manifest {}: {problem}", path.display())]
-    PluginManifest {
-        path: PathBuf,
-        problem: String,
-    },
+    PluginManifest { path: PathBuf, problem: String },
     /// The plugin's directory is too large or too deeply nested to contain only sources.
     #[error("at {}, the plugin's directory exceeds {megabytes} MB or is nested too deeply; move files other than \
          sources out of it", path.display())]
@@ -73,9 +63,7 @@ pub enum BuildError {
     },
     /// The output directory does not exist.
     #[error("cannot write the component: directory {} does not exist; create it first", directory.display())]
-    NoOutputDirectory {
-        directory: PathBuf,
-    },
+    NoOutputDirectory { directory: PathBuf },
     /// No usable compiler is installed.
     #[error(transparent)]
     Toolchain(#[from] ToolchainError),
@@ -103,10 +91,7 @@ pub enum BuildError {
     },
     /// The compiled module is not a valid plugin.
     #[error("{package} compiles, but is not a valid plugin: {source}")]
-    Component {
-        package: String,
-        source: ComponentError,
-    },
+    Component { package: String, source: ComponentError },
     /// A file or process operation failed.
     #[error("failed to {operation} {}: {source}", path.display())]
     Io {
@@ -214,7 +199,5 @@ pub enum ComponentError {
     },
     /// The module cannot be encoded as a component.
     #[error("failed to convert the module to a component: {problem}")]
-    Encode {
-        problem: String,
-    },
+    Encode { problem: String },
 }

@@ -4,9 +4,9 @@
 use crate::cache::Cache;
 use crate::command::clean_command;
 use crate::component::{OptionalExport, componentize_wasi, find_definitions};
-use crate::plugin_manifest::PluginManifest;
 use crate::error::{BuildError, ToolchainError};
 use crate::language::{BuildOutput, compile, read_component};
+use crate::plugin_manifest::PluginManifest;
 use crate::programs::{capture_stdout, path_directories};
 use crate::progress::Progress;
 use crate::staging::StagingDirectory;
@@ -40,7 +40,8 @@ pub(crate) const OPTIONAL_EXPORTS: [OptionalExport; 2] = [
         remedy: "call `upgrade.Export(VERSION, migrate)` in an init function",
     },
 ];
-const NO_MACHINE_REMEDY: &str = "call `store.Export(...)` or `memory.Export(...)` in an init function of package main";
+const NO_MACHINE_REMEDY: &str =
+    "call `store.Export(...)` or `memory.Export(...)` in an init function of package main";
 
 struct Go {
     path: PathBuf,
@@ -54,7 +55,9 @@ impl Go {
         let mut directories = path_directories();
         directories.extend(FALLBACK_DIRECTORIES.map(PathBuf::from));
         directories.extend(Cache::open().map(|cache| cache.directory(CACHE_BIN_DIRECTORY)));
-        for path in directories.into_iter().map(|directory| directory.join("go")).filter(|path| path.is_file()) {
+        for path in
+            directories.into_iter().map(|directory| directory.join("go")).filter(|path| path.is_file())
+        {
             match Self::probe(&path) {
                 Ok(go) => return Ok(go),
                 Err(reason) => attempts.push(reason),
@@ -78,7 +81,9 @@ impl Go {
         let version = capture_stdout(go_command(path).args(["env", "GOVERSION"]))?;
         match parse_minor_version(&version) {
             Some(minor) if minor >= GO_MINOR_MIN => Ok(Self { path: path.to_path_buf(), version }),
-            _ => Err(format!("{} is {version}, but go1.{GO_MINOR_MIN} or newer is required.", path.display())),
+            _ => {
+                Err(format!("{} is {version}, but go1.{GO_MINOR_MIN} or newer is required.", path.display()))
+            }
         }
     }
 }
@@ -147,7 +152,14 @@ mod tests {
 
     #[test]
     fn go_minor_version_is_parsed() {
-        assert_eq!((parse_minor_version("go1.24.1"), parse_minor_version("go1.19"), parse_minor_version("go1.25rc1")), (Some(24), Some(19), Some(25)));
+        assert_eq!(
+            (
+                parse_minor_version("go1.24.1"),
+                parse_minor_version("go1.19"),
+                parse_minor_version("go1.25rc1")
+            ),
+            (Some(24), Some(19), Some(25))
+        );
         assert_eq!(parse_minor_version("devel"), None);
     }
 }

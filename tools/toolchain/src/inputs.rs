@@ -1,6 +1,6 @@
 //! Finds the paths that a build reads, for programs that rebuild on changes.
 
-use crate::{plugin_manifest, error::BuildError, rust::MANIFEST, text};
+use crate::{error::BuildError, plugin_manifest, rust::MANIFEST, text};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};

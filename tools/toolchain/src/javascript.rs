@@ -9,10 +9,10 @@ mod node;
 mod panics;
 
 use crate::cache::Cache;
-use crate::plugin_manifest::{PluginManifest, Kind, Language};
-use crate::error::{BuildError, ToolchainError};
 use crate::component_cache::get_or_build;
+use crate::error::{BuildError, ToolchainError};
 use crate::language::{BuildOutput, compile_error, read_component};
+use crate::plugin_manifest::{Kind, Language, PluginManifest};
 use crate::progress::Progress;
 use crate::staging::StagingDirectory;
 use crate::world::{MACHINE_WIT, World};
@@ -46,7 +46,10 @@ pub(crate) fn build(
     progress: &mut dyn FnMut(Progress<'_>),
 ) -> Result<BuildOutput, BuildError> {
     if !plugin.directory.join(main_file(plugin)).is_file() {
-        return Err(BuildError::NoSources { directory: plugin.directory.clone(), expected: main_file(plugin) });
+        return Err(BuildError::NoSources {
+            directory: plugin.directory.clone(),
+            expected: main_file(plugin),
+        });
     }
     let node = Node::find()?;
     let toolchain = node.ensure_toolchain(cache, progress)?;
@@ -177,10 +180,18 @@ mod tests {
                  export const {{ {exported} }} = storeMachine({{ apply() {{}}, query() {{}}, {members} }});"
             )
         };
-        assert_error_contains(&[], "", ["machine.js exports no machine", "export const { machine } = storeMachine"]);
+        assert_error_contains(
+            &[],
+            "",
+            ["machine.js exports no machine", "export const { machine } = storeMachine"],
+        );
         let unlisted = machine("machine", "stateVersion: 1, migrate() {}");
         assert_error_contains(&[], &unlisted, ["machine.js has `migrate`", "exports = [\"upgrade\"]"]);
-        assert_error_contains(&[], &machine("machine", "query: undefined"), ["no function `query`", "define it"]);
+        assert_error_contains(
+            &[],
+            &machine("machine", "query: undefined"),
+            ["no function `query`", "define it"],
+        );
         for (source, word) in [
             (machine("machine", "fired() {}"), "does not export it"),
             (machine("machine, timers", ""), "defines no `fired`"),

@@ -1,8 +1,8 @@
 //! Detects a plugin's language and dispatches its build. Also holds the helpers that the languages share.
 
 use crate::cache::Cache;
-use crate::plugin_manifest::{self, PluginManifest, Language};
 use crate::error::{BuildError, ComponentError};
+use crate::plugin_manifest::{self, Language, PluginManifest};
 use crate::programs::run_with_input;
 use crate::progress::Progress;
 use crate::{c, go, javascript, python, rust, timer_retries};
@@ -60,7 +60,8 @@ pub(crate) fn compile(
     filter_output: fn(&str) -> String,
 ) -> Result<(), BuildError> {
     // A backtrace of the build tool is of no use to the plugin's author.
-    run_with_input(command.env("RUST_BACKTRACE", "0"), "").map_err(|output| compile_error(&output, plugin, compiler, filter_output))
+    run_with_input(command.env("RUST_BACKTRACE", "0"), "")
+        .map_err(|output| compile_error(&output, plugin, compiler, filter_output))
 }
 
 /// Converts the output of a failed compiler to an error. `filter_output` is as for [`compile`].

@@ -24,14 +24,14 @@ pub mod c;
 mod cache;
 mod command;
 mod component;
-mod plugin_manifest;
+mod component_cache;
 mod error;
 pub mod go;
 mod inputs;
-mod package_cache;
 pub mod javascript;
-mod component_cache;
 mod language;
+mod package_cache;
+mod plugin_manifest;
 mod programs;
 mod progress;
 pub mod python;
@@ -89,7 +89,8 @@ pub fn build_plugin(
         return Err(BuildError::NoOutputDirectory { directory: parent.to_path_buf() });
     }
     let cache = cache::Cache::open()?;
-    let language::BuildOutput { package, component, compiler } = language::build(directory, &cache, progress)?;
+    let language::BuildOutput { package, component, compiler } =
+        language::build(directory, &cache, progress)?;
     cache::write_atomically(out, &component)?;
     let built = BuiltPlugin {
         package,

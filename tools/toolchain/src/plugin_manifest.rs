@@ -171,8 +171,8 @@ mod tests {
     fn minimal_manifests_are_parsed() {
         let c = parse_table("name = 'ballot'\nlanguage = 'c'").unwrap();
         assert_eq!((c.name.as_str(), c.language, c.kind), ("ballot", Language::C, None));
-        let js =
-            parse_table("name = 'b'\nlanguage = 'javascript'\nkind = 'memory'\nexports = ['timers']").unwrap();
+        let js = parse_table("name = 'b'\nlanguage = 'javascript'\nkind = 'memory'\nexports = ['timers']")
+            .unwrap();
         assert_eq!((js.kind, js.exports), (Some(Kind::Memory), BTreeSet::from([Export::Timers])));
     }
 

@@ -61,9 +61,14 @@ mod tests {
     #[test]
     fn failed_program_reports_output_and_exit_status() {
         let mut shell = Command::new("sh");
-        let error = run_with_input(shell.args(["-c", "cat; echo because >&2; exit 3"]), "input ").unwrap_err();
+        let error =
+            run_with_input(shell.args(["-c", "cat; echo because >&2; exit 3"]), "input ").unwrap_err();
         assert_eq!(error, "because\ninput sh failed with exit status: 3");
         assert!(run_with_input(Command::new("sh").args(["-c", "true"]), "unread").is_ok());
-        assert!(run_with_input(&mut Command::new("/nonexistent/program"), "").unwrap_err().contains("failed to run"));
+        assert!(
+            run_with_input(&mut Command::new("/nonexistent/program"), "")
+                .unwrap_err()
+                .contains("failed to run")
+        );
     }
 }

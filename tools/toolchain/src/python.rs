@@ -4,11 +4,11 @@
 
 use crate::cache::Cache;
 use crate::command::clean_command;
-use crate::plugin_manifest::{PluginManifest, Kind};
-use crate::error::{BuildError, ToolchainError};
-use crate::package_cache::ensure_installed;
 use crate::component_cache::get_or_build;
+use crate::error::{BuildError, ToolchainError};
 use crate::language::{BuildOutput, compile, read_component};
+use crate::package_cache::ensure_installed;
+use crate::plugin_manifest::{Kind, PluginManifest};
 use crate::programs::{capture_stdout, find_program, run_with_input};
 use crate::progress::Progress;
 use crate::staging::StagingDirectory;
@@ -61,11 +61,17 @@ impl Python {
     }
 
     /// Returns the virtual environment with the PyPI packages, which the first call installs.
-    fn ensure_packages(&self, cache: &Cache, progress: &mut dyn FnMut(Progress<'_>)) -> Result<PathBuf, BuildError> {
+    fn ensure_packages(
+        &self,
+        cache: &Cache,
+        progress: &mut dyn FnMut(Progress<'_>),
+    ) -> Result<PathBuf, BuildError> {
         let interpreter = format!("{} {}", self.path.display(), self.version);
         ensure_installed(cache, "componentize-py", REQUIREMENTS, &interpreter, progress, |directory| {
-            let install_error = |output| BuildError::Install { package: "componentize-py", registry: "PyPI", output };
-            run_with_input(clean_command(&self.path).args(["-m", "venv"]).arg(directory), "").map_err(install_error)?;
+            let install_error =
+                |output| BuildError::Install { package: "componentize-py", registry: "PyPI", output };
+            run_with_input(clean_command(&self.path).args(["-m", "venv"]).arg(directory), "")
+                .map_err(install_error)?;
             let mut pip = clean_command(&directory.join("bin/python"));
             pip.args([
                 "-m",
@@ -144,7 +150,8 @@ fn entry_source(plugin: &PluginManifest) -> String {
 /// Extracts the traceback of the plugin's own error, without the frames of the build tool and the SDK.
 fn filter_traceback(output: &str) -> String {
     const TRACEBACK_START: &str = "AssertionError: Traceback (most recent call last):\n";
-    const INTERNAL_PATHS: [&str; 3] = ["/quorate/component.py\"", "/quorate/typed/", "/python/contextlib.py\""];
+    const INTERNAL_PATHS: [&str; 3] =
+        ["/quorate/component.py\"", "/quorate/typed/", "/python/contextlib.py\""];
     let Some((_, error)) = output.split_once(TRACEBACK_START) else { return output.to_owned() };
     let error = error.split("\n\nCaused by:").next().unwrap_or(error);
     let mut is_internal_frame = false;
@@ -184,7 +191,9 @@ mod tests {
         let sdk = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../guest-sdk/python");
         let mut command = clean_command(&python.path);
         // `-B` keeps Python from writing bytecode files into the SDK's directory.
-        command.args(["-B", "-"]).env("PYTHONPATH", env::join_paths([directory.path(), sdk.as_path()]).unwrap());
+        command
+            .args(["-B", "-"])
+            .env("PYTHONPATH", env::join_paths([directory.path(), sdk.as_path()]).unwrap());
         run_with_input(&mut command, &entry_source(&plugin)).unwrap_err()
     }
 
@@ -260,7 +269,9 @@ assert "returned instead of raised" in outcome(Timers().fired, 0)
 "#;
         let sdk = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../guest-sdk/python");
         let mut command = clean_command(&python.path);
-        command.args(["-B", "-"]).env("PYTHONPATH", env::join_paths([directory.path(), sdk.as_path()]).unwrap());
+        command
+            .args(["-B", "-"])
+            .env("PYTHONPATH", env::join_paths([directory.path(), sdk.as_path()]).unwrap());
         run_with_input(&mut command, &(entry_source(&plugin) + checks)).unwrap();
     }
 
@@ -279,7 +290,10 @@ assert "returned instead of raised" in outcome(Timers().fired, 0)
 
     #[test]
     fn python_minor_version_is_parsed() {
-        assert_eq!((parse_minor_version("Python 3.11.2"), parse_minor_version("Python 3.8.10")), (Some(11), Some(8)));
+        assert_eq!(
+            (parse_minor_version("Python 3.11.2"), parse_minor_version("Python 3.8.10")),
+            (Some(11), Some(8))
+        );
         assert_eq!(parse_minor_version("Python 2.7.18"), None);
     }
 

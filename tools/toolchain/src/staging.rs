@@ -3,8 +3,8 @@
 //! Toolchains that snapshot a running program then see only the plugin's own files. Symlinks are resolved
 //! during the copy.
 
-use crate::plugin_manifest::PluginManifest;
 use crate::error::BuildError;
+use crate::plugin_manifest::PluginManifest;
 use sha2::{Digest, Sha256};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -118,7 +118,8 @@ impl StagingDirectory {
 
 fn is_source(name: &Path) -> bool {
     let is_hidden = name.as_os_str().as_encoded_bytes().starts_with(b".");
-    let is_output = name.extension().is_some_and(|extension| extension == "wasm" || extension == "pyc") || name == "__pycache__";
+    let is_output = name.extension().is_some_and(|extension| extension == "wasm" || extension == "pyc")
+        || name == "__pycache__";
     !is_hidden && !is_output
 }
 
@@ -165,17 +166,26 @@ mod tests {
         assert!(!staged.path().join("p.wasm").exists() && !staged.path().join(".gitignore").exists());
         let before = staged.cache_key(&["tool 1"]);
         assert_ne!(before, staged.cache_key(&["tool 2"]));
-        assert_eq!(before, StagingDirectory::from_plugin(&plugin(directory.path())).unwrap().cache_key(&["tool 1"]));
+        assert_eq!(
+            before,
+            StagingDirectory::from_plugin(&plugin(directory.path())).unwrap().cache_key(&["tool 1"])
+        );
         staged.add("wit/a.wit", b"a").unwrap();
         assert_ne!(before, staged.cache_key(&["tool 1"]));
         fs::write(sdk.path().join("sdk.js"), "2").unwrap();
-        assert_ne!(before, StagingDirectory::from_plugin(&plugin(directory.path())).unwrap().cache_key(&["tool 1"]));
+        assert_ne!(
+            before,
+            StagingDirectory::from_plugin(&plugin(directory.path())).unwrap().cache_key(&["tool 1"])
+        );
     }
 
     #[test]
     fn symlink_cycle_is_refused() {
         let directory = tempfile::tempdir().unwrap();
         symlink(directory.path(), directory.path().join("again")).unwrap();
-        assert!(matches!(StagingDirectory::from_plugin(&plugin(directory.path())), Err(BuildError::SourceTooLarge { .. })));
+        assert!(matches!(
+            StagingDirectory::from_plugin(&plugin(directory.path())),
+            Err(BuildError::SourceTooLarge { .. })
+        ));
     }
 }

@@ -1,7 +1,7 @@
 //! Builds a plugin's WIT world: exactly the interfaces of `machine.wit` that the plugin imports and exports.
 
-use crate::plugin_manifest::{PluginManifest, Export, Kind};
 use crate::error::ComponentError;
+use crate::plugin_manifest::{Export, Kind, PluginManifest};
 use std::collections::BTreeSet;
 use wit_component::StringEncoding;
 use wit_parser::{Resolve, WorldId};
@@ -36,8 +36,18 @@ impl World {
         let optional_imports = plugin.imports.iter().map(|import| import.name()).chain(slice_import);
         let optional_exports = plugin.exports.iter().map(|export| export.name());
         Self {
-            imports: ["host"].into_iter().chain(state_import).chain(optional_imports).map(str::to_owned).collect(),
-            exports: ["machine"].into_iter().chain(state_export).chain(optional_exports).map(str::to_owned).collect(),
+            imports: ["host"]
+                .into_iter()
+                .chain(state_import)
+                .chain(optional_imports)
+                .map(str::to_owned)
+                .collect(),
+            exports: ["machine"]
+                .into_iter()
+                .chain(state_export)
+                .chain(optional_exports)
+                .map(str::to_owned)
+                .collect(),
         }
     }
 
@@ -68,7 +78,8 @@ impl World {
     /// Embeds the world's type information in a core module, for [`wit_component::ComponentEncoder`].
     pub(crate) fn embed(&self, module: &mut Vec<u8>) -> Result<(), ComponentError> {
         let (resolve, world) = self.resolve()?;
-        wit_component::embed_component_metadata(module, &resolve, world, StringEncoding::UTF8).map_err(encode_error)
+        wit_component::embed_component_metadata(module, &resolve, world, StringEncoding::UTF8)
+            .map_err(encode_error)
     }
 
     fn resolve(&self) -> Result<(Resolve, WorldId), ComponentError> {

@@ -19,8 +19,15 @@ use std::{
     process::Command,
 };
 
-pub(super) const LANGUAGE: Language =
-    Language { name: "go", check_toolchain, check, install, api_listing_command, test, generate: Some(generate) };
+pub(super) const LANGUAGE: Language = Language {
+    name: "go",
+    check_toolchain,
+    check,
+    install,
+    api_listing_command,
+    test,
+    generate: Some(generate),
+};
 
 /// The `go` directive of the module.
 const VERSION_MIN: (u32, u32) = (1, 26);

@@ -185,7 +185,8 @@ impl Libraries {
     fn for_each(&mut self, mut task: impl FnMut(&Language, &Workspace) -> Result<()>) -> Result<()> {
         let mut failures = Vec::new();
         self.available.retain(|language| {
-            let result = (language.check_toolchain)().and_then(|()| task(language, &Workspace::new(language.name)?));
+            let result =
+                (language.check_toolchain)().and_then(|()| task(language, &Workspace::new(language.name)?));
             let (name, succeeded) = (format!("clients/{}", language.name), result.is_ok());
             failures.extend(or_skip(&name, result).err().map(|error| format!("{name}: {error:#}")));
             succeeded

@@ -17,8 +17,15 @@ use std::{
     process::Command,
 };
 
-pub(super) const LANGUAGE: Language =
-    Language { name: "python", check_toolchain, check, install, api_listing_command, test, generate: Some(generate) };
+pub(super) const LANGUAGE: Language = Language {
+    name: "python",
+    check_toolchain,
+    check,
+    install,
+    api_listing_command,
+    test,
+    generate: Some(generate),
+};
 
 /// The environment with the linters, the code generator and the build backend.
 const TOOLS_VENV: &str = "dev";

@@ -21,8 +21,15 @@ use std::{
     process::Command,
 };
 
-pub(super) const LANGUAGE: Language =
-    Language { name: "typescript", check_toolchain, check, install, api_listing_command, test, generate: None };
+pub(super) const LANGUAGE: Language = Language {
+    name: "typescript",
+    check_toolchain,
+    check,
+    install,
+    api_listing_command,
+    test,
+    generate: None,
+};
 
 /// The environment variable with the path of the browser.
 pub(crate) const CHROMIUM_VARIABLE: &str = "QUORATE_CHROMIUM";
@@ -128,7 +135,9 @@ fn test(workspace: &Workspace, server: &Server) -> Result<()> {
         Ok(path) => {
             tests.env(CHROMIUM_VARIABLE, path);
         }
-        Err(reason) => quorate_skip::report_skipped("the TypeScript client in a browser", &format!("{reason:#}")),
+        Err(reason) => {
+            quorate_skip::report_skipped("the TypeScript client in a browser", &format!("{reason:#}"))
+        }
     }
     cargo::run(server.set_environment(&mut tests))
 }

@@ -62,7 +62,9 @@ pub(crate) fn run(arguments: Arguments) -> Result<()> {
 
     print_progress(&format!("wrote {}", tarball::build(&build, &out)?.display()));
     if !debian::has_tools() {
-        print_progress("SKIPPED: the Debian package, because dpkg-shlibdeps (package dpkg-dev) is not installed");
+        print_progress(
+            "SKIPPED: the Debian package, because dpkg-shlibdeps (package dpkg-dev) is not installed",
+        );
         return Ok(());
     }
     let package = debian::build(&build, &out)?;

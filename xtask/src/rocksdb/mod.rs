@@ -133,14 +133,19 @@ impl Source {
     fn cache_key(&self) -> Result<String> {
         // `-v` prints the compiler's version, target and configuration.
         let compiler = Command::new(COMPILER).arg("-v").output().context("cannot start g++")?;
-        let recipe =
-            format!("{:?} {:?} {FLAGS:?} {UNIT_COUNT} {EXCLUDED_PREFIXES:?} {CRC32C_OVERRIDE:?}", self.packages, compiler.stderr);
+        let recipe = format!(
+            "{:?} {:?} {FLAGS:?} {UNIT_COUNT} {EXCLUDED_PREFIXES:?} {CRC32C_OVERRIDE:?}",
+            self.packages, compiler.stderr
+        );
         Ok(format!("{:x}", Sha256::digest(recipe)))
     }
 
     /// Compiles the library in the directory `work`, and returns its path.
     fn compile(&self, work: &Path) -> Result<PathBuf> {
-        print_progress(&format!("compiling RocksDB in {} parts (once, 3 to 7 minutes on 2 cores)", UNIT_COUNT + 1));
+        print_progress(&format!(
+            "compiling RocksDB in {} parts (once, 3 to 7 minutes on 2 cores)",
+            UNIT_COUNT + 1
+        ));
         let units = self.write_units(work)?;
         let objects: Vec<_> = units.iter().map(|unit| unit.with_extension("o")).collect();
         for_each_parallel(units, |unit| {
@@ -161,7 +166,8 @@ impl Source {
         let mut bytes_before = 0;
         let mut units = BTreeMap::<u64, String>::new();
         for (file, bytes) in files {
-            *units.entry(bytes_before * UNIT_COUNT / bytes_total).or_default() += &format!("#include {file:?}\n");
+            *units.entry(bytes_before * UNIT_COUNT / bytes_total).or_default() +=
+                &format!("#include {file:?}\n");
             bytes_before += bytes;
         }
         units.insert(UNIT_COUNT, CRC32C_OVERRIDE.1.to_owned());
@@ -178,7 +184,9 @@ impl Source {
         let list = self.directory.join("rocksdb_lib_sources.txt");
         let list = fs::read_to_string(&list).with_context(|| format!("cannot read {}", list.display()))?;
         list.split_whitespace()
-            .filter(|file| *file != CRC32C_OVERRIDE.0 && !EXCLUDED_PREFIXES.iter().any(|prefix| file.starts_with(prefix)))
+            .filter(|file| {
+                *file != CRC32C_OVERRIDE.0 && !EXCLUDED_PREFIXES.iter().any(|prefix| file.starts_with(prefix))
+            })
             // The crate ships a pregenerated copy of this file, next to the RocksDB directory.
             .map(|file| if file == "util/build_version.cc" { "../build_version.cc" } else { file })
             .map(|file| {

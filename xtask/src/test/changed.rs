@@ -76,7 +76,10 @@ impl Workspace {
         let package = |package: &Value| {
             let directory = Path::new(package["manifest_path"].as_str()?).parent()?;
             let directory = format!("{}/", directory.strip_prefix(paths::checkout()).ok()?.display());
-            let names = package["dependencies"].as_array()?.iter().filter_map(|dependency| dependency["name"].as_str());
+            let names = package["dependencies"]
+                .as_array()?
+                .iter()
+                .filter_map(|dependency| dependency["name"].as_str());
             let dependencies = names.map(str::to_owned).collect();
             Some((package["name"].as_str()?.to_owned(), Package { directory, dependencies }))
         };
@@ -109,7 +112,8 @@ impl Workspace {
     }
 
     fn affected_by(&self, path: &str) -> BTreeSet<String> {
-        let is_data = path.ends_with(".md") || DATA_DIRECTORIES.iter().any(|directory| path.starts_with(directory));
+        let is_data =
+            path.ends_with(".md") || DATA_DIRECTORIES.iter().any(|directory| path.starts_with(directory));
         let mut filters = BTreeSet::from([REPOSITORY_TESTS.to_owned()]);
         if is_data {
             filters.insert(ALL_DATA_TESTS.to_owned());
@@ -157,7 +161,8 @@ impl Workspace {
     /// and no other module uses it.
     fn tests_in(&self, path: &str) -> String {
         let Some((name, relative_path)) = self.owner(path) else { return "all()".to_owned() };
-        let module = relative_path.strip_prefix("tests/suite/").and_then(|rest| rest.split(['/', '.']).next());
+        let module =
+            relative_path.strip_prefix("tests/suite/").and_then(|rest| rest.split(['/', '.']).next());
         let is_self_contained = |module: &&str| {
             let (suite, own) =
                 (format!("{}tests/suite/", self.0[name].directory), format!("/suite/{module}"));
@@ -179,8 +184,9 @@ impl Workspace {
 
     /// Returns whether a filter selects only a package that needs no server or plugins.
     fn selects_only_unit_tests(&self, filter: &str) -> bool {
-        let is_product =
-            |package: &Package| !["benchmarks/", "tests/", "xtask/"].iter().any(|top| package.directory.starts_with(top));
+        let is_product = |package: &Package| {
+            !["benchmarks/", "tests/", "xtask/"].iter().any(|top| package.directory.starts_with(top))
+        };
         filter == REPOSITORY_TESTS
             || self.0.iter().any(|(name, found)| is_product(found) && filter == package(name))
     }
@@ -238,7 +244,11 @@ mod tests {
             ("tests/support/replica-testing/src/lib.rs", &["=quorate-replica)"], &[]),
             ("tests/end-to-end/tests/suite/faults/kills.rs", &["^faults::"], &[SERVER_TESTS]),
             ("tests/end-to-end/tests/suite/load.rs", &["=quorate-end-to-end)"], &["^load::"]),
-            ("docs/reference/errors.md", &["=quorate-proto)", ALL_DATA_TESTS, REPOSITORY_TESTS], &[SERVER_TESTS]),
+            (
+                "docs/reference/errors.md",
+                &["=quorate-proto)", ALL_DATA_TESTS, REPOSITORY_TESTS],
+                &[SERVER_TESTS],
+            ),
             ("docs/tutorial.md", &["typescript_client"], &["go_client"]),
             ("clients/go/client.go", &["go_client", "client-conformance"], &["java_client", SERVER_TESTS]),
             ("plugins/kv/src/lib.rs", &["all()"], &[]),

@@ -61,7 +61,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         // Run the quick tests first, and stop if one fails.
         let quick = format!("({}) - {SYSTEM_TESTS}", affected.filter);
         if run.nextest(&mut nextest()?, &quick, "default")? && affected.has_system_tests {
-            print_progress("the affected unit tests have passed; continuing with the tests on real nodes and plugins");
+            print_progress(
+                "the affected unit tests have passed; continuing with the tests on real nodes and plugins",
+            );
             let system = format!("({}) & {SYSTEM_TESTS}", affected.filter);
             run.nextest(&mut prepare(&[released::PREVIOUS])?, &system, "default")?;
         }

@@ -41,8 +41,9 @@ fn declared_dependencies(documented: &DependencyGraph) -> DependencyGraph {
     let edges = packages.iter().filter_map(|package| {
         let dependencies = package["dependencies"].as_array()?.iter();
         // Only dev and build dependencies have a kind.
-        let dependency =
-            dependencies.filter(|dependency| dependency["kind"].is_null()).filter_map(|dependency| short_name(&dependency["name"]));
+        let dependency = dependencies
+            .filter(|dependency| dependency["kind"].is_null())
+            .filter_map(|dependency| short_name(&dependency["name"]));
         let name = short_name(&package["name"])?;
         (documented.contains_key(&name) || is_under("host", package)).then(|| (name, dependency.collect()))
     });
@@ -90,7 +91,10 @@ fn the_server_links_nothing_under_tests() {
 #[test]
 fn product_crates_export_no_test_support() {
     for package in packages() {
-        if is_under("tests", &package) || is_under("benchmarks", &package) || package["name"] == "quorate-guest" {
+        if is_under("tests", &package)
+            || is_under("benchmarks", &package)
+            || package["name"] == "quorate-guest"
+        {
             continue;
         }
         let manifest = Path::new(package["manifest_path"].as_str().expect("a package has a manifest"));
@@ -128,7 +132,11 @@ fn restricted_libraries_are_used_only_by_allowed_crates() {
         for dependency in dependencies.filter(|entry| entry["kind"].is_null()) {
             let restriction = RESTRICTED_LIBRARIES.iter().find(|(library, _)| dependency["name"] == *library);
             let allowed = restriction.is_none_or(|(_, allowed)| allowed.contains(&name));
-            assert!(allowed || !is_under("host", &package), "{name} must not depend on {}", dependency["name"]);
+            assert!(
+                allowed || !is_under("host", &package),
+                "{name} must not depend on {}",
+                dependency["name"]
+            );
         }
     }
 }
@@ -184,7 +192,9 @@ const IMPURE_IDENTIFIERS: [&str; 11] = [
 
 #[test]
 fn pure_crates_use_no_io_clock_randomness_or_threads() {
-    for directory in PURE_CRATES.map(|name| format!("host/{name}")).into_iter().chain(["backup/plan".to_owned()]) {
+    for directory in
+        PURE_CRATES.map(|name| format!("host/{name}")).into_iter().chain(["backup/plan".to_owned()])
+    {
         let sources = checkout().join(directory).join("src");
         let impure = sources_with(&IMPURE_IDENTIFIERS, &sources);
         assert!(impure.is_empty(), "{impure:?}");

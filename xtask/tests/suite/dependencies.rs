@@ -57,7 +57,10 @@ fn every_dependency_is_used() {
     for package in list(&metadata["packages"]) {
         let mut names = BTreeMap::new();
         for dependency in list(&package["dependencies"]) {
-            let name = dependency["rename"].as_str().or(dependency["name"].as_str()).expect("a dependency has a name");
+            let name = dependency["rename"]
+                .as_str()
+                .or(dependency["name"].as_str())
+                .expect("a dependency has a name");
             names.insert(name.replace('-', "_"), name);
         }
         for target in list(&package["targets"]) {

@@ -42,8 +42,13 @@ fn features_also_match_without_build_dependencies() {
 fn build_dependencies_have_a_distinct_profile() {
     let manifest = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../Cargo.toml"));
     let manifest = manifest.expect("the workspace has a manifest");
-    let (_, profile) = manifest.split_once("\n[profile.dev.build-override]\n").expect("the manifest has a build-override profile");
+    let (_, profile) = manifest
+        .split_once("\n[profile.dev.build-override]\n")
+        .expect("the manifest has a build-override profile");
     // The profile must differ from the dev profile in some value, or Cargo treats them as one. This value is
     // the compiler's default, so it has no other effect.
-    assert!(profile.starts_with("codegen-units = 16\n"), "the build-override profile does not differ from the dev profile");
+    assert!(
+        profile.starts_with("codegen-units = 16\n"),
+        "the build-override profile does not differ from the dev profile"
+    );
 }

@@ -12,7 +12,10 @@ fn collect_pages(directory: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(directory).expect("the directory is readable") {
         let path = entry.expect("the directory is readable").path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        if path.is_dir() && !name.starts_with('.') && !["target", "node_modules", TEMPLATE_DIRECTORY].contains(&name) {
+        if path.is_dir()
+            && !name.starts_with('.')
+            && !["target", "node_modules", TEMPLATE_DIRECTORY].contains(&name)
+        {
             collect_pages(&path, found);
         } else if path.extension().is_some_and(|extension| extension == "md") {
             found.push(path);

@@ -2,9 +2,9 @@
 
 mod architecture;
 mod dependencies;
+mod disabled_tests;
 mod features;
 mod install;
 mod layers;
 mod links;
 mod planted;
-mod disabled_tests;

@@ -4,8 +4,8 @@ mod ranges;
 
 pub use ranges::{ReshardingError, ScriptRanges};
 
-use crate::runner::{describe_step, format_logs, describe_outcome};
-use crate::{Case, CaseFailure, Script, ScriptReplica, Step, PluginUnderTest, data::DisplayBytes};
+use crate::runner::{describe_outcome, describe_step, format_logs};
+use crate::{Case, CaseFailure, PluginUnderTest, Script, ScriptReplica, Step, data::DisplayBytes};
 use bytes::Bytes;
 use quorate_replica::ports::{Call, GroupLimits, Outcome};
 use quorate_replica::{Random, ReplicaFault};
@@ -53,7 +53,12 @@ pub fn run_resharding(
     if failures.is_empty() { Ok(slices) } else { Err(failures) }
 }
 
-fn run(subject: &PluginUnderTest, case: &Case, partitioning: Partitioning, seed: u64) -> Result<usize, CaseFailure> {
+fn run(
+    subject: &PluginUnderTest,
+    case: &Case,
+    partitioning: Partitioning,
+    seed: u64,
+) -> Result<usize, CaseFailure> {
     let host_failure = |fault| CaseFailure::Host { case: case.name.clone(), fault };
     let to_failure = |stage: String, error| match error {
         ReshardingError::Plugin(reason) => {
@@ -63,7 +68,9 @@ fn run(subject: &PluginUnderTest, case: &Case, partitioning: Partitioning, seed:
     };
     let mut comparison = Comparison::new(subject, partitioning, seed).map_err(host_failure)?;
     for (index, (step, _)) in case.steps.iter().enumerate() {
-        let result = comparison.run_step(step, case.routing_keys.get(&index)).and_then(|()| comparison.reshard_randomly());
+        let result = comparison
+            .run_step(step, case.routing_keys.get(&index))
+            .and_then(|()| comparison.reshard_randomly());
         result.map_err(|error| to_failure(format!("step {} ({})", index + 1, describe_step(step)), error))?;
     }
     comparison.finish().map_err(|error| to_failure("after the last step".into(), error))?;
@@ -136,7 +143,12 @@ impl Comparison {
         Ok(())
     }
 
-    fn send_request(&mut self, bytes: &Bytes, key: Option<&Bytes>, is_query: bool) -> Result<(), ReshardingError> {
+    fn send_request(
+        &mut self,
+        bytes: &Bytes,
+        key: Option<&Bytes>,
+        is_query: bool,
+    ) -> Result<(), ReshardingError> {
         let declared_key = || Some(routing_key(self.description.as_ref()?, bytes).unwrap_or_default().into());
         let key = key.cloned().or_else(declared_key);
         let request = Request { bytes: bytes.clone(), key, caller: self.caller.clone(), is_query };
@@ -189,7 +201,9 @@ impl Comparison {
     fn restart(&mut self) -> Result<(), ReshardingError> {
         for range in self.sharded.ranges() {
             if !range.restart()? {
-                return Err(ReshardingError::Plugin("a range reached a different state after a restart".into()));
+                return Err(ReshardingError::Plugin(
+                    "a range reached a different state after a restart".into(),
+                ));
             }
             range.checkpoint()?;
         }
@@ -247,7 +261,9 @@ impl Comparison {
         self.repeat_queries()?;
         self.fire_timers_within(u64::MAX)?;
         self.repeat_queries().map_err(|error| match error {
-            ReshardingError::Plugin(reason) => ReshardingError::Plugin(format!("after the timers fired, {reason}")),
+            ReshardingError::Plugin(reason) => {
+                ReshardingError::Plugin(format!("after the timers fired, {reason}"))
+            }
             host @ ReshardingError::Host(_) => host,
         })
     }
@@ -285,7 +301,10 @@ fn compare_events(source: &str, expected: &[Call], actual: &[Call]) -> Result<()
     if sorted[0] == sorted[1] {
         return Ok(());
     }
-    let [expected, actual] = sorted
-        .map(|events| events.iter().map(|event| DisplayBytes(event).to_string()).collect::<Vec<_>>().join(", "));
-    Err(ReshardingError::Plugin(format!("{source} emitted [{expected}] without resharding, but [{actual}] with it")))
+    let [expected, actual] = sorted.map(|events| {
+        events.iter().map(|event| DisplayBytes(event).to_string()).collect::<Vec<_>>().join(", ")
+    });
+    Err(ReshardingError::Plugin(format!(
+        "{source} emitted [{expected}] without resharding, but [{actual}] with it"
+    )))
 }

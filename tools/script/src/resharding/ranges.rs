@@ -1,6 +1,6 @@
 //! Simulates a sharded group in memory. Its ranges apply the same control entries as on a node.
 
-use crate::{ScriptReplica, PluginUnderTest, data::DisplayBytes};
+use crate::{PluginUnderTest, ScriptReplica, data::DisplayBytes};
 use bytes::Bytes;
 use quorate_replica::{RangeOrder, Release, ReplicaFault, SetBounds, in_memory::group};
 use quorate_types::{Bounds, Partitioning, RangeState, Slice, SliceId, Verdict};
@@ -86,7 +86,10 @@ impl ScriptRanges {
 
         let border = &slice.bounds.start;
         let border_error = |problem| {
-            ReshardingError::Plugin(format!("`release` returned the border {}, but {problem}", DisplayBytes(border)))
+            ReshardingError::Plugin(format!(
+                "`release` returned the border {}, but {problem}",
+                DisplayBytes(border)
+            ))
         };
         if has_state_from(from, resharding_id, border)? {
             return Err(border_error("kept state at or above it"));
@@ -101,10 +104,16 @@ impl ScriptRanges {
     }
 
     /// Releases a slice and returns it to its source, as if the target had refused it.
-    pub(super) fn release_and_roll_back(&mut self, source: usize, floor: &Bytes, bytes: u32) -> Result<(), ReshardingError> {
+    pub(super) fn release_and_roll_back(
+        &mut self,
+        source: usize,
+        floor: &Bytes,
+        bytes: u32,
+    ) -> Result<(), ReshardingError> {
         let range = &mut self.ranges[source];
         let slice = release(range, &mut self.resharding_id, floor, bytes)?.id;
-        let state = range.apply_order(RangeOrder::Settle { slice, verdict: Verdict::Refused(String::new()) })?;
+        let state =
+            range.apply_order(RangeOrder::Settle { slice, verdict: Verdict::Refused(String::new()) })?;
         if state.outgoing.is_some() { Err(release_error(&state)) } else { Ok(()) }
     }
 
@@ -159,7 +168,11 @@ fn adopt(target: &mut ScriptReplica, source: &ScriptReplica, slice: &Slice) -> R
 }
 
 /// Releases and drops everything from `floor` upwards. Returns the size of the largest slice, in bytes.
-fn discard(range: &mut ScriptReplica, resharding_id: &mut u64, floor: &Bytes) -> Result<u64, ReshardingError> {
+fn discard(
+    range: &mut ScriptReplica,
+    resharding_id: &mut u64,
+    floor: &Bytes,
+) -> Result<u64, ReshardingError> {
     let mut largest = 0;
     for _ in 0..SLICES_MAX {
         if !range.range().bounds.ends_above(floor) {
@@ -177,8 +190,13 @@ fn discard(range: &mut ScriptReplica, resharding_id: &mut u64, floor: &Bytes) ->
 ///
 /// State is opaque, and even an empty slice may carry counters. So the range is widened, and the size of the
 /// slice for these positions is compared with that of a slice for unused positions.
-fn has_state_from(range: &mut ScriptReplica, resharding_id: &mut u64, floor: &Bytes) -> Result<bool, ReshardingError> {
-    let end = Bytes::from(vec![u8::MAX; floor.len().clamp(TOP_POSITION_BYTES_MIN, TOP_POSITION_BYTES_MAX) + 1]);
+fn has_state_from(
+    range: &mut ScriptReplica,
+    resharding_id: &mut u64,
+    floor: &Bytes,
+) -> Result<bool, ReshardingError> {
+    let end =
+        Bytes::from(vec![u8::MAX; floor.len().clamp(TOP_POSITION_BYTES_MIN, TOP_POSITION_BYTES_MAX) + 1]);
     let top = end.slice(1..);
     if *floor >= top {
         return Ok(false);
@@ -198,7 +216,9 @@ fn has_state_from(range: &mut ScriptReplica, resharding_id: &mut u64, floor: &By
 
 fn release_error(range: &RangeState) -> ReshardingError {
     let failure = range.progress.failure.as_ref();
-    ReshardingError::Plugin(failure.map_or_else(|| "the floor is above the range".into(), ToString::to_string))
+    ReshardingError::Plugin(
+        failure.map_or_else(|| "the floor is above the range".into(), ToString::to_string),
+    )
 }
 
 fn no_progress_error() -> ReshardingError {

@@ -57,7 +57,8 @@ impl Instance for CountingInstance {
 fn run_with_logs(steps: &str) -> (Result<Summary, Vec<CaseFailure>>, Vec<String>) {
     let script = Script::parse(&format!("[[case]]\nname = 'talks'\nsteps = [{steps}]")).unwrap();
     let plugin = Arc::new(NativePlugin::with_state_version(MachineKind::Memory, 2));
-    let subject = PluginUnderTest { plugin, digest: PluginDigest::of(b"native"), limits: GroupLimits::default() };
+    let subject =
+        PluginUnderTest { plugin, digest: PluginDigest::of(b"native"), limits: GroupLimits::default() };
     let mut logs = Vec::new();
     let result = run_and_log(&subject, &script, &mut |log| {
         let lines: Vec<String> = log.lines.iter().map(ToString::to_string).collect();
@@ -99,7 +100,8 @@ fn unsaved_state_is_detected_without_explicit_checkpoint() {
     let steps = "{ apply = 'a', reply = '1 at 2' }, { apply = 'b', reply = '2 at 3' }";
     let script = Script::parse(&format!("[[case]]\nname = 'counts'\nsteps = [{steps}]")).unwrap();
     let digest = PluginDigest::of(b"forgetful");
-    let subject = PluginUnderTest { plugin: Arc::new(NonSavingPlugin), digest, limits: GroupLimits::default() };
+    let subject =
+        PluginUnderTest { plugin: Arc::new(NonSavingPlugin), digest, limits: GroupLimits::default() };
     let failures = run(&subject, &script).unwrap_err();
     let [CaseFailure::AfterCheckpoints(failure)] = failures.as_slice() else { panic!("{failures:?}") };
     let expected =

@@ -16,10 +16,16 @@ fn step_parses_into_action_and_expectations() {
     let (parsed, expected) =
         parse_step("{ entry = ['a', 'b'], answers = [{ rejected = 'no' }, { trapped = '' }] }").unwrap();
     assert_eq!(parsed, Step::Apply(vec!["a".into(), "b".into()]));
-    assert_eq!(expected.outcomes, Some(vec![ExpectedOutcome::Rejected("no".into()), ExpectedOutcome::Trapped(String::new())]));
+    assert_eq!(
+        expected.outcomes,
+        Some(vec![ExpectedOutcome::Rejected("no".into()), ExpectedOutcome::Trapped(String::new())])
+    );
     let (parsed, _) = parse_step("{ migrate-store = [['a', '1']], from = 2, query = 'b' }").unwrap();
     let pairs = [("a".into(), "1".into())].into();
-    assert_eq!(parsed, Step::Migrate { state: PreviousState::Pairs(pairs), from: 2, query: Some("b".into()) });
+    assert_eq!(
+        parsed,
+        Step::Migrate { state: PreviousState::Pairs(pairs), from: 2, query: Some("b".into()) }
+    );
     let (parsed, _) = parse_step("{ tell = 'configuration-committed 9 voters 1 learners 3' }").unwrap();
     let Step::Lifecycle(LifecycleEvent::ConfigurationCommitted { index: 9, members }) = parsed else {
         panic!("{parsed:?}")
@@ -33,7 +39,8 @@ fn step_parses_into_action_and_expectations() {
 #[test]
 fn typed_requests_and_results_are_written_in_toml() {
     let (parsed, expected) =
-        parse_step("{ apply = { method = 'plan', args = { at = 2026-01-02T03:04:05Z } }, result = [1] }").unwrap();
+        parse_step("{ apply = { method = 'plan', args = { at = 2026-01-02T03:04:05Z } }, result = [1] }")
+            .unwrap();
     assert_eq!(parsed, Step::Apply(vec![r#"{"method":"plan","args":{"at":"2026-01-02T03:04:05Z"}}"#.into()]));
     assert_eq!(expected.outcomes, Some(vec![ExpectedOutcome::Result(serde_json::json!([1]))]));
     assert!(parse_step("{ apply = { method = 'plan', arg = {} } }").is_err());

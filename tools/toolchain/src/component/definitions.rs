@@ -33,7 +33,10 @@ impl OptionalExport {
         let parameters: Vec<&[&str]> =
             after[1..end].split(|token| *token == ",").filter(|parameter| !parameter.is_empty()).collect();
         let parameters_match = parameters.len() == self.parameters.len()
-            && parameters.iter().zip(self.parameters).all(|(parameter, type_name)| parameter.contains(type_name));
+            && parameters
+                .iter()
+                .zip(self.parameters)
+                .all(|(parameter, type_name)| parameter.contains(type_name));
         let after_parameters = &after[end + 1..];
         let Some(body) = after_parameters.iter().position(|token| *token == "{") else { return false };
         let results = &after_parameters[..body];
@@ -77,7 +80,9 @@ fn tokenize(source: &str) -> Vec<&str> {
             '/' if rest.starts_with("/*") => rest[2..].find("*/").map_or(rest.len(), |end| end + 4),
             '`' => rest[1..].find('`').map_or(rest.len(), |end| end + 2),
             '"' | '\'' => literal_length(rest, first),
-            _ if is_word_char(first) => rest.find(|character: char| !is_word_char(character)).unwrap_or(rest.len()),
+            _ if is_word_char(first) => {
+                rest.find(|character: char| !is_word_char(character)).unwrap_or(rest.len())
+            }
             _ => first.len_utf8(),
         };
         let (token, next) = rest.split_at(length);

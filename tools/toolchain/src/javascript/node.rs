@@ -111,7 +111,11 @@ impl Node {
             files.iter().try_for_each(|(name, text)| write(&directory.join(name), text))?;
             // Use a symlink, because a copy would leave the project's registry tokens in the cache.
             let path = directory.join(NPM_SETTINGS);
-            symlink(&settings, &path).map_err(|source| BuildError::Io { operation: "create", path, source })?;
+            symlink(&settings, &path).map_err(|source| BuildError::Io {
+                operation: "create",
+                path,
+                source,
+            })?;
             let package = "the dependencies in package.json";
             self.install(directory).map_err(|output| BuildError::Install { package, registry: "npm", output })
         })

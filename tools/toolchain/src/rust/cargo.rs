@@ -58,10 +58,11 @@ pub(crate) fn build(
     if !metadata.status.success() {
         return Err(to_compile_error(String::from_utf8_lossy(&metadata.stderr).into_owned()));
     }
-    let metadata: Value = serde_json::from_slice(&metadata.stdout).map_err(|error| BuildError::CargoManifest {
-        path: manifest.path.clone(),
-        problem: format!("failed to parse cargo's metadata ({error})"),
-    })?;
+    let metadata: Value =
+        serde_json::from_slice(&metadata.stdout).map_err(|error| BuildError::CargoManifest {
+            path: manifest.path.clone(),
+            problem: format!("failed to parse cargo's metadata ({error})"),
+        })?;
     let sources = Sources::scan(&metadata, &manifest.path, &target)?;
     let stale = sources.take_stale();
     if !stale.is_empty() {
@@ -88,8 +89,10 @@ pub(crate) fn build(
     let mut module = None;
     let outcome = run(&mut command, &mut |artifact| {
         if artifact.manifest == manifest.path {
-            let found =
-                artifact.files.iter().find(|file| file.extension().is_some_and(|extension| extension == "wasm"));
+            let found = artifact
+                .files
+                .iter()
+                .find(|file| file.extension().is_some_and(|extension| extension == "wasm"));
             module = found.cloned().or_else(|| module.take());
         }
         if !artifact.fresh {
@@ -123,9 +126,14 @@ fn cargo_command(manifest: &Manifest, toolchain: &ReadyToolchain, arguments: &[&
 }
 
 /// Returns the plugin's direct dependency that is, or transitively depends on, `package`.
-pub(crate) fn find_direct_dependency(manifest: &Manifest, toolchain: &ReadyToolchain, package: &str) -> Option<String> {
+pub(crate) fn find_direct_dependency(
+    manifest: &Manifest,
+    toolchain: &ReadyToolchain,
+    package: &str,
+) -> Option<String> {
     let filter = format!("--filter-platform={TARGET}");
-    let output = cargo_command(manifest, toolchain, &["metadata", "--format-version=1", &filter]).output().ok()?;
+    let output =
+        cargo_command(manifest, toolchain, &["metadata", "--format-version=1", &filter]).output().ok()?;
     let metadata = serde_json::from_slice(&output.stdout).ok()?;
     direct_dependency(&metadata, &manifest.path, package)
 }

@@ -35,8 +35,9 @@ pub(super) fn plugin_flags(directory: &Path, cargo_home: Option<&Path>) -> Vec<S
 /// Reads the cargo configuration in `directory`. An invalid file is ignored, because cargo has already
 /// reported it.
 fn read(directory: &Path) -> Option<Table> {
-    let text =
-        ["config", "config.toml"].into_iter().find_map(|name| fs::read_to_string(directory.join(name)).ok())?;
+    let text = ["config", "config.toml"]
+        .into_iter()
+        .find_map(|name| fs::read_to_string(directory.join(name)).ok())?;
     text.parse().ok()
 }
 

@@ -12,7 +12,8 @@ pub(super) fn required_packages<'a>(metadata: &'a Value, manifest: &Path) -> BTr
 /// Returns the direct dependency of the package with this manifest that is, or transitively depends on, the
 /// package `name`.
 pub(super) fn direct_dependency(metadata: &Value, manifest: &Path, name: &str) -> Option<String> {
-    let name_of = |id: &str| array_items(&metadata["packages"]).find(|package| package["id"] == *id)?["name"].as_str();
+    let name_of =
+        |id: &str| array_items(&metadata["packages"]).find(|package| package["id"] == *id)?["name"].as_str();
     let direct = package_ids(metadata, manifest).flat_map(|id| dependencies(metadata, id));
     let mut matching = direct
         .filter(|id| with_dependencies(metadata, vec![id]).into_iter().any(|id| name_of(id) == Some(name)));
@@ -24,7 +25,8 @@ fn array_items(value: &Value) -> impl Iterator<Item = &Value> {
 }
 
 fn package_ids<'a>(metadata: &'a Value, manifest: &Path) -> impl Iterator<Item = &'a str> {
-    let has_manifest = move |package: &&Value| package["manifest_path"].as_str().map(Path::new) == Some(manifest);
+    let has_manifest =
+        move |package: &&Value| package["manifest_path"].as_str().map(Path::new) == Some(manifest);
     array_items(&metadata["packages"]).filter(has_manifest).filter_map(|entry| entry["id"].as_str())
 }
 

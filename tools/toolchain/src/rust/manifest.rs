@@ -89,7 +89,9 @@ mod tests {
         let parse_line = |line| parse_metadata(&format!("[package.metadata.quorate]\n{line}"));
         assert!(!parse_metadata("[package]").unwrap().retry_timers);
         assert!(parse_line("retry_timers = true").unwrap().retry_timers);
-        assert!(parse_line("retry-timers = true").unwrap_err().to_string().contains("expected `retry_timers`"));
+        assert!(
+            parse_line("retry-timers = true").unwrap_err().to_string().contains("expected `retry_timers`")
+        );
         assert!(parse_line("retry_timers = 1").is_err());
     }
 
@@ -108,7 +110,8 @@ mod tests {
         let error = check_text("[package]\nname = \"counter\"\n").unwrap_err();
         assert!(matches!(error, BuildError::NotCdylib { .. }));
         assert!(error.to_string().ends_with("[lib]\ncrate-type = [\"cdylib\"]"), "{error}");
-        let error = check_text("[package]\nname = \"counter\"\n[lib]\ncrate-type = [\"rlib\"]\n").unwrap_err();
+        let error =
+            check_text("[package]\nname = \"counter\"\n[lib]\ncrate-type = [\"rlib\"]\n").unwrap_err();
         assert!(error.to_string().contains("its crate type is rlib"), "{error}");
     }
 

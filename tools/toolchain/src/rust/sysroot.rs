@@ -72,8 +72,9 @@ fn cache_key(version: &str, package: Option<&str>) -> String {
     };
     let commit: String = line("commit-hash:").chars().take(12).collect();
     let release = package.map_or_else(|| line("release:"), str::to_owned);
-    let sanitize =
-        |character: char| if character.is_ascii_alphanumeric() || ".+-~".contains(character) { character } else { '_' };
+    let sanitize = |character: char| {
+        if character.is_ascii_alphanumeric() || ".+-~".contains(character) { character } else { '_' }
+    };
     format!("{commit}-{}-r{RECIPE_VERSION}", release.chars().map(sanitize).collect::<String>())
 }
 
@@ -126,7 +127,9 @@ fn build(
     let built = target.join(TARGET).join("release/deps");
     for entry in fs::read_dir(&built).map_err(|error| io_error("read", &built, error))? {
         let path = entry.map_err(|error| io_error("read", &built, error))?.path();
-        if let (Some(name), true) = (path.file_name(), path.extension().is_some_and(|extension| extension == "rlib")) {
+        if let (Some(name), true) =
+            (path.file_name(), path.extension().is_some_and(|extension| extension == "rlib"))
+        {
             fs::copy(&path, installed.join(name)).map_err(|error| io_error("copy", &path, error))?;
         }
     }
@@ -164,7 +167,9 @@ fn copy_directory(from: &Path, to: &Path) -> Result<(), BuildError> {
 
 fn remove(directory: &Path) -> Result<(), BuildError> {
     match fs::remove_dir_all(directory) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(io_error("remove", directory, error)),
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+            Err(io_error("remove", directory, error))
+        }
         _ => Ok(()),
     }
 }
@@ -208,8 +213,10 @@ mod tests {
         let error = prepare(&inputs, &cache, &mut |_| {}).unwrap_err();
         assert!(matches!(error, BuildError::Sysroot(SysrootError::Compile { .. })), "{error}");
         assert!(error.to_string().contains("[nonsense"), "the error includes cargo's output: {error}");
-        let entries: Vec<_> =
-            fs::read_dir(cache.directory("wasm-sysroot")).unwrap().map(|entry| entry.unwrap().path()).collect();
+        let entries: Vec<_> = fs::read_dir(cache.directory("wasm-sysroot"))
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+            .collect();
         assert!(!entries.iter().any(|path| is_complete(path)), "{entries:?}");
     }
 }

@@ -104,7 +104,8 @@ impl Toolchain {
             .find_map(|line| line.strip_prefix("host: "))
             .ok_or("it does not report its host target")?;
         let libraries = sysroot.join("lib/rustlib");
-        let linker = if libraries.join(host).join("bin/rust-lld").is_file() { None } else { Some(find_linker()) };
+        let linker =
+            if libraries.join(host).join("bin/rust-lld").is_file() { None } else { Some(find_linker()) };
         let standard_library = if has_standard_library(&libraries.join(TARGET)) {
             StandardLibrary::Installed
         } else {
@@ -194,7 +195,9 @@ fn candidate_compilers() -> Vec<PathBuf> {
     }
     directories.push("/usr/bin".into());
     let mut compilers: Vec<PathBuf> = Vec::new();
-    for rustc in directories.into_iter().map(|directory| directory.join("rustc")).filter(|rustc| rustc.is_file()) {
+    for rustc in
+        directories.into_iter().map(|directory| directory.join("rustc")).filter(|rustc| rustc.is_file())
+    {
         // On many systems /bin is /usr/bin.
         let is_same_file = |other: &PathBuf| other.canonicalize().ok() == rustc.canonicalize().ok();
         if !compilers.iter().any(is_same_file) {
@@ -270,7 +273,8 @@ mod tests {
 
     #[test]
     fn missing_toolchain_error_shows_install_commands() {
-        let error = ToolchainError::NotFound { attempts: vec!["/usr/bin/rustc: too plain".into()] }.to_string();
+        let error =
+            ToolchainError::NotFound { attempts: vec!["/usr/bin/rustc: too plain".into()] }.to_string();
         assert!(error.contains("/usr/bin/rustc: too plain"), "{error}");
         assert!(error.contains("rustup target add wasm32-unknown-unknown"), "{error}");
         assert!(

@@ -17,7 +17,9 @@ fn copy_in_another_directory_builds_identical_bytes() {
     let built = build_plugin(&directory, &out, &mut |step| {
         steps.push(match step {
             Progress::Compiled(name) => format!("compiled {name}"),
-            other => format!("{other:?}").chars().take_while(|character| character.is_alphanumeric()).collect(),
+            other => {
+                format!("{other:?}").chars().take_while(|character| character.is_alphanumeric()).collect()
+            }
         });
     })
     .unwrap_or_else(|error| panic!("{error}"));

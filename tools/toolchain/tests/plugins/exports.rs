@@ -73,8 +73,8 @@ fn unexported_rust_migration_and_timer_are_reported() {
            }";
     let error = build_with_source(&source).unwrap_err().to_string();
     for (trait_name, export) in [("StoreUpgrade", "upgrade"), ("StoreTimers", "timers")] {
-        let is_found =
-            error.contains(&format!("implements {trait_name}")) && error.contains(&format!("write `{export}`"));
+        let is_found = error.contains(&format!("implements {trait_name}"))
+            && error.contains(&format!("write `{export}`"));
         assert!(is_found, "{trait_name}: {error}");
     }
 }
@@ -93,7 +93,8 @@ fn unexported_go_timer_is_reported() {
     let source = read_template("go/template/store/machine.go")
         + "\nfunc fired(context *quorate.Context, id uint64) error {\n\treturn nil\n}\n";
     let module = read_template("go/template/go.mod").replace("NAME", "tried");
-    let problem = export_error("go", go::check_toolchain, "", &[("machine.go", &source), ("go.mod", &module)]);
+    let problem =
+        export_error("go", go::check_toolchain, "", &[("machine.go", &source), ("go.mod", &module)]);
     assert_contains_all(problem, &["machine.go has `fired`", "timers.Export(fired)"]);
 }
 
@@ -120,6 +121,7 @@ fn unlisted_migration_and_async_timer_in_javascript_are_reported() {
 fn unlisted_python_migration_is_reported() {
     let source = "from quorate.memory import MemoryMachine\n\n\nclass Sum(MemoryMachine):\n    state_version = 1\n\n    \
                   def migrate(self, saved, from_version):\n        pass\n";
-    let problem = export_error("python", python::check_toolchain, "kind = 'memory'", &[("machine.py", source)]);
+    let problem =
+        export_error("python", python::check_toolchain, "kind = 'memory'", &[("machine.py", source)]);
     assert_contains_all(problem, &["machine.py has `migrate`", "exports = [\"upgrade\"]"]);
 }

@@ -54,8 +54,8 @@ fn plugin(directory: &str) -> TestPlugin {
         return plugin.clone();
     }
     let out = OUT.get_or_init(|| tempfile::tempdir().unwrap()).path().join(directory.replace('/', "-"));
-    let built =
-        build_plugin(&repository().join(directory), &out, &mut |_| {}).unwrap_or_else(|error| panic!("{error}"));
+    let built = build_plugin(&repository().join(directory), &out, &mut |_| {})
+        .unwrap_or_else(|error| panic!("{error}"));
     let bytes = fs::read(&out).unwrap();
     let checked = engine().check(&bytes).unwrap_or_else(|refusal| panic!("{refusal}"));
     let compiled = engine().compile(&bytes).unwrap_or_else(|refusal| panic!("{refusal}"));

@@ -127,7 +127,8 @@ fn faulty_timer_has_the_same_outcome_as_a_command() {
 fn command_exceeding_timer_limit_traps() {
     let limits = GroupLimits { timers_max: 1, ..GroupLimits::default() };
     let mut faulty = TestReplica::start_with("tests/support/plugins/faulty", limits);
-    let calls = faulty.apply_entry(["set-timer 1 100", "set-timer 2 100", "cancel-timer 1", "set-timer 2 100"]);
+    let calls =
+        faulty.apply_entry(["set-timer 1 100", "set-timer 2 100", "cancel-timer 1", "set-timer 2 100"]);
     assert_eq!(trap(&calls[1]).kind, TrapKind::LimitExceeded);
     assert_eq!(reply(&calls[3]), "ok");
     assert_eq!(pending_timers(&faulty), [(2, 1101)]);

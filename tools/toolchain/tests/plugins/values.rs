@@ -2,9 +2,9 @@
 //! in C and Go also test resharding.
 
 use crate::engine;
-use crate::exports::{try_build, read_template};
+use crate::exports::{read_template, try_build};
 use quorate_replica::ports::GroupLimits;
-use quorate_script::{Script, PluginUnderTest};
+use quorate_script::{PluginUnderTest, Script};
 use quorate_toolchain::{BuildError, c, go, javascript};
 use quorate_types::Partitioning::{Hashed, Ordered};
 
