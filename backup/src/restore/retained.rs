@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use quorate_replica::{
     portable::exceeded_limits,
-    ports::{EventStream, IdempotencyKeys, Tables},
+    tables::{EventStream, IdempotencyKeys, Tables},
 };
 use quorate_types::{GroupSettings, SettingsEdit};
 

@@ -5,7 +5,7 @@ use quorate_proto::{
     entry::{ConsumerChange, ConsumerCommand},
     v1,
 };
-use quorate_replica::ports::ConsumerStatus;
+use quorate_replica::tables::ConsumerStatus;
 use quorate_runtime::{Deadline, Destination, ShardedConsumer, ShardedConsumers, ShardedCursor, WatchCursor};
 use quorate_types::GroupName;
 use tonic::{Request, Response, Status};

@@ -6,8 +6,9 @@ use quorate_catalog::{Alarm, ImportSource, NodeStatus, Phase, PublishedPlugin};
 use quorate_proto::v1;
 use quorate_replica::{
     TrappedTimer,
-    ports::{OpenedSession, Outcome, SessionAnswer, TrapKind},
+    ports::{Outcome, TrapKind},
     shadow::{ShadowDifference, ShadowReport},
+    tables::{OpenedSession, SessionAnswer},
 };
 use quorate_runtime::{
     AppliedCommand, ClusterVersion, GroupEvent, GroupView, MemberView, NodeView, QueryResult, ReplicaRole,

@@ -6,7 +6,8 @@ use quorate_catalog::{CatalogState, Group, Phase};
 use quorate_replica::{
     Configuration, ReplicaFault,
     portable::{exceeded_limits, tables_bytes_max},
-    ports::{AppliedPoint, GroupLimits, HostFault, PendingTimers, Poison, SnapshotHeader, Tables},
+    ports::{AppliedPoint, GroupLimits, HostFault, PendingTimers, Poison, SnapshotHeader},
+    tables::Tables,
 };
 
 /// The maximum size of the encoded events and keys that a node buffers for one import, regardless of the

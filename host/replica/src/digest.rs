@@ -1,8 +1,9 @@
 //! Computes the rolling state digest, and the digest that verifies a memory machine's replay.
 
 use crate::hasher::Hasher;
-use crate::ports::{
-    Call, OpenedSession, Outcome, SessionAnswer, StateDigest, StoreChanges, TableRows, TrapKind,
+use crate::{
+    ports::{Call, Outcome, StateDigest, StoreChanges, TrapKind},
+    tables::{OpenedSession, SessionAnswer, TableRows},
 };
 use quorate_types::{ExecutionVersion, Position, RangeRefusal, RangeState, Verdict};
 

@@ -3,6 +3,7 @@
 //! [`Replica`] applies the entries of one group in order, and returns the outcome of each. An [`Observer`]
 //! answers queries and runs lifecycle callbacks on separate instances. [`ports`] defines the traits that both
 //! depend on.
+//! [`tables`] holds the replicated state that the host keeps for each group, such as sessions and events.
 
 #[cfg(test)]
 extern crate self as quorate_replica;
@@ -31,6 +32,7 @@ mod sink;
 pub mod shadow;
 mod snapshot_source;
 mod store_snapshot;
+pub mod tables;
 mod tail;
 // A dev-dependency would link a second copy of this crate, whose types differ from those under test.
 #[cfg(test)]

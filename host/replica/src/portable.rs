@@ -3,8 +3,11 @@
 //!
 //! Archives store these bytes, so every later release must read them.
 
-use crate::ports::{AppliedPoint, EventStream, GroupLimits, HostFault, SnapshotHeader, SnapshotTail, Tables};
 pub use crate::store_snapshot::pairs::{PairFramer, PairReader};
+use crate::{
+    ports::{AppliedPoint, GroupLimits, HostFault, SnapshotHeader, SnapshotTail},
+    tables::{EventStream, Tables},
+};
 use bytes::Bytes;
 use prost::{
     Message,

@@ -5,7 +5,7 @@ use quorate_catalog::Denied;
 use quorate_machine::PluginRefusal;
 use quorate_node::quotas::RateExceeded;
 use quorate_proto::errors::{self, ErrorKind};
-use quorate_replica::ports::{RetentionRefusal, SessionRefusal};
+use quorate_replica::tables::{RetentionRefusal, SessionRefusal};
 use quorate_types::{GroupId, GroupName, NodeId, PluginReference, RangeRefusal, TenantName, TokenId};
 use std::time::Duration;
 

@@ -19,7 +19,7 @@ use crate::{
     view::GroupView,
 };
 use quorate_catalog::{BackupRecord, CatalogState, Change, Group, LifecycleChange};
-use quorate_replica::ports::{ConsumerStatus, EventStream};
+use quorate_replica::tables::{ConsumerStatus, EventStream};
 use quorate_tls::Certificates;
 use quorate_types::{GroupId, Level, NodeId};
 use std::{collections::BTreeSet, sync::Arc, time::SystemTime};

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use quorate_catalog::{Allowed, CatalogState, ShardedGroup};
 use quorate_consensus::Command;
 use quorate_node::{requests::select_range, watching::WatchSpec};
-use quorate_replica::ports::SessionRefusal;
+use quorate_replica::tables::SessionRefusal;
 use quorate_types::{Caller, GroupId, GroupName, NodeId, RangeRefusal, RangeState, Route};
 use std::{sync::Arc, time::Duration};
 

@@ -3,7 +3,7 @@
 use super::{Call, paging::count};
 use crate::{ApiError, api_request::Action, convert, validate};
 use quorate_proto::v1::{self, monitor_server::Monitor};
-use quorate_replica::ports::ConsumerStatus;
+use quorate_replica::tables::ConsumerStatus;
 use quorate_runtime::{
     NodeView,
     monitor::{Limit, LimitUsage, Observations, ReplicaReport, ReplicaRunState},

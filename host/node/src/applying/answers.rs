@@ -5,9 +5,8 @@ use bytes::Bytes;
 use quorate_consensus::{EntryBody, RequestId};
 use quorate_replica::{
     CommittedEntry, Configuration, EntryResult,
-    ports::{
-        Call, Event, LogLine, Outcome, RetentionAnswer, RetentionRefusal, SessionAnswer, SessionRefusal,
-    },
+    ports::{Call, Event, LogLine, Outcome},
+    tables::{RetentionAnswer, RetentionRefusal, SessionAnswer, SessionRefusal},
 };
 use quorate_types::{Position, RangeRefusal};
 

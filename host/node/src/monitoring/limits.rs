@@ -1,7 +1,10 @@
 //! Detects groups that are close to a limit at which they stop accepting some commands.
 
 use super::is_nearly_full;
-use quorate_replica::ports::{AppliedPoint, GroupLimits, Tables};
+use quorate_replica::{
+    ports::{AppliedPoint, GroupLimits},
+    tables::Tables,
+};
 
 /// A group limit that usage can grow into. Limits on a single call are not among them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

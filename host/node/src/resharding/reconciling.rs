@@ -8,10 +8,7 @@
 use super::{Facts, RETRY_BACKOFF_MAX, RangeContext, Resharder, Step};
 use crate::planted::planted;
 use quorate_catalog::{Change, RangeChange};
-use quorate_replica::{
-    RangeOrder, SetBounds,
-    ports::{GroupLimits, Tables},
-};
+use quorate_replica::{RangeOrder, SetBounds, ports::GroupLimits, tables::Tables};
 use quorate_types::{Bounds, GroupId, RangeState, Verdict};
 use std::time::Duration;
 

@@ -1,7 +1,10 @@
 //! Reads retained events in bounded pages. Catching up and following are the same loop.
 
 use super::{GroupEvent, Topics, WatchCursor, WatchMessage, WatchSpec};
-use quorate_replica::ports::{AppliedPoint, EventStream, RetainedEvent, RetentionRefusal};
+use quorate_replica::{
+    ports::AppliedPoint,
+    tables::{EventStream, RetainedEvent, RetentionRefusal},
+};
 use quorate_types::Cursor;
 use std::{mem, time::Duration};
 

@@ -3,7 +3,10 @@
 use super::{EventId, RetainedReader, ShardedCursor, Topics, WatchMessage};
 use crate::planted::planted;
 use bytes::Bytes;
-use quorate_replica::ports::{AppliedPoint, EventStream, RetentionRefusal};
+use quorate_replica::{
+    ports::AppliedPoint,
+    tables::{EventStream, RetentionRefusal},
+};
 use quorate_types::{ConsumerName, Cursor};
 use std::{fmt, str::FromStr};
 

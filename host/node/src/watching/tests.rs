@@ -8,7 +8,8 @@ use bytes::Bytes;
 use quorate_consensus::{Command, EntryBody};
 use quorate_replica::{
     in_memory::InMemoryReplica,
-    ports::{AppliedPoint, GroupLimits, RetentionRefusal},
+    ports::{AppliedPoint, GroupLimits},
+    tables::RetentionRefusal,
 };
 use quorate_replica_testing::NativePlugin;
 use quorate_types::{MachineKind, PluginDigest, Position};

@@ -3,7 +3,8 @@
 use super::{Admission, EntryTables, EntryTasks, Execution, Task, execute, output::EntryOutput};
 use crate::{
     ReplicaFault, ReplicaStart,
-    ports::{AppliedPoint, Call, Outcome, PendingTimers, Poison, Tables},
+    ports::{AppliedPoint, Call, Outcome, PendingTimers, Poison},
+    tables::Tables,
 };
 use quorate_types::Position;
 

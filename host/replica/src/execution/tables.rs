@@ -1,11 +1,14 @@
 //! The changes that one entry makes to sessions, retained events and idempotency keys.
 
 use super::Task;
-use crate::ports::{
-    AppliedPoint, CachedReply, Call, EntryId, EventStream, GroupLimits, OpenPage, Outcome, RetentionAnswer,
-    RetentionRefusal, SessionAnswer, SessionDecision, SessionRefusal, TableRows, Tables,
-};
 use crate::{ReplicaStart, range::RangeGate};
+use crate::{
+    ports::{AppliedPoint, Call, GroupLimits, Outcome},
+    tables::{
+        CachedReply, EntryId, EventStream, OpenPage, RetentionAnswer, RetentionRefusal, SessionAnswer,
+        SessionDecision, SessionRefusal, TableRows, Tables,
+    },
+};
 use bytes::Bytes;
 use quorate_proto::entry::{Command, ConsumerChange, ConsumerCommand, Routing};
 use quorate_types::{GroupId, Position};

@@ -1,6 +1,7 @@
 //! The results of calls into a plugin: outcomes, traps, events, log lines and callbacks.
 
-use super::{RetentionAnswer, SessionAnswer, TimerChanges};
+use super::TimerChanges;
+use crate::tables::{RetentionAnswer, SessionAnswer};
 use bytes::Bytes;
 use quorate_types::{Member, Position, RangeRefusal, ReplicaId};
 use std::{fmt, sync::Arc};

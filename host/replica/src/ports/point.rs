@@ -1,9 +1,7 @@
 //! The applied point, which is a replica's replicated metadata at one log index, and its stored encoding.
 
-use super::{
-    ActivationRecord, ActivePlugin, GroupLimits, HostFault, PendingTimers, Poison, QuotaFull, Sessions,
-    Tables,
-};
+use super::{ActivationRecord, ActivePlugin, GroupLimits, HostFault, PendingTimers, Poison, QuotaFull};
+use crate::tables::{Sessions, Tables};
 use prost::Message;
 use quorate_proto::{
     catalog::v1 as settings_wire, entry::Configuration, log::v1 as wire, settings::SettingsError,

@@ -1,6 +1,7 @@
 //! Defines the interface to the ordered key-value store that holds a store machine's state.
 
-use super::{AppliedPoint, HostFault, SnapshotInfo, TableRows};
+use super::{AppliedPoint, HostFault, SnapshotInfo};
+use crate::tables::TableRows;
 use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -7,7 +7,8 @@
 use super::{SliceCall, SliceOutput, call::plugin_failure};
 use crate::{
     ReplicaFault, ReplicaStart,
-    ports::{AppliedPoint, MovedRows, PendingTimers, RowKind, TableRows},
+    ports::{AppliedPoint, PendingTimers},
+    tables::{MovedRows, RowKind, TableRows},
 };
 use bytes::Bytes;
 use quorate_proto::entry::{RangeOrder, Release, SetBounds, SlicePart};

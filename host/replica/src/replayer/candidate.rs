@@ -3,7 +3,8 @@
 use super::{CallInput, ReplayFault, ReplayedCall, ReplayedEntry, Replayer, is_same_outcome};
 use crate::{
     Command, CommittedEntry, ConsumerChange, ConsumerCommand, EntryBody, Order,
-    ports::{AppliedPoint, Call, Outcome, RetentionAnswer},
+    ports::{AppliedPoint, Call, Outcome},
+    tables::RetentionAnswer,
 };
 use quorate_types::PluginDigest;
 use std::collections::BTreeMap;

@@ -4,7 +4,8 @@ use super::ReplayIdentity;
 use crate::{
     StoreStream,
     portable::PairReader,
-    ports::{AppliedPoint, HostFault, PendingTimers, SnapshotHeader, StateDigest, Tables},
+    ports::{AppliedPoint, HostFault, PendingTimers, SnapshotHeader, StateDigest},
+    tables::Tables,
 };
 use bytes::Bytes;
 use quorate_types::{GroupSettings, MachineKind, PluginDigest, RangeState};

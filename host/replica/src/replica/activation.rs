@@ -8,10 +8,8 @@ use crate::{
     digest::EntryDigest,
     execution::EntryTables,
     overlay::EmptyRangeCache,
-    ports::{
-        ActivationRecord, ActivePlugin, AppliedPoint, Plugin, QuotaFull, SnapshotInfo, StoreChanges,
-        TableRows,
-    },
+    ports::{ActivationRecord, ActivePlugin, AppliedPoint, Plugin, QuotaFull, SnapshotInfo, StoreChanges},
+    tables::TableRows,
 };
 use bytes::Bytes;
 use quorate_proto::entry::{Activation, EntryBody, Order};

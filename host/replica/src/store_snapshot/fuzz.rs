@@ -1,7 +1,7 @@
 //! Fuzz target for the contents of a snapshot: store blocks, sessions and log entries. See `tests/fuzz/README.md`.
 
 use super::format::{Block, BlockReader, Encoder, StreamDecoder};
-use crate::{Command, CommittedEntry, EntryBody, execution::SkippedCalls, ports::Tables, tail};
+use crate::{Command, CommittedEntry, EntryBody, execution::SkippedCalls, tables::Tables, tail};
 use bytes::Bytes;
 use quorate_types::SessionId;
 

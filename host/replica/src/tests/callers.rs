@@ -7,7 +7,8 @@ use super::{
 };
 use crate::{
     Command, EntryBody, Ticket,
-    ports::{Outcome, RetentionRefusal, SessionAnswer, SessionRefusal},
+    ports::Outcome,
+    tables::{RetentionRefusal, SessionAnswer, SessionRefusal},
 };
 use quorate_types::{Caller, MachineKind};
 

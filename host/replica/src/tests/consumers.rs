@@ -7,7 +7,8 @@ use super::{
 };
 use crate::{
     Command, ConsumerChange, ConsumerCommand, EntryBody,
-    ports::{CONSUMERS_MAX, Outcome, RetentionAnswer, RetentionRefusal},
+    ports::Outcome,
+    tables::{CONSUMERS_MAX, RetentionAnswer, RetentionRefusal},
 };
 use quorate_types::{Cursor, MachineKind};
 

@@ -6,8 +6,9 @@ use super::{
 };
 use crate::{
     Command,
-    ports::{EventStream, GroupLimits, RetentionRefusal, Tables},
+    ports::GroupLimits,
     random::Random,
+    tables::{EventStream, RetentionRefusal, Tables},
 };
 use quorate_types::{Cursor, MachineKind};
 

@@ -4,7 +4,8 @@ use crate::{
     CheckpointResult, Command, CommittedEntry, Configuration, EntryBody, EntryResult, Order, Replica,
     ReplicaFault, ReplicaStart,
     in_memory::{InMemoryReplica, MemoryDisk, MemoryHistory},
-    ports::{AppliedPoint, Call, EventStream, GroupLimits, Outcome, TrapKind},
+    ports::{AppliedPoint, Call, GroupLimits, Outcome, TrapKind},
+    tables::EventStream,
     testing::NativePlugin,
 };
 use bytes::Bytes;

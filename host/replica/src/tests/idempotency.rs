@@ -6,7 +6,8 @@ use super::{
 };
 use crate::{
     Command, EntryBody, KeyedCommand,
-    ports::{Outcome, RetentionAnswer, RetentionRefusal},
+    ports::Outcome,
+    tables::{RetentionAnswer, RetentionRefusal},
 };
 use quorate_types::MachineKind;
 

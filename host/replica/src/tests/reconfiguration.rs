@@ -9,7 +9,8 @@ use crate::{
     Command, EntryBody, Order, Ticket,
     in_memory::InMemoryReplica,
     interception::{CallKind, InterceptedPlugin, Interceptor},
-    ports::{HostFault, Instance, Outcome, SessionAnswer, StateDigest, TrapKind},
+    ports::{HostFault, Instance, Outcome, StateDigest, TrapKind},
+    tables::SessionAnswer,
     testing::NativePlugin,
 };
 use quorate_types::{ExecutionVersion, MachineKind, PluginDigest, Position, SettingsEdit};

@@ -4,7 +4,8 @@
 use super::harness::{Host, KINDS, reply_text, trap_kind};
 use crate::{
     Activation, CheckpointResult, Command, EntryBody, EntryResult, Order, Ticket,
-    ports::{Call, Outcome, SessionAnswer, SessionRefusal, TrapKind},
+    ports::{Call, Outcome, TrapKind},
+    tables::{SessionAnswer, SessionRefusal},
     testing::NativePlugin,
 };
 use bytes::Bytes;

@@ -5,7 +5,7 @@ use crate::{Deadline, RequestError};
 use bytes::Bytes;
 use quorate_catalog::{Change, Group, LifecycleChange, limits::IMPORT_STALL_MS_MAX};
 use quorate_node::importing::{check_tables_size, first_snapshot, imported_tables, state_limits};
-use quorate_replica::ports::{HostFault, Tables};
+use quorate_replica::{ports::HostFault, tables::Tables};
 use quorate_storage::{ImportFailure, SnapshotImport};
 use quorate_types::{GroupId, GroupName, Level, ReplicaId};
 use std::{
@@ -125,7 +125,7 @@ impl Imports {
         let retained_bytes = header.point.tables.retained_bytes();
         quota.map_or(Ok(()), |quota| quota.check(&name, retained_bytes))?;
         let deadline = Deadline::after(STEP_TIMEOUT);
-        if header.point.tables.events.as_ref().is_some_and(quorate_replica::ports::EventStream::has_keys) {
+        if header.point.tables.events.as_ref().is_some_and(quorate_replica::tables::EventStream::has_keys) {
             let feature = "restoring retained events that have a routing key";
             self.catalog.require_finalized(Level::RELEASE_0_4, feature, deadline).await?;
         }

@@ -2,7 +2,7 @@
 
 use super::{Family, groups::labels};
 use crate::replicas::LocalReplica;
-use quorate_replica::ports::{EventStream, Tables};
+use quorate_replica::tables::{EventStream, Tables};
 use std::sync::Arc;
 
 fn backlog_bytes(tables: &Tables) -> u64 {

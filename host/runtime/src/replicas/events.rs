@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quorate_node::watching::{EventId, GroupEvent, RecentEvents};
-use quorate_replica::ports::{Event, EventStream};
+use quorate_replica::{ports::Event, tables::EventStream};
 use quorate_types::{Cursor, Position};
 use std::{
     sync::{

@@ -4,7 +4,7 @@ use super::ReplicaShared;
 use crate::{clock, cluster::has_lost_quorum, view::ReplicaState};
 use quorate_catalog::{CatalogState, Group};
 use quorate_node::monitoring::{ReplicaReport, ReplicaRunState, near_limits};
-use quorate_replica::ports::EventStream;
+use quorate_replica::tables::EventStream;
 use quorate_types::{MachineKind, NodeId};
 use std::collections::BTreeSet;
 

@@ -4,7 +4,10 @@ use super::{Requests, refuse_catalog};
 use crate::{Deadline, RequestError};
 use quorate_consensus::Command;
 use quorate_proto::entry::ConsumerCommand;
-use quorate_replica::ports::{EventStream, Outcome, RetentionAnswer};
+use quorate_replica::{
+    ports::Outcome,
+    tables::{EventStream, RetentionAnswer},
+};
 use quorate_types::GroupId;
 use std::sync::Arc;
 

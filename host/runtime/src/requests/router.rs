@@ -9,7 +9,7 @@ use crate::{
 };
 use quorate_consensus::Refusal;
 use quorate_node::requests::Unanswered;
-use quorate_replica::ports::RetentionRefusal;
+use quorate_replica::tables::RetentionRefusal;
 use quorate_types::{GroupId, MachineKind, Member, RangeRefusal};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;

@@ -9,7 +9,10 @@ use quorate_catalog::{Action, Allowed, AuthContext, Caller, CatalogState, Princi
 use quorate_consensus::{Command, Ticket};
 use quorate_machine::Engine;
 use quorate_node::applying::ApplyInput;
-use quorate_replica::ports::{GroupLimits, OpenedSession, Outcome, SessionAnswer};
+use quorate_replica::{
+    ports::{GroupLimits, Outcome},
+    tables::{OpenedSession, SessionAnswer},
+};
 use quorate_types::{
     CheckpointMode, GroupId, GroupName, GroupPlacement, NodeId, PlacementMode, PluginReference,
 };

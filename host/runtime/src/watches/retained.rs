@@ -9,7 +9,10 @@ use quorate_node::{
     quotas::Meter,
     watching::{EventPage, NextPage, RetainedReader, WatchMessage},
 };
-use quorate_replica::ports::{AppliedPoint, GroupInfo, RetentionRefusal};
+use quorate_replica::{
+    ports::{AppliedPoint, GroupInfo},
+    tables::RetentionRefusal,
+};
 use quorate_transport::Background;
 use quorate_types::Cursor;
 use std::{

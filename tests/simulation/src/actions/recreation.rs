@@ -4,7 +4,7 @@ use crate::{checks::Invariant, cluster::Simulation, planted::Bug};
 use quorate_catalog::{AccessChange, AuditRecord, CatalogCommand, Change, Requester};
 use quorate_consensus::{Command, RequestId, Ticket};
 use quorate_node::applying::Answer;
-use quorate_replica::ports::SessionRefusal;
+use quorate_replica::tables::SessionRefusal;
 use quorate_types::{GroupId, GroupName, Level, SessionId};
 use std::collections::BTreeMap;
 

@@ -7,7 +7,7 @@ use crate::{
 use quorate_node::watching::{
     GroupEvent, NextPage, Opening, RetainedReader, Topics, WatchCursor, WatchMessage, WatchSpec, WatchStart,
 };
-use quorate_replica::ports::{AppliedPoint, RetentionRefusal};
+use quorate_replica::{ports::AppliedPoint, tables::RetentionRefusal};
 use quorate_types::{ConsumerName, Cursor, GroupId, GroupName, NodeId};
 use std::collections::BTreeMap;
 

@@ -5,7 +5,8 @@ use quorate_catalog::{Change, Phase};
 use quorate_node::applying::{Answer, AppliedCommand};
 use quorate_replica::{
     Command, ConsumerChange, ConsumerCommand,
-    ports::{GroupLimits, Outcome, RetentionAnswer, RetentionRefusal},
+    ports::{GroupLimits, Outcome},
+    tables::{RetentionAnswer, RetentionRefusal},
 };
 use quorate_types::{ConsumerName, GroupId, GroupName, Level, NodeId, SettingsEdit};
 

@@ -11,7 +11,10 @@ use quorate_node::{
     applying::{Answer, AppliedCommand},
     requests::open_session,
 };
-use quorate_replica::ports::{Outcome, SessionAnswer, SessionRefusal};
+use quorate_replica::{
+    ports::Outcome,
+    tables::{SessionAnswer, SessionRefusal},
+};
 use quorate_types::{GroupId, NodeId, SessionId};
 use std::collections::BTreeMap;
 

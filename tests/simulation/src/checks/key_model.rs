@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use quorate_replica::{
     KeyedCommand,
-    ports::{Call, GroupLimits, Outcome, RetentionAnswer, RetentionRefusal},
+    ports::{Call, GroupLimits, Outcome},
     replayer::is_same_outcome,
+    tables::{RetentionAnswer, RetentionRefusal},
 };
 use quorate_types::{IdempotencyKey, Position};
 use std::{collections::BTreeMap, rc::Rc};

@@ -7,7 +7,10 @@ use super::{
 };
 use quorate_consensus::{Command, EntryBody};
 use quorate_node::watching::GroupEvent;
-use quorate_replica::ports::{AppliedPoint, Call, GroupLimits, Outcome, RetentionAnswer, RetentionRefusal};
+use quorate_replica::{
+    ports::{AppliedPoint, Call, GroupLimits, Outcome},
+    tables::{RetentionAnswer, RetentionRefusal},
+};
 use quorate_types::{GroupId, Position};
 
 /// The model at one log index. Each entry keeps its own, because watchers read lagging replicas and restores go back.

@@ -2,7 +2,10 @@
 //! the code under test.
 
 use quorate_consensus::{Command, Ticket};
-use quorate_replica::ports::{Call, Outcome, SessionAnswer, SessionRefusal};
+use quorate_replica::{
+    ports::{Call, Outcome},
+    tables::{SessionAnswer, SessionRefusal},
+};
 use quorate_types::SessionId;
 use std::collections::BTreeMap;
 

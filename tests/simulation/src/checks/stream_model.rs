@@ -4,7 +4,8 @@ use super::Invariant;
 use quorate_node::watching::GroupEvent;
 use quorate_replica::{
     ConsumerChange, ConsumerCommand,
-    ports::{AppliedPoint, EventStream, GroupLimits, Outcome, RetentionAnswer, RetentionRefusal},
+    ports::{AppliedPoint, GroupLimits, Outcome},
+    tables::{EventStream, RetentionAnswer, RetentionRefusal},
 };
 use quorate_types::{ConsumerName, GroupId};
 use std::{collections::BTreeMap, rc::Rc};

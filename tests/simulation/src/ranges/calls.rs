@@ -166,7 +166,7 @@ impl Simulation {
             Answer::Applied(submitted) => Reply::Outcome(submitted.outcome),
             Answer::RangeRefused(refusal) => Reply::Outcome(Outcome::Range(refusal)),
             Answer::SessionRefused(refusal) => {
-                Reply::Outcome(Outcome::Session(quorate_replica::ports::SessionAnswer::Refused(refusal)))
+                Reply::Outcome(Outcome::Session(quorate_replica::tables::SessionAnswer::Refused(refusal)))
             }
             Answer::OrderApplied => Reply::State(range.cloned()),
             _ => Reply::Failed,

@@ -12,7 +12,7 @@ use crate::{
 };
 use quorate_catalog::ShardedGroup;
 use quorate_consensus::{Command, ReadMode, Ticket};
-use quorate_replica::ports::{Outcome, SessionAnswer};
+use quorate_replica::{ports::Outcome, tables::SessionAnswer};
 use quorate_types::{GroupId, RangeRefusal, SessionId};
 use std::collections::BTreeMap;
 

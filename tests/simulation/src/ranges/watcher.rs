@@ -11,7 +11,7 @@ use quorate_node::watching::{
     FeedPage, Merge, MergeEffect, NextPage, Opening, RangeSet, RetainedReader, Topics, WatchMessage,
     WatchSpec, WatchStart,
 };
-use quorate_replica::ports::RetentionRefusal;
+use quorate_replica::tables::RetentionRefusal;
 use quorate_types::GroupId;
 use std::{collections::BTreeMap, mem};
 

@@ -13,7 +13,7 @@ use crate::{
     planted::planted,
     watching::{EventId, WatchMessage, WatchSpec, WatchStart},
 };
-use quorate_replica::ports::RetentionRefusal;
+use quorate_replica::tables::RetentionRefusal;
 use quorate_types::GroupId;
 use std::{
     collections::{BTreeMap, VecDeque},

@@ -3,7 +3,7 @@
 use super::ShardedCursor;
 use crate::watching::{EventId, WatchCursor, WatchSpec, WatchStart};
 use quorate_catalog::ShardedGroup;
-use quorate_replica::ports::{AppliedPoint, RetentionRefusal};
+use quorate_replica::{ports::AppliedPoint, tables::RetentionRefusal};
 use quorate_types::GroupId;
 use std::collections::BTreeSet;
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::watching::{GroupEvent, WatchMessage, WatchSpec, WatchStart};
-use quorate_replica::ports::RetentionRefusal;
+use quorate_replica::tables::RetentionRefusal;
 use quorate_types::{Cursor, GroupId, Position};
 
 const GONE: Option<MergeRefusal> = Some(MergeRefusal::Retention(RetentionRefusal::EventsGone));

@@ -1,7 +1,7 @@
 //! Tests of moving keys to another range, together with their idempotency records, deadlines and consumers.
 
 use super::*;
-use crate::{ConsumerChange, ConsumerCommand, ReplicaFault, Ticket, ports::SessionAnswer};
+use crate::{ConsumerChange, ConsumerCommand, ReplicaFault, Ticket, tables::SessionAnswer};
 
 #[test]
 fn at_most_one_range_serves_a_key_at_each_step() {

@@ -8,7 +8,7 @@ use quorate_proto::{
     entry::ConsumerChange,
     peer::v1::{ChangeConsumer, events_reply::Reply, events_request::Request},
 };
-use quorate_replica::ports::RetentionRefusal;
+use quorate_replica::tables::RetentionRefusal;
 use quorate_types::{ConsumerName, GroupId, GroupName};
 use std::collections::{BTreeMap, BTreeSet};
 

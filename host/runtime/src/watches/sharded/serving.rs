@@ -11,7 +11,7 @@ use quorate_proto::{
     entry::{ConsumerChange, ConsumerCommand},
     peer::v1::{self, events_reply::Reply, events_request::Request},
 };
-use quorate_replica::ports::{AppliedPoint, EventStream};
+use quorate_replica::{ports::AppliedPoint, tables::EventStream};
 use quorate_transport::{EventsReplies, EventsRequests};
 use quorate_types::GroupId;
 use std::{sync::Arc, time::Duration};

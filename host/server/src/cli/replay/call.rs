@@ -4,8 +4,9 @@ use crate::cli::payload::Payload;
 use quorate_backup::plan::format_time;
 use quorate_replica::{
     Command, ConsumerChange, ConsumerCommand,
-    ports::{Call, LogLine, Outcome, RetentionAnswer, SessionAnswer, TrapKind},
+    ports::{Call, LogLine, Outcome, TrapKind},
     replayer::{CallInput, ReplayedEntry},
+    tables::{RetentionAnswer, SessionAnswer},
 };
 use quorate_types::Caller;
 use serde::{Serialize, Serializer};

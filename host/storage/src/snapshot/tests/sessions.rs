@@ -8,7 +8,8 @@ use crate::{
 use bytes::Bytes;
 use quorate_replica::{
     StoreStream,
-    ports::{AppliedPoint, StateStore, Tables},
+    ports::{AppliedPoint, StateStore},
+    tables::Tables,
 };
 
 /// Builds `count` sessions of a few bytes each.

@@ -7,8 +7,9 @@ use quorate_replica::{
     in_memory::MemoryDisk,
     ports::{
         Call, CallFailure, Callback, GroupInfo, GroupLimits, HostFault, Instance, LifecycleEvent, Outcome,
-        Plugin, SESSION_TIMEOUT_MS_MIN,
+        Plugin,
     },
+    tables::SESSION_TIMEOUT_MS_MIN,
 };
 use quorate_types::{GroupId, MachineKind, PluginDigest, Position, SessionId};
 use rocksdb::{

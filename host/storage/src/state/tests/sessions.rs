@@ -1,7 +1,10 @@
 //! Tests of the session rows that are stored together with the state machine's keys.
 
 use super::*;
-use quorate_replica::ports::{AppliedPoint, TableRows, Tables};
+use quorate_replica::{
+    ports::AppliedPoint,
+    tables::{TableRows, Tables},
+};
 use quorate_types::ReplicaId;
 
 /// Returns a session row in the replica's encoding, with term 2 and the given timeout.

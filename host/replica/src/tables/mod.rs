@@ -9,7 +9,23 @@
 //!       otherwise: eight zero bytes, with which no session ID starts; a `RowKind`; and a suffix
 //! ```
 
-use super::{EventStream, GroupLimits, HostFault, IdempotencyKeys, Sessions, SliceData};
+mod events;
+mod idempotency;
+mod range;
+mod retention;
+mod sessions;
+mod slices;
+
+pub use events::{CONSUMERS_MAX, ConsumerStatus, EventStream, RetainedEvent};
+pub(crate) use events::{EntryId, OpenPage};
+pub use idempotency::IdempotencyKeys;
+pub(crate) use range::MovedRows;
+pub use retention::{RetentionAnswer, RetentionRefusal};
+pub(crate) use sessions::{CachedReply, SessionDecision};
+pub use sessions::{OpenedSession, SESSION_TIMEOUT_MS_MIN, SessionAnswer, SessionRefusal, Sessions};
+pub use slices::SliceData;
+
+use crate::ports::{GroupLimits, HostFault};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::collections::BTreeMap;
 
@@ -34,7 +50,7 @@ pub struct Tables {
 
 /// The rows that one entry sets, or removes (`None`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TableRows(pub(super) BTreeMap<Bytes, Option<Bytes>>);
+pub struct TableRows(BTreeMap<Bytes, Option<Bytes>>);
 
 /// The kinds of row other than those of sessions, in the order in which they must be loaded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,11 +67,11 @@ pub(crate) enum RowKind {
 }
 
 impl RowKind {
-    pub(super) fn key(self, suffix: &[u8]) -> Bytes {
+    fn key(self, suffix: &[u8]) -> Bytes {
         [&PREFIX[..], &[self as u8], suffix].concat().into()
     }
 
-    pub(super) fn split(key: &[u8]) -> Option<(Self, &[u8])> {
+    fn split(key: &[u8]) -> Option<(Self, &[u8])> {
         let (tag, suffix) = key.strip_prefix(&PREFIX)?.split_first()?;
         let all = [
             Self::StreamStart,
@@ -70,7 +86,7 @@ impl RowKind {
     }
 }
 
-pub(super) fn damaged(cause: impl std::fmt::Display) -> HostFault {
+fn damaged(cause: impl std::fmt::Display) -> HostFault {
     HostFault::from_message(format!("a group's sessions, events or idempotency keys are damaged: {cause}"))
 }
 
@@ -106,11 +122,11 @@ impl TableRows {
         matches!(RowKind::split(key), Some((RowKind::OutgoingPart | RowKind::IncomingPart, _)))
     }
 
-    pub(super) fn set(&mut self, (key, value): (Bytes, Bytes)) {
+    fn set(&mut self, (key, value): (Bytes, Bytes)) {
         self.0.insert(key, Some(value));
     }
 
-    pub(super) fn remove(&mut self, key: Bytes) {
+    fn remove(&mut self, key: Bytes) {
         self.0.insert(key, None);
     }
 }
@@ -263,7 +279,7 @@ impl Tables {
 }
 
 /// Appends a length-prefixed byte string.
-pub(super) fn put_part(bytes: &mut impl BufMut, part: &[u8]) {
+fn put_part(bytes: &mut impl BufMut, part: &[u8]) {
     // Group limits keep every part far below 4 GiB.
     bytes.put_u32_le(u32::try_from(part.len()).unwrap_or(u32::MAX));
     bytes.put_slice(part);
@@ -271,7 +287,7 @@ pub(super) fn put_part(bytes: &mut impl BufMut, part: &[u8]) {
 
 /// Removes a byte string written by [`put_part`] from the front of `bytes`. Returns `None` if it is
 /// truncated.
-pub(super) fn take_part(bytes: &mut Bytes) -> Option<Bytes> {
+fn take_part(bytes: &mut Bytes) -> Option<Bytes> {
     let length = usize::try_from(bytes.try_get_u32_le().ok()?).ok()?;
     (length <= bytes.remaining()).then(|| bytes.split_to(length))
 }

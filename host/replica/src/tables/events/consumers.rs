@@ -1,7 +1,10 @@
 //! Consumers: named positions that only advance, and that protect later events from removal.
 
 use super::{EventStream, rows};
-use crate::ports::{GroupLimits, RetentionAnswer, RetentionRefusal, TableRows};
+use crate::{
+    ports::GroupLimits,
+    tables::{RetentionAnswer, RetentionRefusal, TableRows},
+};
 use quorate_proto::entry::{ConsumerChange, ConsumerCommand};
 use quorate_types::{ConsumerName, Cursor};
 use rpds::RedBlackTreeMapSync;

@@ -1,7 +1,7 @@
 //! Pages: consecutive events of one log entry, which are stored and removed together.
 
-use crate::ports::{
-    Event, GroupLimits,
+use crate::{
+    ports::{Event, GroupLimits},
     tables::{put_part, take_part},
 };
 use bytes::{Buf, BufMut, Bytes};

@@ -1,9 +1,7 @@
 //! Idempotency keys: the first outcome of each keyed command, until it expires.
 
-use super::{
-    CachedReply, GroupLimits, HostFault, RetentionRefusal, TableRows,
-    tables::{RowKind, damaged},
-};
+use super::{CachedReply, RetentionRefusal, RowKind, TableRows, damaged};
+use crate::ports::{GroupLimits, HostFault};
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::entry::{KeyedCommand, Routing};

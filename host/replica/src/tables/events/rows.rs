@@ -3,8 +3,8 @@
 //! Loading verifies every invariant that readers rely on, because clients can import rows.
 
 use super::{CONSUMERS_MAX, EventStream, Page};
-use crate::ports::{
-    HostFault,
+use crate::{
+    ports::HostFault,
     tables::{RowKind, damaged},
 };
 use bytes::Bytes;

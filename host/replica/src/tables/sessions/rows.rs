@@ -1,4 +1,4 @@
-//! The rows of sessions in the [tables](crate::ports::Tables): one per session, and one per cached reply.
+//! The rows of sessions in the [tables](crate::tables::Tables): one per session, and one per cached reply.
 //!
 //! A key is the session's term and number, followed by the sequence number for a reply. All are big-endian `u64`.
 
@@ -6,7 +6,10 @@ use super::{
     CachedReply, Sessions,
     session::{CachedOutcome, Session},
 };
-use crate::ports::{HostFault, TableRows, TrapKind, tables::damaged};
+use crate::{
+    ports::{HostFault, TrapKind},
+    tables::{TableRows, damaged},
+};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::Message;
 use quorate_types::{Position, SessionId};

@@ -1,7 +1,10 @@
 //! Starting, extending, trimming and discarding a stream. Only log entries do this.
 
 use super::{EventStream, OpenPage, Page, rows};
-use crate::ports::{AppliedPoint, GroupLimits, TableRows};
+use crate::{
+    ports::{AppliedPoint, GroupLimits},
+    tables::TableRows,
+};
 use bytes::Bytes;
 use quorate_types::{Cursor, GroupId};
 use rpds::RedBlackTreeMapSync;

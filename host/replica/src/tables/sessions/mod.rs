@@ -9,7 +9,8 @@ mod tests;
 pub use answer::{OpenedSession, SessionAnswer, SessionRefusal};
 pub(crate) use session::CachedReply;
 
-use super::{GroupLimits, TableRows};
+use super::TableRows;
+use crate::ports::GroupLimits;
 use quorate_proto::entry::Ticket;
 use quorate_types::SessionId;
 use session::Session;

@@ -1,10 +1,8 @@
 //! Stores the data of slices that are moving between ranges. Each part is a row that is written once, so a
 //! slice in flight adds no cost to other log entries.
 
-use super::{
-    HostFault, TableRows,
-    tables::{RowKind, damaged},
-};
+use super::{RowKind, TableRows, damaged};
+use crate::ports::HostFault;
 use bytes::Bytes;
 use quorate_proto::entry::SLICE_PART_BYTES_MAX;
 use std::sync::Arc;

@@ -1,7 +1,10 @@
 //! Tests of session deduplication, limits, expiry and storage.
 
 use super::*;
-use crate::ports::{Outcome, Tables, Trap, TrapKind};
+use crate::{
+    ports::{Outcome, Trap, TrapKind},
+    tables::Tables,
+};
 use bytes::Bytes;
 use quorate_types::Position;
 

@@ -1,9 +1,7 @@
 //! The range that an applied point describes, and the rows of the host's tables that move with a slice.
 
-use super::{
-    AppliedPoint, HostFault, IdempotencyKeys, TableRows, Tables,
-    tables::{RowKind, damaged, put_part, take_part},
-};
+use super::{IdempotencyKeys, RowKind, TableRows, Tables, damaged, put_part, take_part};
+use crate::ports::{AppliedPoint, HostFault};
 use bytes::Bytes;
 use quorate_proto::entry::{ConsumerChange, ConsumerCommand, SlicePart};
 use quorate_types::{Bounds, ConsumerName};
