@@ -3,7 +3,9 @@
 use crate::{
     Deadline, RequestError,
     catalog::Catalog,
-    requests::BatchedCommand,
+    cluster::Cluster,
+    replicas::Registry,
+    requests::{BatchedCommand, Requests},
     view::{AppliedCommand, Consistency, QueryResult},
     watches::{Watch, Watches},
 };
@@ -61,7 +63,10 @@ impl Destination {
 
 /// Passes requests to their group or range.
 pub struct Routing {
+    pub(crate) cluster: Arc<Cluster>,
     pub(crate) catalog: Arc<Catalog>,
+    pub(crate) requests: Arc<Requests>,
+    pub(crate) registry: Arc<Registry>,
     pub(crate) watches: Watches,
 }
 
@@ -82,7 +87,7 @@ impl Routing {
     /// Resolves a name from this node's copy of the catalog, without refreshing it.
     #[must_use]
     pub fn resolve_locally(&self, name: &Allowed<GroupName>) -> Option<Destination> {
-        Destination::find(&self.catalog.cluster.catalog_state(), name.get())
+        Destination::find(&self.cluster.catalog_state(), name.get())
     }
 
     /// The group or range for a command. A session stays with the original range, which alone can recognize a retry.
@@ -134,7 +139,7 @@ impl Routing {
     /// The address that a redirect to this node would give.
     #[must_use]
     pub fn address(&self, node: NodeId) -> Option<String> {
-        self.catalog.cluster.address(node)
+        self.cluster.address(node)
     }
 
     fn range(&self, sharded: &ShardedGroup, route: Option<&Route>) -> Result<GroupId, RequestError> {
@@ -142,13 +147,13 @@ impl Routing {
     }
 
     fn local_state(&self, range: GroupId) -> Option<Arc<RangeState>> {
-        self.catalog.registry.get(range)?.shared.applied_point().range.clone()
+        self.registry.get(range)?.shared.applied_point().range.clone()
     }
 
     /// Submits a command. Unless it names a range or has a ticket, it follows a key that moves.
     ///
     /// # Errors
-    /// Those of [`Self::resolve`], [`Self::select`] and [`Requests::submit`](crate::Requests::submit).
+    /// Those of [`Self::resolve`], [`Self::select`] and [`Requests::submit`].
     pub async fn submit(
         &self,
         name: &Allowed<GroupName>,
@@ -158,7 +163,7 @@ impl Routing {
         loop {
             let destination = self.resolve(name, deadline).await?;
             let group = self.select(&destination, &command)?;
-            match self.catalog.requests.submit(group, command.clone(), deadline).await {
+            match self.requests.submit(group, command.clone(), deadline).await {
                 // The session may well exist in another range.
                 Err(RequestError::SessionRefused { refusal: SessionRefusal::Unknown { .. }, .. })
                     if destination.for_new_session().is_err() =>
@@ -176,7 +181,7 @@ impl Routing {
     /// Runs a query, following a key that moves. If the name is that of a sharded group, also returns the range.
     ///
     /// # Errors
-    /// If the query needs a routing key, and those of [`Self::resolve`] and [`Requests::query`](crate::Requests::query).
+    /// If the query needs a routing key, and those of [`Self::resolve`] and [`Requests::query`].
     pub async fn query(
         &self,
         name: &Allowed<GroupName>,
@@ -191,8 +196,8 @@ impl Routing {
                 Destination::Group(group) => (group, false),
                 Destination::Sharded(sharded) => (self.range(&sharded, route.as_ref())?, true),
             };
-            let requests = &self.catalog.requests;
-            match requests
+            match self
+                .requests
                 .routed_query(group, request.clone(), route.clone(), caller, consistency, deadline)
                 .await
             {
@@ -239,7 +244,7 @@ impl Routing {
         buffer_delay: Duration,
         deadline: Deadline,
     ) -> Result<Watch, RequestError> {
-        let named = |watch: Watch| watch.with_name(name.get(), &self.catalog.cluster);
+        let named = |watch: Watch| watch.with_name(name.get(), &self.cluster);
         let destination = self.resolve(name, deadline).await?;
         if let Destination::Group(group) = destination {
             let watch = self.watches.open(group, spec, buffer_delay, deadline).await;

@@ -1,6 +1,6 @@
 //! Confirms with a quorum that the local copy of the catalog, on which authorization is based, is recent.
 
-use crate::{Deadline, RequestError, catalog::Catalog, clock};
+use crate::{Deadline, RequestError, clock, cluster::Cluster, replicas::Registry, requests::Requests};
 use quorate_node::PermissionsAge;
 use quorate_types::GroupId;
 use std::{
@@ -15,16 +15,24 @@ const FIRST_ATTEMPT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Tracks the age of the local copy of the catalog, and refreshes it with quorum reads.
 pub(super) struct CatalogFreshness {
-    catalog: Arc<Catalog>,
+    cluster: Arc<Cluster>,
+    requests: Arc<Requests>,
+    registry: Arc<Registry>,
     age: Mutex<PermissionsAge>,
     /// Allows only one token check at a time to refresh the catalog.
     refresh_lock: tokio::sync::Mutex<()>,
 }
 
 impl CatalogFreshness {
-    pub(super) fn new(catalog: Arc<Catalog>) -> Self {
-        let age = PermissionsAge::new(clock::monotonic(), catalog.cluster.config.rights_kept);
-        Self { catalog, age: Mutex::new(age), refresh_lock: tokio::sync::Mutex::default() }
+    pub(super) fn new(cluster: Arc<Cluster>, requests: Arc<Requests>, registry: Arc<Registry>) -> Self {
+        let age = PermissionsAge::new(clock::monotonic(), cluster.config.rights_kept);
+        Self {
+            cluster,
+            requests,
+            registry,
+            age: Mutex::new(age),
+            refresh_lock: tokio::sync::Mutex::default(),
+        }
     }
 
     fn age(&self) -> MutexGuard<'_, PermissionsAge> {
@@ -38,7 +46,7 @@ impl CatalogFreshness {
 
     /// Returns the applied index of the local catalog replica.
     pub(super) fn applied_index(&self) -> u64 {
-        self.catalog.registry.get(GroupId::CATALOG).map_or(0, |catalog| catalog.shared.applied.latest())
+        self.registry.get(GroupId::CATALOG).map_or(0, |catalog| catalog.shared.applied.latest())
     }
 
     /// Refreshes the catalog, unless it is already applied up to `index`.
@@ -50,7 +58,7 @@ impl CatalogFreshness {
     /// Confirms the local copy with a linearizable read of the catalog.
     pub(super) async fn confirm(&self, deadline: Deadline) -> Result<(), RequestError> {
         let requested_at = clock::monotonic();
-        self.catalog.requests.barrier(GroupId::CATALOG, deadline).await?;
+        self.requests.barrier(GroupId::CATALOG, deadline).await?;
         self.age().confirm(requested_at);
         Ok(())
     }
@@ -61,7 +69,7 @@ impl CatalogFreshness {
         if self.age().is_valid(clock::monotonic()) {
             return Ok(());
         }
-        let outdated = || RequestError::PermissionsOutdated { node: self.catalog.cluster.node() };
+        let outdated = || RequestError::PermissionsOutdated { node: self.cluster.node() };
         let _guard = self.refresh_lock.lock().await;
         if self.age().needs_confirmation(clock::monotonic()) {
             return self.confirm(deadline).await.map_err(|_| outdated());
@@ -72,7 +80,7 @@ impl CatalogFreshness {
     /// Confirms the catalog if that is due. Records a failure to reach a quorum, so that the confirmation is
     /// retried.
     pub(super) async fn confirm_if_due(&self) {
-        let has_tokens = self.catalog.cluster.catalog_state().access().tokens().next().is_some();
+        let has_tokens = self.cluster.catalog_state().access().tokens().next().is_some();
         if !self.age().is_refresh_due(clock::monotonic(), has_tokens) {
             return;
         }

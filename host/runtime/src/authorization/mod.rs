@@ -13,7 +13,9 @@ pub use anonymous_clients::AnonymousClient;
 pub use audit_log::{AuditLog, PendingAuditRecord};
 pub use tenants::{Tenants, TokenSpec};
 
-use crate::{Deadline, RequestError, catalog::Catalog, clock, cluster::Cluster};
+use crate::{
+    Deadline, RequestError, catalog::Catalog, clock, cluster::Cluster, replicas::Registry, requests::Requests,
+};
 use anonymous_clients::AnonymousClients;
 use freshness::{CONFIRM_TIMEOUT, CatalogFreshness};
 use quorate_catalog::{
@@ -57,14 +59,16 @@ impl Authorizer {
     pub(crate) fn new(
         cluster: Arc<Cluster>,
         catalog: Arc<Catalog>,
+        requests: Arc<Requests>,
+        registry: Arc<Registry>,
         directory: Arc<DataDirectory>,
         audit_log: Arc<AuditLog>,
         persisted_security: Option<SecurityState>,
     ) -> Self {
         Self {
+            freshness: CatalogFreshness::new(cluster.clone(), requests, registry),
             cluster,
             audit_log,
-            freshness: CatalogFreshness::new(catalog.clone()),
             catalog,
             directory,
             persisted_security: Mutex::new(persisted_security),

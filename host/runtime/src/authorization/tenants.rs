@@ -1,6 +1,6 @@
 //! Creates, lists, changes and deletes tenants and tokens.
 
-use crate::{Deadline, RequestError, catalog::Catalog, clock};
+use crate::{Deadline, RequestError, catalog::Catalog, clock, cluster::Cluster, requests::Requests};
 use quorate_catalog::{AccessChange, CatalogReply, CatalogState, Change, Grant, NewToken, Tenant, Token};
 use quorate_types::{GroupId, Level, NodeId, Secret, SecurityStep, TokenId, TokenText};
 use std::{sync::Arc, time::Duration};
@@ -25,7 +25,9 @@ pub struct TokenSpec {
 
 /// Serves the API calls about tenants and tokens.
 pub struct Tenants {
+    pub(crate) cluster: Arc<Cluster>,
     pub(crate) catalog: Arc<Catalog>,
+    pub(crate) requests: Arc<Requests>,
 }
 
 impl Tenants {
@@ -34,13 +36,13 @@ impl Tenants {
     /// # Errors
     /// If the catalog is unavailable.
     pub async fn state(&self, deadline: Deadline) -> Result<Arc<CatalogState>, RequestError> {
-        self.catalog.requests.barrier(GroupId::CATALOG, deadline).await?;
-        Ok(self.catalog.cluster.catalog_state())
+        self.requests.barrier(GroupId::CATALOG, deadline).await?;
+        Ok(self.cluster.catalog_state())
     }
 
     /// Returns this node's copy of the catalog, which may be stale.
     pub fn local_state(&self) -> Arc<CatalogState> {
-        self.catalog.cluster.catalog_state()
+        self.cluster.catalog_state()
     }
 
     /// Creates a token, and returns it with its secret text, which cannot be retrieved later.
@@ -169,7 +171,7 @@ impl Tenants {
                 return Err(RequestError::CatalogRefused { why });
             }
             tokio::time::sleep(POLL_INTERVAL).await;
-            state = self.catalog.cluster.catalog_state();
+            state = self.cluster.catalog_state();
         }
         Ok(())
     }

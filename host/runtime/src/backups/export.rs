@@ -94,7 +94,7 @@ impl Backups {
             .ok_or_else(|| RequestError::GroupNotFound { name: name.to_string() })?;
         let group = record.id;
         if !is_local {
-            self.catalog.requests.barrier(group, deadline).await?;
+            self.requests.barrier(group, deadline).await?;
         }
         let replica = self.router.replica(group)?;
         let shared = replica.shared.clone();

@@ -55,7 +55,7 @@ impl Backups {
             router: self.router.clone(),
             store: self.store.clone(),
             holds: self.holds.clone(),
-            catalog: self.catalog.cluster.catalog_state(),
+            catalog: self.cluster.catalog_state(),
             tenant,
             follower,
             cursors: cursors.into_iter(),

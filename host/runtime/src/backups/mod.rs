@@ -16,7 +16,12 @@ pub use quorate_node::backup::{Cursor, Gap, PluginIdentity, TransferKind};
 pub use transfer::{Transfer, TransferPermit, TransferPool};
 
 use crate::{
-    Deadline, RequestError, catalog::Catalog, clock, plugins::PluginExchange, requests::Router,
+    Deadline, RequestError,
+    catalog::Catalog,
+    clock,
+    cluster::Cluster,
+    plugins::PluginExchange,
+    requests::{Requests, Router},
     view::GroupView,
 };
 use bytes::Bytes;
@@ -37,7 +42,9 @@ pub struct Backups {
     /// Admits and runs the streams.
     pub transfers: Arc<TransferPool>,
     pub(crate) holds: Arc<Holds>,
+    pub(crate) cluster: Arc<Cluster>,
     pub(crate) catalog: Arc<Catalog>,
+    pub(crate) requests: Arc<Requests>,
     pub(crate) router: Arc<Router>,
     pub(crate) store: Arc<RaftStore>,
     pub(crate) plugins: Arc<PluginExchange>,
@@ -59,9 +66,9 @@ impl Backups {
         if is_local {
             self.router.wait_for_membership(deadline).await?;
         } else {
-            self.catalog.requests.barrier(GroupId::CATALOG, deadline).await?;
+            self.requests.barrier(GroupId::CATALOG, deadline).await?;
         }
-        let cluster = &self.catalog.cluster;
+        let cluster = &self.cluster;
         let id =
             cluster.id().ok_or_else(|| not_ready(GroupId::CATALOG, "the cluster's ID is not known yet"))?;
         Ok((id, cluster.catalog_state()))
@@ -86,7 +93,7 @@ impl Backups {
         let allowed = self.catalog.find(deadline, |state| may_download(state, tenant, digest).then_some(()));
         allowed.await?.ok_or_else(not_found)?;
         if !self.store.has_plugin(digest) {
-            let cluster = &self.catalog.cluster;
+            let cluster = &self.cluster;
             let peers: Vec<NodeId> =
                 cluster.reachable().into_iter().filter(|node| *node != cluster.node()).collect();
             if tokio::time::timeout(deadline.remaining(), self.plugins.fetch(digest, &peers)).await

@@ -25,15 +25,24 @@ use tokio_util::sync::CancellationToken;
 
 /// Reads the local copy of the catalog, and submits changes to its leader.
 pub(crate) struct Catalog {
-    pub(crate) cluster: Arc<Cluster>,
-    pub(crate) requests: Arc<Requests>,
-    pub(crate) registry: Arc<Registry>,
-    pub(crate) stopping: CancellationToken,
+    cluster: Arc<Cluster>,
+    requests: Arc<Requests>,
+    registry: Arc<Registry>,
+    stopping: CancellationToken,
 }
 
 crate::thread_safety::impl_send_sync!(Catalog { cluster, requests, registry, stopping });
 
 impl Catalog {
+    pub(crate) fn new(
+        cluster: Arc<Cluster>,
+        requests: Arc<Requests>,
+        registry: Arc<Registry>,
+        stopping: CancellationToken,
+    ) -> Self {
+        Self { cluster, requests, registry, stopping }
+    }
+
     /// Looks up a group by name. If the local catalog lacks it, catches up with the leader and looks again.
     pub(crate) async fn find_group(
         &self,

@@ -2,7 +2,7 @@
 
 use crate::{
     Deadline, RequestError,
-    catalog::Catalog,
+    cluster::Cluster,
     plugins::{PluginCache, PluginExchange, PluginFailure, PluginPreferences},
 };
 use quorate_replica::ports::Plugin;
@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 /// Restricts a plugin's preferences to those that the cluster supports.
 pub(crate) struct ExecutionSelector {
-    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) cluster: Arc<Cluster>,
     pub(crate) plugins: Arc<PluginCache>,
     pub(crate) bytes: Arc<PluginExchange>,
 }
@@ -40,21 +40,21 @@ impl ExecutionSelector {
         plugin: PluginDigest,
         deadline: Deadline,
     ) -> Result<PluginPreferences, RequestError> {
-        let newest = self.catalog.cluster.newest_execution(deadline).await;
+        let newest = self.cluster.newest_execution(deadline).await;
         if newest == ExecutionVersion::V1 {
             return Ok(PluginPreferences { execution: newest, retries_timers: false });
         }
         loop {
             match self.plugins.preferences(plugin).await {
                 Ok(PluginPreferences { execution, retries_timers }) => {
-                    let can_retry = self.catalog.cluster.catalog_state().level() >= Level::SAFEGUARDS;
+                    let can_retry = self.cluster.catalog_state().level() >= Level::SAFEGUARDS;
                     return Ok(PluginPreferences {
                         execution: newest.min(execution),
                         retries_timers: retries_timers && can_retry,
                     });
                 }
                 Err(PluginFailure::Missing(_)) => {
-                    let cluster = &self.catalog.cluster;
+                    let cluster = &self.cluster;
                     let others: Vec<_> =
                         cluster.reachable().into_iter().filter(|node| *node != cluster.node()).collect();
                     let is_fetched =

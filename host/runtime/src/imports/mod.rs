@@ -10,9 +10,11 @@ use crate::{
     Deadline, RequestError,
     catalog::Catalog,
     clock,
+    cluster::Cluster,
     controller::ControllerHandle,
     groups::{Groups, REPLICAS_DEFAULT, Reservation},
     quotas::TenantQuotas,
+    requests::Requests,
     thread_priority::{Priority, lower_own_priority},
     view::{CreateGroup, GroupView},
 };
@@ -58,7 +60,9 @@ pub struct ImportProgress {
 
 /// Serves restores and forks.
 pub struct Imports {
+    pub(crate) cluster: Arc<Cluster>,
     pub(crate) catalog: Arc<Catalog>,
+    pub(crate) requests: Arc<Requests>,
     pub(crate) groups: Arc<Groups>,
     pub(crate) quotas: Arc<TenantQuotas>,
     pub(crate) control: Arc<ControllerHandle>,
@@ -176,7 +180,7 @@ impl Imports {
             && !group
                 .placed_members()
                 .chain(&group.initial_members)
-                .any(|member| member.node == self.catalog.cluster.node())
+                .any(|member| member.node == self.cluster.node())
         {
             let why = format!("this node holds no replica of {name}; call the node that Begin named");
             return Err(RequestError::InvalidArgument { argument: "the node", why });
@@ -198,8 +202,8 @@ impl Imports {
         }
         // A read succeeds only once the plugin has loaded the state, and a majority follows a leader.
         // If a drain has moved this node's replica, both have happened.
-        let is_local = group.replica_on(self.catalog.cluster.node()).is_some();
-        if is_local && let Err(error) = self.catalog.requests.barrier(group.id, wait_deadline).await {
+        let is_local = group.replica_on(self.cluster.node()).is_some();
+        if is_local && let Err(error) = self.requests.barrier(group.id, wait_deadline).await {
             return Ok(Some(format!("the first replica to start: {error}")));
         }
         let step = || self.control.lock().members_wait_reason(group.id);
@@ -210,7 +214,7 @@ impl Imports {
     }
 
     fn finished_progress(&self, group: GroupView) -> ImportProgress {
-        let state = self.catalog.cluster.catalog_state();
+        let state = self.cluster.catalog_state();
         let replaced = group.origin.as_ref().and_then(|origin| origin.replaces).and_then(|id| {
             state.sharded(id).map(|sharded| sharded.record.name.clone()).or_else(|| self.groups.name_of(id))
         });

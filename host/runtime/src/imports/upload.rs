@@ -91,7 +91,7 @@ impl Imports {
         if group.is_sharded() {
             return Err(RequestError::RangeRequired { name }.into());
         }
-        let limits = state_limits(&self.catalog.cluster.catalog_state(), &group);
+        let limits = state_limits(&self.cluster.catalog_state(), &group);
         let mut header =
             first_snapshot(&group, &limits, state_version, timers).map_err(|error| invalid(&name, &error))?;
         let expected = self.groups.execution_selector.state_version(group.code(), deadline).await?;
@@ -198,7 +198,7 @@ impl Imports {
         name: &GroupName,
         deadline: Deadline,
     ) -> Result<Option<StorageQuota>, RequestError> {
-        let (state, tenant) = (self.catalog.cluster.catalog_state(), name.tenant());
+        let (state, tenant) = (self.cluster.catalog_state(), name.tenant());
         let max = state.access().tenant(tenant).and_then(|tenant| tenant.quotas.stored_bytes_max);
         let Some(max) = max else { return Ok(None) };
         let shares = loop {
@@ -259,6 +259,6 @@ impl StateUpload<'_> {
             Ok(Err(ImportFailure::Storage(fault))) => fault.to_string(),
             Err(error) => error.to_string(),
         };
-        Err(RequestError::ImportNotStored { node: self.imports.catalog.cluster.node(), why })
+        Err(RequestError::ImportNotStored { node: self.imports.cluster.node(), why })
     }
 }

@@ -42,7 +42,7 @@ pub(super) fn execute(
 }
 
 async fn survey_node(placement: &Placement, node: NodeId, survey: Survey) -> Option<NodeReport> {
-    let cluster = &placement.catalog.cluster;
+    let cluster = &placement.cluster;
     if node == cluster.node() {
         return timeout(SURVEY_TIMEOUT, placement.reports.clone().respond(survey)).await.ok().flatten();
     }
@@ -74,7 +74,7 @@ fn log_accepted(
     placement: &Placement,
     PlacementDecision { group, action, rule, reason, .. }: &PlacementDecision,
 ) {
-    let group = match placement.catalog.cluster.catalog_state().group(*group) {
+    let group = match placement.cluster.catalog_state().group(*group) {
         Some(group) => group.name.to_string(),
         None if group.is_catalog() => catalog_group().name.to_string(),
         None => group.to_string(),

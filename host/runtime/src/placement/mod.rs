@@ -18,7 +18,14 @@ pub use quorate_placement::{
 pub(crate) use reports::SurveyResponder;
 pub(crate) use stats::PlacementStats;
 
-use crate::{Deadline, GroupView, RequestError, catalog::Catalog};
+use crate::{
+    Deadline, GroupView, RequestError,
+    catalog::Catalog,
+    cluster::Cluster,
+    health::StorageHealth,
+    replicas::Registry,
+    requests::{Requests, Router},
+};
 use quorate_catalog::{CatalogState, Change, PlacementChange};
 use quorate_placement::{disk_warnings, placement_warnings};
 use quorate_transport::{Background, spawn_blocking_on};
@@ -29,43 +36,82 @@ use tokio::{
     sync::{Notify, Semaphore, oneshot},
     time::timeout,
 };
+use tokio_util::sync::CancellationToken;
 
 /// The maximum number of concurrent inspections, each of which may run the planner. Further inspections wait.
 const INSPECTIONS_MAX: usize = 8;
 
+/// The handles from which [`Placement`] is built.
+pub(crate) struct PlacementHandles {
+    pub(crate) reports: Arc<SurveyResponder>,
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) requests: Arc<Requests>,
+    pub(crate) router: Arc<Router>,
+    pub(crate) registry: Arc<Registry>,
+    pub(crate) health: Arc<StorageHealth>,
+    pub(crate) stopping: CancellationToken,
+    pub(crate) background: Arc<Background>,
+}
+
 /// The placement driver. Its calls fail with `NOT_FINALIZED` until the cluster has reached [`Level::PLACEMENT`].
 pub struct Placement {
     pub(crate) reports: Arc<SurveyResponder>,
+    cluster: Arc<Cluster>,
     catalog: Arc<Catalog>,
+    requests: Arc<Requests>,
+    router: Arc<Router>,
+    registry: Arc<Registry>,
+    health: Arc<StorageHealth>,
+    stopping: CancellationToken,
     background: Arc<Background>,
     inspection_permits: Arc<Semaphore>,
-    requests: Mutex<Vec<InspectionRequest>>,
+    inspection_requests: Mutex<Vec<InspectionRequest>>,
     requested: Notify,
     stats: Mutex<PlacementStats>,
 }
 
 crate::thread_safety::impl_send_sync!(Placement {
     reports,
+    cluster,
     catalog,
+    requests,
+    router,
+    registry,
+    health,
+    stopping,
     background,
     inspection_permits,
-    requests,
+    inspection_requests,
     requested,
     stats
 });
 
 impl Placement {
-    pub(crate) fn new(
-        catalog: Arc<Catalog>,
-        reports: Arc<SurveyResponder>,
-        background: Arc<Background>,
-    ) -> Self {
+    pub(crate) fn new(handles: PlacementHandles) -> Self {
+        let PlacementHandles {
+            reports,
+            cluster,
+            catalog,
+            requests,
+            router,
+            registry,
+            health,
+            stopping,
+            background,
+        } = handles;
         Self {
             reports,
+            cluster,
             catalog,
+            requests,
+            router,
+            registry,
+            health,
+            stopping,
             background,
             inspection_permits: Arc::new(Semaphore::new(INSPECTIONS_MAX)),
-            requests: Mutex::default(),
+            inspection_requests: Mutex::default(),
             requested: Notify::new(),
             stats: Mutex::default(),
         }
@@ -100,11 +146,11 @@ impl Placement {
 
     async fn fresh_inspection(&self) -> Result<Arc<Inspection>, RequestError> {
         loop {
-            self.catalog.requests.router.leading_replica(GroupId::CATALOG)?;
+            self.router.leading_replica(GroupId::CATALOG)?;
             let (request, inspection) = oneshot::channel();
-            self.requests().push(request);
+            self.inspection_requests().push(request);
             self.requested.notify_one();
-            if let Some(Ok(inspection)) = self.catalog.stopping.run_until_cancelled(inspection).await {
+            if let Some(Ok(inspection)) = self.stopping.run_until_cancelled(inspection).await {
                 return Ok(inspection);
             }
         }
@@ -124,7 +170,7 @@ impl Placement {
     /// This node's copy of the catalog, which may be stale. `None` if the cluster has no driver yet.
     #[must_use]
     pub fn state(&self) -> Option<Arc<CatalogState>> {
-        Some(self.catalog.cluster.catalog_state()).filter(|state| state.level() >= Level::PLACEMENT)
+        Some(self.cluster.catalog_state()).filter(|state| state.level() >= Level::PLACEMENT)
     }
 
     /// The catalog, with every change that was committed before the call.
@@ -133,8 +179,8 @@ impl Placement {
     /// If the catalog is unavailable.
     pub async fn current(&self, deadline: Deadline) -> Result<Arc<CatalogState>, RequestError> {
         self.require_driver(deadline).await?;
-        self.catalog.requests.barrier(GroupId::CATALOG, deadline).await?;
-        Ok(self.catalog.cluster.catalog_state())
+        self.requests.barrier(GroupId::CATALOG, deadline).await?;
+        Ok(self.cluster.catalog_state())
     }
 
     /// Makes a change through any node, and returns a catalog state that includes it.
@@ -155,7 +201,7 @@ impl Placement {
             let why = "this node did not apply the change in time";
             return Err(RequestError::OutcomeUnknown { group: GroupId::CATALOG, why });
         }
-        Ok(self.catalog.cluster.catalog_state())
+        Ok(self.cluster.catalog_state())
     }
 
     /// Like [`change`](Self::change), but returns the named group, which may be the catalog.
@@ -179,7 +225,7 @@ impl Placement {
     #[must_use]
     pub fn warnings(&self, group: &GroupView) -> Vec<Problem> {
         let Some(state) = self.state() else { return Vec::new() };
-        let candidates = self.catalog.cluster.candidates(&state);
+        let candidates = self.cluster.candidates(&state);
         let nodes = || candidates.iter().map(|candidate| &candidate.node);
         let members = group.pending_member_change.as_ref().map_or(&group.members, |change| &change.target);
         let first_range = group.sharded.as_ref().and_then(|sharded| state.group(sharded.ranges[0].group));
@@ -203,7 +249,7 @@ impl Placement {
 
     async fn require_driver(&self, deadline: Deadline) -> Result<(), RequestError> {
         // Waits for a new cluster to reach its level.
-        self.catalog.cluster.newest_execution(deadline).await;
+        self.cluster.newest_execution(deadline).await;
         self.catalog.require_finalized(Level::PLACEMENT, "automatic placement", deadline).await
     }
 
@@ -211,7 +257,7 @@ impl Placement {
         self.stats.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn requests(&self) -> MutexGuard<'_, Vec<InspectionRequest>> {
-        self.requests.lock().unwrap_or_else(PoisonError::into_inner)
+    fn inspection_requests(&self) -> MutexGuard<'_, Vec<InspectionRequest>> {
+        self.inspection_requests.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

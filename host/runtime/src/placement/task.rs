@@ -34,7 +34,7 @@ impl Placement {
                 }
                 continue;
             }
-            self.requests().clear();
+            self.inspection_requests().clear();
             tokio::select! {
                 Ok(()) = elected.changed() => {}
                 () = self.requested.notified() => {}
@@ -43,17 +43,15 @@ impl Placement {
     }
 
     pub(super) fn leading_term(&self) -> Option<u64> {
-        let lead = self.catalog.registry.raft_role(GroupId::CATALOG)?;
-        let is_working = self.catalog.requests.router.health.is_intact()
-            && self.catalog.registry.failure(GroupId::CATALOG).is_none();
+        let lead = self.registry.raft_role(GroupId::CATALOG)?;
+        let is_working = self.health.is_intact() && self.registry.failure(GroupId::CATALOG).is_none();
         (lead.role == Role::Leader && is_working).then_some(lead.term)
     }
 
     async fn drive(self: &Arc<Self>, term: u64) -> Result<(), JoinError> {
-        let applied =
-            self.catalog.registry.get(GroupId::CATALOG).map(|replica| replica.shared.applied.subscribe());
+        let applied = self.registry.get(GroupId::CATALOG).map(|replica| replica.shared.applied.subscribe());
         let Some(mut applied) = applied else { return Ok(()) };
-        let driver = Driver::new(self.catalog.cluster.node(), DriverPolicy::default(), clock::monotonic());
+        let driver = Driver::new(self.cluster.node(), DriverPolicy::default(), clock::monotonic());
         let mut state = TermState { driver, inputs: Vec::new(), inspections: Vec::new() };
         // Dropped with the driver, so that no result reaches its successor.
         let mut calls = JoinSet::new();
@@ -95,13 +93,13 @@ impl TermState {
         let time = clock::now();
         let (now, before) = (time.monotonic, driver.metrics());
         inputs.drain(..).for_each(|input| driver.handle(now, input));
-        for request in placement.requests().drain(..) {
+        for request in placement.inspection_requests().drain(..) {
             driver.refresh(now);
             inspections.push((now, request));
         }
 
         let members = placement.catalog.raft_configuration().members;
-        let catalog = placement.catalog.cluster.catalog_state();
+        let catalog = placement.cluster.catalog_state();
         let view = DriverView { catalog: &catalog, catalog_members: &members, wall_ms: time.wall_ms };
         let mut effects = Vec::new();
         let wake_at = driver.decide(now, &view, &mut effects);

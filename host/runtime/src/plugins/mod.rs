@@ -73,7 +73,7 @@ impl PublishedPlugins {
             return Ok(published);
         }
         // Also compile and test-run the plugin, so that a broken one is never published.
-        let newest = self.catalog.cluster.newest_execution(deadline).await;
+        let newest = self.cluster.newest_execution(deadline).await;
         let checked =
             self.validator.validate(reference.name.tenant(), bytes.clone(), newest, deadline).await?;
         let digest = checked.digest;

@@ -40,6 +40,18 @@ const EVENT_BUFFER_DELAY: Duration = Duration::from_millis(40);
 const EVENT_BUFFER_JITTER_STEPS: usize = 21;
 const EVENT_BUFFER_JITTER_STEP: Duration = Duration::from_millis(1);
 
+/// The handles from which [`TenantQuotas`] is built.
+pub(crate) struct QuotaHandles {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) registry: Arc<Registry>,
+    pub(crate) live_config: LiveConfig,
+    pub(crate) inbox: Arc<RaftInbox>,
+    pub(crate) meters: Arc<Meters>,
+    pub(crate) workers: Arc<Workers>,
+    pub(crate) background: Arc<Background>,
+}
+
 /// Enforces the tenants' quotas.
 pub struct TenantQuotas {
     cluster: Arc<Cluster>,
@@ -61,15 +73,9 @@ pub struct TenantQuotas {
 }
 
 impl TenantQuotas {
-    pub(crate) fn new(
-        catalog: Arc<Catalog>,
-        live_config: LiveConfig,
-        inbox: Arc<RaftInbox>,
-        meters: Arc<Meters>,
-        workers: Arc<Workers>,
-        background: Arc<Background>,
-    ) -> Self {
-        let (cluster, registry) = (catalog.cluster.clone(), catalog.registry.clone());
+    pub(crate) fn new(handles: QuotaHandles) -> Self {
+        let QuotaHandles { cluster, catalog, registry, live_config, inbox, meters, workers, background } =
+            handles;
         let config = &cluster.config;
         let watches = SlotPool::new("watches", "the pool of watch slots (watchers_max)", config.watchers_max);
         let uploads = SlotPool::new("uploads", "the pool of upload slots (uploads_max)", config.uploads_max);

@@ -69,10 +69,10 @@ impl Ranges {
         self.catalog.require_ranges(deadline).await?;
         let short_deadline = || deadline.at_most(STATS_TIMEOUT.min(deadline.remaining() / 2));
         if with_stats {
-            let _ = self.catalog.requests.barrier(GroupId::CATALOG, short_deadline()).await;
+            let _ = self.requests.barrier(GroupId::CATALOG, short_deadline()).await;
         }
         let Some(found) = self.find(name, deadline).await? else { return Ok(None) };
-        let state = self.catalog.cluster.catalog_state();
+        let state = self.cluster.catalog_state();
         let sharded = state
             .sharded(found.record.id)
             .ok_or_else(|| RequestError::GroupNotFound { name: name.to_string() })?;

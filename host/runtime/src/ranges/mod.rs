@@ -4,7 +4,10 @@ mod listing;
 
 pub use listing::{RangeView, RangesView, ReshardingView};
 
-use crate::{Deadline, GroupView, RequestError, catalog::Catalog, groups::Groups, resharding::Resharders};
+use crate::{
+    Deadline, GroupView, RequestError, catalog::Catalog, cluster::Cluster, groups::Groups,
+    requests::Requests, resharding::Resharders,
+};
 use bytes::Bytes;
 use quorate_catalog::{
     CatalogReply, Change, Group, RangeChange, RangeNodes, RangePolicyEdit, Resharding, ReshardingGoal,
@@ -17,7 +20,9 @@ use std::sync::Arc;
 
 /// Splits, merges and lists ranges, through any node. Every call fails until the cluster is finalized.
 pub struct Ranges {
+    pub(crate) cluster: Arc<Cluster>,
     pub(crate) catalog: Arc<Catalog>,
+    pub(crate) requests: Arc<Requests>,
     pub(crate) groups: Arc<Groups>,
     pub(crate) resharders: Arc<Resharders>,
 }
@@ -111,8 +116,7 @@ impl Ranges {
         let mut lost = self.catalog.find_group(name, deadline).await?;
         let with_data =
             lost.members.iter().filter(|member| !member.role.is_witness() && !lost.has_alarm(member.replica));
-        if let Some(node) =
-            with_data.map(|member| member.node).find(|node| self.catalog.cluster.is_reachable(*node))
+        if let Some(node) = with_data.map(|member| member.node).find(|node| self.cluster.is_reachable(*node))
         {
             return Err(refused(
                 name,
@@ -132,7 +136,7 @@ impl Ranges {
     /// Reads the sharded group of a name or of a range linearizably.
     async fn current(&self, name: &GroupName, deadline: Deadline) -> Result<Arc<ShardedGroup>, RequestError> {
         self.catalog.require_ranges(deadline).await?;
-        self.catalog.requests.barrier(GroupId::CATALOG, deadline).await?;
+        self.requests.barrier(GroupId::CATALOG, deadline).await?;
         self.find(name, deadline).await?.ok_or_else(|| RequestError::NotSharded { name: name.clone() })
     }
 
@@ -191,9 +195,13 @@ impl Ranges {
     }
 
     fn nodes_like(&self, model: &Group) -> Result<RangeNodes, RequestError> {
-        let (cluster, state) = (&self.catalog.cluster, self.catalog.cluster.catalog_state());
-        let nodes =
-            range_nodes(&cluster.candidates(&state), model, 0, state.placement_settings().disk_fill_percent);
+        let state = self.cluster.catalog_state();
+        let nodes = range_nodes(
+            &self.cluster.candidates(&state),
+            model,
+            0,
+            state.placement_settings().disk_fill_percent,
+        );
         nodes.map_err(|error| refused(&model.name, error))
     }
 

@@ -17,7 +17,7 @@ impl Resharders {
         operation: Ask,
         deadline: Deadline,
     ) -> Result<RangeReply, RequestError> {
-        let cluster = &self.catalog.cluster;
+        let cluster = &self.cluster;
         let mut why = "none of its nodes is reachable".to_owned();
         for node in self.candidates(range).into_iter().take_while(|_| !deadline.remaining().is_zero()) {
             let timeout_ms = u64::try_from(deadline.remaining().as_millis()).unwrap_or(u64::MAX);
@@ -43,14 +43,14 @@ impl Resharders {
 
     /// The range's leader according to its local replica, or else the node that answered for it last.
     pub(crate) fn likely_leader(&self, range: GroupId) -> Option<NodeId> {
-        match self.catalog.registry.raft_role(range) {
+        match self.registry.raft_role(range) {
             Some(raft_role) => raft_role.leader.map(|leader| leader.node),
             None => self.leaders().get(&range).copied(),
         }
     }
 
     fn candidates(&self, range: GroupId) -> Vec<NodeId> {
-        let (cluster, leader) = (&self.catalog.cluster, self.likely_leader(range));
+        let (cluster, leader) = (&self.cluster, self.likely_leader(range));
         let catalog = cluster.catalog_state();
         let members = catalog.group(range).into_iter().flat_map(quorate_catalog::Group::placed_members);
         let mut nodes: Vec<_> =
@@ -74,7 +74,7 @@ impl Resharders {
         operation: Option<Ask>,
         deadline: Deadline,
     ) -> Result<RangeReply, RequestError> {
-        let (cluster, requests) = (&self.catalog.cluster, &self.catalog.requests);
+        let (cluster, requests) = (&self.cluster, &self.requests);
         if cluster.catalog_state().group(range).is_none_or(|group| group.range.is_none()) {
             return Err(RequestError::GroupNotFound { name: range.to_string() });
         }
@@ -87,14 +87,14 @@ impl Resharders {
                     .map_err(|error| RequestError::Internal { why: error.to_string() })?;
                 let handle_call =
                     requests.send_raft_request(range, Request::ProposeOrder(order.into()), deadline).await;
-                handle_call.map_err(|unanswered| requests.router.unanswered_error(range, 0, unanswered))?;
+                handle_call.map_err(|unanswered| self.router.unanswered_error(range, 0, unanswered))?;
             }
             Some(Ask::Inherit(inheritance)) => self.inherit(range, &inheritance, deadline).await?,
             Some(Ask::Barrier(_)) => requests.barrier(range, deadline).await?,
             Some(Ask::Measure(_)) => self.measure(range, deadline.at_most(deadline.remaining() / 2)).await?,
             Some(Ask::Figures(_)) | None => load = cluster.reporter().load(range),
         }
-        let replica = requests.router.leading_replica(range)?;
+        let replica = self.router.leading_replica(range)?;
         let bytes = replica.shared.progress().range_size().estimate();
         let obstacle = self.obstacles().get(&range).copied();
         let deletion = self.with_facts(&cluster.catalog_state(), &replica.shared, deletion_waits_for);
@@ -114,14 +114,14 @@ impl Resharders {
         inheritance: &Inheritance,
         deadline: Deadline,
     ) -> Result<(), RequestError> {
-        let requests = &self.catalog.requests;
-        let unanswered = |unanswered| requests.router.unanswered_error(range, 0, unanswered);
+        let requests = &self.requests;
+        let unanswered = |unanswered| self.router.unanswered_error(range, 0, unanswered);
         let order = Order::FreezeAfter { traps: inheritance.freeze_after_traps };
         requests
             .send_raft_request(range, Request::ProposeOrder(order), deadline)
             .await
             .map_err(unanswered)?;
-        let point = requests.router.leading_replica(range)?.shared.applied_point();
+        let point = self.router.leading_replica(range)?.shared.applied_point();
         let priority = |member: &Member| Some((member.replica, *inheritance.priorities.get(&member.node.0)?));
         let mut priorities: BTreeMap<_, _> =
             point.configuration.members.iter().filter_map(priority).collect();
@@ -139,7 +139,7 @@ impl Resharders {
     /// Waits for a new measurement if the last one is inaccurate. At the deadline, falls back to the last
     /// measurement.
     async fn measure(&self, range: GroupId, deadline: Deadline) -> Result<(), RequestError> {
-        let replica = self.catalog.requests.router.leading_replica(range)?.shared.clone();
+        let replica = self.router.leading_replica(range)?.shared.clone();
         let index = replica.applied_point().index;
         if replica.progress().range_size().is_accurate() {
             return Ok(());

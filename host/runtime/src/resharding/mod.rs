@@ -3,7 +3,13 @@
 mod calls;
 
 use crate::{
-    Deadline, LiveConfig, RequestError, catalog::Catalog, clock, counters::Counter, replicas::ReplicaShared,
+    Deadline, LiveConfig, RequestError,
+    catalog::Catalog,
+    clock,
+    cluster::Cluster,
+    counters::Counter,
+    replicas::{Registry, ReplicaShared},
+    requests::{Requests, Router},
 };
 use quorate_catalog::{CatalogState, Change, RangeChange};
 use quorate_node::{
@@ -32,7 +38,11 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs a [`Resharder`] for each range that needs one, and serves the calls of those on other nodes.
 pub(crate) struct Resharders {
+    cluster: Arc<Cluster>,
     catalog: Arc<Catalog>,
+    requests: Arc<Requests>,
+    router: Arc<Router>,
+    registry: Arc<Registry>,
     config: LiveConfig,
     /// The reason why each blocked range's resharding cannot proceed. See [`Resharder::waits_for`].
     obstacles: Mutex<BTreeMap<GroupId, &'static str>>,
@@ -41,7 +51,17 @@ pub(crate) struct Resharders {
     pub(crate) counters: ReshardingCounters,
 }
 
-crate::thread_safety::impl_send_sync!(Resharders { catalog, config, obstacles, leaders, counters });
+crate::thread_safety::impl_send_sync!(Resharders {
+    cluster,
+    catalog,
+    requests,
+    router,
+    registry,
+    config,
+    obstacles,
+    leaders,
+    counters
+});
 
 /// Counts the resharding work that this node has done as the leader of source ranges.
 #[derive(Default)]
@@ -53,9 +73,20 @@ pub(crate) struct ReshardingCounters {
 }
 
 impl Resharders {
-    pub(crate) fn new(catalog: Arc<Catalog>, config: LiveConfig) -> Self {
+    pub(crate) fn new(
+        cluster: Arc<Cluster>,
+        catalog: Arc<Catalog>,
+        requests: Arc<Requests>,
+        router: Arc<Router>,
+        registry: Arc<Registry>,
+        config: LiveConfig,
+    ) -> Self {
         Self {
+            cluster,
             catalog,
+            requests,
+            router,
+            registry,
             config,
             obstacles: Mutex::default(),
             leaders: Mutex::default(),
@@ -65,7 +96,7 @@ impl Resharders {
 
     /// Starts resharders and measurements. `elected` signals that any local replica has become a leader.
     pub(crate) async fn run(self: Arc<Self>, mut elected: watch::Receiver<()>) {
-        let registry = &self.catalog.registry;
+        let registry = &self.registry;
         registry.wait_until_open(GroupId::CATALOG).await;
         let applied = registry.get(GroupId::CATALOG).map(|catalog| catalog.shared.applied.subscribe());
         let Some(mut applied) = applied else { return };
@@ -88,7 +119,7 @@ impl Resharders {
 
     /// Calls `start` for each led range with work. Returns whether the cluster has any range.
     fn search(&self, sizes: &mut SizeChecks, mut start: impl FnMut(GroupId)) -> bool {
-        let catalog = self.catalog.cluster.catalog_state();
+        let catalog = self.cluster.catalog_state();
         sizes.prune(&catalog);
         self.leaders().retain(|range, _| !catalog.was_deleted(*range));
         for sharded in catalog.sharded_groups() {
@@ -110,7 +141,7 @@ impl Resharders {
     }
 
     fn led(&self, range: GroupId) -> Option<Arc<ReplicaShared>> {
-        let replica = self.catalog.registry.get(range)?.shared.clone();
+        let replica = self.registry.get(range)?.shared.clone();
         (replica.is_leader() && replica.failure().is_none()).then_some(replica)
     }
 
@@ -143,7 +174,7 @@ impl Resharders {
         let mut resharder = Resharder::default();
         loop {
             let step = self.led(range).map_or(Step::Done, |replica| {
-                self.with_facts(&self.catalog.cluster.catalog_state(), &replica, |facts| {
+                self.with_facts(&self.cluster.catalog_state(), &replica, |facts| {
                     resharder.next(clock::monotonic(), facts)
                 })
             });
@@ -175,8 +206,8 @@ impl Resharders {
     }
 
     async fn refresh(&self, range: GroupId, deadline: Deadline) -> Result<StepOutcome, RequestError> {
-        self.catalog.requests.barrier(GroupId::CATALOG, deadline).await?;
-        self.catalog.requests.barrier(range, deadline).await?;
+        self.requests.barrier(GroupId::CATALOG, deadline).await?;
+        self.requests.barrier(range, deadline).await?;
         Ok(StepOutcome::Done)
     }
 
@@ -223,8 +254,7 @@ impl Resharders {
     }
 
     fn name(&self, range: GroupId) -> String {
-        self.catalog
-            .cluster
+        self.cluster
             .catalog_state()
             .group(range)
             .map_or_else(|| range.to_string(), |group| group.name.to_string())

@@ -18,9 +18,9 @@ use crate::{
     node::Node,
     nodes::{CatchUp, ClusterJoiner, Nodes},
     peers::PeerReceiver,
-    placement::{Placement, SurveyResponder},
+    placement::{Placement, PlacementHandles, SurveyResponder},
     plugins::{PluginCache, PluginExchange, PluginLoader, PublishedPlugins, StoredPlugins, UploadValidator},
-    quotas::TenantQuotas,
+    quotas::{QuotaHandles, TenantQuotas},
     ranges::Ranges,
     reload::{ReloadTargets, Reloader},
     replicas::ReplicaViews,
@@ -61,12 +61,8 @@ impl SharedHandles {
             self.traces.clone(),
             stopping.clone(),
         ));
-        let catalog = Arc::new(Catalog {
-            cluster: cluster.clone(),
-            requests: requests.clone(),
-            registry: registry.clone(),
-            stopping: stopping.clone(),
-        });
+        let catalog =
+            Arc::new(Catalog::new(cluster.clone(), requests.clone(), registry.clone(), stopping.clone()));
         let loader = loader.unwrap_or_else(|| Arc::new(engine.clone()));
         let plugins = Arc::new(PluginCache::new(loader, store.clone()));
         let plugin_exchange = Arc::new(PluginExchange {
@@ -99,15 +95,16 @@ impl SharedHandles {
             registry.clone(),
             self.control.clone(),
         );
-        let quotas = TenantQuotas::new(
-            catalog.clone(),
-            self.live_config.clone(),
-            self.inbox.clone(),
-            self.meters.clone(),
-            self.workers.clone(),
-            self.background.clone(),
-        );
-        let quotas = Arc::new(quotas);
+        let quotas = Arc::new(TenantQuotas::new(QuotaHandles {
+            cluster: cluster.clone(),
+            catalog: catalog.clone(),
+            registry: registry.clone(),
+            live_config: self.live_config.clone(),
+            inbox: self.inbox.clone(),
+            meters: self.meters.clone(),
+            workers: self.workers.clone(),
+            background: self.background.clone(),
+        }));
         let node = self.build_node(&router, &requests, &catalog, &plugins, &plugin_exchange, &quotas);
         let receiver = Arc::new(PeerReceiver {
             watches: node.watches.clone(),
@@ -178,8 +175,15 @@ impl SharedHandles {
             health: health.clone(),
         });
         let audit_log = Arc::new(AuditLog::new(directory.clone(), self.metrics.clone()));
-        let authorizer =
-            Authorizer::new(cluster.clone(), catalog.clone(), directory.clone(), audit_log, self.security);
+        let authorizer = Authorizer::new(
+            cluster.clone(),
+            catalog.clone(),
+            requests.clone(),
+            registry.clone(),
+            directory.clone(),
+            audit_log,
+            self.security,
+        );
         let groups = Arc::new(Groups {
             cluster: cluster.clone(),
             catalog: catalog.clone(),
@@ -192,7 +196,7 @@ impl SharedHandles {
                 reservations: Default::default(),
             },
             execution_selector: ExecutionSelector {
-                catalog: catalog.clone(),
+                cluster: cluster.clone(),
                 plugins: plugins.clone(),
                 bytes: plugin_exchange.clone(),
             },
@@ -210,10 +214,27 @@ impl SharedHandles {
             waiters: self.waiters.clone(),
             is_yielding: Arc::default(),
         };
-        let resharders = Arc::new(Resharders::new(catalog.clone(), self.live_config.clone()));
+        let resharders = Arc::new(Resharders::new(
+            cluster.clone(),
+            catalog.clone(),
+            requests.clone(),
+            router.clone(),
+            registry.clone(),
+            self.live_config.clone(),
+        ));
         let reports =
             Arc::new(SurveyResponder::new(leadership.clone(), self.background.clone(), tasks.clone()));
-        let placement = Arc::new(Placement::new(catalog.clone(), reports, self.background.clone()));
+        let placement = Arc::new(Placement::new(PlacementHandles {
+            reports,
+            cluster: cluster.clone(),
+            catalog: catalog.clone(),
+            requests: requests.clone(),
+            router: router.clone(),
+            registry: registry.clone(),
+            health: health.clone(),
+            stopping: stopping.clone(),
+            background: self.background.clone(),
+        }));
         let watches = Watches { requests: requests.clone(), background: self.background.clone() };
         Node {
             config: self.live_config.clone(),
@@ -227,12 +248,22 @@ impl SharedHandles {
                 peer_server: self.peer_server.clone(),
             }),
             authorizer: Arc::new(authorizer),
-            tenants: Tenants { catalog: catalog.clone() },
+            tenants: Tenants {
+                cluster: cluster.clone(),
+                catalog: catalog.clone(),
+                requests: requests.clone(),
+            },
             certificates: self.certificates.clone(),
             traces: self.traces.clone(),
             quotas: quotas.clone(),
             requests: requests.clone(),
-            routing: Routing { catalog: catalog.clone(), watches: watches.clone() },
+            routing: Routing {
+                cluster: cluster.clone(),
+                catalog: catalog.clone(),
+                requests: requests.clone(),
+                registry: registry.clone(),
+                watches: watches.clone(),
+            },
             watches,
             monitor: Monitor {
                 catalog: catalog.clone(),
@@ -240,13 +271,17 @@ impl SharedHandles {
                 certificates: self.certificates.clone(),
             },
             ranges: Ranges {
+                cluster: cluster.clone(),
                 catalog: catalog.clone(),
+                requests: requests.clone(),
                 groups: groups.clone(),
                 resharders: resharders.clone(),
             },
             imports: Imports {
                 engine: engine.clone(),
+                cluster: cluster.clone(),
                 catalog: catalog.clone(),
+                requests: requests.clone(),
                 groups: groups.clone(),
                 quotas: quotas.clone(),
                 control: control.clone(),
@@ -258,7 +293,9 @@ impl SharedHandles {
             backups: Backups {
                 transfers: Arc::new(TransferPool::new(self.live_config.clone(), self.background.clone())),
                 holds: Arc::new(Holds::new(self.inbox.clone())),
+                cluster: cluster.clone(),
                 catalog: catalog.clone(),
+                requests: requests.clone(),
                 router: router.clone(),
                 store: directory.raft(),
                 plugins: plugin_exchange.clone(),
