@@ -1,24 +1,11 @@
 //! Reports the parts of a group's status that the catalog does not record, as this node observes them.
 
 use super::Catalog;
-use crate::{
-    cluster::{Cluster, has_lost_quorum},
-    replicas::Registry,
-    view::SnapshotFailureView,
-};
+use crate::{cluster::has_lost_quorum, view::SnapshotFailureView};
 use quorate_types::{GroupId, Member, NodeId};
 use std::collections::BTreeSet;
 
-pub(super) struct GroupStatus<'a> {
-    cluster: &'a Cluster,
-    registry: &'a Registry,
-}
-
-impl<'a> GroupStatus<'a> {
-    pub(super) fn new(catalog: &'a Catalog) -> Self {
-        Self { cluster: &catalog.cluster, registry: &catalog.registry }
-    }
-
+impl Catalog {
     /// Returns why a group's snapshots fail, according to the local replica or else the leader.
     pub(super) fn snapshot_failure(&self, group: GroupId) -> Option<SnapshotFailureView> {
         let local = self.registry.get(group);

@@ -15,7 +15,6 @@ use crate::{
     requests::Requests,
     view::{GroupView, MembersChangeView},
 };
-use group_status::GroupStatus;
 use quorate_catalog::{
     AuthContext, Caller, CatalogReply, CatalogState, Change, Group, Principal, catalog_group,
 };
@@ -119,7 +118,6 @@ impl Catalog {
 
     fn build_group_view(&self, group: &Group, reachable: &BTreeSet<NodeId>) -> GroupView {
         let state = self.cluster.catalog_state();
-        let status = GroupStatus::new(self);
         let sharded = state.sharded(group.id).filter(|_| group.is_sharded()).cloned();
         // A sharded group shows the alarms of its ranges.
         let ranges =
@@ -148,8 +146,8 @@ impl Catalog {
             node_alarms: self.cluster.alarms_of_members(&members),
             is_paused: state.is_paused(&group.name),
             snapshot_failure: sharded.as_ref().map_or_else(
-                || status.snapshot_failure(group.id),
-                |sharded| sharded.owners().find_map(|range| status.snapshot_failure(range)),
+                || self.snapshot_failure(group.id),
+                |sharded| sharded.owners().find_map(|range| self.snapshot_failure(range)),
             ),
             members: group.members.clone(),
             placement: group.placement.clone(),
@@ -160,7 +158,7 @@ impl Catalog {
             }),
             upgrades_requested: group.upgrades_requested,
             upgrades: group.upgrades.clone(),
-            leader: status.leader_of(group.id, &group.members, reachable).filter(|_| !group.is_sharded()),
+            leader: self.leader_of(group.id, &group.members, reachable).filter(|_| !group.is_sharded()),
             sharded,
             local: None,
         }

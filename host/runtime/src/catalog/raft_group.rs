@@ -1,7 +1,7 @@
 //! Reports on the catalog's own Raft group. Every registered node replicates it, so that each knows the whole
 //! cluster.
 
-use super::{Catalog, GroupStatus};
+use super::Catalog;
 use crate::{
     RequestError,
     view::{GroupView, MembersChangeView},
@@ -43,8 +43,7 @@ impl Catalog {
         let info = catalog_group();
         let wanted = state.desired_catalog_members(&current.members);
         let is_settled = !current.is_joint() && same_members(&current.members, &wanted);
-        let status = GroupStatus::new(self);
-        let leader = status.leader_of(GroupId::CATALOG, &current.members, &self.cluster.reachable());
+        let leader = self.leader_of(GroupId::CATALOG, &current.members, &self.cluster.reachable());
         Ok(GroupView {
             sharded: None,
             id: info.id,
@@ -65,7 +64,7 @@ impl Catalog {
             origin: None,
             epoch: state.epoch(),
             created_ms: 0,
-            snapshot_failure: status.snapshot_failure(GroupId::CATALOG),
+            snapshot_failure: self.snapshot_failure(GroupId::CATALOG),
             members: current.members,
             placement: GroupPlacement {
                 is_pinned: state.catalog_members().is_pinned,
