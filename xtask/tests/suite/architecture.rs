@@ -22,32 +22,60 @@ fn documented_dependencies() -> DependencyGraph {
     lines.map(|(name, names)| (name.trim().to_owned(), parse_names(names))).collect()
 }
 
-/// Returns the packages of this workspace from `cargo metadata`.
+/// Returns the packages of this workspace.
 fn packages() -> Vec<Value> {
+    workspace_packages(checkout())
+}
+
+/// Returns the packages of the workspace that a directory belongs to, from `cargo metadata`.
+fn workspace_packages(directory: &Path) -> Vec<Value> {
     let output = Command::new(env!("CARGO"))
-        .args(["metadata", "--no-deps", "--offline", "--format-version", "1"])
+        .args(["metadata", "--no-deps", "--offline", "--format-version", "1", "--manifest-path"])
+        .arg(directory.join("Cargo.toml"))
         .current_dir(checkout())
         .output()
         .expect("cargo runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let metadata: Value = serde_json::from_slice(&output.stdout).expect("cargo prints JSON");
     metadata["packages"].as_array().expect("a list").clone()
 }
 
-/// Returns the dependencies that the manifests declare, for the documented crates and all crates in `host/`.
+/// Returns the name of a package or a dependency, without the prefix `quorate-` if it has one.
+fn short_name(package: &Value) -> String {
+    let name = package["name"].as_str().expect("a package has a name");
+    name.strip_prefix("quorate-").unwrap_or(name).to_owned()
+}
+
+/// Returns the local packages that are normal dependencies of a package. Those that are not among this
+/// workspace's `members` are read from their own workspace.
+fn local_dependencies(package: &Value, members: &[Value]) -> Vec<Value> {
+    let mut found = Vec::new();
+    for dependency in package["dependencies"].as_array().expect("a list") {
+        // Only local dependencies have a path, and only dev and build dependencies have a kind.
+        let Some(path) = dependency["path"].as_str().filter(|_| dependency["kind"].is_null()) else {
+            continue;
+        };
+        let find =
+            |packages: &[Value]| packages.iter().find(|other| other["name"] == dependency["name"]).cloned();
+        let local = find(members).or_else(|| find(&workspace_packages(Path::new(path))));
+        found.push(local.expect("a local package belongs to a workspace"));
+    }
+    found
+}
+
+/// Returns the dependencies that the manifests declare, for the documented crates, all crates in `host/`, and
+/// all local packages that those link, directly or transitively. The server is in `host/`.
 fn declared_dependencies(documented: &DependencyGraph) -> DependencyGraph {
-    let short_name =
-        |value: &Value| value.as_str().and_then(|name| name.strip_prefix("quorate-")).map(str::to_owned);
-    let packages = packages();
-    let edges = packages.iter().filter_map(|package| {
-        let dependencies = package["dependencies"].as_array()?.iter();
-        // Only dev and build dependencies have a kind.
-        let dependency = dependencies
-            .filter(|dependency| dependency["kind"].is_null())
-            .filter_map(|dependency| short_name(&dependency["name"]));
-        let name = short_name(&package["name"])?;
-        (documented.contains_key(&name) || is_under("host", package)).then(|| (name, dependency.collect()))
-    });
-    edges.collect()
+    let members = packages();
+    let mut pending = members.clone();
+    pending.retain(|package| is_under("host", package) || documented.contains_key(&short_name(package)));
+    let mut graph = DependencyGraph::new();
+    while let Some(package) = pending.pop() {
+        let dependencies = local_dependencies(&package, &members);
+        graph.insert(short_name(&package), dependencies.iter().map(short_name).collect());
+        pending.extend(dependencies.into_iter().filter(|other| !graph.contains_key(&short_name(other))));
+    }
+    graph
 }
 
 /// Returns whether the manifest of a package is below this directory of the repository.
