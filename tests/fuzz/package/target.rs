@@ -9,10 +9,10 @@ use std::{env, fs, path::Path, ptr};
 const ALLOCATION_BYTES_MAX: usize = 64 << 20;
 
 /// Fails oversized allocations. libFuzzer's `-malloc_limit_mb` needs a sanitizer, which stable Rust lacks.
-struct Bounded;
+struct BoundedAllocator;
 
 // SAFETY: each call either reports failure or is forwarded unchanged to the system allocator.
-unsafe impl GlobalAlloc for Bounded {
+unsafe impl GlobalAlloc for BoundedAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         if layout.size() > ALLOCATION_BYTES_MAX { ptr::null_mut() } else { unsafe { System.alloc(layout) } }
     }
@@ -31,7 +31,7 @@ unsafe impl GlobalAlloc for Bounded {
 }
 
 #[global_allocator]
-static ALLOCATOR: Bounded = Bounded;
+static ALLOCATOR: BoundedAllocator = BoundedAllocator;
 
 fn write_seeds() {
     let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(env!("CARGO_BIN_NAME"));

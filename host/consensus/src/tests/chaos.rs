@@ -296,13 +296,13 @@ fn run_seeds(test: &str, changes_members: bool) {
 }
 
 #[test]
-fn crashes_partitions_and_lost_messages_break_nothing() {
-    run_seeds("crashes_partitions_and_lost_messages_break_nothing", false);
+fn invariants_hold_under_crashes_partitions_and_message_loss() {
+    run_seeds("invariants_hold_under_crashes_partitions_and_message_loss", false);
 }
 
 #[test]
-fn changes_of_members_amid_crashes_break_nothing() {
-    run_seeds("changes_of_members_amid_crashes_break_nothing", true);
+fn invariants_hold_under_membership_changes_and_crashes() {
+    run_seeds("invariants_hold_under_membership_changes_and_crashes", true);
 }
 
 #[test]

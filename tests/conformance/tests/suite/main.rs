@@ -26,37 +26,37 @@ macro_rules! languages {
             const LANGUAGE: &str = stringify!($language);
 
             #[test]
-            fn the_balance_follows_its_script() {
+            fn balance_plugin_passes_its_script() {
                 crate::scripts::assert_passes_script(LANGUAGE, "balance");
             }
 
             #[test]
-            fn the_dictionary_follows_its_script() {
+            fn dictionary_plugin_passes_its_script() {
                 crate::scripts::assert_passes_script(LANGUAGE, "dictionary");
             }
 
             #[test]
-            fn the_balance_is_deterministic() {
+            fn balance_plugin_is_deterministic() {
                 crate::determinism::assert_deterministic(LANGUAGE, "balance");
             }
 
             #[test]
-            fn the_dictionary_is_deterministic() {
+            fn dictionary_plugin_is_deterministic() {
                 crate::determinism::assert_deterministic(LANGUAGE, "dictionary");
             }
 
             #[test]
-            fn the_balance_is_the_same_in_all_histories() {
+            fn balance_replicas_agree_in_all_histories() {
                 crate::histories::assert_replicas_agree(LANGUAGE, "balance");
             }
 
             #[test]
-            fn the_dictionary_is_the_same_in_all_histories() {
+            fn dictionary_replicas_agree_in_all_histories() {
                 crate::histories::assert_replicas_agree(LANGUAGE, "dictionary");
             }
 
             #[test]
-            fn random_numbers_are_those_of_the_host() {
+            fn random_numbers_come_from_the_host() {
                 crate::random::assert_uses_host_randomness(LANGUAGE);
             }
         }
