@@ -39,7 +39,7 @@ mod tests {
     use quorate_guest::testing::StoreHarness;
 
     #[test]
-    fn each_name_is_counted_on_its_own() {
+    fn each_name_is_counted_separately() {
         let mut greeter = StoreHarness::<Greeter>::new();
         assert_eq!(greeter.apply("Ada").reply_text(), "Hello, Ada! Greeted 1 times.");
         assert_eq!(greeter.apply("Grace").reply_text(), "Hello, Grace! Greeted 1 times.");
@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn each_greeting_is_an_event() {
+    fn each_greeting_emits_an_event() {
         let mut greeter = StoreHarness::<Greeter>::new();
         let _ = greeter.apply("Ada");
         assert_eq!(greeter.events().len(), 1);
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_not_greeted() {
+    fn empty_or_invalid_name_is_rejected() {
         let mut greeter = StoreHarness::<Greeter>::new();
         assert!(greeter.apply("  ").rejection_text().starts_with("whom shall I greet?"));
         assert_eq!(greeter.apply(b"\xff").rejection_text(), "a name is UTF-8 text");

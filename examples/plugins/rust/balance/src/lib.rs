@@ -12,9 +12,9 @@ use std::io::{self, Read as _, Write as _};
 /// The number of recent leader changes to keep.
 const LEADERS_MAX: usize = 100;
 /// The ID of the only timer.
-const RESET: u64 = 0;
+const RESET_TIMER: u64 = 0;
 
-struct Leader {
+struct LeaderChange {
     term: u64,
     index: u64,
 }
@@ -23,7 +23,7 @@ struct Leader {
 #[derive(Default)]
 struct Balance {
     value: u64,
-    leaders: VecDeque<Leader>,
+    leaders: VecDeque<LeaderChange>,
 }
 
 impl MemoryMachine for Balance {
@@ -32,9 +32,9 @@ impl MemoryMachine for Balance {
     }
 
     fn apply(&mut self, context: &Context, command: &[u8]) -> Result<Reply, Rejection> {
-        let text = text(command)?;
+        let text = parse_text(command)?;
         if let Some((level, line)) = text.strip_prefix("say ").and_then(|rest| rest.split_once(' ')) {
-            context.log(self::level(level)?, line);
+            context.log(parse_level(level)?, line);
             return Ok("ok".into());
         }
         if let Some(line) = text.strip_prefix("print ") {
@@ -48,23 +48,26 @@ impl MemoryMachine for Balance {
         let words: Vec<&str> = text.split_ascii_whitespace().collect();
         match words.as_slice() {
             ["add", word] => {
-                let amount = number(word)?;
-                self.change(context, self.value.checked_add(amount), "add", amount)
+                let amount = parse_number(word)?;
+                self.update_value(context, self.value.checked_add(amount), "add", amount)
             }
             ["subtract", word] => {
-                let amount = number(word)?;
-                self.change(context, self.value.checked_sub(amount), "subtract", amount)
+                let amount = parse_number(word)?;
+                self.update_value(context, self.value.checked_sub(amount), "subtract", amount)
             }
             ["note-leader", word] => {
-                self.note(Leader { term: number(word)?, index: context.position().index });
+                self.record_leader(LeaderChange {
+                    term: parse_number(word)?,
+                    index: context.position().index,
+                });
                 Ok("ok".into())
             }
             ["reset-at", word] => {
-                context.set_timer(RESET, number(word)?);
+                context.set_timer(RESET_TIMER, parse_number(word)?);
                 Ok("ok".into())
             }
             ["keep"] => {
-                context.cancel_timer(RESET);
+                context.cancel_timer(RESET_TIMER);
                 Ok("ok".into())
             }
             // Without WASI, Rust has no clock or entropy source, so call the host.
@@ -83,11 +86,13 @@ impl MemoryMachine for Balance {
     }
 
     fn query(&self, host: &Host, request: &[u8]) -> Result<Reply, Rejection> {
-        match text(request)? {
+        match parse_text(request)? {
             "get" => Ok(self.value.to_string().into()),
             "leaders" => {
-                let lines =
-                    self.leaders.iter().map(|Leader { term, index }| format!("term {term} at index {index}"));
+                let lines = self
+                    .leaders
+                    .iter()
+                    .map(|LeaderChange { term, index }| format!("term {term} at index {index}"));
                 Ok(lines.collect::<Vec<_>>().join("\n").into())
             }
             "group" => {
@@ -100,7 +105,9 @@ impl MemoryMachine for Balance {
 
     fn save(&self, snapshot: &mut SnapshotWriter) -> io::Result<()> {
         write!(snapshot, "balance 1\nvalue {}\n", self.value)?;
-        self.leaders.iter().try_for_each(|Leader { term, index }| writeln!(snapshot, "leader {term} {index}"))
+        self.leaders
+            .iter()
+            .try_for_each(|LeaderChange { term, index }| writeln!(snapshot, "leader {term} {index}"))
     }
 
     fn load(snapshot: &mut SnapshotReader) -> io::Result<Self> {
@@ -111,14 +118,14 @@ impl MemoryMachine for Balance {
 }
 
 impl Balance {
-    fn change(
+    fn update_value(
         &mut self,
         context: &Context,
-        changed: Option<u64>,
+        new_value: Option<u64>,
         verb: &str,
         amount: u64,
     ) -> Result<Reply, Rejection> {
-        self.value = changed.ok_or_else(|| {
+        self.value = new_value.ok_or_else(|| {
             format!(
                 "cannot {verb} {amount}: the value is {} and must stay from 0 to {}",
                 self.value,
@@ -131,7 +138,7 @@ impl Balance {
     }
 
     /// Records a leader change. A term has only one leader, so duplicates are ignored.
-    fn note(&mut self, leader: Leader) {
+    fn record_leader(&mut self, leader: LeaderChange) {
         if self.leaders.iter().any(|known| known.term == leader.term) {
             return;
         }
@@ -149,7 +156,7 @@ impl Balance {
         };
         let leader = |line: &str| {
             let (term, index) = line.strip_prefix("leader ")?.split_once(' ')?;
-            Some(Leader { term: term.parse().ok()?, index: index.parse().ok()? })
+            Some(LeaderChange { term: term.parse().ok()?, index: index.parse().ok()? })
         };
         let leaders =
             lines.map(|line| leader(line).ok_or("not a change of leader")).collect::<Result<_, _>>()?;
@@ -175,7 +182,7 @@ impl MemoryUpgrade for Balance {
         }
         let mut text = String::new();
         snapshot.read_to_string(&mut text)?;
-        let value = number(&text).map_err(|_| io::Error::other("not a balance of version 0"))?;
+        let value = parse_number(&text).map_err(|_| io::Error::other("not a balance of version 0"))?;
         Ok(Self { value, ..Self::default() })
     }
 }
@@ -188,18 +195,18 @@ impl Lifecycle for Balance {
     }
 }
 
-fn text(bytes: &[u8]) -> Result<&str, Rejection> {
+fn parse_text(bytes: &[u8]) -> Result<&str, Rejection> {
     str::from_utf8(bytes).map_err(|_| "commands and queries are UTF-8 text".into())
 }
 
-fn number(word: &str) -> Result<u64, Rejection> {
+fn parse_number(word: &str) -> Result<u64, Rejection> {
     // `parse` alone would also accept a leading plus sign.
-    let digits = word.bytes().all(|byte| byte.is_ascii_digit());
-    let number = if digits { word.parse().ok() } else { None };
+    let is_all_digits = word.bytes().all(|byte| byte.is_ascii_digit());
+    let number = if is_all_digits { word.parse().ok() } else { None };
     number.ok_or_else(|| format!("not a whole number from 0 to {}: {word}", u64::MAX).into())
 }
 
-fn level(word: &str) -> Result<Level, Rejection> {
+fn parse_level(word: &str) -> Result<Level, Rejection> {
     Ok(match word {
         "trace" => Level::Trace,
         "debug" => Level::Debug,
