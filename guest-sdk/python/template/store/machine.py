@@ -22,10 +22,10 @@ def count(store, word):
 class Words(StoreMachine):
     def apply(self, context, store, command):
         """Counts a word and replies with its new count. Every replica applies every command, in the same order."""
-        asked = word(command)
-        times = count(store, asked) + 1
-        store.put(asked, ordered(times))
-        context.emit("counted", asked)
+        key = word(command)
+        times = count(store, key) + 1
+        store.put(key, ordered(times))
+        context.emit("counted", key)
         return times
 
     def query(self, host, store, request):

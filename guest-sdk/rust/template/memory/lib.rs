@@ -15,7 +15,7 @@ impl MemoryMachine for Machine {
 
     /// Adds a number and replies with the new sum. Every replica applies every command, in the same order.
     fn apply(&mut self, context: &Context, command: &[u8]) -> Result<Reply, Rejection> {
-        let number = number(command)?;
+        let number = parse_number(command)?;
         // Validate first, because a rejection must leave the state unchanged.
         self.sum = self.sum.checked_add(number).ok_or("the sum would be too large")?;
         let sum = self.sum.to_string();
@@ -41,7 +41,7 @@ impl MemoryMachine for Machine {
     }
 }
 
-fn number(bytes: &[u8]) -> Result<u64, Rejection> {
+fn parse_number(bytes: &[u8]) -> Result<u64, Rejection> {
     let text = str::from_utf8(bytes).map_err(|_| "a number is text")?;
     text.trim().parse().map_err(|_| "a number has digits only, and not more than 20".into())
 }
@@ -54,7 +54,7 @@ mod tests {
     use quorate_guest::testing::MemoryHarness;
 
     #[test]
-    fn numbers_are_added_up() {
+    fn commands_add_to_the_sum() {
         let mut machine = MemoryHarness::<Machine>::new();
         assert_eq!(machine.apply("5").reply_text(), "5");
         assert_eq!(machine.apply("7").reply_text(), "12");
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sum_is_in_snapshots() {
+    fn sum_survives_a_snapshot() {
         let mut machine = MemoryHarness::<Machine>::new();
         let _ = machine.apply("5");
         machine.save_and_load();

@@ -9,8 +9,8 @@ struct Machine;
 impl StoreMachine for Machine {
     /// Counts a word and replies with its new count. Every replica applies every command, in the same order.
     fn apply(&self, context: &Context, store: &mut Store, command: &[u8]) -> Result<Reply, Rejection> {
-        let word = word(command)?;
-        let count = count(store, word) + 1;
+        let word = parse_word(command)?;
+        let count = stored_count(store, word) + 1;
         store.put(word, count.to_be_bytes());
         context.emit("counted", word);
         Ok(count.to_string().into())
@@ -18,18 +18,18 @@ impl StoreMachine for Machine {
 
     /// Replies with the count of a word. Queries are read-only.
     fn query(&self, _host: &Host, store: &StoreView, request: &[u8]) -> Result<Reply, Rejection> {
-        Ok(count(store, word(request)?).to_string().into())
+        Ok(stored_count(store, parse_word(request)?).to_string().into())
     }
 }
 
-fn word(bytes: &[u8]) -> Result<&str, Rejection> {
+fn parse_word(bytes: &[u8]) -> Result<&str, Rejection> {
     match str::from_utf8(bytes).map(str::trim) {
         Ok(word) if !word.is_empty() => Ok(word),
         _ => Err("a word is text".into()),
     }
 }
 
-fn count(store: &StoreView, word: &str) -> u64 {
+fn stored_count(store: &StoreView, word: &str) -> u64 {
     let stored = store.get(word);
     stored.and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes)
 }
@@ -42,7 +42,7 @@ mod tests {
     use quorate_guest::testing::StoreHarness;
 
     #[test]
-    fn each_word_is_counted_on_its_own() {
+    fn each_word_is_counted_separately() {
         let mut machine = StoreHarness::<Machine>::new();
         assert_eq!(machine.apply("tea").reply_text(), "1");
         assert_eq!(machine.apply("coffee").reply_text(), "1");

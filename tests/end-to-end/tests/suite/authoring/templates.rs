@@ -94,7 +94,7 @@ fn late_python_import_traps_with_remedy() {
     run(&["plugin", "new", "late", "--lang", "python"]);
     let machine = directory.path().join("late/machine.py");
     let source = fs::read_to_string(&machine).expect("the template created the file");
-    let first_line = "        asked = word(command)\n";
+    let first_line = "        key = word(command)\n";
     assert!(source.contains(first_line), "{source}");
     let late_import = format!("        if command == b\"tea\":\n            import colorsys\n{first_line}");
     fs::write(&machine, source.replacen(first_line, &late_import, 1)).expect("the source is written");
