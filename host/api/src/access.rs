@@ -3,7 +3,7 @@
 use super::{
     ApiError,
     api::Api,
-    api_request::{asks, lists},
+    api_request::{impl_api_request, impl_list_request},
     audit, tenancy, validate,
 };
 use quorate_catalog::{AccessChange, AuditRecord, CatalogState, Principal, Tenant};
@@ -14,21 +14,21 @@ use std::sync::Arc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-asks! {
-    v1::CreateTenantRequest => CreateTenant told in cluster;
-    v1::ChangeTenantRequest => ChangeTenant told in cluster;
-    v1::DeleteTenantRequest => DeleteTenant told in cluster;
-    v1::PauseGroupRequest => PauseGroup told of name, name by authorize_group;
-    v1::CreateTokenRequest => CreateToken told for tenant, tenant by authorize_tenant;
+impl_api_request! {
+    v1::CreateTenantRequest => CreateTenant audit_failures cluster;
+    v1::ChangeTenantRequest => ChangeTenant audit_failures cluster;
+    v1::DeleteTenantRequest => DeleteTenant audit_failures cluster;
+    v1::PauseGroupRequest => PauseGroup audit_failures group(name), name by authorize_group;
+    v1::CreateTokenRequest => CreateToken audit_failures tenant(tenant), tenant by authorize_tenant;
     // The handlers authorize these two, because only the catalog knows which tenant owns a token.
-    v1::ChangeTokenRequest => ChangeToken told in cluster;
-    v1::RevokeTokenRequest => RevokeToken told in cluster;
+    v1::ChangeTokenRequest => ChangeToken audit_failures cluster;
+    v1::RevokeTokenRequest => RevokeToken audit_failures cluster;
     v1::GetSecurityRequest => GetSecurity;
-    v1::SetSecurityRequest => SetSecurity told in cluster;
+    v1::SetSecurityRequest => SetSecurity audit_failures cluster;
     v1::GetCallerRequest => GetCaller;
 }
 
-lists! {
+impl_list_request! {
     v1::ListTenantsRequest => ListTenants, name;
     v1::ListTokensRequest => ListTokens, tenant;
     v1::ListAuditRequest => ListAudit, tenant;

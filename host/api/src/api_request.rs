@@ -32,50 +32,44 @@ pub(super) trait ApiRequest {
 
 /// Implements `ApiRequest` for each row. A row has these parts, in order:
 ///
-/// - The message type and its action.
-/// - An optional audit clause, which names the audited object: a field with a group, a tenant or a plugin, or
-///   else the cluster. Usually a catalog entry records a successful call, and the node audits only failures.
-///   For a call on a group that does not change the catalog, the node audits both.
-/// - Any number of `field by method` pairs. Each method of `AuthContext` authorizes the value of its field.
-macro_rules! asks {
+/// - The message type and its action: `Message => Action`.
+/// - An optional audit clause, which says which calls the node audits, and names the audited object:
+///   - `audit_failures group(field)`, `audit_failures tenant(field)`, `audit_failures plugin(field)` or
+///     `audit_failures cluster` audits only failed calls, because a catalog entry records a successful one.
+///   - `audit group(field)` audits successful calls too. Use it if the call does not change the catalog.
+/// - Any number of `, field by method` pairs. Each method of `AuthContext` authorizes the value of its field.
+macro_rules! impl_api_request {
+    // The `@record` arms start the audit record for each kind of object.
+    (@record $auth:ident, group($name:expr)) => { $auth.audit_group($name) };
+    (@record $auth:ident, tenant($name:expr)) => { $auth.audit_tenant($name) };
+    (@record $auth:ident, plugin($reference:expr)) => {
+        $reference.parse::<quorate_types::PluginReference>().ok().map(|plugin| $auth.audit(&plugin))
+    };
+    (@record $auth:ident, cluster) => { $auth.audit_tenant("") };
     ($(
-        $message:ty => $act:ident
-            $(untold of $untold:ident)? $(told of $group:ident)? $(told for $tenant:ident)? $(told as $plugin:ident)? $(told in $all:ident)?
+        $message:ty => $action:ident
+            $(audit group($group:ident))?
+            $(audit_failures $kind:ident $(($subject:ident))?)?
             $(, $field:ident by $check:ident)*;
     )+) => {
         $(impl $crate::api_request::ApiRequest for $message {
-            const ACTION: $crate::api_request::Action = $crate::api_request::Action::$act;
+            const ACTION: $crate::api_request::Action = $crate::api_request::Action::$action;
 
-            fn authorize(&mut self, _asker: &$crate::auth::AuthContext) -> Result<(), $crate::ApiError> {
-                $(_asker.$check(stringify!($field), &self.$field)?;)*
+            fn authorize(&mut self, _auth: &$crate::auth::AuthContext) -> Result<(), $crate::ApiError> {
+                $(_auth.$check(stringify!($field), &self.$field)?;)*
                 Ok(())
             }
 
-            $(fn subject(&self) -> &str { &self.$untold })?
             $(fn subject(&self) -> &str { &self.$group })?
-            $(fn subject(&self) -> &str { &self.$tenant })?
-            $(fn subject(&self) -> &str { &self.$plugin })?
+            $($(fn subject(&self) -> &str { &self.$subject })?)?
 
             $(fn audit(&self, auth: &$crate::auth::AuthContext) -> Option<quorate_runtime::PendingAuditRecord> {
-                auth.audit_group(&self.$untold)
+                auth.audit_group(&self.$group)
             })?
 
             $(fn audit(&self, auth: &$crate::auth::AuthContext) -> Option<quorate_runtime::PendingAuditRecord> {
-                auth.audit_group(&self.$group).map(quorate_runtime::PendingAuditRecord::only_on_failure)
-            })?
-
-            $(fn audit(&self, auth: &$crate::auth::AuthContext) -> Option<quorate_runtime::PendingAuditRecord> {
-                auth.audit_tenant(&self.$tenant).map(quorate_runtime::PendingAuditRecord::only_on_failure)
-            })?
-
-            $(fn audit(&self, auth: &$crate::auth::AuthContext) -> Option<quorate_runtime::PendingAuditRecord> {
-                let plugin: quorate_types::PluginReference = self.$plugin.parse().ok()?;
-                Some(auth.audit(&plugin).only_on_failure())
-            })?
-
-            $(fn audit(&self, auth: &$crate::auth::AuthContext) -> Option<quorate_runtime::PendingAuditRecord> {
-                let $all = auth.audit_tenant("");
-                $all.map(quorate_runtime::PendingAuditRecord::only_on_failure)
+                let record = $crate::api_request::impl_api_request!(@record auth, $kind $((&self.$subject))?);
+                record.map(quorate_runtime::PendingAuditRecord::only_on_failure)
             })?
         })+
     };
@@ -83,10 +77,10 @@ macro_rules! asks {
 
 /// Implements `ApiRequest` for list requests, from rows of the form `message => action, field`. The field is
 /// the tenant filter, which is restricted to the caller's tenant.
-macro_rules! lists {
-    ($($message:ty => $act:ident, $field:ident;)+) => {
+macro_rules! impl_list_request {
+    ($($message:ty => $action:ident, $field:ident;)+) => {
         $(impl $crate::api_request::ApiRequest for $message {
-            const ACTION: $crate::api_request::Action = $crate::api_request::Action::$act;
+            const ACTION: $crate::api_request::Action = $crate::api_request::Action::$action;
             const IS_LIST: bool = true;
 
             fn authorize(&mut self, auth: &$crate::auth::AuthContext) -> Result<(), $crate::ApiError> {
@@ -100,4 +94,4 @@ macro_rules! lists {
     };
 }
 
-pub(super) use {asks, lists};
+pub(super) use {impl_api_request, impl_list_request};

@@ -1,12 +1,14 @@
 //! Implements the `quorate.v1.Commands` service: commands, sessions, queries and watches.
 
-use super::{api::Api, api_request::asks, batch, convert, idempotency, submit_stream, validate, watch};
+use super::{
+    api::Api, api_request::impl_api_request, batch, convert, idempotency, submit_stream, validate, watch,
+};
 use quorate_consensus::Command;
 use quorate_proto::v1;
 use quorate_tls::ConnectionInfo;
 use tonic::{Request, Response, Status, Streaming};
 
-asks! {
+impl_api_request! {
     // The handlers authorize these requests: routing accepts only a name returned by
     // `AuthContext::authorize_group`.
     v1::SubmitRequest => Submit;

@@ -1,6 +1,6 @@
 //! Implements the `quorate.v1.Consumers` service: named cursors in a group's events.
 
-use super::{ApiError, api::Api, api_request::asks, auth::AuthContext, validate};
+use super::{ApiError, api::Api, api_request::impl_api_request, auth::AuthContext, validate};
 use quorate_proto::{
     entry::{ConsumerChange, ConsumerCommand},
     v1,
@@ -10,9 +10,9 @@ use quorate_runtime::{Deadline, Destination, ShardedConsumer, ShardedConsumers, 
 use quorate_types::GroupName;
 use tonic::{Request, Response, Status};
 
-asks! {
-    v1::CreateConsumerRequest => CreateConsumer untold of group, group by authorize_group;
-    v1::DeleteConsumerRequest => DeleteConsumer untold of group, group by authorize_group;
+impl_api_request! {
+    v1::CreateConsumerRequest => CreateConsumer audit group(group), group by authorize_group;
+    v1::DeleteConsumerRequest => DeleteConsumer audit group(group), group by authorize_group;
     // These are too frequent for the audit log. The handlers authorize the group with
     // `AuthContext::authorize_group`.
     v1::ListConsumersRequest => ListConsumers;

@@ -1,7 +1,7 @@
 //! Implements the `quorate.v1.Forks` service. The node runs the same client code as `quorate group fork`,
 //! with the caller's token, so the export and the import are authorized, limited and audited as usual.
 
-use crate::{ApiError, api::Api, api_request::asks, monitor::Call, validate};
+use crate::{ApiError, api::Api, api_request::impl_api_request, monitor::Call, validate};
 use quorate_backup::{
     BackupError, Progress,
     replay::ReplayOptions,
@@ -26,7 +26,7 @@ use tonic_types::StatusExt;
 /// The number of forks whose results a node remembers.
 const OPERATIONS_MAX: usize = 32;
 
-asks! {
+impl_api_request! {
     v1::ForkGroupRequest => ForkGroup, source by authorize_group, name by authorize_group;
 }
 

@@ -2,7 +2,7 @@
 
 use super::{
     api::Api,
-    api_request::{asks, lists},
+    api_request::{impl_api_request, impl_list_request},
     convert,
     placement::messages,
     validate, verification,
@@ -15,30 +15,34 @@ use quorate_schema::DESCRIBE_QUERY;
 use quorate_types::{GroupName, NodeId, PluginReference};
 use tonic::{Request, Response, Status};
 
-asks! {
-    v1::CreateGroupRequest => CreateGroup told of name, name by authorize_group, plugin by authorize_plugin_use, nodes by authorize_nodes,
+impl_api_request! {
+    v1::CreateGroupRequest => CreateGroup audit_failures group(name),
+        name by authorize_group, plugin by authorize_plugin_use, nodes by authorize_nodes,
         witness_nodes by authorize_nodes;
     v1::DescribeGroupRequest => DescribeGroup, name by authorize_group;
-    v1::DeleteGroupRequest => DeleteGroup told of name, name by authorize_group;
-    v1::UndeleteGroupRequest => UndeleteGroup told of name, name by authorize_group;
-    v1::DeleteRetentionRequest => DeleteRetention told in cluster;
-    v1::SnapshotGroupRequest => SnapshotGroup untold of name, name by authorize_group;
-    v1::ChangeMembersRequest => ChangeMembers told of name, name by authorize_group;
-    v1::TransferGroupRequest => TransferGroup untold of name, name by authorize_group;
-    v1::SetPriorityRequest => SetPriority untold of name, name by authorize_group;
-    v1::RecoverGroupRequest => RecoverGroup untold of name, name by authorize_group;
-    v1::UpgradeGroupRequest => UpgradeGroup told of name, name by authorize_group, plugin by authorize_plugin_use;
-    v1::VerifyUpgradeRequest => VerifyUpgrade untold of name, name by authorize_group, plugin by authorize_plugin_use;
-    v1::RollbackGroupRequest => RollbackGroup told of name, name by authorize_group;
-    v1::CancelUpgradeRequest => CancelUpgrade told of name, name by authorize_group;
-    v1::UnfreezeGroupRequest => UnfreezeGroup untold of name, name by authorize_group;
-    v1::SetPoisonPolicyRequest => SetPoisonPolicy untold of name, name by authorize_group;
-    v1::SetCheckpointsRequest => SetCheckpoints told of name, name by authorize_group;
-    v1::ReconfigureGroupRequest => ReconfigureGroup told of name, name by authorize_group;
-    v1::SetGroupPlacementRequest => SetGroupPlacement told of name, name by authorize_group, pinned by authorize_members, replicas by authorize_members;
+    v1::DeleteGroupRequest => DeleteGroup audit_failures group(name), name by authorize_group;
+    v1::UndeleteGroupRequest => UndeleteGroup audit_failures group(name), name by authorize_group;
+    v1::DeleteRetentionRequest => DeleteRetention audit_failures cluster;
+    v1::SnapshotGroupRequest => SnapshotGroup audit group(name), name by authorize_group;
+    v1::ChangeMembersRequest => ChangeMembers audit_failures group(name), name by authorize_group;
+    v1::TransferGroupRequest => TransferGroup audit group(name), name by authorize_group;
+    v1::SetPriorityRequest => SetPriority audit group(name), name by authorize_group;
+    v1::RecoverGroupRequest => RecoverGroup audit group(name), name by authorize_group;
+    v1::UpgradeGroupRequest => UpgradeGroup audit_failures group(name),
+        name by authorize_group, plugin by authorize_plugin_use;
+    v1::VerifyUpgradeRequest => VerifyUpgrade audit group(name),
+        name by authorize_group, plugin by authorize_plugin_use;
+    v1::RollbackGroupRequest => RollbackGroup audit_failures group(name), name by authorize_group;
+    v1::CancelUpgradeRequest => CancelUpgrade audit_failures group(name), name by authorize_group;
+    v1::UnfreezeGroupRequest => UnfreezeGroup audit group(name), name by authorize_group;
+    v1::SetPoisonPolicyRequest => SetPoisonPolicy audit group(name), name by authorize_group;
+    v1::SetCheckpointsRequest => SetCheckpoints audit_failures group(name), name by authorize_group;
+    v1::ReconfigureGroupRequest => ReconfigureGroup audit_failures group(name), name by authorize_group;
+    v1::SetGroupPlacementRequest => SetGroupPlacement audit_failures group(name),
+        name by authorize_group, pinned by authorize_members, replicas by authorize_members;
 }
 
-lists! {
+impl_list_request! {
     v1::ListGroupsRequest => ListGroups, tenant;
 }
 

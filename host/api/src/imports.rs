@@ -3,7 +3,7 @@
 use super::{
     ApiError, UPLOAD_CHUNK_BYTES_MAX,
     api::Api,
-    api_request::{ApiRequest, asks},
+    api_request::{ApiRequest, impl_api_request},
     auth::AuthContext,
     convert, deadline,
     ranges::requests,
@@ -23,9 +23,9 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 /// The maximum number of tokens in one catalog command, which must stay below the size limit of commands.
 const TOKENS_PER_CHANGE_MAX: usize = 1_000;
 
-asks! {
-    v1::FinishImportRequest => FinishImport told of name, name by authorize_group;
-    v1::ImportTokensRequest => ImportTokens told in cluster;
+impl_api_request! {
+    v1::FinishImportRequest => FinishImport audit_failures group(name), name by authorize_group;
+    v1::ImportTokensRequest => ImportTokens audit_failures cluster;
 }
 
 impl ApiRequest for v1::BeginImportRequest {

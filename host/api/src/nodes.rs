@@ -2,7 +2,7 @@
 
 use super::{
     api::Api,
-    api_request::asks,
+    api_request::impl_api_request,
     convert,
     placement::{messages, requests},
     reload::reload,
@@ -14,16 +14,16 @@ use quorate_types::{Level, NodeId};
 use std::time::{Duration, UNIX_EPOCH};
 use tonic::{Request, Response, Status};
 
-asks! {
+impl_api_request! {
     v1::ListNodesRequest => ListNodes;
     v1::NodeStatusRequest => NodeStatus;
     v1::ClusterVersionRequest => ClusterVersion;
-    v1::FinalizeClusterRequest => FinalizeCluster told in cluster;
+    v1::FinalizeClusterRequest => FinalizeCluster audit_failures cluster;
     v1::CatchUpRequest => CatchUp;
-    v1::SetNodeUseRequest => SetNodeUse told in cluster;
-    v1::RemoveNodeRequest => RemoveNode told in cluster;
-    v1::DrainNodeRequest => DrainNode told in cluster;
-    v1::SetNodeLabelsRequest => SetNodeLabels told in cluster;
+    v1::SetNodeUseRequest => SetNodeUse audit_failures cluster;
+    v1::RemoveNodeRequest => RemoveNode audit_failures cluster;
+    v1::DrainNodeRequest => DrainNode audit_failures cluster;
+    v1::SetNodeLabelsRequest => SetNodeLabels audit_failures cluster;
 }
 
 /// The longest wait for the catalog in diagnostic calls. It is short because operators make them when the

@@ -1,6 +1,8 @@
 //! Implements the `quorate.v1.Plugins` service: uploading, listing and removing plugins.
 
-use super::{ApiError, api::Api, api_request::asks, auth::AuthContext, convert, deadline, upload, validate};
+use super::{
+    ApiError, api::Api, api_request::impl_api_request, auth::AuthContext, convert, deadline, upload, validate,
+};
 use quorate_catalog::Action;
 use quorate_proto::v1;
 use quorate_runtime::{RequestError, on_behalf_of};
@@ -8,10 +10,10 @@ use quorate_types::PluginReference;
 use std::time::Duration;
 use tonic::{Request, Response, Status, Streaming};
 
-asks! {
+impl_api_request! {
     // The handler filters the list, because a tenant also sees the shared plugins of others.
     v1::ListPluginsRequest => ListPlugins;
-    v1::RemovePluginRequest => RemovePlugin told as reference, reference by authorize_plugin;
+    v1::RemovePluginRequest => RemovePlugin audit_failures plugin(reference), reference by authorize_plugin;
 }
 
 #[tonic::async_trait]

@@ -16,12 +16,12 @@ pub(crate) use call::Call;
 
 use crate::{
     api::Api,
-    api_request::{asks, lists},
+    api_request::{impl_api_request, impl_list_request},
 };
 use quorate_proto::v1;
 use tonic::{Request, Response, Status};
 
-asks! {
+impl_api_request! {
     v1::MonitorNodesRequest => MonitorNodes;
     v1::ListReplicasRequest => ListReplicas, name by authorize_group;
     v1::GetMetricsRequest => GetMetrics;
@@ -34,7 +34,7 @@ asks! {
     v1::RecordBackupRequest => RecordBackup;
 }
 
-lists! {
+impl_list_request! {
     v1::ListProblemsRequest => ListProblems, tenant;
     v1::SearchGroupsRequest => SearchGroups, tenant;
     v1::SearchConsumersRequest => SearchConsumers, tenant;

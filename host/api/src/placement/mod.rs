@@ -6,7 +6,7 @@ pub(super) mod requests;
 
 pub use plans::{drain_move, rebalance_plan};
 
-use super::{ApiError, api::Api, api_request::asks, validate};
+use super::{ApiError, api::Api, api_request::impl_api_request, validate};
 use quorate_catalog::{CatalogState, PlacementChange};
 use quorate_proto::v1;
 use quorate_runtime::{Deadline, RequestError, placement::Inspection};
@@ -15,11 +15,11 @@ use requests::Scope;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
-asks! {
+impl_api_request! {
     v1::PlanPlacementRequest => PlanPlacement;
     v1::ExplainPlacementRequest => ExplainPlacement, name by authorize_group;
     v1::PlacementHistoryRequest => PlacementHistory;
-    v1::SetPlacementRequest => SetPlacement told in cluster;
+    v1::SetPlacementRequest => SetPlacement audit_failures cluster;
 }
 
 #[tonic::async_trait]

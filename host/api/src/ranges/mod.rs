@@ -3,18 +3,18 @@
 pub(crate) mod messages;
 pub(crate) mod requests;
 
-use crate::{ApiError, api::Api, api_request::asks, auth::AuthContext, validate};
+use crate::{ApiError, api::Api, api_request::impl_api_request, auth::AuthContext, validate};
 use quorate_catalog::ShardedGroup;
 use quorate_proto::v1;
 use quorate_runtime::{Deadline, RangesView};
 
-asks! {
+impl_api_request! {
     v1::ListRangesRequest => ListRanges, name by authorize_group;
-    v1::ShardGroupRequest => ShardGroup told of name, name by authorize_group;
-    v1::SplitRangeRequest => SplitGroup told of name, name by authorize_group;
-    v1::MergeRangesRequest => MergeGroup told of name, name by authorize_group;
-    v1::StopReshardingRequest => StopResharding told of name, name by authorize_group;
-    v1::ReplaceRangeRequest => ReplaceRange told of name, name by authorize_group;
+    v1::ShardGroupRequest => ShardGroup audit_failures group(name), name by authorize_group;
+    v1::SplitRangeRequest => SplitGroup audit_failures group(name), name by authorize_group;
+    v1::MergeRangesRequest => MergeGroup audit_failures group(name), name by authorize_group;
+    v1::StopReshardingRequest => StopResharding audit_failures group(name), name by authorize_group;
+    v1::ReplaceRangeRequest => ReplaceRange audit_failures group(name), name by authorize_group;
 }
 
 impl Api {
