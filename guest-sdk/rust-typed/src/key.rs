@@ -100,14 +100,14 @@ macro_rules! integers {
 integers! { i8 i16 i32 i64 u8 u16 u32 u64 usize }
 
 macro_rules! tuple {
-    ($($index:tt $part:ident $given:ident),*) => {
+    ($($index:tt $part:ident $argument:ident),*) => {
         impl<$($part: KeyPart),*> Key for ($($part),*) {
             fn take(bytes: &mut &[u8]) -> Option<Self> {
                 Some(($($part::take(bytes)?),*))
             }
         }
 
-        impl<$($part, $given: AsKey<$part>),*> AsKey<($($part),*)> for ($($given),*) {
+        impl<$($part, $argument: AsKey<$part>),*> AsKey<($($part),*)> for ($($argument),*) {
             fn push(&self, bytes: &mut Vec<u8>) {
                 $(self.$index.push(bytes);)*
             }

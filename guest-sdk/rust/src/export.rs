@@ -6,9 +6,9 @@ mod answers;
 mod glue;
 
 #[cfg(target_arch = "wasm32")]
-pub use answers::{Answer, Answers, Lowered, apply, query};
+pub use answers::{Answer, EntryPoints, Lowered, apply, query};
 #[cfg(target_arch = "wasm32")]
-pub use glue::{Memory, MemorySlot, Stored};
+pub use glue::{MemoryAdapter, MemorySlot, StoreAdapter};
 
 /// Exports a [`StoreMachine`](crate::StoreMachine) as a plugin. Invoke it once, at the end of `lib.rs`.
 ///
@@ -20,16 +20,16 @@ macro_rules! export_store_machine {
     ($machine:ty $(, $part:ident)* $(,)?) => {
         #[cfg(target_arch = "wasm32")]
         const _: () = {
-            type Exported = $crate::export::Stored<$machine>;
+            type Exported = $crate::export::StoreAdapter<$machine>;
             $crate::__export_answers!(Exported);
             $($crate::__export_part!(Exported, $part);)*
         };
-        $crate::__implements!($machine, $crate::StoreMachine);
-        $($crate::__implements_part!($machine, StoreTimers, StoreUpgrade, StoreResharding, $part);)*
-        $crate::__listed!($machine, Lifecycle, lifecycle, [$($part)*]);
-        $crate::__listed!($machine, StoreTimers, timers, [$($part)*]);
-        $crate::__listed!($machine, StoreUpgrade, upgrade, [$($part)*]);
-        $crate::__listed!($machine, StoreResharding, resharding, [$($part)*]);
+        $crate::__assert_implements!($machine, $crate::StoreMachine);
+        $($crate::__assert_implements_part!($machine, StoreTimers, StoreUpgrade, StoreResharding, $part);)*
+        $crate::__assert_exported!($machine, Lifecycle, lifecycle, [$($part)*]);
+        $crate::__assert_exported!($machine, StoreTimers, timers, [$($part)*]);
+        $crate::__assert_exported!($machine, StoreUpgrade, upgrade, [$($part)*]);
+        $crate::__assert_exported!($machine, StoreResharding, resharding, [$($part)*]);
     };
 }
 
@@ -48,12 +48,12 @@ macro_rules! export_memory_machine {
             $crate::bindings::snapshot::__export_snapshot!(Exported with_types_in $crate::bindings::snapshot);
             $($crate::__export_part!(Exported, $part);)*
         };
-        $crate::__implements!($machine, $crate::MemoryMachine);
-        $($crate::__implements_part!($machine, MemoryTimers, MemoryUpgrade, MemoryResharding, $part);)*
-        $crate::__listed!($machine, Lifecycle, lifecycle, [$($part)*]);
-        $crate::__listed!($machine, MemoryTimers, timers, [$($part)*]);
-        $crate::__listed!($machine, MemoryUpgrade, upgrade, [$($part)*]);
-        $crate::__listed!($machine, MemoryResharding, resharding, [$($part)*]);
+        $crate::__assert_implements!($machine, $crate::MemoryMachine);
+        $($crate::__assert_implements_part!($machine, MemoryTimers, MemoryUpgrade, MemoryResharding, $part);)*
+        $crate::__assert_exported!($machine, Lifecycle, lifecycle, [$($part)*]);
+        $crate::__assert_exported!($machine, MemoryTimers, timers, [$($part)*]);
+        $crate::__assert_exported!($machine, MemoryUpgrade, upgrade, [$($part)*]);
+        $crate::__assert_exported!($machine, MemoryResharding, resharding, [$($part)*]);
     };
 }
 
@@ -82,16 +82,16 @@ macro_rules! __memory_slot {
         struct Slot;
         impl $crate::export::MemorySlot for Slot {
             type Machine = $machine;
-            fn with<Answer>(act: impl FnOnce(&mut Option<$machine>) -> Answer) -> Answer {
+            fn with<Answer>(action: impl FnOnce(&mut Option<$machine>) -> Answer) -> Answer {
                 // A plugin has only one thread, so this is effectively a static.
                 ::std::thread_local! {
                     static MACHINE: ::std::cell::RefCell<Option<$machine>> =
                         const { ::std::cell::RefCell::new(None) };
                 }
-                MACHINE.with_borrow_mut(act)
+                MACHINE.with_borrow_mut(action)
             }
         }
-        type Exported = $crate::export::Memory<Slot>;
+        type Exported = $crate::export::MemoryAdapter<Slot>;
     };
 }
 
@@ -99,7 +99,7 @@ macro_rules! __memory_slot {
 // implementation, and not only the WebAssembly build.
 #[doc(hidden)]
 #[macro_export]
-macro_rules! __implements {
+macro_rules! __assert_implements {
     ($machine:ty, $trait:path) => {
         const _: fn() = || {
             fn implements<Machine: $trait>() {}
@@ -110,18 +110,18 @@ macro_rules! __implements {
 
 #[doc(hidden)]
 #[macro_export]
-macro_rules! __implements_part {
+macro_rules! __assert_implements_part {
     ($machine:ty, $timers:ident, $upgrade:ident, $resharding:ident, lifecycle) => {
-        $crate::__implements!($machine, $crate::Lifecycle);
+        $crate::__assert_implements!($machine, $crate::Lifecycle);
     };
     ($machine:ty, $timers:ident, $upgrade:ident, $resharding:ident, timers) => {
-        $crate::__implements!($machine, $crate::$timers);
+        $crate::__assert_implements!($machine, $crate::$timers);
     };
     ($machine:ty, $timers:ident, $upgrade:ident, $resharding:ident, upgrade) => {
-        $crate::__implements!($machine, $crate::$upgrade);
+        $crate::__assert_implements!($machine, $crate::$upgrade);
     };
     ($machine:ty, $timers:ident, $upgrade:ident, $resharding:ident, resharding) => {
-        $crate::__implements!($machine, $crate::$resharding);
+        $crate::__assert_implements!($machine, $crate::$resharding);
     };
 }
 
@@ -130,22 +130,22 @@ macro_rules! __implements_part {
 // trait's.
 #[doc(hidden)]
 #[macro_export]
-macro_rules! __listed {
+macro_rules! __assert_exported {
     ($machine:ty, $trait:ident, $part:ident, [$($listed:ident)*]) => {
         const _: () = {
             #[allow(dead_code)]
-            struct Asked<Machine>(::core::marker::PhantomData<Machine>);
+            struct __TraitProbe<Machine>(::core::marker::PhantomData<Machine>);
             #[allow(dead_code)]
-            trait Otherwise {
+            trait __Fallback {
                 const IMPLEMENTS: bool = false;
             }
-            impl<Machine> Otherwise for Asked<Machine> {}
+            impl<Machine> __Fallback for __TraitProbe<Machine> {}
             #[allow(dead_code)]
-            impl<Machine: $crate::$trait> Asked<Machine> {
+            impl<Machine: $crate::$trait> __TraitProbe<Machine> {
                 const IMPLEMENTS: bool = true;
             }
             assert!(
-                !<Asked<$machine>>::IMPLEMENTS || $crate::export::is_among(stringify!($part), &[$(stringify!($listed)),*]),
+                !<__TraitProbe<$machine>>::IMPLEMENTS || $crate::export::is_listed(stringify!($part), &[$(stringify!($listed)),*]),
                 concat!(
                     "the machine implements ", stringify!($trait), ", which is never called unless it is exported: write `",
                     stringify!($part), "` after the machine type in the export macro"
@@ -158,7 +158,7 @@ macro_rules! __listed {
 /// Returns whether `part` is one of the interfaces that the export macro lists.
 #[doc(hidden)]
 #[must_use]
-pub const fn is_among(part: &str, listed: &[&str]) -> bool {
+pub const fn is_listed(part: &str, listed: &[&str]) -> bool {
     let mut index = 0;
     while index < listed.len() {
         if bytes_equal(part.as_bytes(), listed[index].as_bytes()) {

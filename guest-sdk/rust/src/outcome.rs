@@ -14,9 +14,9 @@ pub struct Reply(Vec<u8>);
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Rejection(Vec<u8>);
 
-macro_rules! answer {
-    ($answer:ident) => {
-        impl $answer {
+macro_rules! impl_payload {
+    ($name:ident) => {
+        impl $name {
             /// Returns the payload.
             #[must_use]
             pub fn as_bytes(&self) -> &[u8] {
@@ -30,40 +30,40 @@ macro_rules! answer {
             }
         }
 
-        impl From<Vec<u8>> for $answer {
+        impl From<Vec<u8>> for $name {
             fn from(bytes: Vec<u8>) -> Self {
                 Self(bytes)
             }
         }
 
-        impl From<&[u8]> for $answer {
+        impl From<&[u8]> for $name {
             fn from(bytes: &[u8]) -> Self {
                 Self(bytes.to_vec())
             }
         }
 
-        impl From<String> for $answer {
+        impl From<String> for $name {
             fn from(text: String) -> Self {
                 Self(text.into_bytes())
             }
         }
 
-        impl From<&str> for $answer {
+        impl From<&str> for $name {
             fn from(text: &str) -> Self {
                 Self(text.as_bytes().to_vec())
             }
         }
 
-        impl fmt::Debug for $answer {
+        impl fmt::Debug for $name {
             fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(formatter, "{}(\"{}\")", stringify!($answer), self.0.escape_ascii())
+                write!(formatter, "{}(\"{}\")", stringify!($name), self.0.escape_ascii())
             }
         }
     };
 }
 
-answer!(Reply);
-answer!(Rejection);
+impl_payload!(Reply);
+impl_payload!(Rejection);
 
 impl Reply {
     /// Returns a reply with an empty payload.

@@ -13,7 +13,7 @@ use std::ptr;
 pub type Answer = Result<Vec<u8>, Vec<u8>>;
 
 /// The machine's entry points, which the exported `apply` and `query` functions call.
-pub trait Answers {
+pub trait EntryPoints {
     /// Applies one command.
     fn apply(index: u64, ordinal: u32, time_ms: u64, command: &[u8]) -> Answer;
     /// Answers one query.
@@ -31,7 +31,7 @@ pub struct Lowered {
 
 thread_local! {
     /// The bytes of the last answer, retained until the host has read them.
-    static KEPT: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+    static LAST_ANSWER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
     /// The return area that points to the last answer.
     static LOWERED: Cell<Lowered> =
         const { Cell::new(Lowered { is_rejection: 0, bytes: ptr::null(), length: 0 }) };
@@ -41,7 +41,7 @@ fn lower(answer: Answer) -> *const Lowered {
     let is_rejection = u8::from(answer.is_err());
     let (Ok(bytes) | Err(bytes)) = answer;
     let lowered = Lowered { is_rejection, bytes: bytes.as_ptr(), length: bytes.len() };
-    KEPT.set(bytes);
+    LAST_ANSWER.set(bytes);
     LOWERED.set(lowered);
     LOWERED.with(Cell::as_ptr)
 }
@@ -55,7 +55,7 @@ unsafe extern "C" fn cabi_realloc(
     alignment: usize,
     length: usize,
 ) -> *mut u8 {
-    drop(KEPT.take());
+    drop(LAST_ANSWER.take());
     // SAFETY: the host passes arguments that are valid under the canonical ABI.
     unsafe { wit_bindgen::rt::cabi_realloc(old, old_length, alignment, length) }
 }
@@ -64,7 +64,7 @@ unsafe extern "C" fn cabi_realloc(
 ///
 /// # Safety
 /// The host must have allocated `command` with `cabi_realloc`. This function takes sole ownership of it.
-pub unsafe fn apply<Exported: Answers>(
+pub unsafe fn apply<Exported: EntryPoints>(
     index: u64,
     ordinal: u32,
     time_ms: u64,
@@ -81,7 +81,7 @@ pub unsafe fn apply<Exported: Answers>(
 ///
 /// # Safety
 /// The host must have allocated `request` with `cabi_realloc`. This function takes sole ownership of it.
-pub unsafe fn query<Exported: Answers>(request: *mut u8, length: usize) -> *const Lowered {
+pub unsafe fn query<Exported: EntryPoints>(request: *mut u8, length: usize) -> *const Lowered {
     wit_bindgen::rt::run_ctors_once();
     // SAFETY: the caller passes ownership of `length` bytes from `cabi_realloc`.
     let request = unsafe { Vec::from_raw_parts(request, length, length) };

@@ -1,6 +1,6 @@
 //! Implements the component's exports by calling the traits that a plugin author implements.
 
-use super::answers::{Answer, Answers};
+use super::answers::{Answer, EntryPoints};
 use crate::bindings::{lifecycle, resharding, snapshot, timers, upgrade};
 use crate::resharding::{run_adopt, run_release};
 use crate::{
@@ -17,15 +17,15 @@ use std::panic;
 use timers::exports::quorate::machine::timers::Guest as TimersGuest;
 use upgrade::exports::quorate::machine::upgrade::Guest as UpgradeGuest;
 
-fn answer(result: Result<Reply, Rejection>) -> Answer {
+fn into_answer(result: Result<Reply, Rejection>) -> Answer {
     result.map(Reply::into_bytes).map_err(Rejection::into_bytes)
 }
 
 /// Installs a hook that logs panics. A plugin has no standard error, so a panic would otherwise be a trap
 /// without a message.
 fn log_panics() {
-    thread_local! { static DONE: Cell<bool> = const { Cell::new(false) }; }
-    if !DONE.replace(true) {
+    thread_local! { static HOOK_INSTALLED: Cell<bool> = const { Cell::new(false) }; }
+    if !HOOK_INSTALLED.replace(true) {
         panic::set_hook(Box::new(|panic| {
             let message = panic.payload_as_str().unwrap_or("a panic without words");
             let line = panic.location().map_or_else(
@@ -39,18 +39,18 @@ fn log_panics() {
 
 /// Adapts a store machine to the component's exports.
 #[derive(Debug)]
-pub struct Stored<Machine>(PhantomData<Machine>);
+pub struct StoreAdapter<Machine>(PhantomData<Machine>);
 
-impl<Machine: StoreMachine> Answers for Stored<Machine> {
+impl<Machine: StoreMachine> EntryPoints for StoreAdapter<Machine> {
     fn apply(index: u64, ordinal: u32, time_ms: u64, command: &[u8]) -> Answer {
         log_panics();
         let context = Context::new(Position { index, ordinal, time_ms });
-        answer(Machine::default().apply(&context, &mut Store::new(), command))
+        into_answer(Machine::default().apply(&context, &mut Store::new(), command))
     }
 
     fn query(request: &[u8]) -> Answer {
         log_panics();
-        answer(Machine::default().query(&Host::new(), &StoreView::new(), request))
+        into_answer(Machine::default().query(&Host::new(), &StoreView::new(), request))
     }
 }
 
@@ -59,33 +59,33 @@ pub trait MemorySlot {
     /// The type of the stored machine.
     type Machine: MemoryMachine;
 
-    /// Calls `act` with the stored machine, which is `None` before the first call or load.
-    fn with<Answer>(act: impl FnOnce(&mut Option<Self::Machine>) -> Answer) -> Answer;
+    /// Calls `action` with the stored machine, which is `None` before the first call or load.
+    fn with<Answer>(action: impl FnOnce(&mut Option<Self::Machine>) -> Answer) -> Answer;
 }
 
 /// Adapts a memory machine to the component's exports.
 #[derive(Debug)]
-pub struct Memory<Slot>(PhantomData<Slot>);
+pub struct MemoryAdapter<Slot>(PhantomData<Slot>);
 
-impl<Slot: MemorySlot> Memory<Slot> {
-    fn with<Answer>(act: impl FnOnce(&mut Slot::Machine) -> Answer) -> Answer {
+impl<Slot: MemorySlot> MemoryAdapter<Slot> {
+    fn with<Answer>(action: impl FnOnce(&mut Slot::Machine) -> Answer) -> Answer {
         log_panics();
-        Slot::with(|machine| act(machine.get_or_insert_with(Slot::Machine::new)))
+        Slot::with(|machine| action(machine.get_or_insert_with(Slot::Machine::new)))
     }
 }
 
-impl<Slot: MemorySlot> Answers for Memory<Slot> {
+impl<Slot: MemorySlot> EntryPoints for MemoryAdapter<Slot> {
     fn apply(index: u64, ordinal: u32, time_ms: u64, command: &[u8]) -> Answer {
         let context = Context::new(Position { index, ordinal, time_ms });
-        Self::with(|machine| answer(machine.apply(&context, command)))
+        Self::with(|machine| into_answer(machine.apply(&context, command)))
     }
 
     fn query(request: &[u8]) -> Answer {
-        Self::with(|machine| answer(machine.query(&Host::new(), request)))
+        Self::with(|machine| into_answer(machine.query(&Host::new(), request)))
     }
 }
 
-impl<Slot: MemorySlot> SnapshotGuest for Memory<Slot> {
+impl<Slot: MemorySlot> SnapshotGuest for MemoryAdapter<Slot> {
     fn save() -> Result<(), String> {
         let mut writer = SnapshotWriter::default();
         Self::with(|machine| machine.save(&mut writer)).map_err(|error| error.to_string())?;
@@ -103,7 +103,7 @@ impl<Slot: MemorySlot> SnapshotGuest for Memory<Slot> {
     }
 }
 
-impl<Machine: StoreTimers> TimersGuest for Stored<Machine> {
+impl<Machine: StoreTimers> TimersGuest for StoreAdapter<Machine> {
     fn fired(index: u64, ordinal: u32, time_ms: u64, id: u64) -> Result<(), Vec<u8>> {
         log_panics();
         let context = Context::new(Position { index, ordinal, time_ms });
@@ -111,7 +111,7 @@ impl<Machine: StoreTimers> TimersGuest for Stored<Machine> {
     }
 }
 
-impl<Slot: MemorySlot> TimersGuest for Memory<Slot>
+impl<Slot: MemorySlot> TimersGuest for MemoryAdapter<Slot>
 where
     Slot::Machine: MemoryTimers,
 {
@@ -121,7 +121,7 @@ where
     }
 }
 
-impl<Machine: StoreUpgrade> UpgradeGuest for Stored<Machine> {
+impl<Machine: StoreUpgrade> UpgradeGuest for StoreAdapter<Machine> {
     fn state_version() -> u32 {
         Machine::STATE_VERSION
     }
@@ -132,7 +132,7 @@ impl<Machine: StoreUpgrade> UpgradeGuest for Stored<Machine> {
     }
 }
 
-impl<Slot: MemorySlot> UpgradeGuest for Memory<Slot>
+impl<Slot: MemorySlot> UpgradeGuest for MemoryAdapter<Slot>
 where
     Slot::Machine: MemoryUpgrade,
 {
@@ -149,7 +149,7 @@ where
     }
 }
 
-impl<Machine: StoreResharding> ReshardingGuest for Stored<Machine> {
+impl<Machine: StoreResharding> ReshardingGuest for StoreAdapter<Machine> {
     fn release(time_ms: u64, floor: Vec<u8>, bytes: u32) -> Result<Vec<u8>, String> {
         log_panics();
         run_release(time_ms, floor, bytes, |context, release| {
@@ -163,7 +163,7 @@ impl<Machine: StoreResharding> ReshardingGuest for Stored<Machine> {
     }
 }
 
-impl<Slot: MemorySlot> ReshardingGuest for Memory<Slot>
+impl<Slot: MemorySlot> ReshardingGuest for MemoryAdapter<Slot>
 where
     Slot::Machine: MemoryResharding,
 {
@@ -182,26 +182,26 @@ where
 trait Observer {
     type Machine: Lifecycle;
 
-    fn observe(act: impl FnOnce(&Self::Machine, &Callback<Self::Machine>));
+    fn observe(action: impl FnOnce(&Self::Machine, &Callback<Self::Machine>));
 }
 
-impl<Machine: StoreMachine + Lifecycle> Observer for Stored<Machine> {
+impl<Machine: StoreMachine + Lifecycle> Observer for StoreAdapter<Machine> {
     type Machine = Machine;
 
-    fn observe(act: impl FnOnce(&Machine, &Callback<Machine>)) {
+    fn observe(action: impl FnOnce(&Machine, &Callback<Machine>)) {
         log_panics();
-        act(&Machine::default(), &Callback::new());
+        action(&Machine::default(), &Callback::new());
     }
 }
 
-impl<Slot: MemorySlot> Observer for Memory<Slot>
+impl<Slot: MemorySlot> Observer for MemoryAdapter<Slot>
 where
     Slot::Machine: Lifecycle,
 {
     type Machine = Slot::Machine;
 
-    fn observe(act: impl FnOnce(&Slot::Machine, &Callback<Slot::Machine>)) {
-        Self::with(|machine| act(machine, &Callback::new()));
+    fn observe(action: impl FnOnce(&Slot::Machine, &Callback<Slot::Machine>)) {
+        Self::with(|machine| action(machine, &Callback::new()));
     }
 }
 
