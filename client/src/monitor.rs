@@ -18,7 +18,7 @@ impl Client {
 }
 
 macro_rules! methods {
-    ($($(#[$doc:meta])+ $name:ident($request:ident) -> $response:ident, $repeat:ident;)+) => {
+    ($($(#[$doc:meta])+ $name:ident($request:ident) -> $response:ident, $retry_policy:ident;)+) => {
         impl Monitor<'_> {$(
             $(#[$doc])+
             ///
@@ -32,7 +32,7 @@ macro_rules! methods {
                         response.map_err(|status| AttemptError::from_feature_status(attempt.address(), &status, "monitoring"))
                     }
                 };
-                Ok(self.0.call(self.0.any_node_call(RetryPolicy::$repeat), run).await?.into_inner())
+                Ok(self.0.call(self.0.any_node_call(RetryPolicy::$retry_policy), run).await?.into_inner())
             }
         )+}
     };

@@ -199,13 +199,13 @@ fn member_status(view: &MemberView) -> v1::MemberStatus {
 }
 
 fn settings_change(edit: &SettingsEdit) -> v1::SettingsChange {
-    macro_rules! changed {
+    macro_rules! edited_limits {
         ($($name:ident),*) => {
             v1::GroupLimits { $($name: edit.limits().get(stringify!($name)).copied()),* }
         };
     }
     let execution = edit.execution().map_or(0, ExecutionVersion::number);
-    v1::SettingsChange { execution, limits: Some(quorate_types::with_group_limits!(changed)) }
+    v1::SettingsChange { execution, limits: Some(quorate_types::with_group_limits!(edited_limits)) }
 }
 
 pub(super) fn cluster_version(version: &ClusterVersion) -> v1::ClusterVersionResponse {

@@ -84,7 +84,7 @@ impl ApiServer {
     pub fn new(node: NodeHandle) -> Self {
         let api = Api::new(node.clone());
         let (reporter, health_service) = tonic_health::server::health_reporter();
-        macro_rules! sized {
+        macro_rules! with_size_limit {
             ($service:expr) => {
                 ErrorDetails(
                     $service
@@ -94,17 +94,17 @@ impl ApiServer {
             };
         }
         let mut routes = Routes::new(health_service)
-            .add_service(sized!(v1::plugins_server::PluginsServer::new(api.clone())))
-            .add_service(sized!(v1::groups_server::GroupsServer::new(api.clone())))
-            .add_service(sized!(v1::commands_server::CommandsServer::new(api.clone())))
-            .add_service(sized!(v1::consumers_server::ConsumersServer::new(api.clone())))
-            .add_service(sized!(v1::access_server::AccessServer::new(api.clone())))
-            .add_service(sized!(v1::backups_server::BackupsServer::new(api.clone())))
-            .add_service(sized!(v1::imports_server::ImportsServer::new(api.clone())))
-            .add_service(sized!(v1::monitor_server::MonitorServer::new(api.clone())))
-            .add_service(sized!(v1::forks_server::ForksServer::new(api.clone())))
-            .add_service(sized!(v1::placement_server::PlacementServer::new(api.clone())))
-            .add_service(sized!(v1::nodes_server::NodesServer::new(api.clone())));
+            .add_service(with_size_limit!(v1::plugins_server::PluginsServer::new(api.clone())))
+            .add_service(with_size_limit!(v1::groups_server::GroupsServer::new(api.clone())))
+            .add_service(with_size_limit!(v1::commands_server::CommandsServer::new(api.clone())))
+            .add_service(with_size_limit!(v1::consumers_server::ConsumersServer::new(api.clone())))
+            .add_service(with_size_limit!(v1::access_server::AccessServer::new(api.clone())))
+            .add_service(with_size_limit!(v1::backups_server::BackupsServer::new(api.clone())))
+            .add_service(with_size_limit!(v1::imports_server::ImportsServer::new(api.clone())))
+            .add_service(with_size_limit!(v1::monitor_server::MonitorServer::new(api.clone())))
+            .add_service(with_size_limit!(v1::forks_server::ForksServer::new(api.clone())))
+            .add_service(with_size_limit!(v1::placement_server::PlacementServer::new(api.clone())))
+            .add_service(with_size_limit!(v1::nodes_server::NodesServer::new(api.clone())));
         let reflection = || {
             tonic_reflection::server::Builder::configure()
                 .register_encoded_file_descriptor_set(v1::FILE_DESCRIPTOR_SET)

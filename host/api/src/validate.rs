@@ -340,10 +340,11 @@ pub(super) fn settings_edit(request: &v1::ReconfigureGroupRequest) -> Result<Set
     let execution = execution.map_err(|error| invalid("execution", error.to_string()))?;
     let requested = request.limits.unwrap_or_default();
     GroupLimits::from(requested).validate().map_err(|error| invalid("limits", error.to_string()))?;
-    macro_rules! by_name {
+    macro_rules! named_limits {
         ($($name:ident),*) => { [$(requested.$name.map(|value| (stringify!($name), value))),*] };
     }
-    let edit = SettingsEdit::new(execution, quorate_types::with_group_limits!(by_name).into_iter().flatten());
+    let edit =
+        SettingsEdit::new(execution, quorate_types::with_group_limits!(named_limits).into_iter().flatten());
     let edit = edit.map_err(|error| invalid("limits", error.to_string()))?;
     if edit.is_empty() {
         return Err(invalid("execution", "the request has neither an execution version nor a limit"));

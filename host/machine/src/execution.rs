@@ -43,12 +43,12 @@ const FREE_OPERATORS: [&str; 8] = ["Nop", "Drop", "Block", "Loop", "Unreachable"
 /// The fuel cost of every operator that a plugin can contain, whatever the engine's defaults are.
 pub(crate) fn operator_costs() -> OperatorCost {
     let mut costs = OperatorCost::new();
-    macro_rules! pin {
+    macro_rules! set_costs {
         ($(@$proposal:ident $operator:ident $({ $($operands:tt)* })? => $visit:ident ($($arity:tt)*))*) => {
             $(costs.$operator = u8::from(!FREE_OPERATORS.contains(&stringify!($operator)));)*
         };
     }
-    wasmparser::for_each_operator!(pin);
+    wasmparser::for_each_operator!(set_costs);
     let bulk = &mut costs.variable;
     (bulk.memory_copy_per_byte, bulk.memory_fill_per_byte, bulk.memory_init_per_byte) = (1, 1, 1);
     (bulk.table_copy_per_element, bulk.table_fill_per_element, bulk.table_init_per_element) = (1, 1, 1);

@@ -39,7 +39,7 @@ macro_rules! has_flag {
     (reloadable in reloadable) => {
         true
     };
-    ($wanted:ident in $(auto)? $(reloadable)?) => {
+    ($flag:ident in $(auto)? $(reloadable)?) => {
         false
     };
 }
@@ -148,14 +148,14 @@ macro_rules! node_config {
                 data_directory: PathBuf,
                 initial_nodes: Vec<(NodeId, String)>,
             ) -> Self {
-                let own = initial_nodes.iter().find(|founder| founder.0 == node);
+                let own_entry = initial_nodes.iter().find(|(id, _)| *id == node);
                 Self {
                     cluster: cluster.to_owned(),
                     node,
                     is_ordinal: false,
                     data_directory,
                     compiled_directory: None,
-                    address: own.map(|founder| founder.1.clone()).unwrap_or_default(),
+                    address: own_entry.map(|(_, address)| address.clone()).unwrap_or_default(),
                     initial_nodes,
                     http_address: String::new(),
                     http_hosts: Vec::new(),

@@ -14,9 +14,9 @@ macro_rules! impl_send_sync {
         #[allow(unsafe_code)]
         unsafe impl Sync for $type {}
 
-        const _: fn(&$type) = |whole| {
+        const _: fn(&$type) = |value| {
             fn check<T: Send + Sync>(_: &T) {}
-            let $type { $($field),+ } = whole;
+            let $type { $($field),+ } = value;
             $(check($field);)+
         };
     };

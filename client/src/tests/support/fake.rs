@@ -266,12 +266,12 @@ impl commands_server::Commands for Services {
 }
 
 macro_rules! unary {
-    ($($method:ident => $field:ident: $asked:ty, $answer:ty;)+) => {
+    ($($method:ident => $field:ident: $request:ty, $response:ty;)+) => {
         $(
             fn $method<'life0, 'async_trait>(
                 &'life0 self,
-                request: Request<$asked>,
-            ) -> BoxFuture<'async_trait, Result<Response<$answer>, Status>>
+                request: Request<$request>,
+            ) -> BoxFuture<'async_trait, Result<Response<$response>, Status>>
             where
                 'life0: 'async_trait,
                 Self: 'async_trait,

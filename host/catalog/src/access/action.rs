@@ -47,34 +47,34 @@ pub enum ManagementKind {
     Change,
 }
 
-macro_rules! acts {
-    ($($act:ident = $method:literal, $needs:expr;)+) => {
+macro_rules! actions {
+    ($($action:ident = $method:literal, $requirement:expr;)+) => {
         /// An operation that is subject to authorization: a gRPC method, or an HTTP-only endpoint.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum Action {
-            $(#[doc = concat!("`", $method, "`")] $act,)+
+            $(#[doc = concat!("`", $method, "`")] $action,)+
         }
 
         impl Action {
             /// All actions, grouped by service.
-            pub const ALL: &[Self] = &[$(Self::$act),+];
+            pub const ALL: &[Self] = &[$(Self::$action),+];
 
             /// The gRPC method as `package.Service/Method`, or the path of an HTTP-only endpoint.
             #[must_use]
             pub fn method(self) -> &'static str {
-                match self { $(Self::$act => $method,)+ }
+                match self { $(Self::$action => $method,)+ }
             }
 
             /// The authorization that this action requires.
             #[must_use]
             pub fn requirement(self) -> Requirement {
-                match self { $(Self::$act => $needs,)+ }
+                match self { $(Self::$action => $requirement,)+ }
             }
         }
     };
 }
 
-acts! {
+actions! {
     CheckHealth = "grpc.health.v1.Health/Check", Requirement::Nothing;
     WatchHealth = "grpc.health.v1.Health/Watch", Requirement::Nothing;
     Reflect = "grpc.reflection.v1.ServerReflection/ServerReflectionInfo", Requirement::Token;

@@ -5,8 +5,8 @@
 pub(super) fn features() -> String {
     let mut found = vec![std::env::consts::ARCH];
     macro_rules! detect {
-        ($detected:ident: $($feature:tt)*) => {
-            $(if std::arch::$detected!($feature) {
+        ($is_detected:ident: $($feature:tt)*) => {
+            $(if std::arch::$is_detected!($feature) {
                 found.push($feature);
             })*
         };

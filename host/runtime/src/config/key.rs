@@ -193,24 +193,25 @@ pub(super) trait Setting {
     fn to_raw(&self) -> Self::Raw;
 }
 
-macro_rules! settings {
-    ($($type:ty, $written:ident: $from:ty => $value:expr, $field:ident => $back:expr;)+) => {
+/// Implements `Setting` from rows of the form `Type, raw: RawType => from_raw, field => to_raw;`.
+macro_rules! impl_setting {
+    ($($type:ty, $raw:ident: $raw_type:ty => $from_raw:expr, $field:ident => $to_raw:expr;)+) => {
         $(impl Setting for $type {
-            type Raw = $from;
+            type Raw = $raw_type;
 
-            fn from_raw($written: $from) -> Self {
-                $value
+            fn from_raw($raw: $raw_type) -> Self {
+                $from_raw
             }
 
-            fn to_raw(&self) -> $from {
+            fn to_raw(&self) -> $raw_type {
                 let $field = *self;
-                $back
+                $to_raw
             }
         })+
     };
 }
 
-settings! {
+impl_setting! {
     u64, number: u64 => number, field => field;
     usize, number: u64 => Self::try_from(number).unwrap_or(Self::MAX), field => field as u64;
     u32, number: u64 => Self::try_from(number).unwrap_or(Self::MAX), field => field.into();
