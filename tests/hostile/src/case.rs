@@ -219,7 +219,7 @@ pub fn contained_bytes(
 /// a pattern that the refusal must match, and text that its message must contain.
 #[macro_export]
 macro_rules! refused {
-    ($name:expr, $component:expr, $refusal:pat, $says:expr) => {
+    ($name:expr, $component:expr, $refusal:pat, $message:expr) => {
         $crate::Case {
             name: $name,
             component: $component,
@@ -228,7 +228,7 @@ macro_rules! refused {
                     use quorate_machine::PluginRefusal::*;
                     matches!(refusal, $refusal)
                 },
-                message_contains: $says,
+                message_contains: $message,
             },
         }
     };

@@ -4,22 +4,22 @@ use crate::random::{Random, RandomStream, mix};
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
 macro_rules! fault_kinds {
-    ($($(#[$doc:meta])* $name:ident = $word:literal;)*) => {
+    ($($(#[$doc:meta])* $variant:ident = $name:literal;)*) => {
         /// A kind of fault or disturbance that can be disabled.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum FaultKind {
-            $($(#[$doc])* $name,)*
+            $($(#[$doc])* $variant,)*
         }
 
         impl FaultKind {
             /// All fault kinds.
-            pub const ALL: &[Self] = &[$(Self::$name),*];
+            pub const ALL: &[Self] = &[$(Self::$variant),*];
 
             /// Returns the name of this fault kind on the command line.
             #[must_use]
-            pub fn word(self) -> &'static str {
+            pub fn name(self) -> &'static str {
                 match self {
-                    $(Self::$name => $word,)*
+                    $(Self::$variant => $name,)*
                 }
             }
         }
@@ -103,18 +103,18 @@ fault_kinds! {
 
 impl fmt::Display for FaultKind {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(self.word())
+        formatter.write_str(self.name())
     }
 }
 
 impl FromStr for FaultKind {
     type Err = String;
 
-    fn from_str(word: &str) -> Result<Self, String> {
-        let found = Self::ALL.iter().copied().find(|kind| kind.word() == word);
+    fn from_str(name: &str) -> Result<Self, String> {
+        let found = Self::ALL.iter().copied().find(|kind| kind.name() == name);
         found.ok_or_else(|| {
-            let words: Vec<&str> = Self::ALL.iter().map(|kind| kind.word()).collect();
-            format!("no such kind of fault; there are {}", words.join(", "))
+            let names: Vec<&str> = Self::ALL.iter().map(|kind| kind.name()).collect();
+            format!("no such kind of fault; there are {}", names.join(", "))
         })
     }
 }
@@ -198,7 +198,7 @@ mod tests {
     #[test]
     fn every_kind_parses_from_its_name() {
         for kind in FaultKind::ALL {
-            assert_eq!(kind.word().parse(), Ok(*kind));
+            assert_eq!(kind.name().parse(), Ok(*kind));
         }
         assert!("nothing".parse::<FaultKind>().is_err());
     }

@@ -165,9 +165,9 @@ fn planted(arguments: &Arguments) -> bool {
                 let step = outcome.violation.as_ref().map_or(settings.steps, |violation| violation.step);
                 let reproduction = Settings { steps: step.min(settings.steps), ..settings.clone() }.command();
                 let invariant = result.invariant().map(|invariant| invariant.to_string()).unwrap_or_default();
-                println!("{:<28} {seeds:>5}  {invariant:<34} {reproduction}", bug.word());
+                println!("{:<28} {seeds:>5}  {invariant:<34} {reproduction}", bug.name());
             }
-            None => println!("{:<28}     -  NOT CAUGHT", bug.word()),
+            None => println!("{:<28}     -  NOT CAUGHT", bug.name()),
         }
     }
     let missed = caught.iter().filter(|result| result.caught_by.is_none()).count();

@@ -44,7 +44,7 @@ impl Settings {
             command += &format!(" --bug {bug}");
         }
         if !self.disabled_faults.is_empty() {
-            let names: Vec<&str> = self.disabled_faults.iter().map(|kind| kind.word()).collect();
+            let names: Vec<&str> = self.disabled_faults.iter().map(|kind| kind.name()).collect();
             command += &format!(" --without {}", names.join(","));
         }
         command
@@ -52,7 +52,7 @@ impl Settings {
 }
 
 macro_rules! coverage {
-    ($($(#[$doc:meta])* $name:ident = $words:literal;)*) => {
+    ($($(#[$doc:meta])* $name:ident = $label:literal;)*) => {
         /// Counts how often one or more runs reached each state of interest.
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
         pub struct Coverage {
@@ -68,7 +68,7 @@ macro_rules! coverage {
             /// Returns all counters with their labels.
             #[must_use]
             pub fn counters(&self) -> Vec<(&'static str, u64)> {
-                vec![$(($words, self.$name)),*]
+                vec![$(($label, self.$name)),*]
             }
         }
     };

@@ -14,7 +14,7 @@ pub(crate) fn assert_passes(subject: &PluginUnderTest, script: &Script) {
 }
 
 /// Generates a test of the `notes` example for each language. The Python SDK's own tests cover its example.
-macro_rules! notes_survive_in {
+macro_rules! notes_tests {
     ($($language:ident)*) => {
         mod notes_survive {$(
             #[test]
@@ -25,7 +25,7 @@ macro_rules! notes_survive_in {
     };
 }
 
-notes_survive_in!(rust c js go);
+notes_tests!(rust c js go);
 
 fn assert_notes_survive_resharding(language: &str) {
     let Some(notes) = subject(language, "notes") else { return };

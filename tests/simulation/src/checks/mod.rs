@@ -32,7 +32,7 @@ pub(crate) use stream_model::ModelCursor;
 pub(crate) use time::Timestamp;
 
 macro_rules! invariants {
-    ($($(#[$doc:meta])* $name:ident = $words:literal;)*) => {
+    ($($(#[$doc:meta])* $name:ident = $label:literal;)*) => {
         /// A property that must hold in every run.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Invariant {
@@ -42,7 +42,7 @@ macro_rules! invariants {
         impl fmt::Display for Invariant {
             fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
                 formatter.write_str(match self {
-                    $(Self::$name => $words,)*
+                    $(Self::$name => $label,)*
                 })
             }
         }

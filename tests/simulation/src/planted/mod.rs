@@ -8,22 +8,22 @@ use quorate_node::planted::PlantedBug;
 use std::{fmt, str::FromStr};
 
 macro_rules! bugs {
-    ($($(#[doc = $doc:literal])* $name:ident = $word:literal;)*) => {
+    ($($(#[doc = $doc:literal])* $variant:ident = $name:literal;)*) => {
         /// A deliberate bug in the host.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Bug {
-            $($(#[doc = $doc])* $name,)*
+            $($(#[doc = $doc])* $variant,)*
         }
 
         impl Bug {
             /// All planted bugs.
-            pub const ALL: &[Self] = &[$(Self::$name),*];
+            pub const ALL: &[Self] = &[$(Self::$variant),*];
 
             /// Returns the name of this bug on the command line.
             #[must_use]
-            pub fn word(self) -> &'static str {
+            pub fn name(self) -> &'static str {
                 match self {
-                    $(Self::$name => $word,)*
+                    $(Self::$variant => $name,)*
                 }
             }
 
@@ -31,7 +31,7 @@ macro_rules! bugs {
             #[must_use]
             pub fn description(self) -> &'static str {
                 match self {
-                    $(Self::$name => concat!($($doc),*).trim_ascii_start(),)*
+                    $(Self::$variant => concat!($($doc),*).trim_ascii_start(),)*
                 }
             }
         }
@@ -328,18 +328,18 @@ impl Bug {
 
 impl fmt::Display for Bug {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(self.word())
+        formatter.write_str(self.name())
     }
 }
 
 impl FromStr for Bug {
     type Err = String;
 
-    fn from_str(word: &str) -> Result<Self, String> {
-        let found = Self::ALL.iter().copied().find(|bug| bug.word() == word);
+    fn from_str(name: &str) -> Result<Self, String> {
+        let found = Self::ALL.iter().copied().find(|bug| bug.name() == name);
         found.ok_or_else(|| {
-            let words: Vec<&str> = Self::ALL.iter().map(|bug| bug.word()).collect();
-            format!("no such bug is planted; there are {}", words.join(", "))
+            let names: Vec<&str> = Self::ALL.iter().map(|bug| bug.name()).collect();
+            format!("no such bug is planted; there are {}", names.join(", "))
         })
     }
 }
