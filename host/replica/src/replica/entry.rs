@@ -14,8 +14,8 @@ impl Replica {
     /// Applies the next entry. The caller must pass every entry, including those without commands.
     ///
     /// A fault stops the replica, unless the node has [no capacity for another
-    /// instance](ReplicaFault::is_no_room). In that case nothing has changed, and the caller must retry the
-    /// same entry later.
+    /// instance](ReplicaFault::is_out_of_capacity). In that case nothing has changed, and the caller must
+    /// retry the same entry later.
     pub fn apply(&mut self, entry: &CommittedEntry) -> Result<EntryResult, ReplicaFault> {
         self.check_running()?;
         let undo_state = self.undo_state();

@@ -50,7 +50,7 @@ impl Replica {
     /// in [`Snapshots`](crate::ports::Snapshots). A snapshot that is not newer than the state is ignored.
     ///
     /// A fault stops the replica, unless the node has [no capacity for another
-    /// instance](ReplicaFault::is_no_room). In that case, the caller must retry later.
+    /// instance](ReplicaFault::is_out_of_capacity). In that case, the caller must retry later.
     pub fn install_snapshot(&mut self, index: u64) -> Result<(), ReplicaFault> {
         self.check_running()?;
         if index <= self.applied.index {

@@ -14,8 +14,8 @@ pub(super) fn throttled_runtime() -> Background {
     Background::with_priority(|| lower_own_priority(Priority::Lowest))
 }
 
-/// Spawns the tasks of one connection. While the connection [is throttled](ConnectionInfo::gives_way), they
-/// run on a lowest-priority thread, where they delay no other work.
+/// Spawns the tasks of one connection. While the connection [is throttled](ConnectionInfo::is_throttled),
+/// they run on a lowest-priority thread, where they delay no other work.
 #[derive(Clone)]
 pub struct ConnectionTasks {
     normal: Handle,

@@ -320,7 +320,7 @@ impl DataDirectory {
 impl fmt::Debug for DataDirectory {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter
-            .debug_struct("DataFolder")
+            .debug_struct("DataDirectory")
             .field("path", &self.path)
             .field("identity", &self.identity)
             .finish_non_exhaustive()

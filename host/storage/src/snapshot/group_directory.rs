@@ -364,6 +364,6 @@ pub(super) fn damaged(manifest: &Manifest, detail: impl Into<String>) -> Storage
 
 impl fmt::Debug for GroupDirectory {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("GroupFolder").field("path", &self.path).finish_non_exhaustive()
+        formatter.debug_struct("GroupDirectory").field("path", &self.path).finish_non_exhaustive()
     }
 }
