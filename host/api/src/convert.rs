@@ -2,7 +2,7 @@
 
 use super::{ApiError, placement::messages};
 use bytes::Bytes;
-use quorate_catalog::{Alarm, ImportSource, NodeStatus, Phase, PublishedPlugin};
+use quorate_catalog::{Alarm, ImportSource, NodeStatus, Phase, PublishedPlugin, wording};
 use quorate_proto::v1;
 use quorate_replica::{
     TrappedTimer,
@@ -292,13 +292,14 @@ pub(super) fn upgrade(upgrade: &Upgrade) -> v1::Upgrade {
         digest: Bytes::copy_from_slice(upgrade.digest.as_bytes()),
         rollback: upgrade.is_rollback,
         settings: upgrade.edit.as_ref().map(settings_change),
+        // Not reworded: the compatibility tests require the actors in released histories to stay as they are.
         actor: upgrade.actor.clone(),
         asked_ms: upgrade.requested_ms,
         prepared_nodes: upgrade.prepared.iter().map(|node| node.0).collect(),
         outcome: upgrade.outcome.as_ref().map(|outcome| v1::UpgradeOutcome {
             index: outcome.index.unwrap_or_default(),
             time_ms: outcome.time_ms,
-            failure: outcome.failure.clone().unwrap_or_default(),
+            failure: outcome.failure.as_deref().map(wording::upgrade_failure).unwrap_or_default(),
         }),
     }
 }

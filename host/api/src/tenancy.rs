@@ -1,7 +1,7 @@
 //! Converts tenants, tokens and audit records between `quorate.v1` messages and the catalog's types.
 
 use super::{ApiError, validate};
-use quorate_catalog::{AuditRecord, Grant, Quotas, Tenant, TenantRole, Token};
+use quorate_catalog::{AuditRecord, Grant, Quotas, Tenant, TenantRole, Token, wording};
 use quorate_proto::v1;
 use quorate_replica::ports::GroupLimits;
 use quorate_runtime::{AnonymousClient, NodeHandle, RequestError, TokenSpec};
@@ -164,7 +164,7 @@ pub(super) fn token(token: &Token) -> v1::Token {
         role: role.into(),
         expires_ms: token.expires_ms.unwrap_or_default(),
         created_ms: token.created_ms,
-        created_by: token.created_by.clone(),
+        created_by: wording::actor(&token.created_by).to_owned(),
     }
 }
 
@@ -193,16 +193,18 @@ pub(super) fn security(node: &NodeHandle) -> v1::GetSecurityResponse {
     }
 }
 
+/// Converts an audit record, with its displayed wording.
 pub(super) fn audit_record(record: &AuditRecord) -> v1::AuditRecord {
     let requester = record.requester.as_ref();
+    let token = requester.and_then(|requester| requester.token);
     v1::AuditRecord {
         time_ms: record.position.time_ms,
         index: record.position.index,
-        actor: record.actor.clone(),
-        token: requester.and_then(|requester| requester.token).map_or(0, |token| token.0),
+        actor: if token.is_some() { record.actor.clone() } else { wording::actor(&record.actor).to_owned() },
+        token: token.map_or(0, |token| token.0),
         from: requester.map(|requester| requester.address.clone()).unwrap_or_default(),
         tenant: record.tenant.clone(),
-        change: record.description.clone(),
+        change: wording::description(&record.description),
         ordinal: record.position.ordinal,
     }
 }

@@ -7,6 +7,9 @@ use quorate_replica::ports::LimitError;
 use quorate_types::{GroupId, GroupName, NodeId, PluginDigest, PluginReference, TenantName, TokenId};
 
 /// The reason why the catalog refused a change. A refused change leaves the state unmodified.
+///
+/// The fields are replicated, and an audit record stores the message of a failed membership change, so neither
+/// may be reworded. Show an error to users with [`wording::error`](crate::wording::error).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CatalogError {
     /// A command or reply cannot be decoded, or contains an invalid value.

@@ -20,6 +20,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 mod wire;
+pub mod wording;
 
 pub use access::{
     AccessChange, AccessState, Action, Allowed, AnyResource, AuditView, AuthContext, Caller, Denied, Grant,

@@ -1,6 +1,6 @@
 //! Runs the catalog as a native plugin, and publishes each applied state to readers.
 
-use crate::{CatalogCommand, CatalogError, CatalogState};
+use crate::{CatalogCommand, CatalogError, CatalogState, wording};
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
@@ -117,7 +117,7 @@ impl Instance for CatalogInstance {
         _request: &Bytes,
         _store: Arc<dyn StoreView>,
     ) -> Result<Call, HostFault> {
-        let cause = "the catalog takes no queries: list nodes, plugins and groups instead".into();
+        let cause = "the catalog does not support queries: list nodes, plugins and groups instead".into();
         Ok(Call::from_outcome(Outcome::Rejection(CatalogError::Malformed { cause }.encode())))
     }
 
@@ -144,7 +144,7 @@ impl Instance for CatalogInstance {
                 self.handle.publish(self.state.clone());
                 Ok(())
             }
-            Err(error) => Err(CallFailure::Refused(error.to_string())),
+            Err(error) => Err(CallFailure::Refused(wording::error(&error))),
         })
     }
 

@@ -420,7 +420,7 @@ pub struct AuditRecord {
     pub position: Position,
     /// The name of the client or node that requested the change.
     pub actor: String,
-    /// A human-readable description of the change.
+    /// The stored description of the change. Display it with [`wording::description`](crate::wording::description).
     pub description: String,
     /// The client on whose behalf the change was made. `None` if a node acted on its own, or for a client
     /// without a token while the cluster was below `Level::ROLE_CHANGES`.

@@ -76,6 +76,7 @@ impl fmt::Display for TenantRole {
     }
 }
 
+/// Audit records store this text, so it must not change.
 impl fmt::Display for Grant {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

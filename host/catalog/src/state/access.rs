@@ -283,7 +283,7 @@ impl CatalogState {
     /// nodes lack the check, so running it during apply would make replicas diverge.
     pub fn check_token_limit(&self, tenant: &TenantName) -> Result<(), CatalogError> {
         let tokens = self.access.tokens().filter(|token| token.grant.tenant() == Some(tenant));
-        check_capacity(&format!("tokens of the tenant {tenant}"), tokens.count(), TENANT_TOKENS_MAX)
+        check_capacity(&format!("tokens for tenant {tenant}"), tokens.count(), TENANT_TOKENS_MAX)
     }
 
     /// Checks that the tenant's quotas allow one more group with these limits, which replaces `replaced`

@@ -1,5 +1,8 @@
 //! Dispatches catalog commands and writes their audit records. Also applies the changes to nodes and
 //! published plugins.
+//!
+//! Audit descriptions and the causes of refusals, here and in the sibling modules, are replicated state, and
+//! their wording must not change. Change what users see in [`crate::wording`] instead.
 
 use super::CatalogState;
 use crate::{

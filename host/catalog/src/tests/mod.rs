@@ -18,3 +18,4 @@ mod replacement;
 mod upgrades;
 mod wire;
 mod witnesses;
+mod wording;

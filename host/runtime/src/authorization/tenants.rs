@@ -1,7 +1,9 @@
 //! Creates, lists, changes and deletes tenants and tokens.
 
 use crate::{Deadline, RequestError, catalog::Catalog, clock, cluster::Cluster, requests::Requests};
-use quorate_catalog::{AccessChange, CatalogReply, CatalogState, Change, Grant, NewToken, Tenant, Token};
+use quorate_catalog::{
+    AccessChange, CatalogReply, CatalogState, Change, Grant, NewToken, Tenant, Token, wording,
+};
 use quorate_types::{GroupId, Level, NodeId, Secret, SecurityStep, TokenId, TokenText};
 use std::{sync::Arc, time::Duration};
 
@@ -58,7 +60,7 @@ impl Tenants {
             .map_err(|error| RequestError::CatalogRefused { why: error.to_string() })?;
         if let Some(tenant) = spec.grant.tenant().filter(|_| spec.replaces.is_none()) {
             let limit_check = self.local_state().check_token_limit(tenant);
-            limit_check.map_err(|error| RequestError::CatalogRefused { why: error.to_string() })?;
+            limit_check.map_err(|error| RequestError::CatalogRefused { why: wording::error(&error) })?;
         }
         let mut random = [0; 32];
         getrandom::fill(&mut random).map_err(|error| RequestError::Internal {

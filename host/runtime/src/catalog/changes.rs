@@ -5,7 +5,7 @@ use super::{Catalog, response};
 use crate::{Deadline, LeaderHint, RequestError, clock, replicas::Registry, requester::current_requester};
 use bytes::Bytes;
 use quorate_catalog::{
-    AuthContext, CatalogCommand, CatalogError, CatalogReply, Change, Denied, Principal, Requester,
+    AuthContext, CatalogCommand, CatalogError, CatalogReply, Change, Denied, Principal, Requester, wording,
 };
 use quorate_consensus::Role;
 use quorate_proto::reason;
@@ -126,7 +126,7 @@ impl Catalog {
         let actor = match requester.as_ref().map(Requester::principal) {
             None => format!("node {node}"),
             Some(Principal::Local) => format!("the user of node {node}"),
-            Some(Principal::Anonymous) => "somebody without a token".to_owned(),
+            Some(Principal::Anonymous) => wording::ANONYMOUS_ACTOR.to_owned(),
             Some(Principal::Token(id)) => {
                 state.access().token(id).map_or_else(|| format!("token {id}"), |token| token.name.clone())
             }
@@ -254,7 +254,7 @@ async fn wait_applied(registry: &Registry, index: u64, deadline: Deadline) {
 
 /// Converts a catalog refusal into an API error.
 fn catalog_error(error: CatalogError) -> RequestError {
-    let why = error.to_string();
+    let why = wording::error(&error);
     match error {
         CatalogError::NodeUnknown { node } => RequestError::NodeNotFound { node },
         CatalogError::PluginUnknown { reference } => {
@@ -275,7 +275,7 @@ fn catalog_error(error: CatalogError) -> RequestError {
         CatalogError::NotUndeletable { name } => RequestError::UndeleteRefused { name },
         CatalogError::RangeRequired { name } => RequestError::RangeRequired { name },
         CatalogError::ReshardingRefused { name, cause } => {
-            RequestError::ReshardingRefused { name, why: cause }
+            RequestError::ReshardingRefused { name, why: wording::cause(&cause) }
         }
         CatalogError::NoPendingUpgrade { name } => RequestError::NoUpgrade { name },
         CatalogError::MachineKindMismatch { group, reference } => RequestError::UpgradeRefused {
@@ -289,12 +289,12 @@ fn catalog_error(error: CatalogError) -> RequestError {
             RequestError::InvalidArgument { argument: "a limit of the group", why }
         }
         CatalogError::InvalidPlacement { cause } => {
-            RequestError::InvalidArgument { argument: "the placement request", why: cause }
+            RequestError::InvalidArgument { argument: "the placement request", why: wording::cause(&cause) }
         }
         CatalogError::NodeDraining { node } => RequestError::NodeDraining { node },
         CatalogError::NodeInUse { node, group } => RequestError::NodeInUse { node, group },
         CatalogError::InvalidMembership { cause } => {
-            RequestError::InvalidArgument { argument: "the node selection", why: cause }
+            RequestError::InvalidArgument { argument: "the node selection", why: wording::cause(&cause) }
         }
         CatalogError::TenantUnknown { tenant } => RequestError::TenantNotFound { tenant },
         CatalogError::TenantInUse { tenant, group } => RequestError::TenantInUse { tenant, group },

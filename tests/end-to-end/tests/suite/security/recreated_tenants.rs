@@ -78,7 +78,7 @@ async fn recreated_tenant_inherits_no_records_streams_or_connections() {
     let mut second = AccessClient::new(cluster.channel(1).await);
     let connects = second.get_caller(new.request(v1::GetCallerRequest {})).await.is_ok();
 
-    let own = "token 2 (new) made: admin in the tenant acme";
+    let own = "token 2 (new) created with the role admin in the tenant acme";
     assert_eq!(
         (listed, denied, first_replayed.as_str(), sent_to_old, connects),
         (vec![own], vec!["new"], own, 0, true)
