@@ -51,19 +51,19 @@ impl Failure {
 
 /// Indents the continuation lines of multi-line text, so that they align with the first line.
 fn indented(text: &str) -> String {
-    text.trim_end().replace('\n', "\n        ")
+    text.trim_end().replace('\n', "\n          ")
 }
 
 impl fmt::Display for Failure {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "error: {}", self.message.trim_end())?;
         if let Some(cause) = &self.cause {
-            write!(formatter, "\n  why:  {}", indented(cause))?;
+            write!(formatter, "\n  cause:  {}", indented(cause))?;
         }
         if let Some(remedy) = &self.cure {
-            write!(formatter, "\n  cure: {}", indented(remedy))?;
+            write!(formatter, "\n  remedy: {}", indented(remedy))?;
         }
-        write!(formatter, "\n  code: {}", self.reason)
+        write!(formatter, "\n  code:   {}", self.reason)
     }
 }
 
@@ -77,9 +77,9 @@ mod tests {
             Failure::new("NO_QUORUM", "nothing came").cause("two nodes\nare down").remedy("start them");
         assert_eq!(
             failure.to_string(),
-            "error: nothing came\n  why:  two nodes\n        are down\n  cure: start them\n  code: NO_QUORUM"
+            "error: nothing came\n  cause:  two nodes\n          are down\n  remedy: start them\n  code:   NO_QUORUM"
         );
-        assert_eq!(Failure::new("X", "y").to_string(), "error: y\n  code: X");
+        assert_eq!(Failure::new("X", "y").to_string(), "error: y\n  code:   X");
     }
 
     #[test]

@@ -107,7 +107,7 @@ fn convert_failure(failure: v1::Failure) -> Failure {
 /// Formats the message that a node is unavailable, with the cause and the remedy.
 fn unavailable_text(id: u64, failure: &Failure) -> String {
     let Failure { reason, message, cure: remedy, .. } = failure;
-    let remedy = remedy.as_deref().map_or_else(String::new, |remedy| format!("\n  cure: {remedy}"));
+    let remedy = remedy.as_deref().map_or_else(String::new, |remedy| format!("\n  remedy: {remedy}"));
     // Many messages already start with such a prefix, so strip it to avoid repeating it.
     let prefixes = [format!("node {id} is unavailable: "), format!("node {id} takes no part: ")];
     let cause = prefixes.iter().find_map(|prefix| message.strip_prefix(prefix.as_str())).unwrap_or(message);

@@ -257,7 +257,7 @@ fn unavailable_node_shows_reason_and_remedy() {
         metadata: [("cure".to_owned(), "bring it back".to_owned())].into(),
         ..v1::Failure::default()
     });
-    let expected = "node 3 is unavailable (FOLDER_LOST): its folder is another\n  cure: bring it back";
+    let expected = "node 3 is unavailable (FOLDER_LOST): its folder is another\n  remedy: bring it back";
     let status = v1::NodeStatusResponse {
         id: 3,
         failure: failure.clone(),

@@ -130,12 +130,12 @@ fn failed_demo_keeps_its_directory_and_stops_its_nodes() {
         (1, vec![]),
         "there are no plugins, so nothing is started: {stderr}"
     );
-    assert!(stderr.contains("counter.wasm") && stderr.contains("code: FILE_FAILED"), "{stderr}");
+    assert!(stderr.contains("counter.wasm") && stderr.contains("code:   FILE_FAILED"), "{stderr}");
     demo.write("counter.wasm", "no component");
     demo.write("kv.wasm", "no component");
     let (code, stdout, stderr) = wait_for_exit(demo.start(&["--plugins", "."]));
     assert_eq!((code, stdout.as_str()), (1, ""), "{stderr}");
-    assert!(stderr.contains("code: PLUGIN_NOT_WASM"), "{stderr}");
+    assert!(stderr.contains("code:   PLUGIN_NOT_WASM"), "{stderr}");
     let leftovers = demo.leftover_files();
     assert!(leftovers.len() == 1 && stderr.contains(&leftovers[0]), "{leftovers:?}: {stderr}");
     let log = demo.directory.path().join("temporary").join(&leftovers[0]).join("node-1/start-1.log");
@@ -187,7 +187,7 @@ async fn interrupted_demo_leaves_no_files_or_processes() {
     signal(&child, "-INT");
     let (code, _, stderr) = wait_for_exit(child);
     assert_eq!(code, 1, "{stderr}");
-    assert!(stderr.contains("code: INTERRUPTED"), "{stderr}");
+    assert!(stderr.contains("code:   INTERRUPTED"), "{stderr}");
     assert_eq!((demo.node_processes(), demo.leftover_files()), (vec![], vec![]), "nothing is left");
 }
 

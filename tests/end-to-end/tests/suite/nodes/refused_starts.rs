@@ -46,7 +46,7 @@ async fn node_with_lost_directory_is_shown_as_unavailable() {
         if status.stdout.contains("FOLDER_LOST") { Ok(status) } else { Err(format!("{status:?}")) }
     })
     .await;
-    assert!(output.code == 1 && output.stdout.contains("cure:"), "{output:?}");
+    assert!(output.code == 1 && output.stdout.contains("remedy:"), "{output:?}");
     assert!(
         !output.stdout.contains("running") && !output.stdout.contains("not in the catalog"),
         "{output:?}"

@@ -140,8 +140,8 @@ fn create_token(cluster: &Cluster, creator: Option<&str>, name: &str, arguments:
 }
 
 fn error_code(output: &Output) -> String {
-    let code = output.stderr.lines().find_map(|line| line.trim().strip_prefix("code: "));
-    code.unwrap_or_else(|| panic!("{output:?}")).to_owned()
+    let code = output.stderr.lines().find_map(|line| line.trim().strip_prefix("code:"));
+    code.unwrap_or_else(|| panic!("{output:?}")).trim().to_owned()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
