@@ -342,8 +342,9 @@ impl Client {
 
     /// Sets the leader priority of a group's replica on `node`, and waits until the setting is replicated.
     ///
-    /// The leader transfers leadership to a voter with a higher priority. A replica with priority 0 never leads. The
-    /// default priority is 100.
+    /// The leader transfers leadership to a voter with a higher priority. The default priority is 100. A voter with
+    /// priority 0 leads only if no other voter wins an election, and hands over once a voter with a higher priority has
+    /// caught up. Leadership cannot be transferred to it.
     ///
     /// # Errors
     /// Fails if the node holds no replica of the group, or no voter would remain eligible to lead. Also fails if the

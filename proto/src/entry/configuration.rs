@@ -14,7 +14,8 @@ pub struct Configuration {
     /// The voters of the outgoing configuration; empty except during joint consensus.
     pub outgoing: Vec<Member>,
     /// The leader priorities. The live voter with the highest priority should lead, and a voter with priority
-    /// 0 never leads. Members that are not listed have [`DEFAULT_PRIORITY`](Self::DEFAULT_PRIORITY).
+    /// 0 leads only as a last resort. Members that are not listed have
+    /// [`DEFAULT_PRIORITY`](Self::DEFAULT_PRIORITY).
     pub priorities: BTreeMap<ReplicaId, u32>,
     /// The node and priority of a broken replica that was removed, until its replacement is added.
     pub reserved_priority: Option<(NodeId, u32)>,

@@ -39,7 +39,7 @@ impl Replica {
         self.effective_priority(self.replica)
     }
 
-    pub(super) fn must_never_lead(&self) -> bool {
+    pub(super) fn has_priority_zero(&self) -> bool {
         self.configuration.priority(self.replica) == 0
     }
 
@@ -84,7 +84,7 @@ impl Replica {
     /// otherwise after a delay.
     pub(super) fn tick_leader_preference(&mut self) {
         let is_due = self.preference.tick();
-        let must_not_lead = self.must_never_lead() || self.is_disk_stalled;
+        let must_not_lead = self.has_priority_zero() || self.is_disk_stalled;
         if !self.is_leader()
             || self.transfer.is_some()
             || !(is_due || (must_not_lead && self.preference.attempts == 0))

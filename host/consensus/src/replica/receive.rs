@@ -123,7 +123,7 @@ impl Replica {
                 return;
             }
             MessageType::MsgTimeoutNow
-                if self.is_campaign_blocked() || self.is_witness || self.must_never_lead() =>
+                if self.is_campaign_blocked() || self.is_witness || self.has_priority_zero() =>
             {
                 return;
             }

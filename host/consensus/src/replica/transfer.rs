@@ -45,7 +45,7 @@ impl Replica {
                 return refuse_transfer("the target replica is a witness, which never leads");
             }
             Some(to) if self.configuration.priority(to) == 0 => {
-                return refuse_transfer("the target replica has priority 0 and never leads");
+                return refuse_transfer("the target replica has priority 0, and leads only as a last resort");
             }
             Some(to) if self.configuration.voters().any(|voter| voter == to) => to,
             Some(_) => return refuse_transfer("the target replica is not a voter of the group"),

@@ -83,8 +83,9 @@ pub(crate) struct PriorityArguments {
     /// ID of the node that hosts the replica.
     #[arg(long, value_name = "NODE")]
     pub(crate) node: u64,
-    /// The priority, initially 100. The live voter with the highest priority becomes the leader. A replica
-    /// with priority 0 never leads.
+    /// The priority, initially 100. The live voter with the highest priority becomes the leader. A voter
+    /// with priority 0 leads only if no other voter wins an election, and hands over once a voter with a higher
+    /// priority has caught up. Leadership cannot be transferred to it.
     #[arg(long, value_name = "PRIORITY")]
     pub(crate) priority: u32,
     #[command(flatten)]
@@ -106,7 +107,7 @@ impl Report for PriorityReport {
     fn human(&self) -> String {
         let Self { name, node, priority } = self;
         if *priority == 0 {
-            return format!("node {node} never leads {name}");
+            return format!("node {node} has priority 0, and leads {name} only as a last resort");
         }
         format!("the replica of {name} on node {node} has priority {priority}")
     }

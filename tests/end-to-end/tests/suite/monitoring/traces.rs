@@ -124,10 +124,10 @@ async fn command_is_traced_from_client_across_nodes_to_plugin_log() {
     wait_for_replicas(&cluster.addresses(), "loud").await;
     let leader = cluster.leader("loud").await;
     let follower: u64 = (1..=3).find(|node| *node != leader).expect("three nodes");
-    // With priority 0, this node never leads, so it always forwards commands.
+    // With priority 0, this node does not lead while the others are up, so it forwards commands.
     let node = follower.to_string();
-    let never_leads = ["group", "priority", "test/loud", "--node", &node, "--priority", "0"];
-    assert_eq!(cluster.quorate(&never_leads).code, 0);
+    let priority_zero = ["group", "priority", "test/loud", "--node", &node, "--priority", "0"];
+    assert_eq!(cluster.quorate(&priority_zero).code, 0);
 
     let traced = format!("traceparent: 00-{TRACE_ID}-{SPAN_ID}-01\r\ntracestate: vendor=1\r\n");
     let response =
