@@ -30,7 +30,7 @@ export async function createSample(cluster: Cluster) {
   for (const name of ["books", "games", "music"]) await order(cluster, "add", { name, amount: 3 });
   await order(cluster, "crash");
   const env = { ...process.env, QUORATE_SERVER: cluster.address(), QUORATE_TOKEN: cluster.root };
-  for (const command of ["backup key create backup.key", "backup create archive --cluster --key backup.key"]) {
+  for (const command of ["backup key create backup.key", "backup create archive --cluster --key-file backup.key"]) {
     await promisify(execFile)(BINARY, command.split(" "), { env, cwd: cluster.directory });
   }
 }

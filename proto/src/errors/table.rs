@@ -45,13 +45,13 @@ errors! {
     /// The archive key is missing or malformed.
     ARCHIVE_KEY_INVALID {
         cause: "archives are encrypted by default, with a key from `quorate backup key`",
-        remedy: "pass the key file with `--key FILE`; for a new archive, create one with `quorate backup key \
+        remedy: "pass the key file with `--key-file FILE`; for a new archive, create one with `quorate backup key \
             create FILE`",
     }
     /// The given key cannot decrypt the archive.
     ARCHIVE_KEY_MISMATCH {
         cause: "the archive was written with another key, or a tenant's key was used outside that tenant",
-        remedy: "pass the archive's key with `--key FILE`; to change keys, start a new archive",
+        remedy: "pass the archive's key with `--key-file FILE`; to change keys, start a new archive",
     }
     /// A key was given, but an object in the archive is not encrypted.
     ARCHIVE_NOT_ENCRYPTED {

@@ -101,7 +101,7 @@ impl Setup {
     /// Starts `quorate backup` with these space-separated arguments.
     pub(super) fn spawn(&self, arguments: &str) -> BackgroundProcess {
         let mut command = Command::new(binary());
-        command.arg("backup").args(arguments.split_whitespace()).args(["--key", "backup.key"]);
+        command.arg("backup").args(arguments.split_whitespace()).args(["--key-file", "backup.key"]);
         command.env("QUORATE_SERVER", self.cluster.node(1).address()).current_dir(self.cluster.directory());
         BackgroundProcess::spawn(&mut command, self.cluster.directory())
     }

@@ -55,7 +55,7 @@ impl MixedRun {
             );
         }
         *service = Some(self.admin.spawn(
-            "backup run archive --cluster --key backup.key --token-file backup.token --continuous --every 20s \
+            "backup run archive --cluster --key-file backup.key --token-file backup.token --continuous --every 20s \
              --poll-interval 1s",
         ));
     }

@@ -75,8 +75,10 @@ impl MixedRun {
             let time_ms = (now_ms() - std::mem::take(&mut age_ms)).max(since_ms);
             self.await_archive(time_ms).await;
             let option = if random.bool() { "--at" } else { "--before" };
-            let line =
-                format!("backup restore archive {} --key backup.key --as {target} --replace", tracked.name);
+            let line = format!(
+                "backup restore archive {} --key-file backup.key --as {target} --replace",
+                tracked.name
+            );
             let uncovered = [reason::BACKUP_POINT_NOT_COVERED, reason::BACKUP_NOT_FOUND];
             let report =
                 self.admin.retry(&format!("{line} {option} {}", format_time(time_ms)), &[], &uncovered).await;
@@ -98,7 +100,8 @@ impl MixedRun {
 
     /// Returns whether part of the group's log was compacted before it was archived.
     async fn has_gap(&self, tracked: &TrackedGroup) -> bool {
-        let listed = self.admin.ok(&format!("backup list archive {} --key backup.key", tracked.name)).await;
+        let listed =
+            self.admin.ok(&format!("backup list archive {} --key-file backup.key", tracked.name)).await;
         let mut groups = listed["groups"].as_array().expect("a list").iter();
         groups.any(|group| group["id"] == tracked.identity.get().0 && !group["ranges"][1].is_null())
     }
@@ -108,7 +111,7 @@ impl MixedRun {
         wait::until(&format!("the archive reaches {time_ms}"), async || {
             let listed = self
                 .admin
-                .run("backup list archive --key backup.key")
+                .run("backup list archive --key-file backup.key")
                 .await
                 .map_err(|error| error.to_string())?;
             if listed["runs"][0]["archived_until_ms"].as_u64() >= Some(time_ms) {

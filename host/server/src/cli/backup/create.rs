@@ -26,8 +26,8 @@ Commands continue during a backup. Each group is read from a follower if possibl
 backed up, and the exit code is 1.
 
 Examples:
-  quorate backup create backups acme/orders --key backup.key
-  quorate backup create s3://bucket/prefix --cluster --key backup.key --credentials s3.toml";
+  quorate backup create backups acme/orders --key-file backup.key
+  quorate backup create s3://bucket/prefix --cluster --key-file backup.key --credentials s3.toml";
 
 #[derive(Args, Debug)]
 #[command(after_help = HELP)]

@@ -27,7 +27,9 @@ pub(crate) enum KeyCommand {
         file: PathBuf,
     },
     /// Derive a key that decrypts only one tenant's backups.
-    #[command(after_help = "Examples:\n  quorate backup key derive acme.key --tenant acme --key backup.key")]
+    #[command(
+        after_help = "Examples:\n  quorate backup key derive acme.key --tenant acme --key-file backup.key"
+    )]
     Derive {
         /// New file for the tenant's key. Only its owner can read it.
         file: PathBuf,
@@ -36,7 +38,7 @@ pub(crate) enum KeyCommand {
         tenant: TenantName,
         /// File that contains the root key. [default: the file named by the environment variable
         /// QUORATE_BACKUP_KEY_FILE]
-        #[arg(long, value_name = "FILE")]
+        #[arg(long = "key-file", alias = "key", value_name = "FILE")]
         key: Option<PathBuf>,
     },
 }

@@ -19,8 +19,8 @@ Each row is a range in which every time and every index can be restored. The per
 gaps. This command reads only metadata; `quorate backup verify` checks the data.
 
 Examples:
-  quorate backup list backups --key backup.key
-  quorate backup list backups acme/orders --key backup.key";
+  quorate backup list backups --key-file backup.key
+  quorate backup list backups acme/orders --key-file backup.key";
 
 /// The arguments of `quorate backup list`.
 #[derive(Args, Debug)]

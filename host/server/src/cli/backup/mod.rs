@@ -19,8 +19,8 @@ use quorate_proto::reason;
 
 const HELP: &str = r#"Examples:
   quorate backup key create backup.key
-  quorate backup create backups --cluster --key backup.key
-  quorate backup list s3://bucket/prefix --key backup.key --credentials s3.toml
+  quorate backup create backups --cluster --key-file backup.key
+  quorate backup list s3://bucket/prefix --key-file backup.key --credentials s3.toml
 
 Credentials file for s3:// (TOML):
   access_key_id = "..."

@@ -23,7 +23,7 @@ pub(crate) struct ArchiveArguments {
     archive: String,
     /// File that contains the archive's encryption key. [default: the file named by the environment variable
     /// QUORATE_BACKUP_KEY_FILE]
-    #[arg(long, value_name = "FILE")]
+    #[arg(long = "key-file", alias = "key", value_name = "FILE")]
     key: Option<PathBuf>,
     /// Use an archive that is neither encrypted nor protected against tampering.
     #[arg(long, conflicts_with = "key")]

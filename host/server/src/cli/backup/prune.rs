@@ -24,8 +24,8 @@ Prunes only the backups of the cluster that --server names. The last backup of a
 period overrides that of a backup service for the same scope, but not a longer one of an overlapping scope.
 
 Examples:
-  quorate backup prune backups --cluster --keep 30d --key backup.key
-  quorate backup prune backups acme/orders --keep 7d --immediate --key backup.key";
+  quorate backup prune backups --cluster --keep 30d --key-file backup.key
+  quorate backup prune backups acme/orders --keep 7d --immediate --key-file backup.key";
 
 #[derive(Args, Debug)]
 #[command(after_help = HELP)]

@@ -31,11 +31,11 @@ restored to one common instant. Existing quotas, and groups that are not in the 
 interrupted command to resume it.
 
 Examples:
-  quorate backup restore /backups acme/orders --key backup.key
-  quorate backup restore /backups acme/orders --key backup.key --at '10min ago' --as acme/earlier
-  quorate backup restore /backups acme/orders --key backup.key --index 4711 --replace
-  quorate backup restore /backups --tenant acme --key backup.key --before '3days ago'
-  quorate backup restore /backups --cluster --key backup.key --tokens --admin-token-out admin.token";
+  quorate backup restore /backups acme/orders --key-file backup.key
+  quorate backup restore /backups acme/orders --key-file backup.key --at '10min ago' --as acme/earlier
+  quorate backup restore /backups acme/orders --key-file backup.key --index 4711 --replace
+  quorate backup restore /backups --tenant acme --key-file backup.key --before '3days ago'
+  quorate backup restore /backups --cluster --key-file backup.key --tokens --admin-token-out admin.token";
 
 /// The arguments of `quorate backup restore`.
 #[derive(Args, Debug)]

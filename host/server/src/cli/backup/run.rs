@@ -40,8 +40,8 @@ With --continuous, SIGTERM archives the remaining commands for up to 20 seconds.
 command acknowledged before the signal is archived.
 
 Examples:
-  quorate backup run backups --tenant acme --every 1d --keep 30d --key backup.key
-  quorate backup run backups --cluster --continuous --key backup.key --metrics-listen 127.0.0.1:7301";
+  quorate backup run backups --tenant acme --every 1d --keep 30d --key-file backup.key
+  quorate backup run backups --cluster --continuous --key-file backup.key --metrics-listen 127.0.0.1:7301";
 
 #[derive(Args, Debug)]
 #[command(after_help = HELP)]

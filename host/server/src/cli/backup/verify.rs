@@ -22,8 +22,8 @@ const HELP: &str = "\
 Needs no cluster. Exits with code 1 if an object is damaged or missing, or if there is no backup to verify.
 
 Examples:
-  quorate backup verify backups --key backup.key
-  quorate backup verify backups acme/orders --key backup.key --replay";
+  quorate backup verify backups --key-file backup.key
+  quorate backup verify backups acme/orders --key-file backup.key --replay";
 
 /// The arguments of `quorate backup verify`.
 #[derive(Args, Debug)]

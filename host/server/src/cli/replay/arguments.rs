@@ -23,10 +23,10 @@ use std::path::PathBuf;
 
 const EXAMPLES: &str = "\
 Examples:
-  quorate replay backups acme/orders --key backup.key --from 120 --to 130
-  quorate replay backups acme/orders --key backup.key --index 125 --query 'get price'
-  quorate replay backups acme/orders --key backup.key --plugin next.wasm
-  quorate replay backups acme/orders --key backup.key --from 120 --bisect 'get price'";
+  quorate replay backups acme/orders --key-file backup.key --from 120 --to 130
+  quorate replay backups acme/orders --key-file backup.key --index 125 --query 'get price'
+  quorate replay backups acme/orders --key-file backup.key --plugin next.wasm
+  quorate replay backups acme/orders --key-file backup.key --from 120 --bisect 'get price'";
 
 /// The arguments of `quorate replay`.
 #[derive(Args, Debug)]

@@ -28,11 +28,13 @@ fn key_files_are_private_and_checked(fixture: &Fixture) {
     fixture.fails("backup key create backup.key", "FILE_FAILED");
     fixture.fails("backup list archive", "ARCHIVE_KEY_INVALID");
     assert!(
-        !fixture.fails(&format!("backup list archive --key {}", key.trim()), "key itself").contains(secret)
+        !fixture
+            .fails(&format!("backup list archive --key-file {}", key.trim()), "key itself")
+            .contains(secret)
     );
 
     fs::write(fixture.path("copy.key"), format!("\u{feff}{}\r\n", key.trim())).expect("the file is writable");
-    assert!(fixture.ok("backup list archive --key copy.key").contains("test/pairs"));
+    assert!(fixture.ok("backup list archive --key-file copy.key").contains("test/pairs"));
     let utf_16 = key.encode_utf16().flat_map(u16::to_le_bytes).collect();
     for (content, cause) in [
         (utf_16, "UTF-16"),
@@ -40,7 +42,7 @@ fn key_files_are_private_and_checked(fixture: &Fixture) {
         (key.replace(&secret[..8], "01234567").into_bytes(), "mistyped"),
     ] {
         fs::write(fixture.path("copy.key"), content).expect("the file is writable");
-        assert!(!fixture.fails("backup list archive --key copy.key", cause).contains(&secret[8..]));
+        assert!(!fixture.fails("backup list archive --key-file copy.key", cause).contains(&secret[8..]));
     }
 }
 
@@ -56,9 +58,15 @@ fn other_keys_are_refused(fixture: &Fixture) {
     fixture.ok("backup key create other.key");
     let before = fixture.objects("");
     for command in ["list", "verify", "create", "restore"] {
-        fixture.fails(&format!("backup {command} archive --cluster --key other.key"), "ARCHIVE_KEY_MISMATCH");
+        fixture.fails(
+            &format!("backup {command} archive --cluster --key-file other.key"),
+            "ARCHIVE_KEY_MISMATCH",
+        );
         fixture.fails(&format!("backup {command} archive --cluster --no-encryption"), "ARCHIVE_KEY_MISMATCH");
-        fixture.fails(&format!("backup {command} plain --cluster --key backup.key"), "ARCHIVE_NOT_ENCRYPTED");
+        fixture.fails(
+            &format!("backup {command} plain --cluster --key-file backup.key"),
+            "ARCHIVE_NOT_ENCRYPTED",
+        );
     }
     assert_eq!(fixture.objects(""), before);
 }
@@ -117,21 +125,21 @@ fn uncovered_points_are_refused(fixture: &Fixture) {
         assert!(message.contains(&format!("indexes {last} to {last}")), "{message}");
     }
     let cluster = listed["groups"][0]["cluster"].as_str().expect("the group has a cluster");
-    fixture.fails(&format!("backup list archive/{cluster} --key backup.key"), "not the root");
+    fixture.fails(&format!("backup list archive/{cluster} --key-file backup.key"), "not the root");
     fixture.fails("backup verify ARCHIVE test/unknown", "BACKUP_NOT_FOUND");
 }
 
 fn a_tenant_restores_with_only_its_key_and_prefix(fixture: &Fixture) {
-    fixture.ok("backup key derive test.key --tenant test --key backup.key");
-    fixture.ok("backup key derive acme.key --tenant acme --key backup.key");
-    fixture.fails("backup list archive --tenant test --key acme.key", "ARCHIVE_KEY_MISMATCH");
+    fixture.ok("backup key derive test.key --tenant test --key-file backup.key");
+    fixture.ok("backup key derive acme.key --tenant acme --key-file backup.key");
+    fixture.fails("backup list archive --tenant test --key-file acme.key", "ARCHIVE_KEY_MISMATCH");
     let own = fixture.objects("/tenants/test/");
     for file in fixture.objects("").iter().filter(|file| !own.contains(file)) {
         fs::remove_file(file).expect("the file exists");
     }
-    assert_eq!(fixture.json("backup verify archive --key test.key")["histories"], 2);
+    assert_eq!(fixture.json("backup verify archive --key-file test.key")["histories"], 2);
     fixture.ok("submit test/pairs 'put color gray'");
-    fixture.ok("backup restore archive --tenant test --key test.key --replace");
+    fixture.ok("backup restore archive --tenant test --key-file test.key --replace");
     assert!(fixture.ok("query test/pairs 'get color'").contains("ultramarine"));
 }
 

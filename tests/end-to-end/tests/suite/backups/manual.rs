@@ -63,7 +63,8 @@ async fn start_with_orders(nodes: u64) -> Fixture {
 async fn put_and_archive(fixture: &Fixture, key: &str) {
     fixture.ok(&format!("submit acme/orders 'put {key} yes'"));
     wait::until("the command is archived", async || {
-        let output = fixture.run(&format!("replay backups acme/orders --key backup.key --query 'get {key}'"));
+        let output =
+            fixture.run(&format!("replay backups acme/orders --key-file backup.key --query 'get {key}'"));
         if output.stdout.trim() == "yes" { Ok(()) } else { Err(format!("{output:?}")) }
     })
     .await;
@@ -103,7 +104,7 @@ async fn the_backup_page_works_as_written() {
 async fn the_disaster_recovery_guide_recovers_from_each_disaster() {
     let mut old = start_with_orders(3).await;
     old.ok("token create shop --tenant acme --role read --out shop.token");
-    old.ok("backup create backups --cluster --key backup.key");
+    old.ok("backup create backups --cluster --key-file backup.key");
     let mut page = Page::read("docs/operate/disaster-recovery.md");
 
     for (deletion, remedy) in [("", "undelete"), ("--purge", "restore")] {
@@ -113,7 +114,7 @@ async fn the_disaster_recovery_guide_recovers_from_each_disaster() {
     }
 
     let service =
-        old.spawn("backup run backups --cluster --key backup.key --continuous --poll-interval 200ms");
+        old.spawn("backup run backups --cluster --key-file backup.key --continuous --poll-interval 200ms");
     put_and_archive(&old, "before").await;
     let now = Command::new("date").args(["-u", "+%FT%T.%3NZ"]).output().expect("date runs").stdout;
     page.set("$GOOD", String::from_utf8_lossy(&now).trim());

@@ -49,7 +49,7 @@ impl Fixture {
             Self { cluster: Cluster::start_with(settings).await, archive_arguments: Vec::new() };
         let [archive, key] = [fixture.archive(), fixture.key()].map(|path| path.display().to_string());
         fixture.ok(&format!("backup key create '{key}'"));
-        fixture.archive_arguments = vec![archive, "--key".to_owned(), key];
+        fixture.archive_arguments = vec![archive, "--key-file".to_owned(), key];
         fixture
     }
 

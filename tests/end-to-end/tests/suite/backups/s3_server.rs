@@ -125,6 +125,6 @@ impl super::Fixture {
     pub(super) fn use_s3(&mut self, server: &S3Server) {
         fs::write(self.path("s3.toml"), server.credentials()).expect("a writable file");
         self.archive_arguments =
-            [URL, "--key", "backup.key", "--credentials", "s3.toml"].map(str::to_owned).into();
+            [URL, "--key-file", "backup.key", "--credentials", "s3.toml"].map(str::to_owned).into();
     }
 }

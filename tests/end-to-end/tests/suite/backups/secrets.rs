@@ -45,7 +45,7 @@ async fn successes_and_mistakes_print_no_secret() {
     assert_no_secret(&fixture, &(output.stdout + &output.stderr));
     for line in [
         "backup key create other.key",
-        "backup key derive test.key --key backup.key --tenant test",
+        "backup key derive test.key --key-file backup.key --tenant test",
         "backup create ARCHIVE --cluster --token-file backup.token --output json",
         "backup list ARCHIVE --output json",
         "backup verify ARCHIVE",
@@ -72,11 +72,11 @@ async fn successes_and_mistakes_print_no_secret() {
         ("backup.key", "unquoted.toml", "ARCHIVE_CREDENTIALS_INVALID"),
         ("backup.key", "wrong.toml", "ARCHIVE_CREDENTIALS_INVALID"),
     ] {
-        check(&format!("backup verify {URL} --key {key} --credentials {credentials}"), Some(reason));
+        check(&format!("backup verify {URL} --key-file {key} --credentials {credentials}"), Some(reason));
     }
     let with_password = URL.replace("//", &format!("//user:{SECRET_KEY}@"));
     check(
-        &format!("backup list {with_password} --key backup.key --credentials s3.toml"),
+        &format!("backup list {with_password} --key-file backup.key --credentials s3.toml"),
         Some("--credentials"),
     );
 

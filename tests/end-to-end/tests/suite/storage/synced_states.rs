@@ -174,9 +174,9 @@ async fn backups_requested_snapshots_and_verification_need_no_periodic_snapshot(
     let cluster = cluster_without_snapshots().await;
     let key = cluster.directory().join("key").display().to_string();
     assert_eq!(cluster.quorate(&["backup", "key", "create", &key]).code, 0);
-    run(&cluster, "backup create archive --key key test/pairs");
+    run(&cluster, "backup create archive --key-file key test/pairs");
     cluster.submit_reply(GROUP, "put first overwritten").await;
-    run(&cluster, "backup restore archive --key key test/pairs --as test/restored");
+    run(&cluster, "backup restore archive --key-file key test/pairs --as test/restored");
     assert_eq!(cluster.query_reply("restored", "get first").await, FIRST_VALUE);
 
     // The next sync would delete the requested snapshot.
