@@ -24,8 +24,7 @@ impl Precondition {
         if let (Some(expected_md5), Some(head)) = (&self.cas_md5, stored)
             && *expected_md5 != head.md5
         {
-            let message =
-                format!("the content of {} has the md5 {}, not {expected_md5}", config.data_id, head.md5);
+            let message = format!("the MD5 of {} is {}, not {expected_md5}", config.data_id, head.md5);
             return Err(Refusal::OtherMd5.with_message(message));
         }
         let actual = stored.map(|head| Expected::Version { id: head.id, modified_ms: head.modified_ms });
@@ -173,7 +172,7 @@ pub(crate) fn check_content(content: &[u8]) -> Result<(), Refused> {
         return Err(Refusal::Invalid.with_message("the content is empty"));
     }
     if content.len() > CONTENT_BYTES_MAX {
-        let message = format!("the content has {} bytes; the most is {CONTENT_BYTES_MAX}", content.len());
+        let message = format!("the content is {} bytes; the limit is {CONTENT_BYTES_MAX}", content.len());
         return Err(Refusal::TooLarge.with_message(message));
     }
     str::from_utf8(content).map(drop).map_err(|_| Refusal::Invalid.with_message("the content is not UTF-8"))

@@ -35,7 +35,7 @@ impl StoreMachine for Config {
     fn apply(&self, context: &Context, store: &mut Store, command: &[u8]) -> Result<Reply, Rejection> {
         let (line, content) = split_first_line(command);
         let command: Command = serde_json::from_slice(line)
-            .map_err(|error| format!("the first line is no command in JSON: {error}"))?;
+            .map_err(|error| format!("the first line is not a JSON command: {error}"))?;
         let mut configs = Configs::new(context, store);
         let answer = configs.apply(command, content);
         configs.finish();

@@ -25,7 +25,7 @@ impl Configs<'_> {
         let key = keys::namespace(&namespace.id);
         if is_new && self.store.contains(&key) {
             return Err(
-                Refusal::NamespaceExists.with_message(format!("there is a namespace {}", namespace.id))
+                Refusal::NamespaceExists.with_message(format!("namespace {} already exists", namespace.id))
             );
         }
         self.store.put(key, json_line(&Namespace { configs: 0, ..namespace }));

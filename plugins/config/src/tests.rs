@@ -159,7 +159,7 @@ fn invalid_publish_is_refused_with_a_reason() {
         assert_eq!(publish_with(&mut config, &extra, &content)["refused"]["reason"], json!(reason));
         assert!(config.pairs().is_empty());
     }
-    assert!(config.apply("publish").rejection_text().contains("no command in JSON"));
+    assert!(config.apply("publish").rejection_text().contains("not a JSON command"));
 }
 
 #[test]

@@ -53,5 +53,5 @@ fn parse_number(word: &str) -> Result<u64, String> {
 }
 
 fn unknown_request(kind: &str, bytes: &[u8], expected: &str) -> String {
-    format!("unknown {kind} `{}`; known are {expected}", String::from_utf8_lossy(bytes).trim_ascii())
+    format!("unknown {kind} `{}`; expected one of {expected}", String::from_utf8_lossy(bytes).trim_ascii())
 }

@@ -82,7 +82,7 @@ impl Counter {
 impl Lifecycle for Counter {
     /// Proposes a command that records the new term, because only this replica receives the callback.
     fn leader_start(&self, callback: &Callback<Self>, term: u64) {
-        callback.info(format_args!("leads in term {term}"));
+        callback.info(format_args!("became leader in term {term}"));
         callback.propose(format!("note-leader {term}"));
     }
 }

@@ -63,27 +63,30 @@ impl State {
         let invalid = |problem: &str| io::Error::new(io::ErrorKind::InvalidData, problem.to_owned());
         let mut bytes = Vec::new();
         reader.read_to_end(&mut bytes)?;
-        let (magic, rest) = bytes.split_first_chunk().ok_or_else(|| invalid("too short for a counter"))?;
-        let (format, rest) = rest.split_first_chunk().ok_or_else(|| invalid("too short for a counter"))?;
-        let (value, mut rest) = rest.split_first_chunk().ok_or_else(|| invalid("too short for a counter"))?;
+        let (magic, rest) =
+            bytes.split_first_chunk().ok_or_else(|| invalid("the counter snapshot is too short"))?;
+        let (format, rest) =
+            rest.split_first_chunk().ok_or_else(|| invalid("the counter snapshot is too short"))?;
+        let (value, mut rest) =
+            rest.split_first_chunk().ok_or_else(|| invalid("the counter snapshot is too short"))?;
         if *magic != MAGIC {
-            return Err(invalid("not a counter"));
+            return Err(invalid("not a counter snapshot"));
         }
         let format = u32::from_le_bytes(*format);
         if format != FORMAT_VERSION {
             return Err(invalid(&format!(
-                "a counter of format {format}; this version reads {FORMAT_VERSION}"
+                "the counter snapshot has format {format}; this version reads {FORMAT_VERSION}"
             )));
         }
         let mut state = Self { value: u64::from_le_bytes(*value), leaders: VecDeque::new() };
         while let Some((term, tail)) = rest.split_first_chunk() {
-            let (index, tail) = tail.split_first_chunk().ok_or_else(|| invalid("half a change of leader"))?;
+            let (index, tail) = tail.split_first_chunk().ok_or_else(|| invalid("truncated leader change"))?;
             state.leaders.push_back(LeaderChange {
                 term: u64::from_le_bytes(*term),
                 index: u64::from_le_bytes(*index),
             });
             rest = tail;
         }
-        if rest.is_empty() { Ok(state) } else { Err(invalid("bytes behind the last change of leader")) }
+        if rest.is_empty() { Ok(state) } else { Err(invalid("trailing bytes after the last leader change")) }
     }
 }

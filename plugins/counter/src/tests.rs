@@ -75,9 +75,12 @@ fn unknown_request_is_rejected_with_the_valid_options() {
     let mut counter = counter();
     for command in ["", "add", "add 1 2", "get", "ADD 1", "trap now"] {
         let rejection = counter.apply(command).rejection_text();
-        assert_eq!(rejection, format!("unknown command `{command}`; known are `add N`, `subtract N`"));
+        assert_eq!(rejection, format!("unknown command `{command}`; expected one of `add N`, `subtract N`"));
     }
-    assert_eq!(counter.query("add 1").rejection_text(), "unknown query `add 1`; known are `get`, `leaders`");
+    assert_eq!(
+        counter.query("add 1").rejection_text(),
+        "unknown query `add 1`; expected one of `get`, `leaders`"
+    );
     assert_eq!(counter.apply(b"\xff").rejection_text(), "commands and queries are UTF-8 text");
 }
 
@@ -139,12 +142,15 @@ fn snapshot_matches_the_documented_format() {
 #[test]
 fn invalid_snapshot_is_refused_with_a_reason() {
     let refusal = |bytes: &[u8]| MemoryHarness::<Counter>::loaded(bytes).unwrap_err().to_string();
-    assert_eq!(refusal(b""), "too short for a counter");
-    assert_eq!(refusal(b"QCNT\x01\0\0\0"), "too short for a counter");
-    assert_eq!(refusal(&[0; 16]), "not a counter");
-    assert_eq!(refusal(b"QCNT\x02\0\0\0\0\0\0\0\0\0\0\0"), "a counter of format 2; this version reads 1");
-    assert_eq!(refusal(b"QCNT\x01\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0"), "half a change of leader");
-    assert_eq!(refusal(b"QCNT\x01\0\0\0\0\0\0\0\0\0\0\0x"), "bytes behind the last change of leader");
+    assert_eq!(refusal(b""), "the counter snapshot is too short");
+    assert_eq!(refusal(b"QCNT\x01\0\0\0"), "the counter snapshot is too short");
+    assert_eq!(refusal(&[0; 16]), "not a counter snapshot");
+    assert_eq!(
+        refusal(b"QCNT\x02\0\0\0\0\0\0\0\0\0\0\0"),
+        "the counter snapshot has format 2; this version reads 1"
+    );
+    assert_eq!(refusal(b"QCNT\x01\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0"), "truncated leader change");
+    assert_eq!(refusal(b"QCNT\x01\0\0\0\0\0\0\0\0\0\0\0x"), "trailing bytes after the last leader change");
 }
 
 /// One step of the property test.

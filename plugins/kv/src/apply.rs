@@ -193,10 +193,10 @@ fn allocate(store: &mut Store, name: &[u8], slot: &[u8], count: u64) -> Result<S
     let key = keys::sequence(slot);
     let previous = store.get(&key).map_or(0, |last| keys::decode_u64(&last));
     if count == 0 {
-        return Err("at least one number is allocated at a time".to_owned());
+        return Err("the count must be at least 1".to_owned());
     }
     let last = previous.checked_add(count).ok_or_else(|| {
-        format!("{} stands at {previous} and ends at {}", words::format_word(name), u64::MAX)
+        format!("the sequence {} is at {previous} and cannot exceed {}", words::format_word(name), u64::MAX)
     })?;
     store.put(key, last.to_be_bytes());
     Ok(format!("{} {last}", previous + 1))

@@ -114,10 +114,15 @@ impl<'text> Change<'text> {
                 [_, _, _, ..],
             ) => {
                 return Err(format!(
-                    "too many words: a value with spaces is written in quotes; known are {USAGE}"
+                    "too many words: put a value with spaces in quotes; expected one of {USAGE}"
                 ));
             }
-            _ => return Err(format!("unknown command `{}`; known are {USAGE}", words::format_word(name))),
+            _ => {
+                return Err(format!(
+                    "unknown command `{}`; expected one of {USAGE}",
+                    words::format_word(name)
+                ));
+            }
         };
         change.validate()?;
         Ok(change)

@@ -79,15 +79,15 @@ pub(crate) fn decode_u64(bytes: &[u8]) -> u64 {
 
 pub(crate) fn check_key(key: &[u8]) -> Result<(), String> {
     match key.len() {
-        0 => Err("a key has at least one byte".into()),
+        0 => Err("a key must not be empty".into()),
         1..=KEY_BYTES_MAX => Ok(()),
-        bytes => Err(format!("the key has {bytes} bytes; the most is {KEY_BYTES_MAX}")),
+        bytes => Err(format!("the key has {bytes} bytes; the limit is {KEY_BYTES_MAX}")),
     }
 }
 
 pub(crate) fn check_value(value: &[u8]) -> Result<(), String> {
     match value.len() {
         0..=VALUE_BYTES_MAX => Ok(()),
-        bytes => Err(format!("the value has {bytes} bytes; the most is {VALUE_BYTES_MAX}")),
+        bytes => Err(format!("the value has {bytes} bytes; the limit is {VALUE_BYTES_MAX}")),
     }
 }

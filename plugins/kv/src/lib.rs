@@ -57,7 +57,7 @@ impl Lifecycle for Kv {
     /// Proposes the leader change to the log, so that every replica can report it. Only the new leader gets
     /// this callback.
     fn leader_start(&self, callback: &Callback<Self>, term: u64) {
-        callback.info(format_args!("leads in term {term}"));
+        callback.info(format_args!("became leader in term {term}"));
         callback.propose(format!("note-leader {term}"));
     }
 }

@@ -84,7 +84,7 @@ impl<'text> Query<'text> {
                 }))
             }
             (b"leaders", []) => Ok(Self::Leaders),
-            _ => Err(format!("unknown query `{}`; known are {USAGE}", words::format_word(name))),
+            _ => Err(format!("unknown query `{}`; expected one of {USAGE}", words::format_word(name))),
         }
     }
 
@@ -139,7 +139,7 @@ fn parse_scan_limit(word: &[u8]) -> Result<u32, String> {
     u32::try_from(limit)
         .ok()
         .filter(|limit| (1..=SCAN_PAIRS_MAX).contains(limit))
-        .ok_or_else(|| format!("the limit of a scan is from 1 to {SCAN_PAIRS_MAX}, not {limit}"))
+        .ok_or_else(|| format!("the scan limit must be from 1 to {SCAN_PAIRS_MAX}, not {limit}"))
 }
 
 /// Returns one line per key: the key and its value, or only the key if it is missing.

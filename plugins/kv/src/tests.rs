@@ -171,7 +171,7 @@ fn scan_limit_is_validated() {
     let mut kv = kv();
     for limit in ["0", "1001"] {
         let rejection = kv.query(format!("scan a {limit}")).rejection_text();
-        assert_eq!(rejection, format!("the limit of a scan is from 1 to 1000, not {limit}"));
+        assert_eq!(rejection, format!("the scan limit must be from 1 to 1000, not {limit}"));
     }
     assert!(kv.query("scan a ten").rejection_text().contains("not a whole number"));
     assert_eq!(kv.query("scan a 1000").reply_text(), "");
@@ -195,14 +195,14 @@ fn oversized_keys_and_values_are_rejected() {
     assert_eq!(kv.apply(format!("put {key} v")).reply_text(), "ok");
     assert_eq!(
         kv.apply(format!("put {long_key} v")).rejection_text(),
-        "the key has 1025 bytes; the most is 1024"
+        "the key has 1025 bytes; the limit is 1024"
     );
-    assert_eq!(kv.apply("put \"\" v").rejection_text(), "a key has at least one byte");
-    assert_eq!(kv.query("get \"\"").rejection_text(), "a key has at least one byte");
+    assert_eq!(kv.apply("put \"\" v").rejection_text(), "a key must not be empty");
+    assert_eq!(kv.query("get \"\"").rejection_text(), "a key must not be empty");
     let value = "v".repeat(keys::VALUE_BYTES_MAX + 1);
     for command in [format!("put k {value}"), format!("create k {value}"), format!("cas k a {value}")] {
         let rejection = kv.apply(command).rejection_text();
-        assert_eq!(rejection, "the value has 1048577 bytes; the most is 1048576");
+        assert_eq!(rejection, "the value has 1048577 bytes; the limit is 1048576");
     }
 }
 
@@ -224,7 +224,7 @@ fn unknown_requests_are_rejected_with_usage() {
 #[test]
 fn unquoted_value_with_spaces_suggests_quoting() {
     let rejection = kv().apply("put greeting hello there").rejection_text();
-    assert!(rejection.starts_with("too many words: a value with spaces is written in quotes"), "{rejection}");
+    assert!(rejection.starts_with("too many words: put a value with spaces in quotes"), "{rejection}");
 }
 
 #[test]

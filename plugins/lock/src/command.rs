@@ -47,7 +47,7 @@ impl<'text> Command<'text> {
             },
             (b"release", [name, token]) => Self::Release { name: name.clone(), token: parse_number(token)? },
             (b"give-up", [name, owner]) => Self::CancelWait { name: name.clone(), owner: owner.clone() },
-            _ => return Err(format!("unknown command `{}`; known are {USAGE}", format_word(verb))),
+            _ => return Err(format!("unknown command `{}`; expected one of {USAGE}", format_word(verb))),
         };
         match &command {
             Self::Acquire { name, owner, .. } | Self::CancelWait { name, owner } => {
@@ -87,7 +87,7 @@ impl<'text> Command<'text> {
                 locks.holder(name);
                 let waiting = locks.waiters(name).into_iter().find(|(_, waiter)| waiter.owner == **owner);
                 let (sequence, waiter) = waiting.ok_or_else(|| {
-                    format!("{} does not wait for {}", format_word(owner), format_word(name))
+                    format!("{} is not waiting for {}", format_word(owner), format_word(name))
                 })?;
                 locks.remove_waiter(name, sequence, &waiter);
                 Ok("ok".to_owned())
@@ -101,7 +101,9 @@ fn parse_duration(word: &[u8]) -> Result<u64, String> {
     if (DURATION_MS_MIN..=DURATION_MS_MAX).contains(&milliseconds) {
         return Ok(milliseconds);
     }
-    Err(format!("a time is from {DURATION_MS_MIN} to {DURATION_MS_MAX} milliseconds, not {milliseconds}"))
+    Err(format!(
+        "a duration must be from {DURATION_MS_MIN} to {DURATION_MS_MAX} milliseconds, not {milliseconds}"
+    ))
 }
 
 fn held_reply(holder: &Holder) -> String {
@@ -131,7 +133,7 @@ fn acquire(
         return Ok(format!("waiting {}", index + 1));
     }
     if waiters.len() >= WAITERS_MAX {
-        return Err(format!("{WAITERS_MAX} wait for {} already", format_word(name)));
+        return Err(format!("the limit of {WAITERS_MAX} waiters for {} is reached", format_word(name)));
     }
     let until_ms = locks.now_ms().saturating_add(wait_ms);
     locks.push_waiter(name, &Waiter { lease_ms, until_ms, owner: owner.to_vec() });

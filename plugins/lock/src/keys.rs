@@ -71,8 +71,8 @@ pub(crate) fn waiter_sequence(key: &[u8]) -> u64 {
 
 pub(crate) fn check_name(name: &[u8]) -> Result<(), String> {
     match name.len() {
-        0 => Err("a name has at least one byte".into()),
+        0 => Err("a name must not be empty".into()),
         1..=NAME_BYTES_MAX => Ok(()),
-        bytes => Err(format!("the name has {bytes} bytes; the most is {NAME_BYTES_MAX}")),
+        bytes => Err(format!("the name has {bytes} bytes; the limit is {NAME_BYTES_MAX}")),
     }
 }

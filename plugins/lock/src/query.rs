@@ -30,7 +30,7 @@ impl<'text> Query<'text> {
             (b"waiters", [name]) => Ok(Self::Waiters { name: name.clone() }),
             (b"list", []) => Ok(Self::List { prefix: Word::default() }),
             (b"list", [prefix]) => Ok(Self::List { prefix: prefix.clone() }),
-            _ => Err(format!("unknown query `{}`; known are {USAGE}", format_word(verb))),
+            _ => Err(format!("unknown query `{}`; expected one of {USAGE}", format_word(verb))),
         }
     }
 

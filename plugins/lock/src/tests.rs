@@ -136,7 +136,7 @@ fn waiter_leaves_queue_on_timeout_or_cancellation() {
         let _ = lock.apply(format!("acquire a {owner} 1000 {}", if owner == "ben" { 500 } else { 9000 }));
     }
     assert_eq!(lock.apply("give-up a cid").reply_text(), "ok");
-    assert_eq!(lock.apply("give-up a cid").rejection_text(), "cid does not wait for a");
+    assert_eq!(lock.apply("give-up a cid").rejection_text(), "cid is not waiting for a");
     lock.advance_ms(500);
     assert_eq!(lock.fire_timers().len(), 1);
     assert_eq!(events(&lock).last().unwrap(), "gave-up a ben");
@@ -180,7 +180,10 @@ fn wait_queue_is_bounded() {
     for number in 0..locks::WAITERS_MAX {
         let _ = lock.apply(format!("acquire a w{number} 1000 1000"));
     }
-    assert_eq!(lock.apply("acquire a late 1000 1000").rejection_text(), "1000 wait for a already");
+    assert_eq!(
+        lock.apply("acquire a late 1000 1000").rejection_text(),
+        "the limit of 1000 waiters for a is reached"
+    );
     lock.advance_ms(1000);
     assert_eq!(
         lock.apply("acquire a late 1000 1000").reply_text(),
@@ -193,13 +196,13 @@ fn wait_queue_is_bounded() {
 fn invalid_requests_are_rejected_with_reason() {
     let mut lock = lock();
     for command in ["", "acquire a", "acquire a b", "release a", "ACQUIRE a b 1000"] {
-        assert!(lock.apply(command).rejection_text().contains("known are `acquire NAME"), "{command}");
+        assert!(lock.apply(command).rejection_text().contains("expected one of `acquire NAME"), "{command}");
     }
-    assert_eq!(lock.apply("acquire \"\" a 1000").rejection_text(), "a name has at least one byte");
+    assert_eq!(lock.apply("acquire \"\" a 1000").rejection_text(), "a name must not be empty");
     assert!(lock.apply(format!("acquire a {} 1000", "o".repeat(257))).rejection_text().contains("257 bytes"));
     for time in ["9", "86400001"] {
         let rejection = lock.apply(format!("acquire a b {time}")).rejection_text();
-        assert_eq!(rejection, format!("a time is from 10 to 86400000 milliseconds, not {time}"));
+        assert_eq!(rejection, format!("a duration must be from 10 to 86400000 milliseconds, not {time}"));
     }
     assert!(lock.query("owner a").rejection_text().starts_with("unknown query `owner`"));
 }

@@ -59,11 +59,11 @@ fn check(kind: &str, text: &str, characters_max: usize, is_allowed: fn(char) -> 
         return Err(format!("the {kind} is empty"));
     }
     if characters > characters_max {
-        return Err(format!("the {kind} has {characters} characters; the most is {characters_max}"));
+        return Err(format!("the {kind} has {characters} characters; the limit is {characters_max}"));
     }
     match text.chars().find(|character| !is_allowed(*character)) {
         None => Ok(()),
-        Some(character) => Err(format!("the {kind} {text:?} must not have {character:?}")),
+        Some(character) => Err(format!("the {kind} {text:?} must not contain {character:?}")),
     }
 }
 
@@ -78,7 +78,7 @@ pub(crate) fn check_group(text: &str) -> Result<(), String> {
 pub(crate) fn check_service(text: &str) -> Result<(), String> {
     check("service name", text, SERVICE_CHARACTERS_MAX, is_visible)?;
     if text.contains("@@") {
-        return Err(format!("the service name {text:?} must not have \"@@\""));
+        return Err(format!("the service name {text:?} must not contain \"@@\""));
     }
     Ok(())
 }
@@ -113,7 +113,7 @@ mod tests {
         assert_eq!(check_data_id(""), Err("the dataId is empty".to_owned()));
         assert_eq!(
             check_data_id(&"d".repeat(257)),
-            Err("the dataId has 257 characters; the most is 256".to_owned())
+            Err("the dataId has 257 characters; the limit is 256".to_owned())
         );
         assert!(check_data_id(&"d".repeat(256)).is_ok());
         assert!(check_group("a/b").unwrap_err().contains("'/'"));

@@ -136,7 +136,7 @@ pub fn check_weight(weight: f64) -> Result<(), String> {
     if (0.0..=WEIGHT_MAX).contains(&weight) {
         return Ok(());
     }
-    Err(format!("a weight is from 0 to {WEIGHT_MAX}, not {weight}"))
+    Err(format!("a weight must be from 0 to {WEIGHT_MAX}, not {weight}"))
 }
 
 /// Validates the metadata of an instance or a service.
@@ -152,7 +152,7 @@ pub fn check_metadata(metadata: &BTreeMap<String, String>) -> Result<(), String>
     if characters <= METADATA_CHARACTERS_MAX {
         return Ok(());
     }
-    Err(format!("the metadata has {characters} characters; the most is {METADATA_CHARACTERS_MAX}"))
+    Err(format!("the metadata has {characters} characters; the limit is {METADATA_CHARACTERS_MAX}"))
 }
 
 /// Validates the name of a gateway.

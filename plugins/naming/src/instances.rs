@@ -91,8 +91,10 @@ impl Registry<'_> {
         instances: Vec<Instance>,
     ) -> Result<(), Refused> {
         if instances.len() > INSTANCES_MAX {
-            let message =
-                format!("{} instances are published at once; the most is {INSTANCES_MAX}", instances.len());
+            let message = format!(
+                "{} instances were published in one operation; the limit is {INSTANCES_MAX}",
+                instances.len()
+            );
             return Err(Refusal::Invalid.with_message(message));
         }
         instances

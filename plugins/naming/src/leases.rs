@@ -27,11 +27,11 @@ fn parse_id_ranges(text: &str) -> Result<BTreeSet<u64>, String> {
     for part in text.split(',').filter(|part| !part.is_empty()) {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
         let parse_id =
-            |text: &str| text.parse::<u64>().map_err(|_| format!("{part:?} is no range of numbers"));
+            |text: &str| text.parse::<u64>().map_err(|_| format!("{part:?} is not a range of numbers"));
         let (first, last) = (parse_id(first)?, parse_id(last)?);
         let count = last.saturating_sub(first).saturating_add(1);
         if count > HEARTBEAT_IDS_MAX || ids.len() as u64 + count > HEARTBEAT_IDS_MAX {
-            return Err(format!("more than {HEARTBEAT_IDS_MAX} numbers are heard at once"));
+            return Err(format!("the keep-alive reports more than {HEARTBEAT_IDS_MAX} heartbeat IDs"));
         }
         ids.extend(first..=last);
     }
@@ -55,7 +55,7 @@ impl Registry<'_> {
     pub(crate) fn require_lease(&self, gateway: &str) -> Result<Lease, Refused> {
         self.lease(gateway).ok_or_else(|| {
             Refusal::UnknownGateway
-                .with_message(format!("the gateway {gateway} has not said that it is there"))
+                .with_message(format!("the gateway {gateway} has no lease; send a keep-alive first"))
         })
     }
 
@@ -161,7 +161,7 @@ mod tests {
         assert_eq!(parse_id_ranges("1-3,7").unwrap().into_iter().collect::<Vec<_>>(), [1, 2, 3, 7]);
         assert!(parse_id_ranges("").unwrap().is_empty());
         assert!(parse_id_ranges("3-1").unwrap().is_empty(), "a reversed range is empty");
-        assert!(parse_id_ranges("x").unwrap_err().contains("no range"));
+        assert!(parse_id_ranges("x").unwrap_err().contains("not a range"));
         assert!(parse_id_ranges("0-18446744073709551615").unwrap_err().contains("more than 100000"));
     }
 }

@@ -34,7 +34,7 @@ fn operations(command: &[u8]) -> Result<Vec<Operation>, String> {
         })
         .collect::<Result<_, _>>()?;
     if operations.is_empty() {
-        return Err("a command has an operation a line, such as {\"register\":{...}}".to_owned());
+        return Err("a command needs one operation per line, such as {\"register\":{...}}".to_owned());
     }
     Ok(operations)
 }

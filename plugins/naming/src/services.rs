@@ -17,7 +17,7 @@ fn check_settings(settings: &Settings) -> Result<(), Refused> {
     if (0.0..=1.0).contains(&settings.threshold) {
         return Ok(());
     }
-    Err(Refusal::Invalid.with_message(format!("a threshold is from 0 to 1, not {}", settings.threshold)))
+    Err(Refusal::Invalid.with_message(format!("a threshold must be from 0 to 1, not {}", settings.threshold)))
 }
 
 fn no_such_service(name: &ServiceName) -> Refused {
@@ -49,7 +49,9 @@ impl Registry<'_> {
             .as_ref()
             .is_some_and(|service| service.settings.is_some() || service.empty_since_ms.is_none())
         {
-            return Err(Refusal::ServiceExists.with_message(format!("there is a service {}", name.name)));
+            return Err(
+                Refusal::ServiceExists.with_message(format!("the service {} already exists", name.name))
+            );
         }
         // An empty service that is waiting to expire may change between persistent and ephemeral.
         let before = service.take().unwrap_or_default();

@@ -106,7 +106,7 @@ impl<'text> Command<'text> {
 }
 
 fn unknown_command_error(verb: &[u8]) -> String {
-    format!("unknown command `{}`, or not with these words; known are {USAGE}", format_word(verb))
+    format!("unknown command `{}`, or wrong arguments; expected one of {USAGE}", format_word(verb))
 }
 
 fn parse_duration(word: &[u8]) -> Result<u64, String> {
@@ -114,14 +114,16 @@ fn parse_duration(word: &[u8]) -> Result<u64, String> {
     if (DURATION_MS_MIN..=DURATION_MS_MAX).contains(&milliseconds) {
         return Ok(milliseconds);
     }
-    Err(format!("a time is from {DURATION_MS_MIN} to {DURATION_MS_MAX} milliseconds, not {milliseconds}"))
+    Err(format!(
+        "a duration must be from {DURATION_MS_MIN} to {DURATION_MS_MAX} milliseconds, not {milliseconds}"
+    ))
 }
 
 fn deliveries_max(word: &[u8]) -> Result<u64, String> {
     match parse_number(word)? {
         deliveries @ 1..=DELIVERIES_MAX => Ok(deliveries),
         deliveries => {
-            Err(format!("a message is delivered from 1 to {DELIVERIES_MAX} times, not {deliveries}"))
+            Err(format!("a message may be delivered from 1 to {DELIVERIES_MAX} times, not {deliveries}"))
         }
     }
 }
@@ -129,14 +131,14 @@ fn deliveries_max(word: &[u8]) -> Result<u64, String> {
 fn parse_payload<'text>(word: &Word<'text>) -> Result<Word<'text>, String> {
     match word.len() {
         0..=PAYLOAD_BYTES_MAX => Ok(word.clone()),
-        bytes => Err(format!("the payload has {bytes} bytes; the most is {PAYLOAD_BYTES_MAX}")),
+        bytes => Err(format!("the payload has {bytes} bytes; the limit is {PAYLOAD_BYTES_MAX}")),
     }
 }
 
 pub(crate) fn check_name(name: &[u8]) -> Result<(), String> {
     match name.len() {
-        0 => Err("a name has at least one byte".into()),
+        0 => Err("a name must not be empty".into()),
         1..=NAME_BYTES_MAX => Ok(()),
-        bytes => Err(format!("the name has {bytes} bytes; the most is {NAME_BYTES_MAX}")),
+        bytes => Err(format!("the name has {bytes} bytes; the limit is {NAME_BYTES_MAX}")),
     }
 }

@@ -42,7 +42,7 @@ impl<'text> Query<'text> {
                 limit: rest.first().map_or(Ok(LIST_LIMIT_DEFAULT), |limit| parse_limit(limit))?,
             }),
             (b"queues", []) => Ok(Self::Queues),
-            _ => Err(format!("unknown query `{}`; known are {USAGE}", format_word(verb))),
+            _ => Err(format!("unknown query `{}`; expected one of {USAGE}", format_word(verb))),
         }
     }
 
@@ -91,7 +91,7 @@ fn format_depth(record: &QueueRecord) -> String {
 fn parse_limit(word: &[u8]) -> Result<u64, String> {
     match parse_number(word)? {
         limit @ 1..=LIST_LIMIT_MAX => Ok(limit),
-        limit => Err(format!("from 1 to {LIST_LIMIT_MAX} messages are listed, not {limit}")),
+        limit => Err(format!("the limit must be from 1 to {LIST_LIMIT_MAX} messages, not {limit}")),
     }
 }
 

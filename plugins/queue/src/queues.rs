@@ -158,7 +158,7 @@ impl<'call> Queues<'call> {
         let dead = keys::message_key(DEAD, name, id);
         let message = self.message(name, id).filter(|_| self.store.contains(&dead));
         let message =
-            message.ok_or_else(|| format!("message {id} of {} is no dead letter", format_word(name)))?;
+            message.ok_or_else(|| format!("message {id} of {} is not a dead letter", format_word(name)))?;
         let mut record = self.record(name);
         record.dead -= 1;
         self.store.delete(dead);

@@ -148,7 +148,7 @@ fn dead_letters_can_be_revived_or_discarded() {
     assert_eq!(queue.apply(format!("forget jobs {SECOND_ID}")).reply_text(), "ok");
     assert_eq!(
         queue.apply(format!("forget jobs {SECOND_ID}")).rejection_text(),
-        format!("message {SECOND_ID} of jobs is no dead letter")
+        format!("message {SECOND_ID} of jobs is not a dead letter")
     );
     assert_eq!(
         queue.apply("dequeue jobs").reply_text(),
@@ -192,9 +192,12 @@ fn busy_queue_still_reveals_due_messages() {
 fn invalid_requests_are_rejected_with_reason() {
     let mut queue = queue();
     for command in ["", "enqueue", "enqueue jobs", "dequeue jobs 100 100", "ack jobs 1", "purge jobs"] {
-        assert!(queue.apply(command).rejection_text().contains("known are `enqueue QUEUE"), "{command}");
+        assert!(
+            queue.apply(command).rejection_text().contains("expected one of `enqueue QUEUE"),
+            "{command}"
+        );
     }
-    assert_eq!(queue.apply("enqueue \"\" a").rejection_text(), "a name has at least one byte");
+    assert_eq!(queue.apply("enqueue \"\" a").rejection_text(), "a name must not be empty");
     let large = "x".repeat(keys::PAYLOAD_BYTES_MAX + 1);
     assert!(queue.apply(format!("enqueue jobs {large}")).rejection_text().contains("262145 bytes"));
     assert!(queue.apply("dequeue jobs 9").rejection_text().contains("from 10 to 86400000"));

@@ -45,7 +45,9 @@ fn for_each_word<'text>(line: &'text [u8], mut visit: impl FnMut(Word<'text>, bo
         let (word, remainder) = if is_quoted { parse_quoted(&rest[1..])? } else { parse_unquoted(rest)? };
         if remainder.first().is_some_and(|byte| !byte.is_ascii_whitespace()) {
             return Err(
-                "after a closing quote comes a space: to have a quote in a word, write \\\" in quotes".into(),
+                "a closing quote must be followed by a space: for a quote inside a word, write \\\" in \
+                 quotes"
+                    .into(),
             );
         }
         visit(word, is_quoted);
@@ -61,7 +63,8 @@ fn parse_unquoted(text: &[u8]) -> Result<(Word<'_>, &[u8]), String> {
     let (word, remainder) = text.split_at(end);
     if remainder.first() == Some(&b'"') {
         return Err(
-            "a quote inside of a word: write the whole word in quotes, and the quote in it as \\\"".into()
+            "unexpected quote inside a word: put the whole word in quotes, and write the quote as \\\""
+                .into(),
         );
     }
     Ok((Cow::Borrowed(word), remainder))
@@ -91,7 +94,7 @@ fn parse_quoted(text: &[u8]) -> Result<(Word<'_>, &[u8]), String> {
     let mut rest = text;
     loop {
         let special = rest.iter().position(|byte| matches!(byte, b'"' | b'\\'));
-        let special = special.ok_or("a quote is opened and not closed")?;
+        let special = special.ok_or("missing closing quote")?;
         // Most values contain no escapes, and are borrowed instead of copied.
         if rest[special] == b'"' && word.is_empty() {
             return Ok((Cow::Borrowed(&rest[..special]), &rest[special + 1..]));
@@ -110,7 +113,7 @@ fn parse_quoted(text: &[u8]) -> Result<(Word<'_>, &[u8]), String> {
 fn parse_escape(text: &[u8]) -> Result<(u8, &[u8]), String> {
     let unknown = || {
         let letter = text.first().map(|byte| byte.escape_ascii().to_string()).unwrap_or_default();
-        format!("unknown escape \\{letter}: known are \\\" \\\\ \\n \\r \\t and \\xNN")
+        format!("unknown escape \\{letter}: expected one of \\\" \\\\ \\n \\r \\t and \\xNN")
     };
     match text {
         [byte @ (b'"' | b'\\'), remainder @ ..] => Ok((*byte, remainder)),

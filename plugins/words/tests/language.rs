@@ -38,10 +38,10 @@ fn backslash_outside_quotes_is_literal() {
 
 #[test]
 fn malformed_input_is_rejected_with_reason() {
-    assert_eq!(parse_error("put a \"b"), "a quote is opened and not closed");
-    assert_eq!(parse_error(r#""a\""#), "a quote is opened and not closed");
-    assert!(parse_error("a\"b").starts_with("a quote inside of a word"));
-    assert!(parse_error("\"a\"b").starts_with("after a closing quote comes a space"));
+    assert_eq!(parse_error("put a \"b"), "missing closing quote");
+    assert_eq!(parse_error(r#""a\""#), "missing closing quote");
+    assert!(parse_error("a\"b").starts_with("unexpected quote inside a word"));
+    assert!(parse_error("\"a\"b").starts_with("a closing quote must be followed by a space"));
     assert!(parse_error(r#""\q""#).starts_with("unknown escape \\q"));
     for line in [r#""\x4""#, r#""\xg0""#, r#""\x"#, r#""\x+1""#] {
         assert!(parse_error(line).contains("two hexadecimal digits"), "{line}: {}", parse_error(line));

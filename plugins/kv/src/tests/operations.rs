@@ -26,7 +26,7 @@ fn merge_beyond_value_limit_is_rejected() {
     let half = "v".repeat(crate::keys::VALUE_BYTES_MAX / 2);
     let _ = kv.apply(format!("put a {half}"));
     assert_eq!(kv.apply(format!("merge a {half}")).reply_text(), "ok");
-    assert_eq!(kv.apply("merge a x").rejection_text(), "the value has 1048577 bytes; the most is 1048576");
+    assert_eq!(kv.apply("merge a x").rejection_text(), "the value has 1048577 bytes; the limit is 1048576");
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn delete_range_end_is_exclusive_or_unbounded() {
 fn multi_get_lists_missing_keys_without_value() {
     let mut kv = kv_with(&[("a", "\"two words\""), ("c", "\"\"")]);
     assert_eq!(kv.query("multi-get a b c a").reply_text(), "a \"two words\"\nb\nc \"\"\na \"two words\"");
-    assert_eq!(kv.query("multi-get a \"\"").rejection_text(), "a key has at least one byte");
+    assert_eq!(kv.query("multi-get a \"\"").rejection_text(), "a key must not be empty");
 }
 
 #[test]
@@ -70,9 +70,9 @@ fn sequence_allocates_each_number_once_until_reset() {
     assert_eq!(kv.apply("allocate orders 1").reply_text(), "11 11");
     assert_eq!(kv.apply("allocate bills 1").reply_text(), "1 1");
     assert_eq!(kv.query("sequence orders").reply_text(), "11");
-    assert_eq!(kv.apply("allocate orders 0").rejection_text(), "at least one number is allocated at a time");
+    assert_eq!(kv.apply("allocate orders 0").rejection_text(), "the count must be at least 1");
     let rejection = kv.apply(format!("allocate orders {}", u64::MAX)).rejection_text();
-    assert_eq!(rejection, "orders stands at 11 and ends at 18446744073709551615");
+    assert_eq!(rejection, "the sequence orders is at 11 and cannot exceed 18446744073709551615");
     assert_eq!(kv.apply("reset orders").reply_text(), "ok");
     assert_eq!(kv.apply("allocate orders 2").reply_text(), "1 2");
 }

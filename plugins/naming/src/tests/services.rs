@@ -146,7 +146,7 @@ fn invalid_operation_is_refused_without_affecting_others() {
         "instance": { "ip": "10.0.0.1", "port": 80, "metadata": { "k": "v".repeat(16_384) } } } });
     let answers = naming.apply(format!("{large}\n{}\n", register("a", 81))).reply_text();
     let (refused, done) = answers.split_once('\n').unwrap();
-    assert!(refused.contains("the metadata has 16385 characters; the most is 16384"), "{refused}");
+    assert!(refused.contains("the metadata has 16385 characters; the limit is 16384"), "{refused}");
     assert_eq!(done, r#"{"registered":{}}"#);
     assert_eq!(ports(&mut naming, "a"), "81");
     for malformed in ["", "\n", "{}", "register", r#"{"register":{"service":{"name":"a"}}}"#] {

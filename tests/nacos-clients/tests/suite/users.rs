@@ -91,9 +91,9 @@ async fn users_get_token_permissions_and_descriptive_errors() {
     let invalid = json!({ "serviceName": "a b" });
     for (name, fields, code, message) in [
         ("ConfigPublishRequest", &large, 400, "the limit is 1048576"),
-        ("ConfigPublishRequest", &outdated, 409, "has the md5"),
+        ("ConfigPublishRequest", &outdated, 409, "the MD5 of"),
         ("ConfigQueryRequest", &unknown, 300, "config data not exist"),
-        ("ServiceQueryRequest", &invalid, 400, "must not have ' '"),
+        ("ServiceQueryRequest", &invalid, 400, "must not contain ' '"),
         ("LockOperationRequest", &unknown, 302, "is not supported"),
     ] {
         let refused = client.request(name, fields).await;
@@ -103,9 +103,9 @@ async fn users_get_token_permissions_and_descriptive_errors() {
 
     // At the storage quota, writes are refused immediately, but deletions still succeed.
     deployment.run_as_admin(&["tenant", "quota", "nacos", "--stored-bytes", "1"]);
-    let full = wait::until("there is no room any more", WAIT_TIMEOUT, async || {
+    let full = wait::until("the storage quota is enforced", WAIT_TIMEOUT, async || {
         match http_request(port, "POST", &format!("{publish}&accessToken={writer}"))? {
-            (200, _) => Err("it is published".to_owned()),
+            (200, _) => Err("the publish succeeded".to_owned()),
             refused => Ok(refused),
         }
     });
@@ -142,7 +142,7 @@ async fn revoking_token_closes_connections_and_removes_instances() {
     };
     revoke("ada");
     clients[0].wait_for_disconnect().await;
-    let removed = wait::until("the instance has gone", WAIT_TIMEOUT, async || {
+    let removed = wait::until("the instance is removed", WAIT_TIMEOUT, async || {
         let actual = clients[1].query_ports("orders").await;
         if actual == [81] { Ok(()) } else { Err(format!("{actual:?}")) }
     });
@@ -176,7 +176,7 @@ async fn client_libraries_log_in_and_report_denials() {
     let reader = deployment.create_token("eve", &["--tenant", "nacos", "--role", "read"]);
     let server = format!("127.0.0.1:{}", deployment.port(0));
     for (language, command) in programs {
-        let name = format!("a user with the client in {language}");
+        let name = format!("the authenticated {language} client");
         assert_program_passes(
             &name,
             command,

@@ -112,7 +112,7 @@ async fn an_invalid_state_is_refused_and_replaces_nothing() {
         ("test/pairs", Vec::new(), &too_many, "timers_max"),
         ("test/pairs", Vec::new(), &[1, 1], "same ID"),
         ("test/count", vec![0; (1 << 20) + 1], &[], "snapshot_bytes_max"),
-        ("test/count", b"?".to_vec(), &[], "too short for a counter"),
+        ("test/count", b"?".to_vec(), &[], "the counter snapshot is too short"),
     ] {
         let error = replace_by_import(&fixture, group, state, timers, 0).await.expect_err(cause);
         assert!(error.reason == "IMPORT_INVALID" && error.message.contains(cause), "{cause}: {error}");
