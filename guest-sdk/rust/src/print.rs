@@ -25,7 +25,7 @@ pub fn line(level: Level, text: &str) {
 /// Prints one line in a native build, on behalf of the print macros.
 #[doc(hidden)]
 #[cfg(not(target_arch = "wasm32"))]
-#[allow(clippy::print_stdout, clippy::print_stderr, reason = "that is what it is for")]
+#[allow(clippy::print_stdout, clippy::print_stderr, reason = "printing is the purpose of this function")]
 pub fn line(level: Level, text: &str) {
     match level {
         Level::Info => ::std::println!("{text}"),

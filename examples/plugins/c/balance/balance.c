@@ -95,7 +95,7 @@ static quorate_answer apply(quorate_position position, quorate_bytes command) {
                 return quorate_replyf("%llu %u %llu", position.index, position.ordinal,
                                       position.time_ms);
             if (is(verb, "trap")) {
-                quorate_log(QUORATE_ERROR, "the command `trap` always ends so");
+                quorate_log(QUORATE_ERROR, "the `trap` command always traps");
                 abort();
             }
         } else if (is(verb, "add") || is(verb, "subtract") || is(verb, "note-leader") ||
@@ -149,7 +149,7 @@ static quorate_answer load(void) {
     quorate_bytes rest = quorate_read_all();
     if (!is(quorate_word(&rest), "balance") || !is(quorate_word(&rest), "1") ||
         !is(quorate_word(&rest), "value") || !quorate_number(quorate_word(&rest), &value))
-        return quorate_rejectf("not a balance of format 1");
+        return quorate_rejectf("not a balance snapshot in format 1");
     for (;;) {
         quorate_bytes word = quorate_word(&rest);
         if (!word.length) return quorate_replyf("");
@@ -157,21 +157,21 @@ static quorate_answer load(void) {
         if (leader_count == LEADERS_MAX || !is(word, "leader") ||
             !quorate_number(quorate_word(&rest), &next->term) ||
             !quorate_number(quorate_word(&rest), &next->index))
-            return quorate_rejectf("not a change of leader");
+            return quorate_rejectf("invalid leader record");
         leader_count++;
     }
 }
 
 /* State version 0 contained only the value. */
 static quorate_answer migrate(uint32_t from_version) {
-    if (from_version != 0) return quorate_rejectf("no balance of version %u is known", from_version);
-    if (!quorate_number(quorate_read_all(), &value)) return quorate_rejectf("not a balance of version 0");
+    if (from_version != 0) return quorate_rejectf("unknown state version %u", from_version);
+    if (!quorate_number(quorate_read_all(), &value)) return quorate_rejectf("invalid state for version 0");
     return quorate_replyf("");
 }
 
 /* Only this replica gets the callback, so it proposes a command to record the change on all replicas. */
 static void leader_start(uint64_t term) {
-    quorate_log(QUORATE_INFO, "leads in term %llu", term);
+    quorate_log(QUORATE_INFO, "became leader in term %llu", term);
     quorate_propose(quorate_format("note-leader %llu", term));
 }
 

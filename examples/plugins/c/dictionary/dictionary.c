@@ -86,7 +86,7 @@ static quorate_answer apply(quorate_position position, quorate_bytes command) {
     request parsed = parse(command);
     quorate_bytes key = parsed.words[0];
     if (is(parsed.verb, "trap") && !parsed.count) {
-        quorate_log(QUORATE_ERROR, "the command `trap` always ends so");
+        quorate_log(QUORATE_ERROR, "the `trap` command always traps");
         abort();
     }
     if (is(parsed.verb, "delete-range") && parsed.count == 2) {
@@ -165,7 +165,7 @@ static quorate_answer query(quorate_bytes text) {
 }
 
 static quorate_answer migrate(uint32_t from_version) {
-    if (from_version != 0) return quorate_rejectf("no dictionary of version %u is known", from_version);
+    if (from_version != 0) return quorate_rejectf("unknown state version %u", from_version);
     quorate_scan scan = quorate_prefix(quorate_text(ENTRY_0));
     for (quorate_pair pair; quorate_next(&scan, &pair);) {
         quorate_delete(pair.key);
@@ -174,16 +174,16 @@ static quorate_answer migrate(uint32_t from_version) {
     return quorate_replyf("");
 }
 
-static void leader_start(uint64_t term) { quorate_log(QUORATE_INFO, "leads in term %llu", term); }
+static void leader_start(uint64_t term) { quorate_log(QUORATE_INFO, "became leader in term %llu", term); }
 
-static void leader_stop(uint64_t term) { quorate_log(QUORATE_INFO, "led in term %llu", term); }
+static void leader_stop(uint64_t term) { quorate_log(QUORATE_INFO, "stopped leading in term %llu", term); }
 
 static void start_following(uint64_t leader, uint64_t term) {
-    quorate_log(QUORATE_INFO, "follows %llu in term %llu", leader, term);
+    quorate_log(QUORATE_INFO, "started following %llu in term %llu", leader, term);
 }
 
 static void stop_following(uint64_t leader, uint64_t term) {
-    quorate_log(QUORATE_INFO, "followed %llu in term %llu", leader, term);
+    quorate_log(QUORATE_INFO, "stopped following %llu in term %llu", leader, term);
 }
 
 static void configuration_committed(uint64_t index, const uint64_t *voters, size_t voter_count,
@@ -198,7 +198,7 @@ static void configuration_committed(uint64_t index, const uint64_t *voters, size
 
 static void error(quorate_bytes message) { quorate_log(QUORATE_WARN, "stopped: %s", quorate_string(message)); }
 
-static void shut_down(void) { quorate_log(QUORATE_INFO, "is closed"); }
+static void shut_down(void) { quorate_log(QUORATE_INFO, "shutting down"); }
 
 QUORATE_STORE_MACHINE(apply, query)
 QUORATE_TIMERS(fired)

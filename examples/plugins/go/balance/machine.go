@@ -101,7 +101,7 @@ func (machine *balance) Apply(context *quorate.Context, command []byte) ([]byte,
 		case "where":
 			return fmt.Appendf(nil, "%d %d %d", context.Index, context.Ordinal, context.TimeMs), nil
 		case "trap":
-			panic("the command `trap` always ends so")
+			panic("the `trap` command always traps")
 		}
 	case 2:
 		verb, word := string(words[0]), string(words[1])
@@ -184,13 +184,13 @@ func (machine *balance) Load(saved []byte) error {
 	digits, found := strings.CutPrefix(value, "value ")
 	number, err := strconv.ParseUint(digits, 10, 64)
 	if head != "balance 1" || !found || err != nil {
-		return quorate.Reject("not a balance of format 1")
+		return quorate.Reject("not a balance snapshot in format 1")
 	}
 	machine.value = number
 	for line := range strings.Lines(rest) {
 		var noted leader
 		if _, err := fmt.Sscanf(line, "leader %d %d\n", &noted.term, &noted.index); err != nil {
-			return quorate.Reject("not a change of leader")
+			return quorate.Reject("invalid leader record")
 		}
 		machine.leaders = append(machine.leaders, noted)
 	}
@@ -206,11 +206,11 @@ func (machine *balance) fired(context *quorate.Context, id uint64) error {
 // State version 0 contained only the value.
 func (machine *balance) migrate(from uint32) error {
 	if from != 0 {
-		return quorate.Reject("no balance of version %d is known", from)
+		return quorate.Reject("unknown state version %d", from)
 	}
 	value, err := strconv.ParseUint(string(memory.Saved()), 10, 64)
 	if err != nil {
-		return quorate.Reject("not a balance of version 0")
+		return quorate.Reject("invalid state for version 0")
 	}
 	machine.value = value
 	return nil
@@ -218,7 +218,7 @@ func (machine *balance) migrate(from uint32) error {
 
 // Only this replica gets the callback, so it proposes a command to record the change on all replicas.
 func leaderStart(callback *quorate.Callback, term uint64) {
-	callback.Log(quorate.Info, "leads in term %d", term)
+	callback.Log(quorate.Info, "became leader in term %d", term)
 	callback.Propose(fmt.Appendf(nil, "note-leader %d", term))
 }
 

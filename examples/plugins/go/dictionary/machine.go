@@ -98,7 +98,7 @@ func (dictionary) Apply(context *quorate.Context, store store.Store, command []b
 	verb := string(words[0])
 	switch {
 	case verb == "trap" && len(words) == 1:
-		panic("the command `trap` always ends so")
+		panic("the `trap` command always traps")
 	case verb == "delete-range" && len(words) == 3:
 		store.DeleteRange(entry(words[1]), endOf(words[2]))
 		return []byte("ok"), nil
@@ -191,7 +191,7 @@ func fired(context *quorate.Context, id uint64) error {
 
 func migrate(from uint32) error {
 	if from != 0 {
-		return quorate.Reject("no dictionary of version %d is known", from)
+		return quorate.Reject("unknown state version %d", from)
 	}
 	store := store.Store{}
 	for pair := range store.Prefix(entries0) {
@@ -215,16 +215,16 @@ func init() {
 	upgrade.Export(1, migrate)
 	lifecycle.Export(lifecycle.Callbacks{
 		LeaderStart: func(callback *quorate.Callback, term uint64) {
-			callback.Log(quorate.Info, "leads in term %d", term)
+			callback.Log(quorate.Info, "became leader in term %d", term)
 		},
 		LeaderStop: func(callback *quorate.Callback, term uint64) {
-			callback.Log(quorate.Info, "led in term %d", term)
+			callback.Log(quorate.Info, "stopped leading in term %d", term)
 		},
 		StartFollowing: func(callback *quorate.Callback, leader, term uint64) {
-			callback.Log(quorate.Info, "follows %d in term %d", leader, term)
+			callback.Log(quorate.Info, "started following %d in term %d", leader, term)
 		},
 		StopFollowing: func(callback *quorate.Callback, leader, term uint64) {
-			callback.Log(quorate.Info, "followed %d in term %d", leader, term)
+			callback.Log(quorate.Info, "stopped following %d in term %d", leader, term)
 		},
 		ConfigurationCommitted: func(callback *quorate.Callback, index uint64, voters, learners []uint64) {
 			callback.Log(quorate.Info, "members at %d: voters%s, learners%s", index, listed(voters), listed(learners))
@@ -233,7 +233,7 @@ func init() {
 			callback.Log(quorate.Warn, "stopped: %s", message)
 		},
 		Shutdown: func(callback *quorate.Callback) {
-			callback.Log(quorate.Info, "is closed")
+			callback.Log(quorate.Info, "shutting down")
 		},
 	})
 }

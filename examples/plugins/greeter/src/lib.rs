@@ -9,9 +9,9 @@ struct Greeter;
 impl StoreMachine for Greeter {
     /// Greets the name in the command. Every replica applies every command, in the same order.
     fn apply(&self, context: &Context, store: &mut Store, command: &[u8]) -> Result<Reply, Rejection> {
-        let name = str::from_utf8(command).map_err(|_| "a name is UTF-8 text")?.trim();
+        let name = str::from_utf8(command).map_err(|_| "the name must be UTF-8 text")?.trim();
         if name.is_empty() {
-            return Err("whom shall I greet? The command is a name".into());
+            return Err("the command must be a name to greet".into());
         }
         let times = times_greeted(store, name) + 1;
         store.put(name, times.to_be_bytes());
@@ -21,7 +21,7 @@ impl StoreMachine for Greeter {
 
     /// Returns how often the name in the request has been greeted.
     fn query(&self, _host: &Host, store: &StoreView, request: &[u8]) -> Result<Reply, Rejection> {
-        let name = str::from_utf8(request).map_err(|_| "a name is UTF-8 text")?.trim();
+        let name = str::from_utf8(request).map_err(|_| "the name must be UTF-8 text")?.trim();
         Ok(times_greeted(store, name).to_string().into())
     }
 }
@@ -60,8 +60,8 @@ mod tests {
     #[test]
     fn empty_or_invalid_name_is_rejected() {
         let mut greeter = StoreHarness::<Greeter>::new();
-        assert!(greeter.apply("  ").rejection_text().starts_with("whom shall I greet?"));
-        assert_eq!(greeter.apply(b"\xff").rejection_text(), "a name is UTF-8 text");
+        assert!(greeter.apply("  ").rejection_text().starts_with("the command must be a name"));
+        assert_eq!(greeter.apply(b"\xff").rejection_text(), "the name must be UTF-8 text");
         assert!(greeter.pairs().is_empty());
     }
 }

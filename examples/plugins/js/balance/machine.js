@@ -72,7 +72,7 @@ export const { machine, snapshot, lifecycle, timers, upgrade } = memoryMachine({
       case verb === "where" && !word:
         return `${context.index} ${context.ordinal} ${context.timeMs}`;
       case verb === "trap" && !word:
-        throw new Error("the command `trap` always ends so");
+        throw new Error("the `trap` command always traps");
       default:
         throw new Rejection(`unknown command \`${line}\``);
     }
@@ -122,11 +122,11 @@ export const { machine, snapshot, lifecycle, timers, upgrade } = memoryMachine({
   load(saved) {
     const [format, value, ...lines] = (text(saved) ?? "").split("\n");
     const found = /^value ([0-9]+)$/.exec(value ?? "");
-    if (format !== "balance 1" || !found) throw new Rejection("not a balance of format 1");
+    if (format !== "balance 1" || !found) throw new Rejection("not a balance snapshot in format 1");
     this.value = BigInt(found[1]);
     this.leaders = lines.filter((line) => line).map((line) => {
       const leader = /^leader ([0-9]+) ([0-9]+)$/.exec(line);
-      if (!leader) throw new Rejection("not a change of leader");
+      if (!leader) throw new Rejection("invalid leader record");
       return [BigInt(leader[1]), BigInt(leader[2])];
     });
   },
@@ -135,15 +135,15 @@ export const { machine, snapshot, lifecycle, timers, upgrade } = memoryMachine({
 
   // State version 0 contained only the value.
   migrate(saved, from) {
-    if (from !== 0) throw new Rejection(`no balance of version ${from} is known`);
+    if (from !== 0) throw new Rejection(`unknown state version ${from}`);
     const value = parseU64(text(saved) ?? "");
-    if (value === null) throw new Rejection("not a balance of version 0");
+    if (value === null) throw new Rejection("invalid state for version 0");
     this.value = value;
   },
 
   // Only this replica gets the callback, so it proposes a command to record the change on all replicas.
   leaderStart(callback, term) {
-    callback.info(`leads in term ${term}`);
+    callback.info(`became leader in term ${term}`);
     callback.propose(`note-leader ${term}`);
   },
 });

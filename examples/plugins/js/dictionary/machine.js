@@ -72,7 +72,7 @@ export const { machine, lifecycle, timers, upgrade } = storeMachine({
     const [first, rest] = cut(command);
     const verb = text(first);
     const args = words(rest);
-    if (verb === "trap" && !args.length) throw new Error("the command `trap` always ends so");
+    if (verb === "trap" && !args.length) throw new Error("the `trap` command always traps");
     if (verb === "delete-range" && args.length === 2) {
       store.deleteRange(entry(args[0]), endOf(args[1]));
       return "ok";
@@ -143,7 +143,7 @@ export const { machine, lifecycle, timers, upgrade } = storeMachine({
   stateVersion: 1,
 
   migrate(store, from) {
-    if (from !== 0) throw new Rejection(`no dictionary of version ${from} is known`);
+    if (from !== 0) throw new Rejection(`unknown state version ${from}`);
     for (const { key, value } of store.prefix(ENTRY_0)) {
       store.delete(key);
       store.put(entry(key.subarray(1)), value);
@@ -151,19 +151,19 @@ export const { machine, lifecycle, timers, upgrade } = storeMachine({
   },
 
   leaderStart(callback, store, term) {
-    callback.info(`leads in term ${term}`);
+    callback.info(`became leader in term ${term}`);
   },
 
   leaderStop(callback, store, term) {
-    callback.info(`led in term ${term}`);
+    callback.info(`stopped leading in term ${term}`);
   },
 
   startFollowing(callback, store, leader, term) {
-    callback.info(`follows ${leader} in term ${term}`);
+    callback.info(`started following ${leader} in term ${term}`);
   },
 
   stopFollowing(callback, store, leader, term) {
-    callback.info(`followed ${leader} in term ${term}`);
+    callback.info(`stopped following ${leader} in term ${term}`);
   },
 
   configurationCommitted(callback, store, index, voters, learners) {
@@ -176,6 +176,6 @@ export const { machine, lifecycle, timers, upgrade } = storeMachine({
   },
 
   shutdown(callback) {
-    callback.info("is closed");
+    callback.info("shutting down");
   },
 });

@@ -82,7 +82,7 @@ class Balance(MemoryMachine):
             case ["where"]:
                 return f"{context.index} {context.ordinal} {context.time_ms}"
             case ["trap"]:
-                raise RuntimeError("the command `trap` always ends so")
+                raise RuntimeError("the `trap` command always traps")
         raise Rejection(f"unknown command `{line}`")
 
     def query(self, host, request):
@@ -122,26 +122,26 @@ class Balance(MemoryMachine):
             case [["balance", "1"], ["value", value], *leaders] if parse_u64(value) is not None:
                 self.value = parse_u64(value)
             case _:
-                raise Rejection("not a balance of format 1")
+                raise Rejection("not a balance snapshot in format 1")
         for leader in leaders:
             match leader:
                 case ["leader", term, index] if None not in (parse_u64(term), parse_u64(index)):
                     self.leaders.append((parse_u64(term), parse_u64(index)))
                 case _:
-                    raise Rejection("not a change of leader")
+                    raise Rejection("invalid leader record")
 
     state_version = 1
 
     def migrate(self, saved, from_version):
         """State version 0 contained only the value."""
         if from_version != 0:
-            raise Rejection(f"no balance of version {from_version} is known")
+            raise Rejection(f"unknown state version {from_version}")
         value = parse_u64(text(saved))
         if value is None:
-            raise Rejection("not a balance of version 0")
+            raise Rejection("invalid state for version 0")
         self.value = value
 
     def leader_start(self, callback, term):
         """Only this replica gets the callback, so it proposes a command to record the change on all replicas."""
-        callback.info(f"leads in term {term}")
+        callback.info(f"became leader in term {term}")
         callback.propose(f"note-leader {term}")

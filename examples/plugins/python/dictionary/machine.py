@@ -70,7 +70,7 @@ class Dictionary(StoreMachine):
     def apply(self, context, store, command):
         match command.split(b" "):
             case [b"trap"]:
-                raise RuntimeError("the command `trap` always ends so")
+                raise RuntimeError("the `trap` command always traps")
             case [b"delete-range", start, end]:
                 store.delete_range(ENTRY + start, end_of(end))
                 return "ok"
@@ -126,22 +126,22 @@ class Dictionary(StoreMachine):
 
     def migrate(self, store, from_version):
         if from_version != 0:
-            raise Rejection(f"no dictionary of version {from_version} is known")
+            raise Rejection(f"unknown state version {from_version}")
         for key, value in store.prefix(ENTRY_0):
             store.delete(key)
             store.put(ENTRY + key[1:], value)
 
     def leader_start(self, callback, store, term):
-        callback.info(f"leads in term {term}")
+        callback.info(f"became leader in term {term}")
 
     def leader_stop(self, callback, store, term):
-        callback.info(f"led in term {term}")
+        callback.info(f"stopped leading in term {term}")
 
     def start_following(self, callback, store, leader, term):
-        callback.info(f"follows {leader} in term {term}")
+        callback.info(f"started following {leader} in term {term}")
 
     def stop_following(self, callback, store, leader, term):
-        callback.info(f"followed {leader} in term {term}")
+        callback.info(f"stopped following {leader} in term {term}")
 
     def configuration_committed(self, callback, store, index, voters, learners):
         def listed(numbers):
@@ -153,4 +153,4 @@ class Dictionary(StoreMachine):
         callback.warn(f"stopped: {message}")
 
     def shutdown(self, callback, store):
-        callback.info("is closed")
+        callback.info("shutting down")

@@ -8,7 +8,7 @@ static uint64_t sum;
 static quorate_answer apply(quorate_position position, quorate_bytes command) {
     (void)position;
     uint64_t number, larger;
-    if (!quorate_number(quorate_word(&command), &number)) return quorate_rejectf("a number has digits only");
+    if (!quorate_number(quorate_word(&command), &number)) return quorate_rejectf("expected a number");
     /* Validate first, because a rejection must leave the state unchanged. */
     if (__builtin_add_overflow(sum, number, &larger)) return quorate_rejectf("the sum would be too large");
     sum = larger;
@@ -31,7 +31,7 @@ static quorate_answer save(void) {
 
 /* Restores the state that `save` wrote. */
 static quorate_answer load(void) {
-    if (!quorate_number(quorate_read_all(), &sum)) return quorate_rejectf("this is no sum");
+    if (!quorate_number(quorate_read_all(), &sum)) return quorate_rejectf("the snapshot is not a number");
     return quorate_replyf("");
 }
 

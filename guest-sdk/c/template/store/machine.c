@@ -16,7 +16,7 @@ static bool is_word(quorate_bytes *text) {
 /* Counts a word and replies with its new count. Every replica applies every command, in the same order. */
 static quorate_answer apply(quorate_position position, quorate_bytes command) {
     (void)position;
-    if (!is_word(&command)) return quorate_rejectf("one word, please");
+    if (!is_word(&command)) return quorate_rejectf("expected one word");
     uint64_t times = count(command) + 1;
     quorate_put(command, quorate_ordered(times));
     quorate_emit("counted", command);
@@ -25,7 +25,7 @@ static quorate_answer apply(quorate_position position, quorate_bytes command) {
 
 /* Replies with the count of a word. Queries are read-only. */
 static quorate_answer query(quorate_bytes request) {
-    if (!is_word(&request)) return quorate_rejectf("one word, please");
+    if (!is_word(&request)) return quorate_rejectf("expected one word");
     return quorate_replyf("%llu", count(request));
 }
 

@@ -26,7 +26,7 @@ func number(text []byte, errorMessage string) (uint64, error) {
 
 // Apply adds a number and replies with the new sum. Every replica applies every command, in the same order.
 func (machine *sum) Apply(context *quorate.Context, command []byte) ([]byte, error) {
-	number, err := number(command, "a number has digits only")
+	number, err := number(command, "expected a number")
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func (machine *sum) Save() ([]byte, error) {
 
 // Load restores the state that Save returned.
 func (machine *sum) Load(saved []byte) (err error) {
-	machine.sum, err = number(saved, "this is no sum")
+	machine.sum, err = number(saved, "the snapshot is not a number")
 	return err
 }
 

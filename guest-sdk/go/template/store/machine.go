@@ -16,7 +16,7 @@ type words struct{}
 func word(text []byte) ([]byte, error) {
 	found := bytes.Fields(text)
 	if len(found) != 1 || !utf8.Valid(text) {
-		return nil, quorate.Reject("one word, please")
+		return nil, quorate.Reject("expected one word")
 	}
 	return found[0], nil
 }

@@ -16,7 +16,7 @@ export const { machine, snapshot } = memoryMachine({
 
   // Adds a number and replies with the new sum. Every replica applies every command, in the same order.
   apply(context, command) {
-    const larger = this.sum + number(command, "a number has digits only");
+    const larger = this.sum + number(command, "expected a number");
     // Validate first, because a rejection must leave the state unchanged.
     if (larger > LARGEST) throw new Rejection("the sum would be too large");
     this.sum = larger;
@@ -36,6 +36,6 @@ export const { machine, snapshot } = memoryMachine({
 
   // Restores the state that `save` returned.
   load(saved) {
-    this.sum = number(saved, "this is no sum");
+    this.sum = number(saved, "the snapshot is not a number");
   },
 });

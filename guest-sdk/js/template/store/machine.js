@@ -4,7 +4,7 @@ import { fromOrdered, ordered, Rejection, storeMachine, text } from "./quorate/s
 
 function word(bytes) {
   const found = text(bytes)?.trim();
-  if (!found || /\s/.test(found)) throw new Rejection("one word, please");
+  if (!found || /\s/.test(found)) throw new Rejection("expected one word");
   return found;
 }
 

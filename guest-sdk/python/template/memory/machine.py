@@ -20,7 +20,7 @@ class Sum(MemoryMachine):
 
     def apply(self, context, command):
         """Adds a number and replies with the new sum. Every replica applies every command, in the same order."""
-        larger = self.sum + number(command, "a number has digits only")
+        larger = self.sum + number(command, "expected a number")
         # Validate first, because a rejection must leave the state unchanged.
         if larger > LARGEST:
             raise Rejection("the sum would be too large")
@@ -38,4 +38,4 @@ class Sum(MemoryMachine):
 
     def load(self, saved):
         """Restores the state that `save` returned."""
-        self.sum = number(saved, "this is no sum")
+        self.sum = number(saved, "the snapshot is not a number")

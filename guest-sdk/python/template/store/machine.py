@@ -9,7 +9,7 @@ def word(text):
     except UnicodeDecodeError:
         words = []
     if len(words) != 1:
-        raise Rejection("one word, please")
+        raise Rejection("expected one word")
     return words[0]
 
 

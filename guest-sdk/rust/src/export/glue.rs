@@ -27,7 +27,7 @@ fn log_panics() {
     thread_local! { static HOOK_INSTALLED: Cell<bool> = const { Cell::new(false) }; }
     if !HOOK_INSTALLED.replace(true) {
         panic::set_hook(Box::new(|panic| {
-            let message = panic.payload_as_str().unwrap_or("a panic without words");
+            let message = panic.payload_as_str().unwrap_or("non-string panic payload");
             let line = panic.location().map_or_else(
                 || format!("panicked: {message}"),
                 |location| format!("panicked at {location}: {message}"),

@@ -20,7 +20,7 @@ pub struct MemoryHarness<Machine> {
 impl<Machine: MemoryMachine> MemoryHarness<Machine> {
     /// Creates a harness with the machine's initial state.
     #[must_use]
-    #[expect(clippy::new_without_default, reason = "a harness is always made on purpose")]
+    #[expect(clippy::new_without_default, reason = "a harness should be created explicitly")]
     pub fn new() -> Self {
         Self { harness: Harness::new(), machine: Machine::new() }
     }

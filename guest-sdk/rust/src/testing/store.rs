@@ -20,7 +20,7 @@ pub struct StoreHarness<Machine> {
 impl<Machine: StoreMachine> StoreHarness<Machine> {
     /// Creates a harness with an empty store.
     #[must_use]
-    #[expect(clippy::new_without_default, reason = "a harness is always made on purpose")]
+    #[expect(clippy::new_without_default, reason = "a harness should be created explicitly")]
     pub fn new() -> Self {
         Self { harness: Harness::new(), machine: PhantomData }
     }

@@ -42,8 +42,8 @@ impl MemoryMachine for Machine {
 }
 
 fn parse_number(bytes: &[u8]) -> Result<u64, Rejection> {
-    let text = str::from_utf8(bytes).map_err(|_| "a number is text")?;
-    text.trim().parse().map_err(|_| "a number has digits only, and not more than 20".into())
+    let text = str::from_utf8(bytes).map_err(|_| "expected UTF-8 text")?;
+    text.trim().parse().map_err(|_| "expected a number of at most 20 digits".into())
 }
 
 quorate_guest::export_memory_machine!(Machine);
@@ -65,7 +65,7 @@ mod tests {
     fn a_rejected_command_changes_nothing() {
         let mut machine = MemoryHarness::<Machine>::new();
         let _ = machine.apply("5");
-        assert!(machine.apply("five").rejection_text().starts_with("a number has digits"));
+        assert!(machine.apply("five").rejection_text().starts_with("expected a number"));
         assert_eq!(machine.apply(u64::MAX.to_string()).rejection_text(), "the sum would be too large");
         assert_eq!(machine.query("").reply_text(), "5");
     }

@@ -25,7 +25,7 @@ impl StoreMachine for Machine {
 fn parse_word(bytes: &[u8]) -> Result<&str, Rejection> {
     match str::from_utf8(bytes).map(str::trim) {
         Ok(word) if !word.is_empty() => Ok(word),
-        _ => Err("a word is text".into()),
+        _ => Err("expected a non-empty word in UTF-8".into()),
     }
 }
 
@@ -54,8 +54,8 @@ mod tests {
     #[test]
     fn invalid_words_are_rejected() {
         let mut machine = StoreHarness::<Machine>::new();
-        assert_eq!(machine.apply("  ").rejection_text(), "a word is text");
-        assert_eq!(machine.apply(b"\xff").rejection_text(), "a word is text");
+        assert_eq!(machine.apply("  ").rejection_text(), "expected a non-empty word in UTF-8");
+        assert_eq!(machine.apply(b"\xff").rejection_text(), "expected a non-empty word in UTF-8");
         assert!(machine.pairs().is_empty());
     }
 }

@@ -36,7 +36,7 @@ fn counter_proposes_note_leader_on_leader_start() {
     let callback = counter.run_callback(&LifecycleEvent::LeaderStart { term: 6 });
     assert_eq!(callback.failure, None);
     assert_eq!(callback.proposals, ["note-leader 6"]);
-    assert_eq!(callback.logs[0].message, "leads in term 6");
+    assert_eq!(callback.logs[0].message, "became leader in term 6");
     counter.apply(callback.proposals[0].clone());
     assert_eq!(reply(&counter.query("leaders")), "term 6 at index 2");
 }
@@ -98,5 +98,5 @@ fn greeter_counts_greetings() {
     assert_eq!(reply(&greeter.apply("Ada")), "Hello, Ada! Greeted 1 times.");
     assert_eq!(reply(&greeter.apply("Ada")), "Hello, Ada! Greeted 2 times.");
     assert_eq!(reply(&greeter.query("Ada")), "2");
-    assert!(rejection(&greeter.apply(" ")).starts_with("whom shall I greet?"));
+    assert!(rejection(&greeter.apply(" ")).starts_with("the command must be a name"));
 }

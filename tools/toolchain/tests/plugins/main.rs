@@ -1,7 +1,7 @@
 //! Builds the repository's plugins, and runs them on the real engine and replica, to check that the guest
 //! SDK, the toolchain and the host work together.
 
-#![allow(clippy::unwrap_used, reason = "tests, and what helps them")]
+#![allow(clippy::unwrap_used, reason = "tests and their helpers")]
 
 mod bundling;
 mod determinism;

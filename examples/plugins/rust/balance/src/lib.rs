@@ -77,10 +77,7 @@ impl MemoryMachine for Balance {
                 let position = context.position();
                 Ok(format!("{} {} {}", position.index, position.ordinal, context.time_ms()).into())
             }
-            ["trap"] => panic!(
-                "\
-                the command `trap` always ends so"
-            ),
+            ["trap"] => panic!("the `trap` command always traps"),
             _ => Err(format!("unknown command `{text}`").into()),
         }
     }
@@ -151,15 +148,17 @@ impl Balance {
     fn parse(text: &str) -> Result<Self, &'static str> {
         let mut lines = text.lines();
         let value = match (lines.next(), lines.next().and_then(|line| line.strip_prefix("value "))) {
-            (Some("balance 1"), Some(value)) => value.parse().map_err(|_| "not a balance of format 1")?,
-            _ => return Err("not a balance of format 1"),
+            (Some("balance 1"), Some(value)) => {
+                value.parse().map_err(|_| "not a balance snapshot in format 1")?
+            }
+            _ => return Err("not a balance snapshot in format 1"),
         };
         let leader = |line: &str| {
             let (term, index) = line.strip_prefix("leader ")?.split_once(' ')?;
             Some(LeaderChange { term: term.parse().ok()?, index: index.parse().ok()? })
         };
         let leaders =
-            lines.map(|line| leader(line).ok_or("not a change of leader")).collect::<Result<_, _>>()?;
+            lines.map(|line| leader(line).ok_or("invalid leader record")).collect::<Result<_, _>>()?;
         Ok(Self { value, leaders })
     }
 }
@@ -178,11 +177,11 @@ impl MemoryUpgrade for Balance {
     /// State version 0 contained only the value.
     fn migrate(snapshot: &mut SnapshotReader, from: u32) -> io::Result<Self> {
         if from != 0 {
-            return Err(io::Error::other(format!("no balance of version {from} is known")));
+            return Err(io::Error::other(format!("unknown state version {from}")));
         }
         let mut text = String::new();
         snapshot.read_to_string(&mut text)?;
-        let value = parse_number(&text).map_err(|_| io::Error::other("not a balance of version 0"))?;
+        let value = parse_number(&text).map_err(|_| io::Error::other("invalid state for version 0"))?;
         Ok(Self { value, ..Self::default() })
     }
 }
@@ -190,7 +189,7 @@ impl MemoryUpgrade for Balance {
 impl Lifecycle for Balance {
     /// Only this replica gets the callback, so it proposes a command to record the change on all replicas.
     fn leader_start(&self, callback: &Callback<Self>, term: u64) {
-        callback.info(format_args!("leads in term {term}"));
+        callback.info(format_args!("became leader in term {term}"));
         callback.propose(format!("note-leader {term}"));
     }
 }

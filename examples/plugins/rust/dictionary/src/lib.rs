@@ -24,10 +24,7 @@ impl StoreMachine for Dictionary {
     fn apply(&self, context: &Context, store: &mut Store, command: &[u8]) -> Result<Reply, Rejection> {
         let (verb, rest) = split_first_word(command);
         match (verb, words(rest).as_slice()) {
-            (b"trap", []) => panic!(
-                "\
-                the command `trap` always ends so"
-            ),
+            (b"trap", []) => panic!("the `trap` command always traps"),
             (b"delete-range", [start, end]) => {
                 store.delete_range(value_key(start), Some(&range_end_key(end)));
                 return Ok("ok".into());
@@ -149,7 +146,7 @@ impl StoreUpgrade for Dictionary {
 
     fn migrate(&self, store: &mut Store, from: u32) -> Result<(), String> {
         if from != 0 {
-            return Err(format!("no dictionary of version {from} is known"));
+            return Err(format!("unknown state version {from}"));
         }
         let old: Vec<_> = store.prefix(V0_VALUE_PREFIX).collect();
         for pair in old {
@@ -162,19 +159,19 @@ impl StoreUpgrade for Dictionary {
 
 impl Lifecycle for Dictionary {
     fn leader_start(&self, callback: &Callback<Self>, term: u64) {
-        callback.info(format_args!("leads in term {term}"));
+        callback.info(format_args!("became leader in term {term}"));
     }
 
     fn leader_stop(&self, callback: &Callback<Self>, term: u64) {
-        callback.info(format_args!("led in term {term}"));
+        callback.info(format_args!("stopped leading in term {term}"));
     }
 
     fn start_following(&self, callback: &Callback<Self>, leader: u64, term: u64) {
-        callback.info(format_args!("follows {leader} in term {term}"));
+        callback.info(format_args!("started following {leader} in term {term}"));
     }
 
     fn stop_following(&self, callback: &Callback<Self>, leader: u64, term: u64) {
-        callback.info(format_args!("followed {leader} in term {term}"));
+        callback.info(format_args!("stopped following {leader} in term {term}"));
     }
 
     fn configuration_committed(
@@ -193,7 +190,7 @@ impl Lifecycle for Dictionary {
     }
 
     fn shutdown(&self, callback: &Callback<Self>) {
-        callback.info("is closed");
+        callback.info("shutting down");
     }
 }
 

@@ -78,7 +78,7 @@ fn a_component_is_checked_without_a_cluster() {
     let good = quorate_end_to_end::quorate("", &check, "add 1\ntrap\n");
     assert_eq!(good.code, 0, "{good:?}");
     assert!(
-        good.stdout.contains("the command `trap` always ends so"),
+        good.stdout.contains("the `trap` command always traps"),
         "the plugin's own message is shown: {good:?}"
     );
     let bad = quorate_end_to_end::quorate("", &["plugin", "check", env!("CARGO_MANIFEST_DIR")], "");

@@ -84,7 +84,7 @@ fn spin() -> ! {
 
 /// Overflows the stack. The frame is read after the recursive call, so that the compiler cannot turn it into
 /// a loop.
-#[expect(unconditional_recursion, reason = "that is what it is for")]
+#[expect(unconditional_recursion, reason = "it is meant to overflow the stack")]
 fn recurse(depth: u64) -> u64 {
     let frame = black_box([depth; 64]);
     recurse(depth.wrapping_add(1)).wrapping_add(frame[usize::from(depth.is_multiple_of(2))])

@@ -39,7 +39,7 @@ impl MemoryMachine for SecondCounter {
                 self.state.record_leader(LeaderChange { term, index: context.position().index });
                 return Ok(Reply::empty());
             }
-            Command::Trap => panic!("the command `trap` always ends so"),
+            Command::Trap => panic!("the `trap` command always traps"),
         };
         self.state.value = changed.ok_or("out of range")?;
         Ok(self.state.value.to_string().into())
