@@ -114,7 +114,7 @@ impl FromStr for FaultKind {
         let found = Self::ALL.iter().copied().find(|kind| kind.name() == name);
         found.ok_or_else(|| {
             let names: Vec<&str> = Self::ALL.iter().map(|kind| kind.name()).collect();
-            format!("no such kind of fault; there are {}", names.join(", "))
+            format!("unknown fault kind; the valid kinds are {}", names.join(", "))
         })
     }
 }

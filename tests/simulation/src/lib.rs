@@ -55,7 +55,7 @@ pub fn run(settings: &Settings) -> Outcome {
     result.unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
         let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-        let description = text.unwrap_or_else(|| "it does not say why".to_owned());
+        let description = text.unwrap_or_else(|| "the panic has no message".to_owned());
         let violation = Violation { invariant: Invariant::Panic, description, step: settings.steps };
         let coverage = Coverage::default();
         Outcome { violation: Some(violation), trace_hash: 0, trace: Vec::new(), coverage }

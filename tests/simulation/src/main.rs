@@ -1,5 +1,5 @@
 //! Runs simulations: many seeds, one seed with its trace, or planted bugs. `cargo xtask sim` starts it.
-#![expect(clippy::print_stdout, clippy::print_stderr, reason = "it speaks to the person who started it")]
+#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool prints its results")]
 
 use clap::Parser;
 use quorate_simulation::{
@@ -127,7 +127,7 @@ fn run_campaign(arguments: &Arguments) -> bool {
         Vec::new()
     };
     for name in &missed {
-        println!("no seed had any of: {name}");
+        println!("no seed reached the coverage counter: {name}");
     }
     failed == 0 && missed.is_empty()
 }

@@ -86,13 +86,13 @@ coverage! {
     /// Crashes that tore a log write.
     writes_torn = "crashes with a torn write";
     /// States that a crash truncated at a torn commit, although intact commits followed it.
-    states_torn = "states cut off at a torn commit";
+    states_torn = "states truncated at a torn commit";
     /// Network partitions.
     partitions = "partitions";
     /// Network partitions in one direction only.
     one_way_partitions = "one-way partitions";
     /// Messages that a partition dropped.
-    messages_partitioned = "messages cut";
+    messages_partitioned = "messages dropped by partitions";
     /// Wall clock jumps.
     clock_jumps = "clock jumps";
     /// Nodes that started with a newer version.
@@ -110,34 +110,34 @@ coverage! {
     /// Graceful shutdowns of nodes.
     planned_stops = "planned stops";
     /// Nodes that learned that their own clock is wrong.
-    clocks_wrong = "clocks found wrong";
+    clocks_wrong = "wrong clocks detected";
     /// Simulated suspensions of a node's machine.
     suspensions = "suspensions";
     /// Disks that completed no I/O for a while.
     disks_stalled = "disks stalled";
     /// Disk stalls that the node detected.
-    stalls_detected = "stalls noticed";
+    stalls_detected = "disk stalls detected";
     /// Commands whose clients received an answer.
-    commands_done = "commands done";
+    commands_done = "commands answered";
     /// Client sessions that were opened.
     sessions_opened = "sessions opened";
     /// Sessions that expired while their clients were using them.
     sessions_expired = "sessions expired";
     /// Session commands whose clients received an answer.
-    session_commands_done = "session commands done";
+    session_commands_done = "session commands answered";
     /// Session commands that were retried.
     session_commands_retried = "session commands retried";
     /// Requests that were refused or lost.
     requests_refused = "requests refused";
     /// Linearizable reads that were answered.
-    reads_done = "reads done";
+    reads_done = "reads answered";
     /// Reads that were retried.
     reads_retried = "reads retried";
     /// Bounded-staleness reads that were served without confirmation, because the local state was known to be
     /// recent enough.
-    reads_within_staleness = "reads within their staleness";
+    reads_within_staleness = "reads within the staleness bound";
     /// Reads that a leader served under its lease.
-    lease_reads = "reads by lease";
+    lease_reads = "lease reads";
     /// Plugin queries that ran on an observer instance.
     queries = "queries";
     /// Lifecycle callbacks that ran.
@@ -145,9 +145,9 @@ coverage! {
     /// Timers of plugins that fired.
     timers_fired = "timers fired";
     /// Queries whose observer instance had missed the requested state.
-    observers_behind = "observers behind";
+    observers_behind = "observers that missed a state";
     /// Observer instances that had to be re-created after a fault.
-    observers_renewed = "observers renewed";
+    observers_renewed = "observers re-created";
     /// Log entries that were applied.
     entries_applied = "entries applied";
     /// Commands that trapped.
@@ -155,9 +155,9 @@ coverage! {
     /// Checkpoint entries that were applied.
     checkpoints = "checkpoints";
     /// Checkpoints that started in the background.
-    checkpoints_begun = "checkpoints begun";
+    checkpoints_begun = "background checkpoints started";
     /// Background checkpoints that were ready before the replica switched to them.
-    checkpoints_prepared = "checkpoints prepared";
+    checkpoints_prepared = "background checkpoints prepared";
     /// Checkpoints that the plugin failed to create.
     checkpoints_failed = "checkpoints failed";
     /// Snapshots of store machines.
@@ -175,7 +175,7 @@ coverage! {
     /// State scans that measured a state in place of a snapshot.
     states_measured = "states measured";
     /// Compactions that no snapshot covered.
-    compactions_without_snapshot = "logs cut without a snapshot";
+    compactions_without_snapshot = "logs compacted without a snapshot";
     /// Restarts at which only the state held the compacted entries.
     opened_without_snapshot = "replicas opened without a snapshot";
     /// Damaged states that the local snapshots and log covered.
@@ -225,66 +225,66 @@ coverage! {
     /// Log compactions.
     logs_compacted = "logs compacted";
     /// Disk reads of log entries that were no longer in memory.
-    log_fetches = "fetches";
+    log_fetches = "log reads from disk";
     /// Membership configurations that were applied.
-    configurations = "configurations";
+    configurations = "membership configurations applied";
     /// Hibernating replicas, counted at every tick of their Raft workers.
-    hibernating_ticks = "ticks hibernating";
+    hibernating_ticks = "ticks of hibernating replicas";
     /// Leadership transfers that were requested.
-    leader_transfers_requested = "transfers requested";
+    leader_transfers_requested = "leadership transfers requested";
     /// Leadership transfers that completed.
-    leader_transfers_done = "transfers done";
+    leader_transfers_done = "leadership transfers completed";
     /// Membership changes that were requested.
-    member_changes = "member changes requested";
+    member_changes = "membership changes requested";
     /// Proposed membership steps toward the members that the catalog specifies.
-    member_steps = "steps of member changes";
+    member_steps = "membership change steps";
     /// Membership changes that completed.
-    member_changes_completed = "member changes completed";
+    member_changes_completed = "membership changes completed";
     /// Requested changes of the catalog's own voters.
     catalog_voter_changes = "catalog voter changes requested";
     /// Times that a group permanently lost a majority of its voters.
     majorities_lost = "majorities lost";
     /// Recoveries that an operator requested after a quorum loss.
-    recoveries_requested = "recoveries asked for";
+    recoveries_requested = "recoveries requested";
     /// Recovery requests that were refused.
     recoveries_refused = "recoveries refused";
     /// Groups that were recovered from their surviving replicas.
-    recoveries = "recoveries done";
+    recoveries = "recoveries completed";
     /// Committed entries that only the lost replicas had.
     entries_lost = "entries lost with majorities";
     /// Lost replicas that returned after a recovery, and were notified that they had been superseded.
-    replicas_superseded = "lost replicas set aside";
+    replicas_superseded = "lost replicas superseded";
     /// Groups whose healthy replicas were no longer a majority, because the others were corrupted or damaged.
     majorities_corrupted = "majorities lost to corruption";
     /// Recoveries that were requested for a healthy group.
-    recoveries_needless = "needless recoveries asked for";
+    recoveries_needless = "recoveries requested for healthy groups";
     /// Replica states that were deliberately corrupted.
     corruptions = "states corrupted";
     /// Digest comparisons in which all replicas agreed.
-    digest_agreements = "comparisons agreed";
+    digest_agreements = "digest comparisons in agreement";
     /// Digest comparisons that identified a diverged replica.
-    divergence_verdicts = "verdicts";
+    divergence_verdicts = "divergences identified";
     /// Diverged replicas that a verdict stopped.
-    replicas_outvoted = "replicas outvoted";
+    replicas_outvoted = "diverged replicas stopped";
     /// Digest comparisons in which replicas differed, but the leader could not determine which one had
     /// diverged.
-    comparisons_undecided = "comparisons undecided";
+    comparisons_undecided = "digest comparisons undecided";
     /// Diverged replicas that an operator removed after an undecided comparison.
-    divergences_resolved_by_operator = "replicas an operator removed";
+    divergences_resolved_by_operator = "diverged replicas removed by an operator";
     /// Replicas that their nodes abandoned as unusable.
-    replicas_abandoned = "replicas given up";
+    replicas_abandoned = "replicas abandoned";
     /// Logs that were deliberately damaged.
     logs_damaged = "logs damaged";
     /// Replacements that were requested for broken replicas.
-    replacements_requested = "replacements asked for";
+    replacements_requested = "replacements requested";
     /// Replacements of broken replicas that were not members yet.
-    newcomers_replaced = "newcomers replaced";
+    newcomers_replaced = "joining replicas replaced";
     /// Membership changes that were reverted to replace a broken member that they depended on.
-    member_changes_reverted = "changes of members taken back";
+    member_changes_reverted = "membership changes reverted";
     /// Groups that were created.
     groups_created = "groups created";
     /// Requests to change a group's plugin version.
-    versions_requested = "versions requested";
+    versions_requested = "plugin versions requested";
     /// Reconfigurations that were applied, on any replica.
     reconfigurations = "reconfigurations";
     /// Reconfigurations that failed, so that the group kept its settings.
@@ -294,7 +294,7 @@ coverage! {
     /// Activations that failed, so that the previous plugin version kept running.
     activations_failed = "activations failed";
     /// Replicas that were blocked until they had compiled a plugin version.
-    replicas_blocked_on_plugin = "replicas that lacked a version";
+    replicas_blocked_on_plugin = "replicas blocked on a plugin";
     /// Frozen groups that an operator asked to unfreeze.
     groups_frozen = "groups frozen";
     /// Groups that were marked full because their tenant reached its storage quota.
@@ -344,7 +344,7 @@ coverage! {
     /// Log writes in which the disk refused one group's part.
     writes_refused = "writes refused";
     /// Responses that a node sent on behalf of a stopped replica.
-    stopped_replica_responses = "answers for stopped replicas";
+    stopped_replica_responses = "responses for stopped replicas";
     /// Snapshots received from other nodes that were removed unused.
     snapshots_unused = "snapshots unused";
     /// Plugins that nodes fetched from others.
@@ -406,7 +406,7 @@ coverage! {
     /// Events that a watcher of the sharded group received.
     events_merged = "ranges: events merged";
     /// Restores that had to leave out entries, because the archived logs disagreed about a slice.
-    restores_cut_back = "ranges: restores cut back";
+    restores_cut_back = "ranges: restores truncated";
     /// Client histories that were checked for linearizability.
     histories = "histories checked";
     /// Client histories that were too complex for the checker to decide.

@@ -346,8 +346,9 @@ impl Simulation {
     /// Checks that a replica that a recovery has excluded neither leads nor answers linearizable reads.
     pub(crate) fn check_fenced(&mut self, id: NodeId, group: GroupId, role: Role) {
         if role == Role::Leader && self.is_fenced(id, group) {
-            let description =
-                format!("node {id}, group {group}: it leads or answers, and the group went on without it");
+            let description = format!(
+                "node {id}, group {group}: a replica that a recovery excluded leads or answers a read"
+            );
             self.checks.violate(Invariant::Fenced, description);
         }
     }
@@ -355,7 +356,10 @@ impl Simulation {
     /// Reports a violation if the committed `request` is the recovery of a healthy group.
     pub(crate) fn check_recovery_was_needed(&mut self, group: GroupId, request: RequestId) {
         if self.needless_recoveries.remove(&request) {
-            let description = format!("group {group}: a replica goes on alone, and all others live");
+            let description = format!(
+                "group {group}: a replica recovered the group on its own, although all other voters are \
+                 alive"
+            );
             self.checks.violate(Invariant::RecoveryRefused, description);
         }
     }

@@ -76,7 +76,7 @@ impl Simulation {
     /// Checks that a node accepts no message from a peer that it knows to be removed.
     pub(crate) fn check_sender_not_removed(&mut self, from: NodeId, to: NodeId) {
         if self.node_catalog(to).was_removed(from) {
-            let description = format!("node {to} hears node {from}, which was removed");
+            let description = format!("node {to} accepts a message from the removed node {from}");
             self.checks.violate(Invariant::RemovedNodesExcluded, description);
         }
     }

@@ -273,7 +273,8 @@ impl Simulation {
         if let Some(first_value) = sent.value {
             if sent.position != Some(applied_at) {
                 let description = format!(
-                    "group {group}: command {sequence} of session {session} is said to be at {applied_at:?}, and was at {:?}",
+                    "group {group}: command {sequence} of session {session} is reported at {applied_at:?}, \
+                     but was first reported at {:?}",
                     sent.position
                 );
                 self.checks.violate(Invariant::ExactlyOnce, description);

@@ -51,7 +51,7 @@ impl Simulation {
         for group in groups {
             if self.leader_of(group) == Some(leader) {
                 let description =
-                    format!("the disk of node {leader} has stalled, and it still leads group {group}");
+                    format!("the disk of node {leader} has stalled, but the node still leads group {group}");
                 self.checks.violate(Invariant::Available, description);
             }
         }

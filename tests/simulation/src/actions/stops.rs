@@ -43,8 +43,9 @@ impl Simulation {
                 successor_on_shutdown(&configuration, id, &clocks, |node| reachable.contains(&node));
             let Some(successor) = successor else { continue };
             if configuration.priority(successor.replica) == 0 {
-                let description =
-                    format!("node {id} hands group {group} to {successor:?}, which may never lead");
+                let description = format!(
+                    "node {id} transfers group {group} to {successor:?}, which is not allowed to lead"
+                );
                 self.checks.violate(Invariant::SuccessorEligible, description);
             }
             let request = self.register_request(id);

@@ -108,7 +108,7 @@ impl ReferenceHistory {
 }
 
 fn divergence(label: &str, expected: &AppliedPoint, found: &AppliedPoint) -> (Invariant, String) {
-    (Invariant::ReplicasEqual, format!("{label}: {found:?} where others are {expected:?}"))
+    (Invariant::ReplicasEqual, format!("{label} has {found:?}, but other replicas have {expected:?}"))
 }
 
 impl Checks {
@@ -143,7 +143,7 @@ impl Checks {
             let next = reference.next_index();
             if index != next {
                 let description =
-                    format!("{label}: entry {index} is applied, and nobody has applied entry {next}");
+                    format!("{label}: entry {index} is applied, but no replica has applied entry {next}");
                 return Err((Invariant::AppliedOnce, description));
             }
             if is_sharded {
@@ -199,7 +199,7 @@ impl Checks {
             if checks.reference.start().is_some_and(|start| (1..start.index).contains(&point.index)) {
                 return Err((
                     Invariant::ImportComplete,
-                    format!("{label}: it starts without the imported state"),
+                    format!("{label}: the replica starts without the imported state"),
                 ));
             }
             if point.index < FIRST_INDEX {
@@ -207,15 +207,17 @@ impl Checks {
             }
             let Some(expected) = checks.reference.at(point.index) else {
                 let description =
-                    format!("{label}: it stands at entry {}, which nobody has applied", point.index);
+                    format!("{label}: the state is at entry {}, which no replica has applied", point.index);
                 return Err((Invariant::AppliedOnce, description));
             };
             if expected.point != *point {
                 return Err(divergence(label, &expected.point, point));
             }
             if !group.is_catalog() && state.is_some_and(|state| state != expected.state_fingerprint) {
-                let description =
-                    format!("{label}: its numbers at entry {} are not those of others", point.index);
+                let description = format!(
+                    "{label}: the counters at entry {} differ from those of other replicas",
+                    point.index
+                );
                 return Err((Invariant::ReplicasEqual, description));
             }
             Ok(())
@@ -239,7 +241,7 @@ impl Checks {
             let expected = *checks.reference.snapshots.entry(index).or_insert(content);
             if expected != content {
                 let description =
-                    format!("{label}: the snapshot at entry {index} is another than that of others");
+                    format!("{label}: the snapshot at entry {index} differs from those of other replicas");
                 return Err((Invariant::SnapshotsEqual, description));
             }
             // The plugin's saved state may be older than the snapshot. The entries since then follow it as
@@ -253,7 +255,8 @@ impl Checks {
                 && has_model
                 && text_fingerprint(&snapshot.content.slice(..saved)) != Some(applied.state_fingerprint)
             {
-                let description = format!("{label}: the snapshot at entry {index} is not the state there");
+                let description =
+                    format!("{label}: the snapshot at entry {index} differs from the state at that entry");
                 return Err((Invariant::SnapshotsEqual, description));
             }
             Ok(())

@@ -90,7 +90,8 @@ impl CommittedLog {
         let content = fingerprint(&body.encode());
         let offset = self.offset(*index).filter(|offset| *offset <= self.entries.len());
         let Some(offset) = offset else {
-            let description = format!("entry {index} is handed to apply, and the ones before it never were");
+            let description =
+                format!("entry {index} is passed to the applier, but earlier entries never were");
             return Err((Invariant::AppliedOnce, description));
         };
         if let Some((known_term, known, known_body)) = self.entries.get(offset) {
@@ -106,8 +107,10 @@ impl CommittedLog {
         self.entries.push((*term, content, body.clone()));
         if let Some(time_ms) = body.time_ms() {
             if time_ms < self.time_ms {
-                let description =
-                    format!("entry {index} is stamped {time_ms}, an earlier one {}", self.time_ms);
+                let description = format!(
+                    "entry {index} has the timestamp {time_ms}, but an earlier entry has {}",
+                    self.time_ms
+                );
                 return Err((Invariant::TimestampsMonotonic, description));
             }
             self.time_ms = time_ms;
@@ -153,7 +156,8 @@ impl Checks {
                     if let Some((_, known)) = checks.committed.persisted.get(&entry.point())
                         && *known != before
                     {
-                        let description = format!("before {:?} a witness has term {before}", entry.point());
+                        let description =
+                            format!("a witness has the wrong term before {:?}: {before}", entry.point());
                         return Err((Invariant::LogMatching, description));
                     }
                     before = entry.term;

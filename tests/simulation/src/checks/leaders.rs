@@ -27,12 +27,15 @@ impl Checks {
                 let description = format!("replicas {leader} and {replica} both lead in term {term}");
                 return Err((Invariant::OneLeader, description));
             }
-            let Some((index, committed)) = checks.committed.last_committed_before(term) else { return Ok(()) };
+            let Some((index, committed)) = checks.committed.last_committed_before(term) else {
+                return Ok(());
+            };
             match term_at(index) {
                 Some(found) if found == committed => Ok(()),
                 found => {
                     let description = format!(
-                        "replica {replica} leads in term {term}; entry {index} of term {committed} was committed before, and its log has there {found:?}"
+                        "replica {replica} leads in term {term}, but its log has term {found:?} at entry \
+                         {index}, which was committed with term {committed}"
                     );
                     Err((Invariant::LeaderComplete, description))
                 }

@@ -53,7 +53,7 @@ invariants! {
     /// A group has at most one leader in a term.
     OneLeader = "one leader per term";
     /// A replica votes for at most one candidate in a term.
-    OneVote = "one vote a term";
+    OneVote = "one vote per term";
     /// A leader has every entry that was committed in earlier terms.
     LeaderComplete = "leaders have all committed entries";
     /// If two logs have an entry with the same index and term, they are identical up to that entry.
@@ -258,7 +258,7 @@ impl Checks {
     pub(crate) fn check_bounded_read(&mut self, group: GroupId, floor_index: u64, index: u64) {
         if index < floor_index {
             let description =
-                format!("group {group}: a read saw entry {index}, and may not miss {floor_index}");
+                format!("group {group}: a read saw entry {index}, but must include entry {floor_index}");
             self.violate(Invariant::ReadsFresh, description);
         }
     }
@@ -269,13 +269,16 @@ impl Checks {
         self.check(group, |checks| {
             checks.observed_index = checks.observed_index.max(index);
             if is_read && index < floor_index {
-                let description =
-                    format!("a read saw entry {index}, and {floor_index} was seen by others before it began");
+                let description = format!(
+                    "a read saw entry {index}, but entry {floor_index} was observed before the read began"
+                );
                 return Err((Invariant::ReadsFresh, description));
             }
             if !is_read && index <= floor_index {
-                let description =
-                    format!("a command is entry {index}, and {floor_index} was finished before it came");
+                let description = format!(
+                    "a command is in entry {index}, but entry {floor_index} was observed before the \
+                     command was sent"
+                );
                 return Err((Invariant::Acknowledged, description));
             }
             Ok(())

@@ -106,13 +106,13 @@ impl Model {
                 // Unfreezing takes a separate control entry, so the group must still be frozen after this
                 // entry.
                 if !point.poison.is_frozen() {
-                    return Err(format!("{command:?} was refused, and the group is not frozen"));
+                    return Err(format!("{command:?} was refused, but the group is not frozen"));
                 }
                 continue;
             }
             if call.outcome == Outcome::Full {
                 if point.full.is_none() {
-                    return Err(format!("{command:?} was refused, and the group is not full"));
+                    return Err(format!("{command:?} was refused, but the group is not full"));
                 }
                 continue;
             }
@@ -124,7 +124,7 @@ impl Model {
                 if point.full.is_some_and(|full| memory_bytes > full.bytes)
                     && self.counters.len() > count_before
                 {
-                    return Err(format!("{command:?} has filled a group that is full"));
+                    return Err(format!("{command:?} added a counter, although the group is full"));
                 }
             }
         }

@@ -63,7 +63,11 @@ impl SessionModel {
         let Outcome::Session(SessionAnswer::Opened(opened)) = &call.outcome else {
             return match session_refusal(call) {
                 Some(SessionRefusal::TooMany { max }) if self.open.len() as u64 == max => Ok(()),
-                _ => Err(format!("{} sessions are open, and another: {:?}", self.open.len(), call.outcome)),
+                _ => Err(format!(
+                    "{} sessions are open, but opening another gave {:?}",
+                    self.open.len(),
+                    call.outcome
+                )),
             };
         };
         if self.issued_ids.contains(&opened.session) {
@@ -88,10 +92,12 @@ impl SessionModel {
         let is_unknown = matches!(session_refusal(call), Some(SessionRefusal::Unknown { .. }));
         let Some(open) = self.open.get_mut(&session) else {
             let result = is_unknown.then_some(None);
-            return result.ok_or_else(|| format!("session {session} is over, and: {:?}", call.outcome));
+            return result.ok_or_else(|| {
+                format!("session {session} is not open, but a command in it gave {:?}", call.outcome)
+            });
         };
         if is_unknown {
-            return Err(format!("session {session} is open, and was refused as unknown"));
+            return Err(format!("session {session} is open, but was refused as unknown"));
         }
         open.last_used_ms = open.last_used_ms.max(time_ms);
         open.answered_below = open.answered_below.max(answered_below);
@@ -114,10 +120,10 @@ impl SessionModel {
             (Some(refusal), _) => Err(format!("{} was refused: {refusal}", describe())),
             (None, Some(first_outcome)) if *first_outcome == call.outcome => Ok(true),
             (None, Some(first_outcome)) => {
-                Err(format!("{} came to {first_outcome:?}, and again to {:?}", describe(), call.outcome))
+                Err(format!("{} first gave {first_outcome:?}, and then {:?}", describe(), call.outcome))
             }
             (None, None) if sequence < open.answered_below => {
-                Err(format!("{} was answered before, and is applied", describe()))
+                Err(format!("{} is applied, although it was already answered", describe()))
             }
             (None, None) if matches!(call.outcome, Outcome::Frozen | Outcome::Full) => Ok(true),
             (None, None) => {

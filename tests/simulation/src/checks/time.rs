@@ -51,7 +51,7 @@ impl Checks {
                 return Ok(());
             }
             let description =
-                format!("{elapsed:?} after {before:?} an entry is stamped {}", timestamp.time_ms);
+                format!("{elapsed:?} after {before:?}, an entry has the timestamp {}", timestamp.time_ms);
             Err((Invariant::LogTimeAccurate, description))
         });
     }

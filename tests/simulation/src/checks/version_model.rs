@@ -73,7 +73,7 @@ impl VersionModel {
         if point.settings == self.settings {
             return Ok(());
         }
-        Err(format!("the settings are {:?}, and must be {:?}", point.settings, self.settings))
+        Err(format!("the settings are {:?}, but must be {:?}", point.settings, self.settings))
     }
 
     /// Checks the outcome of an activation entry. Returns the previous state version if the state was
@@ -94,7 +94,7 @@ impl VersionModel {
             };
         }
         let Some(record) = record.filter(|record| (record.number, record.plugin) == (number, plugin)) else {
-            return Err(format!("nothing came of {activation:?}: {:?}", point.activation));
+            return Err(format!("{activation:?} was not recorded: {:?}", point.activation));
         };
         self.last_change = number;
         let Some((kind, version)) = find_by_digest(plugin) else {

@@ -55,8 +55,10 @@ impl Simulation {
         let (group, replica) = (GroupId(message.group), ReplicaId(message.to_replica));
         let delivery = route_message(message, &self.nodes[&to]);
         if needs_reply && self.has_stopped(to, group, replica) && !matches!(delivery, Delivery::Reply(_)) {
-            let description =
-                format!("node {from} asks for the vote of {replica} of group {group}, and hears nothing");
+            let description = format!(
+                "node {from} requests the vote of the stopped replica {replica} of group {group}, and gets \
+                 no reply"
+            );
             self.checks.violate(Invariant::StopReported, description);
         }
         match delivery {

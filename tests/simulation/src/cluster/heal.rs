@@ -87,7 +87,7 @@ impl Simulation {
             match self.cluster_problem(&mut groups) {
                 None => {
                     if let Some(request) = self.history.unanswered_command(last) {
-                        let description = format!("nobody will ever say what came of {request:?}");
+                        let description = format!("the outcome of {request:?} will never be reported");
                         self.checks.violate(Invariant::RequestsEnd, description);
                     }
                     let elapsed = self.now - started;
@@ -189,7 +189,7 @@ impl Simulation {
         }
         let unresolved = self.retry_unresolved(group, progress.polls % 4 == 1);
         if unresolved > 0 {
-            return Some(format!("of {unresolved} commands of sessions nobody knows what became of them"));
+            return Some(format!("the outcomes of {unresolved} session commands are unknown"));
         }
         // The group must serve one command at its leader, and one read at each data replica.
         let done = self.history.completed_since_healing(group);
@@ -254,7 +254,7 @@ impl Simulation {
             .into_iter()
             .any(|id| !self.is_corrupted(id, group) && self.local_replica(id, group).is_some());
         (off_ms(&leader) > CLOCK_WRONG_MS && could_lead)
-            .then(|| format!("node {leader} leads, and clocks show {wall_clocks:?}"))
+            .then(|| format!("node {leader} leads with a wrong clock; the wall clocks are {wall_clocks:?}"))
     }
 
     /// Returns the nodes that hold the members of a group.

@@ -15,15 +15,16 @@ impl Simulation {
         if group.is_catalog() {
             let current = current?;
             let wanted = catalog.desired_catalog_members(&current.members);
-            return (!same_members(&current.members, &wanted)).then(|| format!("it is to have {wanted:?}"));
+            return (!same_members(&current.members, &wanted))
+                .then(|| format!("its members must become {wanted:?}"));
         }
         let group = catalog.group(group)?;
         if let Some(change) = &group.pending_change {
-            return Some(format!("a change of its members is under way: {change:?}"));
+            return Some(format!("a membership change is in progress: {change:?}"));
         }
         let current = current.map_or_else(|| group.initial_members.clone(), |current| current.members);
         (!same_members(&current, &group.members))
-            .then(|| format!("its members are {current:?}, the catalog has {:?}", group.members))
+            .then(|| format!("its members are {current:?}, but the catalog has {:?}", group.members))
     }
 
     /// Describes how a group's plugin version or settings differ from those in the catalog, if they do.
@@ -31,13 +32,13 @@ impl Simulation {
         let catalog = self.catalog();
         let record = catalog.group(group)?;
         if let Some(upgrade) = record.pending_upgrade() {
-            return Some(format!("an upgrade is under way: {upgrade:?}"));
+            return Some(format!("an upgrade is in progress: {upgrade:?}"));
         }
         for id in self.member_nodes(group) {
             let Some(replica) = self.local_replica(id, group).map(|local| local.replica()) else { continue };
             if replica.code() != record.code() {
                 return Some(format!(
-                    "node {id} runs {}, and the catalog has {}",
+                    "node {id} runs {}, but the catalog has {}",
                     replica.code(),
                     record.code()
                 ));
@@ -45,7 +46,7 @@ impl Simulation {
             let settings = replica.applied().settings.clone().unwrap_or_else(|| record.initial_settings());
             if *settings != record.settings() {
                 return Some(format!(
-                    "node {id} has {settings:?}, and the catalog has {:?}",
+                    "node {id} has {settings:?}, but the catalog has {:?}",
                     record.settings()
                 ));
             }

@@ -24,7 +24,7 @@ impl Simulation {
         let ready = voters().filter(is_ready).count();
         if ready * 2 <= voters().count() {
             let description =
-                format!("group {group}: {plugin} is activated, and {ready} voters are ready for it");
+                format!("group {group}: {plugin} is activated, but only {ready} voters are ready for it");
             self.checks.violate(Invariant::VersionsReady, description);
         }
     }
@@ -45,7 +45,8 @@ impl Simulation {
             let last = log.map_or(0, |log| log.last().index);
             if last == 0 || last + lag_max < status.last.index {
                 let description = format!(
-                    "group {group}: {member:?} is let vote, and has entries up to {last} of {}",
+                    "group {group}: {member:?} is promoted to voter, but has entries only up to {last} of \
+                     {}",
                     status.last.index
                 );
                 return self.checks.violate(Invariant::VotersCaughtUp, description);
@@ -62,8 +63,10 @@ impl Simulation {
         let committed_count =
             voters.iter().filter(|voter| self.has_committed_configuration(voter, group, &current)).count();
         if committed_count * 2 <= voters.len() {
-            let description =
-                format!("group {group}: {committed_count} of {} voters know that they are", voters.len());
+            let description = format!(
+                "group {group}: only {committed_count} of {} voters have committed the new configuration",
+                voters.len()
+            );
             self.checks.violate(Invariant::MembershipDurable, description);
         }
     }

@@ -75,7 +75,7 @@ impl Simulation {
                 Event::Host { node: id, incarnation, group: Box::new(group), replica, operation },
             );
         } else {
-            let (group, reason) = (group.id, "something is being done about its group");
+            let (group, reason) = (group.id, "another operation on the group is in progress");
             self.notify_controller(
                 id,
                 match operation {
@@ -203,7 +203,8 @@ impl Simulation {
         let (now, retry_delay) = (self.clocks(id).monotonic, self.plan.control.retry_delay);
         let last_failure = self.running(id).and_then(|running| running.compile_failures.remove(&plugin));
         if last_failure.is_some_and(|failed| now < failed + retry_delay) {
-            let description = format!("node {id} compiles {plugin:?} again at once, which it could not");
+            let description =
+                format!("node {id} retries the failed compilation of {plugin:?} without a backoff");
             self.checks.violate(Invariant::RetryBackoff, description);
         }
         let after = Duration::from_micros(1 + self.random.versions.below(COMPILE_US_MAX));

@@ -140,7 +140,7 @@ impl Simulation {
             ControlEffect::Remove { group, replica } => {
                 self.check_retained(id, group, replica);
                 if !self.remove_replica(id, group, replica) {
-                    let result = Err("something is being done about its group".to_owned());
+                    let result = Err("another operation on the group is in progress".to_owned());
                     self.notify_controller(id, ControlInput::Removed { group, result });
                 }
             }

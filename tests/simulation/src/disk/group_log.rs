@@ -67,7 +67,10 @@ impl GroupLog {
             let last = self.last();
             let is_needed_by_raft = entry.data.is_empty() || EntryBody::is_configuration(&entry.data);
             if !is_needed_by_raft && EntryBody::is_withheld(&entry.data) != self.is_witness {
-                return Err(format!("{:?}: a witness holds no content, and all others do", entry.point()));
+                return Err(format!(
+                    "{:?}: the content must be withheld on a witness, and only on a witness",
+                    entry.point()
+                ));
             }
             if entry.index != last.index + 1 || entry.term < last.term {
                 return Err(format!("{:?} does not follow {last:?}", entry.point()));
@@ -93,7 +96,10 @@ impl GroupLog {
             return Ok(());
         }
         if truncated.index > self.last().index {
-            return Err(format!("it cannot be cut through {truncated:?}: it ends at {:?}", self.last()));
+            return Err(format!(
+                "the log cannot be compacted through {truncated:?}, because it ends at {:?}",
+                self.last()
+            ));
         }
         self.entries = self.entries.split_off(&(truncated.index + 1));
         (self.truncated, self.configuration) = (truncated, configuration);
@@ -188,7 +194,7 @@ impl History for LogHistory {
         let committed = self.commit_index.load(Ordering::Relaxed);
         if last > committed {
             return Err(HostFault::from_message(format!(
-                "entry {last} is asked for, {committed} is committed"
+                "entry {last} is requested, but the commit index is {committed}"
             )));
         }
         let bytes_max = usize::try_from(bytes_max).unwrap_or(usize::MAX);

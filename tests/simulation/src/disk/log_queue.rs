@@ -89,7 +89,7 @@ impl LogQueue {
                         continue;
                     }
                     let Some(log) = disk.log(group) else {
-                        return Err(format!("group {group} is written to, and was removed"));
+                        return Err(format!("group {group} is written to after its removal"));
                     };
                     let mut log = lock(log);
                     let entries = persist.entries.clone();

@@ -219,7 +219,8 @@ impl History {
                 Linearizability::Linearizable => {}
                 Linearizability::Undecided => undecided += 1,
                 Linearizability::NotLinearizable => {
-                    let description = format!("group {group}, key {key}: no order explains {operations:?}");
+                    let description =
+                        format!("group {group}, key {key}: the history is not linearizable: {operations:?}");
                     checks.violate(Invariant::Linearizable, description);
                 }
             }

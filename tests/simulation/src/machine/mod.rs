@@ -131,7 +131,7 @@ impl Plugin for SimulatedPlugin {
             return Err(HostFault::out_of_capacity("the instance limit is reached"));
         }
         if self.fails_to_start.load(Ordering::Relaxed) {
-            return Err(HostFault::from_message("the engine starts no instance"));
+            return Err(HostFault::from_message("the engine cannot start an instance"));
         }
         if let Some(counters) = &self.counters {
             return counters.start(group, limits);

@@ -427,7 +427,8 @@ impl Simulation {
     fn check_divergence_alarm(&mut self, id: NodeId, group: GroupId, index: u64) {
         if !self.checks.was_corrupted(group) {
             let description = format!(
-                "node {id}, group {group}: replicas are said to differ at entry {index}, and none was corrupted"
+                "node {id}, group {group}: a divergence is reported at entry {index}, but no replica was \
+                 corrupted"
             );
             self.checks.violate(Invariant::NoFalseAlarm, description);
         }

@@ -43,13 +43,15 @@ impl Simulation {
         let supported_level = self.nodes[&id].supported_level;
         if needed > supported_level {
             let description = format!(
-                "node {id}, group {group}: it reads level {supported_level}, and {body:?} is of {needed}"
+                "node {id}, group {group}: the node supports level {supported_level}, but {body:?} needs \
+                 level {needed}"
             );
             self.checks.violate(Invariant::Readable, description);
         }
         if needed > Level::AUTOMATIC_MAX && self.may_roll_back {
-            let description =
-                format!("node {id}, group {group}: {body:?} is of level {needed}, and nobody has finalized");
+            let description = format!(
+                "node {id}, group {group}: {body:?} needs level {needed}, but the upgrade is not finalized"
+            );
             self.checks.violate(Invariant::RollbackPossible, description);
         }
         for change in changes {
@@ -67,7 +69,8 @@ impl Simulation {
         }
         self.coverage.nodes_removed += 1;
         if let Some(group) = catalog.any_group_on(node) {
-            let description = format!("node {node} is removed, and group {} has a member there", group.id);
+            let description =
+                format!("node {node} is removed, but still holds a member of group {}", group.id);
             self.checks.violate(Invariant::RemovedNodesExcluded, description);
         }
         let current = self.checks.configuration(GroupId::CATALOG);
@@ -76,7 +79,7 @@ impl Simulation {
         if members.any(|member| member.node == node && member.role.is_voting()) {
             self.checks.violate(
                 Invariant::RemovedNodesExcluded,
-                format!("node {node} is removed, and votes in the catalog"),
+                format!("node {node} is removed, but still votes in the catalog"),
             );
         }
     }

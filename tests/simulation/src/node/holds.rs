@@ -100,8 +100,9 @@ impl Simulation {
             .filter_map(|request| request.after)
             .find(|after| *after < through);
         if let Some(after) = violated {
-            let description =
-                format!("node {id}, group {group}: the log is cut through {through}, but held after {after}");
+            let description = format!(
+                "node {id}, group {group}: the log is compacted through {through}, but held after {after}"
+            );
             self.checks.violate(Invariant::Holds, description);
         }
     }

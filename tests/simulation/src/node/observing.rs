@@ -189,7 +189,7 @@ impl Simulation {
                 return;
             }
         }
-        let description = format!("node {id}, group {group}: {event:?} is told behind what happened later");
+        let description = format!("node {id}, group {group}: {event:?} is delivered after a later event");
         self.checks.violate(Invariant::CallbacksInOrder, description);
     }
 

@@ -339,7 +339,7 @@ impl FromStr for Bug {
         let found = Self::ALL.iter().copied().find(|bug| bug.name() == name);
         found.ok_or_else(|| {
             let names: Vec<&str> = Self::ALL.iter().map(|bug| bug.name()).collect();
-            format!("no such bug is planted; there are {}", names.join(", "))
+            format!("unknown bug; the valid bugs are {}", names.join(", "))
         })
     }
 }
