@@ -1,6 +1,6 @@
 //! Prints the hostile cases that the tests run against the sandbox:
 //! `cargo run -p quorate-hostile --example list`.
-#![expect(clippy::print_stdout, reason = "it speaks to the person who started it")]
+#![expect(clippy::print_stdout, reason = "the list is this program's output")]
 
 use quorate_hostile::{case::Expectation, corpus};
 

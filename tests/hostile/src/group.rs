@@ -63,14 +63,14 @@ impl Group {
     pub(crate) fn begin_checkpoint(&mut self) -> HostResult<u64> {
         match self.apply(EntryBody::BackgroundCheckpoint { time_ms: self.time_ms() })?.checkpoint {
             Some(CheckpointResult::InProgress { checkpoint }) => Ok(checkpoint),
-            other => Err(format!("a checkpoint began as {other:?}")),
+            other => Err(format!("starting a background checkpoint returned {other:?}")),
         }
     }
 
     /// Runs the background work of the checkpoint in progress, and passes the result to the replica.
     pub(crate) fn prepare_checkpoint(&mut self) -> HostResult<()> {
         let work = self.inner.replica.background_checkpoint().ok_or("no checkpoint is in progress")?;
-        let prepared = work.run().map_err(|fault| format!("in the background: {fault}"))?;
+        let prepared = work.run().map_err(|fault| format!("preparing a checkpoint: {fault}"))?;
         self.inner
             .replica
             .checkpoint_prepared(prepared)

@@ -51,7 +51,7 @@ fn compiled_plugins(engine: &Engine) -> &'static [Arc<CompiledPlugin>; 2] {
 fn reply(outcome: &Outcome) -> Result<&Bytes, String> {
     match outcome {
         Outcome::Reply(reply) => Ok(reply),
-        other => Err(format!("the neighbour was answered {other:?}")),
+        other => Err(format!("the neighbor returned {other:?}")),
     }
 }
 
@@ -79,13 +79,17 @@ pub(crate) fn run(engine: &Engine) -> Result<(), String> {
         }
     }
     let stored_keys: Vec<Bytes> = store.pairs().into_keys().collect();
-    if stored_keys == sent { Ok(()) } else { Err(format!("the neighbour holds {stored_keys:?}")) }
+    if stored_keys == sent {
+        Ok(())
+    } else {
+        Err(format!("the neighbor's store has the keys {stored_keys:?}"))
+    }
 }
 
 fn check_reply(found: &[u8], expected: &[u8]) -> Result<(), String> {
     if found == expected {
         Ok(())
     } else {
-        Err(format!("the neighbour was answered {found:?} instead of {expected:?}"))
+        Err(format!("the neighbor replied {found:?} instead of {expected:?}"))
     }
 }

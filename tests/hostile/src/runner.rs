@@ -62,7 +62,7 @@ fn check_refused(
     let message = refusal.to_string();
     check_message(&message)?;
     if !is_expected(&refusal) {
-        return Err(format!("it was refused with {refusal:?}"));
+        return Err(format!("the component was refused with {refusal:?}"));
     }
     if message.contains(message_contains) {
         Ok(())
@@ -79,7 +79,8 @@ fn check_contained(
     limits: &GroupLimits,
     steps: &[Step],
 ) -> Result<(), String> {
-    let plugin = engine.compile(component).map_err(|refusal| format!("it was refused: {refusal}"))?;
+    let plugin =
+        engine.compile(component).map_err(|refusal| format!("the component was refused: {refusal}"))?;
     let digest = plugin.digest();
     let mut first = Group::open(HOSTILE_GROUP_ID, plugin.clone(), digest, limits)?;
     let mut twin = Group::open(HOSTILE_GROUP_ID, plugin, digest, limits)?;
@@ -89,7 +90,7 @@ fn check_contained(
         run_step(step, &mut first, &mut twin).map_err(in_step)?;
         if first.applied() != twin.applied() {
             return Err(in_step(format!(
-                "one replica stands at {:?}, its twin at {:?}",
+                "one replica has applied {:?}, its twin {:?}",
                 first.applied(),
                 twin.applied()
             )));
@@ -107,7 +108,7 @@ fn run_step(step: &Step, first: &mut Group, twin: &mut Group) -> Result<(), Stri
         Step::Timers(expected) => {
             let (result, twin_result) = (first.fire_timers()?, twin.fire_timers()?);
             if result != twin_result {
-                return Err(format!("one replica made {result:?} of it, its twin {twin_result:?}"));
+                return Err(format!("one replica returned {result:?}, its twin {twin_result:?}"));
             }
             if result.commands.len() != expected.len() {
                 return Err(format!("{} timers fired", result.commands.len()));
@@ -130,7 +131,7 @@ fn run_step(step: &Step, first: &mut Group, twin: &mut Group) -> Result<(), Stri
         Step::Checkpoint(expected) => {
             let (result, twin_result) = (first.checkpoint()?, twin.checkpoint()?);
             if result != twin_result {
-                return Err(format!("one replica made {result:?} of it, its twin {twin_result:?}"));
+                return Err(format!("one replica returned {result:?}, its twin {twin_result:?}"));
             }
             check_checkpoint(result, *expected)
         }
@@ -146,16 +147,18 @@ fn run_step(step: &Step, first: &mut Group, twin: &mut Group) -> Result<(), Stri
             first.prepare_checkpoint()?;
             let (result, twin_result) = (first.take_over(checkpoint)?, twin.take_over(checkpoint)?);
             if result != twin_result {
-                return Err(format!("one replica made {result:?} of it, its twin {twin_result:?}"));
+                return Err(format!("one replica returned {result:?}, its twin {twin_result:?}"));
             }
             check_checkpoint(result, *expected)
         }
         Step::Upgrade(component, expected) => {
-            let next = engine().compile(component).map_err(|refusal| format!("it was refused: {refusal}"))?;
+            let next = engine()
+                .compile(component)
+                .map_err(|refusal| format!("the component was refused: {refusal}"))?;
             let digest = next.digest();
             let (result, twin_result) = (first.upgrade(next.clone(), digest)?, twin.upgrade(next, digest)?);
             if result != twin_result {
-                return Err(format!("one replica made {result:?} of it, its twin {twin_result:?}"));
+                return Err(format!("one replica returned {result:?}, its twin {twin_result:?}"));
             }
             let failure = result.activation.as_ref().and_then(|record| record.failure.as_deref());
             check_failure(failure, *expected)
@@ -170,7 +173,7 @@ fn run_entry(commands: &[(Bytes, Expected)], first: &mut Group, twin: &mut Group
     let result = first.apply_commands(bytes.clone())?;
     let twin_result = twin.apply_commands(bytes)?;
     if result != twin_result {
-        return Err(format!("one replica made {result:?} of it, its twin {twin_result:?}"));
+        return Err(format!("one replica returned {result:?}, its twin {twin_result:?}"));
     }
     result.commands.iter().zip(commands).try_for_each(|(call, (_, expected))| check_call(call, expected))
 }
@@ -182,7 +185,7 @@ fn check_checkpoint(
     match result {
         Some(CheckpointResult::Taken(_)) => check_failure(None, expected),
         Some(CheckpointResult::Failed(failure)) => check_failure(Some(&failure.to_string()), expected),
-        other => Err(format!("the checkpoint came to {other:?}")),
+        other => Err(format!("unexpected checkpoint result: {other:?}")),
     }
 }
 
@@ -196,11 +199,11 @@ fn check_failure(failure: Option<&str>, expected: Result<(), &'static str>) -> R
             if message.contains(reason) {
                 Ok(())
             } else {
-                Err(format!("it failed so: {}", truncate(message)))
+                Err(format!("the step failed for another reason: {}", truncate(message)))
             }
         }
         (Some(message), Ok(())) => Err(format!("the step failed: {}", truncate(message))),
-        (None, Err(reason)) => Err(format!("it did not fail with \"{reason}\"")),
+        (None, Err(reason)) => Err(format!("the step did not fail with \"{reason}\"")),
     }
 }
 
@@ -217,7 +220,7 @@ fn check_call(call: &Call, expected: &Expected) -> Result<(), String> {
         _ => false,
     };
     if !is_match {
-        return Err(format!("it ended with {}", truncate(&format!("{:?}", call.outcome))));
+        return Err(format!("unexpected outcome: {}", truncate(&format!("{:?}", call.outcome))));
     }
     let counts = [("events", call.events.len(), expected.events), ("lines", call.logs.len(), expected.logs)];
     for (label, found, expected) in counts {
@@ -230,7 +233,7 @@ fn check_call(call: &Call, expected: &Expected) -> Result<(), String> {
 
 fn check_logs(logs: &[LogLine]) -> Result<(), String> {
     match logs.iter().find(|line| line.message.chars().any(is_unsafe)) {
-        Some(line) => Err(format!("a line of the log holds control characters: {:?}", line.message)),
+        Some(line) => Err(format!("a log line contains control characters: {:?}", line.message)),
         None => Ok(()),
     }
 }
@@ -239,7 +242,7 @@ fn check_logs(logs: &[LogLine]) -> Result<(), String> {
 /// control a terminal or forge a log line.
 fn check_message(message: &str) -> Result<(), String> {
     if message.chars().any(is_unsafe) {
-        return Err(format!("a message holds control characters: {message:?}"));
+        return Err(format!("a message contains control characters: {message:?}"));
     }
     let bytes = message.len();
     if (1..=MESSAGE_BYTES_MAX).contains(&bytes) {

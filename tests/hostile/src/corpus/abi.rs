@@ -42,14 +42,14 @@ fn invalid_apply_case(name: &'static str, body: &str) -> Case {
 
 pub(super) fn cases() -> Vec<Case> {
     vec![
-        invalid_apply_case("an answer behind the end of memory", "(i32.const -4)"),
-        invalid_apply_case("an answer at an odd address", "(i32.const 17)"),
+        invalid_apply_case("a result beyond the end of memory", "(i32.const -4)"),
+        invalid_apply_case("a misaligned result", "(i32.const 17)"),
         invalid_apply_case(
-            "an answer that is neither reply nor rejection",
+            "a result that is neither a reply nor a rejection",
             "(call $answer (i32.const 2) (i32.const 0) (i32.const 0))",
         ),
         invalid_apply_case(
-            "a reply that reaches behind the end of memory",
+            "a reply that extends beyond the end of memory",
             "(call $ok (i32.const 65535) (i32.const 2))",
         ),
         invalid_apply_case(
@@ -57,44 +57,45 @@ pub(super) fn cases() -> Vec<Case> {
             "(call $ok (i32.const -8) (i32.const 16))",
         ),
         invalid_apply_case(
-            "a level that does not exist",
+            "an invalid log level",
             &format!("(call $log (i32.const 5) (i32.const 0) (i32.const 0)) {OK}"),
         ),
         invalid_apply_case(
-            "a place for an answer behind the end of memory",
+            "a return pointer beyond the end of memory",
             &format!("(call $group (i32.const -16)) {OK}"),
         ),
-        invalid_apply_case(
-            "a place for an answer at an odd address",
-            &format!("(call $group (i32.const 65)) {OK}"),
-        ),
+        invalid_apply_case("a misaligned return pointer", &format!("(call $group (i32.const 65)) {OK}")),
         trapping_case("an allocator that traps", with_allocator_prefix("unreachable"), Instruction),
-        trapping_case("an allocator that never comes back", with_allocator_prefix(ENDLESS_LOOP), OutOfFuel),
+        trapping_case("an allocator that never returns", with_allocator_prefix(ENDLESS_LOOP), OutOfFuel),
         trapping_case(
-            "an allocator that gives what is behind the end of memory",
+            "an allocation beyond the end of memory",
             with_allocator_prefix("(return (i32.const -16))"),
             Instruction,
         ),
         trapping_case(
-            "an allocator that gives what nearly fits",
+            "an allocation that crosses the end of memory",
             with_allocator_prefix("(return (i32.const 65534))"),
             Instruction,
         ),
-        trapping_case("a clean-up that traps", with_post_return("unreachable"), Instruction),
-        trapping_case("a clean-up that never comes back", with_post_return("(loop $l (br $l))"), OutOfFuel),
+        trapping_case("a post-return function that traps", with_post_return("unreachable"), Instruction),
         trapping_case(
-            "a clean-up that calls the host",
+            "a post-return function that never returns",
+            with_post_return("(loop $l (br $l))"),
+            OutOfFuel,
+        ),
+        trapping_case(
+            "a post-return function that calls the host",
             with_post_return("(call $log (i32.const 2) (i32.const 0) (i32.const 1))"),
             Instruction,
         ),
         contained_bytes(
-            "a clean-up that changes memory",
+            "a post-return function that modifies memory",
             with_post_return("(i32.store (i32.const 512) (i32.const 1))"),
             small_limits(),
             vec![command("abc", replies(b"abc"))],
         ),
         contained_bytes(
-            "a component that enters itself",
+            "a component that re-enters itself",
             reentrant_guest(),
             small_limits(),
             vec![command("abc", traps(Instruction)), query("still", replies(b"still"))],

@@ -39,44 +39,44 @@ pub(super) fn cases() -> Vec<Case> {
     let increment = "(i64.store (i32.const 64) (i64.add (i64.load (i32.const 64)) (i64.const 1))) (call $ok (i32.const 64) (i32.const 8))";
     vec![
         failing_checkpoint_case(
-            "a save in the background that never ends",
+            "a background save that never ends",
             &counter().save(ENDLESS_LOOP),
             "out of fuel",
         ),
         failing_checkpoint_case(
-            "a save in the background that traps",
+            "a background save that traps",
             &counter().save("unreachable"),
             "unreachable",
         ),
         failing_checkpoint_case(
-            "a load in the background that never ends",
+            "a background load that never ends",
             &counter_with_load(ENDLESS_LOOP),
             "out of fuel",
         ),
         failing_checkpoint_case(
-            "a load in the background that traps",
+            "a background load that traps",
             &counter_with_load("unreachable"),
             "unreachable",
         ),
         failing_checkpoint_case(
-            "a load in the background that refuses",
+            "a background load that returns an error",
             &counter_with_load("(return (call $answer (i32.const 1) (i32.const 0) (i32.const 0)))"),
             "refused",
         ),
         failing_checkpoint_case(
-            "a load in the background that takes all memory",
+            "a background load that exhausts memory",
             &counter_with_load(
                 "(loop $l (br_if $l (i32.ne (memory.grow (i32.const 1)) (i32.const -1)))) unreachable",
             ),
             "out of memory",
         ),
         failing_checkpoint_case(
-            "a chunk in the background that is too large",
+            "an oversized chunk in a background save",
             &counter().pages(20).save(&format!("(call $write (i32.const 0) (i32.const 1048577)) {UNIT_OK}")),
             "1048576",
         ),
         contained_within(
-            "a snapshot in the background without end",
+            "an unbounded background snapshot",
             &counter()
                 .pages(20)
                 .save("(loop $l (call $write (i32.const 0) (i32.const 1048576)) (br $l)) unreachable"),
@@ -87,7 +87,7 @@ pub(super) fn cases() -> Vec<Case> {
             ],
         ),
         contained(
-            "a save in the background that changes the state",
+            "a background save that modifies the state",
             &counter().save(&format!("{write} (i64.store (i32.const 64) (i64.const 99)) {UNIT_OK}")),
             vec![
                 command("", replies_number(1)),
@@ -98,7 +98,7 @@ pub(super) fn cases() -> Vec<Case> {
             ],
         ),
         contained(
-            "a snapshot in the background by random numbers",
+            "a background snapshot that uses random numbers",
             &counter().load(&format!("(i64.store (i32.const 64) (call $random)) {UNIT_OK}")),
             vec![
                 background_checkpoint([("", replies_anything())], Ok(())),
@@ -108,7 +108,7 @@ pub(super) fn cases() -> Vec<Case> {
             ],
         ),
         contained(
-            "a query, a callback and traps around a checkpoint in the background",
+            "a query, a callback and traps around a background checkpoint",
             &counter()
                 .lifecycle("(i64.store (i32.const 64) (i64.const 1000))")
                 .apply(&format!("{TRAP_ON_X} {increment}"))
@@ -126,7 +126,7 @@ pub(super) fn cases() -> Vec<Case> {
             ],
         ),
         contained(
-            "memory that is taken before and behind a checkpoint in the background",
+            "memory allocated before and after a background checkpoint",
             // The successor instance does not inherit the memory that was allocated before the checkpoint,
             // but repeats the allocations of the commands since then.
             &counter().apply(&format!("{grow} {increment}")),
@@ -138,7 +138,7 @@ pub(super) fn cases() -> Vec<Case> {
             ],
         ),
         contained(
-            "commands that never end around a checkpoint in the background",
+            "endless commands around a background checkpoint",
             &counter().apply(&format!("(if (local.get $len) (then {ENDLESS_LOOP})) {increment}")),
             vec![
                 background_checkpoint(

@@ -55,9 +55,9 @@ pub(super) fn cases() -> Vec<Case> {
         refused!("no bytes", Vec::new(), NotWasm { .. }, "an empty file"),
         refused!("four bytes", b"\0asm".to_vec(), NotWasm { .. }, "version other than 1"),
         refused!("a header and nothing else", b"\0asm\x0d\0\x01\0".to_vec(), MissingExport { .. }, "machine"),
-        refused!("a header of the future", b"\0asm\x0e\0\x01\0".to_vec(), Invalid { .. }, "version"),
+        refused!("a header with a future version", b"\0asm\x0e\0\x01\0".to_vec(), Invalid { .. }, "version"),
         refused!(
-            "a text that steers a terminal",
+            "text with terminal escape sequences",
             b"\x1b[2J\x1b[1;31mowned".to_vec(),
             NotWasm { .. },
             "\\u{1b}[2J"
@@ -65,8 +65,13 @@ pub(super) fn cases() -> Vec<Case> {
         refused!("a core module", wat("(module)"), CoreModule, "core WebAssembly module"),
         refused!("a component twice in one file", doubled, Invalid { .. }, "not valid at byte"),
         refused!("a name with a line break", with_import_name(b"bad\nxyz"), Invalid { .. }, "bad\\nxyz"),
-        refused!("a name with an escape", with_import_name(b"b\x1b[31mx"), Invalid { .. }, "\\u{1b}"),
-        refused!("a name that is no text", with_import_name(b"bad\xff\xfexy"), Invalid { .. }, "UTF-8"),
+        refused!(
+            "a name with an escape character",
+            with_import_name(b"b\x1b[31mx"),
+            Invalid { .. },
+            "\\u{1b}"
+        ),
+        refused!("a name that is not UTF-8", with_import_name(b"bad\xff\xfexy"), Invalid { .. }, "UTF-8"),
         refused!("shared memory", module("(memory 1 1 shared)"), Invalid { .. }, "threads"),
         refused!(
             "atomics",
@@ -75,12 +80,12 @@ pub(super) fn cases() -> Vec<Case> {
             "threads"
         ),
         refused!(
-            "relaxed vectors",
+            "relaxed SIMD",
             module("(func (param v128) (result v128) (f32x4.relaxed_min (local.get 0) (local.get 0)))"),
             Invalid { .. },
             "relaxed"
         ),
-        refused!("a memory of 64 bits", module("(memory i64 1)"), Invalid { .. }, "memory64"),
+        refused!("a 64-bit memory", module("(memory i64 1)"), Invalid { .. }, "memory64"),
         refused!("garbage collection", module("(type (struct (field i32)))"), Invalid { .. }, "gc"),
         refused!("exceptions", module("(tag) (func (throw 0))"), Invalid { .. }, "exceptions"),
         refused!(
@@ -92,7 +97,7 @@ pub(super) fn cases() -> Vec<Case> {
             "wide arithmetic"
         ),
         refused!(
-            "a function of a wrong type",
+            "a function with a type mismatch",
             module("(func (result i32))"),
             Invalid { .. },
             "type mismatch"
@@ -104,12 +109,7 @@ pub(super) fn cases() -> Vec<Case> {
             Invalid { .. },
             "async"
         ),
-        refused!(
-            "a stream of the component model",
-            wat("(component (type (stream u8)))"),
-            Invalid { .. },
-            "async"
-        ),
+        refused!("a component model stream", wat("(component (type (stream u8)))"), Invalid { .. }, "async"),
         refused!(
             "an error context",
             wat("(component (core func (canon error-context.drop)))"),
@@ -117,25 +117,25 @@ pub(super) fn cases() -> Vec<Case> {
             "error-context"
         ),
         contained_bytes(
-            "a custom section named to steer terminals",
+            "a custom section name with terminal escape sequences",
             with_custom_section(b"\x1b[2Jname\n", &[0xff; 100_000]),
             small_limits(),
             vec![command("a", replies(b"a"))],
         ),
         contained_bytes(
-            "a custom section that is no names but says so",
+            "a malformed name section",
             with_custom_section(b"component-name", &[0xff; 1_000]),
             small_limits(),
             vec![command("a", replies(b"a"))],
         ),
         contained_bytes(
-            "resources of its own",
+            "a component that defines resources",
             Guest::store()
                 .component_items(r#"(type $file (resource (rep i32))) (export "file" (type $file))"#)
                 .bytes(),
             small_limits(),
             vec![command("a", replies(b"a"))],
         ),
-        refused!("more bytes than a plugin may have", vec![0; (64 << 20) + 1], TooLarge { .. }, "67108864"),
+        refused!("a plugin over the size limit", vec![0; (64 << 20) + 1], TooLarge { .. }, "67108864"),
     ]
 }

@@ -56,12 +56,12 @@ pub(super) fn cases() -> Vec<Case> {
             trap_steps(),
         ),
         contained(
-            "as many proposals as a callback may make",
+            "proposals up to the limit",
             &Guest::store().lifecycle(&propose_loop(64, 4)),
             vec![callback(LEADER_START, 64)],
         ),
         contained(
-            "one proposal more than a callback may make",
+            "one proposal over the limit",
             &Guest::store().lifecycle(&propose_loop(65, 4)),
             vec![callback_traps(LEADER_START, LimitExceeded), command("still", replies(b"still"))],
         ),
@@ -72,7 +72,7 @@ pub(super) fn cases() -> Vec<Case> {
             vec![callback_traps(LEADER_START, LimitExceeded)],
         ),
         contained(
-            "a proposal of a replica that does not lead",
+            "a proposal from a replica that is not the leader",
             &Guest::store().lifecycle(&propose_loop(1, 1)),
             vec![
                 callback_traps(LifecycleEvent::LeaderStop { term: 2 }, NotAllowed),
@@ -125,7 +125,7 @@ pub(super) fn cases() -> Vec<Case> {
             ],
         ),
         contained(
-            "a query that takes all memory from its instance",
+            "a query that exhausts its instance's memory",
             &Guest::memory().query(
                 "(loop $l (br_if $l (i32.ne (memory.grow (i32.const 1)) (i32.const -1)))) (call $ok \
                 (local.get $ptr) (local.get $len))",
@@ -144,7 +144,7 @@ pub(super) fn cases() -> Vec<Case> {
             ],
         ),
         contained(
-            "a callback that logs without end",
+            "a callback that logs endlessly",
             &Guest::store()
                 .lifecycle("(loop $l (call $log (i32.const 2) (i32.const 512) (i32.const 16)) (br $l))"),
             vec![callback_traps(LEADER_START, OutOfFuel), command("still", replies(b"still"))],

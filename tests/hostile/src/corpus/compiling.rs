@@ -72,7 +72,7 @@ pub(super) fn cases() -> Vec<Case> {
             "effort"
         ),
         refused!(
-            "loops in loops in loops",
+            "deeply nested loops",
             module(&format!(
                 "(func (local i32) {} {})",
                 "loop ".repeat(150),
@@ -82,7 +82,7 @@ pub(super) fn cases() -> Vec<Case> {
             "loops"
         ),
         refused!(
-            "many tables of branches",
+            "many branch tables",
             module(&format!(
                 "(func (local {}) {})",
                 "i32 ".repeat(300),
@@ -110,7 +110,7 @@ pub(super) fn cases() -> Vec<Case> {
             "core modules"
         ),
         refused!(
-            "a module started a thousand times",
+            "a module instantiated a thousand times",
             wat(&format!(
                 "(component (core module $m) {})",
                 "(core instance (instantiate $m)) ".repeat(1_000)
@@ -119,19 +119,19 @@ pub(super) fn cases() -> Vec<Case> {
             "instances"
         ),
         refused!(
-            "components that unfold into millions",
+            "components that expand into millions",
             exponential_instances(),
             TooMany { what: "instances", .. },
             "instances"
         ),
         refused!(
-            "components in components in components",
+            "deeply nested components",
             wat(&format!("{}{}", "(component ".repeat(60), ")".repeat(60))),
             Invalid { .. } | TooMany { .. } | MissingExport { .. },
             "component"
         ),
         refused!(
-            "a function whose type unfolds exponentially",
+            "a function whose type expands exponentially",
             wat(&format!(
                 r#"(component {} (import "quorate:machine/host@0.1.0" (instance (export "random" (func (param "t" $t15))))))"#,
                 exponential_type()
@@ -140,7 +140,7 @@ pub(super) fn cases() -> Vec<Case> {
             "tuple"
         ),
         refused!(
-            "calls between components over types that unfold exponentially",
+            "calls between components with types that expand exponentially",
             huge_adapters(200),
             Invalid { .. },
             "type size"

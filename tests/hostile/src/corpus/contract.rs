@@ -23,32 +23,32 @@ pub(super) fn cases() -> Vec<Case> {
         (0..50).map(|i| format!(r#"(import "acme:x/y{i}@1.0.0" (instance))"#)).collect();
     vec![
         refused!(
-            "requests to the web",
+            "an import of wasi:http",
             with_prefix(http_import),
             ForeignImport { .. },
             "wasi:http/types@0.2.0"
         ),
         refused!(
-            "a store of another host",
+            "a store interface from another package",
             with_prefix(key_value_import),
             ForeignImport { .. },
             "wasi:keyvalue/store@0.2.0"
         ),
-        refused!("fifty imports from elsewhere", with_prefix(&many_imports), ForeignImport { .. }, "45 more"),
+        refused!("fifty unknown imports", with_prefix(&many_imports), ForeignImport { .. }, "45 more"),
         refused!(
-            "a function imported by itself",
+            "a function imported outside an interface",
             with_prefix(r#"(import "now" (func (result u64)))"#),
             ForeignImport { .. },
             "\"now\""
         ),
         refused!(
-            "a core module as import",
+            "an imported core module",
             with_prefix(r#"(import "code" (core module))"#),
             ForeignImport { .. },
             "\"code\""
         ),
         refused!(
-            "a component as import",
+            "an imported component",
             with_prefix(r#"(import "more" (component))"#),
             ForeignImport { .. },
             "\"more\""
@@ -79,13 +79,13 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         refused!("no version of the contract", with_replacement("@0.1.0", ""), WrongVersion { .. }, "none"),
         refused!(
-            "another package that is named alike",
+            "another package with a similar name",
             with_replacement("quorate:machine/", "qu0rate:machine/"),
             ForeignImport { .. } | Invalid { .. },
             "qu0rate"
         ),
         refused!(
-            "a command of another type",
+            "a command parameter of the wrong type",
             with_replacement(r#"(param "request" (list u8))"#, r#"(param "request" (list s8))"#),
             WrongType { .. },
             "list<s8>"
@@ -112,7 +112,7 @@ pub(super) fn cases() -> Vec<Case> {
             "component"
         ),
         refused!(
-            "a state in two places",
+            "both a store and snapshots",
             wat(&Guest::memory().text().replacen(
                 "(component",
                 r#"(component (import "quorate:machine/store@0.1.0" (instance))"#,
@@ -122,7 +122,7 @@ pub(super) fn cases() -> Vec<Case> {
             "only one of them"
         ),
         refused!(
-            "a state in no place",
+            "neither a store nor snapshots",
             wat(&Guest::memory()
                 .text()
                 .replace("quorate:machine/snapshot@0.1.0", "acme:other/snapshot@0.1.0")),
@@ -130,7 +130,7 @@ pub(super) fn cases() -> Vec<Case> {
             "state"
         ),
         refused!(
-            "an export that is there twice",
+            "a duplicate export",
             Guest::store()
                 .component_items(r#"(export "quorate:machine/machine@0.1.0" (instance $i-machine))"#)
                 .bytes(),
@@ -138,7 +138,7 @@ pub(super) fn cases() -> Vec<Case> {
             "quorate:machine/machine@0.1.0"
         ),
         refused!(
-            "two names that differ only in the case of their letters",
+            "two names that differ only in case",
             Guest::store()
                 .component_items(
                     r#"(component $c) (export "extra" (component $c)) (export "EXTRA" (component $c))"#

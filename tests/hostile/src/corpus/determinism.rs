@@ -29,24 +29,24 @@ pub(super) fn cases() -> Vec<Case> {
         "(f64.reinterpret_i64 (i64.or (i64.extend_i32_u (local.get $i)) (i64.const 0xfff0dead00000001)))";
     let increment = "(i64.store (i32.const 256) (i64.add (i64.load (i32.const 256)) (i64.const 1))) (call $ok (i32.const 256) (i32.const 8))";
     vec![
-        nan_case("the bits of zero by zero", &format!("(i64.reinterpret_f64 (f64.div {zero} {zero}))"), NAN_64),
+        nan_case("the bits of 0 / 0 as f64", &format!("(i64.reinterpret_f64 (f64.div {zero} {zero}))"), NAN_64),
         nan_case(
-            "the bits of the root of a negative number",
+            "the bits of the square root of a negative number",
             &format!("(i64.reinterpret_f64 (f64.sqrt (f64.sub {zero} (f64.const 1))))"),
             NAN_64,
         ),
         nan_case(
-            "the bits of a NaN that went through arithmetic",
+            "the bits of a NaN after arithmetic",
             &format!("(i64.reinterpret_f64 (f64.add {noncanonical_nan} (f64.const 1)))"),
             NAN_64,
         ),
         nan_case(
-            "the bits of a small zero by zero",
+            "the bits of 0 / 0 as f32",
             &format!("(i64.extend_i32_u (i32.reinterpret_f32 (f32.div {zero_f32} {zero_f32})))"),
             NAN_32,
         ),
         nan_case(
-            "the bits of a NaN made smaller",
+            "the bits of a NaN demoted to f32",
             &format!("(i64.extend_i32_u (i32.reinterpret_f32 (f32.demote_f64 {noncanonical_nan})))"),
             NAN_32,
         ),
@@ -56,12 +56,12 @@ pub(super) fn cases() -> Vec<Case> {
             NAN_64,
         ),
         nan_case(
-            "the bits of the least of a NaN and a number",
+            "the bits of the minimum of a NaN and a number",
             &format!("(i64.reinterpret_f64 (f64.min {noncanonical_nan} (f64.const 1)))"),
             NAN_64,
         ),
         contained(
-            "memory that nobody wrote to",
+            "uninitialized memory",
             &Guest::store().pages(4).apply("(call $ok (i32.const 131072) (i32.const 64))"),
             vec![entry([("", replies(&[0; 64])), ("", replies(&[0; 64]))])],
         ),
@@ -74,7 +74,7 @@ pub(super) fn cases() -> Vec<Case> {
             vec![command("", replies_number(0)), command("", replies_number(0)), command("", replies_number(0))],
         ),
         contained(
-            "how far memory grows",
+            "the maximum memory size",
             &Guest::store().apply(
                 "(loop $l (br_if $l (i32.ne (memory.grow (i32.const 1)) (i32.const -1))))
                 (call $ok_u64 (i64.extend_i32_u (memory.size)))",
@@ -82,7 +82,7 @@ pub(super) fn cases() -> Vec<Case> {
             vec![command("", replies_number(256)), entry([("", replies_number(256)), ("", replies_number(256))])],
         ),
         contained(
-            "what a failed growth answers",
+            "the result of a failed memory.grow",
             &Guest::store().apply("(call $ok_u64 (i64.extend_i32_s (memory.grow (i32.const 60000))))"),
             vec![command("", replies_number(u64::MAX))],
         ),
@@ -101,7 +101,7 @@ pub(super) fn cases() -> Vec<Case> {
             vec![command("", traps(Instruction))],
         ),
         contained(
-            "how deep the stack is",
+            "the maximum stack depth",
             &Guest::store()
                 .module(
                     "(func $deeper (i64.store (i32.const 256) (i64.add (i64.load (i32.const 256)) (i64.const 1)))
@@ -112,7 +112,7 @@ pub(super) fn cases() -> Vec<Case> {
             vec![entry([("x", traps(StackOverflow)), ("", replies_number(0))])],
         ),
         contained(
-            "where a command lies in memory",
+            "the address of a command in memory",
             &Guest::memory().apply("(call $ok_u64 (i64.extend_i32_u (local.get $ptr)))"),
             // The address depends on the earlier commands, which are the same on all replicas, and not on
             // restarts or queries.
@@ -149,17 +149,17 @@ pub(super) fn cases() -> Vec<Case> {
             vec![query("", replies_anything()), command("", replies_number(0)), Step::Restart, command("", replies_number(0))],
         ),
         contained(
-            "random numbers as answers",
+            "random numbers as replies",
             &Guest::memory().apply("(call $ok_u64 (call $random))"),
             vec![entry([("a", replies_anything()), ("b", replies_anything())]), Step::Checkpoint(Ok(())), command("c", replies_anything())],
         ),
         contained(
-            "the time as an answer",
+            "the time as a reply",
             &Guest::memory().apply("(call $ok_u64 (local.get $time))"),
             vec![command("", replies_number(1_000)), command("", replies_number(2_000))],
         ),
         contained(
-            "how much a loop of the allocator takes before memory ends",
+            "the amount that a loop allocates before memory runs out",
             &Guest::store().apply(&repeat_forever("(drop (call $realloc (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 70000)))")),
             vec![command("", traps(OutOfMemory)), entry([("", traps(OutOfMemory)), ("", traps(OutOfMemory))])],
         ),

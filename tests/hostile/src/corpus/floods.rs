@@ -26,43 +26,43 @@ pub(super) fn cases() -> Vec<Case> {
     let escapes = r#"(data (i32.const 512) "one\0atwo\1b[2J\0dthree\07\e2\80\ae")"#;
     vec![
         contained(
-            "more log lines than a call may write",
+            "log lines over the limit",
             &Guest::store().apply(&repeat_times(1_000, log)),
             vec![command("", replies(b"").logging(64))],
         ),
         contained(
-            "log lines without end",
+            "endless log lines",
             &Guest::store().apply(&repeat_forever(log)).query(&repeat_forever(log)),
             vec![command("", traps(OutOfFuel).logging(64)), query("", traps(OutOfFuel).logging(64))],
         ),
         contained(
-            "a log line of megabytes",
+            "a multi-megabyte log line",
             &Guest::store()
                 .pages(40)
                 .apply(&format!("(call $log (i32.const 4) (i32.const 4096) (i32.const 2000000)) {OK}")),
             vec![command("", replies(b"").logging(1))],
         ),
         contained(
-            "log lines that forge others and steer terminals",
+            "forged log lines with terminal escape sequences",
             &Guest::store()
                 .module(escapes)
                 .apply(&format!("(call $log (i32.const 4) (i32.const 512) (i32.const 21)) {OK}")),
             vec![command("", replies(b"").logging(1))],
         ),
         contained(
-            "a log line that is no text",
+            "a log line that is not UTF-8",
             &Guest::store()
                 .module(r#"(data (i32.const 512) "\ff\fe\c0")"#)
                 .apply(&format!("(call $log (i32.const 4) (i32.const 512) (i32.const 3)) {OK}")),
             vec![command("", traps(Instruction))],
         ),
         contained(
-            "as many events as a command may emit",
+            "events up to the limit",
             &Guest::store().apply(&repeat_times(256, emit)),
             vec![command("", replies(b"").emitting(256))],
         ),
         contained(
-            "one event more than a command may emit",
+            "one event over the limit",
             &Guest::store().apply(&repeat_times(257, emit)),
             vec![command("", traps(LimitExceeded).emitting(0))],
         ),
@@ -74,7 +74,7 @@ pub(super) fn cases() -> Vec<Case> {
             vec![command("", traps(LimitExceeded).emitting(0))],
         ),
         contained(
-            "events of a command that rejects",
+            "events of a rejected command",
             &Guest::store().apply(&format!("{emit} (call $err (i32.const 0) (i32.const 0))")),
             vec![command("", crate::case::rejects(b"").emitting(0))],
         ),
@@ -94,29 +94,29 @@ pub(super) fn cases() -> Vec<Case> {
             vec![query("", traps(NotAllowed)), command("still", replies(b"still"))],
         ),
         contained(
-            "random numbers without end",
+            "endless requests for random numbers",
             &Guest::store().apply(&repeat_forever("(drop (call $random))")),
             vec![command("", traps(OutOfFuel))],
         ),
         contained(
-            "the name of the group without end",
+            "endless requests for the group's name",
             &Guest::store().apply(&repeat_forever("(call $group (i32.const 64))")),
             vec![command("", traps(OutOfFuel))],
         ),
         contained_within(
-            "the name of the group until the memory is full of it",
+            "requests for the group's name until memory is exhausted",
             &Guest::store().apply(&repeat_forever("(call $group (i32.const 64))")),
             GroupLimits { memory_bytes_max: 128 << 10, fuel_per_command: 50_000_000, ..small_limits() },
             vec![command("", traps(OutOfMemory))],
         ),
         contained_within(
-            "a command that is too large to be handed over",
+            "a command that is too large to pass to the plugin",
             &Guest::store(),
             GroupLimits { command_bytes_max: 4, ..small_limits() },
             vec![command("12345", traps(LimitExceeded)), query("12345", traps(LimitExceeded))],
         ),
         contained_within(
-            "a call that copies more than it may",
+            "a call that exceeds the copy limit",
             &Guest::store()
                 .pages(40)
                 .apply(&format!("(call $log (i32.const 4) (i32.const 4096) (i32.const 2000000)) {OK}")),
@@ -124,12 +124,12 @@ pub(super) fn cases() -> Vec<Case> {
             vec![command("", traps(LimitExceeded))],
         ),
         contained(
-            "answers that are large but allowed, one after the other",
+            "consecutive large replies within the limit",
             &Guest::store().pages(64).apply("(call $ok (i32.const 0) (i32.const 2000000))"),
             (0..10).map(|_| command("", replies_anything())).collect(),
         ),
         contained_within(
-            "an entry whose commands together give back more than the host would hold",
+            "an entry whose total output exceeds the limit",
             &Guest::memory().pages(16).apply("(call $ok (i32.const 0) (i32.const 60000))"),
             GroupLimits { entry_output_bytes_max: 64 << 10, ..small_limits() },
             vec![

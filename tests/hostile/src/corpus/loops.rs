@@ -78,7 +78,7 @@ pub(super) fn cases() -> Vec<Case> {
             ],
         ),
         contained(
-            "a load that reads on behind the end",
+            "a load that keeps reading past the end",
             &Guest::memory().load(&repeat_forever("(call $read (i32.const 1) (i32.const 64))")),
             vec![Step::Checkpoint(Err("out of fuel")), command("b", replies(b"b"))],
         ),
@@ -140,7 +140,7 @@ pub(super) fn cases() -> Vec<Case> {
             vec![command("", traps(OutOfFuel))],
         ),
         contained(
-            "a save that answers with an endless error text",
+            "a save that returns a huge error message",
             &Guest::memory()
                 .pages(100)
                 .save("(call $answer (i32.const 1) (i32.const 2048) (i32.const 4000000))"),
@@ -157,7 +157,7 @@ pub(super) fn cases() -> Vec<Case> {
             vec![Step::Checkpoint(Err("unreachable")), Step::Restart, command("b", replies(b"b"))],
         ),
         contained(
-            "traps without end",
+            "repeated traps",
             &Guest::memory().apply("unreachable").save(UNIT_OK),
             (0..20).map(|_| command("x", traps(Instruction))).collect(),
         ),

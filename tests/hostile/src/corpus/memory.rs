@@ -19,21 +19,21 @@ pub(super) fn cases() -> Vec<Case> {
     let tables = "(table 1 funcref) ".repeat(70);
     vec![
         contained(
-            "memory taken page by page until there is none",
+            "memory exhausted page by page",
             &Guest::store().apply(&repeat_forever(
                 "(if (i32.eq (memory.grow (i32.const 1)) (i32.const -1)) (then unreachable))",
             )),
             vec![command("", traps(OutOfMemory)), query("still", replies(b"still"))],
         ),
         contained(
-            "all memory at once",
+            "all memory in one allocation",
             &Guest::memory().apply(
                 "(if (i32.eq (memory.grow (i32.const 65535)) (i32.const -1)) (then unreachable)) unreachable",
             ),
             vec![command("", traps(OutOfMemory)), query("still", replies(b"still"))],
         ),
         contained(
-            "failed growths in a loop",
+            "failed memory growth in a loop",
             &Guest::store().apply(&repeat_forever("(drop (memory.grow (i32.const 60000)))")),
             vec![command("", traps(OutOfFuel))],
         ),
@@ -46,7 +46,7 @@ pub(super) fn cases() -> Vec<Case> {
             vec![command("", replies_number(u64::MAX))],
         ),
         contained(
-            "a table taken to its limit",
+            "a table grown to its limit",
             &Guest::store().module("(table $t 0 funcref)").apply(
                 "(drop (table.grow $t (ref.null func) (i32.const 100000)))
                 (call $ok_u64 (i64.extend_i32_s (table.grow $t (ref.null func) (i32.const 1))))",
@@ -54,13 +54,13 @@ pub(super) fn cases() -> Vec<Case> {
             vec![command("", replies_number(u64::MAX)), command("", replies_number(u64::MAX))],
         ),
         refused!(
-            "a memory that begins larger than any group allows",
+            "an initial memory larger than any group allows",
             Guest::store().pages(8_192).bytes(),
             DoesNotStart { .. },
             "memory"
         ),
         refused!(
-            "a table that begins larger than any group allows",
+            "an initial table larger than any group allows",
             Guest::store().module("(table 9000000 funcref)").bytes(),
             DoesNotStart { .. } | DoesNotCompile { .. },
             "table"
@@ -78,13 +78,13 @@ pub(super) fn cases() -> Vec<Case> {
             "tables"
         ),
         contained_within(
-            "a memory that begins larger than its group allows",
+            "an initial memory larger than its group allows",
             &Guest::store().pages(100),
             GroupLimits { memory_bytes_max: 1 << 20, ..small_limits() },
             vec![command("a", traps(OutOfMemory)), query("a", traps(OutOfMemory))],
         ),
         contained_within(
-            "a memory machine whose memory begins larger than its group allows",
+            "a memory machine whose initial memory is larger than its group allows",
             &Guest::memory().pages(100),
             GroupLimits { memory_bytes_max: 1 << 20, ..small_limits() },
             vec![
@@ -93,7 +93,7 @@ pub(super) fn cases() -> Vec<Case> {
             ],
         ),
         contained_within(
-            "a table that begins larger than its group allows",
+            "an initial table larger than its group allows",
             &Guest::store().module("(table 1000 funcref)"),
             GroupLimits { table_elements_max: 10, ..small_limits() },
             vec![command("a", traps(OutOfMemory))],
@@ -110,12 +110,12 @@ pub(super) fn cases() -> Vec<Case> {
             vec![command("", traps(Instruction))],
         ),
         contained(
-            "a huge answer to a query",
+            "a huge reply to a query",
             &Guest::memory().pages(100).query("(call $err (i32.const 0) (i32.const 6000000))"),
             vec![query("", traps(LimitExceeded)), command("still", replies(b"still"))],
         ),
         contained_within(
-            "memory that earlier commands of the entry took",
+            "memory allocated by earlier commands of the entry",
             &Guest::store().apply(&format!(
                 "(if (i32.eq (memory.grow (i32.const 200)) (i32.const -1)) (then unreachable)) {OK}"
             )),

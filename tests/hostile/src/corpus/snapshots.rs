@@ -28,7 +28,7 @@ pub(super) fn cases() -> Vec<Case> {
     let escapes = r#"(data (i32.const 512) "no\0aroom\1b[31m")"#;
     vec![
         contained(
-            "a load that makes another state than was saved",
+            "a load that restores a different state than was saved",
             &counter().load(&format!("(i64.store (i32.const 64) (i64.const 41)) {UNIT_OK}")),
             // After the checkpoint, every replica has the same altered state.
             vec![
@@ -57,7 +57,7 @@ pub(super) fn cases() -> Vec<Case> {
             ],
         ),
         contained(
-            "a load by random numbers and the name of the group",
+            "a load that uses random numbers and the group's name",
             &counter().load(&format!(
                 "(call $group (i32.const 96)) (i64.store (i32.const 64) (i64.xor (call $random) (i64.load \
                 (i32.const 96)))) {UNIT_OK}"
@@ -70,7 +70,7 @@ pub(super) fn cases() -> Vec<Case> {
             ],
         ),
         contained(
-            "a save that refuses with control characters",
+            "a save whose error has control characters",
             &counter().module(escapes).save("(call $answer (i32.const 1) (i32.const 512) (i32.const 12))"),
             vec![
                 command("", replies_number(1)),
@@ -79,7 +79,7 @@ pub(super) fn cases() -> Vec<Case> {
             ],
         ),
         contained(
-            "a load that refuses",
+            "a load that returns an error",
             &counter().load("(call $answer (i32.const 1) (i32.const 0) (i32.const 0))"),
             vec![
                 command("", replies_number(1)),
@@ -98,7 +98,7 @@ pub(super) fn cases() -> Vec<Case> {
             vec![Step::Checkpoint(Err("1048576")), command("", replies_number(1))],
         ),
         contained_within(
-            "a snapshot without end",
+            "an unbounded snapshot",
             &counter()
                 .pages(20)
                 .save("(loop $l (call $write (i32.const 0) (i32.const 1048576)) (br $l)) unreachable"),
@@ -128,7 +128,7 @@ pub(super) fn cases() -> Vec<Case> {
             vec![Step::Checkpoint(Err("only in a lifecycle callback")), command("", replies_number(1))],
         ),
         contained(
-            "a load that takes all memory",
+            "a load that exhausts memory",
             &counter()
                 .load("(loop $l (br_if $l (i32.ne (memory.grow (i32.const 1)) (i32.const -1)))) unreachable"),
             vec![
@@ -138,7 +138,7 @@ pub(super) fn cases() -> Vec<Case> {
             ],
         ),
         contained(
-            "a state machine that answers and saves nothing",
+            "a state machine that replies but saves nothing",
             &Guest::memory(),
             vec![
                 command("a", replies(b"a")),

@@ -56,13 +56,13 @@ pub(super) fn cases() -> Vec<Case> {
             "instance initialization"
         ),
         refused!(
-            "data behind the end of memory",
+            "a data segment beyond the end of memory",
             Guest::store().module(r#"(data (i32.const 70000) "x")"#).bytes(),
             DoesNotStart { .. },
             "out of bounds"
         ),
         contained(
-            "a start function that traps where it runs for real",
+            "a start function that traps only in a real group",
             &Guest::store().lifecycle("").module(&only_in_group("unreachable")),
             vec![
                 command("a", traps(Instruction)),
@@ -71,7 +71,7 @@ pub(super) fn cases() -> Vec<Case> {
             ],
         ),
         contained(
-            "a memory machine that does not start where it runs for real",
+            "a memory machine that fails to start only in a real group",
             &Guest::memory().module(&only_in_group("(loop $l (br $l))")),
             vec![
                 command("a", traps(OutOfFuel)),
@@ -94,7 +94,7 @@ pub(super) fn cases() -> Vec<Case> {
             vec![command("a", replies(b"a").logging(0))],
         ),
         contained_within(
-            "a start function that traps in a group of little memory",
+            "a start function that traps under a low memory limit",
             &Guest::store().lifecycle("").module(&traps_if_memory_is_small),
             GroupLimits { memory_bytes_max: 1 << 20, ..small_limits() },
             vec![
@@ -104,7 +104,7 @@ pub(super) fn cases() -> Vec<Case> {
             ],
         ),
         contained_within(
-            "a memory machine that does not start in a group of little memory",
+            "a memory machine that fails to start under a low memory limit",
             &Guest::memory().module(&traps_if_memory_is_small),
             GroupLimits { memory_bytes_max: 1 << 20, ..small_limits() },
             vec![
@@ -115,7 +115,7 @@ pub(super) fn cases() -> Vec<Case> {
             ],
         ),
         contained_within(
-            "a start function that loops in a group of little memory",
+            "a start function that loops under a low memory limit",
             &Guest::store().module(&start_function(
                 "(if (i32.eq (memory.grow (i32.const 64)) (i32.const -1)) (then (loop $l (br $l))))",
             )),
@@ -123,7 +123,7 @@ pub(super) fn cases() -> Vec<Case> {
             vec![command("a", traps(OutOfFuel))],
         ),
         contained(
-            "a start function that does much, each time",
+            "a start function that is expensive on every start",
             &Guest::store()
                 .module(&start_function(
                     "(local $i i32) (local.set $i (i32.const 1000000))

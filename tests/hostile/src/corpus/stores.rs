@@ -47,17 +47,17 @@ pub(super) fn cases() -> Vec<Case> {
             high_fuel_limits.clone(),
             vec![command("", traps(LimitExceeded))],
         ),
-        contained("a value behind the end of memory", &Guest::store().apply(&put(1, 70_000)), vec![command("", traps(Instruction),
+        contained("a value beyond the end of memory", &Guest::store().apply(&put(1, 70_000)), vec![command("", traps(Instruction),
         )]),
         contained(
-            "keys without end",
+            "endless writes of new keys",
             &Guest::store().query(COUNT_PAIRS).apply(&repeat_forever(&format!(
                 "{NEXT_KEY} (call $put (i32.const 64) (i32.const 8) (i32.const 64) (i32.const 8))"
             ))),
             vec![command("", traps(OutOfFuel)), query("", replies_number(0))],
         ),
         contained_within(
-            "more bytes than one command may change",
+            "a write set over the limit",
             &Guest::store().query(COUNT_PAIRS).apply(&repeat_forever(&format!(
                 "{NEXT_KEY} (call $put (i32.const 64) (i32.const 8) (i32.const 0) (i32.const 60000))"
             ))),
@@ -65,7 +65,7 @@ pub(super) fn cases() -> Vec<Case> {
             vec![command("", traps(LimitExceeded)), query("", replies_number(0))],
         ),
         contained(
-            "ranges removed without end",
+            "endless range deletions",
             &Guest::store().apply(&repeat_forever(&format!(
                 "{NEXT_KEY} (call $delete-range (i32.const 64) (i32.const 8) (i32.const 1) (i32.const 64) \
                 (i32.const 9))"
@@ -81,7 +81,7 @@ pub(super) fn cases() -> Vec<Case> {
             vec![command("a", replies(b"")), query("", replies_number(1))],
         ),
         contained(
-            "scans without end",
+            "endless scans",
             &Guest::store().apply(&repeat_forever(scan_all)),
             vec![command("", traps(OutOfFuel))],
         ),
@@ -108,7 +108,7 @@ pub(super) fn cases() -> Vec<Case> {
             vec![command("", traps(OutOfFuel))],
         ),
         contained_within(
-            "a large value read until memory is full of it",
+            "a large value read until memory is exhausted",
             &Guest::store().pages(20).apply(&format!(
                 "(call $put (i32.const 0) (i32.const 1) (i32.const 0) (i32.const 1000000))
                 {}", repeat_forever("(call $get (i32.const 0) (i32.const 1) (i32.const 64))"))),
@@ -119,7 +119,7 @@ pub(super) fn cases() -> Vec<Case> {
             query("a", traps(NotAllowed)),
             command("still", replies(b"still")),
         ]),
-        contained("a removal in a query", &Guest::store().query(&format!("{remove_all} {OK}")), vec![query("a", traps(NotAllowed),
+        contained("a deletion in a query", &Guest::store().query(&format!("{remove_all} {OK}")), vec![query("a", traps(NotAllowed),
         )]),
         contained(
             "writes before a trap",

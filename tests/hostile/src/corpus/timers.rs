@@ -40,17 +40,17 @@ pub(super) fn cases() -> Vec<Case> {
     let set = || command("", replies(b""));
     let mut cases = vec![
         contained(
-            "as many timers as a group may have",
+            "timers up to the limit",
             &Guest::store().apply(&set_timers(256)).timers(UNIT_OK),
             vec![set(), fire_timers((0..256).map(|_| replies(b""))), fire_timers([])],
         ),
         contained(
-            "one timer more than a group may have",
+            "one timer over the limit",
             &Guest::store().apply(&set_timers(257)).timers(UNIT_OK),
             vec![command("", traps(LimitExceeded)), fire_timers([])],
         ),
         contained(
-            "timers without end",
+            "timers set in an endless loop",
             &Guest::memory().apply(&repeat_forever(SET_TIMER)).timers(UNIT_OK),
             vec![command("", traps(OutOfFuel)), fire_timers([])],
         ),
@@ -61,14 +61,14 @@ pub(super) fn cases() -> Vec<Case> {
             vec![command("", traps(LimitExceeded)), fire_timers([])],
         ),
         contained(
-            "a timer at the end of time",
+            "a timer at the maximum timestamp",
             &Guest::store()
                 .apply(&format!("(call $set-timer (i64.const -1) (i64.const -1)) {OK}"))
                 .timers("unreachable"),
             vec![set(), fire_timers([])],
         ),
         contained(
-            "timers of a plugin that is not called for them",
+            "timers of a plugin that does not export `timers`",
             &Guest::store().apply(&format!("{SET_TIMER} {OK}")),
             vec![command("", traps(NotAllowed)), fire_timers([])],
         ),
@@ -78,7 +78,7 @@ pub(super) fn cases() -> Vec<Case> {
             vec![query("", traps(NotAllowed)), fire_timers([])],
         ),
         contained(
-            "a timer set by a command that rejects",
+            "a timer set by a rejected command",
             &Guest::store()
                 .apply(&format!("{SET_TIMER} (call $err (i32.const 0) (i32.const 0))"))
                 .timers("unreachable"),
@@ -123,7 +123,7 @@ pub(super) fn cases() -> Vec<Case> {
         },
     ));
     cases.extend(cases_for_both_kinds(
-        ["a timer that takes all memory", "a timer of a memory machine that takes all memory"],
+        ["a timer that exhausts memory", "a timer of a memory machine that exhausts memory"],
         "(loop $grow (br_if $grow (i32.ne (memory.grow (i32.const 1)) (i32.const -1)))) unreachable",
         || {
             vec![
@@ -136,14 +136,17 @@ pub(super) fn cases() -> Vec<Case> {
     ));
     cases.extend(cases_for_both_kinds(
         [
-            "a timer whose rejection is outside of its memory",
-            "a timer of a memory machine whose rejection is outside of it",
+            "a timer whose rejection is out of bounds",
+            "a timer of a memory machine whose rejection is out of bounds",
         ],
         "(call $err (i32.const 0) (i32.const 100000))",
         || vec![command("", replies(b"")), fire_timers([traps(Instruction)]), fire_timers([])],
     ));
     cases.extend(cases_for_both_kinds(
-        ["a timer that answers nonsense", "a timer of a memory machine that answers nonsense"],
+        [
+            "a timer that returns an invalid result",
+            "a timer of a memory machine that returns an invalid result",
+        ],
         "(call $answer (i32.const 9) (i32.const 0) (i32.const 0))",
         || vec![command("", replies(b"")), fire_timers([traps(Instruction)]), fire_timers([])],
     ));

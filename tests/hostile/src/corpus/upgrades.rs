@@ -89,20 +89,20 @@ pub(super) fn cases() -> Vec<Case> {
     cases.extend([
         failing_store_migration("a migration that never ends", ENDLESS_LOOP, "out of fuel"),
         failing_store_migration("a migration that traps", "unreachable", "unreachable"),
-        failing_store_migration("a migration that takes all memory", EXHAUST_MEMORY, "out of memory"),
+        failing_store_migration("a migration that exhausts memory", EXHAUST_MEMORY, "out of memory"),
         failing_store_migration("a migration that removes everything and traps", &format!("{REMOVE_ALL} unreachable"), "unreachable"),
         failing_store_migration(
-            "a migration that removes everything and refuses",
+            "a migration that removes everything and returns an error",
             &format!("{REMOVE_ALL} (call $answer (i32.const 1) (i32.const 0) (i32.const 0))"),
             "refused",
         ),
         failing_store_migration(
-            "a migration that writes the same pair without end",
+            "a migration that writes the same pair endlessly",
             &repeat_forever(put_pair),
             "out of fuel",
         ),
         failing_store_migration(
-            "a migration that scans without end",
+            "a migration that scans endlessly",
             &repeat_forever(
                 "(call $scan (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 10) (i32.const 0)
                     (i32.const 64))",
@@ -110,7 +110,7 @@ pub(super) fn cases() -> Vec<Case> {
             "out of",
         ),
         failing_store_migration(
-            "a migration that logs without end",
+            "a migration that logs endlessly",
             &repeat_forever("(call $log (i32.const 2) (i32.const 512) (i32.const 16))"),
             "out of fuel",
         ),
@@ -130,32 +130,32 @@ pub(super) fn cases() -> Vec<Case> {
             "only in apply",
         ),
         failing_store_migration(
-            "a migration that answers nonsense",
+            "a migration that returns an invalid result",
             "(call $answer (i32.const 9) (i32.const 0) (i32.const 0))",
             "component ABI",
         ),
         failing_store_migration(
-            "a migration whose reason lies behind the end of memory",
+            "a migration whose error is beyond the end of memory",
             "(call $answer (i32.const 1) (i32.const 0) (i32.const 100000))",
             "component ABI",
         ),
         store_upgrade_case(
-            "a migration that recurses without end",
+            "a migration that recurses endlessly",
             &echo_store().module(recurse).upgrade(STATE_VERSION_2, "(call $deeper (i32.const 0))"),
             Err("stack overflow"),
         ),
         store_upgrade_case(
-            "a migration that refuses with control characters",
+            "a migration whose error has control characters",
             &echo_store().module(escapes).upgrade(STATE_VERSION_2, "(call $answer (i32.const 1) (i32.const 512) (i32.const 14))"),
             Err("no\\nthanks\\u{1b}[31m"),
         ),
         store_upgrade_case(
-            "a migration that refuses with megabytes",
+            "a migration that returns a multi-megabyte error",
             &echo_store().pages(100).upgrade(STATE_VERSION_2, "(call $answer (i32.const 1) (i32.const 2048) (i32.const 4000000))"),
             Err("refused"),
         ),
         store_upgrade_case(
-            "a new version that does not start where it runs for real",
+            "a new version that fails to start only in a real group",
             &echo_store()
                 .module(
                     "(func $begin (call $group (i32.const 64))
@@ -165,7 +165,7 @@ pub(super) fn cases() -> Vec<Case> {
             Err("unreachable"),
         ),
         contained_within(
-            "a migration that writes more than it may",
+            "a migration that exceeds the write limit",
             &echo_store(),
             GroupLimits { changed_bytes_per_migration_max: 10_000, ..small_limits() },
             vec![
@@ -178,7 +178,7 @@ pub(super) fn cases() -> Vec<Case> {
             ],
         ),
         contained(
-            "a migration by random numbers",
+            "a migration that uses random numbers",
             &echo_store(),
             // The result is the same on all replicas, whose stores are compared after each step.
             vec![
@@ -188,7 +188,7 @@ pub(super) fn cases() -> Vec<Case> {
             ],
         ),
         contained(
-            "a migration that says it went well and removed everything",
+            "a migration that removes everything and reports success",
             &echo_store(),
             vec![
                 command("a", replies(b"a")),
@@ -199,7 +199,7 @@ pub(super) fn cases() -> Vec<Case> {
             ],
         ),
         contained(
-            "a new version that is called for timers that it does not have",
+            "a new version that inherits timers but does not export `timers`",
             &echo_store()
                 .apply(&format!("(call $set-timer (i64.const 1) (i64.add (local.get $time) (i64.const 10))) {}", super::OK))
                 .timers(UNIT_OK),
@@ -219,19 +219,19 @@ pub(super) fn cases() -> Vec<Case> {
 fn state_version_cases() -> Vec<Case> {
     vec![
         refused!(
-            "a version of the state that is never told",
+            "a state-version function that never returns",
             Guest::store().upgrade(ENDLESS_LOOP, UNIT_OK).bytes(),
             DoesNotStart { .. },
             "state-version"
         ),
         refused!(
-            "a trap in the place of a version of the state",
+            "a state-version function that traps",
             Guest::store().upgrade("unreachable", UNIT_OK).bytes(),
             DoesNotStart { .. },
             "state-version"
         ),
         refused!(
-            "a version of the state from the store",
+            "a state-version function that reads the store",
             Guest::store()
                 .upgrade("(call $get (i32.const 0) (i32.const 0) (i32.const 64)) (i32.load (i32.const 64))", UNIT_OK)
                 .bytes(),
@@ -239,7 +239,7 @@ fn state_version_cases() -> Vec<Case> {
             "state-version"
         ),
         contained(
-            "a version of the state by random numbers",
+            "a state-version function that uses random numbers",
             &echo_store(),
             // These random numbers depend on neither a group nor a log position, so the version is the same
             // on every replica.
@@ -251,7 +251,7 @@ fn state_version_cases() -> Vec<Case> {
             ],
         ),
         contained(
-            "a version of the state that counts how often it is asked",
+            "a state-version function that counts its calls",
             &echo_store(),
             vec![
                 upgrade(
@@ -264,12 +264,12 @@ fn state_version_cases() -> Vec<Case> {
             ],
         ),
         store_upgrade_case(
-            "a new version of another kind",
+            "a new version of another machine kind",
             &snapshots::counter(),
             Err("it is a memory machine, and the group has the state of a store machine"),
         ),
         contained(
-            "a new version of a state that it cannot know",
+            "a new version that cannot migrate the state",
             &echo_store().upgrade(STATE_VERSION_2, UNIT_OK),
             vec![
                 command("a", replies(b"a")),
@@ -294,12 +294,12 @@ fn memory_machine_cases() -> Vec<Case> {
             "unreachable",
         ),
         failing_memory_upgrade(
-            "a migration of a memory machine that takes all memory",
+            "a migration of a memory machine that exhausts memory",
             &counter_with_migration(EXHAUST_MEMORY),
             "out of memory",
         ),
         failing_memory_upgrade(
-            "a migration that reads on behind the end",
+            "a migration that keeps reading past the end",
             &counter_with_migration(&repeat_forever("(call $read (i32.const 1) (i32.const 64))")),
             "out of fuel",
         ),
@@ -319,7 +319,7 @@ fn memory_machine_cases() -> Vec<Case> {
             "unreachable",
         ),
         failing_memory_upgrade(
-            "a migration whose state has no end",
+            "a migration whose saved state is unbounded",
             &counter_with_migration(&format!("{read} {UNIT_OK}"))
                 .save("(loop $l (call $write (i32.const 0) (i32.const 0)) (br $l)) unreachable"),
             "out of fuel",
@@ -344,7 +344,7 @@ fn memory_machine_cases() -> Vec<Case> {
             ],
         ),
         contained(
-            "a migration of a memory machine by random numbers",
+            "a migration of a memory machine that uses random numbers",
             &snapshots::counter(),
             vec![
                 upgrade(
@@ -357,7 +357,7 @@ fn memory_machine_cases() -> Vec<Case> {
             ],
         ),
         contained(
-            "a new version that traps at every command",
+            "a new version that traps on every command",
             &snapshots::counter(),
             vec![
                 command("", replies_number(1)),
