@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 /// Prints a line of the report.
-#[expect(clippy::print_stdout, reason = "the report is what this program is for")]
+#[expect(clippy::print_stdout, reason = "printing the report is the program's purpose")]
 pub(crate) fn print_line(text: &str) {
     println!("{text}");
 }
 
 /// Prints a progress message to stderr.
-#[expect(clippy::print_stderr, reason = "this program speaks to the person who started it")]
+#[expect(clippy::print_stderr, reason = "progress messages are for the interactive user")]
 pub(crate) fn log_progress(text: &str) {
     eprintln!("bench: {text}");
 }

@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
 /// Prints a line of the report.
-#[expect(clippy::print_stdout, reason = "the report is what this program is for")]
+#[expect(clippy::print_stdout, reason = "the report is this program's output")]
 pub(crate) fn print_line(text: &str) {
     println!("{text}");
 }
 
 /// Prints a progress message to standard error.
-#[expect(clippy::print_stderr, reason = "this program speaks to the person who started it")]
+#[expect(clippy::print_stderr, reason = "progress messages are for the user")]
 pub(crate) fn print_progress(text: &str) {
     eprintln!("peers: {text}");
 }

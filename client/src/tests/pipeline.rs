@@ -52,7 +52,7 @@ async fn commands_in_flight_are_limited() {
         submissions.push(pipeline.submit("x").await.expect("enqueued"));
     }
     assert!(pipeline.submit("x").now_or_never().is_none(), "the pipeline is full");
-    let mut stream = wait_for("a stream comes", streams.recv()).await.expect("open");
+    let mut stream = wait_for("a stream opens", streams.recv()).await.expect("open");
     let (sequence, _) = stream.next().await;
     stream.respond(applied_in_stream(sequence, ""));
     submissions.push(wait_for("room", pipeline.submit("x")).await.expect("enqueued"));
@@ -72,7 +72,7 @@ async fn response_burst_releases_all_capacity_even_at_stream_end() {
             }
         };
         fill().await;
-        let mut stream = wait_for("a stream comes", streams.recv()).await.expect("open");
+        let mut stream = wait_for("a stream opens", streams.recv()).await.expect("open");
         let requests = [stream.next().await, stream.next().await, stream.next().await];
         requests.into_iter().for_each(|(sequence, _)| stream.respond(applied_in_stream(sequence, "")));
         let _open = (!closes_stream).then_some(stream);
@@ -89,7 +89,7 @@ async fn bytes_in_flight_are_limited_and_oversized_command_goes_alone() {
     let first = pipeline.submit(vec![1; 60]).await.expect("enqueued");
     assert!(pipeline.submit(vec![2; 60]).now_or_never().is_none(), "the pipeline is full");
     let second = pipeline.submit(vec![3; 40]).await.expect("enqueued");
-    let mut stream = wait_for("a stream comes", streams.recv()).await.expect("open");
+    let mut stream = wait_for("a stream opens", streams.recv()).await.expect("open");
     for submission in [first, second] {
         let (sequence, _) = stream.next().await;
         stream.respond(applied_in_stream(sequence, ""));
@@ -110,8 +110,8 @@ async fn pipelined_command_carries_its_timeout() {
     let long_deadline = ClientConfig { deadline: Duration::from_secs(90), ..config() };
     let mut pipeline = client_with([&node], long_deadline).pipeline(GROUP);
     let _submission = pipeline.submit("x").await.expect("enqueued");
-    let mut stream = wait_for("a stream comes", streams.recv()).await.expect("open");
-    let request = wait_for("a command comes", stream.requests.message())
+    let mut stream = wait_for("a stream opens", streams.recv()).await.expect("open");
+    let request = wait_for("a command arrives", stream.requests.message())
         .await
         .expect("a frame")
         .expect("the stream is open");
@@ -127,7 +127,7 @@ async fn redirect_resends_pending_commands_in_order() {
     for command in ["a", "b", "c", "d"] {
         submissions.push(pipeline.submit(command).await.expect("enqueued"));
     }
-    let mut stream = wait_for("a stream comes", streams_one.recv()).await.expect("open");
+    let mut stream = wait_for("a stream opens", streams_one.recv()).await.expect("open");
     for _ in 0..4 {
         stream.next().await;
     }
@@ -138,7 +138,7 @@ async fn redirect_resends_pending_commands_in_order() {
     stream.respond(failed_in_stream(3, Code::Aborted, reason::BEHIND_FAILURE, None));
     stream.wait_for_half_close().await;
     drop(stream);
-    let mut stream = wait_for("a stream comes", streams_two.recv()).await.expect("open");
+    let mut stream = wait_for("a stream opens", streams_two.recv()).await.expect("open");
     for expected in [(1, "b"), (2, "c"), (3, "d")] {
         let (sequence, command) = stream.next().await;
         assert_eq!((sequence, command.as_ref()), (expected.0, expected.1.as_bytes()));
@@ -159,7 +159,7 @@ async fn redirect_on_stream_open_is_followed() {
     let mut streams_two = two.accept_streams();
     let mut pipeline = client([&one]).pipeline(GROUP);
     let submission = pipeline.submit("x").await.expect("enqueued");
-    let mut stream = wait_for("a stream comes", streams_two.recv()).await.expect("open");
+    let mut stream = wait_for("a stream opens", streams_two.recv()).await.expect("open");
     let (sequence, _) = stream.next().await;
     stream.respond(applied_in_stream(sequence, ""));
     wait_for("an answer", submission).await.expect("applied");
@@ -172,12 +172,12 @@ async fn unanswered_commands_fail_over_on_node_shutdown() {
     let mut pipeline = client([&one, &two]).pipeline(GROUP);
     let first = pipeline.submit("a").await.expect("enqueued");
     let second = pipeline.submit("b").await.expect("enqueued");
-    let mut stream = wait_for("a stream comes", streams_one.recv()).await.expect("open");
+    let mut stream = wait_for("a stream opens", streams_one.recv()).await.expect("open");
     stream.next().await;
     stream.respond(applied_in_stream(0, ""));
     stream.responses.send(Err(node_error(Code::Unavailable, reason::SHUTTING_DOWN, &[]))).expect("open");
     wait_for("an answer", first).await.expect("applied");
-    let mut stream = wait_for("a stream comes", streams_two.recv()).await.expect("open");
+    let mut stream = wait_for("a stream opens", streams_two.recv()).await.expect("open");
     assert_eq!(stream.next().await, (1, Bytes::from_static(b"b")));
     stream.respond(applied_in_stream(1, ""));
     wait_for("an answer", second).await.expect("applied");
@@ -190,7 +190,7 @@ async fn closed_idle_stream_is_reopened_for_next_command() {
     let mut pipeline = client([&node]).pipeline(GROUP);
     for _ in 0..2 {
         let submission = pipeline.submit("x").await.expect("enqueued");
-        let mut stream = wait_for("a stream comes", streams.recv()).await.expect("open");
+        let mut stream = wait_for("a stream opens", streams.recv()).await.expect("open");
         let (sequence, _) = stream.next().await;
         stream.respond(applied_in_stream(sequence, ""));
         wait_for("an answer", submission).await.expect("applied");
@@ -199,7 +199,7 @@ async fn closed_idle_stream_is_reopened_for_next_command() {
         stream.responses.send(Err(node_error(Code::Unavailable, reason::SHUTTING_DOWN, &[]))).expect("open");
     }
     let last = pipeline.submit("x").await.expect("enqueued");
-    let mut stream = wait_for("a stream comes", streams.recv()).await.expect("open");
+    let mut stream = wait_for("a stream opens", streams.recv()).await.expect("open");
     let (sequence, _) = stream.next().await;
     assert_eq!(sequence, 2);
     stream.respond(applied_in_stream(sequence, ""));
@@ -213,7 +213,7 @@ async fn dropped_pipeline_still_submits_queued_commands() {
     let mut pipeline = client([&node]).pipeline(GROUP);
     let submission = pipeline.submit("x").await.expect("enqueued");
     drop(pipeline);
-    let mut stream = wait_for("a stream comes", streams.recv()).await.expect("open");
+    let mut stream = wait_for("a stream opens", streams.recv()).await.expect("open");
     stream.next().await;
     stream.wait_for_half_close().await;
     stream.respond(applied_in_stream(0, ""));

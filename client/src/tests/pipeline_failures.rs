@@ -20,7 +20,7 @@ async fn pipeline_with_in_flight(
     for _ in 0..commands {
         submissions.push(pipeline.submit("x").await.expect("enqueued"));
     }
-    let mut stream = wait_for("a stream comes", streams.recv()).await.expect("open");
+    let mut stream = wait_for("a stream opens", streams.recv()).await.expect("open");
     for _ in 0..commands {
         stream.next().await;
     }
@@ -119,7 +119,7 @@ async fn broken_stream_clears_cached_leader() {
     let client = client([&node]);
     let mut pipeline = client.pipeline(GROUP);
     let applied = pipeline.submit("x").await.expect("enqueued");
-    let mut stream = wait_for("a stream comes", streams.recv()).await.expect("open");
+    let mut stream = wait_for("a stream opens", streams.recv()).await.expect("open");
     stream.next().await;
     stream.respond(applied_in_stream(0, ""));
     wait_for("an answer", applied).await.expect("applied");

@@ -170,7 +170,7 @@ impl LogWindow {
         // Committed entries are never overwritten, and the log has no gaps.
         assert!(
             first.index > dispatched && first.index <= last + 1,
-            "entry {} is appended to a log that ends at {last} and is applied up to {dispatched}",
+            "cannot append entry {} to a log that ends at {last} and is applied up to {dispatched}",
             first.index
         );
         if first.index <= self.last().index {
@@ -218,7 +218,7 @@ impl LogWindow {
         // Compacted entries must be reflected in the state machine.
         assert!(
             through <= self.dispatched,
-            "entry {through} leaves the log, which is applied up to {}",
+            "cannot compact through entry {through}: the log is applied only up to {}",
             self.dispatched
         );
         let term = self.term_at(through)?;

@@ -273,7 +273,7 @@ impl Node {
     }
 
     /// Prints the end of each of the node's logs, to diagnose a failed test.
-    #[expect(clippy::print_stderr, reason = "what a failed test shows")]
+    #[expect(clippy::print_stderr, reason = "diagnostics for a failed test")]
     pub(crate) fn print_logs(&self) {
         for start in 1..=self.start_count {
             let log = fs::read_to_string(self.log_file(start)).unwrap_or_default();

@@ -67,7 +67,8 @@ pub enum HandshakeRefusal {
     },
     /// The peer was recently in contact with another process that has this node's ID.
     #[error(
-        "the peer recently heard from another process with this node's ID, and is waiting for it to stop"
+        "the peer was recently in contact with another process with this node's ID, and is waiting for it \
+         to stop"
     )]
     OtherIncarnation,
     /// Another process with this node's ID is still running.

@@ -259,7 +259,7 @@ mod tests {
         } else {
             assert!(
                 page == expected,
-                "QUORATE_WRITE_DOCS=1 cargo test -p quorate-types writes {}",
+                "{} is outdated; regenerate it with QUORATE_WRITE_DOCS=1 cargo test -p quorate-types",
                 path.display()
             );
         }

@@ -45,7 +45,7 @@ fn the_page_says_what_the_table_says() {
     } else {
         assert!(
             current_page == expected,
-            "QUORATE_WRITE_DOCS=1 cargo test -p quorate-proto writes {}",
+            "{} is outdated; regenerate it with QUORATE_WRITE_DOCS=1 cargo test -p quorate-proto",
             path.display()
         );
     }

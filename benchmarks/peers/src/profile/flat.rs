@@ -66,7 +66,7 @@ pub(super) async fn run(
     };
     let (nodes, total) = (|| samples.iter().filter(|sample| !is_generator(sample)), samples.len());
     print_line(&format!("{}: {} ops/s, {} failed.", timed.load.title(), figures.per_second, figures.failed));
-    print_line(&format!("Every share is of all {total} samples."));
+    print_line(&format!("Shares are relative to all {total} samples."));
     print("Processes", samples.iter().map(role), total, SUMMARY_ROWS);
     print("Node threads", nodes().map(|sample| sample.thread.to_owned()), total, SUMMARY_ROWS);
     print("Node objects", nodes().map(|sample| sample.object.to_owned()), total, SUMMARY_ROWS);

@@ -87,7 +87,7 @@ pub(crate) async fn run(title: &str, config: &BenchConfig, seconds: u32) -> Resu
         let cores = total as f64 / 1e9 / nodes.len() as f64 / busy;
         print_line(&format!(
             "\nBy the elapsed time of its steps, which includes steps on other threads and preemption, the \
-             busiest shard saturates at {cores:.1} cores."
+             busiest Raft worker saturates at {cores:.1} cores."
         ));
     }
     Ok(())

@@ -45,7 +45,7 @@ pub(in crate::tests) struct FakeCommandStream {
 impl FakeCommandStream {
     /// Waits for the next command, and returns it with its sequence number.
     pub(in crate::tests) async fn next(&mut self) -> (u64, Bytes) {
-        let frame = super::wait_for("a command comes", self.requests.message())
+        let frame = super::wait_for("a command arrives", self.requests.message())
             .await
             .expect("a frame")
             .expect("the stream is open");
@@ -187,7 +187,7 @@ impl FakeHandlers {
             let (responses, receiver) = mpsc::unbounded_channel();
             stream_tx
                 .send(FakeCommandStream { requests, responses })
-                .map_err(|_| Status::internal("the test is over"))?;
+                .map_err(|_| Status::internal("the test has ended"))?;
             let frames: FakeResponseStream<_> =
                 Box::pin(tokio_stream::wrappers::UnboundedReceiverStream::new(receiver));
             Ok(frames)

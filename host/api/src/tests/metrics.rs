@@ -151,7 +151,11 @@ async fn the_page_lists_every_metric() {
     if env::var_os("QUORATE_WRITE_DOCS").is_some() {
         fs::write(&path, expected).expect("the page can be written");
     } else {
-        assert_eq!(page, expected, "QUORATE_WRITE_DOCS=1 cargo test -p quorate-api the_page writes it");
+        assert_eq!(
+            page, expected,
+            "the page is outdated; regenerate it with QUORATE_WRITE_DOCS=1 cargo test -p quorate-api \
+             the_page"
+        );
     }
 }
 

@@ -193,7 +193,7 @@ impl<'a> Tokens<'a> {
         let needs = action.requirement();
         let refused = |is_allowed: bool| (!is_allowed).then_some(reason::PERMISSION_DENIED);
         let missing = (needs != Requirement::Nothing).then_some(reason::TOKEN_MISSING);
-        let mut all = vec![("somebody without a token".to_owned(), "", missing)];
+        let mut all = vec![("a client without a token".to_owned(), "", missing)];
         for (role, token) in &self.tenant_tokens {
             let is_allowed = match needs {
                 Requirement::Nothing | Requirement::Token => true,

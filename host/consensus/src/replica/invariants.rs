@@ -24,7 +24,7 @@ impl Replica {
             let incoming = self.configuration.members.iter().filter(|member| member.role.is_voting());
             let is_replicated = self.has_majority(incoming, committed)
                 && self.has_majority(self.configuration.outgoing.iter(), committed);
-            assert!(is_replicated, "entry {committed} is committed, and no majority has it on disk");
+            assert!(is_replicated, "entry {committed} is committed, but no majority has it on disk");
         }
         self.checked_commit = committed;
     }
@@ -42,11 +42,15 @@ impl Replica {
     /// Asserts that `entry` is the next entry to dispatch, and that it matches the log.
     pub(super) fn check_dispatch(&self, entry: &LogEntry) {
         let next = self.apply_progress.dispatched + 1;
-        assert!(entry.index == next, "entry {} is about to be applied, and {next} is next", entry.index);
+        assert!(
+            entry.index == next,
+            "entry {} is about to be applied, but entry {next} was expected",
+            entry.index
+        );
         let term = self.raw_node.store().term_at(next);
         assert!(
             term == Some(entry.term),
-            "entry {next} is of term {}, and in the log of {term:?}",
+            "entry {next} has term {}, but the log has term {term:?} at that index",
             entry.term
         );
     }
@@ -62,7 +66,10 @@ impl Replica {
         match message.get_msg_type() {
             MessageType::MsgAppendResponse => {
                 let index = message.index;
-                assert!(self.disk.is_log_durable(index), "entry {index} is acknowledged and not yet on disk");
+                assert!(
+                    self.disk.is_log_durable(index),
+                    "entry {index} is acknowledged before it is on disk"
+                );
             }
             MessageType::MsgRequestVote
             | MessageType::MsgRequestVoteResponse

@@ -101,7 +101,8 @@ impl Reads {
             let committed_before = round.committed;
             assert!(
                 index >= committed_before,
-                "a read is answered as of entry {index}, and {committed_before} was committed before"
+                "a read is answered at entry {index}, but entry {committed_before} was committed before it \
+                 began"
             );
             let requests = round.requests.into_iter();
             effects.extend(requests.map(|request| Effect::ReadReady { group, request, index }));

@@ -49,7 +49,7 @@ fn witness_stores_no_payloads_and_applies_nothing() {
         index = cluster.commit(b"a secret command");
     }
     cluster.wait_for_applied(1..=2, index);
-    cluster.run_until("the witness has it", |cluster| last_index(cluster, 3) >= index);
+    cluster.run_until("the witness has the entry", |cluster| last_index(cluster, 3) >= index);
     cluster.run_ms(500);
     let entries: Vec<_> = cluster.hosted(3, GROUP).disk.entries.values().cloned().collect();
     assert!(entries.len() >= 20);
@@ -79,7 +79,7 @@ fn group_survives_loss_of_one_data_voter_or_the_witness() {
             cluster.start(NodeId(crashed));
             let index = cluster.commit(b"with all");
             cluster.wait_for_applied(1..=2, index);
-            cluster.run_until("the witness has it", |cluster| last_index(cluster, 3) >= index);
+            cluster.run_until("the witness has the entry", |cluster| last_index(cluster, 3) >= index);
         }
     }
 }
@@ -136,7 +136,7 @@ fn voter_missing_entry_committed_with_witness_cannot_lead() {
         cluster.run_ms(300);
         cluster.isolate(&[behind]);
         let index = cluster.commit(b"on one disk");
-        cluster.run_until("the witness has it", |cluster| last_index(cluster, 3) >= index);
+        cluster.run_until("the witness has the entry", |cluster| last_index(cluster, 3) >= index);
         cluster.crash(NodeId(leader));
         cluster.heal();
         cluster.run_ms(20_000);
@@ -173,7 +173,7 @@ fn witness_receives_no_entries_it_cannot_help_commit() {
         assert!(others.contains(&next));
         let index = cluster.commit(b"without the one that is lost");
         cluster.wait_for_applied(others.clone(), index);
-        cluster.run_until("the witness has it", |cluster| last_index(cluster, 4) >= index);
+        cluster.run_until("the witness has the entry", |cluster| last_index(cluster, 4) >= index);
     }
 }
 
@@ -254,7 +254,7 @@ fn witness_joins_without_snapshot_data_and_catches_up_before_voting() {
     let request = cluster.change_members_with_promotion(leader, with_witnesses(&[1, 2], &[3]), true);
     assert!(matches!(cluster.wait_for_answer(request), Answer::Applied { .. }));
     let index = cluster.commit(b"after");
-    cluster.run_until("the witness has it", |cluster| last_index(cluster, 3) >= index);
+    cluster.run_until("the witness has the entry", |cluster| last_index(cluster, 3) >= index);
     assert!(
         cluster.status(3).truncated.index > 15,
         "the witness starts at a recent index instead of receiving the whole log"
@@ -290,7 +290,7 @@ fn witness_behind_the_compacted_log_skips_ahead() {
     assert!((1..=2).all(|node| cluster.status(node).truncated.index > 20));
     cluster.start(NodeId(3));
     let index = cluster.commit(b"after");
-    cluster.run_until("the witness has it", |cluster| last_index(cluster, 3) >= index);
+    cluster.run_until("the witness has the entry", |cluster| last_index(cluster, 3) >= index);
     let crashed = cluster.wait_for_leader();
     cluster.crash(NodeId(crashed));
     cluster.wait_for_leader_excluding(&[crashed]);
@@ -443,7 +443,7 @@ fn witness_learner_receives_no_payloads() {
     assert!(matches!(cluster.wait_for_answer(request), Answer::Applied { .. }));
     cluster.records_effects = true;
     let index = cluster.commit(b"a secret command");
-    cluster.run_until("the witness has it", |cluster| last_index(cluster, 3) >= index);
+    cluster.run_until("the witness has the entry", |cluster| last_index(cluster, 3) >= index);
     let sent = cluster.effects.iter().filter_map(|(_, effect)| match effect {
         crate::Effect::Send(message) if message.to_node == 3 => Some(message),
         _ => None,

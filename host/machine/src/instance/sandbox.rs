@@ -113,7 +113,7 @@ impl Sandbox {
         };
         let verified = stack::call(plugin.execution, || {
             let dump = |sandbox: &mut Self| rewinder.accessors.dump(&mut sandbox.store, &sandbox.instance);
-            ensure!(dump(self)? == dump(&mut fresh)?, "it differs from a new one");
+            ensure!(dump(self)? == dump(&mut fresh)?, "it differs from a new instance");
             self.baseline.iter().try_for_each(|baseline| baseline.unmap_read_pages(&mut self.store))
         });
         verified.map_err(|error| HostFault::from_message(format!("verifying a rewound instance: {error:#}")))

@@ -12,8 +12,8 @@ use quorate_replica::{
 use quorate_types::{ExecutionVersion, Member, MemberRole, NodeId, ReplicaId};
 use std::{io::Cursor, sync::Arc};
 
-const MISMATCH_MESSAGE: &str = "fuel is counted otherwise than before, so commands that just fitted their budget may trap now, and \
-    the other way round. Execution version 1 must not change: different costs need a new execution version";
+const MISMATCH_MESSAGE: &str = "fuel accounting has changed, so commands near their fuel limit may have \
+    different outcomes. Execution version 1 must not change: different costs need a new execution version";
 
 const BUDGET: u64 = 1_000_000_000;
 

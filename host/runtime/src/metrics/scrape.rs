@@ -97,7 +97,8 @@ impl NodeMetrics {
         let busy = stats.into_iter().flat_map(|stats| &stats.busy_times).enumerate();
         families.push(Family::counters(
             "quorate_shard_busy_seconds_total",
-            "Time that each shard has spent running Raft. A rate near 1 means that its consensus thread is saturated.",
+            "Time that each Raft worker has spent running Raft. A rate near 1 means that its consensus \
+             thread is saturated.",
             busy.map(|(raft_worker, busy)| (label("shard", raft_worker.to_string()), busy.as_secs_f64())),
         ));
         families.extend(self.system());
@@ -138,14 +139,14 @@ impl NodeMetrics {
             ),
             Family::histograms(
                 "quorate_hop_duration_seconds",
-                "Latency of each stage of the write path: queuing for the shard, one log write with fsync, \
-                 replication to a quorum (sampled from one group at a time), and applying a committed \
-                 batch.",
+                "Latency of each stage of the write path: queuing for the Raft worker, one log write with \
+                 fsync, replication to a quorum (sampled from one group at a time), and applying a \
+                 committed batch.",
                 hops.map(|(hop, latency)| (label("hop", hop), latency.read())),
             ),
             Family::gauges(
                 "quorate_queue_length",
-                "Requests and messages queued for the shard, and replicas queued for a thread.",
+                "Requests and messages queued for the Raft workers, and replicas queued for a thread.",
                 queues.map(|(queue, length)| (label("queue", queue), length)),
             ),
             Family::counters(

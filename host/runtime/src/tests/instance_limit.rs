@@ -17,7 +17,7 @@ const INSTANCES_MAX: u32 = 16;
 const GROUPS: usize = 10;
 
 async fn wait_for_no_instances(cluster: &Cluster) {
-    wait_until("no instance lives", || async { (cluster.instances(1) == 0).then_some(()) }).await;
+    wait_until("all instances are released", || async { (cluster.instances(1) == 0).then_some(()) }).await;
 }
 
 /// Submits one command to all groups concurrently, and asserts that each replies with `expected`.
@@ -45,14 +45,14 @@ async fn waking_machine_waits_for_a_free_instance() {
         async move { (query_counter(&node, group, Consistency::Local).await.1 == 1).then_some(()) }
     };
     let hibernating = cluster.create_group("acme/counter", counter()).await.id;
-    wait_until("its leader is told", || has_led(hibernating)).await;
+    wait_until("the leader-start callback has run", || has_led(hibernating)).await;
     cluster.release_instances(1, hibernating);
     wait_for_no_instances(&cluster).await;
     // At most 14 instances may be long-lived, and each of these groups holds two.
     for number in 1..=7 {
         let group = create_request(&format!("acme/counter-{number}"), &reference("acme/counter@1"));
         let group = node.groups.create(group, test_deadline()).await.expect("the group is created").id;
-        wait_until("its leader is told", || has_led(group)).await;
+        wait_until("the leader-start callback has run", || has_led(group)).await;
         wait_until("the group holds two instances", || async {
             (cluster.instances(1) == 2 * number).then_some(())
         })
@@ -62,7 +62,7 @@ async fn waking_machine_waits_for_a_free_instance() {
         let node = node.clone();
         tokio::spawn(async move { node.requests.submit(hibernating, command("a"), test_deadline()).await })
     };
-    wait_until("it says that it waits for room", || async {
+    wait_until("the replica reports that it waits for an instance", || async {
         let replica = cluster.replica(1, hibernating).await?;
         matches!(&replica.state, ReplicaState::Starting { reason } if reason.contains("plugin_instances_max"))
             .then_some(())
@@ -179,7 +179,7 @@ async fn entry_is_applied_once_an_instance_slot_is_free() {
         let node = cluster.node(1);
         tokio::spawn(async move { node.requests.submit(group, command("a2"), test_deadline()).await })
     };
-    wait_until("it says that it waits for room", || async {
+    wait_until("the replica reports that it waits for an instance", || async {
         let replica = cluster.replica(1, group).await?;
         matches!(&replica.state, ReplicaState::Starting { reason } if reason.contains("plugin_instances_max"))
             .then_some(())

@@ -119,7 +119,7 @@ async fn checkpoint_mode_changes_while_group_runs() {
             .await
             .expect("the mode is set");
         assert_eq!(changed.checkpoints, mode);
-        wait_until("the replica knows", || async {
+        wait_until("the replica has the new mode", || async {
             (cluster.checkpoint_mode(1, group) == mode).then_some(())
         })
         .await;
@@ -383,7 +383,8 @@ async fn hibernating_group_releases_instances_and_keeps_state() {
             "the query starts an observer instance"
         );
         drop(node);
-        wait_until("no instance lives", || async { (cluster.instances(1) == 0).then_some(()) }).await;
+        wait_until("all instances are released", || async { (cluster.instances(1) == 0).then_some(()) })
+            .await;
         let replica = cluster.replica(1, group).await.expect("the replica");
         assert!(replica.is_hibernating, "{replica:?}");
     }
@@ -399,7 +400,7 @@ async fn hibernating_group_releases_instances_and_keeps_state() {
     })
     .await;
     drop(node);
-    wait_until("no instance lives", || async { (cluster.instances(1) == 0).then_some(()) }).await;
+    wait_until("all instances are released", || async { (cluster.instances(1) == 0).then_some(()) }).await;
     cluster.stop_all().await;
 }
 

@@ -167,7 +167,7 @@ async fn hibernating_leader_without_quorum_counts_as_leaderless() {
     let leader = cluster.leader(group).await;
     let is_hibernating =
         || async { cluster.replica(leader, group).await.filter(|replica| replica.is_hibernating) };
-    wait_until("the group sleeps", is_hibernating).await;
+    wait_until("the group hibernates", is_hibernating).await;
     for node_number in (1..=3).filter(|node_number| *node_number != leader) {
         cluster.halt(node_number).await;
     }

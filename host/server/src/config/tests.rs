@@ -140,7 +140,10 @@ fn the_page_shows_the_example() {
     if env::var_os("QUORATE_WRITE_DOCS").is_some() {
         fs::write(path, expected).expect("the page is writable");
     } else {
-        assert_eq!(page, expected, "QUORATE_WRITE_DOCS=1 cargo test -p quorate-server writes it");
+        assert_eq!(
+            page, expected,
+            "the page is outdated; regenerate it with QUORATE_WRITE_DOCS=1 cargo test -p quorate-server"
+        );
     }
 }
 

@@ -264,7 +264,7 @@ async fn shutdown_closes_all_lanes_and_stops_delivery() {
     peers.send(NODE_2, Lane::Control, message(1, 1));
     peers.set_advertised_address(NODE_2, &server.address).expect("an address");
     assert_eq!(peers.status(), [], "no lane is opened after shutdown");
-    with_timeout("the called half ends", server.stop()).await;
+    with_timeout("the server side shuts down", server.stop()).await;
     assert_eq!((one.drain(), two.drain()), (vec![], vec![]));
 }
 
@@ -274,6 +274,6 @@ async fn server_shuts_down_with_open_lanes() {
     let server = TestServer::start(config(), &two).await;
     let (peers, mut one) = start_peers(config(), &server.address);
     assert!(with_timeout("connected", peers.wait_connected(NODE_2)).await);
-    with_timeout("the called half ends", server.stop()).await;
+    with_timeout("the server side shuts down", server.stop()).await;
     assert_eq!(one.next_unreachable().await, NODE_2);
 }

@@ -225,7 +225,10 @@ pub(super) fn operations() -> Map<String, Value> {
                 "operationId": "description",
                 "description": "This document.",
                 "security": [],
-                "responses": { "200": { "description": "It", "content": content(&json!({ "type": "object" })) } },
+                "responses": { "200": {
+                    "description": "The OpenAPI document",
+                    "content": content(&json!({ "type": "object" })),
+                }},
             }}),
         ),
     ];

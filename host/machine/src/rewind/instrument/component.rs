@@ -66,7 +66,7 @@ impl ComponentRewriter {
                 for function in section.clone() {
                     use CanonicalFunction::{Lift, Lower, ResourceDrop};
                     let is_known = matches!(function?, Lift { .. } | Lower { .. } | ResourceDrop { .. });
-                    ensure!(is_known, "it has its own resources");
+                    ensure!(is_known, "it defines its own resources");
                 }
             }
             _ => {}
@@ -77,7 +77,7 @@ impl ComponentRewriter {
     pub(super) fn finish(mut self, types: TypesRef<'_>) -> Result<Instrumented> {
         let defined = (self.modules.len(), self.components.len());
         let known = (types.module_count() as usize, types.component_count() as usize);
-        ensure!(defined == known, "it passes modules or components around");
+        ensure!(defined == known, "it imports, exports or aliases a module or component");
         let mut appended = AppendedSections::new(types);
         // Aliases precede lifted functions in the index space.
         for &(instance, component) in &self.instances {

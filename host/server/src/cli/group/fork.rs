@@ -12,7 +12,7 @@ use quorate_types::GroupName;
 const HELP: &str = "\
 The source keeps running. The new group has its state, timers, plugin, limits, retained events and idempotency keys, \
 but none of its client sessions. Consumers are copied only if a deleted group returns under its former name. The \
-state passes through the scratch directory, which needs room for it.
+state passes through the scratch directory, which needs enough free space.
 
 Examples:
   quorate group fork acme/orders acme/trial --replicas 1

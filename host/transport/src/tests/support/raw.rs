@@ -54,7 +54,7 @@ impl Peer for ScriptedPeer {
         sender.send(Ok(LaneWelcome::default())).await.expect("the channel has capacity");
         let lane = ScriptedLane { frames: request.into_inner(), _reply_sender: sender };
         match &*self.lanes.lock().expect("not poisoned") {
-            Some(lanes) => lanes.send(lane).map_err(|_| Status::unavailable("the test is over"))?,
+            Some(lanes) => lanes.send(lane).map_err(|_| Status::unavailable("the test has ended"))?,
             None => return Err(Status::unimplemented("no lanes in this test")),
         }
         Ok(Response::new(receiver.into()))
