@@ -185,7 +185,11 @@ async fn wait_for_catch_up(cluster: &Cluster, node: u64) {
         wait::until(&format!("node {node} has caught up with {group}"), || async {
             let replica = cluster.replica(node, group).await?;
             let is_caught_up = replica.state() == ReplicaState::Running && replica.applied >= applied;
-            if is_caught_up { Ok(()) } else { Err(format!("{replica:?}, and others were at {applied}")) }
+            if is_caught_up {
+                Ok(())
+            } else {
+                Err(format!("{replica:?}, but other replicas had applied {applied}"))
+            }
         })
         .await;
     }

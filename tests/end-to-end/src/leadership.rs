@@ -22,7 +22,7 @@ impl Cluster {
     /// # Panics
     /// If the transfer never succeeds, or is refused with a permanent error.
     pub async fn run_transfer(&self, arguments: &[&str]) -> Value {
-        wait::until(&format!("a leadership is handed over: {arguments:?}"), async || {
+        wait::until(&format!("leadership is transferred: {arguments:?}"), async || {
             let moved = self.quorate(&[&["group", "transfer", "--output", "json"][..], arguments].concat());
             if moved.code != 0 && TRANSIENT_REASONS.iter().any(|reason| moved.stderr.contains(reason)) {
                 return Err(moved.stderr);

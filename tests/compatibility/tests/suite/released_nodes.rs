@@ -65,7 +65,11 @@ async fn restart_with(cluster: &mut Cluster, node: u64, binary: &Path, workload:
     wait::until(&format!("node {node} has caught up"), || async {
         let replica = cluster.replica(node, "count").await?;
         let is_caught_up = replica.state() == ReplicaState::Running && replica.applied >= applied;
-        if is_caught_up { Ok(()) } else { Err(format!("{replica:?}, and another was at {applied}")) }
+        if is_caught_up {
+            Ok(())
+        } else {
+            Err(format!("{replica:?}, but another replica had applied {applied}"))
+        }
     })
     .await;
 }
@@ -116,7 +120,7 @@ async fn cluster_upgrades_under_load_and_can_roll_back_until_last_node() {
     }
     assert_catalogs_equal(&cluster).await;
     restart_with(&mut cluster, 1, &new, &workload).await;
-    wait::until("all folders have the id of the cluster", || async {
+    wait::until("all data directories have the cluster ID", || async {
         let ids = cluster_ids(&cluster);
         if ids.iter().all(|id| id.is_some() && *id == ids[0]) { Ok(()) } else { Err(format!("{ids:?}")) }
     })

@@ -310,7 +310,7 @@ fn query_on_apply_instance_is_detected() {
             let divergence =
                 divergence.unwrap_or_else(|| panic!("{label}, seed {seed}: no divergence was detected"));
             assert!(
-                divergence.contains("made of entry") || divergence.contains("gave different outcomes"),
+                divergence.contains("diverged at entry") || divergence.contains("gave different outcomes"),
                 "{label}: {divergence}"
             );
         }

@@ -4,7 +4,7 @@
 //! `QUORATE_PLUGINS` to their directory. If the machine lacks a language's toolchain, it writes the reason to
 //! `LANGUAGE.skipped`, and that language's tests are reported as skipped instead of failing.
 
-#![allow(clippy::unwrap_used, reason = "tests, and what helps them")]
+#![allow(clippy::unwrap_used, reason = "tests and their helpers")]
 
 mod built_in;
 mod components;

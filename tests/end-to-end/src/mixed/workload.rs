@@ -272,7 +272,7 @@ impl MixedRun {
         let last = events.last().filter(|_| acknowledges);
         if let Some(last) = last {
             let acknowledge = async || group.acknowledge(CONSUMER, &last.cursor).await;
-            retry(&format!("{name} takes an acknowledgement"), acknowledge).await;
+            retry(&format!("{name} accepts an acknowledgment"), acknowledge).await;
         }
         self.totals.borrow_mut().events += events.len() as u64;
         let delivery = Delivery { key_filter, is_acknowledged: last.is_some(), events };

@@ -224,7 +224,7 @@ impl PowerCutCluster {
             // One more command may be in flight.
             if !(acknowledged..=writer.acknowledged() + 1).contains(&applied) {
                 return Err(format!(
-                    "{acknowledged} commands of client {} were acknowledged, and {applied} are there",
+                    "{acknowledged} commands of client {} were acknowledged, but {applied} were applied",
                     writer.id
                 ));
             }
@@ -245,7 +245,7 @@ impl PowerCutCluster {
                 let (key, steps) = line.split_once(' ').unwrap_or((line, ""));
                 for step in steps.split(',').filter(|step| !step.is_empty()) {
                     if step.parse() != Ok(last + 1) {
-                        return Err(format!("under {key}, step {step} comes behind step {last}"));
+                        return Err(format!("under {key}, step {step} follows step {last}"));
                     }
                     last += 1;
                 }

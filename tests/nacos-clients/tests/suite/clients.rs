@@ -29,7 +29,7 @@ impl Program {
         let mut command = match program_command {
             Ok(command) => command,
             Err(reason) => {
-                report_skipped(&format!("the client in {name}"), &reason);
+                report_skipped(&format!("the {name} client"), &reason);
                 return None;
             }
         };
@@ -47,7 +47,7 @@ impl Program {
 
     /// Waits until the program has printed `line` or has exited.
     async fn wait_for_line(&mut self, line: &str) {
-        let description = format!("the program says \"{line}\"");
+        let description = format!("the program prints \"{line}\"");
         let waiting = wait::until(&description, WAIT_TIMEOUT, async || {
             let has_exited = self.process.try_wait().expect("the process status is readable").is_some();
             if has_exited || self.output().lines().any(|printed| printed == line) {
@@ -64,7 +64,7 @@ impl Program {
         let status = self.process.wait().expect("an exit status");
         let output = self.output();
         if status.success() && output.contains("accepted") {
-            print_status(&format!("the client in {} is served while nodes die", self.name));
+            print_status(&format!("the {} client passed despite node failures", self.name));
             return Ok(());
         }
         Err(format!("{} exited with {status}:\n{output}", self.name))

@@ -37,7 +37,7 @@ async fn programs_with_rust_client_use_configs_and_services() {
     let deployment = Deployment::start(2).await;
     let servers = format!("127.0.0.1:{},127.0.0.1:{}", deployment.port(0), deployment.port(1));
     assert_program_passes(
-        "the client in Rust",
+        "the Rust client",
         program,
         &[&servers],
         &deployment.cluster.directory().join("rust"),

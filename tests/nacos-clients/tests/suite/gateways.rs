@@ -54,7 +54,7 @@ async fn instances_survive_gateway_crash_if_owner_reconnects() {
     // Closing a connection removes the instances that it registered.
     drop(second);
     for (service, remaining) in [("orders", vec![80]), ("orphans", vec![])] {
-        let removed = wait::until("the instance has gone", WAIT_TIMEOUT, async || {
+        let removed = wait::until("the instance is removed", WAIT_TIMEOUT, async || {
             let current = subscriber.query_ports(service).await;
             if current == remaining { Ok(()) } else { Err(format!("{service}: {current:?}")) }
         });
@@ -66,9 +66,11 @@ async fn instances_survive_gateway_crash_if_owner_reconnects() {
 async fn publish(port: u16, content: &str) {
     let path = format!("/nacos/v1/cs/configs?dataId=app&group=g&content={content}");
     let published =
-        wait::until("it is published", WAIT_TIMEOUT, async || match http_request(port, "POST", &path)? {
-            (200, _) => Ok(()),
-            other => Err(format!("{other:?}")),
+        wait::until("the configuration is published", WAIT_TIMEOUT, async || {
+            match http_request(port, "POST", &path)? {
+                (200, _) => Ok(()),
+                other => Err(format!("{other:?}")),
+            }
         });
     published.await.unwrap_or_else(|error| panic!("{error}"));
 }

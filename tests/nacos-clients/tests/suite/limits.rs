@@ -30,7 +30,7 @@ async fn connections_over_limit_are_refused_until_slot_frees() {
     let lines = logs.matches("connections over gRPC").count();
     assert!((1..EXCESS_CLIENTS).contains(&lines), "refusals must be logged, but not once per client: {logs}");
     drop(connections);
-    let accepted = wait::until("there is a place", WAIT_TIMEOUT, async || {
+    let accepted = wait::until("a gRPC connection is accepted", WAIT_TIMEOUT, async || {
         check_server(port).await.map(drop).map_err(|refused| refused.to_string())
     });
     accepted.await.unwrap_or_else(|error| panic!("{error}"));
@@ -51,12 +51,13 @@ async fn connections_over_limit_are_refused_until_slot_frees() {
         "the connection limit must not fail the readiness probe"
     );
     drop(connections);
-    let answered = wait::until("there is a place for HTTP", WAIT_TIMEOUT, async || {
-        match http_request(port, "GET", CONFIG_PATH)? {
-            (404, _) => Ok(()),
-            other => Err(format!("{other:?}")),
-        }
-    });
+    let answered =
+        wait::until("an HTTP connection is accepted", WAIT_TIMEOUT, async || {
+            match http_request(port, "GET", CONFIG_PATH)? {
+                (404, _) => Ok(()),
+                other => Err(format!("{other:?}")),
+            }
+        });
     answered.await.unwrap_or_else(|error| panic!("{error}"));
 }
 

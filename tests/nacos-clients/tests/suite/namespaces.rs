@@ -83,7 +83,7 @@ async fn concurrently_started_gateways_agree_on_group_count() {
     for namespace in NAMESPACES {
         let request = json!({ "namespace": namespace, "serviceName": "orders" });
         let removed = quorate_cluster::wait::until(
-            "the instance has gone",
+            "the instance is removed",
             quorate_cluster::wait::WAIT_TIMEOUT,
             async || {
                 let response = subscriber.request("ServiceQueryRequest", &request).await;

@@ -60,7 +60,7 @@ async fn the_calls_of_the_page_are_answered() {
     ready.await.unwrap_or_else(|error| panic!("{error}\n{}", log()));
     for (call, expected) in calls.into_iter().zip(EXPECTED_RESPONSES) {
         let call = call.replace(INSTANCE_ADDRESSES[0], INSTANCE_ADDRESSES[1]);
-        let answered = wait::until("it is answered", WAIT_TIMEOUT, async || {
+        let answered = wait::until("the example returns the expected response", WAIT_TIMEOUT, async || {
             let output =
                 Command::new("sh").args(["-c", &call]).output().map_err(|error| error.to_string())?;
             let response = String::from_utf8_lossy(&output.stdout);

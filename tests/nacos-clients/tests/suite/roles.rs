@@ -73,7 +73,7 @@ async fn every_call_requires_the_right_role() {
     deployment.secure(1).await;
     deployment.run_as_admin(&["tenant", "create", "other"]);
     let callers = [
-        ("somebody without a token", String::new(), Access::None),
+        ("a caller without a token", String::new(), Access::None),
         (
             "another tenant",
             deployment.create_token("kim", &["--tenant", "other", "--role", "admin"]),

@@ -131,7 +131,7 @@ async fn v2_and_v3_serve_services_and_instances() {
         port,
         &[("DELETE /v3/client/ns/instance?serviceName=web&ip=127.0.0.8&port=80", json!("ok"))],
     );
-    let removed = wait::until("the instance has gone", WAIT_TIMEOUT, async || {
+    let removed = wait::until("the instance is removed", WAIT_TIMEOUT, async || {
         let (_, hosts) = call(port, "GET /v3/client/ns/instance/list?serviceName=web");
         if hosts == json!([]) { Ok(()) } else { Err(hosts.to_string()) }
     });

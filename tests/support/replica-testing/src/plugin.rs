@@ -398,8 +398,8 @@ impl NativeInstance {
         }
         let pairs = store.scan(&quorate_replica::ports::ScanRange::everything())?;
         let pairs = pairs.into_iter().map(|(key, value)| {
-            let value =
-                number(Some(&value)).map_err(|_| HostFault::from_message("the store holds no number"))?;
+            let value = number(Some(&value))
+                .map_err(|_| HostFault::from_message("a stored value is not a number"))?;
             Ok((String::from_utf8_lossy(&key).into_owned(), value))
         });
         pairs.collect()
@@ -532,8 +532,8 @@ impl Instance for NativeInstance {
             .scan(&quorate_replica::ports::ScanRange::everything())
             .map_err(|error| HostFault::from_message(format!("the store cannot be scanned: {error}")))?;
         for (key, value) in pairs {
-            let value =
-                number(Some(&value)).map_err(|_| HostFault::from_message("the store holds no number"))?;
+            let value = number(Some(&value))
+                .map_err(|_| HostFault::from_message("a stored value is not a number"))?;
             numbers.insert(String::from_utf8_lossy(&key).into_owned(), value);
         }
         let migrated = migrate(&mut numbers, from);

@@ -55,8 +55,8 @@ impl ReleasedCluster {
         let addresses = ADDRESSES_IN_USE.lock().await;
         for address in ADDRESSES {
             // The same tests may be using the addresses from another checkout.
-            let description = format!("{address}, which the released configurations name, is free");
-            let in_use = |error| format!("another process has it: {error}");
+            let description = format!("the address {address} of the released configurations is free");
+            let in_use = |error| format!("another process is using it: {error}");
             wait::until(&description, || async { TcpListener::bind(address).map(drop).map_err(in_use) })
                 .await;
         }
@@ -186,7 +186,7 @@ impl Drop for ReleasedCluster {
 }
 
 /// Prints the logs of the nodes that were started, to help diagnose a failed test.
-#[expect(clippy::print_stderr, reason = "what a failed test shows")]
+#[expect(clippy::print_stderr, reason = "diagnostics for a failed test")]
 fn print_logs(directory: &Path) {
     for node in ["one/n1", "three/n1", "three/n2", "three/n3"] {
         if let Ok(log) = fs::read_to_string(directory.join(node).join("log")) {

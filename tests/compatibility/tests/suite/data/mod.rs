@@ -195,7 +195,7 @@ fn assert_accepts_released_plugin(released: &ReleasedCluster) {
 /// Waits until all data directories have the same cluster ID. A 0.1.0 cluster has no ID, and gets one once
 /// all of its nodes can read it.
 async fn assert_gets_cluster_id(released: &ReleasedCluster, cluster: &str) {
-    wait::until("all folders have the id of the cluster", || async {
+    wait::until("all data directories have the cluster ID", || async {
         let ids = released.cluster_ids(cluster);
         if ids.iter().all(|id| id.is_some() && *id == ids[0]) { Ok(()) } else { Err(format!("{ids:?}")) }
     })

@@ -102,7 +102,7 @@ async fn leader_loss_retries_only_commands_with_ticket() {
         assert_eq!((response.status, response.body.as_str()), (200, "1"), "{}", response.head);
     }
 
-    let lost = wait::until("a leader is lost that has got a command", async || {
+    let lost = wait::until("a leader is lost after receiving a command", async || {
         let leader = cluster.leader("count").await;
         let other = cluster.nodes().iter().find(|node| node.is_running() && node.id() != leader);
         let follower = other.expect("two of three nodes are running").id();
@@ -127,7 +127,7 @@ async fn possibly_applied_command_reports_unknown_outcome() {
     cluster.node_mut(leader % 3 + 1).kill();
     let session = open_session(&cluster, leader).await;
     let headers = format!("connect-timeout-ms: 5000\r\nquorate-ticket: {session}.1\r\n");
-    let (follower, response) = wait::until("a leader is lost that has got a command", async || {
+    let (follower, response) = wait::until("a leader is lost after receiving a command", async || {
         let leader = cluster.leader("count").await;
         let other = cluster.nodes().iter().find(|node| node.is_running() && node.id() != leader);
         let follower = other.expect("two of three nodes are running").id();

@@ -38,7 +38,7 @@ async fn only_stale_queries_succeed_without_quorum() {
         &["--consistency", "lease"],
         &["--consistency", "bounded", "--max-staleness", "1ms"],
     ] {
-        wait::until("the node says that it finds no majority", || async {
+        wait::until("the node reports that it has no quorum", || async {
             let output = query(&cluster, leader, "4s", consistency);
             assert_ne!(output.code, 0, "{output:?}");
             // The node sends this error near the deadline, so the client may time out first.

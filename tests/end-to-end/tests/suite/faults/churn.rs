@@ -21,7 +21,7 @@ async fn assert_storage_is_bounded(kind: ChurnKind) {
     workload.run_rounds(ROUNDS * (ROUNDS_FACTOR - 1)).await;
     workload.restart().await;
     // A database deletes obsolete files with a delay. Leaked messages would more than double the size.
-    wait::until(&format!("{kind:?} takes little more than {initial_bytes} bytes"), || async {
+    wait::until(&format!("{kind:?} uses little more than {initial_bytes} bytes"), || async {
         let final_bytes = workload.stored_bytes();
         if final_bytes <= initial_bytes / 2 * 3 {
             Ok(())

@@ -51,13 +51,13 @@ async fn delete(cluster: &Cluster, node: u64, group: &str) -> u64 {
 
 /// Waits until a node has neither a replica nor snapshots of a group.
 async fn wait_until_removed(cluster: &Cluster, node: u64, group: u64) {
-    wait::until(&format!("node {node} holds nothing of group {group}"), || async {
+    wait::until(&format!("node {node} has no data of group {group}"), || async {
         let status = cluster.status(node).await?;
         if status.replicas.iter().any(|replica| replica.group == group) {
-            return Err("it holds a replica".to_owned());
+            return Err("the node still has a replica".to_owned());
         }
         let snapshots = cluster.node(node).data_directory().join("snapshots").join(group.to_string());
-        if snapshots.exists() { Err("its snapshots are there".to_owned()) } else { Ok(()) }
+        if snapshots.exists() { Err("the snapshots still exist".to_owned()) } else { Ok(()) }
     })
     .await;
 }

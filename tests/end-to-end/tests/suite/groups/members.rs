@@ -75,10 +75,10 @@ async fn node_without_replica_shows_group_leader() {
 /// Waits until a node has neither a replica nor snapshots of the group. The files of the shared Raft log are
 /// not checked.
 async fn wait_until_removed(cluster: &Cluster, node: u64, group: u64) {
-    wait::until(&format!("node {node} holds nothing of the group"), || async {
+    wait::until(&format!("node {node} has no data of the group"), || async {
         let status = cluster.status(node).await?;
         if status.replicas.iter().any(|replica| replica.group == group) {
-            return Err("it holds a replica".to_owned());
+            return Err("the node still has a replica".to_owned());
         }
         let snapshots = cluster.node(node).data_directory().join("snapshots");
         let directories = std::fs::read_dir(snapshots).map_err(|error| error.to_string())?;
@@ -86,7 +86,7 @@ async fn wait_until_removed(cluster: &Cluster, node: u64, group: u64) {
             .filter_map(|entry| Some(entry.ok()?.file_name().to_string_lossy().into_owned()))
             .collect();
         match names.iter().find(|name| name.trim_start_matches('0') == group.to_string()) {
-            Some(name) => Err(format!("its snapshots are there: {name}")),
+            Some(name) => Err(format!("the snapshots still exist: {name}")),
             None => Ok(()),
         }
     })
@@ -272,12 +272,12 @@ async fn invalid_member_changes_are_refused() {
     assert_eq!(refusal_reason(&["set", "test/group", "--voters", "1,1"]), "INVALID_ARGUMENT");
     cluster.node_mut(3).kill();
     for node in [1, 2, 4] {
-        wait::until(&format!("node {node} misses the one that is down"), || async {
+        wait::until(&format!("node {node} sees node 3 as unreachable"), || async {
             let mut client = NodesClient::new(cluster.channel(node).await);
             let nodes =
                 client.list(ListNodesRequest {}).await.map_err(|status| status.to_string())?.into_inner();
             if nodes.nodes.iter().any(|node| node.id == 3 && node.reachable) {
-                return Err("it can be reached".to_owned());
+                return Err("node 3 is still reachable".to_owned());
             }
             Ok(())
         })
@@ -318,7 +318,7 @@ async fn hibernating_group_is_shown_and_can_change_members() {
 #[tokio::test]
 async fn hibernating_group_without_quorum_shows_no_leader_and_recovers() {
     let mut cluster = group_on_three_of_four_nodes("counter").await;
-    wait::until("the group sleeps", || async {
+    wait::until("the group hibernates", || async {
         let replica = cluster.replica(1, "group").await?;
         if replica.asleep { Ok(()) } else { Err(format!("{replica:?}")) }
     })

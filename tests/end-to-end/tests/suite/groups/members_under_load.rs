@@ -56,7 +56,7 @@ async fn member_changes_and_leader_kills_lose_no_command() {
 
     for voters in VOTER_SETS {
         progress().await;
-        wait::until(&format!("the members are to be {voters}"), || async {
+        wait::until(&format!("the change to the members {voters} is accepted"), || async {
             let set = ["group", "members", "set", "test/count", "--voters", voters, "--no-wait"];
             let output = cluster.quorate(&set);
             // The node that was killed last may not be back yet.

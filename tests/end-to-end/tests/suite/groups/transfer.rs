@@ -46,7 +46,7 @@ async fn transfer_without_target_picks_another_node() {
     })
     .await;
     // If another node has taken over meanwhile, the first attempt transfers the leadership back.
-    wait::until("it leads already", || async {
+    wait::until("the target is already the leader", || async {
         let output = cluster.quorate(&["group", "transfer", "test/pairs", "--to", &leader]);
         if output.stdout.contains("already") { Ok(()) } else { Err(format!("{output:?}")) }
     })

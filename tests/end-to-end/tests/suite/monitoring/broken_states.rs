@@ -330,7 +330,7 @@ impl ExpectedReport {
 
     /// Waits until both the problem and the alert are present, or neither is.
     pub(crate) async fn wait(&self, cluster: &Cluster, expected: bool) {
-        wait::until(&format!("a problem says {:?}: {expected}", self.words), async || {
+        wait::until(&format!("a problem mentions {:?}: {expected}", self.words), async || {
             let problems = problems(cluster, self.group, self.kind).await;
             let matches =
                 |problem: &Value| problem["kind"] == self.kind && problem.to_string().contains(self.words);

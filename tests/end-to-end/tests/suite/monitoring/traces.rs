@@ -79,7 +79,7 @@ impl Collector {
     /// `Submit` span and the `apply` span. Other nodes may have `Submit` spans too, because the leader can be
     /// unknown or change.
     async fn wait_for_apply(&self, parent: &str) -> (u64, Span, Span) {
-        wait::until(&format!("a command that comes from {parent} is applied"), async || {
+        wait::until(&format!("a command with the parent span {parent} is applied"), async || {
             let spans = self.0.lock().expect("not poisoned");
             let is_call = |span: &Span| {
                 span.name == "quorate.v1.Commands/Submit" && hex(&span.parent_span_id) == parent

@@ -41,11 +41,11 @@ impl NodeProcess {
     }
 
     async fn wait_until_registered(&self) {
-        wait::until("the node answers", || async {
+        wait::until("the node responds", || async {
             let mut client = NodesClient::new(self.cluster.channel(1).await);
             let status =
                 client.status(NodeStatusRequest::default()).await.map_err(|status| status.to_string())?;
-            if status.into_inner().registered { Ok(()) } else { Err("it is not registered".to_owned()) }
+            if status.into_inner().registered { Ok(()) } else { Err("the node is not registered".to_owned()) }
         })
         .await;
     }
@@ -231,7 +231,7 @@ async fn node_out_of_file_descriptors_transfers_leadership_and_recovers() {
     let (elapsed, used) = (start.elapsed(), cpu_time(process) - used_before);
     // Retrying a failing `accept` in a tight loop would keep a core busy.
     assert!(used < elapsed / 2, "the node used {used:?} of CPU time in {elapsed:?}");
-    wait::until("the group goes on", || async {
+    wait::until("the group accepts commands again", || async {
         let new_leader = cluster.replica(other, "count").await?.leader_node;
         if [0, leader].contains(&new_leader) {
             return Err(format!("node {new_leader} leads"));

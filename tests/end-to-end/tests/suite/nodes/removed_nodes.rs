@@ -88,7 +88,7 @@ async fn groups_created_on_joined_node_have_three_replicas() {
     cluster.node_mut(2).kill();
     let clients = cluster.node_clients();
     let (_, client) = clients.iter().find(|(node, _)| *node == 3).expect("node 3 has a client");
-    wait::until("node 3 misses the one that is down", async || {
+    wait::until("node 3 reports node 2 as unreachable", async || {
         let nodes = client.list_nodes().await.map_err(|error| error.message)?.nodes;
         let is_unreachable = nodes.iter().any(|node| node.id == 2 && !node.reachable);
         if is_unreachable { Ok(()) } else { Err(format!("{nodes:?}")) }

@@ -67,7 +67,7 @@ async fn restart_under_load(cluster: &mut Cluster, id: u64, load: &Load) {
 /// Waits until a node refuses requests without a token. Panics if the node serves such a request in the
 /// meantime.
 async fn wait_until_token_required(cluster: &Cluster, id: u64) {
-    wait::until(&format!("node {id} asks for a token"), || async {
+    wait::until(&format!("node {id} requires a token"), || async {
         match cluster.query_at(id, "group", "get", Consistency::Local).await {
             Ok(answer) => panic!("the node served a request without a token: {answer:?}"),
             Err(status) if reason_of(&status) == reason::TOKEN_MISSING => Ok(()),
@@ -397,7 +397,7 @@ async fn paused_group_defers_timers_until_resumed() {
     let refused = cluster.submit_to(1, "locks", "list").await.expect_err("the group is paused");
     assert_eq!(reason_of(&refused), reason::PAUSED);
     assert_eq!(cluster.quorate(&["group", "resume", "test/locks"]).code, 0);
-    wait::until("the lock is let go", || async {
+    wait::until("the lock is released", || async {
         match cluster.replica(1, "locks").await?.timers_pending {
             0 => Ok(()),
             pending => Err(format!("{pending} timers are pending")),
@@ -506,7 +506,7 @@ async fn rate_limited_tenant_gets_retry_delay_and_keeps_sessions_and_timers() {
             Err(refused) => panic!("keep-alives must never be rate limited: {refused:?}"),
         }
     }
-    wait::until("the lock is let go", || async {
+    wait::until("the lock is released", || async {
         drop(cluster.submit_to(leader, "group", "add 1").await);
         match cluster.replica(leader, "locks").await?.timers_pending {
             0 => Ok(()),

@@ -209,7 +209,7 @@ async fn replica_with_damaged_log_is_replaced_automatically() {
     corrupt_entry(&cluster);
     cluster.node_mut(VICTIM).start();
     cluster.ready().await;
-    wait::until("it is replaced", || async {
+    wait::until("the replica is replaced", || async {
         let replica = cluster.replica(VICTIM, "pairs").await?;
         let described = cluster.quorate(&["group", "describe", "test/pairs", "--output", "json"]).json();
         let ended = described["alarms"][0]["ended_ms"].as_u64();
@@ -302,7 +302,7 @@ async fn corrupt_state_value_is_never_served_and_restart_repairs_it() {
         let damaged = format!("get key-{}", PAIR_COUNT / 2);
         match cluster.query_at(VICTIM, "pairs", &damaged, Consistency::Local).await {
             Err(status) if status.message().contains("to rebuild it from snapshots and logs") => Ok(()),
-            Err(status) => Err(format!("it is not read yet: {status:?}")),
+            Err(status) => Err(format!("the damaged value has not been read yet: {status:?}")),
             Ok(response) => {
                 let reply = quorate_end_to_end::requests::reply(response.outcome.as_ref());
                 assert_eq!(reply, value(PAIR_COUNT / 2), "the damaged value was served");

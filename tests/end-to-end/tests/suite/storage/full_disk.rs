@@ -50,7 +50,7 @@ fn fill_disk(path: &Path) {
 /// Waits until the victim's gRPC health check returns `expected`. The health status lags slightly behind the
 /// node's state.
 async fn wait_for_health(cluster: &Cluster, expected: ServingStatus) {
-    wait::until(&format!("its health is {expected:?}"), async || {
+    wait::until(&format!("the node's health is {expected:?}"), async || {
         let mut client = HealthClient::new(cluster.channel(VICTIM).await);
         let answer = client.check(HealthCheckRequest::default()).await.expect("the node responds");
         let status = answer.into_inner().status();
@@ -157,7 +157,7 @@ async fn full_disk_is_reported_and_node_recovers_when_space_frees() {
 
     // Once space is freed, the node recovers without an external restart.
     fs::remove_file(&ballast).expect("the file is removed");
-    wait::until("the node takes part again", || async {
+    wait::until("the node participates again", || async {
         let status = cluster.status(VICTIM).await?;
         if status.failure.is_none() && status.registered {
             Ok(())

@@ -40,5 +40,5 @@ async fn check_detects_writes_lost_by_disk_that_ignores_syncs() {
     cluster.ready().await;
     cluster.wait_for_progress(1).await;
     let error = cluster.check(true).await.expect_err("ten commands of each client are lost");
-    assert!(error.contains("comes behind step"), "{error}");
+    assert!(error.contains("follows step"), "{error}");
 }

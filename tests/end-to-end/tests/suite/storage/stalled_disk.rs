@@ -67,9 +67,9 @@ async fn leader_with_stalled_disk_transfers_leadership_and_recovers() {
 
     drop(frozen);
     ExpectedReport::node_failed("disk").wait(&cluster, false).await;
-    wait::until("the node takes part again", async || match readiness(&cluster).await {
+    wait::until("the node is ready again", async || match readiness(&cluster).await {
         200 => Ok(()),
-        status => Err(format!("it is not ready: {status}")),
+        status => Err(format!("the node is not ready: {status}")),
     })
     .await;
     cluster.assert_replicas_converge("busy").await;

@@ -38,7 +38,8 @@ impl ConfigChangeListener for RecordingListener {
 
 impl NamingEventListener for RecordingListener {
     fn event(&self, event: Arc<NamingChangeEvent>) {
-        *self.instances.lock().expect("the lock is not poisoned") = event.instances.as_ref().map_or(0, Vec::len);
+        *self.instances.lock().expect("the lock is not poisoned") =
+            event.instances.as_ref().map_or(0, Vec::len);
     }
 }
 

@@ -19,8 +19,8 @@ impl Reference {
         let (first, point) = self.0.entry(index).or_insert_with(|| (result.clone(), applied.clone()));
         if (&*first, &*point) != (result, applied) {
             return Err(format!(
-                "replica {replica_index} made of entry {index}: {result:?} at {applied:?}, and the first one: \
-                {first:?} at {point:?}"
+                "replica {replica_index} diverged at entry {index}: got {result:?} at {applied:?}, but the \
+                 first execution got {first:?} at {point:?}"
             ));
         }
         Ok(())

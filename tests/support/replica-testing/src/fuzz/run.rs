@@ -154,7 +154,7 @@ impl<'a> Run<'a> {
         };
         match self.reference.point(index) {
             Some(point) if point != replica.memory.replica.applied() => {
-                Err(format!("replica {replica_index} installed another state at entry {index}"))
+                Err(format!("replica {replica_index} installed a different state at entry {index}"))
             }
             _ => Ok("install a snapshot"),
         }
