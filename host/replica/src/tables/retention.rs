@@ -1,5 +1,7 @@
 //! The host's answers to commands that involve retained events, consumers or idempotency keys.
 
+use crate::ports::Outcome;
+
 /// The result of a command that left the plugin's state unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RetentionAnswer {
@@ -60,7 +62,7 @@ impl RetentionAnswer {
     }
 }
 
-impl From<RetentionRefusal> for super::Outcome {
+impl From<RetentionRefusal> for Outcome {
     fn from(refusal: RetentionRefusal) -> Self {
         Self::Retention(RetentionAnswer::Refused(refusal))
     }
