@@ -44,7 +44,7 @@ impl Inventory {
                 _ = self.catalogs.entry((cluster, scope)).or_default().insert(time);
             }
             ObjectName::Run(cluster, scope, retention_ms) => {
-                _ = self.runs.insert((cluster, scope, retention_ms))
+                _ = self.runs.insert((cluster, scope, retention_ms));
             }
             ObjectName::Plugin(cluster, tenant, digest) => _ = self.plugins.insert((cluster, tenant, digest)),
             ObjectName::Part(id, part) => {

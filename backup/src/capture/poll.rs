@@ -45,7 +45,7 @@ impl Capture {
             match result {
                 Ok(node_responses) => {
                     node_responses.into_iter().for_each(|response| {
-                        responses.entry(response.group).or_default().push((node, response))
+                        responses.entry(response.group).or_default().push((node, response));
                     });
                 }
                 Err(error) => {

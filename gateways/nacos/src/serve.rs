@@ -173,7 +173,7 @@ async fn serve_grpc(
     let mut resets = JoinSet::new();
     for connection in gateway.connections.all() {
         resets.spawn(async move {
-            connection.send(server_request("ConnectResetRequest", "reset", json!({}))).await
+            connection.send(server_request("ConnectResetRequest", "reset", json!({}))).await;
         });
     }
     sleep(REDIRECT_GRACE_PERIOD).await;

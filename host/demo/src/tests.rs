@@ -146,7 +146,7 @@ fn detects_data_loss_after_relocation() {
 #[test]
 fn detects_diverged_or_lagging_replicas() {
     let diverged = failed_checks(|observations| {
-        observations.kv.final_state.replicas[2].digest = Bytes::from_static(&[0xff; 16])
+        observations.kv.final_state.replicas[2].digest = Bytes::from_static(&[0xff; 16]);
     });
     assert_eq!(names(&diverged), ["kv_replicas_equal"]);
     assert!(diverged[0].detail.contains("node 3 at 70 with ffffffffffff"), "{}", diverged[0].detail);

@@ -166,7 +166,7 @@ impl Waiters {
             };
             match batched.last_mut() {
                 Some((channel, batch)) if channel.same_channel(reply) => {
-                    batch.push((request, outcome.into_answer()))
+                    batch.push((request, outcome.into_answer()));
                 }
                 _ => batched.push((reply.clone(), vec![(request, outcome.into_answer())])),
             }

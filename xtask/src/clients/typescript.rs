@@ -136,7 +136,7 @@ fn test(workspace: &Workspace, server: &Server) -> Result<()> {
             tests.env(CHROMIUM_VARIABLE, path);
         }
         Err(reason) => {
-            quorate_skip::report_skipped("the TypeScript client in a browser", &format!("{reason:#}"))
+            quorate_skip::report_skipped("the TypeScript client in a browser", &format!("{reason:#}"));
         }
     }
     cargo::run(server.set_environment(&mut tests))

@@ -274,7 +274,7 @@ impl BatchStream {
                     .push(in_span(span, on_behalf_of(self.auth.caller(), queries.run(self.node.clone()))));
             }
             Err(error) => {
-                self.answers.extend(similar.iter().map(|query| failure_answer(query.sequence, &error)))
+                self.answers.extend(similar.iter().map(|query| failure_answer(query.sequence, &error)));
             }
         }
     }

@@ -288,7 +288,7 @@ impl Replica {
         let is_acceptable = is_willing && term == raft.term && last == raft.raft_log.last_index();
         match kind {
             RaftMessageType::Heartbeat => {
-                self.hibernation.accepts_proposal = is_acceptable && raft.leader_id == from
+                self.hibernation.accepts_proposal = is_acceptable && raft.leader_id == from;
             }
             RaftMessageType::HeartbeatResponse if self.hibernation.is_hibernating => {}
             RaftMessageType::HeartbeatResponse if is_acceptable && self.hibernation.is_proposed => {

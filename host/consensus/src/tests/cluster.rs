@@ -424,7 +424,7 @@ impl Cluster {
                 }
             }
             Effect::Restore { group, point, .. } => {
-                self.schedule_work(id, group, ApplyTask::Restore { point })
+                self.schedule_work(id, group, ApplyTask::Restore { point });
             }
             // The simulated disk stores snapshots by index, and the same snapshot may arrive again, so none
             // is deleted.
@@ -435,10 +435,10 @@ impl Cluster {
                 self.schedule(delay, Event::Fetch { node: id, incarnation, group, first, last, bytes_max });
             }
             Effect::Refused { request, reason, .. } => {
-                self.record_answer(id, request, Answer::Refused(reason))
+                self.record_answer(id, request, Answer::Refused(reason));
             }
             Effect::ReadReady { request, index, .. } => {
-                self.record_answer(id, request, Answer::Read { index })
+                self.record_answer(id, request, Answer::Read { index });
             }
             Effect::LeaderTransferred { request, leader, .. } => {
                 self.record_answer(id, request, Answer::Transferred { to: leader.replica });
@@ -588,7 +588,7 @@ impl Cluster {
                 self.input(id, Input::group(group, GroupInput::Persisted { sequence: persist.sequence }));
             }
             Some(LogWrite::Compact { truncated, configuration }) => {
-                hosted.disk.compact(truncated, &configuration)
+                hosted.disk.compact(truncated, &configuration);
             }
             None => {}
         }

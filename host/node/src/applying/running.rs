@@ -100,7 +100,7 @@ impl<W> RunningReplica<W> {
                 self.snapshots.request(waiter, &mut self.replica, is_leader, effects)?;
             }
             ApplyInput::SnapshotDue => {
-                self.snapshots.interval_elapsed(&mut self.replica, is_leader, effects)?
+                self.snapshots.interval_elapsed(&mut self.replica, is_leader, effects)?;
             }
             ApplyInput::MeasurementDue => {
                 self.snapshots.save_or_measure(&mut self.replica, is_leader, effects)?;
@@ -154,7 +154,7 @@ impl<W> RunningReplica<W> {
             // `Applier` has already handled this timer.
             ApplyInput::Woken(Wake::FlushWrites) => {}
             ApplyInput::CallbackReadPointMissed => {
-                effects.extend(self.callback_read_point().map(ApplyEffect::CallbackReadPoint))
+                effects.extend(self.callback_read_point().map(ApplyEffect::CallbackReadPoint));
             }
             ApplyInput::ObserverFailed { slot, fault } => {
                 // A permanent fault that an observer finds in the local state affects the whole replica.

@@ -126,7 +126,7 @@ impl<W> RunningReplica<W> {
         match checkpoint {
             Some(CheckpointResult::Taken(info)) => self.snapshots.on_taken(info, effects),
             Some(CheckpointResult::Failed(failure)) => {
-                self.snapshots.on_checkpoint_failed(index, failure, effects)
+                self.snapshots.on_checkpoint_failed(index, failure, effects);
             }
             Some(CheckpointResult::InProgress { .. }) | None => {}
         }

@@ -127,7 +127,7 @@ impl Controller {
                 self.members.on_answered(group, change_number, refusal);
             }
             ControlInput::ClusterStored { is_stored } => {
-                self.cluster.on_stored((!is_stored).then_some(retry_at))
+                self.cluster.on_stored((!is_stored).then_some(retry_at));
             }
             ControlInput::Created { group, result } => self.hosting.on_created(group, result, retry_at),
             ControlInput::Opened { group, result: opened } => {

@@ -173,7 +173,7 @@ impl<'a> Planner<'a> {
                     );
                 }
                 Err(obstacle) => {
-                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, why: obstacle }))
+                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, why: obstacle }));
                 }
             }
         }

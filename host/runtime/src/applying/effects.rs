@@ -35,7 +35,7 @@ impl ApplyWorker {
         let (shared, handles) = (&self.shared, &self.handles);
         match effect {
             ApplyEffect::NotifyRaft(event) => {
-                handles.inbox.push_feedback([Input::group(shared.group, event)])
+                handles.inbox.push_feedback([Input::group(shared.group, event)]);
             }
             ApplyEffect::CloseRaft => handles.inbox.push_feedback([Input::Close { group: shared.group }]),
             ApplyEffect::PublishStatus => self.publish_progress(),
@@ -57,7 +57,7 @@ impl ApplyWorker {
                 self.observers.callback(ObserveWork::Callback { point, event });
             }
             ApplyEffect::CallbackReadPoint(point) => {
-                self.observers.callback(ObserveWork::RetryCallbacks(point))
+                self.observers.callback(ObserveWork::RetryCallbacks(point));
             }
             ApplyEffect::ReplaceObserver { slot, observer } => {
                 self.observers.replace_observer(slot, ObserveWork::Replace(observer));

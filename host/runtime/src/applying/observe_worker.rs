@@ -148,7 +148,7 @@ impl ObserveWorker {
                     callback.proposals.into_iter().for_each(|command| self.propose(command));
                 }
                 ObserveEffect::CallbackReadPointMissed => {
-                    self.shared.send_to_apply(ApplyInput::CallbackReadPointMissed)
+                    self.shared.send_to_apply(ApplyInput::CallbackReadPointMissed);
                 }
                 ObserveEffect::Failed(fault) => {
                     tracing::warn!(group = %self.shared.info.name, %fault, "callback failed with a host fault");
@@ -208,7 +208,7 @@ impl Worker for ObserveWorker {
                 self.run_callbacks(|driver, effects| driver.callback(&point, event, effects));
             }
             ObserveWork::RetryCallbacks(point) => {
-                self.run_callbacks(|driver, effects| driver.run_pending_callbacks(&point, effects))
+                self.run_callbacks(|driver, effects| driver.run_pending_callbacks(&point, effects));
             }
             ObserveWork::Replace(observer) => {
                 self.run_callbacks(|driver, effects| driver.replace_observer(observer, effects));

@@ -96,7 +96,7 @@ impl RaftInbox {
     pub(crate) fn push_request(&self, tenant: &str, input: Input) -> Result<(), InboxError> {
         let (max, mut result) = (self.requests_max.load(Ordering::Relaxed), Ok(()));
         self.partition.route(input, |raft_worker, input| {
-            result = self.queues[raft_worker].push_request(tenant, input, max)
+            result = self.queues[raft_worker].push_request(tenant, input, max);
         });
         result
     }
@@ -196,7 +196,7 @@ impl RaftInbox {
             let (sender, reply) = oneshot::channel();
             let read = read.clone();
             queue.push_call(RaftWorkerCall::Inspect(Box::new(move |raft_worker, busy| {
-                _ = sender.send(read(raft_worker, busy))
+                _ = sender.send(read(raft_worker, busy));
             })));
             replies.push(reply);
         }

@@ -160,7 +160,7 @@ impl RaftThread {
                 self.apply(group, ApplyInput::TimeSet { time_ms, at });
             }
             Effect::LeaderEstablished { group, term } => {
-                self.apply(group, ApplyInput::LeaderEstablished { term })
+                self.apply(group, ApplyInput::LeaderEstablished { term });
             }
             // Run the divergence check now. At its scheduled time it would wake the group, which would then
             // need a full idle period to hibernate again.

@@ -186,7 +186,7 @@ impl Batches {
             for (request, command) in (first.0..).map(RequestId).zip(&batch.commands) {
                 match command {
                     Some(command) if command.deadline <= now => {
-                        expired.push((request, Err(Unanswered::TIMED_OUT)))
+                        expired.push((request, Err(Unanswered::TIMED_OUT)));
                     }
                     Some(command) => next_deadline = next_deadline.min(command.deadline),
                     None => {}

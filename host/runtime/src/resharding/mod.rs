@@ -245,7 +245,7 @@ impl Resharders {
             self.counters.failed.add(end.failure.is_some().into());
             match end.failure {
                 Some(failure) => {
-                    tracing::warn!(%group, moved_bytes, why = failure.cause, "resharding failed")
+                    tracing::warn!(%group, moved_bytes, why = failure.cause, "resharding failed");
                 }
                 None => tracing::info!(%group, moved_bytes, "resharding ended"),
             }

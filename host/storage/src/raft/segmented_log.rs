@@ -59,7 +59,7 @@ impl SegmentedLog {
         let (newest, offset) = loop {
             let segment = Arc::new(Segment::in_directory(&directory, purged + 1 + sealed.len() as u64));
             match replay(&segment, |write, entries| {
-                database.overlay_mut().add_write(&segment, write, entries)
+                database.overlay_mut().add_write(&segment, write, entries);
             })? {
                 SegmentEnd::Sealed => sealed.push_back(segment),
                 SegmentEnd::Open { offset } => break (segment, offset),

@@ -107,7 +107,7 @@ impl Simulation {
         };
         if self.random.disruptions.chance(500) {
             return self.if_enabled(FaultKind::Damage, |simulation| {
-                simulation.damage_remaining_member(record, &current)
+                simulation.damage_remaining_member(record, &current);
             });
         }
         let is_member =

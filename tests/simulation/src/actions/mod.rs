@@ -117,11 +117,11 @@ impl Simulation {
             }
             890..920 if !self.plan.catalog_manages_members => self.destroy_removed_replicas(),
             920..930 => {
-                self.if_enabled(FaultKind::Versions, |simulation| simulation.request_version_change(group))
+                self.if_enabled(FaultKind::Versions, |simulation| simulation.request_version_change(group));
             }
             930..950 => self.unfreeze(group),
             950..956 => {
-                self.if_enabled(FaultKind::Versions, |simulation| simulation.request_settings_change(group))
+                self.if_enabled(FaultKind::Versions, |simulation| simulation.request_settings_change(group));
             }
             _ => self.change_groups(),
         }
@@ -184,17 +184,17 @@ impl Simulation {
             }),
             72..74 => self.recover_needlessly(group),
             74..79 => {
-                self.if_enabled(FaultKind::Transfer, |simulation| simulation.transfer_to_random_voter(group))
+                self.if_enabled(FaultKind::Transfer, |simulation| simulation.transfer_to_random_voter(group));
             }
             79..82 => {
-                self.if_enabled(FaultKind::Priorities, |simulation| simulation.change_priorities(group))
+                self.if_enabled(FaultKind::Priorities, |simulation| simulation.change_priorities(group));
             }
             82..84 => {
                 let other = self.random_node();
                 self.notify_raft(node, [Input::Unreachable { node: other }]);
             }
             84..87 => {
-                self.if_enabled(FaultKind::Corrupt, |simulation| simulation.corrupt_random_voter(group))
+                self.if_enabled(FaultKind::Corrupt, |simulation| simulation.corrupt_random_voter(group));
             }
             87..89 => self.if_enabled(FaultKind::Damage, |simulation| simulation.damage_random_member(group)),
             _ => self.if_enabled(FaultKind::Members, |simulation| {

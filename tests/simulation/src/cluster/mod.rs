@@ -236,20 +236,20 @@ impl Simulation {
     fn handle_event(&mut self, event: Event) {
         match event {
             Event::Tick { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
-                self.tick(node)
+                self.tick(node);
             }
             Event::Wake { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
-                self.step_raft_workers(node)
+                self.step_raft_workers(node);
             }
             Event::Deliver { from, message } => self.deliver(from, *message),
             Event::SnapshotArrives { transfer, snapshot, message } => {
                 self.on_snapshot_arrived(transfer, *snapshot, *message);
             }
             Event::Tell { node, incarnation, input } if self.is_current_incarnation(node, incarnation) => {
-                self.notify_raft(node, [*input])
+                self.notify_raft(node, [*input]);
             }
             Event::LogWritten { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
-                self.on_log_written(node)
+                self.on_log_written(node);
             }
             Event::Fetch { node, incarnation, group, first, last, bytes_max }
                 if self.is_current_incarnation(node, incarnation) =>
@@ -257,10 +257,10 @@ impl Simulation {
                 self.fetch_log_entries(node, group, first, last, bytes_max);
             }
             Event::Apply { node, incarnation, group } if self.is_current_incarnation(node, incarnation) => {
-                self.apply_next(node, group)
+                self.apply_next(node, group);
             }
             Event::Observe { node, incarnation, group } if self.is_current_incarnation(node, incarnation) => {
-                self.observe_next(node, group)
+                self.observe_next(node, group);
             }
             Event::ObserverFailed { node, incarnation, group }
                 if self.is_current_incarnation(node, incarnation) =>
@@ -290,7 +290,7 @@ impl Simulation {
             Event::Compiled { node, incarnation, plugin }
                 if self.is_current_incarnation(node, incarnation) =>
             {
-                self.on_plugin_compiled(node, plugin)
+                self.on_plugin_compiled(node, plugin);
             }
             Event::Fetched { node, incarnation, plugin, from }
                 if self.is_current_incarnation(node, incarnation) =>
@@ -299,11 +299,11 @@ impl Simulation {
             }
             Event::HurtAmidChange { group } if !self.is_healing => self.break_replica_during_change(group),
             Event::DamageStates { node } if !self.is_healing && !self.in_final_isolation => {
-                self.damage_states(node)
+                self.damage_states(node);
             }
             Event::MoveLeader { group, to } if !self.is_healing => self.move_leader(group, to),
             Event::Look { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
-                self.reconcile(node)
+                self.reconcile(node);
             }
             Event::Host { node, incarnation, group, replica, operation }
                 if self.is_current_incarnation(node, incarnation) =>
@@ -318,16 +318,16 @@ impl Simulation {
                 self.crash_and_restart(node);
             }
             Event::Restart { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
-                self.crash_and_restart(node)
+                self.crash_and_restart(node);
             }
             Event::Start { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
-                self.start_node(node)
+                self.start_node(node);
             }
             Event::Resume { node, incarnation, since } if self.is_current_incarnation(node, incarnation) => {
-                self.resume(node, since)
+                self.resume(node, since);
             }
             Event::RoomAgain { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
-                self.set_at_capacity(node, false)
+                self.set_at_capacity(node, false);
             }
             Event::Attested { from, to, attestation } => self.deliver_attestation(from, to, attestation),
             Event::Woken { node, incarnation, group, wake, generation }
@@ -337,7 +337,7 @@ impl Simulation {
             }
             Event::Answer { request, .. } => self.deliver_control_result(request),
             Event::ReadDue { read, generation: step_generation, .. } => {
-                self.on_read_timer(read, step_generation)
+                self.on_read_timer(read, step_generation);
             }
             Event::Operate => self.poll_recovery(),
             Event::BackupRound => self.backup_round(),

@@ -132,7 +132,7 @@ impl Simulation {
                 self.notify_controller(id, ControlInput::ClusterStored { is_stored: true });
             }
             ControlEffect::Create { group, replica } => {
-                self.schedule_replica_operation(id, group, replica, ReplicaOperation::Create)
+                self.schedule_replica_operation(id, group, replica, ReplicaOperation::Create);
             }
             ControlEffect::Open { group, replica, plugin } => {
                 self.schedule_replica_operation(id, group, replica, ReplicaOperation::Open(plugin));
@@ -161,7 +161,7 @@ impl Simulation {
                 match renewal {
                     ReplacementPlan::ReplaceJoining => self.coverage.newcomers_replaced += 1,
                     ReplacementPlan::ReplaceMember if is_changing => {
-                        self.coverage.member_changes_reverted += 1
+                        self.coverage.member_changes_reverted += 1;
                     }
                     _ => {}
                 }

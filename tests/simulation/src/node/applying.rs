@@ -148,7 +148,7 @@ impl Simulation {
             ApplyEffect::EventsSkipped => self.skip_events(id, group),
             ApplyEffect::IndexReached(_) => self.on_catalog_refreshed(id),
             ApplyEffect::Refused { waiter: Waiter::Client(request), .. } => {
-                self.history.record_refused(request)
+                self.history.record_refused(request);
             }
             ApplyEffect::Refused { waiter: Waiter::Transfer { transfer, .. }, .. } => {
                 self.end_transfer(transfer, false);
@@ -163,10 +163,10 @@ impl Simulation {
                 self.enqueue_observe(id, group, ObserveWork::Callback { point, event });
             }
             ApplyEffect::CallbackReadPoint(point) => {
-                self.enqueue_observe(id, group, ObserveWork::RetryCallbacks(point))
+                self.enqueue_observe(id, group, ObserveWork::RetryCallbacks(point));
             }
             ApplyEffect::ReplaceObserver { observer, .. } => {
-                self.enqueue_observe(id, group, ObserveWork::Replace(observer))
+                self.enqueue_observe(id, group, ObserveWork::Replace(observer));
             }
             ApplyEffect::ReleaseObservers => self.enqueue_observe(id, group, ObserveWork::Release),
             ApplyEffect::SaveSnapshot(snapshot) => self.save_snapshot(id, group, snapshot),
@@ -280,7 +280,7 @@ impl Simulation {
                         .for_each(|(request, answer)| self.answer_request(group, request, answer));
                 }
                 ApplyEffect::Refused { waiter: Waiter::Client(request), .. } => {
-                    self.history.record_refused(request)
+                    self.history.record_refused(request);
                 }
                 _ => {}
             }

@@ -59,7 +59,7 @@ impl Simulation {
         };
         match work {
             ObserveWork::Query { point, request, query } => {
-                self.run_query(id, group, &point, request, &query)
+                self.run_query(id, group, &point, request, &query);
             }
             ObserveWork::Callback { point, event } => {
                 self.call_on_apply_instance(id, group, Bug::CallbackOnApplyInstance, |instance| {
@@ -69,7 +69,7 @@ impl Simulation {
             }
             ObserveWork::RetryCallbacks(point) => {
                 self.run_callbacks(id, group, |driver, effects| {
-                    driver.run_pending_callbacks(&point, effects)
+                    driver.run_pending_callbacks(&point, effects);
                 });
             }
             ObserveWork::Replace(observer) => {
@@ -216,7 +216,7 @@ impl Simulation {
                     }
                 }
                 ObserveEffect::CallbackReadPointMissed => {
-                    self.enqueue_apply(id, group, ApplyInput::CallbackReadPointMissed)
+                    self.enqueue_apply(id, group, ApplyInput::CallbackReadPointMissed);
                 }
                 ObserveEffect::Failed(fault) => {
                     self.enqueue_apply(id, group, ApplyInput::ObserverFailed { slot: 0, fault });

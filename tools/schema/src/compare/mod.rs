@@ -48,7 +48,7 @@ pub fn breaking_changes(old: &Description, new: Option<&Description>) -> Vec<Bre
         let subject = format!("event {}", event.name);
         match new.events.iter().find(|next| next.name == event.name) {
             Some(next) => {
-                comparison.compare_values(&subject, "payload", Flow::Output, &event.payload, &next.payload)
+                comparison.compare_values(&subject, "payload", Flow::Output, &event.payload, &next.payload);
             }
             None => comparison.report(&subject, "was removed"),
         }
@@ -58,7 +58,7 @@ pub fn breaking_changes(old: &Description, new: Option<&Description>) -> Vec<Bre
         let next = new.rejections.iter().find(|next| next.code == rejection.code);
         match (&rejection.data, next.map(|next| &next.data)) {
             (Some(data), Some(Some(next))) => {
-                comparison.compare_values(&subject, "data", Flow::Output, data, next)
+                comparison.compare_values(&subject, "data", Flow::Output, data, next);
             }
             (Some(_), Some(None)) => comparison.report(&subject, "no longer has data"),
             _ => {}

@@ -107,7 +107,7 @@ impl<'a> ValueComparison<'a> {
                 }
             }
             (Shape::Enum(written), Shape::Enum(read)) => {
-                self.check_enums(&writer[*written], &reader[*read], path)
+                self.check_enums(&writer[*written], &reader[*read], path);
             }
             (Shape::List(written), Shape::List(read)) => self.check(written, read, &format!("{path}[]")),
             (Shape::Map(written), Shape::Map(read)) => self.check(written, read, &format!("{path}.*")),

@@ -94,7 +94,7 @@ fn refused_slice_returns_intact_to_its_source() {
             (prepared(|target| target.order(RangeOrder::Close { resharding: 1 })), "has left"),
             (
                 prepared(|target| {
-                    target.order(RangeOrder::SetBounds(target.set_bounds_order("a", Some("b"))))
+                    target.order(RangeOrder::SetBounds(target.set_bounds_order("a", Some("b"))));
                 }),
                 "its start",
             ),
