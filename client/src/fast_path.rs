@@ -193,7 +193,8 @@ impl Client {
         let answer = if is_batched { attempt.send_batched(|| request().into_batched()).await } else { None };
         let answer = match answer {
             Some(Err(unsent @ AttemptError::Unsent(_))) => {
-                // A malformed token ends the stream before it has a caller to report the error to.
+                // A malformed token ends the stream before any caller is registered to receive the error, so
+                // check the token here.
                 self.connections().credentials().header().map_err(AttemptError::Reported)?;
                 return Err(unsent);
             }

@@ -70,8 +70,9 @@ pub(crate) fn moving_backoff() -> Backoff {
     Backoff::new(SHORTEST, LONGEST)
 }
 
-/// After a node has timed out waiting for a quorum, at most the attempt's time divided by this value remains.
-/// Nodes reserve half of that for the response, and may make their last check slightly earlier.
+/// After a node has timed out waiting for a quorum, the time left is at most the attempt's timeout divided by
+/// this value. Nodes reserve half of that remainder for sending the response, and may make their last check
+/// slightly earlier.
 const TIME_RESERVE_DIVISOR: u32 = 5;
 
 /// Returns whether a node used up the attempt's time waiting for a quorum. The remaining time was reserved

@@ -31,7 +31,8 @@ pub(crate) type RequestResult = Result<batched_answer::Result, NoAnswer>;
 #[derive(Debug)]
 pub(super) enum Notification {
     Answer(RequestResult),
-    /// The caller must now set its own timer. The answer will arrive on this new receiver.
+    /// The stream's shared timer has fired, so the caller must now set its own timer. The answer will arrive
+    /// on this new receiver.
     Reminder(oneshot::Receiver<Notification>),
 }
 
@@ -53,7 +54,8 @@ impl Responder {
         self.sender.as_ref().is_none_or(oneshot::Sender::is_closed)
     }
 
-    /// Reminds the caller to set its own timer, unless it was already reminded.
+    /// Notifies the caller that the shared timer has fired, so that it sets its own timer. Only the first
+    /// call has an effect.
     pub(super) fn remind(&mut self) {
         if !mem::replace(&mut self.is_reminded, true) {
             let (sender, receiver) = oneshot::channel();
@@ -150,7 +152,7 @@ impl InFlight {
         }
     }
 
-    /// Reminds all callers to set their own timers.
+    /// Notifies all callers that the shared timer has fired, so that they set their own timers.
     pub(super) fn remind(&self) {
         self.lock().iter_mut().flat_map(FxHashMap::values_mut).for_each(Responder::remind);
     }

@@ -74,8 +74,8 @@ pub(crate) struct PendingResponse {
 }
 
 impl PendingResponse {
-    /// Waits for the answer. Returns `None` on a reminder, after which the caller must set its own timer. A
-    /// reminder may arrive earlier than the caller requested.
+    /// Waits for the answer. Returns `None` if the stream's shared timer fires first, after which the caller
+    /// must set its own timer. The shared timer may fire earlier than the caller requested.
     pub(crate) async fn answer_unless_reminded(&mut self) -> Option<RequestResult> {
         match (&mut self.receiver).await {
             Ok(Notification::Answer(answer)) => Some(answer),
@@ -143,8 +143,8 @@ impl BatchStream {
     }
 
     /// Queues a request without waiting. Returns `None` if too many requests are unanswered, or the node does
-    /// not support batching. A caller without its own timer passes `remind_by`, and is
-    /// [reminded](PendingResponse::answer_unless_reminded) no later than that.
+    /// not support batching. A caller without its own timer passes `timer_deadline`, and the stream's shared
+    /// timer [wakes it](PendingResponse::answer_unless_timer_fires) no later than that.
     pub(crate) fn try_send(
         &self,
         request: CommandOrQuery,

@@ -14,8 +14,8 @@ use quorate_types::TraceContext;
 use rustc_hash::FxHashMap;
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-/// The fixed size that each request counts toward the message limit. It ensures that a message introduces at
-/// most `GROUPS_MAX / 2` new groups.
+/// The fixed overhead, in bytes, that each request adds toward the message size limit. It ensures that a
+/// message introduces at most `GROUPS_MAX / 2` new groups.
 const REQUEST_FRAME_BYTES: usize = 2 * MESSAGE_BYTES_MAX / GROUPS_MAX;
 
 /// The maximum number of yields before a message is sent, even if more requests keep arriving.
@@ -52,8 +52,8 @@ impl Outgoing {
                     self.yield_to_callers().await;
                 }
             }
-            // Move the callers under the queue's lock, so that a reminder finds each one either queued or in
-            // flight.
+            // Move the requests to `in_flight` under the queue's lock, so that the shared timer cannot miss a
+            // caller when it fires.
             let built = self.send_queue.with_all(|queued| {
                 let (message, responders) = self.builder.build(queued);
                 self.has_backlog = !queued.is_empty();

@@ -2,7 +2,7 @@
 //!
 //! Setting and clearing a timer for each call costs a tenth of the client's work per call, and these timers
 //! almost never fire. So the first caller sets one, and later callers rely on it. When it fires, every
-//! waiting caller gets a reminder to set its own timer.
+//! waiting caller is notified and sets its own timer.
 
 use super::{in_flight::InFlight, send_queue::SendQueue};
 use rustc_hash::FxHashMap;
@@ -18,8 +18,8 @@ use tokio::{
 pub(super) struct Reminders {
     send_queue: Weak<SendQueue>,
     in_flight: Weak<InFlight>,
-    /// The next reminder time for each runtime. Callers rely only on their own runtime's timer, because
-    /// another runtime may not be driven.
+    /// The time at which each Tokio runtime's timer fires next. Callers rely only on their own runtime's
+    /// timer, because another runtime may not be driven.
     due: Mutex<FxHashMap<runtime::Id, Instant>>,
 }
 
@@ -33,7 +33,7 @@ impl Reminders {
         self.due.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Ensures that every caller that is currently waiting is reminded no later than `at`.
+    /// Ensures that a timer fires no later than `at`, and notifies every caller that is currently waiting.
     pub(super) fn remind_by(self: &Arc<Self>, at: Instant) {
         let (runtime, mut due) = (Handle::current().id(), self.due());
         if due.get(&runtime).is_some_and(|due| *due <= at) {
@@ -49,8 +49,8 @@ impl Reminders {
     }
 }
 
-/// A guard that sends the reminders when dropped: when its timer fires, or when its runtime shuts down
-/// earlier.
+/// A guard that notifies the waiting callers when dropped: when its timer fires, or when its runtime shuts
+/// down earlier.
 struct Reminder {
     reminders: Arc<Reminders>,
     runtime: runtime::Id,
@@ -64,7 +64,7 @@ impl Drop for Reminder {
         if due.get(&self.runtime) != Some(&self.at) {
             return;
         }
-        // Remove the entry first, so that a concurrent caller is either reminded below or sets a new timer.
+        // Remove the entry first, so that a concurrent caller is either notified below or sets a new timer.
         due.remove(&self.runtime);
         drop(due);
         // Visit the queues in the order in which requests move through them, so that none is missed in
@@ -131,7 +131,7 @@ mod tests {
         work()
     }
 
-    /// Waits for a reminder, and returns the receiver on which the answer will arrive.
+    /// Waits for the shared timer's notification, and returns the receiver on which the answer will arrive.
     async fn expect_reminder(receiver: oneshot::Receiver<Notification>) -> oneshot::Receiver<Notification> {
         match timeout(TEST_TIMEOUT, receiver).await {
             Ok(Ok(Notification::Reminder(next))) => next,

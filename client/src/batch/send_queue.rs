@@ -1,7 +1,7 @@
 //! The queue of requests that wait to be sent on a batch stream.
 //!
-//! A channel would not work: reminders must reach the queued requests, and a request that is sent into a
-//! closing channel stays there unanswered as long as any sender exists.
+//! A channel would not work: the shared timer must be able to notify the callers of queued requests, and a
+//! request that is sent into a closing channel stays there unanswered as long as any sender exists.
 
 use super::QueuedRequest;
 use std::{

@@ -97,8 +97,9 @@ struct Follower {
 impl Follower {
     async fn snapshot(&mut self) -> Result<FollowItem, ClientError> {
         let Self { group, query, options, .. } = &*self;
-        // The watch starts first, so that the linearizable answer is at least as recent as its starting point. After a
-        // redirect it starts again, because the answer would also reflect events of the key's previous range.
+        // Start the watch before the query, so that the linearizable answer is at least as recent as the
+        // watch's starting point. After a redirect, restart the watch, because the answer would also reflect
+        // events of the key's previous range.
         let open = |range: Arc<SharedSession>, deadline| async move {
             let events = group.watch(options.clone()).await?;
             let (client, route) = (&group.client, group.route.as_ref());

@@ -9,7 +9,7 @@ use quorate_types::{ROUTING_KEY_BYTES_MAX, Route};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
 
-/// After this many refusals, a call fetches the map instead of following a long chain of redirects.
+/// After this many refusals, a call fetches the range map instead of following a long chain of redirects.
 const REFUSALS_PER_FETCH: u32 = 3;
 
 /// The mechanism that deduplicates a request. It determines whether the request may change ranges after a lost response.
@@ -58,7 +58,8 @@ impl GroupHandle {
         self.load_map(None, self.client.config().deadline).await
     }
 
-    /// Like [`GroupHandle::range_map`], but always fetches the map. Routed calls update it without this.
+    /// Like [`GroupHandle::range_map`], but always fetches the map. Calls with a routing key update the
+    /// cached map automatically, so they do not need this.
     ///
     /// # Errors
     /// Fails like [`Client::list_ranges`](crate::Client::list_ranges).

@@ -49,7 +49,8 @@ impl GroupHandle {
                 Ok(response) => return response.try_into(),
                 Err(error) => error,
             };
-            // After an ambiguous attempt the reason is OUTCOME_UNKNOWN, so a new ticket cannot cause a duplicate.
+            // After an attempt with an unknown outcome, the reason is `OUTCOME_UNKNOWN`. With the two reasons
+            // below, the command was thus not applied, and a new ticket cannot cause a duplicate.
             match error.reason.as_str() {
                 reason::SESSION_EXPIRED => session.invalidate(&sequence.window),
                 reason::SESSION_WINDOW_FULL => {}

@@ -50,7 +50,7 @@ impl Error {
         }
     }
 
-    /// Whether an `expect` command found another value.
+    /// Returns whether the plugin rejected an `expect` command because the key has a different value.
     pub(super) fn is_mismatch(&self) -> bool {
         matches!(self, Self::Rejected(message) if message.starts_with("MISMATCH: "))
     }

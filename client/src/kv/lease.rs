@@ -48,8 +48,8 @@ impl Grant {
         }
     }
 
-    /// Renews the lease if `auto_renew` is set, and returns when the lock is lost. A lease is measured from
-    /// the time its request was sent, which is before the group starts it.
+    /// Renews the lease if `auto_renew` is set, and runs until the lock is lost. A lease is measured from the
+    /// time its request was sent, which is before the group starts it.
     async fn maintain(&self, mut sent_at: Instant, valid_until: &watch::Sender<Instant>, auto_renew: bool) {
         let mut end = sent_at + self.lease;
         loop {

@@ -1,7 +1,8 @@
-//! Operations on lists of keys.
+//! Reads and writes lists of keys, which may span several ranges.
 //!
-//! The cached range map only groups the keys. A range skips the keys that it does not own, and those are sent again, so
-//! an outdated map costs round trips. A rejection does not list the skipped keys, so it fails the rest of its part.
+//! The cached range map only divides the keys into parts, one for each range. A range skips the keys that it
+//! does not own, and those are sent again, so an outdated map only costs round trips. A rejection does not
+//! list the skipped keys, so it fails all remaining keys of its part.
 
 use super::{Batch, Error, Kv, Result, batch, query, submit, words};
 use bytes::Bytes;

@@ -92,7 +92,8 @@ impl Lock {
         loop {
             let remaining = Some(wait.saturating_sub(started.elapsed())).filter(|time| *time >= WAIT_MIN);
             if is_queued && remaining.is_none() {
-                // A rejection means that the wait has ended, possibly with a grant. The last request finds out.
+                // A rejection of `give-up` means that the wait has already ended, possibly with a grant. The
+                // final request below detects such a grant.
                 match submit(&self.group, line("give-up", &[&self.name, &owner])).await {
                     Ok(_) | Err(Error::Rejected(_)) => {}
                     Err(error) => return Err(error),

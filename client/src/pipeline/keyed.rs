@@ -17,7 +17,7 @@ use tokio::sync::{Notify, Semaphore};
 pub(super) struct KeyQueues {
     group: GroupHandle,
     queues: Mutex<HashMap<Bytes, VecDeque<PendingCommand>>>,
-    /// The pipeline's capacity. Closing it ends the pipeline.
+    /// The pipeline's permits for commands in flight. Closing this semaphore ends the pipeline.
     capacity: Arc<Semaphore>,
     emptied: Notify,
 }

@@ -15,7 +15,7 @@ use quorate_proto::v1::{
 use tokio::time::Instant;
 use tonic::Status;
 
-/// The number of ranges requested per page, which is the most that nodes return.
+/// The number of ranges requested per page, which is the largest page size that nodes allow.
 const PAGE_RANGES: u32 = 1_000;
 
 impl Client {

@@ -93,7 +93,8 @@ impl Sender {
             if self.pipeline_failed && self.in_flight.is_empty() {
                 self.pipeline = self.load.client.pipeline(self.load.group);
                 self.pipeline_failed = false;
-                // The next command must follow the commands that the pipeline returned.
+                // Queue the unsent `next` command after the failed commands that are being retried, to
+                // preserve their order.
                 self.to_resend.extend(self.next.take());
             }
             if self.next.is_none() && !self.pipeline_failed {

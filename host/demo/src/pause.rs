@@ -1,4 +1,5 @@
-//! Measures the longest gap between events, which gives the demo's failover time.
+//! Measures the longest gap between events. Applied to acknowledged commands, this gives the demo's failover
+//! time.
 
 use std::time::{Duration, Instant};
 

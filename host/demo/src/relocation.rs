@@ -5,7 +5,7 @@ use quorate_client::{ClientConfig, Consistency};
 use quorate_cluster::{Cluster, Node};
 use std::time::{Duration, Instant};
 
-/// Far longer than the session's single command takes.
+/// The idle timeout of the session, far longer than its single command takes.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The result of restarting all nodes at new addresses.

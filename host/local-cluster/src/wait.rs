@@ -36,7 +36,7 @@ pub async fn until<T>(
         match timeout_at(deadline, check()).await {
             Ok(Ok(value)) => return Ok(value),
             Ok(Err(error)) => last_error = error,
-            // An earlier error is more informative than the timeout of the last poll.
+            // If this poll timed out, keep the error of an earlier poll, which is more informative.
             Err(_) if last_error.is_empty() => "no response".clone_into(&mut last_error),
             Err(_) => {}
         }
