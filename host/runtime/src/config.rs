@@ -74,8 +74,8 @@ macro_rules! node_config {
             pub cluster: String,
             /// This node's ID.
             pub node: NodeId,
-            /// Whether `node` comes from a pod's ordinal. The node then runs under a later ID of that pod if its data
-            /// directory has one, or needs one.
+            /// Whether `node` is derived from the ordinal of a Kubernetes pod. The node then uses a later ID
+            /// of the same pod if its data directory has one, or if peers refuse the current ID.
             pub is_ordinal: bool,
             /// The directory that holds all of the node's data.
             pub data_directory: PathBuf,
@@ -113,8 +113,9 @@ macro_rules! node_config {
             pub release: &'static str,
             /// Whether an upgrade of Quorate is finalized without an operator, as in `quorate dev`.
             pub finalizes_upgrades: bool,
-            /// Whether this is a single node that gets a new plugin version on every save. It then caches compiled
-            /// functions, and deletes unused plugins within minutes instead of hours.
+            /// Whether this is a development node: a single node that gets a new plugin version whenever the
+            /// author saves a file. It then caches compiled functions, and deletes unused plugins within
+            /// minutes instead of hours.
             pub develops_plugin: bool,
             /// The keys that are set to `"auto"`. Their fields hold the defaults until the node starts.
             pub auto: BTreeSet<&'static str>,

@@ -137,7 +137,8 @@ impl PeerReceiver {
         let groups = self.registry.groups().into_iter();
         self.inbox.push_feedback(groups.map(|group| Input::Close { group }));
         if why == Admission::DuplicateProcess {
-            // Otherwise a peer that starts later would mistake this copy for the original node.
+            // Disconnect from all peers. Otherwise a peer that starts later would mistake this copy for the
+            // original node.
             let peers = self.cluster.peers.clone();
             self.runtime.spawn(async move { peers.shutdown().await });
         }
@@ -147,7 +148,8 @@ impl PeerReceiver {
 
     /// Describes this node's cluster to a peer. Returns `None` while the response could be misleading.
     fn describe_cluster(&self, handshake: &Handshake) -> Option<DiscoveryReply> {
-        // Checked first, so that the response reflects at least this state of the catalog.
+        // Check whether the catalog has caught up before building the response, so that the response reflects
+        // at least that state.
         let catalog = self.registry.get(GroupId::CATALOG);
         let has_caught_up = catalog.is_some_and(|catalog| catalog.shared.is_within_staleness(Duration::MAX));
         let description = self.cluster.discovery_response(handshake);

@@ -64,7 +64,7 @@ pub struct Reloader {
 
 crate::thread_safety::impl_send_sync!(Reloader { source, targets });
 
-/// The parts that keep their own copy of a limit. All others read [`LiveConfig`].
+/// The components that keep their own copy of a reloadable limit. All others read [`LiveConfig`].
 pub(crate) struct ReloadTargets {
     pub(crate) config: LiveConfig,
     pub(crate) inbox: Arc<RaftInbox>,

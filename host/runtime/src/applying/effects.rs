@@ -49,7 +49,7 @@ impl ApplyWorker {
                     ticket.fail(ReadFailure::Error(RequestError::Overloaded { queue }));
                 }
             }
-            // Only reads ask for a state to query.
+            // Only a `Caller::Read` has queries to run.
             ApplyEffect::Query { .. } => {}
             ApplyEffect::IndexReached(who) => who.notify_index_reached(),
             ApplyEffect::Refused { waiter, reason } => waiter.refuse(shared.group, reason),
@@ -157,7 +157,8 @@ impl ApplyWorker {
         let became_range = previous.range.is_none() && progress.applied.range.is_some();
         drop(progress);
         if became_range {
-            // Watches of this log alone would miss the events of future ranges. They resume on the sharded group.
+            // The group has become a range. End its watches, which would miss the events of the ranges that
+            // split off later. Clients resume them on the sharded group.
             self.shared.events.end();
         }
         if has_advanced && self.shared.is_leader() {

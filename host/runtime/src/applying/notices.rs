@@ -47,7 +47,8 @@ pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
     }
 }
 
-/// Logs the traps of commands for `quorate dev`. The level is low because the client receives the trap as well.
+/// Logs the traps of commands for `quorate dev`. The log level is low because the client receives the trap as
+/// well.
 pub(super) fn log_command_traps(shared: &ReplicaShared, result: &EntryResult) {
     for call in &result.commands {
         if let Outcome::Trapped(trap) = &call.outcome {

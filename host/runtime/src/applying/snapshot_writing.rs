@@ -1,4 +1,5 @@
-//! Saves, measures and syncs a store machine's state in the background.
+//! Writes snapshots of a store machine's state, measures its size, and flushes it to disk, all in the
+//! background.
 
 use crate::{
     pool::{Workers, panic_message},
@@ -57,14 +58,15 @@ pub(super) fn write_snapshot(workers: &Arc<Workers>, shared: &Arc<ReplicaShared>
     });
 }
 
-/// Measures a state, and reports the outcome to the applier.
+/// Measures the size of a state in the background, and reports the outcome to the applier.
 pub(super) fn measure_state(workers: &Arc<Workers>, shared: &Arc<ReplicaShared>, state: StoreSnapshot) {
     spawn_scan(workers, shared, move |_, pause| {
         ApplyInput::StateMeasured(catch_failure(|| state.measure(pause)))
     });
 }
 
-/// Syncs a state, and reports the outcome to the applier. The write pool would make it wait for long scans.
+/// Flushes a state to disk, and reports the outcome to the applier. Runs on tokio's blocking pool, because on
+/// the write pool it would wait behind long scans.
 pub(super) fn sync_state(runtime: &Handle, shared: &Arc<ReplicaShared>, sync: StateSync) {
     let shared = shared.clone();
     drop(spawn_blocking_on(runtime, move || {

@@ -150,7 +150,7 @@ impl Tenants {
     ) -> Result<(), RequestError> {
         let wait_deadline = deadline.at_most(ACKNOWLEDGMENT_TIMEOUT);
         let mut state = self.state(deadline).await?;
-        // Nodes of older releases do not acknowledge.
+        // Nodes of older releases never acknowledge, so wait for acknowledgments only from this level on.
         while state.level() >= Level::ROLE_CHANGES {
             let has_acknowledged = |node: &NodeId| state.access().is_security_persisted_by(*node);
             let nodes = state.nodes().map(|node| node.id);

@@ -39,7 +39,7 @@ pub struct ExportDescription {
     pub initial_settings: Arc<GroupSettings>,
     /// The log position of the exported state, with the epoch that the group has at the end of the export.
     pub state: LogPosition,
-    /// False for a memory machine without a snapshot.
+    /// Whether the export includes a state. False for a memory machine without a snapshot.
     pub has_state: bool,
     /// The approximate size of the state, in bytes.
     pub state_bytes_estimate: u64,
@@ -75,7 +75,8 @@ struct ExportBase {
 
 impl Backups {
     /// Exports this node's replica of a group. Unless `is_local` is set, the export includes every command
-    /// that was acknowledged before the call. The log entries after the export are retained for `follower`.
+    /// that was acknowledged before the call. The log entries after the export are retained for `follower`,
+    /// the backup client that archives the log.
     ///
     /// # Errors
     /// If the group does not exist, this node has no running replica with data, or no quorum responds in

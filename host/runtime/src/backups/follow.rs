@@ -42,8 +42,9 @@ pub enum FollowPart {
 }
 
 impl Backups {
-    /// Returns the response for each cursor in order, and places a log hold after each cursor for `follower`.
-    /// If `tenant` is set, the groups of other tenants appear not to exist.
+    /// Returns the response for each cursor in order, and holds the log after each cursor against compaction
+    /// for the backup client named `follower`. If `tenant` is set, the groups of other tenants appear not to
+    /// exist.
     #[must_use]
     pub fn follow(
         &self,

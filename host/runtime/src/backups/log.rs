@@ -33,7 +33,7 @@ impl From<&AppliedPoint> for LogPosition {
 /// Consecutive committed entries.
 #[derive(Clone, Debug)]
 pub struct EntryBatch {
-    /// Never empty.
+    /// The entries in log order. Never empty.
     pub entries: Vec<LogEntry>,
     /// The plugins that the entries activate.
     pub plugins: Vec<PluginIdentity>,
@@ -49,7 +49,8 @@ pub(super) struct LogReader {
 }
 
 impl LogReader {
-    /// Fails if the replica has stopped or was replaced. The store is keyed by group, so this must follow every read.
+    /// Fails if the replica has stopped or was replaced. Call it after every read: the store is keyed by
+    /// group, so a read may have returned another replica's entries.
     pub(super) fn check_replica(&self) -> Result<(), Gap> {
         let is_same = self.router.replica(self.group).is_ok_and(|found| found.shared.replica == self.replica);
         if is_same { Ok(()) } else { Err(Gap::NoReplica) }

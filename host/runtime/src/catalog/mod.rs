@@ -111,7 +111,7 @@ impl Catalog {
 
     /// Returns the views of several groups.
     pub(crate) fn group_views<'a>(&self, groups: impl Iterator<Item = &'a Group>) -> Vec<GroupView> {
-        // Computed once, because it takes the locks of all lanes to other nodes.
+        // Computed once, because it locks every connection (lane) to the other nodes.
         let reachable = self.cluster.reachable();
         groups.map(|group| self.build_group_view(group, &reachable)).collect()
     }

@@ -167,7 +167,8 @@ impl ControlTask {
                 replica.shared.set_checkpoint_mode(group.checkpoints);
                 replica.shared.set_paused(catalog.is_paused(&group.name));
                 if group.phase.is_deleted() {
-                    // Repeated, because a watch may have resolved the name just before the deletion.
+                    // End the deleted group's watches in every pass, because a new watch may have resolved
+                    // the name just before the deletion.
                     replica.shared.events.end();
                 }
             }

@@ -12,7 +12,8 @@ use std::{
     time::Duration,
 };
 
-/// The list is abandoned beyond this many groups, which bounds it while no driver asks for reports.
+/// The maximum length of the active list, which bounds its memory while no placement driver requests reports.
+/// On overflow the list is dropped, and the next report scans all replicas.
 const ACTIVE_GROUPS_MAX: usize = 65_536;
 
 /// The groups whose local replica may have changed since the last [`take`](Self::take).
@@ -58,7 +59,8 @@ impl Activity {
         }
     }
 
-    /// Lists the replica as active. Call it after the change. It takes a lock at most once per report.
+    /// Lists the replica as active. Call it after the replica has changed. It takes a lock at most once per
+    /// placement report.
     pub(crate) fn touch(&self) {
         if !self.is_listed.swap(true, Ordering::AcqRel) {
             self.active.add(self.group);

@@ -39,7 +39,8 @@ use std::{
 pub(crate) const REPLICAS_DEFAULT: usize = 3;
 /// The longest wait for the catalog when groups are listed.
 pub(crate) const CATALOG_WAIT_MAX: Duration = Duration::from_secs(5);
-/// How long a creation waits for its local replica before it polls, which also detects a failed or stopping node.
+/// How long a group creation waits for its local replica to open before it falls back to polling, which also
+/// detects a failed or stopping node.
 const OPENING_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Handles API requests that manage groups.
@@ -204,7 +205,7 @@ impl Groups {
         if group.replica_on(self.cluster.node()).is_none() {
             return Ok(());
         }
-        // If the replica does not open in time, the barrier reports why.
+        // If the replica does not open in time, the read barrier below reports why.
         let opened = self.router.registry.wait_until_open(group.id);
         let _ = tokio::time::timeout(deadline.remaining().min(OPENING_WAIT_MAX), opened).await;
         loop {

@@ -29,7 +29,7 @@ use std::{sync::Arc, thread, time::Duration};
 
 /// The longest time for which one call waits for an import to finish.
 const FINISH_WAIT_MAX: Duration = Duration::from_secs(1);
-/// The nested futures of a fork need more than the default stack in unoptimized builds.
+/// The stack size of a fork's thread. Its nested futures need more than the default in unoptimized builds.
 const FORK_STACK_BYTES: usize = 16 << 20;
 
 /// A request to begin an import.
@@ -73,7 +73,8 @@ pub struct Imports {
 }
 
 impl Imports {
-    /// Creates a detached group. Its only member waits for [`Imports::upload`].
+    /// Creates a detached group, which has a temporary name until the import finishes. Its only member waits
+    /// for [`Imports::upload`].
     ///
     /// # Errors
     /// If the cluster is not finalized, or an ordinary creation of the group would fail too.

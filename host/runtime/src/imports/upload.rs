@@ -211,7 +211,8 @@ impl Imports {
             }
         };
         let used = shares.get(tenant).map_or(0, |share| share.stored.measured);
-        // A group that is being replaced counts too. It would otherwise be evicted, and the restore could not be undone.
+        // The usage includes the group that the import replaces. That group would otherwise be purged to free
+        // storage, and the restore could not be undone.
         Ok(Some(StorageQuota { max, available: max.saturating_sub(used) }))
     }
 }

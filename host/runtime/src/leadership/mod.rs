@@ -58,7 +58,8 @@ impl Leadership {
         self.transfer_from(&replica, name, to, deadline).await
     }
 
-    /// Executes a transfer of the placement driver, unless the group has had an election since it was planned.
+    /// Executes a leadership transfer that the placement driver planned, unless the group has had an election
+    /// since.
     pub(crate) async fn transfer_for_driver(
         &self,
         transfer: LeaderTransfer,

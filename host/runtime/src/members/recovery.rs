@@ -38,7 +38,7 @@ impl Members {
                 self.cluster.node()
             ));
         }
-        // Only a running replica knows its own state.
+        // Fail unless the local replica is running, because its Raft status is needed below.
         self.router.replica(group)?;
         let statuses = self.requests.statuses_of([group]).await?;
         let Some(status) = statuses.get(&group) else { return refused("the replica was closed".to_owned()) };

@@ -56,7 +56,8 @@ impl ReplicaCounts {
 
 impl NodeMetrics {
     pub(super) fn replicas(&self, stats: Option<&RaftStats>) -> Vec<Family> {
-        // Detached groups must neither raise alerts nor duplicate the labels of the group that has their name.
+        // Exclude detached groups (imports in progress and deleted groups). They must neither raise alerts
+        // nor duplicate the labels of the group that has their name.
         let catalog = self.cluster.catalog_state();
         let replicas = self.registry.filter(|replica| !catalog.is_detached(replica.shared.group));
         let stats = stats.map(|stats| RaftStats {

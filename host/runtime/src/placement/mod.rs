@@ -183,7 +183,8 @@ impl Placement {
         Ok(self.cluster.catalog_state())
     }
 
-    /// Makes a change through any node, and returns a catalog state that includes it.
+    /// Submits a placement change to the catalog, and returns a catalog state that includes it. Works on any
+    /// node.
     ///
     /// # Errors
     /// If the catalog rejects the change, or is unavailable.

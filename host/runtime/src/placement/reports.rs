@@ -1,4 +1,4 @@
-//! Answers the driver's surveys. This part runs on every node.
+//! Answers the placement driver's surveys with reports of this node's health and load. Runs on every node.
 
 use super::{
     disk::{DiskGauge, DiskUsage},
@@ -51,7 +51,8 @@ impl SurveyResponder {
         }
     }
 
-    /// Keeps the slow measurements current, so that a stalled disk cannot delay a report.
+    /// Refreshes the slow measurements, such as disk usage, in the background, so that a stalled disk cannot
+    /// delay a report.
     pub(crate) async fn measure(self: Arc<Self>, config: LiveConfig) {
         let warm_up = async {
             warm_up::logs_applied(&self.leadership.requests).await;

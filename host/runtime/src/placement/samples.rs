@@ -41,7 +41,8 @@ fn sample(replica: &ReplicaShared) -> Option<GroupSample> {
     Some(GroupSample {
         group: replica.group,
         term: lead.term,
-        // Writes after a measurement are not added: under overwrites the size would oscillate, and cause moves.
+        // Do not add the bytes written since the measurement: under overwrites the size would oscillate, and
+        // cause replica moves.
         bytes: measured.unwrap_or(written).max(applied.tables.retained_bytes()),
         command_time,
         query_time,

@@ -1,4 +1,4 @@
-//! Runs the driver while this node leads the catalog.
+//! Runs the placement driver while this node leads the catalog.
 
 use super::{Placement, effects};
 use crate::clock;
@@ -17,7 +17,8 @@ const STEP_DELAY: Duration = Duration::from_millis(10);
 /// The delay before a driver that panicked is restarted.
 const RESTART_DELAY: Duration = Duration::from_secs(10);
 
-/// A request for a snapshot that is based on fresh reports. It is dropped if this node runs no driver.
+/// A request for an `Inspection` of the driver's state that is based on fresh node reports. It is dropped if
+/// this node runs no driver.
 pub(super) type InspectionRequest = oneshot::Sender<Arc<Inspection>>;
 
 impl Placement {

@@ -1,4 +1,5 @@
-//! Detects long-running turns of a pool's threads, starts spare threads for them, and lowers their priority.
+//! Detects long turns (time slices that a plugin call prolongs) on a pool's threads, starts spare threads for
+//! them, and lowers their priority.
 
 use super::{PoolShared, PoolState, lock, start_thread};
 use crate::{
@@ -19,8 +20,8 @@ use std::{
 
 /// A turn that runs for this long counts as long-running, and the pool starts a spare thread for it.
 const LONG_TURN_THRESHOLD: Duration = Duration::from_millis(10);
-/// The CPU time that a long turn may use before its thread's priority is lowered. Wall time does not count,
-/// because a lower priority would only prolong a turn that waits for a core or the disk.
+/// The CPU time that a turn may use, once it counts as long, before its thread's priority is lowered. Wall
+/// time does not count, because a lower priority would only prolong a turn that waits for a core or the disk.
 const LONG_TURN_CPU_MAX: Duration = Duration::from_millis(10);
 /// The interval between checks while the pool is idle: no turn is long, no mailbox waits, and a thread is
 /// free.

@@ -57,7 +57,8 @@ struct PoolState {
     mailboxes: FairQueue<Arc<dyn Runnable>>,
     /// Each tenant's index in the fair queue, shared with the tenant's mailboxes.
     tenants: BTreeMap<String, Arc<usize>>,
-    /// Includes tenants without mailboxes, because a job's mailbox exists only until the job is done.
+    /// The tenants' weights. Includes tenants without mailboxes, because a job's mailbox exists only until
+    /// the job is done.
     weights: BTreeMap<String, u32>,
     /// The condition variables of the idle threads, in the order in which the threads went to sleep.
     sleeping: Vec<Arc<Condvar>>,

@@ -23,7 +23,8 @@ const ENFORCEMENT_INTERVAL: Duration = Duration::from_secs(1);
 struct EnforcementState {
     last_pass: Duration,
     shares: LocalShares,
-    /// For the quotas on stored bytes and on plugin memory.
+    /// Each tenant's trackers for its quotas on stored bytes and on plugin memory, and the state of purging
+    /// its deleted groups.
     fullness: BTreeMap<TenantName, (FullnessTracker, FullnessTracker, Eviction)>,
     measurement_schedule: MeasurementSchedule,
 }
@@ -87,8 +88,8 @@ impl TenantQuotas {
         }
     }
 
-    /// Counts full memory machines even while they have no instance. A refused command discards the instance, which
-    /// would otherwise lift the quota.
+    /// Counts the memory of memory machines that are marked as full, even while they have no instance. A
+    /// refused command discards the instance, and the drop in usage would otherwise clear the mark.
     fn add_full_memory(&self, state: &CatalogState, usage: &mut UsageByTenant) {
         if state.access().tenants().all(|tenant| tenant.quotas.per_node_max.memory_bytes.is_none()) {
             return;
@@ -217,7 +218,8 @@ fn update_full_groups(
         let memory = memory_fullness.check(in_memory, record.quotas.per_node_max.memory_bytes);
         // Full groups stay full until the tenant is somewhat below its quota.
         let has_full_group = groups.iter().any(|group| {
-            // Freeing storage does not help a machine that is full of memory.
+            // Freeing storage does not help a memory machine that is marked as full because of the memory
+            // quota.
             let may_be_for_storage = group.shared.kind == MachineKind::Store || memory.is_full == Some(false);
             may_be_for_storage && group.shared.progress().applied.full.is_some()
         });

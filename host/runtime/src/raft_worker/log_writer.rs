@@ -71,8 +71,8 @@ impl LogWriterThread {
             }
             let work = fair_queue.next_batch(received, |group| self.tenant_and_weight(group));
             if !self.health.is_intact() {
-                // Persist nothing more: another data directory may hold this node's votes and
-                // acknowledgments.
+                // Persist nothing more once the storage is unusable: another data directory may hold this
+                // node's votes and acknowledgments.
                 self.writer.stop();
             }
             self.write(work);

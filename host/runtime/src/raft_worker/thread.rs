@@ -184,8 +184,8 @@ impl RaftThread {
         }
     }
 
-    /// Wakes all appliers after a system suspend. Their sleep clock stood still, so their timers would
-    /// otherwise fire late.
+    /// Wakes all appliers after a system suspend. The clock that they sleep on stopped during it, so their
+    /// timers would otherwise fire late.
     fn resume_after_suspend(&self, suspended: Duration) {
         tracing::warn!(?suspended, "system resumed from suspend");
         for replica in self.registry.all() {
@@ -288,8 +288,8 @@ impl StepState {
         if !writes.is_empty() {
             thread.write(std::mem::take(&mut writes));
         }
-        // Send all messages next, in one batch, so that peers write concurrently with this node and each lane
-        // is woken once.
+        // Send all messages next, in one batch, so that peers write concurrently with this node and each peer
+        // connection is woken once.
         let sends = effects.extract_if(.., |effect| matches!(effect, Effect::Send(_)));
         thread.outbound.send(sends.filter_map(|effect| match effect {
             Effect::Send(message) => Some(message),

@@ -36,7 +36,8 @@ fn is_border(sharded: &ShardedGroup, position: &Bytes) -> bool {
 }
 
 impl Ranges {
-    /// Makes a group one ordered range unless it is sharded already, and updates its policy.
+    /// Converts a group into a sharded group with one ordered range, unless it is sharded already, and
+    /// updates its range policy.
     ///
     /// # Errors
     /// If there is no such group, it is being upgraded, or a threshold is out of range.
@@ -73,7 +74,8 @@ impl Ranges {
         self.begin(&sharded, &source, goal, self.nodes_like(&source)?, deadline).await
     }
 
-    /// Starts to merge a range into its upper neighbor: the named one, or the one below the border `at`.
+    /// Starts to merge a range into its upper neighbor. The lower range is either the range `name`, or the
+    /// range below the border `at`.
     ///
     /// # Errors
     /// If there is no such pair, either range is busy, or their plugin cannot move keys.
@@ -97,7 +99,8 @@ impl Ranges {
         self.begin(&sharded, &source, ReshardingGoal::Merge, RangeNodes::default(), deadline).await
     }
 
-    /// Stops the resharding of a range, or all those of a group, after the slice in flight. Returns them.
+    /// Stops the resharding of a range, or all reshardings of a group, after the slice in flight. Returns the
+    /// affected reshardings.
     ///
     /// # Errors
     /// If there is no such sharded group, or the catalog is unavailable.
@@ -125,7 +128,7 @@ impl Ranges {
                 ),
             ));
         }
-        // The nodes that it was pinned to are gone.
+        // Unpin the replacement, because the nodes that the lost range was pinned to are gone.
         lost.placement.is_pinned = false;
         let change = RangeChange::Replace { range: name.clone(), nodes: self.nodes_like(&lost)? };
         let range = self.catalog.change_group(Change::Ranges(change), deadline).await?;
@@ -133,7 +136,8 @@ impl Ranges {
         Ok(range)
     }
 
-    /// Reads the sharded group of a name or of a range linearizably.
+    /// Returns the sharded group that `name` identifies, directly or through one of its ranges. The read is
+    /// linearizable.
     async fn current(&self, name: &GroupName, deadline: Deadline) -> Result<Arc<ShardedGroup>, RequestError> {
         self.catalog.require_ranges(deadline).await?;
         self.requests.barrier(GroupId::CATALOG, deadline).await?;
@@ -189,7 +193,7 @@ impl Ranges {
             if measured.is_ok() || !deadline.wait_for_next_poll().await {
                 return Ok(measured?.bytes);
             }
-            // A barrier wakes a hibernating range that has lost its leader.
+            // A read barrier wakes a hibernating range that has lost its leader.
             let _ = self.resharders.call(range, Ask::Barrier(true), deadline).await;
         }
     }

@@ -47,7 +47,8 @@ pub(crate) struct ReplicaProgress {
     pub(crate) snapshot: Option<SnapshotInfo>,
     /// The last entry that a snapshot or a sync of the state is known to cover.
     pub(crate) durable_index: u64,
-    /// Whether the last measurement failed. A successful sync then leaves the alarm raised.
+    /// Whether the last measurement of the state's size failed. A successful sync then does not clear
+    /// `snapshot_failure`.
     pub(crate) is_unreadable: bool,
     /// The state's size at its last snapshot or measurement.
     pub(crate) state_bytes: Option<u64>,
@@ -164,7 +165,7 @@ pub(crate) struct ReplicaShared {
     /// Bounds the staleness of the replica's state.
     freshness: Mutex<Freshness>,
     key_sample: Mutex<KeySample>,
-    /// Locked before `progress`.
+    /// Decides whether an oversized range refuses commands. Locked before `progress`.
     throttle: Mutex<Throttle>,
 }
 
