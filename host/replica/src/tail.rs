@@ -55,8 +55,8 @@ struct TailRangeChange {
     /// The requested size of a release. Absent for an adoption.
     #[prost(uint32, optional, tag = "4")]
     release_bytes: Option<u32>,
-    /// The length of the call's input: the floor of a release, or the adopted state. The input is stored
-    /// after the message, because it can exceed `ENTRY_BYTES_MAX`.
+    /// The length of the call's input: the floor of a release (the lowest position that may be released), or
+    /// the adopted state. The input is stored after the message, because it can exceed `ENTRY_BYTES_MAX`.
     #[prost(uint64, tag = "5")]
     input_bytes: u64,
 }

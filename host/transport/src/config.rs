@@ -34,11 +34,11 @@ pub struct PeerIdentity {
 /// The transport's limits and timeouts. The size limits should be equal on all nodes of a cluster.
 #[derive(Clone, Debug)]
 pub struct PeersConfig {
-    /// The number of append lanes to each peer.
+    /// The number of append lanes (connections that carry log entries) to each peer.
     pub append_lanes: usize,
     /// The size limit of a Raft message, for sending and receiving.
     pub message_bytes_max: usize,
-    /// The size up to which messages are batched into one envelope.
+    /// The size up to which Raft messages are batched into one frame, called an envelope.
     pub envelope_bytes_max: usize,
     /// The maximum number of messages in one envelope.
     pub envelope_messages_max: usize,

@@ -21,7 +21,8 @@ pub type EventsReplies = BoxStream<'static, EventsReply>;
 pub(crate) type EventsConnection = Mutex<Option<Arc<(Target, Client)>>>;
 
 impl PeersHandle {
-    /// Opens a stream to a node. The replies end if the connection breaks. The caller must set a timeout.
+    /// Opens an event stream to `node`. The replies end if the connection breaks. The caller must set a
+    /// timeout.
     ///
     /// # Errors
     /// If the node is unreachable. It may have received the first request anyway.

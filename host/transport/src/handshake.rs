@@ -205,8 +205,8 @@ impl PeerIdentity {
             Admission::Removed => Kind::Removed,
             Admission::OtherIncarnation => Kind::OtherRun,
             Admission::DuplicateProcess => Kind::RunsTwice,
-            // The first release understands this kind, and advises its operator to run the same version on
-            // all nodes.
+            // Refuse with `Kind::ProtocolVersion`, because the first release understands it, and advises its
+            // operator to run the same version on all nodes.
             Admission::Outdated { level } => {
                 return Err(self.refuse_with_version(Kind::ProtocolVersion, level.0));
             }

@@ -90,8 +90,8 @@ pub trait PeerInbound: Send + Sync + 'static {
         let _ = handshake;
     }
 
-    /// Tells a peer, which may be unknown, which cluster this node belongs to. Returns `None` if this node
-    /// has not started yet. Runs on a network thread, and must not block.
+    /// Answers a peer, which may be unknown, that asks which cluster this node belongs to. Returns `None` if
+    /// this node has not started yet. Runs on a network thread, and must not block.
     fn discover_cluster(&self, handshake: &Handshake) -> Option<DiscoveryReply>;
 
     /// Reports the address that an admitted peer advertises. Runs on a network thread, and must not block.
@@ -151,7 +151,8 @@ pub trait PeerInbound: Send + Sync + 'static {
         None
     }
 
-    /// Answers the placement driver's survey. Returns `None` while the node is starting or shutting down.
+    /// Returns this node's report for the placement driver, or `None` while the node is starting or shutting
+    /// down.
     async fn report(&self, survey: Survey) -> Option<NodeReport> {
         let _ = survey;
         None

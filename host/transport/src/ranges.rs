@@ -1,4 +1,4 @@
-//! Calls to the leader of a range, which carry slices and read the range's state.
+//! Sends requests to the leader of a range, in order to deliver slices and to read the range's state.
 
 use crate::{CallError, PeersHandle};
 use quorate_proto::peer::v1::{RangeReply, RangeRequest};

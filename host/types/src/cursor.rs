@@ -34,7 +34,8 @@ impl FromStr for Cursor {
         let mut parts = text.strip_prefix(PREFIX).ok_or(CursorError)?.splitn(3, '-');
         let mut next = || parts.next().and_then(|part| u64::from_str_radix(part, 16).ok()).ok_or(CursorError);
         let cursor = Self { stream: next()?, number: next()?, stamp: next()? };
-        // A truncated copy would otherwise look like a cursor from another history.
+        // Accept only the canonical form. A truncated cursor would otherwise parse, and look like one from a
+        // different log.
         if cursor.to_string() == text { Ok(cursor) } else { Err(CursorError) }
     }
 }

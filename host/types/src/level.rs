@@ -13,7 +13,7 @@ impl Level {
     /// The level of the first release, whose nodes do not report a level.
     pub const FIRST: Self = Self(1);
     /// The cluster has an ID, nodes can be removed, several nodes can have had the same address, and a plugin
-    /// upgrade migrates the state atomically.
+    /// upgrade fails unless the new plugin reads the entire saved state.
     pub const CLUSTER_ID: Self = Self(2);
     /// Adds tenants, tokens and quotas.
     pub const TENANTS: Self = Self(3);

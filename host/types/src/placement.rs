@@ -29,7 +29,7 @@ pub struct PlacementSettings {
     pub mode: PlacementMode,
     /// A node is considered dead once no reporting node has had contact with it for this long.
     pub dead_after_ms: u64,
-    /// The spread and balance rules do not run until every node has been up for this long.
+    /// Replicas are neither spread nor balanced until every node has been up for this long.
     pub settle_ms: u64,
     /// A node receives leaders, or a vote in the catalog, once it has been up for this long.
     pub warm_up_ms: u64,
@@ -44,7 +44,7 @@ pub struct PlacementSettings {
     pub disk_fill_percent: u32,
     /// Replicas are moved off a disk that is fuller than this percentage.
     pub disk_evict_percent: u32,
-    /// Balancing tolerates this deviation from the mean.
+    /// Balancing tolerates this deviation of a node from the mean, in percent.
     pub tolerance_percent: u32,
 }
 

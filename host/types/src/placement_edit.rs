@@ -1,4 +1,5 @@
-//! Partial updates of the driver's settings and of a group's preferences, and their validation.
+//! Defines and validates partial updates of the placement driver's settings, and of a group's placement
+//! preferences.
 
 use crate::{
     GroupPlacement, Label, LabelKey, PlacementMode, PlacementSettings,

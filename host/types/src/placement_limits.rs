@@ -11,13 +11,13 @@ const DAY_MS: u64 = 24 * 3_600 * 1_000;
 pub const DEAD_AFTER_MS: RangeInclusive<u64> = 1_000..=30 * DAY_MS;
 /// The settle, warm-up and cooldown periods.
 pub const DELAY_MS: RangeInclusive<u64> = 0..=DAY_MS;
-/// The limits on moves in flight. Zero is excluded, because it would act as a pause that never expires.
+/// The limits on moves in flight. Zero is excluded, because it would pause the placement driver indefinitely.
 pub const MOVES: RangeInclusive<u64> = 1..=256;
 /// The rate limit of leadership transfers.
 pub const TRANSFERS_PER_SECOND: RangeInclusive<u64> = 1..=1_000;
 /// The disk limits and the tolerance.
 pub const PERCENT: RangeInclusive<u64> = 1..=100;
-/// The duration of a pause.
+/// The time for which an operator can pause the placement driver.
 pub const PAUSE_MS: RangeInclusive<u64> = 1..=7 * DAY_MS;
 /// The limit on concurrent moves from a draining node.
 pub const DRAIN_CONCURRENCY: RangeInclusive<u64> = 1..=64;

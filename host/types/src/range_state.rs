@@ -50,8 +50,8 @@ pub enum ReshardingFailure {
     /// The plugin does not export `resharding`, returned an error, trapped, or broke the contract.
     #[error("{0}")]
     Plugin(String),
-    /// The slice that starts at `key` exceeds the limit. For the last slice of a split, `key` is the requested border.
-    /// It is empty if the plugin did not return a border.
+    /// The slice that starts at `key` exceeds the size limit. For the last slice of a split, `key` is the
+    /// requested border. It is empty if the plugin did not return a border.
     #[error("moving {} takes {bytes} bytes, and the limit is {bytes_max}", describe_oversized(key))]
     KeyTooLarge { key: Bytes, bytes: u64, bytes_max: u64 },
     /// The next slice of a split would have left the source empty.
@@ -135,8 +135,8 @@ impl RangeState {
     #[must_use]
     pub fn verdict_on(&self, slice: &Slice) -> Option<Verdict> {
         let (last, verdict) = self.last_verdict.as_ref().filter(|(last, _)| slice.id <= *last)?;
-        // Only a recovered source still holds an older slice. A range's start never increases, so it reveals
-        // the verdict.
+        // Only a source that went through a recovery still holds an older slice. A range's start never
+        // increases, so it shows whether that slice was adopted.
         Some(if slice.id == *last {
             verdict.clone()
         } else if self.generation > slice.generation && self.bounds.start <= slice.bounds.start {
@@ -168,7 +168,7 @@ impl RangeState {
     }
 }
 
-/// Tells a router where a range ends, so that it can correct its map.
+/// Reports a range's bounds to a router, so that the router can correct its range map.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Redirect {
     pub bounds: Bounds,
@@ -184,7 +184,8 @@ pub enum RangeRefusal {
     /// The command has no routing key, and the range does not own all positions.
     #[error("the command needs a routing key")]
     KeyRequired,
-    /// Another range owns the key. This is the final answer to a ticket, even if the key arrives here later.
+    /// Another range owns the key. A retry with the same ticket gets the same refusal, even if the key has
+    /// moved to this range since.
     #[error("the key is outside the range, which owns {}", .0.bounds)]
     WrongRange(Box<Redirect>),
     /// The key is in the outgoing slice. Retry at this range, with the same ticket.

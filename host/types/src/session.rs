@@ -6,8 +6,8 @@ use std::{fmt, str::FromStr};
 /// reused within a group, even if a recovery has lost the entry that opened the session.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId {
-    /// The term of the entry that opened the session. The entry's `scope` is added to the upper 32 bits, so
-    /// that IDs differ between groups.
+    /// The term of the entry that opened the session. The `scope` of the `OpenSession` command is added to
+    /// the upper 32 bits, so that IDs differ between groups.
     pub term: u64,
     /// The session's sequence number within the group, starting at 1.
     pub number: u64,

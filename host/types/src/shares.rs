@@ -53,7 +53,8 @@ impl<T> Default for FairQueue<T> {
 
 impl<T> FairQueue<T> {
     /// Creates a queue for concurrent turns that are charged in nanoseconds. A busy tenant's queue can be
-    /// briefly empty because all its items are running, so the tenant keeps its lag, up to `LEAD_MAX`.
+    /// briefly empty because all its items are running, so a tenant that becomes active may start up to
+    /// `LEAD_MAX` behind the queue's virtual time.
     #[must_use]
     pub fn with_credit() -> Self {
         Self { credit: LEAD_MAX, ..Self::default() }

@@ -15,7 +15,8 @@ const SECRET_BYTES: usize = 32;
 const CHECKSUM_BYTES: usize = 4;
 /// An upper bound on the length of a token's text.
 const TEXT_BYTES_MAX: usize = 160;
-/// Hexadecimal digits of a secret that distinguish a token from a name such as `quorate_2026_01_31`.
+/// The minimum number of hexadecimal digits in a secret for it to be masked. This distinguishes a token from
+/// a name such as `quorate_2026_01_31`.
 const MASKED_DIGITS_MIN: usize = 8;
 
 /// The secret of a token. It is revealed only in the token's text.

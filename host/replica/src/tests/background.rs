@@ -1,4 +1,5 @@
-//! Tests of the background checkpoints of memory machines.
+//! Tests of the background checkpoints of memory machines. The *successor* is the instance that loads the
+//! checkpoint, follows the log, and replaces the apply instance at the `TakeOver` entry.
 
 use super::harness::{FUEL, Host, MEMORY_BYTES, reply_text, trap_kind};
 use crate::{

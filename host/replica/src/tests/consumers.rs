@@ -67,7 +67,7 @@ fn a_full_stream_undoes_commands_that_emit_and_holds_timers() {
         assert!((10..20).contains(&accepted), "{accepted}");
         assert_eq!(pending(&host, "slow").len(), accepted);
 
-        // The `emit` command sets the number `emitted` to 1.
+        // The `emit` command sets the test plugin's counter `emitted` to 1.
         assert_eq!(reply_text(&host.apply_one("add emitted 4")), "5");
         let keyed = Command::keyed("emit b 1", "key".parse().unwrap());
         assert_eq!(host.apply_at(5, keyed.clone()).outcome, full);

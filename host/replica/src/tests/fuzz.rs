@@ -1,5 +1,5 @@
-//! Checks that replicas agree on random histories. The native plugin simulates the effect of heap history on
-//! fuel and memory, which keeps these tests fast.
+//! Checks that replicas agree on random histories. The native test plugin simulates how an instance's earlier
+//! allocations affect fuel and memory, which keeps these tests fast.
 
 use super::harness::{FUEL, KINDS, MEMORY_BYTES, limits, trap_kind};
 use crate::{
@@ -23,7 +23,8 @@ fn command(random: &mut Random) -> Bytes {
         1 => "reject".into(),
         2 => format!("remove n{name}"),
         3 => "clear".into(),
-        // Close to the fuel budget, so whether the command fits depends on the heap's history.
+        // Close to the fuel budget, so whether the command fits depends on the instance's earlier
+        // allocations.
         4 | 5 => format!("burn {}", FUEL - 200 + random.below(100)),
         6 | 7 => format!("take {}", random.below(MEMORY_BYTES / 2)),
         8 => format!("reply {}", random.below(130)),

@@ -64,7 +64,7 @@ fn trap_has_no_effects_and_other_commands_apply() {
 #[test]
 fn each_entry_gets_a_fresh_instance() {
     let mut host = host();
-    // The heap's history makes the second command of an entry use a different amount of fuel than the first.
+    // The first command's allocations make the second command of an entry use a different amount of fuel.
     let batched = host.apply(&["add a 1", "add a 1"]);
     let unbatched = [host.apply_one("add a 1"), host.apply_one("add a 1")];
     assert_eq!(unbatched[0].fuel, unbatched[1].fuel);

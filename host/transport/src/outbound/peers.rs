@@ -82,7 +82,7 @@ pub(crate) struct PeersInner {
     pub(crate) losses: Arc<LossReporter>,
     pub(crate) inbound: Arc<dyn PeerInbound>,
     pub(crate) snapshot_sends: ConcurrencyLimit,
-    /// Holds the rate of each peer's own throttle.
+    /// The template for the per-peer throttles, which all follow its rate.
     pub(crate) snapshot_peer_throttle: Throttle,
     pub(crate) snapshot_throttle: Throttle,
     pub(crate) shutdown: CancellationToken,
@@ -141,8 +141,8 @@ impl PeersHandle {
         self.inner.add_or_update_peer(node, address, |addresses| addresses.advertise(address))
     }
 
-    /// Changes how many snapshots are sent at a time, and their rate limits to one node and to all; 0 is no rate
-    /// limit. Transfers in progress continue at the new rates.
+    /// Changes the limit on concurrent outgoing snapshots, and their rate limits per peer and in total. A
+    /// rate of 0 means unlimited. Transfers in progress continue at the new rates.
     pub fn set_snapshot_limits(
         &self,
         sends_max: usize,

@@ -116,8 +116,8 @@ impl ReceiveTask {
                 () = superseded.cancelled() => None,
                 file_lock = file_lock.lock() => Some(file_lock),
             };
-            // Do not race the transfer against the tokens, which could drop it during a disk write.
-            // `receive_chunks` checks both between frames.
+            // Do not race the transfer against the cancellation tokens, which could drop it during a disk
+            // write. `receive_chunks` checks both tokens between frames.
             if _file_guard.is_none() {
                 Err(SnapshotRefusal::Superseded.into())
             } else {

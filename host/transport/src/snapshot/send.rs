@@ -16,7 +16,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Streaming;
 
-/// The sender gives up after the receiver has found the complete snapshot damaged this many times.
+/// The sender abandons the transfer after the receiver has found the complete snapshot damaged this many
+/// times.
 const DAMAGED_ATTEMPTS_MAX: u32 = 2;
 
 impl PeersHandle {
@@ -68,8 +69,8 @@ impl PeersHandle {
             let inner = sending.inner.clone();
             sending.run([&throttled.snapshot_throttle, &inner.snapshot_throttle]).await
         };
-        // The task creates the connection, so that also runs in the background. Dropping this future aborts
-        // the task.
+        // The task opens the connection itself, so that the connection also runs on the background runtime.
+        // Dropping this future aborts the task.
         AbortOnDropHandle::new(self.inner.background.handle().spawn(sending)).await.unwrap_or_else(|error| {
             Err(SnapshotSendError::Source(io::Error::other(format!("the sending task failed: {error}"))))
         })

@@ -25,7 +25,7 @@ const CHUNKS_PER_SECOND_MIN: u64 = 4;
 const CHUNK_BYTES_MIN: u64 = 4 * 1024;
 
 impl Throttle {
-    /// A throttle with this rate; 0 disables the limit.
+    /// Creates a throttle with the given rate. 0 means unlimited.
     #[must_use]
     pub fn new(bytes_per_second_max: u64) -> Self {
         Self { bytes_per_second_max: Arc::new(bytes_per_second_max.into()), free_at: Mutex::new(None) }

@@ -94,7 +94,8 @@ async fn assert_transfer_resumes(is_open_ended: bool) {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let proxy = Proxy::start(&server.address).await;
-    // Use a small window, so that the chunks in flight at one cut cannot reach the next cut.
+    // Use a small window, so that the chunks in flight at one disconnection cannot reach the offset of the
+    // next.
     let config = PeersConfig { snapshot_chunks_in_flight_max: 4, ..config() };
     let in_flight = 2 * config.snapshot_chunks_in_flight_max;
     let (peers, _one) = start_peers(config, proxy.address());
@@ -119,7 +120,7 @@ async fn assert_transfer_resumes(is_open_ended: bool) {
         state.resume_offsets[1] >= 5 * CHUNK_BYTES as u64
             && state.resume_offsets[2] >= 11 * CHUNK_BYTES as u64
     );
-    // Only the chunks in flight at a cut are read again.
+    // Only the chunks in flight at a disconnection are read again.
     let final_read = 1;
     assert!(reads.load(Ordering::Relaxed) <= 21 + in_flight + final_read, "{reads:?}");
 }

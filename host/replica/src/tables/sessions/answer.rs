@@ -63,7 +63,7 @@ pub enum SessionRefusal {
         /// The client has acknowledged all replies below this sequence number.
         answered_below: u64,
     },
-    /// The sequence number was already used for a different command.
+    /// The sequence number was already used for a different command, or by a different caller.
     #[error(
         "this sequence number was already used for a different command in the session, or by another caller"
     )]

@@ -39,7 +39,7 @@ struct ReplyRow {
     fingerprint: u32,
     #[prost(oneof = "OutcomeRow", tags = "5, 6, 7, 9")]
     outcome: Option<OutcomeRow>,
-    /// Since level 13.
+    /// The only caller that may receive the outcome again. Written since cluster level 13.
     #[prost(string, optional, tag = "8")]
     owner: Option<String>,
 }
@@ -52,7 +52,7 @@ enum OutcomeRow {
     Rejection(Bytes),
     #[prost(uint32, tag = "7")]
     Trapped(u32),
-    /// Since level 16.
+    /// Written since cluster level 16.
     #[prost(message, tag = "9")]
     WrongRange(()),
 }

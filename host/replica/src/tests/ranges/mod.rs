@@ -113,7 +113,8 @@ impl Range {
         self.order(RangeOrder::Release(self.next_release(floor, u32::MAX)));
     }
 
-    /// Delivers the next part of the outgoing slice, and returns the verdict once there is one.
+    /// Delivers the next part of the outgoing slice to `target`. Returns whether the target adopted or
+    /// refused the slice, or `None` if it has not decided yet.
     fn deliver(&self, target: &mut Self) -> Option<Verdict> {
         let slice = self.state().outgoing.as_ref().unwrap();
         target.order(RangeOrder::Adopt(
