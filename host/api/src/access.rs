@@ -56,7 +56,8 @@ impl TenantUsage {
         })
     }
 
-    /// Cannot fail, because an error such as `NO_QUORUM` would claim that the committed change had no effect.
+    /// Returns the usage after a committed change, from this node's copy of the catalog. This must not fail,
+    /// because an error such as `NO_QUORUM` would claim that the change had no effect.
     async fn after_change(node: &NodeHandle, deadline: Deadline) -> Self {
         Self { state: node.tenants.local_state(), used: node.quotas.cluster_usage(deadline).await }
     }

@@ -107,7 +107,8 @@ impl Api {
         message.authorize(&auth)?;
         let _permit = self.admit_management(Req::ACTION, message.subject(), &auth, deadline).await?;
         let audit = message.audit(&auth);
-        // Errors are redacted only for operators, who cannot make any other calls.
+        // Only operators get redacted errors, so the context is cloned only for actions that they may
+        // perform.
         let is_operator_action =
             matches!(Req::ACTION.requirement(), Requirement::Operator | Requirement::RoleOrOperator(_));
         let redactor = is_operator_action.then(|| auth.clone());

@@ -12,7 +12,8 @@ pub(super) use quorate_catalog::Action;
 pub(super) trait ApiRequest {
     /// The action that the caller's role must permit.
     const ACTION: Action;
-    /// Whether the response lists objects that are selected by the name of their tenant.
+    /// Whether the response lists objects that are selected by the name of their tenant. The caller is then
+    /// authorized again after the handler, because a deleted tenant's name can be reused.
     const IS_LIST: bool = false;
 
     /// Checks that the caller may perform the action on the objects that the message names.

@@ -166,7 +166,8 @@ impl AuthContext {
         Ok(())
     }
 
-    /// A pin or a number of replicas overrides the choice of nodes, so it needs the permission to change members.
+    /// Checks that the caller may change members if `value` is set. Pinning a group or setting its number of
+    /// replicas needs that permission, because it overrides the placement of the replicas.
     pub(super) fn authorize_members<T>(
         &self,
         _field: &'static str,

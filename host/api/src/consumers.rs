@@ -20,7 +20,7 @@ impl_api_request! {
 }
 
 impl Api {
-    /// Returns whether the consumer changed.
+    /// Applies `change` to a consumer of a group or sharded group, and returns whether the consumer changed.
     async fn change_consumer(
         &self,
         auth: &AuthContext,

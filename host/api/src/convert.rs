@@ -292,7 +292,8 @@ pub(super) fn upgrade(upgrade: &Upgrade) -> v1::Upgrade {
         digest: Bytes::copy_from_slice(upgrade.digest.as_bytes()),
         rollback: upgrade.is_rollback,
         settings: upgrade.edit.as_ref().map(settings_change),
-        // Not reworded: the compatibility tests require the actors in released histories to stay as they are.
+        // The actor is passed on as stored, without `wording`: the compatibility tests require the actors in
+        // the upgrade histories of earlier releases to stay unchanged.
         actor: upgrade.actor.clone(),
         asked_ms: upgrade.requested_ms,
         prepared_nodes: upgrade.prepared.iter().map(|node| node.0).collect(),

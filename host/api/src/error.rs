@@ -86,7 +86,8 @@ impl ApiError {
             Self::Reload(ReloadError::Invalid(_)) => errors::CONFIG_INVALID,
             Self::Reload(ReloadError::RestartRequired(_)) => errors::RESTART_REQUIRED,
             Self::Fork(error) => {
-                // Reasons without a status code belong to the command line.
+                // Error reasons without a gRPC status code are used only by the CLI, so they map to
+                // `FORK_FAILED`.
                 let kind = errors::ALL.iter().find(|kind| error.is(kind) && kind.code.is_some());
                 kind.map_or(errors::FORK_FAILED, |kind| kind)
             }

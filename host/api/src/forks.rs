@@ -34,7 +34,7 @@ impl_api_request! {
 type Outcome = watch::Receiver<Option<Result<RestoredGroup, BackupError>>>;
 
 struct Operation {
-    /// The request that waits for this fork.
+    /// The request that started the fork, with its `operation` set. A client polls the fork by repeating it.
     request: v1::ForkGroupRequest,
     principal: Principal,
     outcome: Outcome,
@@ -108,7 +108,7 @@ fn start(call: &Call, request: &mut v1::ForkGroupRequest) -> Result<(), ApiError
     let (api, token, paused) = (call.api.clone(), call.token.clone(), request.paused);
     let audit = call.auth.audit(&source);
     let (sender, outcome) = watch::channel(None);
-    // A runtime of its own keeps the hashing and the file access on a background thread.
+    // The fork gets its own Tokio runtime, so that its hashing and file access stay on a background thread.
     call.api.node.imports.spawn_fork(move |engine| {
         let scratch = Some(api.node.config.current().data_directory.clone());
         let replay = ReplayOptions { scratch, engine: Some(engine), code_cache: None };

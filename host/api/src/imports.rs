@@ -239,7 +239,8 @@ fn previous_plugins(group: &GroupView) -> Vec<String> {
     group.origin.iter().flat_map(|origin| &origin.source.previous_plugins).map(ToString::to_string).collect()
 }
 
-/// The sharded group inherits the `previous_plugins` of its first range.
+/// Validates one range of a sharded import. The caller passes `previous_plugins` only for the first range,
+/// from which the sharded group inherits them.
 fn import_range(
     range: v1::ImportedRange,
     replace: bool,

@@ -90,7 +90,7 @@ impl v1::nodes_server::Nodes for Api {
         request: Request<v1::ClusterVersionRequest>,
     ) -> Result<Response<v1::ClusterVersionResponse>, Status> {
         self.handle(request, |_, deadline| async move {
-            // Operators need this most when the cluster has no quorum.
+            // Ignore errors, because operators need the cluster version most when the cluster has no quorum.
             let _ = self.node.groups.catch_up_with_catalog(deadline.at_most(CATALOG_WAIT_MAX)).await;
             Ok(convert::cluster_version(&self.node.nodes.cluster_version()))
         })

@@ -121,7 +121,7 @@ pub(super) fn quotas(quotas: v1::Quotas) -> Result<Quotas, ApiError> {
     let mut limits_max = BTreeMap::new();
     for v1::LimitMax { name, max } in quotas.limits_max {
         let bounds = GroupLimits::BOUNDS.iter().find(|(known, _)| *known == name);
-        // The catalog would reject it too, but only after the text has reached the Raft log.
+        // The catalog would also reject an unknown limit, but only after its name has reached the Raft log.
         let unknown = || RequestError::CatalogRefused { why: format!("unknown limit {name}") };
         let (_, bounds) = bounds.ok_or_else(unknown)?;
         if limits_max.insert(name.clone(), max).is_some_and(|earlier| earlier != max) {
@@ -168,7 +168,7 @@ pub(super) fn token(token: &Token) -> v1::Token {
     }
 }
 
-/// Returns this node's policy for clients without a token, and the ones that it has seen.
+/// Returns this node's policy for clients without a token, and the clients without a token that it has seen.
 pub(super) fn security(node: &NodeHandle) -> v1::GetSecurityResponse {
     let rights = &node.authorizer;
     let (since_ms, clients) = rights.anonymous_clients();

@@ -9,7 +9,8 @@ use quorate_schema::{BreakingChange, Description, ParseError, breaking_changes};
 /// The maximum number of breaking changes in a response, as documented in `groups.proto`.
 const BREAKING_CHANGES_MAX: usize = 100;
 
-/// Builds the response for a verification whose probe was `$describe`.
+/// Builds the `VerifyUpgrade` response. The probe replies in `verified` must be both versions' answers to the
+/// `$describe` query.
 pub(super) async fn response(verified: Verification) -> v1::VerifyUpgradeResponse {
     let mut response = convert::shadow_report(verified.report);
     let [current, candidate] = verified.probe_replies;
@@ -26,13 +27,14 @@ pub(super) async fn response(verified: Verification) -> v1::VerifyUpgradeRespons
     response
 }
 
-/// Returns `None` if the current version is untyped.
+/// Returns the breaking changes between the descriptions of two versions, or `None` if the current version is
+/// untyped.
 fn compare(current: Option<Bytes>, candidate: Option<Bytes>) -> Result<Option<Vec<BreakingChange>>, String> {
     let Some(current) = description("current", current)? else { return Ok(None) };
     Ok(Some(breaking_changes(&current, description("new", candidate)?.as_ref())))
 }
 
-/// Returns `None` for an untyped plugin.
+/// Parses a version's reply to `$describe`. Returns `None` for an untyped plugin.
 fn description(version: &str, reply: Option<Bytes>) -> Result<Option<Description>, String> {
     match reply.map(|json| Description::parse(&json)) {
         Some(Ok(description)) => Ok(Some(description)),

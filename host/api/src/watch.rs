@@ -1,4 +1,4 @@
-//! `Commands.Watch`: validates the request, and streams the messages.
+//! Validates `Commands.Watch` requests, and streams their messages.
 
 use super::{ApiError, WATCH_TOPICS_MAX, convert, gate::ShutdownGate, validate};
 use futures::{
@@ -59,7 +59,8 @@ pub(super) fn after(cursor: &str) -> Result<WatchStart, ApiError> {
 
 /// Validates a request, together with its [`last_event`].
 pub(super) fn spec(request: v1::WatchRequest, last: Option<WatchStart>) -> Result<WatchSpec, ApiError> {
-    // Clients of earlier releases set neither field.
+    // Clients of earlier releases set neither `progress` nor `start`. They expect a watch to start without a
+    // quorum, and to continue after a gap.
     let is_strict = request.progress || request.start.is_some();
     let start = match request.start {
         None => last.clone().unwrap_or_default(),

@@ -92,9 +92,9 @@ pub enum CatalogError {
         name: String,
         /// The requested value.
         value: u64,
-        /// Inclusive.
+        /// The lowest valid value.
         min: u64,
-        /// Inclusive.
+        /// The highest valid value.
         max: u64,
     },
     /// The node ID is registered with a different data directory.

@@ -26,8 +26,8 @@ pub enum PlacementChange {
     EditGroup { name: GroupName, edit: GroupPlacementEdit },
     /// Closes a node to new replicas, and asks the driver to empty it. Setting the node's status ends the drain.
     Drain { node: NodeId, concurrent_moves_max: u32 },
-    /// Like [`Change::ChangeCatalogVoters`](crate::Change::ChangeCatalogVoters), but does not pin the voters. It follows the
-    /// nodes' configuration, so the driver's mode and pause do not apply.
+    /// Like [`Change::ChangeCatalogVoters`](crate::Change::ChangeCatalogVoters), but does not pin the voters.
+    /// Nodes propose this change because of their configuration, so the driver's mode and pause do not apply.
     GrowCatalogVoters { voters: Vec<NodeId>, changes: u64 },
     /// Accepts or rejects each decision, in order. See [`CatalogReply::Decided`](crate::CatalogReply::Decided).
     Decide(Vec<PlacementDecision>),
@@ -36,7 +36,8 @@ pub enum PlacementChange {
 /// An operator's request to empty a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Drain {
-    /// The maximum number of concurrent moves off the node.
+    /// The drain starts no further move while this many moves off the node are in flight, whichever rule
+    /// started them.
     pub concurrent_moves_max: u32,
 }
 

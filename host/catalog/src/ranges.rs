@@ -1,6 +1,7 @@
 //! The records of sharded groups. All require [`Level::RANGES`](quorate_types::Level::RANGES).
 //!
-//! A range's own log decides which keys it serves. The catalog's map follows when a resharding ends.
+//! A range's own log decides which keys it serves. The catalog's range map is updated only when a resharding
+//! ends.
 
 use crate::{Group, ImportSource, NewGroup};
 use bytes::Bytes;
@@ -81,7 +82,8 @@ impl ShardedGroup {
     pub fn effective_policy(&self) -> RangePolicy {
         let (set, mut default) = (self.policy, RangePolicy::DEFAULTS);
         if self.record.kind == MachineKind::Memory {
-            // A state takes more memory than its snapshot, and keeps growing during the split.
+            // Split well below the memory limit: a state takes more memory than its snapshot, and keeps
+            // growing during the split.
             default.split_bytes = default.split_bytes.min(self.record.limits.memory_bytes_max / 4);
         }
         let or = |value, default| if value == 0 { default } else { value };
@@ -103,7 +105,8 @@ pub struct Range {
     pub bounds: Bounds,
     /// Increases whenever the bounds change, and is comparable with the generation in a redirect.
     pub generation: u64,
-    /// An operator chose the start, so the placement driver never merges across it.
+    /// Whether an operator chose the range's start. If so, the placement driver never merges across that
+    /// border.
     pub is_manual: bool,
 }
 
@@ -279,7 +282,8 @@ pub struct RangeNodes {
     pub witnesses: Vec<NodeId>,
 }
 
-/// Reports where the source of a resharding ends, once no further slice can be adopted.
+/// The report that a resharding has ended, with its final border. It is sent once the target can adopt no
+/// further slice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReshardingEnd {
     pub source: GroupId,

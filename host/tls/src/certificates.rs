@@ -83,7 +83,8 @@ impl Certificates {
         if files == current.files {
             return Ok(false);
         }
-        // Only a replacement is checked: an expired public certificate must not keep a node out of the quorum.
+        // Check the validity of the public certificate only if it was replaced: an expired one must not block
+        // the reload of the other files, and so keep the node out of the quorum.
         if files.public != current.files.public
             && let Some(public) = &files.public
             && let Some(why) = verify::validity_error(slice::from_ref(public.leaf()), SystemTime::now())

@@ -63,7 +63,7 @@ impl ConnectionInfo {
         self.state.peer_chain.get().is_none()
     }
 
-    /// Whether the other end presented a certificate that is valid for this node of this cluster.
+    /// Whether the other end presented a certificate that identifies it as `node` of `cluster`.
     #[must_use]
     pub fn is_node(&self, cluster: &str, node: NodeId) -> bool {
         let Some((leaf, _)) = self.peer_chain() else { return false };

@@ -47,7 +47,8 @@ pub(crate) fn check_node_chain(
     expiries.min().ok_or_else(|| "its validity period cannot be read".to_owned())
 }
 
-/// The checks of the public certificate that need no CA: the node does not know which CAs its clients trust.
+/// Runs the checks of the public certificate that need no CA, because the node does not know which CAs its
+/// clients trust.
 pub(crate) fn check_public_leaf(leaf: &CertificateDer<'_>) -> Result<(), String> {
     let (_, parsed) = parse_x509_certificate(leaf).map_err(|error| error.to_string())?;
     if matches!(parsed.extended_key_usage(), Ok(Some(usage)) if !usage.value.server_auth) {
@@ -110,7 +111,7 @@ impl Verifiers {
     }
 }
 
-/// The cause and the remedy of a common failure.
+/// Describes the cause and the remedy of a common verification failure. Returns `None` for other errors.
 fn explain(
     error: &Error,
     chain: &[CertificateDer<'_>],

@@ -26,7 +26,7 @@ impl ApiRequest for v1::FollowRequest {
     const ACTION: Action = Action::FollowLogs;
     const IS_LIST: bool = true;
 
-    /// The node checks the tenant of each cursor's group.
+    /// Checks nothing here, because the runtime checks the tenant of each cursor's group.
     fn authorize(&mut self, _auth: &AuthContext) -> Result<(), ApiError> {
         Ok(())
     }
@@ -128,7 +128,7 @@ impl v1::backups_server::Backups for Api {
         self.handle_with_auth(request, |request, deadline, auth| async move {
             let backups = &self.node.backups;
             let permit = backups.transfers.admit(TransferKind::Catalog, auth.visible_tenant())?;
-            // Read first, so that the export contains every change up to this time.
+            // Read the clock before the catalog, so that the export contains every change up to this time.
             let time_ms = self.node.authorizer.time_ms();
             let (cluster, state) = backups.catalog(request.local, deadline).await?;
             let first = v1::ExportCatalogResponse {

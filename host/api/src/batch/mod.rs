@@ -127,7 +127,7 @@ impl BatchStream {
     fn accept(&mut self, request: v1::BatchRequest) {
         let v1::BatchRequest { groups, commands, queries } = request;
         for v1::NumberedGroup { number, name } in groups {
-            // A number beyond the limit is ignored, so requests that use it fail.
+            // A group number beyond the limit is not defined, so requests that use it fail.
             if usize::try_from(number).is_ok_and(|number| number < GROUPS_MAX) {
                 self.groups.insert(number, validate::name("group", &name));
             }
@@ -233,7 +233,8 @@ impl BatchStream {
         }
     }
 
-    /// Submits a command after refreshing the catalog, which may have its group or a higher level by now.
+    /// Submits one command outside a batch, after refreshing the catalog. The newer catalog may contain the
+    /// command's group, or the protocol level that the command needs.
     fn submit_alone(
         &self,
         name: Allowed<GroupName>,

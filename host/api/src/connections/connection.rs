@@ -144,9 +144,9 @@ impl AsyncWrite for Connection {
     }
 
     fn is_write_vectored(&self) -> bool {
-        // The HTTP/2 library asks once, before its first write, to choose the size below which it copies
-        // frames into a shared buffer: 256 bytes with vectored writes, and 1,024 without. Answering `false`
-        // then coalesces more frames.
+        // The HTTP/2 library calls this once, before its first write, to choose the size below which it
+        // copies frames into a shared buffer: 256 bytes with vectored writes, and 1,024 without. Returning
+        // `false` for that call makes it coalesce more frames.
         self.coalescer.has_written() && self.stream.is_write_vectored()
     }
 

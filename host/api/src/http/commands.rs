@@ -48,7 +48,8 @@ const TIME_MS_HEADER: &str = "quorate-time-ms";
 /// idempotency key.
 const REPEATED_HEADER: &str = "quorate-repeated";
 
-/// Enough for the placeholders that JSON clients send instead of an empty body.
+/// The largest body that a route without a body tolerates. It fits the placeholders, such as `{}`, that JSON
+/// clients send instead of an empty body.
 const EMPTY_BODY_BYTES_MAX: usize = 16;
 
 const OCTET_STREAM: &str = "application/octet-stream";

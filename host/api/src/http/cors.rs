@@ -42,7 +42,8 @@ impl HttpApi {
         let host = requested_host(uri, headers);
         if let Some(origin) = headers.get(ORIGIN) {
             let origin = String::from_utf8_lossy(origin.as_bytes());
-            // Behind a proxy that rewrites `Host`, only the browser can tell. A page cannot set this header.
+            // Behind a proxy that rewrites `Host`, only the browser knows whether the request is same-origin.
+            // A page cannot forge `Sec-Fetch-Site`.
             let is_same_origin = headers.get("sec-fetch-site").is_some_and(|site| site == "same-origin")
                 && origin.split_once("://").is_some_and(|(_, authority)| self.is_known_host(authority));
             if !self.is_allowed_origin(&origin) && !matches_host(&origin, host) && !is_same_origin {

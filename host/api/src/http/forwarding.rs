@@ -103,7 +103,7 @@ impl Api {
 /// The next step after a failed attempt.
 #[derive(Debug, PartialEq, Eq)]
 enum NextStep {
-    /// Retry on this node, which the error names as the leader.
+    /// Retry on the given node, which the error names as the leader.
     RetryAt(PeerAddress),
     /// Retry after a backoff, because no node can serve the call yet or the call is safe to repeat.
     Retry,

@@ -180,7 +180,8 @@ impl HttpApi {
         Some(span)
     }
 
-    /// Rare routes are boxed, because every request allocates and copies a future of the largest route's size.
+    /// Runs the handler of `resource`. The futures of rare routes are boxed, because every request allocates
+    /// and copies a future of the largest route's size.
     async fn dispatch(
         &self,
         resource: Resource,

@@ -43,8 +43,8 @@ impl Descriptions {
 }
 
 impl HttpApi {
-    /// Returns the route of a command with an idempotency key. The route selects the key's record, so it must be the
-    /// same whether or not the group needs it.
+    /// Returns the route of a command with an idempotency key. The route selects the record of the stored
+    /// outcome, so a retry must have the same route whether or not the group is sharded.
     pub(super) async fn route_for_keyed_command(
         &self,
         caller: &HttpCaller,
@@ -122,7 +122,8 @@ impl HttpApi {
             self.call_leader(&caller, RetryPolicy::Idempotent, &path, query.encode_to_vec().into()).await?;
         Ok(match decode::<v1::QueryResponse>(response)?.outcome.and_then(|outcome| outcome.result) {
             Some(Outcome::Reply(json)) => Description::parse(&json).ok(),
-            // A busy node must not pass a typed plugin off as a raw one.
+            // On a busy node, the query may time out. That must not be mistaken for a plugin without a
+            // description.
             Some(Outcome::Trapped(trap)) if trap.kind() == v1::TrapKind::Watchdog => {
                 let why = "the plugin did not describe itself in time";
                 return Err(HttpError::invalid(StatusCode::SERVICE_UNAVAILABLE, "the routing key", why));

@@ -30,7 +30,7 @@ pub(super) async fn list(
         continuous: record.is_continuous,
         stale: state.is_backup_overdue(&record.scope, coverage.time_ms),
     });
-    // The cluster's scope is empty, which is not a valid page token.
+    // Prefix each key with a slash, because the cluster's scope is empty, which is not a valid page token.
     let keyed = backups.map(|backup| (format!("/{}", backup.scope), backup));
     let (backups, next_page_token, total) = page(keyed, request.page_size, &request.page_token)?;
     Ok(v1::ListBackupsResponse { backups, next_page_token, total, coverage: Some(coverage) })

@@ -111,8 +111,8 @@ impl Call {
         }
     }
 
-    /// Charges the local work to the caller's tenant. The permit must not be held while other nodes are called, because
-    /// two nodes would wait for each other's.
+    /// Charges the local work to the caller's tenant, and returns a permit. It must not be held while other
+    /// nodes are called, because two nodes could deadlock on each other's permits.
     pub(super) async fn admit(&self) -> Result<Option<ManagementPermit<'_>>, ApiError> {
         self.api.admit_management(Action::NodeReport, &self.subject, &self.auth, self.deadline).await
     }

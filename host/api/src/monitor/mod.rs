@@ -30,7 +30,7 @@ impl_api_request! {
     // A tenant also sees the shared plugins of others.
     v1::SearchPluginsRequest => SearchPlugins;
     v1::GetPermissionsRequest => GetPermissions;
-    // The handler checks the scope.
+    // The handler authorizes the backup's scope.
     v1::RecordBackupRequest => RecordBackup;
 }
 

@@ -44,7 +44,7 @@ impl v1::placement_server::Placement for Api {
             self.node.placement.current(deadline).await?;
             let name = validate::name("name", &request.name)?;
             let group = self.node.placement.find_group(&name, deadline).await?;
-            // The name may belong to a re-created tenant by now.
+            // Authorize again, because the tenant may have been deleted and re-created during the lookup.
             auth.authorize(name.clone())?;
             let explain = move |inspection: &Inspection| plans::explanation(inspection, group, &name);
             let explanation = self.node.placement.inspect(deadline, explain).await?;

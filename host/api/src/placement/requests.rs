@@ -55,7 +55,7 @@ pub(super) fn control(request: &v1::SetPlacementRequest) -> Result<Option<Placem
         (None, Some(0)) => Some(PlacementChange::Resume),
         (None, Some(duration_ms)) => Some(PlacementChange::Pause { duration_ms }),
         (Some(settings), None) => Some(PlacementChange::EditSettings(settings_edit(&settings)?)),
-        // These are two changes of the catalog, of which only one might succeed.
+        // Settings and a pause would be two separate catalog changes, of which only one might succeed.
         (Some(_), Some(_)) => return Err(invalid("pause_ms", "cannot be combined with `settings`")),
     })
 }

@@ -51,7 +51,8 @@ fn placement_action(change: &PlacementChange) -> Option<(Action, ResourceScope<'
 }
 
 fn range_action(change: &RangeChange) -> Option<(Action, ResourceScope<'_>)> {
-    // The catalog refuses a group without ranges, or with ranges of different names.
+    // The first range determines the scope. That is safe, because the catalog refuses a group without ranges,
+    // or with ranges of different names.
     fn sharded_scope(new: &NewSharded) -> ResourceScope<'_> {
         new.ranges.first().map_or(ResourceScope::Cluster, |range| ResourceScope::Group(&range.group.name))
     }

@@ -21,7 +21,8 @@ const RESERVED_TENANT: &str = "quorate";
 
 const TOKEN_NAME_FIELD: &str = "the name of a token";
 
-/// The name of the limit that has no effect while retention is disabled.
+/// The name of the limit on the size of retained events, which has no effect while event retention is
+/// disabled.
 pub(super) const RETENTION_BYTES_LIMIT: &str = "event_retention_bytes_max";
 
 impl NewToken {
@@ -254,7 +255,8 @@ impl CatalogState {
         Ok((CatalogReply::Security(*security), Some(audit_text)))
     }
 
-    /// This is internal bookkeeping, so it writes no audit record.
+    /// Records that a node has persisted the security setting. This is internal bookkeeping, so it writes no
+    /// audit record.
     fn record_security_persisted(&mut self, node: NodeId) -> ChangeResult {
         self.require_node(node)?;
         if !self.access.is_security_persisted_by(node) {

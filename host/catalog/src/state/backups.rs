@@ -88,7 +88,8 @@ impl CatalogState {
             BackupScope::Cluster => Some(0),
             BackupScope::Tenant(name) => match self.access().tenant(name.as_str()) {
                 Some(tenant) => Some(tenant.created_ms),
-                // In a cluster without tokens, a tenant needs no record.
+                // In a cluster without tokens, a tenant may be unregistered. It then exists if it has groups
+                // or plugins.
                 None => (self.tenant_usage(name.as_str()) != (0, 0)).then_some(0),
             },
             BackupScope::Group(name) => self.record_named(name).map(|group| group.created_ms),

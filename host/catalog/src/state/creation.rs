@@ -48,7 +48,8 @@ impl CatalogState {
         check_not_range(name)?;
         let published = self.require_plugin(&new.plugin)?;
         limits.validate()?;
-        // Earlier releases ignore the field, and all replicas must reach the same state.
+        // Ignore the placement preferences until placement is enabled: earlier releases ignore them, and all
+        // replicas must reach the same state.
         let placement =
             if self.is_placement_enabled() { new.placement.clone() } else { GroupPlacement::default() };
         placement.validate().map_err(invalid_placement)?;

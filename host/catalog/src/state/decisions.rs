@@ -164,7 +164,8 @@ impl CatalogState {
     fn start_move(&mut self, group: &Group, driven: DrivenMove, time_ms: u64) -> Option<String> {
         let DrivenMove { from, to, rule } = driven;
         let may_move = match rule {
-            // These may amend another change, which could otherwise wait for a dead node indefinitely.
+            // Repairs and drains may amend a pending membership change, which could otherwise wait for a dead
+            // node indefinitely.
             PlacementRule::Repair | PlacementRule::Drain => {
                 group.driven_move().is_none() && !group.phase.awaits_state()
             }
@@ -174,8 +175,9 @@ impl CatalogState {
             return None;
         }
         let mut group = self.replace_member(group, from, to, time_ms)?;
-        // Replacing a joining replica adds no extra copy to an operator's change. Such a move holds no slot,
-        // so that the change's other dead joining replicas can be replaced too.
+        // Replacing a joining replica adds no extra copy to an operator's change. Such a move does not count
+        // towards the concurrency limits, so that the change's other dead joining replicas can be replaced
+        // too.
         let replaces_member = group.members.iter().any(|member| member.node == from);
         if let Some(change) = group.pending_change.as_mut().filter(|_| replaces_member) {
             change.driven = Some(driven);
@@ -201,7 +203,8 @@ impl CatalogState {
                 || drain.is_some_and(|drain| outgoing < drain.concurrent_moves_max))
     }
 
-    /// The reverse change holds no slot, because a group without a quorum would never release it.
+    /// Reverts the group's move in flight. The reverse change does not count towards the concurrency limits,
+    /// because a group without a quorum would never complete it.
     fn cancel_move(&mut self, group: &Group, time_ms: u64) -> Option<String> {
         let DrivenMove { from, to, .. } = group.driven_move()?;
         self.replace_member(group, to, from, time_ms)?;

@@ -23,7 +23,8 @@ use std::sync::Arc;
 /// An upper bound on the entries that a group commits per millisecond, averaged over its life.
 const INDEXES_PER_MS: u64 = 1_000;
 
-/// The other ranges of an import are renewed only once their expiry lags by this much, to keep a renewal cheap.
+/// Renewing one range of an import renews the other ranges only once their expiry lags by this much, to keep
+/// a renewal cheap.
 const RENEWAL_LAG_MS_MAX: u64 = 60_000;
 
 /// The result of validating a new import: the groups that it displaces, and its start time.
@@ -41,7 +42,8 @@ struct Admission {
 }
 
 impl Admission {
-    /// Refuses versions through which a rollback could run another tenant's private plugin.
+    /// Refuses an import whose previous plugins are too many, or would let a rollback run another tenant's
+    /// private plugin.
     fn check_previous_plugins(&self, new: &NewGroup, source: &ImportSource) -> Result<(), CatalogError> {
         let (previous, tenants) = (&source.previous_plugins, [new.name.tenant(), new.plugin.name.tenant()]);
         let is_valid = previous.len() <= UPGRADES_MAX
@@ -189,7 +191,8 @@ impl CatalogState {
             let voters = import.nodes.iter().map(|node| (*node, MemberRole::Voter));
             let witnesses = import.witnesses.iter().map(|node| (*node, MemberRole::Witness));
             let edit = MembersEdit::Full(voters.chain(witnesses).collect());
-            // A drain that began during the upload moves its replica afterwards.
+            // A node that began draining during the upload still gets its replica, and the drain moves it
+            // afterwards.
             let planned: Vec<_> =
                 import.planned_nodes().filter(|_| self.level >= Level::RELEASE_0_4).collect();
             self.change_members(name, &edit, &planned, time_ms)?;
@@ -217,7 +220,8 @@ impl CatalogState {
         if is_replacing && let (_, Some(deleted)) = self.soft_delete(&base, time_ms)? {
             audit_text = format!("{audit_text}; {deleted}");
         }
-        // A restore to an earlier time must select the group that had the name until now.
+        // Set the creation time to now, so that a restore to an earlier time selects the group that had the
+        // name until now.
         for range in ranges {
             self.put_group(&Group { created_ms: time_ms, ..range });
         }
@@ -225,7 +229,8 @@ impl CatalogState {
         Ok((CatalogReply::Group(self.enter_phase(group, Phase::Active)), Some(audit_text)))
     }
 
-    /// Refuses a membership change that no leader could carry out, and that the upload would overwrite.
+    /// Refuses a membership change while an import still waits for its state: no leader could carry it out,
+    /// and the upload would overwrite it.
     pub(super) fn check_has_state(&self, name: &GroupName) -> Result<(), CatalogError> {
         if self.require_group_named(name)?.phase.awaits_state() {
             return Err(CatalogError::ImportIncomplete { name: name.clone() });

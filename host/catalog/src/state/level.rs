@@ -18,8 +18,8 @@ impl CatalogState {
         self.cluster
     }
 
-    /// Does nothing unless every node is in `supported_by`: a node that registered while this change was in
-    /// flight may run an older release.
+    /// Raises the protocol level. Does nothing unless every node is in `supported_by`: a node that registered
+    /// while this change was in flight may run an older release.
     pub(super) fn raise_level(
         &mut self,
         level: Level,
@@ -33,11 +33,13 @@ impl CatalogState {
             return Ok((CatalogReply::Level(self.level), None));
         }
         if level >= Level::PLACEMENT && !self.is_placement_enabled() {
-            // Nothing records which groups of an upgraded cluster were placed manually.
+            // An upgraded cluster starts in advise mode, because nothing records which of its groups were
+            // placed manually.
             self.start_placement(if is_new_cluster { placement_mode } else { PlacementMode::Advise });
         }
         self.level = level;
-        // In an upgraded cluster, users may rely on a deletion removing the data.
+        // Only new clusters retain deleted groups by default. In an upgraded cluster, users may rely on a
+        // deletion removing the data.
         if is_new_cluster && level >= Level::BACKUPS {
             self.delete_retention_ms = DELETE_RETENTION_MS_DEFAULT;
         }

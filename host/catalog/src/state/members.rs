@@ -148,7 +148,8 @@ impl CatalogState {
         if let Some(replacement) = change.replacement {
             let edit =
                 MembersEdit::Partial { add: vec![replacement], remove: Vec::new(), promote: Vec::new() };
-            // The driver moves replicas but never adds one, so a draining node must take its replica back first.
+            // Allow the replacement even on a draining node. The driver will then move it, whereas it adds a
+            // missing replica only if the group sets a number of replicas.
             let node = self.is_placement_enabled().then_some(replacement.0);
             // If the node cannot host the replacement, the group continues without it.
             audit_text = match self.change_members(&group.name, &edit, node.as_slice(), time_ms) {
@@ -204,7 +205,8 @@ impl CatalogState {
             group.placed_members().filter(lost).map(|member| member.node.to_string()).collect();
         let mut group = group.clone();
         if self.level >= Level::RELEASE_0_4 && !group.placement.is_pinned {
-            // The driver regrows the group. It adds no witnesses, so voters with data take the place of lost ones.
+            // Set the number of replicas, so that the driver restores the group's size. The driver adds no
+            // witnesses, so voters with data replace lost witnesses.
             let voters = group.desired_members().iter().filter(|member| member.role.is_voting()).count();
             let witnesses = survivors.iter().filter(|member| member.role.is_witness()).count();
             let replicas = u32::try_from(voters.saturating_sub(witnesses)).ok();

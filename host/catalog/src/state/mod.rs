@@ -59,7 +59,7 @@ pub struct CatalogState {
     /// The audit records of changes that clients requested.
     audit: Journal<AuditRecord>,
     /// The audit records of changes that nodes made on their own. These are more frequent, and are kept
-    /// separately so that they do not evict `user_audit` records.
+    /// separately so that they do not evict the records in `audit`.
     system_audit: Journal<AuditRecord>,
     access: Arc<AccessState>,
     placement: PlacementState,

@@ -21,7 +21,8 @@ pub(super) fn resharding_refused(name: &GroupName, cause: impl Into<String>) -> 
 }
 
 impl CatalogState {
-    /// Checks that a range can start a resharding now, on suitable nodes.
+    /// Checks that the range `source` can start a resharding with this goal now. The nodes of a new range are
+    /// not checked here.
     pub fn check_resharding(&self, source: &Group, goal: &ReshardingGoal) -> Result<(), CatalogError> {
         let (name, sharded) = (&source.name, self.require_sharded_of(source)?);
         let check_idle = |range: &Group| {
@@ -57,7 +58,8 @@ impl CatalogState {
             ReshardingGoal::At(_) | ReshardingGoal::Bytes(_) => {
                 check_capacity("ranges of this group", sharded.groups().count(), RANGES_MAX)?;
                 if self.level >= Level::RELEASE_0_4 {
-                    // A group may keep limits above a quota that was lowered later.
+                    // Check only the number of groups, because a group may keep limits above a quota that was
+                    // lowered later.
                     return self.check_group_count(name.tenant(), 1, 0);
                 }
                 self.check_group_quotas(name, &source.limits, 0)
@@ -146,7 +148,7 @@ impl CatalogState {
         });
         let add = learners.map(|node| (node, MemberRole::Learner)).collect();
         let edit = MembersEdit::Partial { add, remove: Vec::new(), promote: Vec::new() };
-        // An unsuitable learner does not hold up the range.
+        // If the learners cannot be added, the range is created without them.
         if let Ok((with_learners, _)) = self.change_members(&range.name, &edit, &[], time_ms) {
             range = with_learners;
         }

@@ -38,7 +38,8 @@ impl CatalogState {
             (Some(plugin), _) => (plugin, false),
             // The ranges that differ from the record have already been rolled back.
             (None, Some(rollback)) => (&rollback.to, true),
-            // A rollback first undoes an upgrade that reached only some ranges.
+            // If the last upgrade reached only some ranges, a rollback first returns those to the sharded
+            // group's version.
             (None, None) if self.range_records(sharded).any(|range| range.plugin != record.plugin) => {
                 (&record.plugin, false)
             }
@@ -136,7 +137,8 @@ impl CatalogState {
             }
             return;
         }
-        // A slice can only move between ranges with the same state version.
+        // Ranges that are being split or merged must wait, because a slice can only move between ranges with
+        // the same state version.
         waiting.retain(|range| sharded.resharding_of(*range).is_none());
         waiting.truncate(if succeeded.is_some() { ROLLOUT_RANGES_MAX } else { 1 }.saturating_sub(in_flight));
         for id in waiting {
@@ -145,7 +147,8 @@ impl CatalogState {
             if range_upgrade.edit.is_some() {
                 (range_upgrade.to, range_upgrade.digest) = (range.plugin.clone(), range.digest);
             }
-            // Undoing a partial upgrade must also release its version in each range's history.
+            // Undoing a partial upgrade counts as a rollback in each range's history, so that the abandoned
+            // version does not become a rollback target.
             range_upgrade.is_rollback |= self.level() >= Level::RELEASE_0_4
                 && range_upgrade.edit.is_none()
                 && range_upgrade.to == sharded.record.plugin

@@ -184,8 +184,9 @@ impl CatalogState {
             retired,
             ..single_range_group(self.require_group(id)?)
         };
-        // The source may have been in the middle of a rollout, which begins with the first range. A range
-        // that differs from the first had not been upgraded yet.
+        // An imported group may have been backed up in the middle of a rollout, which begins with the first
+        // range. A range that differs from the first had not been upgraded yet, so the record takes that
+        // range's version and settings.
         let record = &mut sharded.record;
         let mut ranges = sharded.ranges.iter().filter_map(|range| self.group(range.group));
         let not_upgraded =

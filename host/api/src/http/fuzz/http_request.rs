@@ -87,7 +87,7 @@ fn check_route(resource: &Resource, path: &str) {
     assert_eq!(carried, parameters.join("/"));
 }
 
-/// An accepted watch ignores none of its starting points.
+/// Returns whether the watch request is accepted. Panics if a starting point in its query string is ignored.
 fn check_watch(group: String, parts: &Parts) -> bool {
     let Ok(request) = watch::request(group, parts) else { return false };
     let starts = query_string(parts).into_iter().filter(|(name, value)| {

@@ -61,7 +61,8 @@ fn round_trip<T: FromStr + ToString + PartialEq + Debug>(text: &str) -> bool {
     true
 }
 
-/// Every key survives quoting, and a header is never ignored. Returns whether `text` is a valid quoted key.
+/// Checks that every idempotency key survives quoting, and that its header is never ignored. Returns whether
+/// `text` is a valid quoted key.
 fn check_key(text: &str) -> bool {
     let quote = |key: &str| format!("\"{}\"", key.replace('\\', "\\\\").replace('"', "\\\""));
     let read = |value: &str| {
@@ -75,13 +76,15 @@ fn check_key(text: &str) -> bool {
     key != text
 }
 
-/// The reference grammar: dot-separated numbers, one for each limit.
+/// The reference parser to compare against: parses dot-separated numbers, one for each upper bound in
+/// `limits`.
 fn numbers(text: &str, limits: &[u64]) -> Option<Vec<u64>> {
     let numbers: Vec<u64> = text.split('.').map(|part| part.parse().ok()).collect::<Option<_>>()?;
     let fits = numbers.len() == limits.len() && numbers.iter().zip(limits).all(|(number, max)| number <= max);
     fits.then_some(numbers)
 }
 
+/// Compares the parsers of tickets and event IDs with `numbers`, and returns whether any accepted `text`.
 /// Returns `None` if the text cannot be a header value.
 fn check_headers(text: &str, answered_below: Option<&str>) -> Option<bool> {
     let mut headers = HeaderMap::new();

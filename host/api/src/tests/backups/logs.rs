@@ -11,7 +11,7 @@ async fn wait_for_compaction(client: &Client, through: u64) {
         if status.log_first > through { Ok(()) } else { Err(format!("{status:?}")) }
     })
     .await;
-    // The log writer works in order, so the compaction is on the disk after this.
+    // The log writer works in order, so the compaction is durable once this command is committed.
     submit(client, MEMORY, "flush").await;
 }
 
