@@ -3,8 +3,8 @@
 use crate::CommittedEntry;
 use quorate_proto::entry::EntryBody;
 
-/// The bytes of retained events and keys that a snapshot may rewrite for each `entries_max` or `commands_max`
-/// of log.
+/// Retained events and idempotency keys scale `entries_max` and `commands_max` by their size divided by this
+/// value, because every snapshot rewrites them.
 const RETAINED_BYTES_PER_STRETCH: u64 = 2 << 20;
 /// A resharding that has moved no slice for this long no longer defers snapshots.
 const RESHARDING_IDLE_MS: u64 = 10_000;
@@ -15,7 +15,7 @@ const RESHARDING_IDLE_MS: u64 = 10_000;
 ///
 /// A snapshot's cost depends on the size of the state, not on how much has changed. A large state is
 /// therefore saved less often: the thresholds are scaled up until the log since the last snapshot amounts to
-/// a fraction of that snapshot's size, by a factor of at most [`stretch_max`](Self::stretch_max).
+/// a fraction of that snapshot's size, by a factor of at most [`scale_max`](Self::scale_max).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CheckpointPolicy {
     /// The threshold for the number of log entries.
@@ -52,21 +52,21 @@ impl Default for CheckpointPolicy {
     }
 }
 
-/// The log growth since the last checkpoint, snapshot or measurement.
+/// The log growth since the last checkpoint, snapshot or measurement of the state's size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LogGrowth {
     pub(crate) entries: u64,
     pub(crate) commands: u64,
     pub(crate) bytes: u64,
     pub(crate) repeated_commands: u64,
-    /// The part of `entries` and `bytes` that a sync of the state has covered.
+    /// The part of `entries` (and below, of `bytes`) whose changes have been synced to disk.
     pub(crate) synced_entries: u64,
     pub(crate) synced_bytes: u64,
-    /// The size of the slices that were adopted.
+    /// The total size of the slices that were adopted in a resharding.
     pub(crate) adopted_bytes: u64,
     /// Whether a resharding has ended, which outdates the state's known size.
     pub(crate) is_resized: bool,
-    /// The log time at which a slice last left or arrived, unless its resharding has ended.
+    /// The log time at which a slice was last released or adopted, or `None` if no resharding is in progress.
     pub(crate) last_slice_ms: Option<u64>,
 }
 
@@ -110,7 +110,7 @@ impl CheckpointPolicy {
     }
 
     fn exceeds_thresholds(&self, growth: &LogGrowth, stretch: u64, retained_bytes: u64) -> bool {
-        // Small commands would otherwise pay more for rewriting their retained events than for running.
+        // Without this scaling, rewriting the retained events would cost more than running small commands.
         let counts_stretch = (retained_bytes / RETAINED_BYTES_PER_STRETCH).min(self.stretch_max).max(stretch);
         growth.entries >= self.entries_max.saturating_mul(counts_stretch)
             || growth.commands >= self.commands_max.saturating_mul(counts_stretch)

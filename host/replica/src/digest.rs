@@ -56,7 +56,8 @@ impl EntryDigest {
 
     pub(crate) fn add_call(&mut self, ordinal: u32, call: &Call, execution: ExecutionVersion) {
         match &call.outcome {
-            // The engine decides which of several causes it reports. Only `EntryFull` is the replica's own decision.
+            // The engine decides which of several causes of a trap it reports, so the kind is not hashed.
+            // Only `EntryFull` is the replica's own decision.
             Outcome::Trapped(trap) if !execution.depends_on_engine() && trap.kind != TrapKind::EntryFull => {
                 self.0.update(&ordinal.to_le_bytes());
                 self.0.update(&[tag::ANY_TRAP]);
@@ -85,9 +86,11 @@ impl EntryDigest {
     pub(crate) fn add_rows(&mut self, rows: &TableRows, execution: ExecutionVersion) {
         for (key, value) in rows.iter() {
             match value {
-                // The release and the adoption cover the data, which is large and may hold the kinds of traps.
+                // Hash only the key. The slice's data is large, may contain engine-dependent trap kinds, and
+                // is covered by the digests of its release and adoption.
                 Some(_) if TableRows::is_slice(key) => add_bytes(&mut self.0, tag::SLICE_ROW, key),
-                // The row may hold the kind of a trap. The rest of it follows from the log and the call's outcome.
+                // Hash only the key, because the row may contain an engine-dependent trap kind. The rest of
+                // the row follows from the log and the call's outcome.
                 Some(_) if !execution.depends_on_engine() && TableRows::is_output(key) => {
                     add_bytes(&mut self.0, tag::SESSION_REPLY_CACHED, key);
                 }

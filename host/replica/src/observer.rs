@@ -61,7 +61,8 @@ struct SharedInstance {
     instance: Box<dyn Instance>,
     /// The number of queries that the instance has answered.
     query_count: u32,
-    /// The generation of its bounds, which a plugin may cache for the life of the instance.
+    /// The generation of the range's bounds when the instance was started. A plugin may cache the bounds for
+    /// the life of the instance.
     generation: Option<u64>,
 }
 
@@ -157,7 +158,8 @@ impl Observer {
         if let Some(refusal) = RangeGate::refuse_query(&at.applied, route) {
             return Ok(Call::from_outcome(Outcome::Range(refusal)));
         }
-        // An instance that is ahead of the point may have released the key.
+        // An instance that is ahead of the read point may already have released the routing key to another
+        // range.
         if self.retained.as_ref().is_some_and(|retained| retained.generation > at.generation()) {
             return Err(ReplicaFault::StaleReadPoint { index: at.applied.index });
         }

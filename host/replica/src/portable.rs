@@ -17,7 +17,7 @@ use quorate_types::{MachineKind, POSITION_BYTES_MAX, PluginDigest};
 
 /// The field number of `PortableHeader::tables`.
 const TABLES_TAG: u32 = 2;
-/// An upper bound for the bytes that one event or key occupies besides its content.
+/// An upper bound for the bytes that one event or idempotency key occupies besides its content.
 const ITEM_OVERHEAD_BYTES_MAX: u64 = 1 << 10;
 /// An upper bound for the encoded consumers and the start of the stream, which no limit counts.
 const CONSUMERS_BYTES_MAX: u64 = 8 << 10;
@@ -83,8 +83,8 @@ pub fn decode_header(bytes: Bytes) -> Result<SnapshotHeader, HostFault> {
     })
 }
 
-/// Returns the limits that imported events and keys exceed, each with the lowest value that admits them.
-/// Reads every event.
+/// Returns the limits that imported events and idempotency keys exceed, each with the lowest value that
+/// admits them. Reads every event.
 #[must_use]
 pub fn exceeded_limits(tables: &Tables, limits: &GroupLimits) -> Vec<(&'static str, u64)> {
     let events = tables.events.iter().flat_map(|events| events.after(events.oldest())).flatten();

@@ -16,7 +16,8 @@ pub struct LiveReader {
 }
 
 impl LiveReader {
-    /// Starts after `last`, or with the next event. Also returns the first messages.
+    /// Creates a reader that starts after `last`, or with the next event if `last` is `None`. Also returns
+    /// the first messages to send.
     ///
     /// `recent` holds the events since that point, or is `None` if some may be missing.
     #[must_use]

@@ -6,7 +6,7 @@ use quorate_replica::ports::Event;
 use quorate_types::{GroupId, Position};
 use std::{collections::VecDeque, fmt, str::FromStr};
 
-/// The most events that a replica keeps for watchers that reconnect.
+/// The maximum number of events that a replica buffers for watchers that reconnect.
 const RECENT_EVENTS_MAX: usize = 256;
 const RECENT_BYTES_MAX: usize = 1024 * 1024;
 
@@ -62,14 +62,16 @@ impl GroupEvent {
     }
 }
 
-/// The last event that a watcher received. As text: `INDEX.ORDINAL.COUNT`, optionally followed by `.TIME`.
+/// Identifies the last event that a watcher received. The text form is `INDEX.ORDINAL.COUNT`, optionally
+/// followed by `.TIME`.
 ///
 /// The default matches no event.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct EventId {
     pub index: u64,
     pub ordinal: u32,
-    /// How many events of that command the watcher received, of the topics that it watches.
+    /// The number of events that the watcher received from the command at `index` and `ordinal`. Only watched
+    /// topics count.
     pub count: u32,
     /// The command's time. Indexes repeat in a re-created or recovered group, and the time tells them apart.
     pub time_ms: Option<u64>,
@@ -98,7 +100,7 @@ impl fmt::Display for EventId {
     }
 }
 
-/// A text that is not an [`EventId`].
+/// The error for a string that is not a valid [`EventId`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected an event ID: INDEX.ORDINAL.COUNT, optionally followed by .TIME")]
 pub struct EventIdError;
@@ -133,7 +135,8 @@ impl RecentEvents {
         self.bytes += events.iter().map(GroupEvent::bytes).sum::<usize>();
         self.events.extend(events.iter().cloned());
         while self.events.len() > RECENT_EVENTS_MAX || self.bytes > RECENT_BYTES_MAX {
-            // An ID counts from the first event of its command.
+            // Evict all events of the oldest command, because an event ID counts from the first event of its
+            // command.
             let oldest = self.events.front().map(|event| event.position);
             while let Some(event) = self.events.pop_front_if(|event| Some(event.position) == oldest) {
                 self.bytes -= event.bytes();

@@ -8,13 +8,13 @@ use quorate_replica::{
 use quorate_types::Cursor;
 use std::{mem, time::Duration};
 
-/// The most events that one page examines, including those of other topics.
+/// The maximum number of events that one page examines, including those that the topic filter skips.
 pub(super) const PAGE_EVENTS_MAX: u32 = 256;
 /// A page ends with the event that reaches this size.
 const PAGE_BYTES_MAX: usize = 256 * 1024;
-/// While the group applies commands, a watcher reduces its backlog by at most one page per pause.
+/// The delay between two pages of backlog while the group is applying commands.
 pub(super) const BACKLOG_PAUSE: Duration = Duration::from_millis(4);
-/// The most new events that are read without a pause. More count as backlog.
+/// The maximum number of new events that are read without a delay. Further events count as backlog.
 const BURST_EVENTS_MAX: u64 = 8_192;
 
 /// The position of one watcher in a group's retained events. It holds no events, so a slow watcher pins no memory.
@@ -23,11 +23,12 @@ pub struct RetainedReader {
     cursor: Cursor,
     topics: Topics,
     is_strict: bool,
-    /// The number of the newest event at the previous page.
+    /// The sequence number of the stream's newest event when the previous page was read.
     newest: u64,
-    /// The applied index at the previous page of backlog.
+    /// The applied index when the previous page of backlog was read.
     applied: u64,
-    /// Events that may be read without a pause. Each new event adds one, so pauses never make a backlog grow.
+    /// The number of events that may be read without a delay. Each new event adds one, so delays never make a
+    /// backlog grow.
     allowance: u64,
 }
 
@@ -38,7 +39,8 @@ pub struct EventPage {
     pub messages: Vec<WatchMessage>,
     /// The number of events examined.
     pub scanned: u32,
-    /// Whether the topic filter skipped the last of them, so that no message has the reader's cursor.
+    /// Whether the topic filter skipped the last examined event, so that no message carries the reader's
+    /// cursor.
     pub ends_with_skip: bool,
     pub next: NextPage,
 }
@@ -78,7 +80,8 @@ impl RetainedReader {
     /// `EventsGone` if retention was disabled, or if unread events were removed and the watch is strict.
     pub fn read(&mut self, point: &AppliedPoint) -> Result<EventPage, RetentionRefusal> {
         let stream = point.tables.events.as_ref().ok_or(RetentionRefusal::EventsGone)?;
-        // The cursor was valid here. It becomes unknown only if retention is disabled and enabled again.
+        // The cursor was valid on this replica. It becomes unknown only if retention is disabled and enabled
+        // again.
         let Ok(events) = stream.after(self.cursor) else {
             return if self.is_strict {
                 Err(RetentionRefusal::EventsGone)
@@ -104,7 +107,8 @@ impl RetainedReader {
         Ok(EventPage { messages, scanned, ends_with_skip, next })
     }
 
-    /// Unlike the oldest event, the newest always ends a command, and clients count event IDs from a command's start.
+    /// Moves the cursor to the newest event, and reports the gap. The oldest event would not do: only the
+    /// newest always ends a command, and clients count event IDs from a command's start.
     fn skip_to(&mut self, newest: Cursor) -> EventPage {
         let count = if newest.stream == self.cursor.stream {
             newest.number.saturating_sub(self.cursor.number)

@@ -19,7 +19,7 @@ pub enum WatchCursor {
     Live(EventId),
 }
 
-/// A text that is not a [`WatchCursor`].
+/// The error for a string that is not a valid [`WatchCursor`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected a cursor or an event ID, exactly as a watch returned it")]
 pub struct WatchCursorError;
@@ -104,12 +104,12 @@ pub enum Opening {
 }
 
 impl WatchSpec {
-    /// Decides how the watch starts. `is_current` says that `point` includes everything that was committed when the
-    /// request arrived; the result is then never [`Opening::Confirm`].
+    /// Decides how the watch starts. `is_current` means that `point` includes everything that was committed
+    /// when the request arrived. The result is then never [`Opening::Confirm`].
     ///
     /// # Errors
-    /// If the group cannot serve the starting point. Only a current replica refuses, because one that lags cannot tell
-    /// a foreign cursor from one that it has yet to reach.
+    /// If the group cannot serve the starting point. Only a current replica refuses, because a lagging
+    /// replica cannot distinguish another group's cursor from a cursor that it has yet to reach.
     pub fn open(&self, point: &AppliedPoint, is_current: bool) -> Result<Opening, RetentionRefusal> {
         let opening = match (&point.tables.events, &self.start) {
             (Some(stream), _) => self.open_retained(stream, point.index),

@@ -72,8 +72,7 @@ impl CheckedReplica {
         self.memory.reopen()
     }
 
-    /// Grows or shrinks the ballast to `instances` unused instances, which shifts the addresses of later
-    /// ones.
+    /// Sets the number of unused instances, which shifts the memory addresses of later instances.
     pub(super) fn set_ballast(&mut self, instances: usize) -> Result<(), ReplicaFault> {
         self.ballast.truncate(instances);
         let start = &self.memory.start;

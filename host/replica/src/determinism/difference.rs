@@ -7,7 +7,7 @@ use std::fmt;
 /// The maximum number of bytes of a command or a response that a message quotes.
 const QUOTED_BYTES_MAX: usize = 60;
 
-/// The conditions under which a plugin behaved differently than on the undisturbed replica.
+/// The conditions under which a plugin behaved differently than in the undisturbed reference run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Conditions {
     /// Between entries, the replica was restarted, queried, sent lifecycle events and moved in memory.

@@ -74,9 +74,10 @@ impl<'a, M: EntryMachine> EntryExecutor<'a, M> {
 
 impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
     fn admit(&mut self, task: &Task, position: Position) -> Admission {
-        // Checked first, so that a cached result is returned even if the group is now frozen.
+        // The host's tables are checked first, so that a cached result is returned even if the group is now
+        // frozen.
         if let Some(result) = self.entry_tables.answer(self.tables, &self.start.limits, task, position) {
-            // A rebuild skips host tasks by itself.
+            // Host tasks need not be recorded as skipped, because a replay always skips them.
             if !matches!(task, Task::Host(_)) {
                 self.machine.skip(position);
             }

@@ -1,4 +1,5 @@
-//! Rebuilds an instance of a memory machine by loading its base and replaying the entries after it.
+//! Rebuilds an instance of a memory machine by loading its base state (a snapshot, or the initial state) and
+//! replaying the entries after it.
 
 use super::{
     Admission, ApplyInstance, EntryTasks, Execution, SkippedCalls, Task, apply_instance::LogCalls, execute,
@@ -122,7 +123,8 @@ impl Replay<'_> {
         Ok(if entry_replay.has_trapped { Err(UnexpectedTrap) } else { Ok(()) })
     }
 
-    /// Replays a `RangeOrder`. A call that fails, or that cuts at another border, counts as a trap.
+    /// Replays a `RangeOrder`. A call that fails, or that returns a different border than it did originally,
+    /// counts as a trap.
     fn replay_range_change(
         &mut self,
         entry: &CommittedEntry,

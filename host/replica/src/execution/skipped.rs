@@ -7,9 +7,9 @@ use std::{
     sync::Arc,
 };
 
-/// The calls since the base that a replay must leave out: commands that trapped, duplicates that a session
-/// answered, and commands that were refused because the group was frozen or their entry's output limit was
-/// reached.
+/// The calls since the last checkpoint that a replay must leave out: commands that trapped, duplicates that a
+/// session answered, and commands that were refused because the group was frozen or their entry's output
+/// limit was reached.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SkippedCalls {
     /// Individual skipped calls, as `(index, ordinal)`.

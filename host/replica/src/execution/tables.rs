@@ -25,7 +25,8 @@ pub(crate) struct EntryTables {
 }
 
 impl EntryTables {
-    /// Expires sessions and keys, and starts or ends event retention as `limits` require.
+    /// Begins an entry: expires sessions and idempotency keys, and starts or ends event retention as `limits`
+    /// require.
     pub(crate) fn begin(group: GroupId, limits: &GroupLimits, point: &mut AppliedPoint) -> Self {
         let mut this = Self::begin_reconfiguration(group, limits, point);
         point.tables.sessions.expire(point.time_ms, &mut this.rows);
@@ -33,7 +34,8 @@ impl EntryTables {
         this
     }
 
-    /// Only starts or ends event retention. Expiring sessions here would change the results of existing logs.
+    /// Like `begin`, but only starts or ends event retention. Expiring sessions here would change the results
+    /// of existing logs.
     pub(crate) fn begin_reconfiguration(
         group: GroupId,
         limits: &GroupLimits,
@@ -87,8 +89,8 @@ impl EntryTables {
             Task::Timer(_) => None,
             Task::Command(.., routing) => out_of_range(routing),
             Task::Host(command) => self.manage(tables, limits, command).map(Call::from_outcome),
-            // The session is checked before the bounds: a command that was applied before its key left must
-            // not be forwarded to the next owner.
+            // The session is checked before the range's bounds: a command that was applied before its routing
+            // key moved must not be forwarded to the new owner.
             Task::SessionCommand(ticket, command, caller, routing) => {
                 match tables.sessions.begin(ticket, fingerprint(command), time_ms, limits, &mut self.rows) {
                     SessionDecision::Apply => out_of_range(routing).inspect(|refused| {
@@ -160,7 +162,7 @@ impl EntryTables {
         call: &Call,
     ) {
         let limits = &start.limits;
-        // Other plugins answer all callers alike, so any token may retry their commands.
+        // A plugin that cannot see its caller answers all callers alike, so any token may retry its commands.
         let owner = task.caller().filter(|_| start.plugin.imports_caller());
         match task {
             Task::SessionCommand(ticket, command, ..) => {
@@ -213,7 +215,8 @@ pub(crate) fn refuse_events(call: Call, may_emit: bool, limits: &GroupLimits) ->
     Call { fuel: call.fuel, logs: call.logs, ..Call::from_outcome(refusal.into()) }
 }
 
-/// Detects a client that mistakenly gives two commands the same sequence number.
+/// Returns a checksum of the command, which detects a client that mistakenly gives two commands the same
+/// sequence number.
 fn fingerprint(command: &Bytes) -> u32 {
     crc32c::crc32c(command)
 }

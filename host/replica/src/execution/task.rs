@@ -52,7 +52,8 @@ fn tasks<'a>(body: &'a EntryBody, timers: &PendingTimers) -> (u64, Vec<Task<'a>>
         EntryBody::Timers { time_ms } => {
             (*time_ms, timers.due(*time_ms).into_iter().map(Task::Timer).collect())
         }
-        // Consensus never delivers a withheld entry to a replica that runs a plugin.
+        // Consensus never delivers a `Withheld` entry (a witness's copy, without commands) to a replica that
+        // runs a plugin.
         EntryBody::Empty
         | EntryBody::Checkpoint { .. }
         | EntryBody::BackgroundCheckpoint { .. }
@@ -157,7 +158,7 @@ impl<'a> Task<'a> {
                 ));
             }
             Self::Timer(id) if start.plugin.has_timers() => instance.fired(position, id, store)?,
-            // The timer was set by the group's previous plugin.
+            // This plugin has no timer handler: the timer was set by the group's previous plugin.
             Self::Timer(_) => (Call::from_outcome(Outcome::Trapped(no_timers_trap())), store),
         };
         Ok((check_call(start, call, timers, &start.limits, start.limits.fuel_per_command)?, store))

@@ -131,18 +131,18 @@ impl InMemoryReplica {
         self.query_as(request, None)
     }
 
-    /// Like [`query`](Self::query), for a caller.
+    /// Like [`query`](Self::query), on behalf of `caller`.
     ///
     /// # Errors
-    /// When the host fails.
+    /// If the host fails.
     pub fn query_as(&mut self, request: &Bytes, caller: Option<&Caller>) -> Result<Call, ReplicaFault> {
         self.query_routed(request, caller, None)
     }
 
-    /// Like [`query_as`](Self::query_as), with a route.
+    /// Like [`query_as`](Self::query_as), but a range first checks that it serves `route`.
     ///
     /// # Errors
-    /// When the host fails.
+    /// If the host fails.
     pub fn query_routed(
         &mut self,
         request: &Bytes,

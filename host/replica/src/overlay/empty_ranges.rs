@@ -17,7 +17,7 @@ const RECENT_BYTES_MAX: u64 = if cfg!(test) { 100 } else { 128 << 10 };
 /// slower with every message that it ever held.
 #[derive(Default)]
 pub(crate) struct EmptyRangeCache {
-    /// Recent ranges that are empty given the committed commands.
+    /// Recently added ranges that are empty, counting the changes of committed commands only.
     entry: RangeSet,
     /// The total size of the keys added to `entry` since the last rotation.
     entry_bytes: u64,

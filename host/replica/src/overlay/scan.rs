@@ -28,7 +28,7 @@ pub(super) fn scan(
     let mut bytes = 0_u64;
     let mut rest = range.keys.clone();
     let has_command_changes = !command.is_empty();
-    // One iteration for each stretch between known empty ranges.
+    // Each iteration scans one subrange between known empty ranges.
     loop {
         empty_cache.skip_empty(&mut rest, range.reverse);
         if rest.is_empty() {

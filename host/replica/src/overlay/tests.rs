@@ -198,7 +198,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     proptest::collection::vec(step, 0..60)
 }
 
-/// Returns a key of one or two bytes.
+/// Returns a key of one or two bytes, so that one key may be a prefix of another.
 fn name(number: u8) -> Bytes {
     if number.is_multiple_of(3) { vec![number] } else { vec![number, 0] }.into()
 }

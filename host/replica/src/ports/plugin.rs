@@ -89,8 +89,8 @@ pub trait Instance: Send {
     /// Sets the route of the next call, which must be a command or a query. Later calls have none.
     fn set_route(&mut self, _route: &Route) {}
 
-    /// Sets the range for all later calls. The plugin may see only its partitioning and its bounds. Until then, the
-    /// instance is ordered and owns all positions.
+    /// Sets the range for all later calls. The plugin may see only the range's partitioning and bounds. By
+    /// default, an instance sees ordered partitioning and owns all positions.
     fn set_range(&mut self, _range: &Arc<RangeState>) {}
 
     /// Applies one committed command. `store` holds the changes of the entry's earlier commands, and receives
@@ -110,11 +110,13 @@ pub trait Instance: Send {
         Err(HostFault::from_message(format!("timer {id} fired for a plugin that has no timers")))
     }
 
-    /// Removes about `bytes` of state at the highest positions, not below `floor`, and writes it to `sink`, which is
-    /// dropped before this returns. The reply is the new end of the range, and a rejection is the plugin's error text.
+    /// Removes about `bytes` of state at the highest key positions, not below `floor`, and writes it to
+    /// `sink`, which is dropped before this returns. The reply is the new end of the range, and a rejection
+    /// is the plugin's error text.
     ///
-    /// Follows the rules of [`Instance::apply`], but has `fuel_per_migration` and must not emit events. The range's
-    /// bounds still include the slice. Called only if the plugin [reshards](Plugin::reshards).
+    /// Follows the rules of [`Instance::apply`], but its fuel budget is `fuel_per_migration`, and it must not
+    /// emit events. The range's bounds still include the slice. Called only if the plugin
+    /// [reshards](Plugin::reshards).
     fn release(
         &mut self,
         _position: Position,

@@ -118,8 +118,8 @@ impl AppliedPoint {
         Position { index: self.index, ordinal: u32::MAX, time_ms: self.time_ms }
     }
 
-    /// Returns whether due timers stay pending, because the group is frozen, is fenced, or has no space for
-    /// their changes or events.
+    /// Returns whether due timers stay pending, because the group is frozen, is a fenced range (see
+    /// `is_fenced`), or has no space for their changes or events.
     #[must_use]
     pub fn holds_timers(&self, limits: &GroupLimits) -> bool {
         self.poison.is_frozen()
@@ -257,13 +257,13 @@ struct StoredPoint {
     attested: Option<StoredAttested>,
     #[prost(uint64, tag = "14")]
     sessions_opened: u64,
-    /// Since level 5.
+    /// Written since protocol level 5.
     #[prost(message, optional, tag = "15")]
     full: Option<StoredFull>,
-    /// Since level 9.
+    /// Written since protocol level 9.
     #[prost(message, optional, tag = "16")]
     settings: Option<settings_wire::GroupSettings>,
-    /// Since level 16.
+    /// Written since protocol level 16.
     #[prost(message, optional, tag = "17")]
     range: Option<wire::RangeState>,
 }
@@ -343,7 +343,7 @@ struct StoredTimer {
     id: u64,
     #[prost(uint64, tag = "2")]
     at_ms: u64,
-    /// Always 0 below level 10.
+    /// The timer's consecutive traps. Always 0 below protocol level 10.
     #[prost(uint32, tag = "3")]
     traps: u32,
 }

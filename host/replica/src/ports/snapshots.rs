@@ -7,7 +7,8 @@ use std::io::{Read, Write};
 /// The description of a snapshot's content, stored in its manifest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotHeader {
-    /// The index, membership and sessions as of the last entry in the snapshot.
+    /// The applied point as of the last entry in the snapshot, including the membership and the host's
+    /// tables.
     pub point: AppliedPoint,
     /// The kind of machine, which determines how the content is loaded.
     pub kind: MachineKind,

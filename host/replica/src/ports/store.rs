@@ -136,15 +136,15 @@ pub trait StateStore: Send + Sync {
         self.view()
     }
 
-    /// Returns the applied point of the last surviving commit, including its sessions. Returns `None` if
+    /// Returns the applied point of the last surviving commit, including the host's tables. Returns `None` if
     /// there has been no commit, or if a load was started but not finished.
     ///
     /// After a crash, the point may be older than the last commit, but is never newer than the stored keys
     /// and values.
     fn applied(&self) -> Result<Option<AppliedPoint>, HostFault>;
 
-    /// Atomically writes the changes and the applied point. Only the session rows listed in `changes` are
-    /// written.
+    /// Atomically writes the changes and the applied point. Of the host's tables, only the rows listed in
+    /// `changes` are written.
     ///
     /// The commit need not be durable immediately. Lost commits are reapplied from the log, which therefore
     /// must not be compacted beyond the durable state.
@@ -177,6 +177,6 @@ pub trait StateLoader: Send {
     /// Adds pairs. Keys must ascend across all calls.
     fn put(&mut self, pairs: Vec<(Bytes, Bytes)>) -> Result<(), HostFault>;
 
-    /// Makes the new state durable, together with its applied point and all of its sessions.
+    /// Makes the new state durable, together with its applied point and all rows of the host's tables.
     fn finish(self: Box<Self>, point: &AppliedPoint) -> Result<(), HostFault>;
 }

@@ -36,7 +36,8 @@ pub(crate) struct RangeChange {
     pub(crate) range: Arc<RangeState>,
     /// The log time of the control entry.
     pub(crate) time_ms: u64,
-    /// The call that succeeded, and its reply. An adopted state is left empty if it is [in the entry](state_in_entry).
+    /// The call that succeeded, and its reply. To save memory, an adopted state is left empty if it is [in
+    /// the entry](state_in_entry).
     pub(crate) call: Option<(SliceCall, Bytes)>,
 }
 

@@ -1,4 +1,4 @@
-//! Opens a replica from an exported state.
+//! Opens a replica from a base: a group's exported state at one log index.
 
 use super::ReplayFault;
 use crate::{

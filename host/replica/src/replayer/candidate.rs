@@ -1,4 +1,5 @@
-//! Runs another plugin on a recorded history, and compares its results with the original's.
+//! Runs a candidate plugin on a group's recorded log, and compares its results with those of the original
+//! plugin.
 
 use super::{CallInput, ReplayFault, ReplayedCall, ReplayedEntry, Replayer, is_same_outcome};
 use crate::{
@@ -9,16 +10,17 @@ use crate::{
 use quorate_types::PluginDigest;
 use std::collections::BTreeMap;
 
-/// A command or timer whose outcome, events or timer changes depend on the plugin.
+/// A command or timer whose outcome, events or timer changes differ between the recorded plugin and the
+/// candidate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
     /// The position within the entry, from 0.
     pub ordinal: u32,
     /// The command or timer.
     pub input: CallInput,
-    /// The result with the recorded plugin; absent for a timer that did not fire.
+    /// The result with the recorded plugin, or `None` for a timer that did not fire.
     pub recorded: Option<Call>,
-    /// The result with the candidate; absent for a timer that did not fire.
+    /// The result with the candidate, or `None` for a timer that did not fire.
     pub candidate: Option<Call>,
 }
 

@@ -30,7 +30,7 @@ pub struct ReplayedCall {
     pub ordinal: u32,
     /// The command or timer.
     pub input: CallInput,
-    /// Its outcome, events and log lines.
+    /// The call's outcome, events and log lines.
     pub call: Call,
 }
 
@@ -58,7 +58,7 @@ impl ReplayedEntry {
         self.calls.iter().filter(|call| call.input.is_for_plugin())
     }
 
-    /// Like [`Self::plugin_calls`], but with the commands that manage consumers.
+    /// Like [`Self::plugin_calls`], but includes the commands that manage consumers.
     pub fn listed_calls(&self) -> impl Iterator<Item = &ReplayedCall> {
         self.calls.iter().filter(|call| {
             call.input.is_for_plugin() || matches!(call.input, CallInput::Command(Command::Consumer(_)))

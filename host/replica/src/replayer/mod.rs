@@ -57,7 +57,7 @@ impl Replayer {
     ) -> Result<Self, ReplayFault> {
         let logs = MemoryLog::default();
         let replica = base::open(identity, header, state, &ports, Arc::new(logs.clone()))?;
-        // Drop the log lines from loading the base, because they belong to no entry.
+        // Drop the log lines from loading the base state, because they belong to no entry.
         drop(logs.take());
         let (observer, verified_index) = (replica.observer(), header.point.index);
         Ok(Self {

@@ -46,7 +46,8 @@ pub struct StateSummary {
 }
 
 impl StateSummary {
-    /// Summarizes a base that can be imported without a replay. Returns `None` if it has a tail.
+    /// Summarizes a base that can be imported without a replay. Returns `None` if the base has a tail, that
+    /// is, log entries after the saved state.
     #[must_use]
     pub fn from_base(identity: &ReplayIdentity, header: &SnapshotHeader) -> Option<Self> {
         header.tail.is_none().then(|| Self::new(identity, &header.point, header.kind, header.state_version))
@@ -76,7 +77,8 @@ impl StateSummary {
     }
 }
 
-/// Streams a state from the scratch space: raw pairs for a store machine, and the snapshot for a memory machine.
+/// Streams a state from the replay's scratch storage: raw pairs for a store machine, and the snapshot for a
+/// memory machine.
 pub struct StateReader(Source);
 
 enum Source {

@@ -86,7 +86,8 @@ impl Replica {
             (Order::ActivateWhole(activation), EntryBody::Order { time_ms, .. }) => {
                 EntryBody::Order { time_ms: *time_ms, order: Order::Activate(*activation) }.encode()
             }
-            // The digest covers the result instead, which avoids hashing a slice twice.
+            // The digest covers the result of a `RangeOrder` instead of its encoding, which avoids hashing a
+            // slice twice.
             (Order::Range(_), _) => Bytes::new(),
             (_, body) => body.encode(),
         };
@@ -179,7 +180,7 @@ impl Replica {
             return Ok(result);
         }
         let (mut after, record) = point_and_record(None);
-        // The new plugin or limits may fix the trap.
+        // The new plugin or limits may fix the cause of a timer's trap, so retry trapped timers immediately.
         after.timers.expedite_retries(time_ms);
         let mut rows = TableRows::default();
         let migration = match requested {

@@ -188,8 +188,8 @@ impl PendingCheckpoint {
     pub(super) fn prepare(&mut self, start: &Arc<ReplicaStart>) -> Result<(), ReplicaFault> {
         if self.prepared.is_none() {
             let prepared = self.background_work(start).run()?;
-            // The checkpoint cannot be superseded here: no snapshot replaces entries that are still waiting
-            // to be applied.
+            // The checkpoint cannot be superseded here: a peer's snapshot never replaces entries that are
+            // still waiting to be applied.
             self.prepared(start, prepared)??;
         }
         Ok(())

@@ -60,7 +60,7 @@ impl Replica {
     /// store machine, the node calls [`Replica::snapshot`].
     #[must_use]
     pub fn checkpoint_due(&self) -> bool {
-        // A state of unknown size is treated as small.
+        // Treat a state of unknown size as small, so that the thresholds are not scaled up.
         let recorded_bytes = self.recorded_size.map_or(0, |size| size.bytes);
         let state_bytes = || match self.machine {
             // A snapshot would compete with the moving slices and be outdated immediately, so raise the

@@ -146,8 +146,8 @@ impl Replica {
                 self.unattested_entries += 1;
                 let calls = u64::try_from(calls).unwrap_or(u64::MAX);
                 self.growth.commands += calls;
-                // Count each timer as one byte: timers change the state too, and a state is measured again
-                // only if the byte count has grown.
+                // Count each timer as one byte: timers change the state too, and the state's size is measured
+                // again only if the byte count has grown.
                 self.growth.bytes += calls;
             }
             _ => {}

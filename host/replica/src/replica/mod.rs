@@ -46,7 +46,7 @@ pub struct Replica {
     view: SharedView,
     /// The growth of the log since the last checkpoint, snapshot or size measurement.
     growth: LogGrowth,
-    /// The size that the state store has recorded.
+    /// The state's size, as last recorded in the state store.
     recorded_size: Option<StateSize>,
     /// The log may be compacted up to this index, whether or not a local snapshot covers it.
     synced_index: u64,

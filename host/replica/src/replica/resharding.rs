@@ -18,13 +18,14 @@ use quorate_types::{Bounds, Partitioning, Position, RangeState};
 use std::sync::Arc;
 
 impl Replica {
-    /// Whether a resharding has ended since the last snapshot or measurement began, so that another one is due.
+    /// Whether a resharding has ended since the last snapshot or size measurement began, so that another
+    /// snapshot or measurement is due.
     #[must_use]
     pub fn is_resized(&self) -> bool {
         self.growth.is_resized
     }
 
-    /// Returns the size of the slices adopted since the last snapshot or measurement began, or since the
+    /// Returns the size of the slices adopted since the last snapshot or size measurement began, or since the
     /// replica was opened.
     #[must_use]
     pub fn adopted_bytes(&self) -> u64 {

@@ -19,7 +19,8 @@ pub(super) fn open(start: &ReplicaStart) -> Result<(ReplicaStart, AppliedPoint),
     let applied = start.state.applied().map_err(ReplicaFault::context("reading the applied point"))?;
     let newest = start.snapshots.newest().map_err(ReplicaFault::context("listing the snapshots"))?;
     let newest = newest.map(|newest| newest.header.point.index);
-    // Checked first, because an outdated state may name a plugin that no node has any more.
+    // Check for a gap between the state and the log before looking up the plugin, because an outdated state
+    // may name a plugin that no node has any more.
     let recoverable_index =
         applied.as_ref().map(|applied| applied.index).max(newest).unwrap_or(start.initial.index);
     let compacted_index = start.compacted_index()?;
@@ -192,8 +193,8 @@ pub(super) fn migrate(
     migration: StateMigration,
     point: &AppliedPoint,
 ) -> Result<Result<StoreChanges, CallFailure>, ReplicaFault> {
-    // Without this check the entry would succeed, and every command after it would trap. Upgrades on execution version 1
-    // have always done that, and their replay must not change.
+    // Check that the plugin can start. Otherwise the entry would succeed, and every command after it would
+    // trap. Upgrades on execution version 1 have always skipped this check, and their replay must not change.
     let checks_start =
         migration == StateMigration::Reconfigure || !next.plugin.execution().depends_on_engine();
     if checks_start && let Some(trap) = next.start_instance(None)?.start_trap() {

@@ -1,5 +1,5 @@
-//! Supports store machines without local snapshots: syncing the state allows log compaction, and a scan
-//! measures its size.
+//! Supports store machines without local snapshots. Syncing the state to disk allows log compaction, and a
+//! scan of the state measures its size.
 
 use super::Replica;
 use crate::{
@@ -76,7 +76,8 @@ impl Replica {
         Ok(newest.unwrap_or(self.start.initial.index) < self.synced_index)
     }
 
-    /// Returns the state to [measure](StoreSnapshot::measure) instead of taking a snapshot that is due.
+    /// Captures the state, so that the caller can [measure](StoreSnapshot::measure) its size instead of
+    /// writing a snapshot that is due.
     pub fn begin_measurement(&mut self) -> Result<Option<StoreSnapshot>, ReplicaFault> {
         self.growth = LogGrowth::default();
         self.current_state()
@@ -88,7 +89,8 @@ impl Replica {
         Ok(self.recorded_size.into_iter().chain(newest).max_by_key(|size| size.index))
     }
 
-    /// Stores a size with the state. Returns false, and stores nothing, if a newer size is known.
+    /// Records the state's size in the state store. Returns `false`, and records nothing, if a newer size is
+    /// known.
     pub fn record_size(&mut self, size: StateSize) -> Result<bool, ReplicaFault> {
         if self.state_size()?.is_some_and(|known| known.index > size.index) {
             return Ok(false);

@@ -16,7 +16,8 @@ pub(super) struct ShadowSnapshots {
 
 impl ShadowSnapshots {
     fn storage_for(&self, index: u64) -> &dyn Snapshots {
-        // A migration saves the state again at the index of the base.
+        // The copy's own snapshot takes precedence, because a migration saves the state again at the index of
+        // the base.
         let is_own = self.own.content(index).is_some();
         match &self.base {
             Some(base) if base.header.point.index == index && !is_own => self.group.as_ref(),

@@ -63,7 +63,7 @@ pub struct PairFramer {
 }
 
 impl Default for PairFramer {
-    /// Accepts every pair that a snapshot can hold.
+    /// Creates a framer that accepts every pair that a snapshot can hold.
     fn default() -> Self {
         let (encoder, magic) = Encoder::begin();
         Self {
@@ -80,7 +80,7 @@ impl Default for PairFramer {
 }
 
 impl PairFramer {
-    /// Accepts only keys and values within a group's limits.
+    /// Creates a framer that accepts only keys and values within a group's limits.
     #[must_use]
     pub fn with_limits(limits: &GroupLimits) -> Self {
         Self {

@@ -1,4 +1,4 @@
-//! Idempotency keys: the first outcome of each keyed command, until it expires.
+//! Stores idempotency keys, each with the first outcome of its command, until they expire.
 
 use super::{CachedReply, RetentionRefusal, RowKind, TableRows, damaged};
 use crate::ports::{GroupLimits, HostFault};
@@ -12,14 +12,17 @@ use std::iter;
 
 /// The approximate memory that a record needs in addition to its key and outcome. Replicas must agree on it.
 const RECORD_OVERHEAD_BYTES: u64 = 256;
-/// Bounds the latency of the first entry after an idle period. Later entries remove the rest.
+/// The maximum number of expired keys that one entry removes. It bounds the latency of the first entry after
+/// an idle period. Later entries remove the rest.
 const EXPIRED_PER_ENTRY_MAX: usize = 1_024;
-/// Starts the row key of every unrouted record.
+/// The row key prefix of every record whose command has no routing key.
 const UNROUTED_PREFIX: [u8; 4] = [0; 4];
-/// The first byte of a routed record's location: at or before a position, or above all positions.
+/// The first byte of a routed record's location: `AT_POSITION` if it is at or just before a key position, or
+/// `LAST` if it is above all positions.
 const AT_POSITION: u8 = 0;
 const LAST: u8 = 1;
-/// Above this fraction of a limit, merging two ranges could leave too little capacity for new keys.
+/// Keys that use more than `1 / CROWDED_DIVISOR` of a limit count as crowded: merging two such ranges could
+/// leave too little capacity for new keys.
 const CROWDED_DIVISOR: u64 = 4;
 
 /// The idempotency keys of a group. A key is never removed before it expires.
@@ -33,7 +36,8 @@ pub struct IdempotencyKeys {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Record {
-    /// Fixed at the first use, so that lowering the group's retention does not affect retries in flight.
+    /// The expiry time. It is fixed at the key's first use, so that lowering the group's retention does not
+    /// affect retries in flight.
     expires_ms: u64,
     command_sha256: Vec<u8>,
     cached: CachedReply,
@@ -69,7 +73,8 @@ fn unrouted_key(command: &KeyedCommand) -> Bytes {
     RowKind::IdempotencyKey.key(&[&UNROUTED_PREFIX, command.key.as_str().as_bytes()].concat())
 }
 
-/// Routed records are sorted by location, so that those of a slice are adjacent.
+/// Returns the row key of a command's record. Records with a routing key are sorted by its location, so that
+/// the records of a slice are adjacent.
 fn row_key(command: &KeyedCommand, partitioning: Partitioning) -> Bytes {
     let Some(route) = command.routing.route() else { return unrouted_key(command) };
     let location = partitioning.locate(route);
@@ -150,7 +155,8 @@ impl IdempotencyKeys {
         // The first attempt may have had no routing key, because the group was not sharded yet.
         match command.routing.route().and_then(|_| live(&unrouted_key(command))).map(repeat) {
             Some(Some(kept)) => return Ok(Some(kept)),
-            // Nodes before level 17 run such a command, and only later levels mark the routing key as retained.
+            // The key was used for a different command. Nodes before level 17 run the command anyway, so it
+            // is refused only with `RetainedKey` routing, which they never write.
             Some(None) if matches!(command.routing, Routing::RetainedKey(_)) => {
                 return Err(RetentionRefusal::KeyReused);
             }
@@ -174,7 +180,8 @@ impl IdempotencyKeys {
         limits: &GroupLimits,
         rows: &mut TableRows,
     ) {
-        // Unrelated callers can choose the same key, so SHA-256 replaces the short fingerprint of sessions.
+        // Unrelated callers can choose the same key, so the command is compared by SHA-256 rather than by the
+        // short checksum that sessions use.
         let command_sha256 = digest(&SHA256, &command.bytes).as_ref().to_vec();
         let expires_ms = cached.position.time_ms.saturating_add(limits.idempotency_retention_ms);
         let (key, record) = (row_key(command, partitioning), Record { expires_ms, command_sha256, cached });

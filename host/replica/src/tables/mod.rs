@@ -144,7 +144,7 @@ impl Tables {
         self.events.as_ref().map_or(0, EventStream::bytes) + self.keys.bytes()
     }
 
-    /// Whether a log entry with this timestamp would remove expired events or keys.
+    /// Whether a log entry with this timestamp would remove expired events or idempotency keys.
     #[must_use]
     pub fn has_expired(&self, time_ms: u64, limits: &GroupLimits) -> bool {
         let events_expiry_ms = self.events.as_ref().and_then(|events| events.next_expiry_ms(limits));
@@ -236,7 +236,8 @@ impl Tables {
         Ok(())
     }
 
-    /// Encodes the events and keys for [`import`](Self::import) into a new group. Empty if there are none.
+    /// Encodes the events and idempotency keys for [`import`](Self::import) into a new group. The result is
+    /// empty if there are none.
     #[must_use]
     pub fn export(&self, with_consumers: bool) -> Bytes {
         let events = self

@@ -7,8 +7,9 @@ use quorate_proto::entry::{ConsumerChange, ConsumerCommand, SlicePart};
 use quorate_types::{Bounds, ConsumerName};
 
 impl AppliedPoint {
-    /// Returns whether this is a range that was recovered after its bounds were set. It may have lost a
-    /// release, so it serves nothing until [`SetBounds`](crate::SetBounds) fits it to its neighbors.
+    /// Returns whether this is a range that was recovered from quorum loss after its bounds were set. It may
+    /// have lost an entry that released a slice, so it serves nothing until [`SetBounds`](crate::SetBounds)
+    /// aligns its bounds with those of its neighbors.
     #[must_use]
     pub fn is_fenced(&self) -> bool {
         self.range.as_ref().is_some_and(|range| range.epoch < self.configuration.epoch)
@@ -23,7 +24,7 @@ impl AppliedPoint {
     }
 }
 
-/// The host's part of a slice.
+/// The rows of the host's tables that move with a slice.
 #[derive(Default)]
 pub(crate) struct MovedRows {
     keys: IdempotencyKeys,

@@ -21,7 +21,7 @@ pub struct ShardedCursor {
     /// The number of ranges that the group had deleted. It reveals a range that was created and deleted
     /// without the watcher seeing it.
     pub removed: u64,
-    /// A range that is absent is read from its first event.
+    /// The position in each range. A range that is absent is read from its first event.
     pub ranges: BTreeMap<GroupId, RangeCursor>,
 }
 

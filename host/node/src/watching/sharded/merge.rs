@@ -23,7 +23,8 @@ use std::{
 /// A batch ends with the event whose payload and cursor reach this size.
 const BATCH_BYTES_MAX: usize = 256 * 1024;
 
-/// The messages of one range's watch. The first page starts with [`WatchMessage::Started`].
+/// A batch of messages from a *feed*, which is the watch of a single range. A feed's first page starts with
+/// [`WatchMessage::Started`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FeedPage {
     pub messages: Vec<WatchMessage>,
@@ -33,16 +34,17 @@ pub struct FeedPage {
     pub round: u64,
 }
 
-/// Work that a [`Merge`] needs.
+/// An I/O operation that a [`Merge`] asks its caller to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MergeEffect {
-    /// Open a feed, and pass its first page to [`Merge::page`].
+    /// Open a feed, and pass its first page to [`Merge::push_page`].
     Open { range: GroupId, start: FeedStart },
-    /// Pass the next page, once the range has a message or has completed a new `round`. Replaces a pending read.
+    /// Deliver the feed's next page, once the range has a message or has completed a new `round`. Replaces a
+    /// pending read.
     Read { range: GroupId, round: u64 },
     /// Close the feed of a deleted range.
     Close { range: GroupId },
-    /// Read the catalog linearizably, and pass the result to [`Merge::ranges`] with this round.
+    /// Read the catalog linearizably, and pass the result to [`Merge::update_ranges`] with this round.
     ReadCatalog { round: u64 },
 }
 
@@ -50,11 +52,11 @@ pub enum MergeEffect {
 struct Feed {
     /// The position of the last message that left the queue. `None` until a new range's feed has started.
     cursor: Option<String>,
-    /// Each message, with the round that must precede it.
+    /// The queued messages, each with the round that must complete before it is delivered.
     queue: VecDeque<(WatchMessage, u64)>,
     /// The bounds generation of the last page. `None` until the feed is open.
     generation: Option<u64>,
-    /// The round that must precede events of that generation.
+    /// The round that must complete before events of `generation` are delivered.
     needed_round: u64,
     completed_round: u64,
     /// The round of the read in flight.
@@ -76,8 +78,8 @@ pub struct Merge {
     /// Whether a gap is an error instead of a message.
     is_retained: bool,
     has_started: bool,
-    /// Whether the watch continues after a given event. Otherwise, it misses nothing of a range that is deleted before
-    /// it has started.
+    /// Whether the watch resumes after a given event. Otherwise, a range that is deleted before the watch has
+    /// started does not count as a gap.
     is_resumed: bool,
     has_gap: bool,
     has_skipped: bool,
@@ -118,7 +120,7 @@ impl Merge {
                 for (range, part) in cursor.ranges {
                     merge.feeds.insert(range, Feed { is_finished: part.is_finished, ..Feed::default() });
                     let start = FeedStart::At(WatchStart::After(part.cursor));
-                    // The client's cursor may name any group.
+                    // The client's cursor may name any group, so open only ranges of this sharded group.
                     merge
                         .effects
                         .extend(set.ranges.contains(&range).then_some(MergeEffect::Open { range, start }));
@@ -166,7 +168,8 @@ impl Merge {
         Ok(())
     }
 
-    /// Queues a page of a range's feed. A feed that was reopened after its last message may start again.
+    /// Queues a page of a range's feed. The page may repeat `Started`, if the feed was reopened after its
+    /// last message.
     pub fn page(&mut self, range: GroupId, page: FeedPage) {
         let Some(feed) = self.feeds.get_mut(&range) else { return };
         if feed.generation.replace(page.generation) != Some(page.generation) {
@@ -255,7 +258,8 @@ impl Merge {
         }
     }
 
-    /// Returns the work to start. Call it after [`messages`](Self::messages).
+    /// Removes and returns the pending effects, which the caller must perform. Call it after
+    /// [`messages`](Self::messages).
     pub fn effects(&mut self) -> Vec<MergeEffect> {
         for (&range, feed) in &mut self.feeds {
             if feed.generation.is_some() && feed.queue.is_empty() && feed.reading != Some(self.round) {

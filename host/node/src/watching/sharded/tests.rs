@@ -20,7 +20,8 @@ fn after(cursor: &str) -> WatchSpec {
     spec(WatchStart::after(cursor).expect("a cursor"))
 }
 
-/// Delivers a page whose events have these times, which are also their numbers.
+/// Delivers a page with one event per element of `times`, which gives both its log time and its sequence
+/// number.
 fn deliver(merge: &mut Merge, range: u64, generation: u64, round: u64, times: &[u64]) {
     let cursor = |number| Cursor { stream: range, number, stamp: 0 }.to_string();
     let mut messages = vec![WatchMessage::Started { cursor: cursor(0), retained: true }];

@@ -76,8 +76,8 @@ impl MemoryMachine {
         let in_progress =
             self.pending_checkpoint.as_deref_mut().filter(|pending| pending.index() == checkpoint);
         let Some(pending) = in_progress else { return Ok(None) };
-        // Prepare before taking `self.pending`, so that it is still there for the retry if the node has no
-        // capacity for another instance.
+        // Prepare before taking `self.pending_checkpoint`, so that it is still there for the retry if the
+        // node has no capacity for another instance.
         pending.prepare(start)?;
         let Some(pending) = self.pending_checkpoint.take() else { return Ok(None) };
         // If the takeover fails, the apply instance is unchanged.

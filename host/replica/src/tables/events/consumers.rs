@@ -1,4 +1,5 @@
-//! Consumers: named positions that only advance, and that protect later events from removal.
+//! Tracks a stream's consumers: named cursors that only advance, and that protect unacknowledged events from
+//! removal.
 
 use super::{EventStream, rows};
 use crate::{

@@ -1,4 +1,5 @@
-//! Retained events: a bounded sequence that log entries extend at the end and trim at the front.
+//! Stores a group's retained events: a bounded sequence that log entries extend at the end and trim at the
+//! front.
 
 mod consumers;
 mod page;
@@ -24,9 +25,9 @@ pub struct EventStream {
     start_offset: u64,
     /// Every event of every entry after this log index is retained.
     start_index: u64,
-    /// The pages, keyed by the number of their last event.
+    /// The pages, keyed by the sequence number of their last event.
     pages: RedBlackTreeMapSync<u64, Page>,
-    /// The number of the last event that each consumer acknowledged. Never below that of `start`.
+    /// The sequence number of the last event that each consumer acknowledged. Never below that of `start`.
     consumers: RedBlackTreeMapSync<ConsumerName, u64>,
 }
 

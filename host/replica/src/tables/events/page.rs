@@ -28,7 +28,8 @@ pub(super) struct Page {
     pub(super) index: u64,
     #[prost(uint64, tag = "2")]
     pub(super) time_ms: u64,
-    /// The stamp in the cursors of its events.
+    /// A hash that identifies the page's log entry. The cursors of its events carry it, so that a cursor from
+    /// another history is detected.
     #[prost(fixed64, tag = "3")]
     pub(super) stamp: u64,
     /// The total size of all earlier pages, including removed ones.

@@ -102,8 +102,8 @@ impl EventStream {
         Ok(())
     }
 
-    /// Prepares an imported stream for a log that starts after `index`. Earlier indexes are no longer starting points,
-    /// because they may be from a part of the source's history that was not restored.
+    /// Prepares an imported stream for a log that starts after `index`. A watch can no longer start at an
+    /// earlier index, because that may be from a part of the source's history that was not restored.
     pub(crate) fn restart_indexes(&mut self, index: u64) -> Result<(), HostFault> {
         // Leaves headroom for the counters, so that the group's own snapshots stay loadable.
         let is_in_range = self.start.number.max(self.start_offset) <= COUNTER_MAX / 2;

@@ -1,4 +1,4 @@
-//! Starting, extending, trimming and discarding a stream. Only log entries do this.
+//! Starts, extends, trims and discards an event stream. Only log entries make these changes.
 
 use super::{EventStream, OpenPage, Page, rows};
 use crate::{
@@ -9,7 +9,8 @@ use bytes::Bytes;
 use quorate_types::{Cursor, GroupId};
 use rpds::RedBlackTreeMapSync;
 
-/// Bounds the latency of the first entry after an idle period. Later entries remove the rest.
+/// The maximum number of expired pages that one entry removes. It bounds the latency of the first entry after
+/// an idle period. Later entries remove the rest.
 const EXPIRED_PAGES_PER_ENTRY_MAX: usize = 1_024;
 
 /// Identifies a log entry, also across restores and recoveries.
@@ -72,7 +73,7 @@ impl EventStream {
             stamp: entry.stamp(),
             offset: self.end_offset(),
             count: std::mem::take(&mut open.count),
-            // A copy has no spare capacity.
+            // Copy the buffer, so that the page retains no spare capacity.
             events: Bytes::copy_from_slice(&open.events),
             keys: Bytes::copy_from_slice(&open.keys),
         };
