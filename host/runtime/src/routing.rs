@@ -90,7 +90,8 @@ impl Routing {
         Destination::find(&self.cluster.catalog_state(), name.get())
     }
 
-    /// The group or range for a command. A session stays with the original range, which alone can recognize a retry.
+    /// Selects the group or range for a command. A session stays with the original range (the one with the
+    /// sharded group's ID), which alone can recognize a retry.
     ///
     /// # Errors
     /// If the command needs a routing key, or the original range no longer exists.
@@ -121,7 +122,8 @@ impl Routing {
         runs
     }
 
-    /// Like [`runs`](Self::runs), but with one run for each range. Commands keep their order only within it.
+    /// Like [`runs`](Self::runs), but with one run for each range. Commands keep their order only within
+    /// their range.
     #[must_use]
     pub fn by_range(&self, destination: &Destination, commands: Vec<BatchedCommand>) -> Vec<CommandRun> {
         let mut runs = self.runs(destination, commands);
@@ -136,7 +138,7 @@ impl Routing {
         runs
     }
 
-    /// The address that a redirect to this node would give.
+    /// Returns the address that a redirect to `node` would contain.
     #[must_use]
     pub fn address(&self, node: NodeId) -> Option<String> {
         self.cluster.address(node)

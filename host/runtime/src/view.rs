@@ -287,10 +287,10 @@ pub struct NodeView {
     pub engine_fingerprint: String,
     /// The number of replicas that the catalog has placed on the node, excluding the catalog's own.
     pub replicas: usize,
-    /// Whether this node has had recent contact with that node.
+    /// Whether this node has had recent contact with the described node.
     pub reachable: bool,
-    /// When this node lost its connection to that node. `None` if it is reachable, or has not been since this
-    /// node started.
+    /// When this node lost its connection to the described node. `None` if that node is reachable, or has
+    /// never been reachable since this node started.
     pub last_contact: Option<SystemTime>,
     /// The node's status in the catalog, which determines whether it may receive replicas.
     pub status: quorate_catalog::NodeStatus,

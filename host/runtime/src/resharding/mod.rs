@@ -36,7 +36,7 @@ const SEARCH_INTERVAL_MIN: Duration = Duration::from_millis(25);
 /// The timeout after which a step is retried.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs a [`Resharder`] for each range that needs one, and serves the calls of those on other nodes.
+/// Runs a [`Resharder`] for each range that needs one, and serves the calls from resharders on other nodes.
 pub(crate) struct Resharders {
     cluster: Arc<Cluster>,
     catalog: Arc<Catalog>,
@@ -117,7 +117,8 @@ impl Resharders {
         }
     }
 
-    /// Calls `start` for each led range with work. Returns whether the cluster has any range.
+    /// Calls `start` for each range that this node leads and that has resharding work. Also requests the size
+    /// measurements that are due. Returns whether the cluster has any range.
     fn search(&self, sizes: &mut SizeChecks, mut start: impl FnMut(GroupId)) -> bool {
         let catalog = self.cluster.catalog_state();
         sizes.prune(&catalog);

@@ -65,7 +65,8 @@ mod tests {
     use crate::config::Value;
     use quorate_types::NodeId;
 
-    /// Threads, and MiB of block cache, plugin memory and compiled code.
+    /// Returns the resolved numbers of apply and observer threads, followed by the MiB of block cache, plugin
+    /// memory and compiled code.
     fn sizes(auto: bool, cores: u64, memory_mib: Option<u64>, disk_mib: Option<u64>) -> [u64; 5] {
         let mut config = NodeConfig::new("test", NodeId(1), "data".into(), Vec::new());
         for key in NodeConfig::KEYS.iter().filter(|key| auto && key.accepts_auto) {

@@ -14,13 +14,14 @@ use std::{collections::BTreeSet, time::Duration};
 /// A fixed disk capacity, so that the tests do not depend on how full the machine's disk is.
 const CAPACITY_BYTES: u64 = 1 << 30;
 
-/// Nodes 1 and 2 share zone z2. Each further node has its own.
+/// Puts nodes 1 and 2 into zone z2, and each further node into its own zone. Also fixes the disk capacity.
 fn zoned(config: &mut NodeConfig) {
     config.labels = format!("zone=z{}", config.node.0.max(2)).parse().expect("labels");
     config.disk_capacity_bytes = Some(CAPACITY_BYTES);
 }
 
-/// Waits until the driver's facts, on fresh reports, satisfy a condition.
+/// Waits until the placement driver's view of the cluster, built from fresh node reports, satisfies
+/// `is_satisfied`.
 async fn wait_for_facts(
     cluster: &Cluster,
     condition: &str,

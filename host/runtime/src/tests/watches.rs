@@ -19,7 +19,8 @@ async fn open(cluster: &Cluster, node: usize, group: GroupId, start: WatchStart)
     .await
 }
 
-/// The log index and the cursor of the next event. Only one may be pending.
+/// Returns the log index and the cursor of the next event. At most one event may be pending, because the rest
+/// of its batch is dropped.
 async fn next_event(watch: &mut Watch) -> (u64, String) {
     loop {
         for message in timeout(test_deadline().remaining(), watch.next()).await.unwrap().unwrap() {

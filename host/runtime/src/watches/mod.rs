@@ -154,7 +154,8 @@ impl Watch {
         Self { name: Some((name.clone(), cluster.clone())), ..self }
     }
 
-    /// Returns the next messages that the replica has already applied, or none once the watch has caught up.
+    /// Returns the next messages that the replica has already applied, or an empty vector once the watch has
+    /// caught up.
     async fn next_applied(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
         match &mut self.source {
             Source::Live(source) if self.buffered.is_empty() => source.drain_ready(Vec::new()),

@@ -116,7 +116,8 @@ impl SegmentedLog {
     /// Wakes the purge thread if `updates` freed entries. The updates must already be visible to readers.
     pub(super) fn trigger_purge(&self, updates: &Updates<'_>) {
         let frees_entries = |update: &Update| match update {
-            // A new replica has had no entries, and the check visits every group.
+            // Skip newly created replicas: they have no entries to free, and the purge thread's check visits
+            // every group.
             Update::Begun(replica) => replica.truncated_index > RaftState::BOOTSTRAP.index,
             update => removed_prefix_end(update).is_some(),
         };

@@ -117,7 +117,8 @@ impl GroupDirectory {
         // Deleting gigabytes is slow, and the apply thread needs the lock.
         drop(snapshots);
         if !retired.is_empty() {
-            // Otherwise a power failure could undo a rename and keep some deletions, which looks like damage.
+            // Sync the renames before deleting. Otherwise a power failure could undo a rename and keep some
+            // deletions, which looks like damage.
             sync_directory(&self.path)?;
         }
         retired.into_iter().try_for_each(|directory| remove_directory(&directory?))

@@ -38,7 +38,8 @@ const DAMAGE_MARKER: &str = "DAMAGED";
 const VALUE_CACHE_BYTES_MAX: usize = 16 << 20;
 /// The maximum number of open table files in a scratch database.
 const SCRATCH_OPEN_FILES_MAX: i32 = 64;
-/// A range with more keys, or more deleted ones, is removed with a range tombstone.
+/// The maximum number of keys that are deleted one by one. A range with more keys, or more tombstones, is
+/// removed with a range tombstone.
 const SINGLE_DELETES_MAX: u64 = 64;
 /// The path extension of a quarantined database.
 const QUARANTINE_EXTENSION: &str = "damaged";
@@ -130,7 +131,8 @@ impl OpenDatabase {
         group: GroupId,
         (first, end): &(Vec<u8>, Vec<u8>),
     ) -> Result<(), StorageError> {
-        // A crash can bring back a key that an unlogged commit has deleted, and that a scan does not find.
+        // A group that bypasses the WAL always needs a range tombstone: a crash can bring back a key that an
+        // unlogged commit has deleted, and the scan would miss that key.
         let is_logged = !self.unlogged().contains(&group);
         match is_logged.then(|| self.keys_if_few(first, end)).flatten() {
             Some(keys) => keys.iter().for_each(|key| writes.delete(key)),
@@ -139,7 +141,8 @@ impl OpenDatabase {
         self.write(writes)
     }
 
-    /// Starts to free the disk space of a deleted range. It can wait for a flush. A failure affects only disk usage.
+    /// Starts to free the disk space of a deleted range. May block during a memtable flush. A failure affects
+    /// only disk usage.
     pub(super) fn reclaim(&self, (first, end): &(Vec<u8>, Vec<u8>)) {
         if let Err(error) = self.tombstones.reclaim(&self.db, first, end) {
             tracing::warn!(path = %self.path.display(), %error, "failed to free the disk space of a deleted state");
@@ -186,7 +189,8 @@ impl OpenDatabase {
         } else {
             self.sync()?;
         }
-        // A growing database is synced regularly, and by threads that may block.
+        // Tune the database here, because a growing database is synced regularly, and by threads that may
+        // block.
         self.tune();
         Ok(())
     }

@@ -216,7 +216,8 @@ impl StateStore for GroupState {
 
     fn sync(&self) -> Result<(), HostFault> {
         self.handle.write_buffered()?;
-        // Only large states are synced this way, and rarely enough that each sync can afford a memtable flush.
+        // Bypass the WAL from now on. Only large states are synced this way, and rarely enough that each sync
+        // can afford a memtable flush.
         self.database().bypass_wal(self.group());
         Ok(self.database().sync_commits(self.group())?)
     }

@@ -134,7 +134,8 @@ impl Handle {
         let cache_entry = cached.take();
         self.database.commit(self.group, writes)?;
         if let Some((incarnation, namespace, mut deletions)) = cache_entry {
-            // In the order of the batch: a range deletion also covers the buffered keys.
+            // Update the cache in the order of the batch, because a range deletion also covers the buffered
+            // keys.
             let values = &self.database.values;
             values.update(namespace, buffered.keys().iter());
             if values.delete(&mut deletions, &changes.removed_ranges) {

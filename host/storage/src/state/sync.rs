@@ -1,4 +1,4 @@
-//! Syncs of the state database, which all groups of a node share.
+//! Serializes and coalesces the syncs of the state database, which all groups of a node share.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -12,7 +12,7 @@ pub(super) enum SyncMethod {
     Rewrite,
 }
 
-/// Runs one sync at a time. Callers that wait for the same sync share the next one.
+/// Runs one sync at a time. Callers that arrive during a sync share the next one.
 #[derive(Default)]
 pub(super) struct SharedSync(Mutex<LastSync>);
 

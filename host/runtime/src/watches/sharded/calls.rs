@@ -41,9 +41,9 @@ impl Watches {
         self.range_set(group)
     }
 
-    /// Sends an idempotent request to the range's replicas until one accepts it, and then a read for each
-    /// change of `rounds`. Returns the first reply and a stream of the later ones, or `None` if the range has
-    /// been deleted.
+    /// Sends an idempotent request to the range's replicas until one accepts it, and then a request for the
+    /// next page whenever the merge sends a round number on `rounds`. Returns the first reply and a stream of
+    /// the later ones, or `None` if the range has been deleted.
     pub(super) async fn call_range(
         &self,
         range: GroupId,

@@ -1,5 +1,8 @@
 //! Drives the merge of a sharded watch: runs one event feed per range, and reads the catalog when the merge
 //! asks for it.
+//!
+//! A *round* is a numbered linearizable read of the catalog and the ranges. The merge requests one when a
+//! range's bounds have changed, to keep the events of a moved key in order.
 
 use super::wire;
 use crate::{

@@ -1,4 +1,7 @@
 //! Serves the events and consumers of a local range to the coordinating node, which may be this one.
+//!
+//! A *round* is a numbered linearizable read that the coordinator requests, to order the events of different
+//! ranges.
 
 use super::wire;
 use crate::{
@@ -102,7 +105,8 @@ impl Watches {
             self.requests.barrier(range, deadline).await?;
         }
         let start = requested.resolve(&*self.applied_point(range)?);
-        // Without retention, the subscription must precede the first slice, so it does not wait for a leader.
+        // Without retention, a watch of a new range must subscribe before the range's first slice arrives. It
+        // is therefore not strict, so that it does not wait for a leader.
         let is_early = is_new && start == WatchStart::Now;
         let topics = open.topics.into_iter().collect();
         let spec =

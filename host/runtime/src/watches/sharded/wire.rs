@@ -62,7 +62,8 @@ pub(super) fn decode_page(v1::FeedPage { messages, generation, round }: v1::Feed
         Some(Kind::Started(retained)) => WatchMessage::Started { cursor, retained },
         Some(Kind::Event(v1::FeedEvent { index, ordinal, time_ms, topic, payload, id, key })) => {
             let position = Position { index, ordinal, time_ms };
-            // A node before 0.4.0 sends no ID. Its cursor is the ID, unless it filters events that are not retained.
+            // Nodes before 0.4.0 send no event ID. Their cursor equals the ID, except in a filtered watch
+            // without retention.
             let id = id
                 .parse()
                 .or_else(|_| cursor.parse())
