@@ -20,9 +20,9 @@ use std::{
 /// However slow commits are, the window admits at least 1/`ROUNDS_MAX` of the waiting groups. A group
 /// therefore waits for at most about this many commits.
 const ROUNDS_MAX: usize = 16;
-/// The number of steps in the longest pause after a small entry, which equals the commit latency limit. A
-/// timely commit removes one step and a slow commit adds `PAUSE_STEPS_IF_SLOW`, so about one in that many
-/// commits is slow.
+/// The pause after a small entry is measured in steps. At this maximum, it equals the commit latency limit. A
+/// timely commit removes one step and a slow commit adds `PAUSE_STEPS_IF_SLOW`, so about one in
+/// `PAUSE_STEPS_IF_SLOW` commits is slow.
 const PAUSE_STEPS_MAX: u32 = 256;
 const PAUSE_STEPS_IF_SLOW: u32 = 32;
 /// The size limit of a small entry. Only small entries are sampled for the minimum commit latency. The pause
@@ -31,7 +31,8 @@ const PAUSE_STEPS_IF_SLOW: u32 = 32;
 const SMALL_ENTRY_BYTES: usize = 4 << 10;
 /// The upper bound on the pause between two entries.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
-/// A minimum commit latency is retained for one to two such periods. It expires because networks change.
+/// A minimum commit latency is retained for one to two periods of this length. It expires because networks
+/// change.
 const MIN_LATENCY_PERIOD: Duration = Duration::from_secs(10);
 
 /// The throttled groups, each with the name of its tenant.
@@ -259,7 +260,7 @@ impl Admission {
         self.windows.values().filter_map(TenantWindow::next_admission).min()
     }
 
-    /// Records that the group has appended an entry.
+    /// Starts tracking the entry that the group has just appended as in flight in its tenant's window.
     pub(crate) fn record_append(&mut self, group: GroupId, progress: &LogProgress, now: Duration) {
         if let Some(window) = self.window(group) {
             window.in_flight.insert(

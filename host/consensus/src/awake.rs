@@ -18,7 +18,7 @@ const BATCHES_PER_ELECTION_MIN: usize = 3;
 struct TickState {
     /// The elapsed ticks that have not been delivered to the replica.
     pending: usize,
-    /// Whether the replica's ticks may be batched.
+    /// Whether none of the replica's timers needs to be exact, so that its ticks may be batched.
     is_steady: bool,
 }
 
@@ -38,7 +38,8 @@ impl AwakeReplicas {
         self.replicas.keys().copied()
     }
 
-    /// Marks a replica as awake. Its ticks are batched only if it is steady.
+    /// Marks a replica as awake. Its ticks are batched only if `is_steady`, which means that none of its
+    /// timers needs to be exact.
     pub(crate) fn insert(&mut self, group: GroupId, is_steady: bool) {
         self.replicas.entry(group).or_default().is_steady = is_steady;
     }

@@ -9,8 +9,8 @@ fn is_heartbeat(message: &RaftMessage) -> bool {
     matches!(message.r#type(), RaftMessageType::Heartbeat | RaftMessageType::HeartbeatResponse)
 }
 
-/// Replaces the heartbeats in `effects[first..]` with one beat per node, appended at the end. Nodes in `due`
-/// receive a beat even if it is empty.
+/// Replaces the heartbeats in `effects[first..]` with one `Beat` message per node, appended at the end. Nodes
+/// in `due` receive a `Beat` even if there are no heartbeats for them.
 pub(crate) fn coalesce(
     from: NodeId,
     incarnation: u64,
@@ -36,7 +36,7 @@ pub(crate) fn coalesce(
     }));
 }
 
-/// Returns the heartbeats and heartbeat responses in a beat.
+/// Returns the heartbeats and heartbeat responses in a `Beat` message.
 pub(crate) fn split(coalesced: RaftMessage) -> impl Iterator<Item = RaftMessage> {
     coalesced.merged.into_iter().filter(is_heartbeat)
 }

@@ -26,8 +26,8 @@ pub struct RaftWorkerConfig {
     /// A group hibernates once it has been idle for this long and its members have the whole log. It then
     /// needs no ticks or messages until a request or message wakes it. `None` disables hibernation.
     pub hibernate_after: Option<Duration>,
-    /// The maximum number of groups that wake per tick because their leader's node has died or another node
-    /// has returned.
+    /// The maximum number of hibernating groups that wake per tick because their leader's node has died or
+    /// another node has reconnected.
     pub wakes_per_tick_max: usize,
     /// If more replicas than this are awake, their ticks are batched and staggered. Leaders then send fewer
     /// heartbeats, but at least three per election timeout.

@@ -166,8 +166,8 @@ pub(crate) fn change(current: &Configuration, next: &Configuration) -> ConfChang
         return conf_change;
     }
     if next.is_joint() {
-        // Any later leader proposes the exit explicitly. The automatic exit of raft-rs is lost if the leader
-        // changes.
+        // Whichever replica is the leader then proposes to leave the joint configuration. The automatic
+        // transition of raft-rs is lost if the leader changes.
         conf_change.set_transition(ConfChangeTransition::Explicit);
     }
     let mut changes = diff_members(current, next);

@@ -20,7 +20,7 @@ impl EarlyMessages {
     /// Buffers a message if it belongs to a group's first election.
     pub(crate) fn hold(&mut self, message: RaftMessage, expires_at: Duration) {
         use RaftMessageType::{Append, RequestPreVote, RequestVote};
-        // The entry after the bootstrap point is a leader's first, which has no commands.
+        // The entry after the bootstrap point is the leader's first entry, which has no commands.
         let is_first = message.index == RaftState::BOOTSTRAP.index && message.entries.len() <= 1;
         if is_first && matches!(message.r#type(), RequestPreVote | RequestVote | Append) {
             if self.buffered.len() == MESSAGES_MAX {

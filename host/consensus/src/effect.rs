@@ -72,8 +72,8 @@ pub enum Effect {
     /// [`GroupInput::Restored`](crate::GroupInput::Restored).
     Restore { group: GroupId, point: LogPoint, configuration: Configuration },
     /// A received snapshot is not needed, because the log already covers it or its sender is no longer the
-    /// leader. Emitted once per snapshot message. Another message may have delivered the same snapshot again
-    /// in the meantime.
+    /// leader. Emitted once for each message that delivers such a snapshot. Another message may have
+    /// delivered the same snapshot again in the meantime.
     SnapshotUnused { group: GroupId, point: LogPoint },
     /// Compacts the log up to and including `truncated`, which a snapshot covers.
     CompactLog {

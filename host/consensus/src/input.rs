@@ -120,8 +120,9 @@ pub enum GroupInput {
     /// This answers [`Effect::SnapshotWanted`](crate::Effect::SnapshotWanted), but does not allow compaction.
     /// The snapshot that is sent may be newer than the one that Raft requested.
     SnapshotStreamable(LogPoint),
-    /// Delays log compaction, for a backup. The hold replaces the previous one, and survives closing the replica. It
-    /// does not wake the group, and does not prevent a snapshot from the leader from replacing the log.
+    /// Delays log compaction, so that a backup can still read the entries. This hold replaces the group's
+    /// previous hold, and survives closing the replica. It does not wake the group, and does not prevent a
+    /// snapshot from the leader from replacing the log.
     HoldLog {
         /// The entries after this index are kept. `None` ends the hold.
         after: Option<u64>,
@@ -185,8 +186,9 @@ pub enum Request {
     Recover {
         /// The surviving members, including this replica. All of them become voters.
         survivors: Vec<ReplicaId>,
-        /// Whether the catalog lists the group as a range. The survivors may have lost the entry that sharded it, so
-        /// that entry is repeated before the new epoch, which then fences the range.
+        /// Whether the catalog lists the group as a range of a sharded group. The survivors may have lost the
+        /// entry that made it a range, so that entry is appended again before the configuration with the new
+        /// epoch, which then fences the range.
         is_range: bool,
     },
     /// Requests a read index: an index at which the state machine reflects every command that any replica

@@ -92,8 +92,8 @@ impl LogIndex {
         markers.checked_sub(bytes_max / MARKER_BYTES + 1).map_or(0, |position| self.size_markers[position])
     }
 
-    /// An upper bound on the size of the entries after `after` and up to `last`, as a multiple of
-    /// [`MARKER_BYTES`].
+    /// Returns an upper bound on the size in bytes of the entries after `after` and up to `last`, as a
+    /// multiple of [`MARKER_BYTES`].
     pub(crate) fn bytes_between(&self, after: u64, last: u64) -> u64 {
         let markers = |index| self.size_markers.partition_point(|marker| *marker <= index);
         if after < last { ((markers(last) - markers(after) + 1) * MARKER_BYTES) as u64 } else { 0 }

@@ -15,10 +15,12 @@ use std::{
 
 /// The memory overhead of a cached entry, in addition to its data.
 const ENTRY_OVERHEAD_BYTES: usize = 96;
-/// The maximum number of sends that wait for one fetch. Sends beyond the size of a group would be duplicates.
+/// The maximum number of append messages that wait for one fetch. Any more than a group has members would be
+/// duplicates.
 const WAITING_SENDS_MAX: usize = 16;
 
-/// A range of entries that must be fetched from disk, and the sends that wait for it.
+/// A range of entries that must be fetched from disk, and the append messages (`sends`) that are waiting for
+/// it.
 struct MissingEntries {
     first: u64,
     last: u64,
@@ -51,7 +53,7 @@ pub(crate) struct LogWindow {
     /// The minimum index of a snapshot that raft-rs requested and that was unavailable.
     snapshot_wanted: Cell<Option<u64>>,
     missing_ranges: RefCell<Vec<MissingEntries>>,
-    /// Entries fetched from disk, held while the sends that waited for them are retried.
+    /// Entries fetched from disk, held while raft-rs retries the append messages that waited for them.
     fetched: Vec<Entry>,
 }
 
@@ -276,8 +278,8 @@ impl LogWindow {
         self.cached.get(usize::try_from(offset).ok()?)
     }
 
-    /// Returns the prefix of the fetched entries that still matches the log. A read may have overtaken a
-    /// write.
+    /// Returns the prefix of the fetched entries that still matches the log. The disk read may have overtaken
+    /// a write that replaces them.
     pub(crate) fn matching_prefix(&self, first: u64, entries: Vec<LogEntry>) -> Vec<LogEntry> {
         let mut expected = first;
         let mut entries = entries;
@@ -319,8 +321,8 @@ impl LogWindow {
         self.snapshot_wanted.take()
     }
 
-    /// Returns the first and last index of each range that sends are waiting for and that has not been
-    /// requested yet, and marks it as requested.
+    /// Returns the first and last index of each range that append messages are waiting for and that has not
+    /// been requested from the host yet, and marks it as requested.
     pub(crate) fn missing_ranges(&self) -> Vec<(u64, u64)> {
         let mut missing = self.missing_ranges.borrow_mut();
         let new = missing.iter_mut().filter(|range| !range.requested);
@@ -331,7 +333,8 @@ impl LogWindow {
         .collect()
     }
 
-    /// Makes fetched entries readable until `finish_fetch`, and returns the sends that waited for them.
+    /// Makes fetched entries readable until `finish_fetch`, and returns the contexts of the append messages
+    /// that waited for them.
     pub(crate) fn fetched(&mut self, first: u64, entries: Vec<LogEntry>) -> Vec<GetEntriesContext> {
         self.fetched = entries.into_iter().map(raft_entry).collect();
         let mut missing = self.missing_ranges.borrow_mut();
@@ -345,7 +348,7 @@ impl LogWindow {
         self.fetched.clear();
     }
 
-    /// Drops the sends that wait for a fetch, because the replica is not the leader.
+    /// Drops the append messages that are waiting for a fetch, because the replica is not the leader.
     pub(crate) fn clear_waiting_sends(&self) {
         self.missing_ranges.borrow_mut().clear();
     }

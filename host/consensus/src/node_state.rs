@@ -43,8 +43,8 @@ impl NodeState {
         self.reports.iter_mut().any(|report| now > *report.due.get_or_insert(now) + timeout)
     }
 
-    /// Returns the ticks for which the disk has completed no write although a replica was waiting. A single
-    /// write's wait is not enough, because it may be queued behind those of other groups.
+    /// Returns the ticks for which the disk has completed no write although a replica was waiting. A long
+    /// wait of one write does not prove a stall, because it may be queued behind the writes of other groups.
     pub(crate) fn stalled_ticks(&self) -> usize {
         let waited = self.reports.iter().map(|report| report.disk_wait_ticks).max();
         waited.unwrap_or(0).min(self.ticks_since_write)

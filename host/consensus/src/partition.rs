@@ -67,8 +67,9 @@ impl Partition {
         parts
     }
 
-    /// Splits a beat among only the workers that run its heartbeats' groups. Any worker that receives a beat
-    /// records the contact for the others.
+    /// Splits a `Beat` (coalesced heartbeats), and delivers it only to the workers that run its heartbeats'
+    /// groups. That suffices, because any worker that receives a `Beat` records the sender's liveness for all
+    /// workers.
     fn route_beat(self, mut beat: RaftMessage, mut deliver: impl FnMut(usize, Input)) {
         if beat.merged.is_empty() {
             return deliver(Self::PRIMARY, Input::Message(beat));

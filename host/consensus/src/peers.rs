@@ -1,8 +1,9 @@
 //! Tracks the liveness of other nodes, and wakes the hibernating groups that depend on them.
 //!
-//! In every tick, a node sends one beat to each node with which it shares hibernating groups. If a peer is
-//! silent for an election timeout, the groups that it leads wake, as do locally led groups that lose their
-//! quorum. They wake a few at a time and in random order, so that they do not all campaign together.
+//! In every tick, a node sends one beat (a coalesced heartbeat message) to each node with which it shares
+//! hibernating groups. If a peer is silent for an election timeout, the groups that it leads wake, as do
+//! locally led groups that lose their quorum. They wake a few at a time and in random order, so that they do
+//! not all campaign together.
 
 use crate::{
     RaftWorkerConfig, clock_reading::ClockReading, random::mix, replica::HibernatedGroup,
@@ -21,7 +22,7 @@ const READING_AGE_MAX: Duration = Duration::from_secs(10);
 /// The information about a peer that its messages have provided.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Contact {
-    /// When the peer's last beat arrived.
+    /// When the peer's last coalesced heartbeat (`Beat`) arrived.
     last_beat_at: Duration,
     /// The incarnation of the peer that sent the last beat, or 0 before the first beat.
     incarnation: u64,
@@ -30,7 +31,7 @@ pub(crate) struct Contact {
 }
 
 impl Contact {
-    /// Merges the contact that another Raft worker has recorded.
+    /// Merges in what another Raft worker has recorded about the same peer.
     pub(crate) fn merge(&mut self, other: Self) {
         if other.last_beat_at >= self.last_beat_at {
             (self.last_beat_at, self.incarnation) = (other.last_beat_at, other.incarnation);
@@ -40,7 +41,8 @@ impl Contact {
         }
     }
 
-    /// A reading is behind by the message's latency, so the one that is furthest ahead is kept until it is too old.
+    /// Records a reading of the peer's wall clock. A reading is behind by its message's latency, so the
+    /// reading that is furthest ahead is retained until it is too old.
     fn record_wall_clock(&mut self, reading: ClockReading) {
         let current = self.wall_clock.unwrap_or(reading);
         let (older, newer) =
@@ -102,7 +104,7 @@ impl Peers {
         self.hibernated.len()
     }
 
-    /// Whether a beat from `node` has arrived within the last election timeout.
+    /// Whether a coalesced heartbeat (`Beat`) from `node` has arrived within the last election timeout.
     pub(crate) fn is_alive(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.is_alive)
     }
@@ -133,7 +135,7 @@ impl Peers {
         self.peers.get(&node).map(|peer| peer.contact).unwrap_or_default()
     }
 
-    /// Merges the latest contact of any Raft worker with `node`.
+    /// Merges in the latest information about `node` that any Raft worker has recorded.
     pub(crate) fn merge(&mut self, node: NodeId, contact: Contact) {
         let known = self.contact(node);
         if contact.last_beat_at > known.last_beat_at
@@ -144,7 +146,7 @@ impl Peers {
         self.peers.entry(node).or_default().contact.merge(contact);
     }
 
-    /// Whether any hibernated group is waiting for its turn to wake.
+    /// Whether any hibernating group is queued to wake.
     pub(crate) fn has_pending_wakes(&self) -> bool {
         !self.wake_queue.is_empty()
     }
@@ -180,7 +182,8 @@ impl Peers {
         (mix(&[self.incarnation, group.0]), group)
     }
 
-    /// Records a beat from the given incarnation of `node`.
+    /// Records a coalesced heartbeat (`Beat`) from the given incarnation of `node`, and queues the groups
+    /// that must wake if the node has restarted or reconnected.
     pub(crate) fn record_beat(&mut self, node: NodeId, incarnation: u64, now: Duration) {
         let peer = self.peers.entry(node).or_default();
         let (was_alive, previous_incarnation) = (peer.is_alive, peer.contact.incarnation);

@@ -35,7 +35,8 @@ pub struct RaftWorker {
     peers: Peers,
     admission: Admission,
     early_messages: EarlyMessages,
-    /// The current [`GroupInput::HoldLog`] of each group, for replicas that are reopened.
+    /// The index of each group's current [`GroupInput::HoldLog`], which is applied again when its replica is
+    /// reopened.
     log_holds: BTreeMap<GroupId, u64>,
     /// The time to which the timers were last advanced, or `None` before the first step.
     ticked_at: Option<Duration>,
@@ -142,7 +143,8 @@ impl RaftWorker {
         while let Some(group) = self.admission.next_group(now.monotonic) {
             self.advance_replica(now, group, AppendAllowance::OneEntry, effects);
         }
-        // This must follow the replicas' work: a stalled disk must also wake those that have just hibernated.
+        // This must run after the replicas have advanced, so that a stalled disk also wakes those that have
+        // just hibernated.
         self.sync_node_state(now.monotonic, ticks, effects);
         self.send_beats(now, ticks, first, effects);
     }
@@ -434,8 +436,8 @@ impl RaftWorker {
         awake.filter(|lag| lag.unapplied > 0 || lag.follower_lag_max > 0 || !lag.has_leader)
     }
 
-    /// The groups whose compaction is delayed by a [hold](GroupInput::HoldLog), each with the bytes that only the hold
-    /// keeps, rounded up to whole MiB.
+    /// Returns the groups whose log compaction is delayed by a [hold](GroupInput::HoldLog), each with the
+    /// bytes that are retained only because of the hold, rounded up to whole MiB.
     #[must_use]
     pub fn held_logs(&self) -> Vec<(GroupId, u64)> {
         let held = self.slots.iter().filter_map(|(group, slot)| match slot {

@@ -4,7 +4,8 @@ use crate::{RaftMessage, RaftMessageType};
 use quorate_types::NodeId;
 use std::{collections::BTreeMap, mem, time::Duration};
 
-/// A minimum is kept for one to two such periods: long enough to outlast a burst of load, which looks like distance.
+/// A minimum round-trip time is retained for one to two periods of this length. That outlasts a burst of
+/// load, whose queuing delay would otherwise be mistaken for network distance.
 const PERIOD: Duration = Duration::from_secs(300);
 
 /// The shortest recent round trip to each node. The minimum excludes the time spent in queues.
@@ -34,7 +35,8 @@ impl RoundTrips {
         *shortest = sample.min(*shortest);
     }
 
-    /// The round trip to the nearest majority of `voters`. Zero until a majority has answered.
+    /// Returns the round-trip time to the nearest majority of `voters`, or zero until a majority has
+    /// responded.
     pub(crate) fn to_quorum(&self, local_node: NodeId, voters: impl Iterator<Item = NodeId>) -> Duration {
         let shortest =
             |node| self.current.get(&node).into_iter().chain(self.previous.get(&node)).min().copied();

@@ -41,7 +41,8 @@ pub(crate) fn run_isolated(
     else {
         return;
     };
-    // Discard the writes and messages of the failed operation. Responses and committed entries remain valid.
+    // Discard the writes and messages of the failed operation. Answers to requests and committed entries
+    // remain valid.
     let retained: Vec<Effect> = effects.drain(first_effect..).filter(survives_failure).collect();
     effects.extend(retained);
     replica.close(effects);

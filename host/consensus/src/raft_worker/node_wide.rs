@@ -45,7 +45,7 @@ impl NodeView {
 impl RaftWorker {
     /// Returns the monotonic time until which this worker needs no step unless it has input, at most an
     /// election timeout after its last step. Returns `None` if it needs every tick, because it is the primary
-    /// worker or has awake replicas.
+    /// worker, or has replicas that are awake or queued to wake.
     #[must_use]
     pub fn idle_until(&self) -> Option<Duration> {
         self.node.idle_until
@@ -108,7 +108,7 @@ impl RaftWorker {
         }
         let (interval, timeout) = (self.config.heartbeat_interval, self.config.election_timeout);
         let next_tick = now + interval;
-        // Waking when a peer could time out keeps failover as fast as with a step in every tick.
+        // Stepping as soon as a peer could time out keeps failover as fast as with a step in every tick.
         let idle_until = self.peers.next_timeout().unwrap_or(Duration::MAX).clamp(next_tick, now + timeout);
         let report = RaftWorkerReport {
             due: Some(if self.is_idle() { idle_until } else { next_tick }),
@@ -138,11 +138,12 @@ impl RaftWorker {
         self.node.idle_until = self.is_idle().then_some(idle_until);
     }
 
-    /// Coalesces the heartbeats in `effects[first..]` into beats. In a tick, the primary worker also sends
-    /// empty beats on behalf of all workers.
+    /// Coalesces the heartbeats in `effects[first..]` into one `Beat` message per node. In a tick, the
+    /// primary worker also sends empty `Beat`s on behalf of all workers.
     pub(super) fn send_beats(&self, now: Now, ticks: u32, first: usize, effects: &mut Vec<Effect>) {
-        // A beat vouches for every hibernating leader on this node. Without beats, the followers of a stuck
-        // worker wake and elect new leaders, while active groups continue with individual heartbeats.
+        // A `Beat` implies that every hibernating leader on this node is alive. Without `Beat`s, the
+        // followers of a stuck worker's groups wake and elect new leaders, while active groups continue with
+        // individual heartbeats.
         if self.node.has_stuck_raft_worker {
             return;
         }

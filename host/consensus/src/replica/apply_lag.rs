@@ -27,12 +27,13 @@ impl ApplyLag {
         }
     }
 
-    /// Discards the reports of an earlier term.
+    /// Discards the applied indexes that members reported in an earlier term.
     pub(super) fn reset(&mut self) {
         self.lagging.clear();
     }
 
-    /// Whether the member's latest report showed lag. A member that reports nothing is judged by its log alone.
+    /// Whether the applied index that the member last reported showed lag. A member that reports no applied
+    /// index is judged by its log alone.
     pub(super) fn is_lagging(&self, member: ReplicaId) -> bool {
         self.lagging.contains(member)
     }
@@ -43,13 +44,15 @@ fn carries_report(kind: MessageType) -> bool {
 }
 
 impl Replica {
-    /// The applied index to attach to an outgoing message.
+    /// Returns the applied index to attach to an outgoing message of this kind, if any. It is 0 while a
+    /// snapshot is being restored.
     pub(super) fn applied_to_report(&self, kind: MessageType) -> Option<u64> {
         let applied = if self.pending_restore.is_some() { 0 } else { self.apply_progress.applied };
         (carries_report(kind) && !self.is_witness).then_some(applied)
     }
 
-    /// Records the applied index of an incoming message.
+    /// On the leader, records whether the sender of a response is lagging, given the applied index that it
+    /// reported.
     pub(super) fn record_applied(
         &mut self,
         kind: MessageType,
@@ -69,7 +72,8 @@ impl Replica {
         }
     }
 
-    /// Whether a voter with a higher priority is still applying. A hibernating leader would not see it catch up.
+    /// Whether a voter with a higher priority is still applying its log. The leader must then stay awake, or
+    /// it would not see that voter catch up.
     pub(super) fn awaits_preferred_voter(&self) -> bool {
         self.configuration.voters().any(|voter| {
             self.apply_lag.is_lagging(voter)

@@ -3,8 +3,8 @@
 use crate::LogEntry;
 use std::collections::VecDeque;
 
-/// The number of committed entries that a follower dispatches as one batch. Starting a batch costs as much as
-/// applying a dozen entries, because other work has used the CPU in the meantime.
+/// The number of committed entries that a follower dispatches to apply as one batch. Starting a batch costs
+/// as much as applying a dozen entries, because other work has used the CPU in the meantime.
 const FOLLOWER_BATCH_ENTRIES: u64 = 8;
 
 #[derive(Default)]
@@ -17,7 +17,7 @@ pub(crate) struct ApplyProgress {
     pub(crate) applied: u64,
     /// The highest index that a local read is waiting for.
     awaited_by_reads: u64,
-    /// Whether a tick has elapsed since the last dispatch.
+    /// Whether a tick has elapsed since entries were last dispatched to apply.
     is_due: bool,
     in_flight: VecDeque<(u64, usize)>,
     in_flight_bytes: usize,
@@ -41,7 +41,7 @@ impl ApplyProgress {
         self.in_flight_bytes < bytes_max
     }
 
-    /// Makes the committed entries due for dispatch.
+    /// Makes the committed entries due for dispatch to apply.
     pub(crate) fn tick(&mut self) {
         self.is_due = true;
     }

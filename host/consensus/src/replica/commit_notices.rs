@@ -10,11 +10,12 @@ use super::Replica;
 /// Tracks the commit index that a leader has sent to its followers.
 #[derive(Default)]
 pub(super) struct CommitNotices {
-    /// The commit index in the last notice.
+    /// The commit index in the last commit notice (an append without entries).
     notified_commit: u64,
-    /// The commit index at the last heartbeats. A heartbeat caps it at the follower's matched index.
+    /// The commit index when the last heartbeats were sent. Each heartbeat carried it, capped at its
+    /// follower's matched index.
     heartbeat_commit: u64,
-    /// Whether the followers have been notified since the last tick.
+    /// Whether the followers have been sent a new commit index since the last tick.
     notified_this_tick: bool,
     /// Whether a follower has requested a read index. Its read waits until it learns the current commit
     /// index.
@@ -29,8 +30,8 @@ impl CommitNotices {
 }
 
 impl Replica {
-    /// Accounts for this tick's heartbeats, which carry the commit index. Additional notices would come from
-    /// all busy groups at the same instant.
+    /// Records that this tick's heartbeats carry the commit index. Separate commit notices in addition would
+    /// be sent by all busy groups at the same instant.
     pub(super) fn tick_commit_notices(&mut self) {
         let is_leader = self.is_leader();
         let (committed, notices) = (self.raw_node.raft.raft_log.committed, &mut self.commit_notices);
@@ -47,7 +48,7 @@ impl Replica {
         if !is_leader || committed <= notices.notified_commit {
             return false;
         }
-        // Notices of the catalog are not rate limited, because nodes act on its entries.
+        // The catalog's commit notices are not rate limited, because nodes act on its entries.
         let is_notice_due = !notices.notified_this_tick && committed > notices.heartbeat_commit;
         let is_idle = committed == raft.raft_log.last_index() && (is_catalog || is_notice_due);
         if !is_idle && !notices.has_waiting_read {

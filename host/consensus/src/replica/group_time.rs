@@ -52,7 +52,8 @@ impl GroupTime {
             return;
         }
         self.last_timestamp = ClockReading::new(time, now);
-        // Leaders of earlier releases send no log time, and their timestamps may be ahead of it.
+        // Leaders that run an earlier release send no log time, and their entries' timestamps may be ahead of
+        // this replica's estimate.
         if self.current.is_some_and(|current| current.at(now) < time) {
             self.current = Some(self.last_timestamp);
         }
@@ -113,7 +114,8 @@ impl GroupTime {
 impl Replica {
     /// Returns the timestamp for an entry that this leader appends now.
     pub(super) fn next_timestamp_ms(&mut self, peers: &Peers) -> u64 {
-        // The adoption of a slice can be stamped ahead of the group's time, and may not have reached the store yet.
+        // During resharding, the entry that adopts a slice can be timestamped ahead of the log time, and may
+        // still be in the unstable log of raft-rs.
         let unstable = self.raw_node.raft.raft_log.unstable_entries().iter();
         let unstable_ms = unstable.rev().find_map(|entry| EntryBody::peek_time_ms(&entry.data));
         let last_ms = self.raw_node.store().time_ms().max(unstable_ms.unwrap_or(0));

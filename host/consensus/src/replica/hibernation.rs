@@ -3,8 +3,8 @@
 //! A leader that has been idle for a while, and whose members are fully caught up, proposes hibernation in
 //! its heartbeats. An idle follower agrees in its response and hibernates. The leader hibernates once all
 //! members on live nodes have agreed, provided that they form a majority with it. Any other request or
-//! message wakes the group. Meanwhile, the beats between nodes show that a node is alive, for all of its
-//! groups.
+//! message wakes the group. Meanwhile, the coalesced heartbeats between nodes show that a node is alive, for
+//! all of its groups.
 //!
 //! Hibernation cannot affect safety: a hibernating replica does nothing, terms and votes are unchanged, and a
 //! leader wakes without a lease. To avoid needless elections, an awake follower that receives no heartbeats
@@ -15,7 +15,8 @@ use crate::{Effect, GroupInput, RaftMessage, RaftMessageType, peers::Peers};
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 use raft::StateRole;
 
-/// Divides the idle time before a new group's first hibernation on a crowded Raft worker.
+/// Divides the idle time before a new group's first hibernation if its Raft worker has so many awake replicas
+/// that ticks are batched.
 const EXPEDITED_DIVISOR: u32 = 10;
 
 #[derive(Default)]
@@ -31,7 +32,7 @@ pub(super) struct Hibernation {
     is_proposed: bool,
     /// On the leader, the members that have agreed to hibernate.
     agreed_members: ReplicaMap<()>,
-    /// On a follower, whether it accepts the proposal in the last heartbeat.
+    /// On a follower, whether it accepts the last heartbeat's proposal to hibernate.
     accepts_proposal: bool,
 }
 
@@ -118,7 +119,8 @@ impl Replica {
             RaftMessageType::Wake => {
                 self.configuration.member(ReplicaId(message.from_replica)).is_some() && self.is_leader()
             }
-            // This is only recorded, for a later request to recover the group without the sender.
+            // A `Stopped` message is only recorded, for a later request to recover the group without the
+            // sender.
             RaftMessageType::Stopped => false,
             _ => true,
         }
@@ -147,12 +149,13 @@ impl Replica {
         }
     }
 
-    /// Shortens the idle time before a new group's first hibernation, because its Raft worker is so crowded
-    /// that ticks are batched. After a burst of creations, the heartbeats of unused groups would otherwise
-    /// cost more than creating them.
+    /// Shortens the idle time before a new group's first hibernation, because its Raft worker has so many
+    /// awake replicas that ticks are batched. After many groups are created in a burst, the heartbeats of the
+    /// unused groups would otherwise cost more than creating them.
     pub(super) fn expedite_first_hibernation(&mut self) {
         if self.hibernation.is_new && !std::mem::replace(&mut self.hibernation.is_expedited, true) {
-            // Restarts the idle time, so that its midpoint is not skipped.
+            // Restart the idle time, so that `HibernationImminent`, which is emitted at its midpoint, is not
+            // skipped.
             self.record_activity();
         }
     }

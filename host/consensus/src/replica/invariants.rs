@@ -12,7 +12,8 @@ use raft::eraftpb::{Message, MessageType};
 
 impl Replica {
     /// Asserts that the commit index never decreases, and that a majority has a newly committed entry on
-    /// disk. It counts the current configuration, so it must run before the next one takes effect.
+    /// disk. The majority is that of the current configuration, so this must run before the next
+    /// configuration takes effect.
     pub(super) fn check_commit(&mut self) {
         let committed = self.raw_node.raft.raft_log.committed;
         let before = self.checked_commit;

@@ -63,8 +63,8 @@ impl Lease {
         now < self.promised_until
     }
 
-    /// Returns the time since the last contact with the leader, or `None` once the promise, whose length is
-    /// `promise`, has expired.
+    /// Returns the time since the last contact with the leader, or `None` once the promise not to vote, which
+    /// lasts for `promise`, has expired.
     pub(super) fn time_since_contact(&self, now: Duration, promise: Duration) -> Option<Duration> {
         self.promised_until.checked_sub(now).map(|left| promise.saturating_sub(left))
     }
@@ -102,7 +102,7 @@ impl Lease {
         };
         let mut until: Vec<Option<Duration>> = voters.map(promised).collect();
         until.sort_unstable_by(|one, other| other.cmp(one));
-        // The promises are sorted latest first, so this one completes the majority.
+        // The expiry times are sorted latest first, so the middle element is the earliest among a majority.
         *until.get(until.len() / 2)?
     }
 }
@@ -168,7 +168,7 @@ impl Replica {
                 // A timestamp in the future cannot have come from this clock.
                 if sent_at <= self.now {
                     let from = ReplicaId(from);
-                    // Earlier releases do not report the length of their promise.
+                    // Earlier releases do not report for how long they promise not to vote.
                     let local_timeout = self.config.election_timeout;
                     let promise = if promise_ms == 0 {
                         local_timeout

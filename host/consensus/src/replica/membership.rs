@@ -6,7 +6,8 @@ use quorate_types::{Member, NodeId, ReplicaId};
 use std::collections::BTreeMap;
 
 impl Replica {
-    /// Checks that a new request may change the configuration. A deferred promotion blocks it, too.
+    /// Checks that a new request may change the configuration. Unlike `check_can_reconfigure`, this also
+    /// fails while a membership change is waiting for learners to catch up.
     pub(super) fn check_change_request(&self) -> Result<(), Refusal> {
         if self.promotion.is_some() {
             return Err(Refusal::Unavailable {

@@ -132,7 +132,7 @@ pub(crate) struct Replica {
     snapshot_wanted: Option<(u64, usize)>,
     /// The entries after this index must not be compacted.
     log_held_after: Option<u64>,
-    /// The size of the entries that only the hold keeps, in bytes.
+    /// The size in bytes of the entries that are retained only because of `log_held_after`.
     pub(crate) held_log_bytes: u64,
     /// Whether to campaign as soon as this step's inputs are processed.
     should_campaign: bool,

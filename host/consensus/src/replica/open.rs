@@ -82,7 +82,7 @@ impl Replica {
             witnesses: WitnessReplication::default(),
             recovery: None,
             contacts: super::recovery::Contacts::default(),
-            // A new replica has never acknowledged a heartbeat, so it is bound by no promise.
+            // A new replica has never acknowledged a heartbeat, so it has made no promise not to vote.
             lease: if is_new {
                 Lease::default()
             } else {
@@ -116,7 +116,7 @@ impl Replica {
     }
 }
 
-/// Takes the log index out of `start`, or builds it from the entries, and validates it.
+/// Takes the log index out of `state`, or builds it from the entries, and validates it.
 ///
 /// # Errors
 /// Fails if part of the log is missing.

@@ -22,7 +22,7 @@ impl LeaderPreference {
         *self = Self { ticks_left: election_ticks, attempts: 0 };
     }
 
-    /// Advances by one tick, and returns whether to look for a preferred leader now.
+    /// Advances the delay by one tick, and returns whether to look for a preferred leader now.
     fn tick(&mut self) -> bool {
         self.ticks_left = self.ticks_left.saturating_sub(1);
         self.ticks_left == 0
@@ -56,7 +56,8 @@ impl Replica {
     /// responsive, has the whole log, and its state machine is not lagging.
     pub(super) fn preferred_leader(&self) -> Option<ReplicaId> {
         if self.is_disk_stalled {
-            // Clients are blocked, so accept the best available voter. The transfer catches it up first.
+            // Clients are blocked, so accept the best available voter. The transfer first sends it the
+            // entries that it lacks.
             return self.successor().filter(|voter| self.is_responsive(*voter));
         }
         let has_equal_priorities =
@@ -80,8 +81,8 @@ impl Replica {
         self.lease.has_acked_within(member, self.now, self.config.election_timeout)
     }
 
-    /// Starts a transfer if a preferred voter is available: immediately if this replica must not lead, and
-    /// otherwise after a delay.
+    /// Starts a leadership transfer if a preferred voter is available: immediately if this replica must not
+    /// lead, and otherwise after a delay.
     pub(super) fn tick_leader_preference(&mut self) {
         let is_due = self.preference.tick();
         let must_not_lead = self.has_priority_zero() || self.is_disk_stalled;

@@ -77,8 +77,8 @@ impl Replica {
         Refusal::NotCaughtUp { replica, lag_entries: self.lag(replica), lag_entries_max }
     }
 
-    /// Proposes the deferred change if its new voters have caught up. Returns whether the change was proposed
-    /// or refused.
+    /// Proposes the deferred membership change if its new voters have caught up. Returns whether the change
+    /// was proposed or refused.
     pub(super) fn try_promote(&mut self, effects: &mut Vec<Effect>) -> bool {
         if self.promotion.is_none() || !self.is_leader() || self.check_can_reconfigure().is_err() {
             return false;
@@ -94,7 +94,7 @@ impl Replica {
         true
     }
 
-    /// Abandons a deferred change whose lagging members have stopped making progress.
+    /// Abandons a deferred membership change whose lagging members have stopped making progress.
     pub(super) fn tick_promotion(&mut self, effects: &mut Vec<Effect>) {
         let Some(promotion) = &self.promotion else { return };
         let next = Configuration::new(promotion.members.clone());

@@ -197,12 +197,14 @@ impl Proposals {
         if packs_commands { self.pack_commands(config, time_ms) } else { None }
     }
 
-    /// The number of entries over which the commands in flight are spread: the commit latency divided by the part of it
-    /// that nodes spend working. Commands thus wait for busy nodes, but not for the network.
+    /// Returns the number of entries over which the commands in flight are spread: the commit latency divided
+    /// by its processing time, which is the latency less the network round trip. Commands thus queue while
+    /// nodes are busy, but not because of network delay.
     fn pipeline_depth(&self, config: &RaftWorkerConfig) -> usize {
         let working = self.commit_latency.saturating_sub(self.round_trip);
         let depth = self.commit_latency.as_micros() / working.as_micros().max(1);
-        // The rest of the window absorbs bursts. Once it is full, entries wait for a round trip.
+        // The remaining quarter of the in-flight window absorbs bursts. Once the window is full, entries wait
+        // for a round trip.
         let depth_max = config.inflight_window() * 3 / 4;
         usize::try_from(depth).unwrap_or(usize::MAX).min(depth_max).max(1)
     }
@@ -212,16 +214,17 @@ impl Proposals {
         self.is_overdue = true;
     }
 
-    /// The number of queued commands that justifies an entry while apply is busy. Commands are timestamped
-    /// when they are appended, so a stalled apply must not delay them for long, and must not delay a
-    /// keep-alive at all.
+    /// Returns how many commands must be queued before they are packed into an entry while the state machine
+    /// has a backlog. Commands are timestamped when they are appended, so a stalled state machine must not
+    /// delay them for long, and must not delay a keep-alive at all.
     fn apply_threshold(&self) -> usize {
         if self.is_overdue || self.has_keep_alive { 0 } else { self.backlog.commands() }
     }
 
-    /// Whether to pack the queued commands: they fill an entry, or they match both the backlog of apply and one
-    /// [pipeline stage](Self::pipeline_depth) of the commands in flight. A single caller never waits, and many callers
-    /// share a few large entries.
+    /// Whether to pack the queued commands into an entry now. They must either fill an entry, or be at least
+    /// as many as both the unapplied commands and the commands in flight divided by the [pipeline
+    /// depth](Self::pipeline_depth). A single caller thus never waits, and many callers share a few large
+    /// entries.
     pub(crate) fn should_pack_commands(&self, config: &RaftWorkerConfig, committed: u64) -> bool {
         let in_flight = self.appended.iter().filter(|entry| entry.index > committed);
         let in_flight: usize = in_flight.map(|entry| entry.requests.len()).sum();
@@ -256,7 +259,7 @@ impl Proposals {
         Some(PackedEntry { body: EntryBody::Commands { time_ms, commands }, requests, bytes })
     }
 
-    /// Returns the contents of an entry that raft-rs refused to the front of their queue.
+    /// Puts the contents of an entry that raft-rs refused back at the front of their queue.
     pub(crate) fn requeue(&mut self, packed: PackedEntry) {
         if packed.body.is_own() {
             return self.host_entries.push_front(packed.body.stamped(0));

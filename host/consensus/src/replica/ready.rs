@@ -110,7 +110,8 @@ impl Replica {
         }
     }
 
-    /// Whether this leader's commit index is recent enough for linearizable reads.
+    /// Whether this leader's commit index is recent enough for linearizable reads: it has committed an entry
+    /// in its term, and is not recovering a range.
     pub(super) fn may_confirm_reads(&self) -> bool {
         self.raw_node.raft.commit_to_current_term() && !self.is_recovering_range()
     }
@@ -323,7 +324,8 @@ impl Replica {
                 hard_state,
             }));
         }
-        // Take the requests only now that nothing can fail. Until here, a failure refuses them.
+        // Take the requests from `proposals` only now that nothing can fail. If the replica fails earlier,
+        // closing it refuses them.
         for (entry, requests) in &mut entries {
             *requests = self.proposals.take_committed_requests(self.group, entry.index, entry.term, effects);
         }
@@ -337,8 +339,8 @@ impl Replica {
         Ok(true)
     }
 
-    /// Whether to dispatch committed entries now. There is no batching on the leader (callers are waiting),
-    /// in the catalog (nodes act on its entries), or for a membership change.
+    /// Whether to dispatch committed entries to apply now. There is no batching on the leader (callers are
+    /// waiting), in the catalog (nodes act on its entries), or for a membership change.
     fn should_dispatch(&self) -> bool {
         let (applying, log) = (&self.apply_progress, self.raw_node.store());
         self.is_leader()

@@ -37,7 +37,7 @@ impl Replica {
         effects: &mut Vec<Effect>,
     ) -> Result<(), ReplicaFault> {
         // Ignore messages for an earlier or later replica of this group on this node, and messages from
-        // fenced members.
+        // members that a recovery has excluded.
         if message.to_replica != self.replica.0 || !self.check_epoch(&message, effects)? {
             return Ok(());
         }
@@ -127,7 +127,7 @@ impl Replica {
             {
                 return;
             }
-            // raft-rs silently drops these until the leader has committed an entry in its term.
+            // raft-rs silently drops read requests until the leader has committed an entry in its term.
             MessageType::MsgReadIndex if self.is_leader() && !self.may_confirm_reads() => {
                 self.reads.hold(message);
                 return;

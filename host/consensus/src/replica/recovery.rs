@@ -126,9 +126,10 @@ impl Replica {
         Ok(next)
     }
 
-    /// Whether a majority of the voters seems alive, judging by beats and by the members' messages. A member
-    /// that has reported `Stopped` counts as dead even if its node is alive. Witnesses do not count: they
-    /// have no state to continue from, and if they help elect a leader, no recovery is needed.
+    /// Whether a majority of the voters seems alive, judging by their nodes' coalesced heartbeats and by
+    /// their own messages. A member that has reported `Stopped` counts as dead even if its node is alive.
+    /// Witnesses do not count: they have no state to continue from, and if they help elect a leader, no
+    /// recovery is needed.
     fn is_majority_alive(&self, peers: &Peers) -> bool {
         let since = self.now.saturating_sub(self.config.election_timeout * 2);
         let is_alive = |member: &Member| match self.contacts.get(member.replica) {
@@ -210,7 +211,8 @@ impl Replica {
         self.append_configuration(&next, Some(request)).is_ok()
     }
 
-    /// Whether this replica is recovering a range. Until the new epoch fences it, it may hold keys that have moved.
+    /// Whether this replica is recovering a range of a sharded group. Until the new epoch fences the range,
+    /// it may hold keys that have moved to another range.
     pub(super) fn is_recovering_range(&self) -> bool {
         self.recovery.as_ref().is_some_and(|recovery| recovery.is_range)
     }

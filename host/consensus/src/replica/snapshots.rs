@@ -102,7 +102,8 @@ impl Replica {
         }
     }
 
-    /// Moves or ends the hold on the log, and catches up on the compaction that it has delayed.
+    /// Prevents the compaction of entries after the index `after`, or lifts that hold if it is `None`.
+    /// Compacts the entries that only the previous hold retained.
     pub(crate) fn hold_log(&mut self, after: Option<u64>, effects: &mut Vec<Effect>) {
         self.log_held_after = after;
         if self.held_log_bytes > 0 {

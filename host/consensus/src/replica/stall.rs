@@ -1,7 +1,7 @@
-//! Detects a replica that replication no longer reaches.
+//! Detects when replication to the local replica has stalled.
 //!
-//! Raft's role does not show this. A learner or a voter of low priority keeps its leader when that falls silent, and a
-//! follower whose replies are lost receives heartbeats but no entries.
+//! The Raft role does not show this. A learner or a low-priority voter still names its leader after that
+//! leader falls silent, and a follower whose responses are lost receives heartbeats but no entries.
 
 use super::{Replica, election_ticks};
 use crate::{Effect, RaftMessageType};

@@ -58,7 +58,7 @@ impl Replica {
         let has_leader = self.is_leader()
             || (raft.leader_id != raft::INVALID_ID && raft.election_elapsed < silence_ticks_max);
         has_leader
-            // The catalog is never delayed, because nodes act on its entries.
+            // The catalog's ticks are never batched, because nodes act on its entries.
             && !self.group.is_catalog()
             && self.disk_wait_ticks() == 0
             && self.reads.is_empty()

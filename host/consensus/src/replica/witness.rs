@@ -228,7 +228,7 @@ impl Replica {
             held.clear();
         }
         match held.back_mut() {
-            // This append adds no entries to those already held, so only its commit index matters.
+            // This append adds no entries to those already held back, so only its commit index matters.
             Some(back) if last_index(&message) <= last_index(back) => {
                 if message.commit >= back.commit {
                     (back.commit, back.commit_term) = (message.commit, message.commit_term);

@@ -317,7 +317,7 @@ fn commands_covered_by_a_snapshot_have_an_unknown_outcome() {
     let mut lone = LoneReplica::new(3);
     lone.become_leader();
     lone.step_and_persist(vec![propose(1, 1)]);
-    // Apply has finished its entries, so the snapshot is not deferred.
+    // The state machine has applied all dispatched entries, so the snapshot is not deferred.
     lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: 2 })]);
     let term = lone.status().term + 1;
     let point = LogPoint { index: 90, term };

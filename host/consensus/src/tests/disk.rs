@@ -227,8 +227,8 @@ fn committed_membership_change_causes_a_write() {
     assert_eq!(hard_state.map(|state| state.commit), Some(2));
 }
 
-/// Otherwise the removed replicas could be destroyed, and the follower would request their votes after a
-/// crash.
+/// If a follower reported the commit of a membership change before it is durable, the removed replicas could
+/// be destroyed, and the follower would request their votes after a crash.
 #[test]
 fn follower_reports_a_membership_commit_only_once_durable() {
     let mut lone = LoneReplica::new(3);

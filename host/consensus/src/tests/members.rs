@@ -168,7 +168,8 @@ fn concurrent_membership_change_is_refused() {
 
 #[test]
 fn new_leader_refuses_changes_before_its_first_commit() {
-    // Otherwise the leader could start a change while its predecessor's change is still uncommitted.
+    // A new leader must commit an entry first, or it could start a change while its predecessor's change is
+    // still uncommitted.
     let mut lone = LoneReplica::new(1);
     let effects = lone.step(vec![Input::request(
         GROUP,
