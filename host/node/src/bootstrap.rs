@@ -49,12 +49,12 @@ pub enum BootstrapStep {
     Join(Option<ClusterIdentity>),
     /// The cluster knows this node with a different data directory.
     DirectoryLost {
-        /// The node that reported this.
+        /// The peer that reported the different data directory.
         by: NodeId,
     },
     /// The node has been removed from the cluster.
     Removed {
-        /// The node that reported this.
+        /// The peer that reported the removal.
         by: NodeId,
     },
 }

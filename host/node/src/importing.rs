@@ -86,9 +86,10 @@ pub fn state_limits(catalog: &CatalogState, group: &Group) -> GroupLimits {
 /// Builds the header of an imported group's first snapshot, still without its [`imported_tables`]. `timers`
 /// are pairs of an ID and a due time.
 ///
-/// The client is not trusted, so the position, the members and the settings come from the catalog. There are
-/// no sessions, which tells their clients that the history has changed. There is no tail, whose commands
-/// would run again under the new identity.
+/// The client is not trusted, so the position, the members and the settings come from the catalog. The
+/// snapshot has no sessions, which tells their clients that the history has changed. It has no tail (log
+/// entries to replay on top of the saved state), because those commands would run again under the new
+/// identity.
 pub fn first_snapshot(
     group: &Group,
     limits: &GroupLimits,

@@ -128,7 +128,7 @@ mod tests {
         (format!("tenant-{group}"), 100)
     }
 
-    /// Returns the group and the persist number of each work item.
+    /// Returns the group and the sequence number of each `Persist` work item.
     fn work_ids(work: &[LogWork]) -> Vec<(GroupId, u64)> {
         let ids = work.iter().map(|work| match work {
             LogWork::Persist(persist) => (persist.group, persist.sequence),

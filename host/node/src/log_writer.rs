@@ -54,7 +54,7 @@ pub struct WriteOutcome {
 /// [`on_written`](Self::on_written) or [`on_failed`](Self::on_failed).
 #[derive(Debug, Default)]
 pub struct LogWriter {
-    /// The last persist number of each group in the current write.
+    /// The sequence number of each group's last `Persist` in the current write.
     writing: BTreeMap<GroupId, u64>,
     /// The groups whose replicas the current write removes.
     removing: BTreeSet<GroupId>,

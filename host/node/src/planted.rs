@@ -79,7 +79,8 @@ mod bugs {
         RefuseWhileBehind,
         /// A watch from a log index repeats the events of that entry.
         WatchRepeatsEntry,
-        /// A watch of a sharded group passes on events without waiting for a key's previous range.
+        /// A watch of a sharded group delivers an event without waiting for earlier events from the key's
+        /// previous range.
         MergeWithoutRound,
         /// During a graceful shutdown, the leadership is transferred to a member that is not allowed to lead.
         AnySuccessor,
@@ -91,7 +92,7 @@ mod bugs {
         EndlessHold,
         /// A backup client receives entries that are not committed yet.
         ArchiveUncommitted,
-        /// A backup client's cursor is continued with the entries of another history.
+        /// A backup client's cursor continues across a recovery, with the entries of a different history.
         FollowAcrossRecovery,
         /// The first replica of an import starts like that of a new, empty group.
         ImportFoundsEmpty,
@@ -114,11 +115,11 @@ mod bugs {
         NoMargin,
         /// Leaders are transferred to voters with a lower priority.
         IgnorePriorities,
-        /// The source takes a slice back when the target does not answer.
+        /// The source range takes a slice back when the target range does not answer.
         ReturnOnTimeout,
-        /// A recovered range serves the bounds that it has, instead of those of the map.
+        /// A recovered range keeps its own bounds, instead of adopting the bounds in the catalog's range map.
         RecoveredKeepsBounds,
-        /// An emptied range is deleted at once, with its sessions and events.
+        /// An emptied range is deleted immediately, with its sessions and events.
         DeleteWithSessions,
     }
 

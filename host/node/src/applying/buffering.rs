@@ -4,9 +4,11 @@ use super::{ApplyEffect, ApplyInput, Wake, effect::Effects};
 use quorate_types::MachineKind;
 use std::{mem, time::Duration};
 
-/// How long commits stay buffered. A node that is killed applies them again.
+/// How long commits stay buffered. If the node is killed meanwhile, it applies their entries again after the
+/// restart.
 const BUFFER_DURATION: Duration = Duration::from_secs(1);
-/// A group is busy if its entries arrive less than this apart. A slower one would buffer too few to justify a timer.
+/// A group is busy if its entries arrive less than this apart. A slower group would buffer too few commits to
+/// justify a timer.
 const BUSY_ENTRY_GAP_MAX: Duration = Duration::from_secs(1);
 
 /// Tracks whether one replica's commits are being buffered.

@@ -52,7 +52,8 @@ pub enum ApplyEffect<W> {
         point: ReadPoint,
         event: LifecycleEvent,
     },
-    /// Run the callbacks whose own read point was no longer reachable at this newer point.
+    /// Run the pending lifecycle callbacks at this newer read point, because their original read point is no
+    /// longer available.
     CallbackReadPoint(ReadPoint),
     /// Replace an observer that has failed.
     ReplaceObserver {
@@ -66,9 +67,11 @@ pub enum ApplyEffect<W> {
     /// Write this snapshot, and make it as durable as the state. Answered by
     /// [`SnapshotWritten`](super::ApplyInput::SnapshotWritten).
     SaveSnapshot(StoreSnapshot),
-    /// Run this sync in the background. Answered by [`StateSynced`](super::ApplyInput::StateSynced).
+    /// Flush the state to disk in the background. Answered by
+    /// [`StateSynced`](super::ApplyInput::StateSynced).
     Sync(StateSync),
-    /// Measure this state in the background. Answered by [`StateMeasured`](super::ApplyInput::StateMeasured).
+    /// Measure the size of this state in the background. Answered by
+    /// [`StateMeasured`](super::ApplyInput::StateMeasured).
     Measure(StoreSnapshot),
     /// A new snapshot is on disk.
     SnapshotSaved(SnapshotInfo),
@@ -136,7 +139,7 @@ impl From<&SnapshotInfo> for SnapshotTaken {
     }
 }
 
-/// An event in a replica's life that is logged for the operator.
+/// A replica event that is logged for the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
     /// The replica has suspended applying until a resource is available.
@@ -180,7 +183,7 @@ pub enum Notice {
     Reconfigured {
         /// The requested change.
         edit: SettingsEdit,
-        /// The reason why the group keeps its settings, if it does.
+        /// The reason why the reconfiguration failed, or `None` if it was applied.
         failure: Option<String>,
     },
     /// The plugin could not be checkpointed.
@@ -188,7 +191,7 @@ pub enum Notice {
         /// The failure that the plugin's call returned.
         failure: CallFailure,
     },
-    /// The state is durable without a snapshot.
+    /// The state was flushed to disk, and is durable without a snapshot.
     Synced {
         /// The last entry that is durable in the state.
         index: u64,

@@ -55,7 +55,8 @@ pub enum ApplyInput<W> {
     StateMeasured(Result<StateSize, String>),
     /// A quota needs the current size of the state.
     MeasurementDue,
-    /// The node's policy, after the replica is opened and whenever it changes.
+    /// The node's policy for local snapshots, sent after the replica is opened and whenever the policy
+    /// changes.
     LocalSnapshots(LocalSnapshotPolicy),
     /// Raft does not need the snapshot that was received for this index.
     SnapshotUnused { index: u64 },
@@ -108,7 +109,8 @@ pub enum Wake {
     InstanceCapacity,
     /// Retry the preparation of a checkpoint.
     CheckpointPreparation,
-    /// The followers have had time to prepare the checkpoint, so propose the takeover.
+    /// The followers have had time to prepare the checkpoint, so propose the takeover entry, at which all
+    /// replicas switch to the prepared instance.
     Takeover,
     /// Commits have been buffered for long enough.
     FlushWrites,

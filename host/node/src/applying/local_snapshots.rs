@@ -19,20 +19,22 @@ pub enum LocalSnapshots {
     Never,
 }
 
-/// A node's settings for local snapshots. The default is at the first level, where snapshots are always kept.
+/// A node's settings for local snapshots. The default has the lowest `Level`, at which snapshots are always
+/// kept.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LocalSnapshotPolicy {
     pub mode: LocalSnapshots,
     /// The largest state that [`LocalSnapshots::Auto`] treats as small.
     pub bytes_max: u64,
-    /// The level of the data directory. Earlier releases rely on local snapshots, and must already refuse to open it.
+    /// The protocol level stored in the data directory. Earlier releases rely on local snapshots, so
+    /// snapshots may be dropped only once this level makes those releases refuse to open the directory.
     pub level: Level,
 }
 
 /// How urgently a replica needs a local snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SnapshotNeed {
-    /// The synced state is enough.
+    /// No snapshot is needed: flushing the state to disk is enough.
     None,
     /// A missing snapshot is written when the next one is due.
     Periodic,

@@ -1,6 +1,7 @@
 //! Decides when a replica takes snapshots. A memory machine takes them at checkpoints that its leader
 //! proposes, and a store machine takes them in the background. A store machine without [local
-//! snapshots](super::local_snapshots) is synced and measured instead.
+//! snapshots](super::local_snapshots) instead flushes its state to disk (a sync), and measures the state's
+//! size.
 
 use super::{
     ApplyEffect, Notice, ReplicaRefusal, SnapshotTaken,
@@ -31,7 +32,7 @@ pub(super) struct Snapshots<W> {
     /// The number of entries to apply after a failed snapshot before the next attempt.
     retry_entries: u64,
     pub(super) policy: LocalSnapshotPolicy,
-    /// The policy's verdict at the last [review](Self::review).
+    /// The result of the last [`apply_policy`](Self::apply_policy).
     need: SnapshotNeed,
     /// The index of the last snapshot that a caller requested. That snapshot is kept until the next regular
     /// sync.
@@ -89,7 +90,7 @@ impl<W> Snapshots<W> {
         if self.need == SnapshotNeed::None { self.syncing.sync_if_due(replica, effects) } else { Ok(()) }
     }
 
-    /// The snapshot interval has elapsed. A missing local snapshot is due even if the group is idle.
+    /// Handles the end of the snapshot interval. A missing local snapshot is due even if the group is idle.
     pub(super) fn interval_elapsed(
         &mut self,
         replica: &mut Replica,
@@ -119,7 +120,8 @@ impl<W> Snapshots<W> {
         }
     }
 
-    /// Applies the policy after a change of the policy, the members, the state's size or the snapshots on disk.
+    /// Re-evaluates the local snapshot policy, and starts a snapshot or a sync if one is needed. Call it
+    /// after a change of the policy, the members, the state's size or the snapshots on disk.
     pub(super) fn review(
         &mut self,
         replica: &mut Replica,
@@ -130,7 +132,8 @@ impl<W> Snapshots<W> {
             return Ok(());
         }
         let lacks_snapshot = replica.lacks_local_snapshot()?;
-        // Snapshots are deferred during a resharding, so a large target can compact its log only by syncing.
+        // Snapshots are deferred during a resharding, so a large target range can compact its log only by
+        // syncing its state.
         let state_bytes = replica.state_size()?.map_or(0, |size| size.bytes) + replica.adopted_bytes();
         self.need = self.policy.need(&replica.applied().configuration, state_bytes, lacks_snapshot);
         match self.need {
@@ -138,7 +141,7 @@ impl<W> Snapshots<W> {
             SnapshotNeed::Immediate | SnapshotNeed::Periodic => Ok(()),
             SnapshotNeed::None => {
                 let newest = replica.newest_snapshot()?.map(|newest| newest.header.point.index);
-                // If work is in flight, its completion triggers another review.
+                // If a snapshot or sync is in flight, its completion applies the policy again.
                 let is_busy = self.is_writing || self.syncing.is_in_flight();
                 if !is_busy && newest.is_some() && newest != self.last_requested_index {
                     self.syncing.request();
@@ -170,7 +173,8 @@ impl<W> Snapshots<W> {
             return Ok(());
         }
         match replica.newest_snapshot()? {
-            // The sync may be deleting that snapshot. The callers are served when it ends.
+            // The sync in flight may be deleting the newest snapshot. The callers are served when the sync
+            // ends.
             Some(_) if self.syncing.is_in_flight() => {}
             Some(newest) => self.answer((&newest).into(), effects),
             None => {
@@ -246,7 +250,7 @@ impl<W> Snapshots<W> {
         if !self.waiters.is_empty() {
             self.begin(replica, is_leader, effects)?;
         }
-        // A review would immediately repeat a failed sync.
+        // Applying the policy now would immediately repeat a failed sync.
         if has_succeeded { self.review(replica, is_leader, effects) } else { Ok(()) }
     }
 

@@ -1,4 +1,5 @@
-//! Syncs and measurements, which replace the periodic snapshots of a store machine that keeps none.
+//! Schedules syncs, which flush a store machine's state to disk, and measurements of the state's size.
+//! Together they replace the periodic snapshots of a replica that keeps no local snapshots.
 
 use super::{ApplyEffect, Notice, effect::Effects};
 use crate::planted::planted;

@@ -1,14 +1,16 @@
 //! Tracks the holds by which backup clients delay log compaction, and bounds that delay in time and in bytes.
+//!
+//! In this module, a *follower* is a backup client that polls a group's log, not a Raft follower.
 
 use crate::planted::planted;
 use quorate_consensus::{GroupInput, Input};
 use quorate_types::GroupId;
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
 
-/// A follower's hold ends if it is not renewed for this long.
+/// A polling backup client's hold ends if it is not renewed for this long.
 pub const HOLD_TIMEOUT: Duration = Duration::from_secs(600);
-/// The maximum number of followers that hold one group's log. A further follower evicts the least recently
-/// renewed.
+/// The maximum number of polling backup clients that hold one group's log. A further client evicts the least
+/// recently renewed hold.
 pub const FOLLOWERS_PER_GROUP_MAX: usize = 8;
 
 /// The owner of a hold.
@@ -73,8 +75,8 @@ impl LogHolds {
         })
     }
 
-    /// Like [`Self::hold`], but never advances an existing hold: a follower that exports a group may still need the
-    /// entries before that export.
+    /// Like [`Self::hold`], but never advances an existing hold: a polling client that also exports the group
+    /// may still need the entries before that export.
     #[must_use]
     pub fn extend(&mut self, now: Duration, group: GroupId, holder: Holder, after: u64) -> Option<Input> {
         let existing = self.groups.get(&group).into_iter().flatten().find(|hold| hold.holder == holder);
@@ -88,7 +90,7 @@ impl LogHolds {
         self.change(group, |holds| holds.retain(|hold| hold.holder != *holder))
     }
 
-    /// Ends the holds that followers have not renewed in time.
+    /// Ends the holds that polling clients have not renewed in time.
     #[must_use]
     pub fn expire(&mut self, now: Duration) -> Vec<Input> {
         let has_expired = |hold: &Hold| hold.has_expired(now) && !planted!(EndlessHold);
@@ -98,7 +100,8 @@ impl LogHolds {
         affected.into_iter().filter_map(expire).collect()
     }
 
-    /// Ends the largest holds while `held`, the result of `Shard::held_logs`, exceeds `bytes_max` in total.
+    /// Ends the largest holds while `held`, the result of `RaftWorker::held_logs`, exceeds `bytes_max` in
+    /// total.
     ///
     /// Only the holders that are furthest behind in a group lose their hold. A later call reconsiders the
     /// others.

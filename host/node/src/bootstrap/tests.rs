@@ -93,7 +93,7 @@ fn bootstrap_waits_for_unreachable_outdated_or_misconfigured_nodes() {
     let other = DiscoveryReply { configured_nodes: nodes(&[1, 3]), ..non_member(3) };
     let wait = expect_wait(&mut bootstrap, Ok(other));
     assert!(wait.to_string().contains("lists 1, 3 on node 3, but 1, 2, 3 on this node"), "{wait}");
-    // The waits have invalidated the earlier round.
+    // Each `Wait` step has discarded the earlier round of responses.
     assert_eq!(
         bootstrap.on_responses(&responses([(2, Ok(non_member(2))), (3, Ok(non_member(3)))])),
         BootstrapStep::ProbeAgain

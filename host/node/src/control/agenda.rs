@@ -27,7 +27,8 @@ impl Agenda {
         let mut groups = mem::take(&mut self.groups);
         groups.insert(GroupId::CATALOG);
         groups.extend(catalog.changed_groups(&self.last_catalog));
-        // Pausing a tenant or a group changes no group's record.
+        // Pausing a tenant or a group changes no group's record, so a change of the access state examines all
+        // local groups.
         if now >= self.sweep_at || !ptr::eq(catalog.access(), self.last_catalog.access()) {
             self.sweep_at = now + sweep_interval;
             groups.append(&mut held.collect());

@@ -92,8 +92,9 @@ fn raise_level(view: &View<'_>, identity: &NodeIdentity, own: &LeadingReplica, p
     }
 }
 
-/// Makes the nodes that were added to the configuration voters of the catalog, whatever the placement mode. They are
-/// added together, because two voters are worse than one. Does nothing once the voters have been changed or pinned.
+/// Makes the nodes that were added to the configuration voters of the catalog, whatever the placement mode.
+/// They are added together, because a group with two voters is less available than a group with a single
+/// voter. Does nothing once the voters have been changed or pinned.
 fn add_configured_voters(
     view: &View<'_>,
     identity: &NodeIdentity,

@@ -70,7 +70,7 @@ struct DesiredMembers<'a> {
 }
 
 impl<'a> DesiredMembers<'a> {
-    /// `current` lists the group's current members.
+    /// Returns the group's desired members, given its `current` members.
     fn for_group(catalog: &'a CatalogState, group: GroupId, current: &[Member]) -> Option<Self> {
         if group.is_catalog() {
             let (number, members) =

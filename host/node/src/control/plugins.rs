@@ -216,7 +216,7 @@ fn exceeded_capacity(group: &Group, policy: &ControlPolicy) -> Option<String> {
 
 /// Returns whether a group with a replica on this node is about to upgrade to this plugin.
 fn is_upgrade_target(view: &View<'_>, plugin: CodeId) -> bool {
-    // A group stays on the agenda during its upgrade.
+    // A group stays in the work set during its upgrade, so `view.groups` contains it.
     let groups = view.groups.iter().filter_map(|id| view.catalog.group(*id));
     let mut upgrades = groups.filter(|group| group.replica_on(view.node).is_some());
     upgrades.any(|group| group.pending_upgrade().is_some() && group.desired_code() == plugin)

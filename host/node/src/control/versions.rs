@@ -163,7 +163,8 @@ fn nodes_to_wait_for(view: &View<'_>, group: &Group, upgrade: &Upgrade) -> Optio
     // Witnesses run no plugin.
     let with_data = group.placed_members().filter(|member| !member.role.is_witness());
     let waiting: Vec<NodeId> = with_data.map(|member| member.node).filter(|node| !is_ready(*node)).collect();
-    // No node prepares a repeated upgrade. A replica compiles the plugin when it reaches the entry.
+    // No node compiles ahead for an upgrade that is repeated after a recovery. A replica compiles the plugin
+    // when it reaches the activation entry.
     if waiting.is_empty() || upgrade.has_succeeded() || planted!(ActivateUnprepared) {
         return None;
     }

@@ -21,7 +21,7 @@ pub struct View<'a> {
     /// Whether this view answers a [`Refresh`](super::ControlEffect::Refresh), so that `catalog` is at least
     /// as recent as that request.
     pub is_fresh: bool,
-    /// The groups to examine, from [`Controller::agenda`](super::Controller::agenda).
+    /// The groups to examine, from [`Controller::work_set`](super::Controller::work_set).
     pub groups: &'a BTreeSet<GroupId>,
     /// This node's leading replicas, at least those of `groups`.
     pub leading: &'a [LeadingReplica],

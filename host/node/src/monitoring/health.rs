@@ -147,7 +147,8 @@ pub struct GroupStatus {
 }
 
 impl GroupStatus {
-    /// Adds a range to the status of its sharded group. An emptied range holds up only watches and consumers.
+    /// Adds a range to the status of its sharded group. A range that a merge has emptied can block only
+    /// watches and consumers, so it makes the group degraded at worst.
     pub fn add_range(&mut self, range: &Self, is_emptied: bool) {
         self.health =
             self.health.max(if is_emptied { range.health.min(Health::Degraded) } else { range.health });

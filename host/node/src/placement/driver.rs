@@ -147,7 +147,7 @@ impl Driver {
     }
 
     fn sync_with_catalog(&mut self, now: Duration, view: &DriverView<'_>) {
-        // Shared parts compare by pointer, so an unchanged catalog costs nothing per group.
+        // The catalog's shared parts compare by pointer, so an unchanged catalog costs nothing per group.
         if self.catalog != *view.catalog || self.catalog_members != view.catalog_members {
             self.catalog_members = view.catalog_members.to_vec();
             self.surveys.sync_with_catalog(view.catalog);
@@ -211,7 +211,7 @@ impl Driver {
         self.observed.facts(self.node, view, &self.policy, horizon)
     }
 
-    /// Plans, and returns the decisions that the mode and the pause allow.
+    /// Runs the planner, and returns the decisions that the placement mode and an operator's pause allow.
     fn plan(&mut self, now: Duration, view: &DriverView<'_>) -> Vec<PlacementDecision> {
         let mut horizon = Horizon::new(now, view.wall_ms);
         let facts = self.facts(view, &mut horizon);

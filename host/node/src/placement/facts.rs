@@ -18,8 +18,8 @@ use quorate_placement::{
 use quorate_types::{Member, MemberRole, NodeId, PlacementSettings};
 use std::time::Duration;
 
-/// Balancing leaves a new leader alone for this many rounds, because the former one may yet report that an operator
-/// requested the transfer.
+/// Balancing does not move a new leader for this many rounds, because the former leader may yet report that
+/// an operator requested the transfer.
 const NEW_LEADER_ROUNDS: u32 = 3;
 
 /// Everything that a driver has observed during its term.
@@ -32,8 +32,8 @@ pub(super) struct Observations {
 }
 
 impl Observations {
-    /// Builds the planner's facts. They stay valid until the earliest deadline recorded in `horizon`, unless
-    /// an observation or the catalog changes.
+    /// Builds the planner's facts. They stay valid until the earliest deadline recorded in `clock`, unless an
+    /// observation or the catalog changes.
     pub(super) fn facts(
         &self,
         driver: NodeId,
@@ -154,7 +154,8 @@ impl Observations {
     }
 }
 
-/// Builds a node's facts from the catalog alone. The node counts as warm and settled, with an unknown disk.
+/// Builds a node's facts from the catalog alone. The node counts as up for longer than `warm_up_ms` and
+/// `settle_ms`, and its disk usage is unknown.
 pub(super) fn registered_facts(node: &Node, health: NodeHealth) -> NodeFacts {
     NodeFacts {
         labels: node.labels(),

@@ -62,7 +62,7 @@ impl ReportedGroup {
 
     fn claim(&mut self, now: Duration, node: NodeId, report: &GroupReport, liveness: &Liveness) -> Staleness {
         let claim = (report.term, node);
-        // A range is measured only when that may lead to a split or a merge.
+        // A range's size is measured only when the result may lead to a split or a merge.
         let size = |report: &GroupReport| report.range.as_ref().map(|range| range.bytes);
         let is_same = self.claims.contains(&claim)
             && self.latest.priorities == report.priorities

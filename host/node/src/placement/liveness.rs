@@ -11,12 +11,13 @@ use quorate_placement::{DiskFacts, NodeHealth};
 use quorate_types::{Member, NodeId, NodeVitals, PlacementSettings};
 use std::{collections::BTreeMap, time::Duration};
 
-/// After this many rounds, silence is an outage: the node must warm up and settle again, as after a restart.
+/// After this many rounds, silence counts as an outage: the node's uptime for `warm_up_ms` and `settle_ms`
+/// starts again, as after a restart.
 const OUTAGE_ROUNDS: u32 = 3;
 /// A node's own report of a failure overrides its peers' contact with it, until it has missed this many
 /// surveys.
 const FAILURE_MISSES_MAX: u32 = 3;
-/// Disk usage causes a plan when it crosses a multiple of this fraction of the capacity.
+/// Disk usage triggers a new plan when it crosses a multiple of `1 / DISK_STEPS` of the capacity.
 const DISK_STEPS: u64 = 200;
 
 #[derive(Debug, Default)]
@@ -27,7 +28,7 @@ pub(super) struct Liveness {
 /// The driver's observations of one node.
 #[derive(Debug, Default)]
 pub(super) struct ObservedNode {
-    /// The vitals from the node's last report, with `hears` sorted.
+    /// The vitals from the node's last report, with `reachable_peers` sorted.
     vitals: Option<NodeVitals>,
     pub(super) reported_at: Duration,
     /// The number of surveys that have failed since the last report.

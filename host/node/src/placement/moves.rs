@@ -14,8 +14,9 @@ use std::{collections::BTreeMap, mem, time::Duration};
 
 /// A move is stalled after this many consecutive rounds without a live target or without a leader.
 const BLOCKED_ROUNDS_MAX: u32 = 30;
-/// Any move is stalled after this many rounds, plus one per [`COPIED_BYTES_PER_ROUND_MIN`]. The limit doubles with
-/// each failed move of the group, so that a slow link succeeds eventually.
+/// Any move counts as stalled after this many rounds, plus one round per [`COPIED_BYTES_PER_ROUND_MIN`] bytes
+/// of state. The limit doubles with each failed move of the group, so that a move over a slow link succeeds
+/// eventually.
 const MOVE_ROUNDS_MAX: u32 = 300;
 const COPIED_BYTES_PER_ROUND_MIN: u64 = 1 << 20;
 /// A group avoids the targets of its failed moves for this many rounds, doubled with each further failure.

@@ -20,14 +20,17 @@ use std::{
     time::Duration,
 };
 
-/// Neighbors are merged below this fraction of the split thresholds, so that a merge does not cause a split.
+/// Adjacent ranges are merged below `1 / MERGE_DIVISOR` of the split thresholds, so that a merge does not
+/// cause a split.
 const MERGE_DIVISOR: u64 = 4;
-/// When a range with ascending keys is split, it keeps the threshold size minus this fraction, as headroom
-/// for its values to grow.
+/// When a range with ascending keys is split, it keeps the threshold size minus `1 / HEADROOM_DIVISOR` of it,
+/// as headroom for its values to grow.
 const HEADROOM_DIVISOR: u64 = 10;
-/// The driver leaves two ranges alone for this long after their resharding failed or was stopped.
+/// The backoff during which the driver does not reshard two ranges again, after their resharding failed or
+/// was stopped.
 const FAILURE_HOLD_MS: u64 = 600_000;
-/// The hold doubles with each consecutive failure, this many times at most. Every failed split leaves an empty range.
+/// The backoff doubles with each consecutive failure, this many times at most, because every failed split
+/// leaves an empty range behind.
 const FAILURE_HOLD_DOUBLINGS_MAX: usize = 7;
 /// The shortest wait for a merge. A range's load is unknown at first after its bounds have changed.
 const MERGE_DELAY_MIN: Duration = LOAD_WINDOW_MIN.saturating_add(Duration::from_secs(2));
@@ -84,7 +87,7 @@ pub(super) fn plan_ranges(
     let all =
         groups.iter().flat_map(|(policy, ranges)| ranges.iter().flatten().map(move |range| (policy, range)));
     let mut all: Vec<_> = all.collect();
-    // The writers of a range that is far above its threshold are throttled, so it gets the first slot.
+    // The writers of a range that is far above its threshold are throttled, so that range is split first.
     all.sort_by_key(|(policy, range)| Reverse(range.report.bytes / policy.split_bytes.max(1)));
     for (policy, range) in all {
         if let Err(obstacle) = planner.split(policy, range) {
@@ -101,7 +104,7 @@ pub(super) fn plan_ranges(
     planner.plan
 }
 
-/// Returns when a range's hold after failed or stopped reshardings ends, in milliseconds since the Unix
+/// Returns when a range's backoff after failed or stopped reshardings ends, in milliseconds since the Unix
 /// epoch, or 0 if there is none.
 fn held_until_ms(sharded: &ShardedGroup, range: GroupId) -> u64 {
     let history = sharded.finished.iter().rev().filter(|finished| finished.resharding.involves(range));
@@ -132,7 +135,7 @@ struct Planner<'a> {
     previous_streaks: Streaks,
     streaks: &'a mut Streaks,
     horizon: &'a mut Horizon,
-    /// The ranges that a decision of this plan involves.
+    /// The groups and ranges that an earlier decision of this plan already involves.
     claimed: BTreeSet<GroupId>,
     plan: RangePlan,
 }

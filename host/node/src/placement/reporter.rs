@@ -13,8 +13,8 @@ use std::{
 
 /// The minimum change of a group's size that is reported.
 const SIZE_STEP_BYTES: u64 = 64 << 10;
-/// The maximum number of leadership resignations that are retained. Beyond it, the reporter resets, and sends
-/// a full report.
+/// The maximum number of resignations (groups that this node no longer leads) that are retained. Beyond it,
+/// the reporter resets, and sends a full report.
 const RESIGNATIONS_MAX: usize = 4096;
 /// The number of manual transfers that are remembered for a future driver.
 const MANUAL_TRANSFERS_MAX: usize = 4096;
@@ -46,10 +46,10 @@ pub fn priorities(configuration: &Configuration) -> Vec<(NodeId, u32)> {
     all.filter(|(_, priority)| *priority != Configuration::DEFAULT_PRIORITY).collect()
 }
 
-/// Turns a node's measurements into reports.
+/// Turns a node's measurements into incremental reports.
 ///
-/// Each change gets a sequence number, and a survey names the last one that it has. The reporter keeps nothing per
-/// driver, so lost replies and the surveys of a deposed driver do no harm.
+/// Each change gets a sequence number, and a survey carries the last number that the driver has seen. The
+/// reporter keeps nothing per driver, so lost replies and the surveys of a deposed driver do no harm.
 #[derive(Debug)]
 pub struct Reporter {
     /// The sequence number of the latest change.
@@ -59,7 +59,7 @@ pub struct Reporter {
     /// Counts the reports, to detect groups that are missing from the samples.
     round: u64,
     led: BTreeMap<GroupId, LedGroup>,
-    /// The sequence number of each resignation.
+    /// The groups that this node no longer leads, each with the sequence number of that change.
     resigned: BTreeMap<GroupId, u64>,
     manual_transfers: VecDeque<ManualTransfer>,
     full_nodes: Vec<NodeId>,

@@ -3,7 +3,8 @@
 use super::{DriverPolicy, policy::doubled};
 use std::time::Duration;
 
-/// Sizes and loads drift all the time, so they alone cause a plan at most once in this many rounds.
+/// Sizes and loads drift all the time, so their changes alone trigger a new plan at most once in this many
+/// rounds.
 const DRIFT_ROUNDS: u32 = 5;
 /// The longest back-off after proposals of which the catalog accepted nothing.
 const RETRY_ROUNDS_MAX: u32 = 16;
@@ -24,8 +25,8 @@ impl Staleness {
     }
 }
 
-/// Compares the current time with deadlines, and records the earliest one in the future, at which a plan
-/// expires.
+/// The current time of one planning run. Records the earliest future deadline that it is compared with, at
+/// which the plan expires.
 #[derive(Debug)]
 pub(super) struct Horizon {
     pub(super) now: Duration,

@@ -39,7 +39,8 @@ impl SmoothedLoad {
         }
         let cpu_time = total.saturating_sub(self.total);
         if self.nanos_per_second > 0 || !cpu_time.is_zero() {
-            // A young average has little weight, so a new leader does not understate its load.
+            // The previous average is weighted by the time that it covers, so that a new leader does not
+            // understate its load.
             let weight = (self.sampled_at - self.started_at).min(LOAD_WINDOW);
             let sum = u128::from(self.nanos_per_second) * weight.as_nanos()
                 + cpu_time.as_nanos() * Duration::from_secs(1).as_nanos();

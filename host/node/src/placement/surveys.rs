@@ -38,7 +38,7 @@ impl Surveys {
         }
     }
 
-    /// Sends a transfer to the group's leader without waiting for the next round.
+    /// Sends a leader transfer to the group's leader with a survey, without waiting for the next round.
     pub(super) fn dispatch(&mut self, leader: NodeId, transfer: LeaderTransfer) {
         if let Some(node) = self.nodes.get_mut(&leader) {
             node.transfers.push(transfer);

@@ -29,7 +29,7 @@ impl FullnessDecision {
             (Some(false), Some(false)) => Some(false),
             _ => None,
         };
-        // Linear memory shrinks only at a checkpoint.
+        // Linear memory shrinks only at a checkpoint, so the memory quota can also call for a measurement.
         Self { is_full, should_measure: self.should_measure || memory.should_measure }
     }
 }

@@ -8,17 +8,19 @@
 use quorate_types::shares::FairQueue;
 use std::{collections::BTreeMap, time::Duration};
 
-/// The charge for admitting a call. For a change it is final, because much of the work happens on other nodes or after
-/// the response.
+/// The charge for admitting a call. For a mutating call it is not adjusted later, because much of the work
+/// happens on other nodes or after the response.
 const CALL_COST: Duration = Duration::from_millis(10);
-/// A finished read is charged its duration instead, within these bounds. A slower read has mostly been waiting.
+/// A finished read is charged its duration instead of `CALL_COST`, within these bounds. A slower read has
+/// mostly been waiting.
 const READ_COST_MIN: Duration = Duration::from_micros(500);
 const READ_COST_MAX: Duration = Duration::from_millis(20);
 /// The size of the bucket, so that occasional calls are not delayed.
 const BURST: Duration = Duration::from_millis(200);
 /// How long a tenant counts as active after it was last reported as such.
 const ACTIVE_DURATION: Duration = Duration::from_secs(2);
-/// How long an idle tenant keeps its position. Otherwise each call of a sequential caller would be first in line.
+/// How long an idle tenant keeps its position in the fair queue. Otherwise each call of a sequential caller
+/// would be first in line.
 const POSITION_RETENTION: Duration = Duration::from_secs(2);
 
 /// A call that may start now.
@@ -26,7 +28,8 @@ const POSITION_RETENTION: Duration = Duration::from_secs(2);
 pub struct Admitted<T> {
     /// The value that was queued.
     pub call: T,
-    /// Whether the call was charged. If so, report a read to [`ManagementQueue::finish_read`].
+    /// Whether the call was charged. If so, and the call is a read, pass its duration to
+    /// [`ManagementQueue::finish_read`].
     pub is_charged: bool,
 }
 

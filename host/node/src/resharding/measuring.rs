@@ -5,7 +5,8 @@ use quorate_catalog::{CatalogState, ShardedGroup};
 use quorate_types::GroupId;
 use std::{collections::BTreeMap, time::Duration};
 
-/// A measurement is inaccurate once commands of this fraction of its size have followed it.
+/// A measurement becomes inaccurate once the size of the later commands exceeds `1 / DRIFT_DIVISOR` of the
+/// measured size.
 const DRIFT_DIVISOR: u64 = 8;
 /// A range is reported as oversized above this multiple of its split threshold.
 const OVERSIZED_FACTOR: u64 = 2;
@@ -71,7 +72,7 @@ impl SizeChecks {
         let unmeasured_for = now.saturating_sub(*self.changed_at.entry(range).or_insert(now));
         let may_have_grown = !size.is_accurate()
             && (size.measured..size.measured.saturating_add(size.written)).contains(&policy.split_bytes);
-        // One small command can delete or add any amount.
+        // A single small command can delete or add any amount of data.
         let routine_ms = policy.split_after_ms.max(size.measured / ROUTINE_BYTES_PER_MS);
         let is_old = unmeasured_for >= Duration::from_millis(routine_ms.min(policy.merge_after_ms / 2));
         let is_due = (size.is_outdated || may_have_grown || is_old)

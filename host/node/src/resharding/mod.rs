@@ -46,7 +46,7 @@ pub struct Facts<'a> {
     pub move_rate: MoveRate,
 }
 
-/// The settings that a split copies from its source's log to its target's.
+/// The settings that a split copies from the source range's log to the target range's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Inheritance {
     pub target: GroupId,
@@ -60,10 +60,10 @@ pub struct Inheritance {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant)] // Only one step exists at a time.
 pub enum Step {
-    /// Pass a read barrier of the catalog, and then one of this range.
+    /// Wait for a read barrier on the catalog, and then on this range, so that both local states are current.
     Refresh,
-    /// On the leader of `group`, apply `order`, or pass a read barrier if there is none. Then read that
-    /// range's state.
+    /// On the leader of `group`, apply the control entry `order`, or wait for a read barrier if there is
+    /// none. Then read that range's state.
     Call { group: GroupId, order: Option<RangeOrder> },
     /// Apply the settings at the target's leader.
     Inherit(Inheritance),
@@ -78,9 +78,9 @@ pub enum Step {
 /// The result of a [`Step`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StepOutcome {
-    /// A refresh, an inheritance or a change succeeded.
+    /// A `Refresh`, `Inherit` or `Change` step succeeded.
     Done,
-    /// A call succeeded, and left the called range in this state.
+    /// A `Call` step succeeded, and left the called range in this state.
     Range(Arc<RangeState>),
     /// The step failed, or its outcome is unknown.
     Failed,

@@ -1,4 +1,6 @@
-//! The source's side of a split or a merge: release, adopt and settle for each slice, and then the report to the catalog.
+//! Drives a split or a merge from the source range. For each slice, the source releases the keys, the target
+//! adopts or refuses them, and the source records that verdict (settles the slice). Finally, the source
+//! reports the result to the catalog.
 
 use super::{Facts, Inheritance, RangeContext, Resharder, Step};
 use crate::{placement::priorities, planted::planted};
@@ -11,11 +13,11 @@ use std::time::Duration;
 /// The longest delay between two slices. The duration of a slice that waited for an election does not reflect
 /// the load.
 const SLICE_DELAY_MAX: Duration = Duration::from_secs(1);
-/// A slice is requested at no more than this fraction of `changed_bytes_per_migration_max`, so that only a large key
-/// exceeds the limit on its size.
+/// A slice is requested at no more than `1 / SLICE_LIMIT_DIVISOR` of `changed_bytes_per_migration_max`, so
+/// that only a large key can make it exceed that limit.
 const SLICE_LIMIT_DIVISOR: u64 = 8;
-/// A split by size ends when less than this fraction of its goal is left, because slices are only roughly as large as
-/// requested.
+/// A split by size ends when less than `1 / GOAL_TOLERANCE_DIVISOR` of its goal is left, because slices are
+/// only roughly as large as requested.
 const GOAL_TOLERANCE_DIVISOR: u64 = 16;
 
 impl RangeContext<'_> {
@@ -30,7 +32,7 @@ impl RangeContext<'_> {
         !self.facts.applied.is_fenced() && (self.progress(resharding).is_some() || matches_map())
     }
 
-    /// Returns the release of the next slice, or `None` if the resharding should end.
+    /// Returns the `Release` control entry for the next slice, or `None` if the resharding should end.
     fn next_release(&self, resharding: &Resharding) -> Option<Release> {
         let slice = self.range.next_slice(resharding.number).filter(|_| !resharding.is_stopping)?;
         let limit = self.facts.catalog.group(resharding.source)?.limits.changed_bytes_per_migration_max;
@@ -92,7 +94,8 @@ impl RangeContext<'_> {
 }
 
 impl Resharder {
-    /// Sends the outgoing slice until the target has decided on it, and then settles it.
+    /// Sends the outgoing slice until the target has adopted or refused it, and then records that verdict in
+    /// this range.
     pub(super) fn deliver(&mut self, context: &RangeContext<'_>, slice: &Slice) -> Step {
         let settle = |verdict| context.order(RangeOrder::Settle { slice: slice.id, verdict });
         let has_timed_out = self.peer == Some((slice.target, None));
@@ -150,8 +153,8 @@ impl Resharder {
         if range.closed_through < resharding.number {
             return context.order(close);
         }
-        // A lost target must not block a stop, so only one attempt is made to close it. A target that misses
-        // it closes itself.
+        // A lost target must not block stopping the resharding, so only one attempt is made to close it. A
+        // target that misses the `Close` entry closes the resharding itself.
         if self.closed_at_target < resharding.number {
             self.closed_at_target = resharding.number;
             return Step::Call { group: resharding.target, order: Some(close) };
@@ -167,7 +170,8 @@ impl Resharder {
         context.finish(resharding, range.bounds.end.clone(), range.generation, failure)
     }
 
-    /// Ends a resharding of which the source has lost track. Once the target is closed, its start is the border.
+    /// Ends a resharding of which the source has lost track. Once the target has closed the resharding, the
+    /// target's start is the new border.
     fn abandon(&self, context: &RangeContext<'_>, resharding: &Resharding) -> Step {
         let Resharding { target, number, .. } = *resharding;
         let Some(closed) = self.state_of(target).filter(|target| target.closed_through >= number) else {

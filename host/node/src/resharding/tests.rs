@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 const KEYS: [&str; 4] = ["a", "g", "p", "z"];
 const LOWER: GroupId = GroupId(1);
 const UPPER: GroupId = GroupId(2);
-/// More than the steps of any resharding of [`KEYS`].
+/// An upper bound on the number of steps in any resharding of [`KEYS`].
 const STEPS: usize = 18;
 
 struct World {

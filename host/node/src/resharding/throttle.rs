@@ -7,7 +7,8 @@ use std::time::Duration;
 
 /// Writers are throttled above this multiple of the split threshold.
 const LIMIT_FACTOR: u64 = 2;
-/// A smaller range needs no protection, and overwrites would make it measure itself all the time.
+/// The lowest size at which writers are throttled. A smaller range needs no protection, and overwrites would
+/// make it measure its size all the time.
 const LIMIT_BYTES_MIN: u64 = 4 << 20;
 /// Throttling ends if no keys have moved for this long. A split that cannot start must not cause an outage.
 const STALL_TIMEOUT_MS: u64 = 20_000;
@@ -34,7 +35,7 @@ pub struct Throttle {
     measure_at: Duration,
 }
 
-/// The moment at which the range passed its limit, or at which keys last moved since then.
+/// The time and the range's size when the range exceeded its limit, or when keys last moved since then.
 #[derive(Clone, Copy, Debug)]
 struct Excess {
     since: Duration,

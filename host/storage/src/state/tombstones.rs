@@ -38,7 +38,7 @@ pub(super) fn skipped_by_thread() -> u64 {
 pub(super) struct Tombstones {
     /// The number of tombstones that slow scans have skipped since the last compaction.
     skipped: AtomicU64,
-    /// The size of the table files at the last [review](Self::review).
+    /// The size of the table files at the last call of [`maintain`](Self::maintain).
     reviewed_bytes: AtomicU64,
     /// Whether a single file in level 0 starts a compaction.
     is_eager: Mutex<bool>,
@@ -51,7 +51,8 @@ impl Tombstones {
             && self.skipped.fetch_add(skipped, Ordering::Relaxed) + skipped >= SKIPPED_PER_COMPACTION
     }
 
-    /// Moves the files with these keys one level down, in the background.
+    /// Suggests to RocksDB that it compact the files with keys from `first` to `last` one level down, in the
+    /// background.
     pub(super) fn compact(&self, db: &DB, first: &[u8], last: &[u8]) -> Result<(), rocksdb::Error> {
         self.skipped.store(0, Ordering::Relaxed);
         let mut error = std::ptr::null_mut();
@@ -68,10 +69,11 @@ impl Tombstones {
                 last.len(),
                 &raw mut error,
             );
-            // A failed suggestion is repeated later.
+            // The error is ignored: a failed compaction suggestion is repeated later.
             librocksdb_sys::rocksdb_free(error.cast());
         }
-        // A suggestion skips the lowest level that has files, which in a new database is level 0.
+        // RocksDB ignores a suggestion for the lowest level that has files, which in a new database is level
+        // 0.
         self.set_eager(db, !has_last_level(db)?)
     }
 
@@ -86,8 +88,9 @@ impl Tombstones {
         self.compact(db, first, end)
     }
 
-    /// Compacts all files if that is cheap for their number of tombstones, and restores the usual compaction of level 0
-    /// once suggestions work. Call it regularly while the database is written to.
+    /// Compacts all files if that is cheap for their number of tombstones. Also restores the usual compaction
+    /// trigger of level 0 once the last level has files, because suggestions then cover level 0. Call it
+    /// regularly while the database is written to.
     pub(super) fn review(&self, db: &DB) -> Result<(), rocksdb::Error> {
         let bytes = db.property_int_value(properties::LIVE_SST_FILES_SIZE)?.unwrap_or_default();
         // Listing the files is too slow for every sync.

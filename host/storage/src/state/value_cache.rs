@@ -64,8 +64,8 @@ impl Deletions {
         last.map_or(0, |(_, time)| *time)
     }
 
-    /// Adds a range, and merges it with adjacent and overlapping ones, so that all slices of a split count as
-    /// one. Returns `false` if there are now too many ranges.
+    /// Adds a deleted range, and merges it with adjacent and overlapping ranges, so that all slices of a
+    /// split count as a single deletion. Returns `false` if there are now too many ranges.
     fn add(&mut self, range: &KeyRange, time: u64) -> bool {
         // Copied, because the bounds share their memory with a whole entry.
         let mut joined = KeyRange {

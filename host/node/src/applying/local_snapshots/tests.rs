@@ -1,4 +1,5 @@
-//! Tests of the local snapshot policy, and of the syncs and measurements that replace snapshots.
+//! Tests of the local snapshot policy, and of the state flushes (syncs) and size measurements that replace
+//! snapshots.
 
 use super::*;
 use crate::applying::{Applier, ApplyEffect, ApplyInput, ApplyPolicy, ReplicaLocation};

@@ -132,7 +132,7 @@ fn a_large_load_replaces_everything_and_survives_a_crash() {
     first.commit(puts(&["a", "key-000003", "z"]), &point(2)).unwrap();
     let before = first.view().unwrap();
     let mut load = first.begin_load().unwrap();
-    // The pages vary in size, and fill more than one table.
+    // The batches of pairs vary in size, and together fill more than one table file.
     for (begin, count) in [(0, 1), (1, 40), (41, 0), (41, 700)] {
         load.put(large_pairs(begin, count)).unwrap();
     }
