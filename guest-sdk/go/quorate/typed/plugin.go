@@ -64,7 +64,7 @@ const (
 	tables     section = "tables"
 )
 
-// A definition defers all reflection, because package initialization runs for every log entry.
+// A definition defers all reflection, because package initialization runs for every new instance.
 type definition struct {
 	section           section
 	name, description string
