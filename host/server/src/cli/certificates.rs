@@ -313,7 +313,8 @@ mod tests {
         let mode = fs::metadata(output_dir.join("node-1.key")).expect("the key exists").permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         assert_eq!(first.reload(), Ok(true), "the renewed certificate from the same CA is loaded");
-        // Removing the CA certificate recreates it from the same key, and the node certificates stay valid.
+        // If the CA certificate is missing, it is recreated from the same key, and the node certificates stay
+        // valid.
         fs::remove_file(output_dir.join(CA_CERTIFICATE_FILE)).expect("the CA certificate exists");
         arguments.renew = false;
         assert_eq!(

@@ -76,8 +76,9 @@ pub(super) async fn build(arguments: &PluginBuildArguments, output: Output) -> R
         None => default_out(arguments)?,
     };
     let interrupted = stop_on_signals()?;
-    // This function owns all temporary files, because an interrupted build may never return. A build that needs
-    // such files reports an unusable temporary directory itself.
+    // Put all temporary files in one directory that this function removes, because an interrupted build may
+    // never return to clean up. If the directory cannot be created, a build that needs temporary files
+    // reports the error itself.
     let scratch = TempDir::with_prefix("quorate-build-");
     if let Ok(scratch) = &scratch {
         let _ = tempfile::env::override_temp_dir(scratch.path());

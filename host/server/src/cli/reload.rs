@@ -84,7 +84,7 @@ struct Reloaded {
     changes: Vec<Change>,
 }
 
-/// A key that was applied, with its values in TOML.
+/// A configuration key that the reload changed, with its old and new values in TOML.
 #[derive(Debug, Serialize)]
 struct Change {
     key: String,

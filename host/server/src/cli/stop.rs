@@ -42,8 +42,8 @@ pub(super) fn stop_on_signals_debounced(debounce: Duration) -> Result<Cancellati
             if first.is_some_and(|first| first.elapsed() < debounce) {
                 continue;
             }
-            // Only a second signal forces an exit, not a first one during a shutdown: a parent process that
-            // closes the standard input may also send a signal.
+            // Only a second signal forces an exit. A first signal does not, even if the node is already
+            // shutting down, because a parent process that closes the standard input may also send a signal.
             if first.replace(Instant::now()).is_some() {
                 tracing::warn!("stopped immediately by a second {name}");
                 logging::finish(None);

@@ -128,7 +128,8 @@ impl<'a> LineSubmitter<'a> {
         let mut output_closed = pin!(stdout_closed());
         loop {
             if self.pipeline_failed && self.in_flight.is_empty() && !self.stopped {
-                // The next line must follow the commands that the pipeline returned.
+                // Queue the pending line after the commands that the pipeline returned unsent, to preserve
+                // the line order.
                 self.to_resend.extend(self.next.take());
                 self.pipeline = self.client.pipeline(self.group);
                 self.pipeline_failed = false;

@@ -191,7 +191,8 @@ struct TenantReport {
     commands_per_second_max: Option<u64>,
     fuel_per_second: Option<u64>,
     fuel_per_second_max: Option<u64>,
-    /// The highest count on any node. The same applies to `connections` and `plugin_memory_bytes`.
+    /// The number of watches on the node that has the most. `connections` and `plugin_memory_bytes` are also
+    /// maximums over the nodes.
     watches: Option<u64>,
     watches_max: Option<u64>,
     connections: Option<u64>,

@@ -135,7 +135,8 @@ impl Key {
         STRUCTURED_KEYS.into_iter().map(|(key, _)| key).chain(scalars)
     }
 
-    /// Returns a top-level key that stands for this key's whole section.
+    /// Returns a top-level key that stands for this key's whole section, or `None` if this key is in no
+    /// section.
     pub(super) fn table(self) -> Option<Self> {
         (!self.section.is_empty()).then_some(Self {
             section: "",

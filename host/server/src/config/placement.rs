@@ -5,7 +5,7 @@ use quorate_runtime::NodeConfig;
 use quorate_types::{Label, Labels, PlacementMode};
 use toml::Value;
 
-/// A smaller capacity was probably meant in another unit.
+/// The minimum disk capacity. A smaller value was probably meant in another unit.
 const DISK_CAPACITY_BYTES_MIN: u64 = 1 << 20;
 
 impl Source<'_> {

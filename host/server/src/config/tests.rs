@@ -126,7 +126,7 @@ fn the_page_shows_the_example() {
     let page = fs::read_to_string(&path).expect("the page exists");
     let (before, rest) = page.split_once("```toml\n").expect("an example");
     let (_, rest) = rest.split_once("```").expect("a closing fence");
-    // The table of keys ends the page.
+    // The table of keys is the last part of `configuration.md`.
     let (between, _) = rest.split_once("| key |").expect("a table");
     let row = |key: keys::Key| {
         let applied = if key.is_reloadable { "reload" } else { "restart" };

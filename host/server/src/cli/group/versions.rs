@@ -200,8 +200,8 @@ fn outcome(
     if group.upgrades_asked < accepted.upgrades_asked {
         return None;
     }
-    // In a sharded group, requesting the current version starts a rollout to the ranges that run another
-    // version.
+    // In a sharded group, a request for the version that the group already runs starts a rollout to the
+    // ranges that still run another version.
     let has_rollout = group.sharding.is_some()
         && latest.as_ref().is_some_and(|latest| Some(latest.to.as_str()) == requested);
     let already_runs = requested == Some(group.plugin.as_str()) && !has_rollout;

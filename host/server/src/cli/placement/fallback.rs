@@ -51,7 +51,8 @@ fn drain_moves(groups: &[Group], nodes: &[Node], drained: &Node) -> Vec<DrainMov
             facts.catalog = CatalogFacts { voters, wanted, is_pinned: true, ..CatalogFacts::default() };
             continue;
         }
-        // Releases before 0.3.0 report neither field, and bind every group to the engine of its nodes.
+        // Releases before 0.3.0 report neither `execution` nor `engine` for a group, and bind every group to
+        // the engine of its nodes.
         let engine = if group.execution == 0 { &drained.engine } else { &group.engine };
         let change = |wanted| ChangeFacts {
             wanted: members(wanted),

@@ -124,7 +124,7 @@ impl ReplayArguments {
             }
             last = end.index;
         }
-        // The entry at the start of a range is part of the base, and cannot be replayed.
+        // The first entry of a restorable range is part of the base, and cannot be replayed.
         let includes_start = self.from.is_some() && self.bisect.is_none() && start.index > start.range.first;
         Ok((start.history, Span { after: start.index - u64::from(includes_start), last }))
     }

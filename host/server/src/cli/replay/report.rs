@@ -45,8 +45,8 @@ pub(super) enum Line {
         before: OutcomeReport,
         after: OutcomeReport,
         restore_index: u64,
-        /// The time to restore to, if the group is a range. A range is restored with its sharded group, and
-        /// therefore by time.
+        /// The time to restore to, if the group is a range of a sharded group. All ranges are restored
+        /// together, and therefore by time instead of by index.
         #[serde(skip_serializing_if = "Option::is_none")]
         restore_time_ms: Option<u64>,
         /// The number of other commands in the entry, which a restore to `restore_index` also omits.

@@ -199,14 +199,14 @@ impl Report for GroupCreated {
 pub(crate) struct GroupList {
     /// The groups, sorted by name.
     pub(crate) groups: Vec<GroupRow>,
-    /// The nodes that could accept new replicas.
+    /// The reachable nodes that are not draining, and so could accept new replicas.
     #[serde(skip)]
     pub(crate) open_nodes: Vec<u64>,
 }
 
 impl GroupList {
     /// Returns a warning about groups with a single replica, with the command to add more. Returns `None` if
-    /// there is no such group or no other open node.
+    /// there is no such group, or if no other node can accept a replica.
     fn single_replica_warning(&self) -> Option<String> {
         let unreplicated: Vec<&GroupRow> =
             self.groups.iter().filter(|group| group.members.len() == 1).collect();

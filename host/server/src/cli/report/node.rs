@@ -27,7 +27,8 @@ pub(crate) struct NodeRow {
     drain_requested: bool,
     labels: NodeLabels,
     replicas: u64,
-    /// The frozen fingerprint of execution version 1, which does not name the linked wasmtime.
+    /// The engine fingerprint for execution version 1. Its text is fixed because groups store it, so it may
+    /// not show the Wasmtime version that the binary actually uses.
     engine: String,
     /// The version of the node's binary, if the node responded.
     #[serde(skip_serializing_if = "Option::is_none")]
