@@ -100,8 +100,8 @@ impl InstancePool {
         self.usage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for capacity, and then calls `create`. That returns `None` if wasmtime's own pool has run out of
-    /// another resource, such as memories. It is then retried after an instance has ended.
+    /// Waits for capacity, and then calls `create`. `create` returns `None` if wasmtime's own pool has run
+    /// out of another resource, such as memories, and is then retried after an instance has ended.
     pub(crate) fn create_instance<T>(
         self: &Arc<Self>,
         kind: MachineKind,

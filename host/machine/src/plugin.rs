@@ -41,7 +41,7 @@ pub(crate) struct PluginInner {
     pub(crate) instance_pre: InstancePre<HostState>,
     pub(crate) exports: Exports,
     pub(crate) config: Arc<EngineConfig>,
-    /// The state version that the plugin reports. Set by the trial start.
+    /// The state version that the plugin reports. Set by `try_start`.
     pub(crate) state_version: OnceLock<u32>,
     pub(crate) instance_pool: Arc<InstancePool>,
     /// The per-tenant counters that the memory of the plugin's instances is charged to.

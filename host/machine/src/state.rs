@@ -76,11 +76,12 @@ pub(crate) struct HostState {
     pub(crate) position: Position,
     /// The caller of the call in progress.
     pub(crate) caller: Option<Caller>,
-    /// Taken when a call begins, so that no call inherits the caller of an earlier one.
+    /// The caller for the next call. Taken when a call begins, so that no call inherits the caller of an
+    /// earlier one.
     pub(crate) next_caller: Option<Caller>,
     /// The routing key of the call in progress.
     pub(crate) routing_key: Option<Bytes>,
-    /// Taken when a call begins, like `next_caller`.
+    /// The routing key for the next call. Taken when a call begins, like `next_caller`.
     pub(crate) next_routing_key: Option<Bytes>,
     /// The range that this group serves. `None` in an unsharded group.
     pub(crate) range: Option<Arc<RangeState>>,

@@ -51,7 +51,7 @@ pub enum PlacementError {
         not_live: Vec<NodeId>,
         /// The live nodes that accept no new replicas.
         not_open: Vec<NodeId>,
-        /// The live, open nodes that run a different engine.
+        /// The live nodes that accept new replicas, but run a different engine.
         other_engine: Vec<NodeId>,
     },
 }
@@ -199,8 +199,8 @@ fn eligible(
     Err(PlacementError::TooFewNodes { wanted, eligible_count, known, not_live, not_open, other_engine })
 }
 
-/// Returns the engine for a new group: the most common engine among the live, open nodes. The lowest node ID
-/// breaks a tie. A cluster has two engines during a rolling upgrade.
+/// Returns the engine for a new group: the most common engine among the live nodes that accept new replicas.
+/// The lowest node ID breaks a tie. A cluster has two engines during a rolling upgrade.
 #[must_use]
 pub fn most_common_engine(candidates: &[Candidate]) -> Option<&str> {
     let nodes = candidates.iter().map(|candidate| &candidate.node).filter(|node| node.accepts_replicas());

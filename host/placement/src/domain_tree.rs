@@ -1,7 +1,9 @@
 //! An index that finds a target for a replica without visiting every node.
 //!
-//! Most searches fail, because in a settled or full cluster no node is better. The tree rules out whole domains by
-//! their crowding and their lowest rank, so such a search takes a few steps however many nodes there are.
+//! Most searches fail, because in a balanced or full cluster no node is better. The tree rules out whole
+//! failure domains by their `Crowding` (a penalty for sharing a domain with the group's other voters) and by
+//! the lowest rank (sort key) of their nodes, so such a search takes a few steps however many nodes there
+//! are.
 
 use crate::{
     model::{Model, Node, Pool, Replica},

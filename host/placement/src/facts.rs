@@ -35,7 +35,7 @@ pub enum NodeIntent {
     Open,
     /// The node keeps its replicas and accepts no new ones.
     Closed,
-    /// The node's replicas are moved off it, at most `at_once` at a time.
+    /// The node's replicas are moved off it, at most `concurrent_moves_max` at a time.
     Drain { at_once: u32 },
 }
 

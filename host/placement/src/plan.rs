@@ -121,7 +121,8 @@ impl<'a> Planner<'a> {
         self.decide(replica.group, action, rule, reason);
     }
 
-    /// Moves the replica to the best node of its tier, or records that the move waits for a slot.
+    /// Moves the replica to the best node in its `TargetTier`, or records that the limits on concurrent moves
+    /// delay the move.
     pub(crate) fn try_move(
         &mut self,
         tier: &TargetTier,
@@ -139,7 +140,8 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Records the nodes that block a rule, and returns whether optional moves may start.
+    /// Records the nodes that block a rule, and returns whether optional moves (for spread, leader preference
+    /// or balance) may start.
     fn record_node_waits(&mut self) -> bool {
         let model = &self.model;
         // A drained node can be stopped without blocking optional moves.

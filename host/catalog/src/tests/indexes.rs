@@ -6,7 +6,7 @@ use super::fixtures::{
 use crate::{CatalogState, Change, Group, LifecycleChange};
 use quorate_types::GroupId;
 
-/// Enough groups to fill several pages.
+/// Enough groups to fill several pages of the group table.
 const GROUPS: u64 = 260;
 
 fn check(state: &CatalogState, older: &CatalogState) {

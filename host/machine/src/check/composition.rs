@@ -29,13 +29,17 @@ struct Scope {
     has_lifted: bool,
     /// Whether the component has a function that is neither empty nor `unreachable`.
     has_code: bool,
-    /// Whether the component has a canonical function that may return even if `has_code` is false.
+    /// Whether the component has a canonical function that may return even if `has_code` is false. Such a
+    /// component is not a stub.
     is_active: bool,
     instantiated: BTreeSet<u32>,
 }
 
-/// An adapter connects a lowered function to a lifted one. No call through one can return if, apart from stubs, a single
-/// component instance lifts and lowers, and it lowers everything before it lifts anything.
+/// Returns whether a call between two components of the plugin may complete.
+///
+/// An adapter connects a lowered function to a lifted one. No call through an adapter can return if, apart
+/// from stubs, a single component instance lifts and lowers, and it lowers everything before it lifts
+/// anything.
 fn may_call_itself(component: &[u8]) -> Result<bool> {
     let mut validator = Validator::new_with_features(WasmFeatures::all());
     let (mut scopes, mut is_in_module, mut active) = (Vec::<Scope>::new(), false, 0);

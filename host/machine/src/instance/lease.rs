@@ -25,7 +25,8 @@ pub(super) struct SandboxLease {
     plugin: Arc<PluginInner>,
     /// `None` only while the lease is being dropped.
     sandbox: Option<Box<Sandbox>>,
-    /// Released last, so that a waiting thread finds the slot free or the sandbox idle.
+    /// Declared last so that it is released last: a waiting thread then finds the slot free or the sandbox
+    /// idle.
     _permit: InstancePermit,
 }
 

@@ -1,4 +1,4 @@
-//! Calls a plugin's `quorate:machine/resharding` exports. The replica validates the returned boundary and
+//! Calls a plugin's `quorate:machine/resharding` exports. The replica validates the returned border and
 //! limits the size of the slice.
 
 use super::{CallOptions, WasmInstance};

@@ -1,7 +1,8 @@
-//! Decides which new instances get a baseline.
+//! Decides which new instances get a baseline, the saved initial state that rewinding restores.
 //!
-//! A baseline costs about as much as a new instance. That is wasted on a plugin whose instances are always discarded,
-//! for example because each call grows the memory. Reuse therefore has to pay for further baselines.
+//! A baseline costs about as much as a new instance. That is wasted on a plugin whose instances are always
+//! discarded, for example because each call grows the memory. Capturing a baseline therefore costs credits,
+//! which are earned mostly by reusing instances.
 
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 

@@ -1,4 +1,5 @@
-//! Rewinding: restores a store machine's instance to its state just after its start, so that it can replace a new one.
+//! Rewinding: restores a store machine's instance to its state just after its start, so that it can replace a
+//! new one.
 //!
 //! | State | How it is restored |
 //! | --- | --- |
@@ -6,7 +7,7 @@
 //! | Mutable globals | Functions that [`mod@instrument`] appends to each module copy them back. |
 //! | Tables, segments, the plugin's own resources | A plugin whose code can change them is never rewound. |
 //! | Memory sizes, handles of WASI resources | An instance that has changed them is discarded. |
-//! | The host's `State` | It is replaced. |
+//! | `HostState` | It is replaced. |
 //!
 //! An instance that trapped is discarded too. Rewound instances wait in the [`idle`] list.
 

@@ -97,7 +97,7 @@ impl SavedPages {
     }
 }
 
-/// Comparing is cheaper than writing, and leaves a shared page shared.
+/// Writes only if the pages differ: comparing is cheaper than writing, and leaves a shared page shared.
 fn copy_if_different(source: &[u8], target: &mut [u8]) {
     if source != target {
         target.copy_from_slice(source);

@@ -11,7 +11,8 @@ pub enum Wait {
     SilentNodes(Vec<NodeId>),
     /// These nodes started recently, so no optional move starts.
     UnsettledNodes(Vec<NodeId>),
-    /// These nodes receive no leaders or catalog votes yet.
+    /// These nodes are warming up, catching up or have a wrong clock, so they receive no leaders or catalog
+    /// votes yet.
     ColdNodes(Vec<NodeId>),
     /// These nodes have full disks, so they receive no replicas.
     FullDisks(Vec<NodeId>),

@@ -140,8 +140,8 @@ impl<'a> Source<'a> {
             let weight = replica.weight[earlier];
             let higher = target.usage[earlier].saturating_add(weight);
             let gap = higher.saturating_sub(source.usage[earlier].saturating_sub(weight));
-            // Always allow a gap of two: between nodes with equal counts, it is the first half of exchanging
-            // a busy replica for an idle replica.
+            // Always allow a gap of two replicas: between nodes with equal counts, such a move is the first
+            // half of exchanging a busy replica for an idle replica.
             weight == 0
                 || higher <= source.usage[earlier]
                 || gap <= earlier.margin(higher, model.facts.settings.tolerance_percent).max(2)

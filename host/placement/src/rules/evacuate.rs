@@ -11,7 +11,8 @@ use crate::{
 use quorate_types::{Member, MemberRole, PlacementAction, PlacementRule};
 use std::cmp::Reverse;
 
-/// Cancels the driver's moves that cannot finish. Their slots are free in the next plan.
+/// Cancels the driver's moves that cannot finish. From the next plan on, they no longer count against the
+/// limits on concurrent moves.
 pub(crate) fn cancel(planner: &mut Planner<'_>) {
     for group in 0..planner.model.groups.len() {
         let model = &planner.model;

@@ -35,7 +35,7 @@ pub(super) struct LeaderGraph {
     /// Balancing by count adds busy groups to a node only up to this query load. The distance to `load_high`
     /// absorbs noise.
     load_low: u64,
-    /// Marks the nodes from which a search by query load has failed. `count_is_settled` does the same for
+    /// Marks the nodes from which a search by query load has failed. `count_search_failed` does the same for
     /// leader counts.
     load_is_settled: Vec<bool>,
     count_is_settled: Vec<bool>,
