@@ -31,7 +31,8 @@ pub struct View<'a> {
     route: &'a str,
     position: Cow<'a, [u8]>,
     tables: &'static [TableDefinition],
-    /// Lets paging reject a call without making every query return a `Result`.
+    /// Whether a page request had an invalid cursor. `finish` then rejects the call, so that queries need not
+    /// return a `Result`.
     pub(crate) has_invalid_cursor: Cell<bool>,
 }
 
@@ -85,7 +86,7 @@ impl<'a> View<'a> {
 
     #[track_caller]
     pub(crate) fn table_prefix(&self, name: &str) -> Vec<u8> {
-        // Upgrade checks only cover the tables in the description.
+        // Require a declared table, because upgrade checks cover only the tables in the plugin's description.
         let is_declared = self.tables.iter().any(|table| table.name == name);
         assert!(is_declared, "declare the table {name} as a constant in the `#[plugin]` block");
         layout::table(&self.position, name)

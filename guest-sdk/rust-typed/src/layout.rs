@@ -15,7 +15,8 @@ pub(crate) const KEY_BYTES_MAX: usize = 4096;
 const ROW: u8 = 1;
 const CALL: u8 = 2;
 
-/// Appends text so that byte order is kept, and no encoding is a prefix of another.
+/// Appends `text` to `key`, in an encoding that preserves byte order and in which no value is a prefix of
+/// another.
 pub(crate) fn push_text(key: &mut Vec<u8>, text: &str) {
     for byte in text.bytes() {
         key.push(byte);

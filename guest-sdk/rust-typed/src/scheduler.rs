@@ -1,4 +1,5 @@
-//! Runs any number of scheduled calls on 33 timers, as `docs/reference/typed.md` specifies.
+//! Multiplexes any number of scheduled calls onto 33 timers: one dispatcher, which selects the due calls, and
+//! 32 that each run one call. `docs/reference/typed.md` specifies the scheme.
 
 use crate::{
     layout::{CallId, DISPATCH_TIME, DUE_INDEX, SLOTS},
@@ -9,7 +10,7 @@ use crate::{
 const DISPATCHER_TIMER: u8 = 32;
 const REQUEST_BYTES_MAX: usize = 64 * 1024;
 const RETRY_DELAY_SECONDS_MAX: u64 = 3600;
-/// A dispatcher that is more overdue than this is assumed to have lost its timer.
+/// If the dispatcher is overdue by more than this, its timer is assumed to be lost, and is set again.
 const OVERDUE_MS_MAX: u64 = 60_000;
 
 pub(crate) struct PendingCall {
@@ -50,7 +51,7 @@ pub(crate) fn schedule(context: &Context, store: &mut Store, id: &CallId, time_m
     dispatch_by(context, store, due_ms);
 }
 
-/// Returns the due time and index key of a pair that is a scheduled call.
+/// Returns the due time and index key of the scheduled call that `pair` stores, or `None` for any other pair.
 pub(crate) fn index_entry(pair: &Pair) -> Option<(u64, Vec<u8>)> {
     let id = CallId::from_key(&pair.key)?;
     let due_ms = u64::from_be_bytes(*pair.value.first_chunk()?);
@@ -93,7 +94,8 @@ fn earliest(store: &Store) -> Option<(u64, CallId)> {
     CallId::from_index_key(&store.prefix(DUE_INDEX).page(1).next()?.key)
 }
 
-/// Records each due call's retry before the call runs, because a failed call cannot write anything.
+/// Assigns each due call to a timer that runs it. Records the call's retry before it runs, because a failed
+/// call cannot write anything.
 fn dispatch(context: &Context, store: &mut Store) {
     let now_ms = context.time_ms();
     for slot in 0..DISPATCHER_TIMER {

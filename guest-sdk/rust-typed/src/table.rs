@@ -124,7 +124,7 @@ impl<K: Key, V: Data> Scan<'_, K, V> {
 struct Range<'a> {
     view: &'a View<'a>,
     prefix: Vec<u8>,
-    /// The length of the part of `prefix` that identifies the route and table.
+    /// The length of the part of `prefix` that identifies the routing key and the table.
     table_bytes: usize,
     reverse: bool,
 }

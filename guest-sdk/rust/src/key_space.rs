@@ -10,7 +10,7 @@ use std::io::{self, Read, Write};
 
 /// The marker that follows the last pair, so that a machine can append other state.
 const END: u32 = u32::MAX;
-/// The size of a pair's two lengths.
+/// The total size of the two length prefixes of a pair in a slice.
 const FRAME_BYTES: usize = 8;
 const PAGE_PAIRS: u32 = 128;
 
@@ -95,7 +95,7 @@ impl Store {
         release: &mut Release,
         mut released: impl FnMut(&mut Self, &Pair),
     ) -> io::Result<Vec<u8>> {
-        // Scans start at the range's end, below the tombstones of earlier slices.
+        // Scan downwards from the range's end, to skip the tombstones that earlier slices left above it.
         let (view, end) = (StoreView::new(), backend::bounds().end);
         let scan = |space: &KeySpace| {
             let pairs = view.range(space.key(&release.floor), space.end(end.as_deref()).as_deref());

@@ -1,4 +1,5 @@
-//! Routing keys, positions and bounds. Only a plugin that uses these methods imports `range`.
+//! Exposes routing keys, their positions, and the bounds of a range. Only a plugin that uses these methods
+//! imports the `range` interface.
 
 use crate::{Context, Host, backend};
 use std::borrow::Cow;
@@ -30,8 +31,9 @@ impl Host {
         backend::routing_key()
     }
 
-    /// Returns the position of a routing key: the key itself, after eight bytes of its hash in a hashed group.
-    /// In other groups, only an instance's first call reaches the host.
+    /// Returns the position of a routing key. In a hashed group, this is eight bytes of the key's hash,
+    /// followed by the key. In other groups, it is the key itself, and only an instance's first call reaches
+    /// the host.
     #[must_use]
     pub fn position_of<'key>(&self, key: &'key [u8]) -> Cow<'key, [u8]> {
         backend::position(key)

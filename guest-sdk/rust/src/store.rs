@@ -182,7 +182,8 @@ impl Iterator for Range<'_> {
 
 /// Returns the key at which a scan continues after `key`, or `None` if no key can follow.
 fn successor(key: &[u8]) -> Option<Vec<u8>> {
-    // A longer bound may exceed the group's limit, unless a longer key exists.
+    // Appending a byte to a key this long may exceed the group's limit on key length. So do that only if a
+    // longer key exists, which proves that the limit is higher.
     if key.len() >= KEY_BYTES_MAX {
         let end = end_of_prefix(key);
         if backend::store_scan(key, end.as_deref(), 1, true).iter().all(|last| last.key == key) {

@@ -3,8 +3,8 @@
 
 use crate::keys;
 
-/// The state that all queues share. It is encoded as `deadline_cursor`, followed by `timer_ms` as a
-/// big-endian `u64`.
+/// The timer and deadline cursor that all queues share. Encoded as `deadline_cursor`, followed by `timer_ms`
+/// as a big-endian `u64`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Clock {
     /// The last processed key of the deadline index. The index has no entries before it.

@@ -9,7 +9,7 @@ use words::{Word, format_word, parse_number};
 pub(crate) const LIST_LIMIT_DEFAULT: u64 = 10;
 pub(crate) const LIST_LIMIT_MAX: u64 = 1000;
 
-/// A list stops after the line that takes it to this size.
+/// The size limit of a list reply. The line that reaches the limit is the last one.
 pub(crate) const LIST_BYTES_MAX: usize = 256 * 1024;
 
 /// The query syntax, listed in the rejection of a malformed query.

@@ -17,7 +17,8 @@ pub(crate) const REQUEUES_PER_CALL_MAX: usize = 100;
 /// largest payloads would exceed the default of `changed_bytes_per_command_max`.
 const REQUEUE_BYTES_PER_CALL_MAX: usize = 4 << 20;
 
-/// Message IDs and receipts reserved for each millisecond. They stay below 2^53 until the year 2255.
+/// The number of message IDs and receipts reserved for each millisecond of log time. Both stay below 2^53
+/// until the year 2255.
 const IDS_PER_MS: u64 = 1_000;
 
 /// Provides access to the queues during one command or timer call.
@@ -35,8 +36,8 @@ impl<'call> Queues<'call> {
     }
 
     /// Writes the `Clock` back to the store if it has changed or is missing. The first command always creates
-    /// it: a group at its storage limit refuses commands that add a pair, but `dequeue` must still be able to
-    /// drain it.
+    /// it: a group at its storage limit refuses commands that add a key, but `dequeue` must still be able to
+    /// drain that group.
     pub(crate) fn finish(self) {
         if self.stored_clock.as_ref() != Some(&self.clock) {
             self.store.put(keys::CLOCK, self.clock.encode());
@@ -100,14 +101,15 @@ impl<'call> Queues<'call> {
         Some((id, receipt, message))
     }
 
-    /// Returns the receipt of a hidden message. Earlier versions stored none, and used the delivery count as
-    /// the receipt.
+    /// Returns the receipt of a hidden message, which identifies its current delivery. Earlier versions
+    /// stored none, and used the delivery count as the receipt.
     fn receipt(&self, name: &[u8], id: u64, message: &Message) -> u64 {
         let stored = self.store.get(keys::deadline(message.visible_at_ms, name, id));
         stored.filter(|bytes| !bytes.is_empty()).map_or(message.deliveries, |bytes| keys::decode_u64(&bytes))
     }
 
-    /// Returns the message if `delivery` is the receipt of its current, unexpired delivery.
+    /// Returns the message if `delivery` is the receipt of its current, unexpired delivery. Otherwise,
+    /// returns the text of the rejection.
     fn require_delivery(&self, name: &[u8], id: u64, delivery: u64) -> Result<Message, String> {
         let message = self.message(name, id);
         message
@@ -146,7 +148,8 @@ impl<'call> Queues<'call> {
         Ok(self.hide(name, id, message, delivery, visibility_ms, &mut record).visible_at_ms)
     }
 
-    /// Ends a delivery early, so that the message is requeued immediately.
+    /// Ends a delivery early. The message becomes ready immediately, or a dead letter if it has reached the
+    /// delivery limit.
     pub(crate) fn return_message(&mut self, name: &[u8], id: u64, delivery: u64) -> Result<(), String> {
         let message = self.require_delivery(name, id, delivery)?;
         self.requeue_or_dead_letter(name, id, message);
@@ -199,7 +202,8 @@ impl<'call> Queues<'call> {
         self.wake_at_next_deadline();
     }
 
-    /// Updates the clock and the timer after adopting a slice whose earliest deadline is `earliest_ms`.
+    /// Rewinds the deadline cursor and resets the timer after resharding has added messages whose earliest
+    /// deadline is `earliest_ms`.
     pub(crate) fn on_slice_adopted(&mut self, earliest_ms: u64) {
         self.clock.deadline_cursor =
             keys::deadline_prefix(earliest_ms).min(self.clock.deadline_cursor.clone());

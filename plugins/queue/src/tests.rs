@@ -209,7 +209,8 @@ fn invalid_requests_are_rejected_with_reason() {
 #[test]
 fn ids_and_receipts_from_a_lost_history_are_refused() {
     let take = |queue: &mut Harness| queue.apply("dequeue jobs").reply_text().replace(" x", "");
-    // Both histories share the first message, and then deliver it and a second one.
+    // Simulate a history that a recovery lost, and the one that replaced it. Both share the first message,
+    // and then enqueue a second one and deliver both, at different times.
     let [(_, lost), (mut recovered, current)] = [1, 2].map(|elapsed_ms| {
         let mut queue = queue();
         let _ = queue.apply("enqueue jobs x");

@@ -22,7 +22,8 @@ pub struct Description {
     /// The records that are in use. No two records or enums have the same name, even ignoring case.
     pub records: Vec<Record>,
     pub enums: Vec<Enum>,
-    /// The numbers of leading `records` and `enums` that are visible to clients.
+    /// The number of records and the number of enums that are visible to clients. These come first in
+    /// `records` and `enums`.
     pub(crate) public_type_counts: (usize, usize),
 }
 

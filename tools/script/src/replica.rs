@@ -28,8 +28,8 @@ pub struct ScriptReplica {
     takes_checkpoints: bool,
 }
 
-/// Hides the checkpoint after each entry from the plugin, by passing it the positions that its calls would
-/// otherwise have.
+/// Hides the checkpoint entries from the plugin, by passing it the log positions that its calls would have
+/// without them.
 #[derive(Clone, Copy)]
 struct HideCheckpoints;
 

@@ -30,7 +30,7 @@ pub(crate) enum Kind {
     Typed,
 }
 
-/// An optional interface that a plugin imports. Older nodes refuse a plugin that has one.
+/// An optional interface that a plugin imports. Nodes that predate the interface refuse such a plugin.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Import {

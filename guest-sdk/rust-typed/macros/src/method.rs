@@ -29,7 +29,7 @@ pub(crate) fn expand(plugin: &Type, marker: &Attribute, function: &mut ImplItemF
     let parameters = parameters(&mut function.sig, is_query)?;
     let routing_key = routing_key(marker, &parameters)?;
     let has_routing_key = routing_key.is_some();
-    // The SDK uses the routing key even if the function does not.
+    // Mark the routing key argument as used, because the SDK uses it even if the function does not.
     if let Some(key) =
         routing_key.as_ref().filter(|key| parameters.iter().any(|candidate| candidate.name == **key))
     {
@@ -37,7 +37,7 @@ pub(crate) fn expand(plugin: &Type, marker: &Attribute, function: &mut ImplItemF
     }
     let routing_key =
         routing_key.map(|key| key.unraw().to_string()).map_or_else(|| quote!(None), |key| quote!(Some(#key)));
-    // Arguments are always owned.
+    // Decoded arguments are always passed by value, so the author cannot follow this lint.
     function.attrs.push(syn::parse_quote!(#[allow(clippy::needless_pass_by_value)]));
 
     let private = quote!(::quorate_typed::private);
@@ -166,7 +166,8 @@ fn routing_key(marker: &Attribute, parameters: &[Parameter]) -> Result<Option<Id
             return Err(option.error("expected `routing_key = ARGUMENT`"));
         }
         let name: Ident = option.value()?.parse()?;
-        // Attributes can change the names in JSON. `$describe` checks those.
+        // Attributes can change an argument's name in JSON, so if there are any, leave this check to
+        // `$describe`.
         if !parameters
             .iter()
             .any(|candidate| candidate.name == name || candidate.is_whole || !candidate.attributes.is_empty())

@@ -17,7 +17,8 @@ type StructInfo = (&'static str, Names);
 #[derive(Default)]
 pub(super) struct State {
     pub(super) is_strict: bool,
-    /// Whether serde has read a value without saying which type it expects.
+    /// Whether serde has read a value without specifying its type, and so may have buffered it. Strict
+    /// decoding then also checks the input against the schema.
     pub(super) has_buffered: Cell<bool>,
     pub(super) not_nullable: RefCell<Vec<(Option<StructInfo>, String)>>,
 }

@@ -26,8 +26,10 @@ pub(crate) fn lenient<T: DeserializeOwned>(json: &Value) -> Result<T, Validation
     decode(json, &State::default())
 }
 
-/// serde does not reveal which fields have a default. So if a field refuses `null`, decoding restarts with its nulls
-/// treated as absent. That happens at most once for each field of a type.
+/// Decodes `json`, treating `null` as absent in fields that are not nullable.
+///
+/// serde does not reveal which fields have a default. So if a field refuses `null`, decoding restarts with
+/// its nulls treated as absent. That happens at most once for each field of a type.
 fn decode<T: DeserializeOwned>(json: &Value, state: &State) -> Result<T, ValidationError> {
     loop {
         let known = state.not_nullable.borrow().len();

@@ -16,7 +16,7 @@ const TIMER_DELAY_MS_MIN: u64 = 10;
 /// The maximum size of the pairs that one scan returns, as the WIT interface specifies.
 const SCAN_BYTES_MAX: usize = 1024 * 1024;
 
-/// The size limit of `event-key.set`.
+/// The maximum length of an event's routing key, as the host function `event-key.set` enforces it.
 const EVENT_KEY_BYTES_MAX: usize = 4096;
 
 /// An event that a machine emitted.

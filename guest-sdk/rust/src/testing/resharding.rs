@@ -8,7 +8,7 @@ use crate::{Bounds, Context, Release, SnapshotReader};
 use std::panic::{self, AssertUnwindSafe};
 use std::{io, mem};
 
-/// State that one range has released.
+/// The state that one range has released during a split or merge, for another range to adopt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Slice {
     /// The positions that the slice covers. The start is the new border.
@@ -77,7 +77,7 @@ impl Harness {
     }
 }
 
-/// The methods that both harnesses build on their `release` and `adopt`.
+/// Defines `split_off` and `merge_into` for both harnesses, in terms of their `release` and `adopt`.
 macro_rules! resharding_methods {
     () => {
         /// Moves the state from `position` upwards to a new range, one position at a time.

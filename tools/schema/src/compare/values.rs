@@ -41,7 +41,8 @@ pub(super) struct ValueComparison<'a> {
 }
 
 impl<'a> ValueComparison<'a> {
-    /// Returns the path and message of each problem. A record's problems appear only at its first path.
+    /// Compares the old and new type of a value, and returns the path and message of each problem. A record's
+    /// problems are reported only at the first path that reaches it.
     pub(super) fn compare(
         flow: Flow,
         old: (&'a Description, &Type),
@@ -59,7 +60,8 @@ impl<'a> ValueComparison<'a> {
         values.problems
     }
 
-    /// Charges one step plus the cost of `bytes` of text, and returns whether the comparison may continue.
+    /// Deducts one step, plus the cost of `bytes` of text, from the comparison's budget. Returns whether any
+    /// budget remains.
     fn charge(&mut self, bytes: usize) -> bool {
         *self.steps_left = self.steps_left.saturating_sub(1 + bytes / STEP_BYTES);
         *self.steps_left > 0

@@ -79,7 +79,8 @@ impl<'a> TypeParser<'a> {
         Ok(ty)
     }
 
-    /// Like `parse`, but a bare object has no fields, because plugins reject unknown arguments.
+    /// Like `parse`, but treats an object schema without properties as an empty record instead of a map,
+    /// because plugins reject unknown arguments.
     pub(super) fn parse_arguments(&mut self, schema: &'a Value, name: &str) -> Result<Type, String> {
         let ty = self.parse(schema, name)?;
         let object = schema["$ref"].as_str().and_then(|reference| self.resolve(reference)).unwrap_or(schema);
@@ -150,7 +151,7 @@ impl<'a> TypeParser<'a> {
         Ok(ty)
     }
 
-    /// Counts one expansion of `schema` against the limit.
+    /// Adds the size of `schema` to the total of expanded JSON. Fails if that exceeds `EXPANDED_BYTES_MAX`.
     pub(super) fn charge(&mut self, schema: &Value) -> Result<(), String> {
         self.expanded_bytes += schema.to_string().len();
         if self.expanded_bytes > EXPANDED_BYTES_MAX {
@@ -240,7 +241,7 @@ impl<'a> TypeParser<'a> {
             // schemars describes a map with integer keys in this way.
             [(_, values)] if !has_fields && !is_open => values,
             [_, ..] => return Ok(Shape::Any),
-            // A record would drop the other keys.
+            // The object permits keys other than its fields, which a record would drop.
             [] if has_fields && is_open => return Ok(Shape::Any),
             [] if is_open || (fields.is_none() && additional.is_none()) => {
                 additional.unwrap_or(&Value::Bool(true))

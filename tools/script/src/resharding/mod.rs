@@ -225,7 +225,8 @@ impl Comparison {
         Some(point.timers.next_ms()?.saturating_sub(point.time_ms))
     }
 
-    /// Performs a random split, merge or border shift, at the key of an earlier request or by size.
+    /// Performs a random split, merge, border shift or rolled-back release. The border is at the key of an
+    /// earlier request, or is determined by the slice size.
     fn reshard_randomly(&mut self) -> Result<(), ReshardingError> {
         // Skip resharding while a timer is due: a scheduled call that moves just after its dispatch waits for
         // its retry, which is correct but differs from the reference.

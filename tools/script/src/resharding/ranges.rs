@@ -5,13 +5,13 @@ use bytes::Bytes;
 use quorate_replica::{RangeOrder, Release, ReplicaFault, SetBounds, in_memory::group};
 use quorate_types::{Bounds, Partitioning, RangeState, Slice, SliceId, Verdict};
 
-/// The limits on the length of the probe position, which consists of `FF` bytes and is assumed to be above
-/// all state.
+/// The limits on the length of the top position: a string of `FF` bytes that `has_state_from` assumes to be
+/// above all state.
 const TOP_POSITION_BYTES_MIN: usize = 32;
 const TOP_POSITION_BYTES_MAX: usize = 2048;
 /// A slice size that is larger than the whole state of any test.
 pub(super) const WHOLE_STATE_BYTES: u32 = 64 << 20;
-/// The number of whole-state slices after which `release` is assumed never to reach the floor.
+/// The number of slices of `WHOLE_STATE_BYTES` after which `release` is assumed never to reach the floor.
 const SLICES_MAX: usize = 1024;
 
 /// An error from a test with resharding.

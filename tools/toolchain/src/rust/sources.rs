@@ -60,8 +60,8 @@ impl Sources {
         Ok(Self { record: target.join(RECORD_FILE), packages })
     }
 
-    /// Returns the packages to clean before the build. Removes the record, so that all are cleaned after an
-    /// interrupted build.
+    /// Returns the packages to clean before the build. Deletes `RECORD_FILE`, so that all packages are
+    /// cleaned after an interrupted build.
     pub(super) fn take_stale(&self) -> Vec<&str> {
         let built_at = fs::metadata(&self.record).and_then(|record| record.modified()).ok();
         let record = fs::read_to_string(&self.record).unwrap_or_default();

@@ -26,7 +26,8 @@ fn errors_name_the_line_and_the_remedy() {
     assert_fails(&[("machine.ts", ""), ("package.json", "{")], &["package.json is not valid JSON"]);
 }
 
-/// The error for a missing export shows which copy was bundled, without building a component.
+/// Provokes a missing-export error, whose path shows which copy of the package was bundled. This avoids
+/// building a component.
 #[test]
 fn installed_packages_are_used_unless_they_are_outdated() {
     let own = "\"node_modules/nanoid/index.mjs\"";

@@ -91,7 +91,7 @@ fn plugins_are_small_and_contain_no_local_paths() {
         ("plugins/counter", 100_000),
         ("tests/support/plugins/faulty", 100_000),
         ("examples/plugins/greeter", 100_000),
-        // These plugins include the code for resharding.
+        // These plugins have a higher size limit, because they include the code for resharding.
         ("plugins/kv", 175_000),
         ("plugins/lock", 175_000),
         ("plugins/queue", 175_000),

@@ -65,7 +65,7 @@ impl RecordComponent<'_> {
         format!("{} {}", if self.field.optional { &self.ty.boxed } else { self.ty.unboxed() }, self.name)
     }
 
-    /// Returns the start of the codec call that reads or writes the field.
+    /// Returns the start of the codec call that reads or writes the field, without the closing parenthesis.
     fn codec_call(&self) -> String {
         let method = if self.field.optional { "optional" } else { "required" };
         format!("{method}({}, {}", quoted(&self.field.name), self.ty.codec)
