@@ -11,11 +11,11 @@ pub struct Client {
     driver: Arc<Driver>,
     name: String,
     group: String,
-    /// The fields of the routing key, if there is one.
+    /// The request fields that carry the routing key, or an empty object if there is no key.
     route: Value,
 }
 
-/// An open watch or follower.
+/// An open watch, or an open follow stream, which yields a query's answer and then every later event.
 pub struct Stream {
     driver: Arc<Driver>,
     name: String,
@@ -97,12 +97,12 @@ impl Client {
         self.open("watch", options).await.opened
     }
 
-    /// Opens a follower, which must succeed.
+    /// Opens a follow stream for `query`, which must succeed.
     pub async fn follow(&self, query: &str, options: Value) -> Stream {
         self.open("follow", with_payload(query, options)).await.checked()
     }
 
-    /// Returns a follower's first item or failure, whether the library opens it eagerly or lazily.
+    /// Returns a follow stream's first item or failure, whether the library opens it eagerly or lazily.
     pub async fn try_follow(&self, query: &str) -> Response {
         let stream = self.open("follow", with_payload(query, json!({}))).await;
         if stream.opened.result() == "ok" { stream.next().await } else { stream.opened }

@@ -47,7 +47,7 @@ impl BackgroundProcess {
         read(&self.stdout) + &read(&self.stderr)
     }
 
-    /// Waits for the process to exit, for at most [`wait::PATIENCE`].
+    /// Waits for the process to exit, for at most [`wait::WAIT_TIMEOUT`].
     pub async fn finish(mut self) -> Output {
         wait::until("the process exits", async || if self.is_running() { Err(self.log()) } else { Ok(()) })
             .await;

@@ -10,7 +10,8 @@ use std::{
 };
 use tonic::transport::Channel;
 
-/// A variable that gives a node a disk of 2 GiB, so that placement does not depend on how full this machine's disk is.
+/// An environment variable that gives a node a disk of 2 GiB, so that placement does not depend on how full
+/// this machine's disk is.
 pub const DISK_CAPACITY: (&str, &str) = ("QUORATE_CONFIG_PLACEMENT__DISK_CAPACITY_BYTES", "2147483648");
 
 static USES_DEFAULT_THREADS: AtomicBool = AtomicBool::new(false);
@@ -82,7 +83,7 @@ impl Cluster {
     /// the catalog's leader.
     ///
     /// # Panics
-    /// If a node exits, or the wait exceeds [`wait::PATIENCE`].
+    /// If a node exits, or the wait exceeds [`wait::WAIT_TIMEOUT`].
     pub async fn ready(&self) {
         self.processes.ready().await.unwrap_or_else(|error| panic!("{error}"));
     }

@@ -1,8 +1,8 @@
 //! Provides the harness with which the end-to-end tests and the benchmarks drive a cluster of real processes.
 //!
 //! A [`Cluster`] is a set of `quorate serve` processes that can be killed, restarted and sent requests. Every
-//! wait is for a condition, never for a fixed time. [`wait::PATIENCE`] only fails a test that would otherwise
-//! hang.
+//! wait is for a condition, never for a fixed time. [`wait::WAIT_TIMEOUT`] only fails a test that would
+//! otherwise hang.
 
 mod background;
 pub mod churn;

@@ -1,4 +1,4 @@
-//! Checks a rule that every metrics page must follow.
+//! Checks that a metrics page uses no label that Prometheus scrape configurations add themselves.
 
 /// Labels that scrape configurations add themselves. Prometheus renames a metric's label if it has one of
 /// these names.

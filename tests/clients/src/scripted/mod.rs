@@ -99,7 +99,8 @@ impl Nodes {
         lock(&self.state).lacks_batch = true;
     }
 
-    /// Without support, the nodes respond to probes for idempotency and routing keys like a release before 0.3.0.
+    /// Sets whether the nodes support idempotency keys and routing keys. If not, they respond to a client's
+    /// probes like a release before 0.3.0.
     pub fn set_key_support(&self, supported: bool) {
         lock(&self.state).lacks_keys = !supported;
     }

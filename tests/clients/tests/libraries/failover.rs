@@ -1,6 +1,8 @@
-//! All libraries share two counters on a real cluster, whose leaders are killed and frozen.
+//! Tests in which all client libraries share two counters on a real cluster, whose leaders are killed and
+//! frozen.
 //!
-//! A counter's reply and event both hold its new value, so a lost or repeated command or event breaks the sequence.
+//! A counter's reply and event both hold its new value, so a lost or repeated command or event breaks the
+//! sequence.
 
 use crate::languages;
 use futures::future::join_all;
@@ -15,10 +17,10 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// Retains its events, and receives only deduplicated commands.
+/// The group that retains its events, and receives only deduplicated commands.
 const RETAINED: &str = "test/retained";
 
-/// Has no retention, and receives at-most-once commands.
+/// The group that has no retention, and receives at-most-once commands.
 const PLAIN: &str = "test/plain";
 
 /// Concurrent callers per library. The first uses idempotency keys, and the others use the session.
@@ -86,7 +88,7 @@ impl Participant {
         }
     }
 
-    /// Reads the events from the watch, the follower and the consumer, which then acknowledges them.
+    /// Reads the events from the watch, the follow stream and the consumer, which then acknowledges them.
     async fn read(&self, values: RangeInclusive<u64>) {
         let consumer = self.client.watch(json!({"consumer": self.name})).await;
         let streams = [&consumer, &self.watch, &self.follower];
@@ -95,7 +97,7 @@ impl Participant {
         consumer.stop().await;
     }
 
-    /// Without retention a follower may get new snapshots, but never an event out of sequence.
+    /// Without retention a follow stream may get new snapshots, but never an event out of sequence.
     async fn follow_plain_counter(&self) {
         let target = self.client.group(PLAIN).query("get").await.is("reply").number();
         while self.plain_value.get() < target {

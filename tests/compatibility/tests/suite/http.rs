@@ -1,5 +1,5 @@
-//! The HTTP API: the routes and parameters in `/openapi.json`, and the statuses, headers and JSON fields of real
-//! responses.
+//! Checks the released HTTP API: the routes and parameters in `/openapi.json`, and the statuses, headers and
+//! JSON fields of real responses.
 
 use crate::json_output::add_fields;
 use quorate_compatibility::assert_still_offered;
@@ -96,7 +96,7 @@ fn add_head(name: &str, head: &str, facts: &mut BTreeSet<String>) {
         if VARYING.contains(&header) {
             facts.insert(format!("{name}: header {header}"));
         } else if !IGNORED.contains(&header) {
-            // Item by item, so that a list may grow.
+            // Each item of a header's list is a separate fact, so that later versions may add items.
             facts.extend(value.split(", ").map(|item| format!("{name}: header {header}: {item}")));
         }
     }

@@ -1,6 +1,6 @@
 //! Checks the fields of the commands' JSON output, which programs depend on. Each command runs as a process,
 //! against a released cluster's data directories or a new cluster. Each field's path, and the type of its
-//! value, is a fact.
+//! value, is a fact in a list under `released/`.
 
 use crate::data::{ADDRESSES, Expected, Release, ReleasedCluster};
 use quorate_compatibility::assert_still_offered;

@@ -1,8 +1,10 @@
-//! Runs the whole product at once, because most faults lie between features that are tested separately.
+//! Exercises all features concurrently, because most bugs lie in the interaction of features that are tested
+//! separately.
 //!
-//! Clients write, read, set timers and consume events, while an operator acts and nodes fail, all at random. A model
-//! checks every answer, event and restored state. The seed determines the sequences of actions and of faults, but not
-//! their timing. To cover a new feature, add an action to `operator`, or an operation to `workload`.
+//! Clients write, read, set timers and consume events, while an operator acts and nodes fail, all at random.
+//! A model checks every answer, event and restored state. The seed determines the sequences of actions and of
+//! faults, but not their timing. To cover a new feature, add an action to `operator`, or an operation to
+//! `workload`.
 
 mod command_line;
 mod faults;
@@ -27,7 +29,7 @@ use workload::{Plugin, TrackedGroup};
 /// The number of nodes that bootstrap the cluster. The remaining nodes, up to `NODES`, can join later.
 const INITIAL_NODES: u64 = 4;
 const NODES: u64 = 7;
-/// Small slices, snapshot intervals and log margins, which trigger every mechanism within seconds.
+/// Small resharding slices, snapshot intervals and log margins, which trigger every mechanism within seconds.
 const CONFIGURATION: &str = "[timeouts]\nelection_ms = 1000\n[snapshots]\nentries = 200\nlog_margin_entries = 20\n\
     [resharding]\nslice_bytes = 4096\n";
 /// An empty custom section, which makes a second version of a component that behaves like the first.

@@ -142,7 +142,7 @@ impl MixedRun {
         }
     }
 
-    /// Creates the subject's group and its consumer, with an empty model.
+    /// Creates the tracked group and its consumer, with an empty model.
     pub(super) async fn create(&self, tracked: &TrackedGroup) {
         let TrackedGroup { name, plugin, options, .. } = tracked;
         let line = format!("group create {name} --plugin test/{}@1 {options}", plugin.name());
@@ -198,7 +198,8 @@ impl MixedRun {
     }
 
     async fn reshard(&self, name: &str, is_split: bool, random: &mut Rng) {
-        // The driver splits and merges too, so the range may be busy, or its bounds may have changed.
+        // The placement driver splits and merges too, so the range may be busy, or its bounds may have
+        // changed.
         let refusals = [reason::RESHARDING_REFUSED, reason::RESHARDING_IN_PROGRESS, reason::GROUP_NOT_FOUND];
         self.admin.retry(&format!("group shard {name}"), &IN_PROGRESS_REASONS, &[]).await;
         let key = KEYS[random.usize(..KEYS.len())];

@@ -107,7 +107,7 @@ impl TrackedGroup {
         vec![
             new("test/ranges", Plugin::Kv, "--ordered --split-size 16KiB --merge-after 10s", &KEYS[..]),
             new("test/plain", Plugin::Kv, "", &KEYS[1..3]),
-            // The probe's `add` has no routing key, and so uses the empty one.
+            // The `add` method of `probe-rust` has no routing key, and so uses the empty key.
             new("test/typed", Plugin::Typed, "--hashed 2", &[""]),
             new("test/memory", Plugin::Counter, "", &["n"]),
         ]
@@ -211,7 +211,8 @@ impl MixedRun {
         let request = match tracked.plugin {
             Plugin::Kv => format!("sequence {name}"),
             Plugin::Counter => "get".to_owned(),
-            // The probe has no query for its counters. A rejection reports the total, and has no effect.
+            // `probe-rust` has no query for its counters, so send a command that it rejects. The rejection
+            // reports the total, and has no effect.
             Plugin::Typed => {
                 const BELOW: i64 = 1 << 40;
                 let command = json!({"method": "add", "args": {"name": "n", "amount": -BELOW}}).to_string();
@@ -289,8 +290,8 @@ impl MixedRun {
     /// Checks that no value, event or timer is missing.
     pub(super) async fn audit(&self, tracked: &TrackedGroup) {
         let _exclusive = self.quiesce(tracked).await;
-        // Writing each key once more shows the consumer's progress through the event, and the key's value
-        // through the reply.
+        // Write each key once more. The new event shows how far the consumer has come, and the reply shows
+        // the key's value.
         for key in 0..tracked.keys.len() {
             self.increment(tracked, key).await;
         }

@@ -1,4 +1,4 @@
-//! The lifecycle of sessions, and their sequence numbers.
+//! Scenarios for the lifecycle of sessions, and for their sequence numbers.
 
 use super::routing::{SHORT_TIMEOUT_MS, expire};
 use crate::runner::{Context, GROUP, Runs::*, Scenario, scenarios};
@@ -133,7 +133,8 @@ async fn a_full_window_blocks_until_the_oldest_command_completes(context: &Conte
     assert_nothing_is_open(context, &client).await;
 }
 
-/// Later replies can fill the session's cache, which cannot shrink while the oldest command keeps its number.
+/// Later replies can fill the session's reply cache, which cannot shrink while the oldest command keeps its
+/// sequence number.
 async fn a_command_that_pins_a_full_reply_cache_takes_a_new_number(context: &Context) {
     let (nodes, client) = (&context.nodes, context.client().await);
     nodes.on(Method::Submit, |call| {
@@ -178,7 +179,8 @@ async fn a_cancelled_command_releases_its_slot(context: &Context) {
         nodes.received(Method::Submit, 1).await;
         context.driver.request(json!({"op": "cancel", "target": id})).await.is("ok");
     };
-    // The timeout is too long to release the slot within the test.
+    // The timeout is so long that only the cancellation can release the command's slot in the session's
+    // window.
     let (response, ()) =
         tokio::join!(client.submit_with("a", json!({"id": id, "timeout_ms": 600_000})), cancel);
     assert!(matches!(response.result(), "cancelled" | "unknown"), "{response}");

@@ -28,7 +28,7 @@ const MACHINES: [(&str, &str, &str); 2] =
     [("counter", "add 1", "get"), ("kv", "allocate ids 1", "sequence ids")];
 /// Commands that each client completes between two steps.
 const COMMANDS_BETWEEN_STEPS: u64 = 10;
-/// Keeps the clients from using all of the CPU.
+/// The delay between a client's commands, which keeps the clients from using all of the CPU.
 const COMMAND_INTERVAL: Duration = Duration::from_millis(50);
 /// The deadline of a command and the timeout of a session: long enough for the slowest machine.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -82,7 +82,8 @@ impl Upgrade {
         let client = cluster.client(ClientConfig { deadline: TIMEOUT, ..ClientConfig::default() }).unwrap();
         let mut upgrade = Self { cluster, progress: Default::default(), clients: JoinSet::new() };
         for ((plugin, command, _), progress) in MACHINES.into_iter().zip(upgrade.progress.clone()) {
-            // The release's own plugins, because today's may import interfaces that its nodes lack.
+            // Use the previous release's own plugins, because the current ones may import interfaces that its
+            // nodes lack.
             let (file, name) = (format!("{plugin}.wasm"), format!("test/{plugin}@1"));
             upgrade.run_program(previous, &["plugin", "example", plugin, "--out", &file]);
             upgrade.run_program(previous, &["plugin", "upload", &name, &file, "--timeout=2min"]);

@@ -12,7 +12,8 @@ pub(super) async fn run_procedure(release: Release) {
     println!("\n== Three nodes run the previous release; two clients count in sessions");
     let mut upgrade = Upgrade::start(&previous).await;
     let replicas = upgrade.replicas().await;
-    // 0.2.0 lacks most of the features.
+    // The tenants in which `features` uses each feature. There are none for 0.2.0, which lacks most of the
+    // features.
     let mut tenants: &[&str] = &[];
     if release != Release::V0_2 {
         let Some(probe) = release.built_file("probe-rust.wasm") else { return };

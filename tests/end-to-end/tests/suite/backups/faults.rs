@@ -1,5 +1,5 @@
-//! Tests that kill the client, a node or the object store while `create`, `run` and `restore` are all in
-//! progress.
+//! Tests that kill the client, a node or the object store while `backup create`, `backup run` and a restore
+//! are all in progress.
 //!
 //! The seed selects the moments, the nodes and the restored indexes. Set `QUORATE_SEED` to try another seed.
 

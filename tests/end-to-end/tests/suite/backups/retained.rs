@@ -51,8 +51,8 @@ async fn events_consumers_and_keys_return_to_the_restored_point() {
     fixture.ok("backup verify ARCHIVE --replay");
 }
 
-/// A group with four keyed commands, each with one event. The first base has two of them, and the consumer
-/// acknowledged the first event after that base.
+/// A group with four commands, each with an idempotency key and one event. The first base has two of them,
+/// and the consumer acknowledged the first event after that base was taken.
 struct History<'a> {
     fixture: &'a Fixture,
     name: &'a str,

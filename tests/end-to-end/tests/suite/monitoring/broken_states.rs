@@ -373,7 +373,8 @@ async fn broken_state_is_reported_until_remedy_is_applied() {
         assert!(printed.contains(remedy) && remedy.contains(state.manual_remedy.0), "{remedy}\n{printed}");
         await_alert(&cluster, state.alert, true).await;
 
-        // The commands after a condition are the alternative for a permanent loss.
+        // Commands in a sentence that starts with "If" are the alternative for a permanent loss, so they are
+        // not run.
         let unconditional = remedy.split(". If ").next().unwrap_or_default();
         for command in unconditional.split('`').filter_map(|part| part.strip_prefix("quorate ")) {
             let output = run(&cluster, command);

@@ -221,7 +221,7 @@ async fn check_fork_awaited_on_other_node(owner: &Caller, address: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_nacos_registry_is_reported_as_missing_gateway() {
     let cluster = Cluster::start().await;
-    // The check reads no plugin data, so any plugin can stand in.
+    // The check for a missing gateway reads no plugin data, so any plugin can stand in for `naming`.
     json(&cluster, &format!("plugin upload test/naming@1 {}", component("counter").display()));
     // The unrelated group has no matching config group. It is the first to become idle.
     for name in ["naming-rules", "config", "naming"] {

@@ -19,7 +19,8 @@ async fn drain_survives_cli_exit_and_catalog_failover_in_advise_mode() {
 
     // One group lacks a quorum, so the drain cannot finish before node 5 returns.
     fixture.cluster.node_mut(5).kill();
-    // A hibernating leader would not step down, and the driver would start a move that waits.
+    // Wake the group with a query. A hibernating leader would not step down, and the driver would start a
+    // move that cannot proceed.
     let woken = fixture.cluster.quorate(&["query", "test/blocked", "get", "--timeout", "2s"]);
     assert_ne!(woken.code, 0, "{woken:?}");
     fixture.wait_for_plan("the quorum is lost", |plan| plan["groups"]["without_quorum"] == 1).await;

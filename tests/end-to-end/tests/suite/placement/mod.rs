@@ -11,7 +11,7 @@ use quorate_end_to_end::{Cluster, Output, Settings, wait};
 use serde_json::Value;
 use std::time::Duration;
 
-/// Each poll starts a process, which competes with the nodes for CPU time.
+/// The delay between polls. Each poll starts a process, which competes with the nodes for CPU time.
 const POLL_INTERVAL: Duration = Duration::from_millis(150);
 /// Errors that an election causes. The commands of these tests are safe to repeat.
 const TRANSIENT_REASONS: [&str; 3] = ["OUTCOME_UNKNOWN", "NOT_LEADER", "NO_QUORUM"];

@@ -19,7 +19,8 @@ pub(super) const LAST_KEY: &str = "last";
 /// The log index and time of each key's commands, in order.
 type Histories = BTreeMap<String, Vec<(u64, u64)>>;
 
-/// Writes over HTTP, so that the nodes have to follow the moving keys.
+/// Writes to the keys until `is_done` is set. Uses HTTP, so that the nodes have to route each key to its
+/// current range.
 async fn write(addresses: Vec<String>, is_done: Arc<AtomicBool>) -> Histories {
     let mut histories = Histories::new();
     for (key, address) in KEYS.iter().cycle().zip(addresses.iter().cycle()) {

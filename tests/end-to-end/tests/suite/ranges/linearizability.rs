@@ -20,7 +20,7 @@ use std::{
 const KEYS: [&str; 12] = ["a", "c", "e", "g", "i", "k", "m", "o", "q", "s", "u", "w"];
 const CLIENTS: u64 = 6;
 const NODES: u64 = 4;
-/// Keeps the history small on a fast machine.
+/// The delay between a client's operations, which keeps the history small on a fast machine.
 const THINK_TIME: Duration = Duration::from_millis(2);
 
 /// Builds the checker. Returns the reason if Go or the module is not available.
@@ -129,7 +129,7 @@ fn move_range(cluster: &Cluster, key: &str) {
     json(cluster, &format!("group members set {} --voters {}", text(&range["name"]), voters.join(",")));
 }
 
-/// `QUORATE_HISTORY_ROUNDS` lengthens the run.
+/// Set `QUORATE_HISTORY_ROUNDS` for a longer run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn histories_are_linearizable() {
     let checker = match checker() {

@@ -6,7 +6,8 @@ use quorate_client::{Consistency, Outcome};
 
 const KEYS: [&str; 8] = ["b", "e", "h", "k", "n", "q", "t", "w"];
 
-/// Creates a memory machine in which each key has a total of 1, and fills a slice.
+/// Creates a group of the memory machine `ledger-memory`, in which each key has a total of 1 and enough
+/// padding to fill a resharding slice.
 async fn create_ledger(cluster: &Cluster, name: &str, options: &str) {
     json(cluster, &format!("group create test/{name} --plugin test/ledger-memory@1 {options}"));
     let group = handle(cluster, name);
@@ -204,6 +205,6 @@ async fn range_grown_by_split_writes_no_large_snapshot() {
         let total = metrics.lines().find_map(|line| line.strip_prefix("quorate_snapshot_bytes_total "));
         saved_bytes.push(total.expect("the metric").parse::<u64>().expect("a number"));
     }
-    // A leader may save a snapshot to measure its range.
+    // Check only that some node saved little, because a leader may save a snapshot to measure its range.
     assert!(saved_bytes.iter().any(|bytes| *bytes < LARGE_BYTES), "{saved_bytes:?}");
 }

@@ -88,7 +88,8 @@ async fn busy_tenant_is_throttled_without_losing_commands_or_events() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn management_calls_are_limited_only_while_another_tenant_is_active() {
-    /// Far more than the burst plus what is admitted within the timeout.
+    /// The number of concurrent management calls: far more than the rate limit's burst plus what it admits
+    /// within the calls' timeout.
     const CALLS: usize = 60;
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     cluster.upload("counter").await;

@@ -6,7 +6,7 @@ use quorate_proto::v1::{Consistency, ReplicaState, ReplicaStatus};
 use serde_json::Value;
 use std::fs;
 
-/// Every store counts as large.
+/// With `local_bytes_max = 0`, every store counts as large and keeps no local snapshots.
 const CONFIGURATION: &str = "[snapshots]\nentries = 20\nlog_margin_entries = 2\nlocal_bytes_max = 0\n";
 const NODES: [u64; 3] = [1, 2, 3];
 const GROUP: &str = "pairs";
@@ -222,7 +222,7 @@ async fn backups_requested_snapshots_and_verification_need_no_periodic_snapshot(
 async fn storage_quota_counts_store_without_snapshots() {
     const QUOTA_BYTES: usize = 10_000;
     let cluster = cluster_without_snapshots().await;
-    // Only the quota causes a measurement from here on, and no sync deletes a snapshot.
+    // From here on, only the quota causes the state's size to be measured, and no sync deletes a snapshot.
     for node in NODES {
         cluster.node(node).reconfigure("\nentries = 20", "\nentries = 10000");
         run(&cluster, &format!("node reload {node}"));

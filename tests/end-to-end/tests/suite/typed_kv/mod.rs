@@ -26,7 +26,8 @@ impl Fixture {
         Self { client: cluster.client(config).expect("valid addresses"), cluster }
     }
 
-    /// Uses the CLI, so the client's cached map does not learn of the change.
+    /// Runs a `quorate` command that must succeed. The Rust client's cached range map does not learn of
+    /// changes made this way.
     fn run(&self, line: &str) -> Output {
         let arguments: Vec<_> = line.split_whitespace().chain(["--timeout", "60s"]).collect();
         let output = block_in_place(|| self.cluster.quorate(&arguments));
