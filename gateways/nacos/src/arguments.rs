@@ -19,7 +19,8 @@ const TOKEN_VARIABLE: &str = "QUORATE_TOKEN";
 /// The default connection limit for each protocol.
 const DEFAULT_CONNECTIONS: u32 = 10_000;
 const CONNECTIONS_MAX: u32 = 1_000_000;
-/// Longer than the 60 seconds for which load balancers commonly keep an idle connection.
+/// The default idle timeout of HTTP connections. It exceeds the 60 seconds for which load balancers commonly
+/// keep an idle connection.
 const DEFAULT_IDLE_TIMEOUT_S: u64 = 120;
 const DURATION_S_MAX: u64 = 86_400;
 /// Quotation marks that may surround a token copied from a script or an email.

@@ -13,7 +13,8 @@ pub(crate) fn contains_token(text: &str) -> bool {
 
 /// The largest page size or offset. Plugins count in 32 bits.
 pub(crate) const COUNT_MAX: usize = 0x7fff_ffff;
-/// The metadata key that stores a client's own instance ID. Released plugins and gateways would reject a new field.
+/// The metadata key that stores a client's own instance ID. The ID is not a field of `Instance`, because
+/// released plugins and gateways would reject a new field.
 pub(crate) const INSTANCE_ID_KEY: &str = "preserved.instance.id";
 pub(crate) const DEFAULT_HEARTBEAT_INTERVAL_MS: u64 = 5_000;
 
@@ -206,7 +207,8 @@ pub(crate) fn parse_instance(fields: Fields<'_>) -> Result<Instance, Refusal> {
         metadata: fields.metadata()?,
         number: None,
     };
-    // A generated ID comes back when a client registers an instance that it has read.
+    // Do not store an ID that the gateway generated. A client sends such an ID when it registers an instance
+    // that it has read.
     let id = fields.text("instanceId");
     let is_generated = id.starts_with(&format!("{}#{}#{}#", instance.ip, instance.port, instance.cluster))
         && id.contains("@@");

@@ -9,7 +9,8 @@ use std::net::SocketAddr;
 
 /// The header or connection label that holds a client's tag.
 pub(crate) const TAG_LABEL: &str = "Vipserver-Tag";
-/// Longer than any valid tag or hash, so that a truncated one matches nothing.
+/// The length limit of client-supplied text. It exceeds the length of any valid tag or hash, so that
+/// truncated text matches nothing.
 const TEXT_CHARACTERS_MAX: usize = 64;
 
 /// Makes a client's text safe to store: bounded, and free of tokens.
@@ -28,7 +29,7 @@ fn labels(reported_ip: &str, remote: SocketAddr, tag: &str) -> Labels {
 pub(crate) fn from_setup(setup: Fields<'_>, reported_ip: &str, remote: SocketAddr) -> Profile {
     let client_labels = setup.object("labels");
     Profile {
-        // Clients prefix the labels that the application configures.
+        // Client libraries add the prefix `app_` to the labels that the application configures.
         labels: labels(
             reported_ip,
             remote,

@@ -13,7 +13,8 @@ const VERSION: u32 = 3;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The longest that a node waits for a plugin to compile. The gateway cannot serve without its plugins anyway.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
-/// Longer than `RETRY_DELAY`, because a node compiles the plugin for each attempt.
+/// The retry delay while the cluster awaits finalization. It is longer than `RETRY_DELAY`, because a node
+/// compiles the plugin for each attempt.
 const FINALIZATION_RETRY_DELAY: Duration = Duration::from_secs(5);
 const FINALIZE_REMEDY: &str = "the built-in config plugin needs a finalized cluster: start all nodes with the gateway's \
     release, then run `quorate cluster finalize`";

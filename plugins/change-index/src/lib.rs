@@ -21,10 +21,13 @@ const NAMES_PER_REPLY: usize = 1000;
 
 const PREFIX: &[u8] = b"r";
 
-/// Only a restored group reaches this index: its log starts at the time of the restore, in microseconds.
+/// The lowest log index that indicates a restore. A restored group's log starts at the time of the restore,
+/// in microseconds, which no other group's log reaches.
 const RESTORED_INDEX_MIN: u64 = 1_000_000_000_000_000;
-/// A group that is restored into another cluster can get the same ID again, but that takes over a second, so its index
-/// jumps at least this far. Mistaking as many entries without a change for a restore only makes readers reload.
+/// The smallest jump of the log index between two changes that counts as a restore. A group that is restored
+/// into another cluster can get the same ID again, but a restore takes over a second, so the index jumps at
+/// least this far. A run of this many entries without a change is mistaken for a restore, which only makes
+/// readers reload.
 const RESTORE_JUMP_ENTRIES_MIN: u64 = 1_000_000;
 
 /// The range of revisions that the index covers.

@@ -105,7 +105,7 @@ impl<'call> Configs<'call> {
         Ok(Answer::Published { md5: head.md5 })
     }
 
-    /// Builds the head of the version that replaces `previous`.
+    /// Builds the metadata (`Head`) of the configuration version that replaces `previous`.
     pub(crate) fn next_head(
         &mut self,
         config: ConfigName,
@@ -119,7 +119,8 @@ impl<'call> Configs<'call> {
             md5: format!("{:x}", md5::compute(content)),
             bytes: content.len() as u64,
             created_ms: previous.map_or(now_ms, |previous| previous.created_ms),
-            // Commands can share a time, and `Expected::Version` must distinguish them.
+            // Commands can have the same log time, but `Expected::Version` needs a distinct timestamp for
+            // each version.
             modified_ms: previous.map_or(now_ms, |previous| now_ms.max(previous.modified_ms + 1)),
             revision: previous.map_or(0, |previous| previous.revision),
             about: merge_metadata(about, previous),

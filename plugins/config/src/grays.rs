@@ -1,4 +1,5 @@
-//! Gray releases. Each has its own record, content and row in the change index, and no history.
+//! Publishes, removes and promotes gray releases, and selects the version for a client. Each release has its
+//! own record, content and row in the change index, and no history.
 
 use crate::configs::{Configs, Precondition, check_content};
 use crate::keys;
@@ -20,7 +21,8 @@ pub(crate) fn selects(head: &Head, client: &Labels) -> bool {
     head.gray.as_ref().is_some_and(|rule| rule.matches(client))
 }
 
-/// Returns the version that a client receives. Uses point reads, because every listener's check runs it.
+/// Returns the metadata of the version that a client receives. Uses point reads instead of a scan, because it
+/// runs for every MD5 check of a listener.
 pub(crate) fn resolve(store: &StoreView, config: &ConfigName, client: Option<&Labels>) -> Option<Head> {
     let gray = client.and_then(|client| {
         let tag = (!client.tag.is_empty()).then(|| GrayName::Tag(client.tag.clone()));
@@ -86,7 +88,8 @@ impl Configs<'_> {
         self.store.delete([keys::GRAYS, &keys::version(&head)].concat());
     }
 
-    /// Publishes and stops a gray release in one command, so that its clients never see the old content again.
+    /// Publishes a gray release to all clients and removes the release in one command, so that its clients
+    /// never see the old content again.
     pub(crate) fn promote_gray(
         &mut self,
         config: ConfigName,

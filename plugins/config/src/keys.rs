@@ -4,9 +4,9 @@
 //! | Key | Value |
 //! | --- | --- |
 //! | `t` | `Globals` |
-//! | `c` CONFIG | `Head` |
+//! | `c` CONFIG | `Head`: the configuration's metadata |
 //! | `v` CONFIG | the content, stored separately so that listings never read it |
-//! | `h` CONFIG, ID | a history entry: `Past`, a newline, the content |
+//! | `h` CONFIG, ID | `HistoryEntry`, a newline, the content |
 //! | `k` CONFIG | `HistorySize` |
 //! | `x` time, ID | `HistoryExpiry`: the history entry that expires 30 days after that time |
 //! | `g` CONFIG, gray name | `Gray` |
@@ -57,7 +57,7 @@ pub(crate) fn after(table: &[u8], config: &ConfigName) -> Vec<u8> {
     [table, &name(config), &[0xff]].concat()
 }
 
-/// Returns CONFIG, followed by the name of the gray release if the head belongs to one.
+/// Returns CONFIG, followed by the name of the gray release if `head` is the metadata of a gray release.
 pub(crate) fn version(head: &Head) -> Vec<u8> {
     let gray = head.gray.as_ref().map(|rule| rule.name().to_string()).unwrap_or_default();
     [name(&head.config), gray.into_bytes()].concat()

@@ -12,7 +12,7 @@ use nacos_rules::naming::check_gateway_name;
 use quorate_guest::StoreView;
 use serde::{Deserialize, Serialize};
 
-/// Fires when the oldest lease expires.
+/// The ID of the timer that fires when the oldest gateway lease expires.
 pub(crate) const LEASE_TIMER: u64 = 1;
 const GATEWAYS_MAX: usize = 256;
 const ADDRESS_BYTES_MAX: usize = 300;
@@ -97,7 +97,8 @@ impl Configs<'_> {
     }
 }
 
-/// Merges the summaries of all gateways. Clients are compared at query time, so a publication outdates them at once.
+/// Merges all gateways' summaries of `subject`. Each client's MD5 is compared with the stored content at
+/// query time, so clients appear outdated immediately after a publication.
 pub(crate) fn query(store: &StoreView, subject: &Subject) -> Listeners {
     let mut all = Listeners::default();
     for lease in leases(store) {

@@ -28,7 +28,7 @@ fn apply(config: &mut Harness, command: &Value) -> Value {
     serde_json::from_str(&config.apply(command.to_string()).reply_text()).unwrap()
 }
 
-/// Returns the `expect` value that matches a head.
+/// Returns the `expect` precondition for the version that `head`, a configuration's metadata, describes.
 fn version(head: &Value) -> Value {
     json!({ "version": { "id": head["id"], "modified_ms": head["modified_ms"] } })
 }

@@ -10,7 +10,9 @@ use std::{borrow::Cow, cell::Cell, thread::LocalKey};
 /// The length of the hash with which a position starts in a hashed group.
 const HASH_BYTES: usize = 8;
 
-/// Reads a flag at most once for each log entry, which runs on its own instance. Native tests have no instances.
+/// Returns the cached value of `flag`, and calls `read` only if there is none. The cache lasts for one log
+/// entry, because each entry runs on its own instance. Native tests have no instances, so they always call
+/// `read`.
 pub(crate) fn cached(flag: &'static LocalKey<Cell<Option<bool>>>, read: impl FnOnce() -> bool) -> bool {
     let value = flag.get().filter(|_| cfg!(target_arch = "wasm32")).unwrap_or_else(read);
     flag.set(Some(value));

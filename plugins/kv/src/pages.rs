@@ -48,9 +48,10 @@ impl Page<'_> {
         let (mut reply, mut next, mut bytes_read) = (String::new(), interval.border, 0);
         for (count, pair) in (0..).zip(if self.reverse { pairs.reversed() } else { pairs }) {
             let key = keys::entry_slot(&pair.key);
-            // Omitted values count too, because reading them costs fuel.
+            // `bytes_read` includes the values that `keys_only` omits from the reply, because reading them
+            // costs fuel.
             if count == self.limit || is_full(&reply, &pair.value) || bytes_read > SCAN_BYTES_MAX {
-                // An end is exclusive, so a reverse scan continues at the key's successor.
+                // An interval's end is exclusive, so a reverse scan continues at the key's successor.
                 next = Some(if self.reverse { [key, &[0]].concat() } else { key.to_vec() });
                 break;
             }

@@ -163,7 +163,8 @@ impl<'call> Locks<'call> {
         for key in due {
             let Some((at_ms, record_key, name)) = keys::parse_expiry(&key) else { continue };
             match self.store.get(record_key).as_deref().and_then(Waiter::decode) {
-                // An adopted waiter has replaced one that timed out before the lock left this range.
+                // The index entry is stale: its waiter timed out before the lock left this range, and a
+                // waiter from an adopted slice now has the same key.
                 Some(waiter) if keys::is_waiter(record_key) && waiter.until_ms != at_ms => {
                     self.store.delete(&key)
                 }

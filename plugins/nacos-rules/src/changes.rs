@@ -8,7 +8,7 @@ pub const TOPIC: &str = "changed";
 /// The payload of a change event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeEvent<Name> {
-    /// The revision of this change, which is one more than that of the previous change.
+    /// The revision of this change. It is one more than that of the previous change, except after a restore.
     pub revision: u64,
     /// The names of the changed items.
     pub names: Vec<Name>,
@@ -24,7 +24,8 @@ pub struct Changes<Name> {
     pub revision: u64,
     /// The names of the changed items, without duplicates.
     pub names: Vec<Name>,
-    /// Whether the requested revision is older than the retained history, so that anything may have changed.
+    /// Whether anything may have changed, because the requested revision is older than the retained history
+    /// or newer than the latest revision.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub all: bool,
     /// Whether there are further changes after `revision`.

@@ -314,7 +314,8 @@ pub enum Query {
         /// The maximum number of entries to return.
         limit: usize,
     },
-    /// Reads one history entry. The answer is a JSON line with a [`Past`] or `null`, followed by the content.
+    /// Reads one history entry. The answer is a JSON line with a [`HistoryEntry`] or `null`, followed by the
+    /// content.
     PastContent {
         /// The configuration that the history entry belongs to.
         config: ConfigName,

@@ -16,7 +16,7 @@ pub struct ServiceSearch {
     pub name: Option<String>,
     /// A pattern for the group.
     pub group: Option<String>,
-    /// The `after` of the previous page.
+    /// The cursor (`after`) that the previous page returned.
     pub after: Option<ServiceName>,
     /// The maximum page size. A shorter page is the last only if it has no `after`.
     pub limit: usize,

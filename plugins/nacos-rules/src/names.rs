@@ -44,7 +44,8 @@ fn is_ascii_identifier(character: char) -> bool {
     character.is_ascii_alphanumeric() || "-_.:".contains(character)
 }
 
-/// Nacos clients accept letters and digits of every script.
+/// Returns whether a character is valid in an identifier. Nacos clients accept letters and digits of every
+/// script.
 fn is_identifier(character: char) -> bool {
     is_ascii_identifier(character) || character.is_alphanumeric()
 }

@@ -16,7 +16,7 @@ pub struct Search {
     pub data_id: String,
     /// A pattern for the group.
     pub group: String,
-    /// The `after` of the previous page.
+    /// The cursor (`after`) that the previous page returned.
     pub after: Option<ConfigName>,
     /// A pattern for the application.
     #[serde(skip_serializing_if = "Option::is_none")]

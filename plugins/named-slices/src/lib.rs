@@ -95,7 +95,8 @@ pub fn release(
             break;
         }
     }
-    // Earlier versions accepted names of other ranges. No slice includes them, and an emptied range is deleted.
+    // Earlier plugin versions accepted names that belong to other ranges. No slice includes those names, so
+    // they would be lost when the emptied range is deleted.
     if border == context.bounds().start && store.prefix([prefix]).page(1).next().is_some() {
         return Err(io::Error::other("the range holds names of other ranges, which a merge would lose"));
     }

@@ -87,7 +87,8 @@ impl<'call> Registry<'call> {
         self.budget.is_spent()
     }
 
-    /// A trap rolls back `timer_ms` but consumes the timer, after which `wake_at` would never set it again.
+    /// Sets the timer again if it is overdue by more than `TIMER_OVERDUE_MS`. A trap in the timer call rolls
+    /// back `timer_ms` but consumes the timer, after which `wake_at` would never set it again.
     pub(crate) fn restart_lost_timer(&mut self) {
         if self.clock.timer_ms.is_some_and(|due_ms| due_ms + TIMER_OVERDUE_MS < self.now_ms()) {
             self.clock.timer_ms = None;

@@ -152,8 +152,8 @@ impl Callers {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            // A cluster that is about to require tokens lists its anonymous callers, so check anonymously
-            // only while there are anonymous clients.
+            // The cluster lists its anonymous callers for an operator who is about to require tokens. To stay
+            // off that list, the gateway sends this anonymous check only while it has anonymous clients.
             let is_used = Arc::strong_count(&self.anonymous) > 1
                 || self.anonymous.was_used_within(2 * REVALIDATION_INTERVAL);
             if is_used && self.has_token() {

@@ -44,8 +44,9 @@ pub(crate) fn requested_name(is_beta: bool, beta_ips: &str, tag: &str) -> Result
     }
 }
 
-/// Remembers that the group's plugin lacks gray releases, so that reads do not need two queries each. That holds until
-/// the next change, because an upgraded group has no gray release before then.
+/// Caches the finding that the group's plugin lacks gray releases, so that reads do not need two queries
+/// each. The finding expires with the next change to a configuration, because a group that was upgraded in
+/// the meantime has no gray release before then.
 #[derive(Debug, Default)]
 pub(super) struct GraySupport {
     changes: AtomicU64,

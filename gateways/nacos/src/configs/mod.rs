@@ -101,7 +101,8 @@ impl Configs {
             let message = format!("the content is {} bytes; the limit is {CONTENT_BYTES_MAX}", content.len());
             return Err(RefusalKind::TooLarge.with_message(message));
         }
-        // A repeated compare-and-set would fail against its own result.
+        // A compare-and-set is not idempotent: a retry would fail, because the first attempt has changed the
+        // MD5.
         let is_idempotent = cas_md5.is_none();
         let identity = caller.identity.clone();
         let publish = Command::Publish { config, cas_md5, expect: None, gray, about, by: caller.into() };

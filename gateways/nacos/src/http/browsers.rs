@@ -20,7 +20,8 @@ pub(super) fn check(options: &HttpOptions, headers: &HeaderMap) -> Result<(), Re
     let text = |name| headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()));
     let host = text(HOST).unwrap_or_default();
     let is_trusted = is_trusted_host(options, &host);
-    // Clients commonly reach a gateway by a DNS name, so names are restricted only on request.
+    // Clients commonly reach a gateway by a DNS name, so names are restricted only if `--allow-host` is
+    // given.
     if !is_trusted && !host.is_empty() && !options.allow_host.is_empty() {
         return Err(
             RefusalKind::Forbidden.with_message(format!("the host {host} is not listed in --allow-host"))

@@ -1,4 +1,5 @@
-//! Listings for operators, which include disabled instances and ignore the protection threshold.
+//! Handles the HTTP requests that list services and instances for operators. These listings include disabled
+//! instances, and ignore the protection threshold.
 
 use super::configs::page_json;
 use super::reply::Reply;

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use std::time::{Duration, SystemTime};
 
 pub(super) const PAGE_SIZE: usize = 100;
-/// Nacos applies the same limit.
+/// The largest page of history entries, as in Nacos.
 const HISTORY_PAGE_SIZE_MAX: usize = 500;
 
 /// Returns the HTTP content type for a configuration type.
@@ -96,7 +96,8 @@ impl HttpRequest<'_> {
     pub(super) async fn read_config(&self) -> Result<(Head, String), Refusal> {
         let config = lookup_name(self.namespace(), self.group(), self.fields().text("dataId"))?;
         let configs = self.gateway.configs.for_namespace(&config.namespace);
-        // An editor must get the published version, even at an address that is in a beta release.
+        // A user who edits a configuration must get the published version, even at an IP address that a beta
+        // release selects.
         let is_admin = self.path.contains("/admin/") || self.fields().text("show") == "all";
         let client = (!is_admin).then(|| self.profile().labels);
         let found =

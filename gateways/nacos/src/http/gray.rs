@@ -1,4 +1,5 @@
-//! Beta and tag releases, and the listeners that show whether a release has arrived.
+//! Handles the HTTP requests for beta and tag releases, and for the listener lists that show which clients
+//! have received a release.
 
 use super::configs::config_json;
 use super::reply::Reply;

@@ -180,7 +180,7 @@ impl HttpRequest<'_> {
                 naming.register(&identity, &service, instance, false, timeouts).await?;
                 (HEARTBEAT_OK, interval_ms)
             }
-            // Clients of v3 read only the outer code.
+            // Clients of API version 3 read only the code of the response envelope, so return an error.
             (None, None) if self.path.starts_with("/v3/") => {
                 return Err(RefusalKind::NoSuchInstance.with_message("instance not found; register it again"));
             }

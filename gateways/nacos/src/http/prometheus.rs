@@ -1,4 +1,4 @@
-//! Registered instances as targets for Prometheus' HTTP service discovery.
+//! Serves the registered instances as targets for Prometheus' HTTP service discovery.
 
 use super::reply::Reply;
 use super::request::HttpRequest;

@@ -48,7 +48,8 @@ pub(super) const JSON: &str = "application/json;charset=UTF-8";
 impl ResponseStyle {
     pub(crate) fn for_path(path: &str) -> Self {
         if path.contains("/prometheus/") {
-            // The path contains names, which may look like API versions.
+            // Checked first, because this path contains namespace and service names, which may look like API
+            // versions.
             Self::Plain
         } else if path.contains("/v3/client/") {
             Self::WrappedForClients

@@ -25,7 +25,7 @@ const PAGE_SIZE: usize = 200;
 const RESPONSE_BYTES_MAX: usize = PAGE_SIZE * CONTENT_BYTES_MAX;
 /// The limit on one request, from connecting to the end of the response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
-/// Nacos answers 409 while a configuration is being written.
+/// The number of retries after status 409, which Nacos returns while a configuration is being written.
 const CONFLICT_RETRIES: u32 = 20;
 const CONFLICT_DELAY: Duration = Duration::from_millis(250);
 /// Nacos 3 reports a missing configuration with status 200 and this code.

@@ -6,9 +6,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 
-/// A report takes no further summary once it has this size.
+/// No further summary is added to a report once it has reached this size.
 const REPORT_BYTES_MAX: usize = 128 * 1024;
-/// Once a gateway's summaries in a group have this size, further ones only count their clients.
+/// Once a gateway's summaries in a group have reached this total size, further summaries count their clients
+/// without listing them.
 const STORED_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 #[derive(Debug)]

@@ -50,8 +50,9 @@ impl HeartbeatState {
         Self { instance_id, token_id, last_heartbeat: Instant::now(), interval_ms }
     }
 
-    /// Returns whether to keep this entry, given the IDs that the registry reported as unknown. The registry
-    /// reports only IDs with a recent heartbeat, so entries of silent instances must expire by age.
+    /// Returns whether to keep this entry, given the IDs that the registry reported as unknown. The gateway
+    /// sends the registry only the IDs with a recent heartbeat, so the entries of silent instances must
+    /// expire by age.
     fn is_current(&self, unknown_ids: &[u64], now: Instant) -> bool {
         now.duration_since(self.last_heartbeat) < HEARTBEAT_CACHE_TTL
             && !unknown_ids.contains(&self.instance_id)

@@ -17,7 +17,8 @@ use tokio::time::timeout;
 const CACHE_FALLBACK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delays the push that follows a subscription, so that it does not overtake the response.
 const FIRST_PUSH_DELAY_MS: u64 = 200;
-/// Keeps a query and its reply within the default limits of a group.
+/// The maximum number of services in one query, which keeps the query and its reply within a group's default
+/// limits.
 const NAMES_PER_QUERY: usize = 1000;
 
 impl Naming {
@@ -43,8 +44,9 @@ impl Naming {
             names = page.left;
             names.extend(rest);
         }
-        // A read is older than the cache only if the group was re-created or recovered. Clients discard a list
-        // unless its time increases.
+        // A view is older than the cached view only if the group was re-created or recovered. Advance its
+        // `changed_ms` in that case, because clients discard an instance list whose timestamp has not
+        // increased.
         for (view, cached) in views.iter_mut().zip(cached) {
             if let Some(cached) = cached.filter(|cached| view.changed_ms < cached.changed_ms) {
                 view.changed_ms = cached.changed_ms + 1;
@@ -129,7 +131,7 @@ impl Naming {
         service: &ServiceName,
         clusters: &str,
     ) -> Result<Arc<ServiceView>, Refusal> {
-        // Pushes are read with the gateway's own identity, so check the client's permission here.
+        // The data for pushes is read with the gateway's own identity, so check the client's permission here.
         if !self.permits(identity, false) {
             return Err(RefusalKind::Forbidden
                 .with_message("the token belongs to another tenant, or has no read permission"));

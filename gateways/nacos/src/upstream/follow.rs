@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 /// After this long without an event, the change index is queried in case an event was lost.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// Avoids a busy loop on a node that ends every watch immediately.
+/// The delay before an ended watch is reopened. It avoids a busy loop if a node ends every watch immediately.
 const REOPEN_DELAY: Duration = Duration::from_millis(100);
 
 /// A notification of changes in a group.
