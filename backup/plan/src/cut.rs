@@ -121,8 +121,8 @@ pub fn latest(mut timelines: BTreeMap<GroupId, Timeline>) -> Option<Cut> {
     loop {
         let ranges = ranges(&timelines);
         let (group, step) = if let Some((position, is_overlap)) = first_gap_or_overlap(&ranges) {
-            // Drop the newest change of the position's owner, because its counterpart is missing from another
-            // log.
+            // For an overlap, drop the newest step that gained the position, and for a gap the newest step
+            // that lost it. The matching step is missing from the other range's log.
             timelines
                 .iter()
                 .filter_map(|(group, timeline)| Some((*group, timeline.last_change(position, is_overlap)?)))
@@ -147,7 +147,8 @@ fn unadopted_settlement(timelines: &BTreeMap<GroupId, Timeline>) -> Option<(Grou
     timelines.iter().find_map(|(&group, timeline)| {
         (0..timeline.steps.len()).find_map(|step| {
             let (target, slice) = timeline.ownership_after(step).outgoing.as_ref()?;
-            // A range's lower bound never rises, so it proves an adoption even after the keys have moved on.
+            // A range's lower bound never rises, so the target's bound proves an adoption even if the target
+            // has since released the keys.
             let target = timelines.get(target)?.current();
             let is_adopted = target.generation > 0 && target.bounds.start <= slice.start;
             let holds = |later: &TimelineStep| later.ownership.bounds_with_outgoing().contains(&slice.start);

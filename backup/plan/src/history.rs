@@ -22,9 +22,9 @@ pub struct History {
     /// The start times of the backups that uploaded chunks. There are too many chunks to track them by name.
     pub(crate) chunk_times: BTreeSet<u64>,
     pub(crate) has_retired_manifest: bool,
-    /// The time intervals in which this range lagged behind other ranges of its sharded group. Each comes
-    /// from one backup service record, and holds the time of this range's mark and of the newest mark in the
-    /// group.
+    /// For a range of a sharded group, the time intervals in which its archiving lagged behind that of the
+    /// other ranges. Each interval comes from one backup service record, and runs from this range's mark to
+    /// the group's newest mark.
     pub(crate) lag_intervals: BTreeSet<(u64, u64)>,
     /// In a summary, the last of the log objects whose names were merged.
     pub(crate) last_merged: Option<LogName>,
@@ -190,7 +190,7 @@ impl History {
                 .into_iter()
                 .collect();
         }
-        // Objects before the first range are left over from pruning.
+        // Objects before the first restorable range are left over from pruning.
         let ends = ranges.iter().skip(1).map(|range| range.first).chain([u64::MAX]);
         let gaps = ranges.iter().zip(ends).map(|(range, end)| range.last + 1..end);
         gaps.filter(|gap| !self.predates_lower_bases(gap.end))

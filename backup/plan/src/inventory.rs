@@ -15,7 +15,7 @@ pub struct Inventory {
     pub runs: BTreeSet<(ClusterId, Scope, Option<u64>)>,
     /// The archived plugins.
     pub plugins: BTreeSet<(ClusterId, TenantName, PluginDigest)>,
-    /// The prefixes that have a format object.
+    /// The prefixes that have a format object, whose header identifies their format and encryption key.
     pub formats: BTreeSet<(ClusterId, Scope)>,
     /// The creation times of the [groups that took over a name](Self::successors). These may be much earlier
     /// than their first bases.

@@ -132,11 +132,13 @@ pub enum HistoryPart {
 /// The name of an object. `Display` gives its path, relative to the archive's root.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ObjectName {
-    /// An empty object whose header identifies the format and the key of a cluster's or a tenant's prefix.
+    /// An empty object whose header identifies the format and the encryption key of a cluster's or a tenant's
+    /// prefix.
     Format(ClusterId, Scope),
     /// A catalog snapshot, with its time.
     Catalog(ClusterId, Scope, u64),
-    /// The record of a backup service, with its retention period in milliseconds (`None`: forever).
+    /// The progress record of a backup service (`quorate backup run`), with its retention period in
+    /// milliseconds (`None`: forever).
     Run(ClusterId, Scope, Option<u64>),
     /// A plugin's bytes.
     Plugin(ClusterId, TenantName, PluginDigest),

@@ -118,8 +118,8 @@ pub type SourceVersion = (String, Option<PluginDigest>);
 /// Returns the plugin versions that a restored group can be rolled back to, oldest first, given those of its
 /// source (`previous`).
 ///
-/// A rollback must neither skip a version nor run different code, so the list reaches back only as far as the
-/// first version that the target cluster lacks. A group can use only the plugins of `tenants`.
+/// A rollback must neither skip a version nor run different code, so the list has only the versions after the
+/// newest one that the target cluster lacks. A group can use only the plugins of `tenants`.
 #[must_use]
 pub fn rollback_targets(
     previous: &[SourceVersion],

@@ -24,8 +24,8 @@ pub struct ArchivedRange<'a> {
 }
 
 impl ArchivedRange<'_> {
-    /// Returns the mark whose list of ranges applies at `time_ms`: the first mark at or after that time, or
-    /// else the last mark.
+    /// Returns the progress mark that lists the sharded group's ranges as of `time_ms`: a local mark from
+    /// exactly that time, or else the first mark at or after that time, or else the last mark.
     #[must_use]
     pub fn mark_for(&self, time_ms: u64) -> Option<HistoryPart> {
         let History { marks, local_marks, .. } = self.history;

@@ -123,8 +123,8 @@ impl Archive {
         Ok(base.header_chunks.iter().chain(base.state_chunks.iter()).all(|chunk| chunk.is_listed_in(&sizes)))
     }
 
-    /// Reads a chunk and checks its size. The content is not hashed again, because the envelope already binds
-    /// it to a name that is never reused.
+    /// Reads a chunk and checks its size. The content is not hashed again, because the object's checksum or
+    /// authentication tag already binds it to a name that is never reused.
     pub(super) async fn read_chunk(self, name: ObjectName, size_bytes: u64) -> Result<Bytes> {
         let content = self.get(&name).await?;
         if content.len() as u64 != size_bytes {

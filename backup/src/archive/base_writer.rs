@@ -132,7 +132,7 @@ impl BaseWriter {
                 entries.first
             )));
         }
-        // Flushing first leaves the last entries for `finish`, which knows their digest.
+        // Flush before appending, so that the last entries are left for `finish`, which knows their digest.
         if self.entries_bytes >= LOG_OBJECT_BYTES_TARGET {
             self.flush_entries(Bytes::new()).await?;
         }
@@ -165,7 +165,8 @@ impl BaseWriter {
                 .with_cause("the archive was emptied, or pruned without a grace period"));
         }
         let position = self.description.state.clone().unwrap_or_default();
-        // A state has no timestamp before the group's first command.
+        // A state has no timestamp before the group's first command, so use the creation time as a lower
+        // bound.
         let created_ms = self.description.group.as_ref().map_or(0, |group| group.created_ms);
         let state_bytes = state.iter().map(|chunk| chunk.size_bytes).sum();
         let name = BaseName {

@@ -109,8 +109,8 @@ impl Archive {
         damage.map_or(Ok(None), Err)
     }
 
-    /// Returns the last time at which the newest snapshot of `scope` contained an active group, considering
-    /// only snapshots that have since been superseded.
+    /// Returns the last time at which `scope` had an active group, according to the catalog snapshots other
+    /// than the newest. Each snapshot counts as current until the next one.
     pub(crate) async fn last_time_with_groups(
         &self,
         inventory: &Inventory,

@@ -82,7 +82,7 @@ impl Settings {
             };
             table.insert(key.to_owned(), value);
         }
-        // In this order, the most specific name wins.
+        // The aliases are ordered so that the most specific name takes precedence.
         for (key, alias) in [
             ("endpoint", "endpoint_url_s3"),
             ("endpoint", "endpoint_url"),
@@ -116,7 +116,7 @@ impl Settings {
     }
 }
 
-/// Splits `KEY=VALUE`, and drops a shell's keyword, quotes and a trailing comment.
+/// Splits `KEY=VALUE`. Strips a shell keyword such as `export`, quotes and a trailing comment.
 fn assignment(line: &str) -> Option<(&str, &str)> {
     let line = ASSIGNMENT_PREFIXES.iter().find_map(|prefix| strip_prefix(line, prefix)).unwrap_or(line);
     let (key, value) = line.split_once('=')?;

@@ -53,7 +53,7 @@ impl Key {
         for (index, byte) in secret.iter_mut().enumerate() {
             *byte = u8::from_str_radix(digits.get(2 * index..2 * index + 2)?, 16).ok()?;
         }
-        // The text ends with the ID, which serves as a checksum.
+        // The text ends with the key's ID, so comparing it with the re-encoded key detects corruption.
         Some(Self { secret, tenant }).filter(|key| key.expose() == text)
     }
 

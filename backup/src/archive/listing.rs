@@ -32,8 +32,8 @@ pub struct RestorePoint {
 }
 
 impl Archive {
-    /// Lists the backups in `scope`, after checking the key and the format. Downloads no chunk or log object, and a
-    /// manifest only for a group that took its name from another.
+    /// Lists the backups in `scope`, after checking the key and the format. Downloads no chunks or log
+    /// objects. Downloads a manifest only for a group that reused the name of an earlier group.
     ///
     /// For a tenant or a cluster, undamaged histories are [summaries](History::is_summary).
     pub async fn inventory(&self, scope: &Scope) -> Result<Inventory> {

@@ -26,7 +26,8 @@ use std::{
 
 /// The time limit of one request, which may share a slow link with dozens of others.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
-/// How long a failing request is retried. It counts from the first attempt, and so must allow for slow failures.
+/// How long a failing request is retried. The timeout starts with the first attempt, and so must allow for
+/// slow failures.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(300);
 
 const S3_KEYS: [&str; 7] = [
@@ -230,8 +231,8 @@ impl Bucket {
         self.variables.get(name).map(String::as_str)
     }
 
-    /// Fails if the variable `present` is set but `needed` is not. With an incomplete workload identity, the
-    /// library would silently use the machine's identity.
+    /// Fails if the variable `present` is set but `needed` is not. With an incomplete workload identity,
+    /// `object_store` would silently use the machine's identity.
     fn require_with(&self, present: &str, needed: &str) -> Result<(), String> {
         match (self.variable(present), self.variable(needed)) {
             (Some(_), None) => Err(format!("{present} is set, but {needed} is not")),
@@ -244,7 +245,7 @@ impl Bucket {
         let environment =
             || Settings::from_variables(self.variables.iter().map(|(name, value)| (&**name, &**value)));
         let (settings, default_region) = match &self.file {
-            // The AWS command line keeps the region in another file.
+            // The AWS CLI stores the region in another file, so fall back to the environment.
             Some(text) if Settings::is_aws_format(text) => (
                 Settings::from_aws(text, self.profile())?,
                 environment().optional("region")?.map(str::to_owned),
@@ -280,7 +281,7 @@ impl Bucket {
         }
         let ((endpoint, options), is_virtual) = (self.endpoint(&settings)?, settings.flag("virtual_hosted")?);
         if let Some(mut url) = endpoint {
-            // The library expects the endpoint of virtual-hosted requests to include the bucket.
+            // `object_store` expects the endpoint of virtual-hosted requests to include the bucket.
             if is_virtual {
                 let host = url.domain().map(|domain| format!("{}.{domain}", self.name));
                 host.and_then(|host| url.set_host(Some(&host)).ok())
@@ -376,7 +377,7 @@ pub(super) fn open_directory(path: &std::path::Path, create: bool) -> Result<Arc
 }
 
 fn with_prefix(store: object_store::Result<impl ObjectStore>, prefix: Path) -> Result<Arc<dyn ObjectStore>> {
-    // The library's message may quote the credentials.
+    // Discard the error message of `object_store`, because it may quote the credentials.
     let store = store.map_err(|error| {
         if error_chain(&error).any(<dyn Error>::is::<reqwest::Error>) {
             BackupError::new(errors::ARCHIVE_UNAVAILABLE, "cannot set up TLS for the object store")

@@ -32,8 +32,8 @@ pub struct LogBatch {
 }
 
 impl Archive {
-    /// Stores the entries after `previous`, which must be restorable, and returns the position of the last one. `digest`
-    /// is the rolling digest there, or empty. Repeating the call is harmless.
+    /// Stores the entries after `previous`, which must be restorable, and returns the position of the last
+    /// entry. `digest` is the rolling digest at that entry, or empty if unknown. Idempotent.
     pub async fn write_log(
         &self,
         history: &HistoryId,
@@ -172,7 +172,7 @@ impl Archive {
 pub struct LogReader {
     archive: Archive,
     history: HistoryId,
-    /// The entries and objects that have not been returned yet.
+    /// The indexes of the entries that have not been returned yet.
     wanted: RangeInclusive<u64>,
     logs: VecDeque<LogName>,
     downloads: VecDeque<AbortOnDropHandle<Result<LogBatch>>>,

@@ -78,7 +78,7 @@ pub struct Archive {
 struct SharedState {
     store: Store,
     key: Option<Key>,
-    /// Limits the buffers that all base writers together are uploading.
+    /// Limits the number of buffers being uploaded, across all base writers.
     buffers: Arc<Semaphore>,
     /// The prefixes whose format objects are known to match the key.
     prepared: Mutex<BTreeSet<(ClusterId, Scope)>>,

@@ -199,7 +199,7 @@ pub(super) fn store_error(action: &str, subject: impl Display, error: &StoreErro
     let summary = text.split(['<', '{', '\n']).next().unwrap_or_default();
     let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split('<').next()).unwrap_or_default();
     let detail = format!("{summary}{code}").replace(char::is_control, " ");
-    // The library does not classify the failures of listings.
+    // `object_store` does not classify the failures of listings, so also match the HTTP status text.
     let is_denied = matches!(error, StoreError::PermissionDenied { .. } | StoreError::Unauthenticated { .. })
         || ["401 Unauthorized", "403 Forbidden"].iter().any(|status| summary.contains(status));
     let is_full = error_chain(error)

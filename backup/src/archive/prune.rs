@@ -19,7 +19,7 @@ use crate::{
 use quorate_proto::v1::ExportCatalogResponse;
 use std::collections::BTreeSet;
 
-/// The maximum number of objects deleted per batch, which limits the full object names held in memory.
+/// The maximum number of objects deleted per batch. Bounds the memory that their `ObjectName`s use.
 const DELETE_BATCH_OBJECTS: usize = 10_000;
 
 /// The retention policy that pruning applies.

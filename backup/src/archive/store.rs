@@ -60,7 +60,8 @@ impl Store {
                 Ok(Some((client, bucket))) => {
                     (state.client, state.bucket, state.last_error) = (client, Some(bucket), None);
                 }
-                // The file may be half written, and the previous credentials still valid.
+                // Keep the previous credentials: they may still be valid, and the file may be only half
+                // written.
                 Err(error) => {
                     if state.last_error.replace(error.clone()).as_ref() != Some(&error) {
                         tracing::warn!("{error}; keeping the previous credentials");
@@ -87,7 +88,7 @@ impl Store {
     }
 }
 
-/// Builds a client if `change` returns a bucket. Both steps read files.
+/// Builds a client if `change` returns a bucket. Runs on a blocking thread, because both steps read files.
 async fn reconnect(
     change: impl FnOnce() -> Result<Option<Bucket>> + Send + 'static,
 ) -> Result<Option<(Arc<dyn ObjectStore>, Arc<Bucket>)>> {

@@ -137,7 +137,8 @@ impl Verifier<'_> {
         for ((cluster, catalog_scope), times) in
             inventory.catalogs.iter().filter(|((_, catalog_scope), _)| scope.includes(catalog_scope))
         {
-            // The last snapshot of a deleted tenant outlives its groups.
+            // A deleted tenant's last snapshot outlives the backups of its groups, so it does not count as
+            // the newest if `scope` has a later snapshot.
             let newest = times.last().copied().max(inventory.catalog_at(*cluster, scope, u64::MAX));
             for time in times {
                 let Some(catalog) =

@@ -86,8 +86,9 @@ impl ShardedBackup<'_> {
         self.archived().get(&range.history).map(|(cursor, _)| *cursor)
     }
 
-    /// Exports the ranges that have no base, and returns `None`. Once all ranges have a base, the view's time
-    /// is later than all bases, so archiving the logs up to that time completes the backup.
+    /// Runs one round of the backup. Returns `None` if another round is needed, because ranges without a base
+    /// were exported or a log had a gap. Once all ranges have a base, the view's time is later than all
+    /// bases, so archiving the logs up to that time completes the backup.
     async fn run_round(&self, view: &CatalogView, sharded: GroupId) -> Result<Option<Outcomes>> {
         let ranges: Vec<_> =
             view.groups.iter().filter(|group| group.history.sharded == Some(sharded)).collect();
@@ -121,8 +122,8 @@ impl ShardedBackup<'_> {
         let mut outcomes = Vec::new();
         for (range, (end, outcome)) in ranges.iter().zip(archived) {
             let mark = Mark { index: end.index, time_ms };
-            // A newer entry in another range does not prove that a replica read with `--local` was current at
-            // that time.
+            // Write a `LocalMark` for `--local`: `time_ms` may come from another range's newer entry, which
+            // does not prove that this range's replica was current at that time.
             let mark =
                 if self.options.local { HistoryPart::LocalMark(mark) } else { HistoryPart::Mark(mark) };
             self.capture.archive.write_mark_with_ranges(&range.history, mark, &range.ranges).await?;

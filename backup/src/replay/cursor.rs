@@ -42,7 +42,8 @@ impl ReplayContext {
     /// Replays from the nearest intact base to the start of `span`.
     ///
     /// # Errors
-    /// Fails if the archive does not cover the span, if the base cannot be loaded, or as [`Replay::step`].
+    /// Fails if the archive does not cover the span, if the base cannot be loaded, or if [`Replay::step`]
+    /// fails.
     pub fn open(&self, span: Span) -> Result<Replay<'_>, BackupError> {
         let mut name = base_for(&self.history, span.after)?;
         let mut replay = loop {
@@ -62,7 +63,7 @@ impl ReplayContext {
     /// Answers a query as of `index`.
     ///
     /// # Errors
-    /// As [`Self::open`].
+    /// Fails for the same reasons as [`Self::open`].
     pub fn query_at(&self, index: u64, request: &Bytes) -> Result<Call, BackupError> {
         let mut replay = self.open(Span { after: index, last: index })?;
         // Release the apply instances: the query needs an instance of its own, and no more entries follow.

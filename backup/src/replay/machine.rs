@@ -15,8 +15,8 @@ use quorate_storage::{DataDirectory, NodeIdentity, StorageOptions};
 use quorate_types::{MachineKind, NodeId, ReplicaId};
 use std::{io::Read, sync::Arc};
 
-/// The size of the block cache. Together with up to 96 MiB of write buffers and the downloads, a machine must
-/// fit in 256 MiB.
+/// The size of the block cache. The cache, up to 96 MiB of write buffers and the downloads must together fit
+/// in 256 MiB per machine.
 const BLOCK_CACHE_BYTES: usize = 32 << 20;
 /// The maximum number of open table files, chosen to keep several machines within the usual limit of 1,024
 /// open files.

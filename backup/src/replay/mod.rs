@@ -1,7 +1,8 @@
 //! Replays a group from an archive, with the real engine and scratch space on disk.
 //!
-//! [`state_at`] serves restores and [`verify_history`] verification. Debugging tools call [`run`], and then use the
-//! blocking methods of [`ReplayContext`]. Memory use does not depend on the size of a store or the length of a log.
+//! Restores use [`state_at`], and verification uses [`verify_history`]. Debugging tools call [`run`], and
+//! then use the blocking methods of [`ReplayContext`]. Memory use does not depend on the size of a store or
+//! the length of a log.
 
 mod base;
 mod bisect;

@@ -105,7 +105,8 @@ impl Restorer {
         self.caller.as_ref().is_none_or(|token| token.tenant.is_empty() && token.role() == TokenRole::Admin)
     }
 
-    /// Fails before a long replay if the cluster is going to refuse the import. `None` stands for all tenants.
+    /// Checks that the caller may create groups in `tenant` (`None`: all tenants), so that a restore that the
+    /// cluster would refuse fails before a long replay.
     fn check_permission(&self, tenant: Option<&str>) -> Result<(), BackupError> {
         let can_publish = |token: &Token| {
             tenant == Some(&token.tenant) && matches!(token.role(), TokenRole::Publish | TokenRole::Admin)

@@ -171,7 +171,8 @@ impl Restorer {
                 continue;
             };
             let name: GroupName = parse(text)?;
-            // A backup of only this group or its tenant may be newer than the snapshot.
+            // A backup of only this group or its tenant may be newer than the catalog snapshot, and contain a
+            // later group with the same name.
             let successor = inventory
                 .last_archived_owner(cluster, &name, target.time_ms().unwrap_or(u64::MAX))
                 .filter(|owner| owner.0 > id);
@@ -257,7 +258,8 @@ impl Restorer {
     }
 }
 
-/// Drops the records of other tenants. A tenant can write its own part of an archive, which an admin may restore.
+/// Drops the records of other tenants. They are untrusted, because a tenant can write its own part of an
+/// archive, which an admin may then restore.
 fn restrict_to_tenant(
     mut catalog: ExportCatalogResponse,
     tenant: Option<&TenantName>,

@@ -19,8 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How far before the requested time a range's log may be cut, to allow for clock skew between the leaders of
 /// neighboring ranges.
 const CLOCK_SKEW_MS_MAX: u64 = 1_000;
-/// A restore warns if some ranges are archived this much further than the time at which the whole group is
-/// complete.
+/// A restore warns if the archived logs of some ranges extend more than this beyond the latest time that all
+/// ranges cover.
 const RANGE_LAG_WARNING_MS: u64 = 30_000;
 
 /// The archived state from which a group is created.
@@ -145,7 +145,8 @@ impl StateResolver<'_> {
         let histories = inventory.range_histories(archive.selected_cluster(), selector)?;
         let (instants, mut timelines) = (histories.candidate_instants(), TimelineCache::new());
         let (mut best, mut newest_ms) = (None::<RangePoints>, 0);
-        // The newest cut that has all keys but lacks a range, and the newest local backup that has no complete cut.
+        // `partial` is the newest cut that has all keys but lacks a range. `unusable_ms` is the time of the
+        // newest local backup that has no complete cut.
         let (mut partial, mut unusable_ms) = (None::<(RangePoints, GroupId)>, 0);
         for &instant in &instants {
             if best.as_ref().is_some_and(|best| best.time_ms >= instant.time_ms) {

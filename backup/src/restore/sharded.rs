@@ -101,8 +101,9 @@ impl Restorer {
                 newest_ms = record.read_ms;
                 (request.partitioning, request.policy) = (membership.partitioning, membership.policy);
             }
-            // Take the version history from the first range or, during a rollout, from the first range that
-            // runs a different version.
+            // Take the version history from the first range. If a rolling plugin upgrade was in progress,
+            // take it from the first range with a different version instead, which the upgrade had not
+            // reached.
             if has_keys && versions.insert(state.summary.plugin) && versions.len() <= 2 {
                 request.previous_plugins = import.previous_plugins;
             }

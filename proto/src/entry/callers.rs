@@ -9,12 +9,13 @@ use std::collections::BTreeMap;
 /// caller list.
 pub(super) const CALLER_FRAME_BYTES_MAX: usize = 32;
 
-/// Returns `None` if no command has a caller, so that the entry is encoded as in earlier releases.
+/// Encodes the callers of `commands`. Returns `None` if no command has a caller, so that the entry is encoded
+/// as in earlier releases.
 pub(super) fn encode(commands: &[Command]) -> Option<wire::Callers> {
     commands.iter().find_map(Command::caller)?;
     let (mut distinct, mut numbers) = (Vec::new(), Vec::with_capacity(commands.len()));
     let mut known = BTreeMap::new();
-    // The commands of a batch share one pointer, which is cheap to compare.
+    // The commands of a batch share one `Caller` pointer, so adjacent callers are cheap to compare.
     for run in commands.chunk_by(|previous, next| previous.caller() == next.caller()) {
         let number = run.first().and_then(Command::caller).map_or(0, |caller| {
             *known.entry(caller).or_insert_with(|| {

@@ -102,7 +102,8 @@ impl Command {
         }
     }
 
-    /// Replaces the caller. Operations on sessions and consumers never reach the plugin, and have none.
+    /// Replaces the caller. Has no effect on session and consumer operations, which never reach the plugin
+    /// and have no caller.
     ///
     /// A caller must not enter the log before [`Level::CALLERS`].
     pub fn set_caller(&mut self, new: Option<Caller>) {

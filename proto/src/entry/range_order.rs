@@ -65,7 +65,8 @@ pub struct SlicePart {
     pub data: Bytes,
 }
 
-/// Replaces the bounds of a range that has no outgoing slice, and lifts its fence.
+/// Replaces the bounds of a range that has no outgoing slice. Also unfences a recovered range, which serves
+/// no requests until its bounds are confirmed.
 ///
 /// Added positions have no state. The state above the new end is discarded, one slice per entry, so the entry
 /// must be repeated until the range has the new bounds. The start cannot rise, but empty bounds discard

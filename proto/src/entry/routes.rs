@@ -70,7 +70,8 @@ impl From<Option<Route>> for Routing {
     }
 }
 
-/// Returns `None` if all commands are unrouted, so that the entry is encoded as in earlier releases.
+/// Encodes the routing of `commands`. Returns `None` if all commands are unrouted, so that the entry is
+/// encoded as in earlier releases.
 pub(super) fn encode(commands: &[Command]) -> Option<wire::Routes> {
     commands.iter().find(|command| !matches!(command.routing(), Routing::Unrouted))?;
     let mut keys =

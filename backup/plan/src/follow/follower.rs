@@ -20,8 +20,8 @@ pub enum Action {
         /// compaction yet.
         holds_log: bool,
     },
-    /// Check that the archive can still restore this index, and call [`HistoryFollower::on_check_finished`]
-    /// or [`HistoryFollower::on_check_failed`].
+    /// Check that the archive can still restore `index`, and call [`HistoryFollower::on_check_finished`] or
+    /// [`HistoryFollower::on_check_failed`].
     Check {
         /// The newest index that is believed to be restorable.
         index: u64,
@@ -247,7 +247,7 @@ impl HistoryFollower {
         self.back_off(now_ms);
     }
 
-    /// Makes a check due without waiting for the next backup.
+    /// Makes an [`Action::Check`] of the archived base due, without waiting for the next backup.
     pub fn request_check(&mut self) {
         self.checked_ms = 0;
     }

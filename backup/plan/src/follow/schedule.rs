@@ -1,4 +1,4 @@
-//! Orders the writes of a scheduled backup: bases, then the catalog, and then retention.
+//! Orders the steps of a scheduled backup: first the bases, then the catalog, and then pruning.
 
 use super::HistoryFollower;
 use std::mem;
@@ -13,9 +13,10 @@ pub struct CatalogWrite {
     pub completes_ms: Option<u64>,
 }
 
-/// Decides when bases, the catalog and retention are due.
+/// Decides when bases, catalog snapshots and pruning are due.
 ///
-/// Backups are due at multiples of the interval since the Unix epoch, so a restart does not shift the schedule.
+/// Backups are due at multiples of the interval since the Unix epoch, so a restart does not shift the
+/// schedule.
 #[derive(Clone, Debug)]
 pub struct Schedule {
     interval_ms: u64,

@@ -106,7 +106,8 @@ impl BackupService {
         let cursors: Vec<_> =
             self.groups.values().map(|group| (&group.source, group.follower.cursor())).collect();
         let polls = self.capture.poll(&cursors, &self.holder).await;
-        // A group whose fetch ended during a slow poll must not wait for the next one.
+        // Handle finished tasks first, so that a group whose fetch ended during a slow poll can fetch again
+        // without waiting for the next poll.
         while let Some(event) = self.tasks.try_join_next() {
             self.handle(event?)?;
         }

@@ -196,7 +196,8 @@ impl BackupService {
         } else if !self.options.is_continuous {
             return Ok(());
         }
-        // Only a later poll may confirm the flush, even if the clock has stepped back.
+        // Choose a stop time after all progress marks, so that only a later poll can confirm the flush, even
+        // if the clock has stepped back.
         let times = self.groups.values().filter_map(TrackedGroup::live_mark).map(|mark| mark.time_ms);
         let stop_ms = times.fold(self.view.clock.now_ms(), u64::max) + 1;
         loop {

@@ -15,15 +15,16 @@ use futures::future::try_join_all;
 use quorate_proto::v1::{Plugin, RecordBackupRequest};
 use std::time::{Duration, Instant};
 
-/// How often the record is written while no group changes.
+/// How often the service's progress record is written while no group changes.
 const IDLE_RECORD_INTERVAL: Duration = Duration::from_secs(60);
-/// How often the record is written with log archiving, where only the record makes recent times restorable.
-/// This is below the default poll interval, so that every poll writes the record.
+/// How often the progress record is written with log archiving, where only that record makes recent times
+/// restorable. This is below the default poll interval, so that every poll writes the record.
 const CONTINUOUS_RECORD_INTERVAL: Duration = Duration::from_secs(4);
 /// How often a full archive is pruned.
 const FULL_PRUNE_INTERVAL: Duration = Duration::from_secs(60);
 const LAG_WARNING_INTERVAL: Duration = Duration::from_secs(60);
-/// How often progress is reported to the cluster, and how overdue a report may be before the cluster warns.
+/// How often progress is reported to the cluster. A report may be overdue by `REPORT_GRACE` before the
+/// cluster warns.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 const REPORT_GRACE: Duration = Duration::from_secs(300);
 
@@ -259,7 +260,8 @@ impl BackupService {
         let retention = Retention { retention_ms: millis(period), overrides_service: false, is_immediate };
         let (capture, catalog) = (self.capture.clone(), self.view.retention_catalog());
         self.tasks.spawn(async move {
-            // Without a grace period, pruning would delete the chunks of this service's running exports.
+            // Wait for this service's running exports, because pruning without a grace period would delete
+            // their chunks.
             let _permits =
                 if is_immediate { capture.exports.acquire_many(EXPORTS_MAX).await.ok() } else { None };
             Event::Pruned(capture.archive.prune(&capture.scope, retention, &catalog).await)
