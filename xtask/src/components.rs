@@ -118,7 +118,8 @@ fn collect(path: PathBuf, files: &mut BTreeSet<PathBuf>) -> Result<()> {
 mod tests {
     use super::*;
 
-    /// Returns the stamp in a new checkout in which one file differs.
+    /// Returns the stamp of a new checkout in which the file `changed` differs, and the `serde` dependency
+    /// has this version.
     fn stamp_with(changed: &str, serde: &str) -> String {
         let root = tempfile::tempdir().unwrap();
         for (file, content) in

@@ -17,7 +17,7 @@ const CARGO_FUZZ_VERSION: &str = "0.13.2";
 const INPUT_BYTES_MAX: usize = 4_096;
 /// An input that takes longer counts as a hang.
 const INPUT_SECONDS_MAX: u32 = 60;
-/// A tmpfs for temporary files. Segments are synced after each write, which is much faster in memory.
+/// A tmpfs for temporary files. Log segments are synced after each write, which is much faster in memory.
 const MEMORY_DIRECTORY: &str = "/dev/shm";
 
 /// Each target's name, its package and its harness module.
@@ -98,7 +98,8 @@ impl Fuzzer {
         Ok(fuzzer)
     }
 
-    /// The package is generated because a second package with binaries would break `cargo install --git`.
+    /// Generates the Cargo package of the fuzz targets. It is not committed, because a second package with
+    /// binaries would break `cargo install --git`.
     fn write_package(&self) -> Result<()> {
         fs::create_dir_all(&self.directory)?;
         let template = |name: &str| fs::read_to_string(sources().join("package").join(name));

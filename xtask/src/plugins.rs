@@ -88,8 +88,8 @@ pub(crate) fn build() -> Result<PathBuf> {
         {
             language_builds.push((source.to_owned(), directory.join(format!("{name}.wasm"))));
         }
-        // The execution corpus commits its components for the other languages, but the Python one is too
-        // large.
+        // `tests/execution` has committed components for the other languages, but the Python component is too
+        // large to commit.
         if language.name == "python" {
             language_builds
                 .push(("tests/execution/programs/python".to_owned(), directory.join("python-corpus.wasm")));

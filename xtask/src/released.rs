@@ -40,7 +40,7 @@ pub(crate) fn provide(commit: &str, tests: &mut Command) -> Result<()> {
     Ok(())
 }
 
-/// Builds the typed probes of the previous release with that release's own toolchain and SDKs.
+/// Builds the previous release's typed test plugins (`probe`) with that release's own toolchain and SDKs.
 fn build_probes(directory: &Path) -> Result<()> {
     for (language, source, name) in plugins::TYPED_PLUGINS {
         let component = directory.join(format!("{name}.wasm"));

@@ -1,11 +1,13 @@
-//! SeaweedFS, the S3 server that backups are tested against. Debian has no package, so it comes from conda-forge.
+//! Provides SeaweedFS, the S3 server that backups are tested against. Debian has no package, so it comes from
+//! conda-forge.
 
 use crate::{cargo::print_progress, conda};
 use std::{env, process::Command};
 
-/// Pinned, because the tests' flags must cover every listener and all telemetry of this version.
+/// Pinned, because the flags with which tests start the server must cover every listener and all telemetry of
+/// this version.
 const VERSION: &str = "4.18";
-/// The environment variable from which tests read the directory of `weed`.
+/// The environment variable from which tests read the directory of `weed`, the SeaweedFS binary.
 const DIRECTORY_VARIABLE: &str = "QUORATE_SEAWEEDFS";
 
 /// Makes the server available to a command. Installs it unless it is cached, or the user has set

@@ -11,7 +11,7 @@ use std::process::Command;
 
 /// The manifest of the main workspace.
 pub(crate) const MAIN: &str = "Cargo.toml";
-/// The manifests of the plugin workspaces, and of the typed Rust SDK with its probe.
+/// The manifests of the plugin workspaces, and of the typed Rust SDK with its test plugin, `probe`.
 pub(crate) const PLUGINS: [&str; 5] = [
     "plugins/Cargo.toml",
     "tests/support/plugins/Cargo.toml",

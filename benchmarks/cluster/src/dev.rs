@@ -76,8 +76,9 @@ async fn measure(language: &str, saves: u16) -> (Sample, Vec<Sample>) {
     (first, samples)
 }
 
-/// Appends a marker to the rejection code, and returns it. The marker is unique, so that no earlier build is reused.
-/// Its length varies, so that static data moves as it does in real edits.
+/// Saves the source file with a marker appended to the rejection code, and returns the marker. The marker is
+/// unique, so that no earlier build is reused. Its length varies, so that static data moves as it does in
+/// real edits.
 fn save(source: &Path, template: &str, number: u16) -> String {
     let now = UNIX_EPOCH.elapsed().expect("the clock is set").as_millis();
     let marker = format!("{now}{}", "0".repeat(usize::from(number) * 11 % 40));

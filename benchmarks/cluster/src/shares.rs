@@ -18,8 +18,8 @@ use tokio::{task::JoinSet, time::sleep};
 const DEADLINE: Duration = Duration::from_secs(60);
 /// The time for both tenants to reach their full load.
 const WARM_UP: Duration = Duration::from_secs(2);
-/// The fuel that each command burns: about a millisecond. Longer turns would get their own threads, and
-/// weights hold for those only on average.
+/// The fuel that each command burns: about a millisecond of CPU time. For much longer commands, the node's
+/// thread pool would start spare threads, and the weights would then hold only on average.
 const FUEL: u64 = 1_000_000;
 /// The default weight of a tenant.
 const DEFAULT_WEIGHT: u32 = 100;

@@ -44,8 +44,9 @@ pub enum Step {
     Callback(LifecycleEvent, Result<usize, TrapKind>),
     /// Takes a checkpoint. If it must fail, `Err` holds text that the failure's reason must contain.
     Checkpoint(Result<(), &'static str>),
-    /// Starts a background checkpoint, and applies an entry with these commands before the successor instance
-    /// takes over. If the checkpoint must fail, `Err` holds text that the failure's reason must contain.
+    /// Starts a background checkpoint, and applies an entry with these commands before the instance that
+    /// loaded the checkpoint takes over. If the checkpoint must fail, `Err` holds text that the failure's
+    /// reason must contain.
     BackgroundCheckpoint(Vec<(Bytes, Expected)>, Result<(), &'static str>),
     /// Upgrades the group to this component. If the upgrade must fail and leave the previous plugin in place,
     /// `Err` holds text that the failure's reason must contain.

@@ -29,11 +29,11 @@ pub(super) const LANGUAGE: Language = Language {
     generate: Some(generate),
 };
 
-/// The `go` directive of the module.
+/// The minimum Go version, which equals the `go` directive of the module.
 const VERSION_MIN: (u32, u32) = (1, 26);
 /// The package of the generated code.
 const GENERATED_PACKAGE: &str = "quoratev1";
-/// The typed SDK's probe, which also contains the SDK's tests.
+/// The directory of `probe`, the test plugin of the typed SDK, which also contains the SDK's tests.
 const PROBE: &str = "tests/typed/go";
 const SDK: &str = "guest-sdk/go";
 const PROTOS: [&str; 6] = ["commands", "consumers", "groups", "plugins", "quorate", "ranges"];

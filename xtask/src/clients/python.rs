@@ -1,4 +1,5 @@
-//! The Python client: ruff, mypy, and pytest against the installed wheel. The guest SDK shares these tools.
+//! Checks the Python client library with ruff and mypy, and tests the installed wheel with pytest. The guest
+//! SDK is checked with the same tools.
 
 use super::{
     Client, Language, Server,
@@ -77,7 +78,7 @@ fn check_sdk(workspace: &Workspace, tools: &Path) -> Result<()> {
             .args(["--no-cache", "--config=pyproject.toml", SDK_TEMPLATE])
             .args(SDK_SOURCES))?;
     }
-    // Separate runs, because the probe and the template each have a module `machine`.
+    // Check these separately, because the `probe` test plugin and the template each have a module `machine`.
     for sources in [&SDK_SOURCES[..], &[SDK_TEMPLATE]] {
         run(sdk_tool(tools, "mypy")
             .args(["--strict", "--cache-dir"])

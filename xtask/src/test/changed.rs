@@ -13,7 +13,7 @@ use std::{
 
 /// The tests that check the repository as a whole, such as its links, architecture and manifests.
 const REPOSITORY_TESTS: &str = "binary_id(=xtask::suite)";
-/// The tests that read all Markdown pages, or all packaging files.
+/// The tests that read all Markdown pages or all packaging files, without naming them individually.
 const ALL_DATA_TESTS: &str =
     "test(=pages::every_page_with_commands_is_tested) | (package(=xtask) & test(/^(docs|package)::/))";
 /// The tests that start the server.

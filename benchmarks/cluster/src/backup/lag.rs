@@ -42,7 +42,8 @@ pub(super) async fn measure(setup: &Setup) -> Lag {
         while started.elapsed() < DURATION {
             assert!(run.is_running(), "{}", run.log());
             let listing = setup.spawn("list archive --output json").finish().await.json();
-            // Using the previous listing makes the result an upper bound.
+            // `archived` still comes from the previous `backup list`, which makes the measured lag an upper
+            // bound.
             if let Some((_, time)) = acknowledged.borrow().iter().find(|(index, _)| *index > archived) {
                 worst = worst.max(time.elapsed());
             }
@@ -52,6 +53,6 @@ pub(super) async fn measure(setup: &Setup) -> Lag {
         }
     };
     tokio::join!(write, observe);
-    // The last index of a range may be that of a base, which needs no replay.
+    // The last index of a restorable range may be that of a base backup, which needs no replay.
     Lag { worst, client_bytes: memory::peak_bytes(run.id()), archived_index: archived - 1 }
 }

@@ -18,7 +18,8 @@ use serde_json::json;
 use std::{sync::Arc, time::Duration};
 
 const GOAL: Goal = Goal::RatioAtMost(1.15);
-/// Turns are short, because a machine's speed varies by more than the measured effect from one second to the next.
+/// How often per second the load switches between the two clusters. It switches often, because a machine's
+/// speed varies by more than the measured effect from one second to the next.
 const TURNS_PER_SECOND: u16 = 4;
 const GROUP: &str = "test/events";
 const KEYS: usize = 1_000;
@@ -64,7 +65,8 @@ pub(super) async fn run(arguments: &Arguments) {
         ];
         for callers in [1, CALLERS] {
             log_progress(&format!("retention: plugin {plugin}, callers: {callers}"));
-            // Without a session a command is cheapest, so retention has its largest share.
+            // A command without a session is the cheapest, so the relative cost of retention is at its
+            // largest.
             let load = Load::new(&commands, callers, false);
             let events = warm_up(&mut sides, &load, seconds).await;
             let (mut without, mut with) = (Vec::new(), Vec::new());
@@ -90,14 +92,16 @@ pub(super) async fn run(arguments: &Arguments) {
 /// Runs the load until its own first events have expired, and returns the number of retained events.
 async fn warm_up(sides: &mut [Side; 2], load: &Load, retention_seconds: u16) -> u64 {
     let before = sides[1].commands;
-    // Events also age during the other side's turns.
+    // Events also age while the load runs on the other cluster, so half the retention time on each cluster is
+    // enough.
     round(sides, load, retention_seconds / 2 + 1).await;
     let (events, emitted) = (retained(&sides[1].cluster, GROUP).await.events, sides[1].commands - before);
     assert!((1..emitted).contains(&events), "no steady state: {events} of {emitted} events are retained");
     events
 }
 
-/// Returns each side's CPU time per command, in microseconds. It includes background work during the other's turns.
+/// Runs the load on both clusters alternately, and returns each cluster's CPU time per command, in
+/// microseconds. This includes a cluster's background work while the load runs on the other.
 async fn round(sides: &mut [Side; 2], load: &Load, seconds: u16) -> [f64; 2] {
     let before = sides.each_ref().map(|side| (side.cpu_time(), side.commands));
     let duration = Duration::from_secs(1) / u32::from(TURNS_PER_SECOND);

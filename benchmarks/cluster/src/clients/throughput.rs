@@ -26,7 +26,8 @@ struct Variant {
     driver: &'static str,
     session: bool,
     batch: bool,
-    /// The uncounted turns before the first round. A JIT compiler shares the cores with the nodes, and needs several.
+    /// The number of unmeasured runs of the load before the first round. A JIT compiler shares the cores with
+    /// the nodes, and needs several runs to finish.
     warm_up_turns: u32,
     goal: Goal,
 }
@@ -57,7 +58,8 @@ struct Running {
 }
 
 impl Running {
-    /// Returns the commands per second, after checking the driver's count against the counter.
+    /// Runs the load for `duration`, and returns the commands per second. Asserts that the counter has
+    /// increased by the number of replies that the client reports.
     async fn turn(&self, duration: Duration) -> f64 {
         let counter = async || self.client.query("get").await.number();
         let before = counter().await;

@@ -20,9 +20,11 @@ const RETENTION_MS: u64 = 86_400_000;
 const RETENTION_BYTES: u64 = 256 << 20;
 const KEYS: u64 = 10;
 const VALUE_BYTES: usize = 256;
-/// The uncounted load before each turn, during which a stalled watcher's flow-control window fills.
+/// The duration of the unmeasured load before each measurement, during which a stalled watcher's flow-control
+/// window fills.
 const SETTLING_TIME: Duration = Duration::from_millis(300);
-/// The watcher stands for a client on another machine, so its own decoding must not take cores from the nodes.
+/// The watcher represents a client on another machine, so it runs at the lowest priority: its decoding must
+/// not take CPU time from the nodes.
 const WATCHER_NICENESS: i32 = 19;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -126,7 +128,7 @@ impl Watcher {
             loop {
                 assert!(matches!(stream.next().await, Some(Ok(WatchItem::Event(_)))), "the watch broke");
                 events += 1;
-                // Starting over keeps the watcher behind for the whole turn.
+                // Restart from the oldest event, so that the watcher stays behind for the whole measurement.
                 if events.is_multiple_of(backlog) {
                     *stream = from_oldest(&client).await;
                 }

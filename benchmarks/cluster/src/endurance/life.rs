@@ -1,8 +1,9 @@
 //! A soak test that checks that a long-running group neither slows down nor grows on disk.
 //!
-//! Rounds run in blocks. The group's last blocks alternate with the first blocks of a new group, and are
-//! compared with them, because the speed of a shared machine can change over half an hour. For the same
-//! reason, the measure is the node's CPU time, and each figure is a median.
+//! Each round creates and removes one message, lock or session, and rounds are timed in blocks. The group's
+//! last blocks alternate with the first blocks of a new group, and are compared with them, because the speed
+//! of a shared machine can change over half an hour. For the same reason, the measure is the node's CPU time,
+//! and each figure is a median.
 
 use crate::{
     figures::{log_progress, percentile, print_line, ratio},

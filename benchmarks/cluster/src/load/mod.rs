@@ -78,7 +78,7 @@ pub(crate) async fn run(arguments: &Arguments) {
     }
 }
 
-/// Starts a cluster, and creates the groups and clients that `shape` describes.
+/// Starts a cluster, and creates the groups and clients that `workload` describes.
 pub(crate) async fn start(shape: &Shape, encrypted: bool) -> (Cluster, Subject) {
     start_with(shape, Settings { encrypted, ..Settings::default() }).await
 }

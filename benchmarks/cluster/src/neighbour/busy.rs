@@ -26,7 +26,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 const NICENESS: i32 = 10;
 /// The number of callers per group. Each waits for a reply before its next command.
 const CALLERS: usize = 4;
-/// The size and the number of the values in each state that the snapshot workload writes.
+/// The size of each value that the snapshot workload writes. Each group's state has `VALUES` of them.
 const VALUE_BYTES: usize = 32 << 10;
 const VALUES: usize = 64;
 const WATCHES: usize = 1_000;

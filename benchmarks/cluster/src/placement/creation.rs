@@ -1,5 +1,5 @@
-//! Measures the creation of many groups, as `bench density` does, and the cost of the driver's reports once
-//! they hibernate.
+//! Measures the creation of many groups, as `bench density` does, and the cost of the nodes' reports to the
+//! placement driver once the groups hibernate.
 
 use super::{Arguments, Goals};
 use crate::{
@@ -18,14 +18,15 @@ use tokio::time::sleep;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// A woken group stays awake at least this long, so counting after each window misses none.
+/// The interval between counts of the replicas that are not hibernating. A woken group stays awake at least
+/// this long, so the counts miss none.
 const WINDOW: Duration = Duration::from_secs(10);
 
 struct Measurement {
     creation: Duration,
     /// The CPU usage of the busiest idle node.
     idle_cores: f64,
-    /// The most replicas that were awake on a node after a window.
+    /// The largest number of replicas that were not hibernating on a node, at the end of any `WINDOW`.
     awake: usize,
 }
 

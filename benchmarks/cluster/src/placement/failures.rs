@@ -37,7 +37,7 @@ pub(super) async fn replace_node(fleet: &mut Fleet, arguments: &Arguments, goals
     let affected = fleet.groups().await.iter().filter(|group| !is_repaired(group)).count();
     let load = fleet.load("repair").await;
     let start = Instant::now();
-    // Polls as during the repair, so that both periods include that cost.
+    // Poll the placement plan as during the repair, so that both periods include the cost of polling.
     fleet.wait_for_plan(|_| start.elapsed().as_secs() >= arguments.seconds).await;
     let killed = Instant::now();
     fleet.cluster.node_mut(REPLACED_NODE).kill();

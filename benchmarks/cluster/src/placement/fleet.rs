@@ -10,13 +10,14 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 pub(super) const SPARE_NODE: u64 = 7;
-/// Shortened from the default, like [`SETTLE`]. The limits on moves and transfers keep their defaults.
+/// The time until a silent node counts as dead. Like [`SETTLE`], it is shorter than the default. The limits
+/// on moves and leader transfers keep their defaults.
 pub(super) const DEAD_AFTER: Duration = Duration::from_secs(10);
 const SETTLE: Duration = Duration::from_secs(2);
 const INITIAL_NODES: u64 = 3;
 const DEADLINE: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The driver has finished when its plan stays empty for this long. Longer than [`SETTLE`].
+/// The placement driver has finished when its plan stays empty for this long. Longer than [`SETTLE`].
 const QUIET_PERIOD: Duration = Duration::from_secs(5);
 
 pub(super) struct Fleet {

@@ -18,10 +18,11 @@ use tokio_util::sync::CancellationToken;
 /// The number of groups that are verified concurrently.
 const READS_IN_FLIGHT: usize = 64;
 
-/// A command that appends its number to a value.
+/// The record of one command, which appends its sequence number to the value of a key.
 struct Sample {
     number: usize,
-    /// The scheduled time, from which the latency counts, so that a stall cannot hide commands.
+    /// The time at which the command was scheduled. Latency counts from this time, which avoids coordinated
+    /// omission.
     due: Instant,
     latency: Duration,
     is_acknowledged: bool,

@@ -38,8 +38,8 @@ pub(super) fn overhead_us() -> f64 {
 /// Times the queue operations of an apply thread: before and after taking an item, it checks whether another
 /// thread has work, and afterwards it charges the tenant.
 fn time_fair_queue(queue: &mut FairQueue<usize>) -> Duration {
-    // The tenants that are running on other threads. Each tenant is checked against them before it gets
-    // another turn.
+    // The tenants that are running on other threads. Each tenant is checked against this list before its next
+    // item is taken.
     let running: [usize; 2] = black_box([0, 1]);
     let is_eligible = |tenant: usize| {
         running.iter().filter(|running_tenant| **running_tenant == tenant).count() < CONCURRENCY_PER_TENANT

@@ -126,7 +126,8 @@ impl Nodes {
     }
 }
 
-/// Returns a sharding whose ranges the driver neither splits nor merges, with borders at these key numbers.
+/// Returns sharding options with borders at these key numbers. The placement driver neither splits nor merges
+/// the ranges.
 fn fixed_sharding(
     partitioning: Partitioning,
     borders: impl IntoIterator<Item = u64>,

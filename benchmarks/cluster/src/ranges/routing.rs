@@ -1,5 +1,5 @@
-//! Compares the CPU time of routed and unrouted commands. The variants alternate in turns so short that
-//! changes in machine speed affect all equally.
+//! Compares the CPU time of routed and unrouted commands. The variants alternate in time slices (turns) so
+//! short that changes in machine speed affect all equally.
 
 use super::{Arguments, Nodes, fixed_sharding, key, put};
 use crate::{
@@ -24,12 +24,13 @@ struct Variant {
     name: &'static str,
     group: GroupHandle,
     is_routed: bool,
-    /// Numbers of keys in the middle range, so that the batching of commands equals that of an unsharded group.
+    /// The numbers of the keys to write. They are all in the middle range, so that commands are batched as in
+    /// an unsharded group.
     keys: Arc<[u64]>,
     turns: Vec<Turn>,
 }
 
-/// CPU time per command, in microseconds.
+/// The CPU time per command in one time slice, in microseconds.
 struct Turn {
     nodes: f64,
     client: f64,

@@ -15,7 +15,7 @@ use tokio::{
 };
 
 const SIZES: [u64; 3] = [3, 6, 9];
-/// A multiple of every size, so that replicas and leaders can be spread evenly.
+/// A multiple of every cluster size, so that replicas and leaders can be spread evenly.
 const RANGES: u64 = 18;
 const KEYS_PER_RANGE: u64 = 1_000;
 const TURNS_PER_SECOND: u32 = 4;
@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 struct Sample {
     nodes: Nodes,
     group: GroupHandle,
-    /// The CPU time of each node in the measured turns.
+    /// The CPU time that each node has used during the measurement.
     cpu: Vec<Duration>,
     sent: u64,
 }

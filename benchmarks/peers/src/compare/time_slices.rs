@@ -10,8 +10,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use std::{convert::Infallible, time::Duration};
 use tokio::time::interval;
 
-/// Far below every system's election timeout. Two seconds are a multiple of two slices, so each system runs
-/// for exactly half of a workload.
+/// How long one system runs before the other resumes. It is far below every system's election timeout. Two
+/// seconds are a whole number of pairs of slices, so each system runs for exactly half of a workload.
 const TIME_SLICE: Duration = Duration::from_millis(200);
 
 /// A guard that keeps processes suspended until it is dropped.

@@ -9,11 +9,12 @@ use crate::{
 use anyhow::{Result, bail};
 use std::time::{Duration, Instant};
 
-/// The length of one throughput sample, including its lead-in.
+/// The length of one throughput sample, including its unmeasured start (`LEAD_IN`).
 const WINDOW: Duration = Duration::from_secs(3);
 const WINDOWS_MIN: usize = 6;
-/// Lower bounds for the first workload of a cluster, in case noise ends the warm-up early. With many regions, a JVM's
-/// compilers compete with hundreds of threads, so their share stays low while throughput rises for three minutes.
+/// The minimum warm-up times for the first workload of a cluster, in case noise ends the warm-up early. A
+/// sharded cluster needs longer: with many RheaKV regions, a JVM's compilers compete with hundreds of
+/// threads, so their share of the CPU time stays low while throughput rises for three minutes.
 const COLD_MIN: Duration = Duration::from_secs(30);
 const COLD_SHARDED_MIN: Duration = Duration::from_secs(240);
 const TIMEOUT: Duration = Duration::from_secs(900);
@@ -70,7 +71,8 @@ fn compiler_share(before: &Threads, after: &Threads) -> f64 {
     compiling as f64 / total.max(1) as f64
 }
 
-/// Compares thirds instead of a fixed span, so that a slow rise is still noticed late in a long warm-up.
+/// Returns whether the warm-up has finished. Compares thirds of all windows instead of a fixed span, so that
+/// a slow rise in throughput is still noticed late in a long warm-up.
 fn is_stable(windows: &[Window]) -> bool {
     if windows.len() < WINDOWS_MIN {
         return false;

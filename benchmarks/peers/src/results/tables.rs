@@ -31,7 +31,8 @@ fn format_pair([ours, theirs]: [String; 2]) -> String {
 }
 
 impl Comparison {
-    /// Divides within each round, which cancels changes in the machine's speed.
+    /// Formats the ratio of the two systems' values of `metric`. The ratio is taken within each round, which
+    /// cancels changes in the machine's speed.
     fn ratio(&self, metric: Metric) -> String {
         format_summary(self.rounds.iter().filter_map(metric).map(|[ours, theirs]| ours / theirs))
     }

@@ -15,7 +15,7 @@ use anyhow::{Context, Result};
 use clap::builder::PossibleValue;
 use serde::{Deserialize, Serialize};
 
-/// This scenario and the next measure Quorate without a peer.
+/// The scenarios `threads` and `load` measure Quorate alone, without another system to compare with.
 pub(crate) const THREADS: &str = "threads";
 pub(crate) const LOAD: &str = "load";
 const ALL: &str = "all";

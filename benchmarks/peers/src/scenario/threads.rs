@@ -18,7 +18,7 @@ use tokio::{
     time::sleep,
 };
 
-/// The kinds of threads whose work cannot move to another thread.
+/// The names of the threads whose work cannot move to another thread. `shard` is the thread of a Raft worker.
 const SERIAL_THREADS: [&str; 2] = ["shard", "log-writer"];
 /// The time spent in a Raft worker's steps, on whichever thread they ran. Older versions lack this metric.
 const BUSY_METRIC: &str = "quorate_shard_busy_seconds_total{";

@@ -20,7 +20,8 @@ const PLUGIN: &str = "peers/plugin@1";
 const DEADLINE: Duration = Duration::from_secs(300);
 /// The number of groups that are created concurrently.
 const CREATES_IN_FLIGHT: usize = 32;
-/// The highest limits on idempotency keys that a group can have. The defaults would fill within seconds.
+/// The highest limits on idempotency keys that a group can have. A workload would reach the default limits
+/// within seconds.
 const IDEMPOTENCY_KEYS_MAX: u64 = 1_000_000;
 const IDEMPOTENCY_BYTES_MAX: u64 = 256 << 20;
 

@@ -60,10 +60,11 @@ pub(crate) fn compiled(path: &Path) -> PluginUnderTest {
     static CACHE: Mutex<BTreeMap<PathBuf, Compiled>> = Mutex::new(BTreeMap::new());
     let compiled =
         CACHE.lock().unwrap_or_else(PoisonError::into_inner).entry(path.to_owned()).or_default().clone();
-    // The map is unlocked here, so other plugins can be compiled concurrently.
+    // The mutex of `CACHE` is released by now, so other plugins can be compiled concurrently.
     let plugin = compiled
         .get_or_init(|| {
-            // Concurrent tests wait for the first one's code in the cache, instead of all compiling it.
+            // With this file lock, concurrent test processes wait until the first has put the compiled code
+            // into the cache, instead of all compiling the plugin.
             let lock = Path::new(env!("CARGO_TARGET_TMPDIR")).join(path.file_name().unwrap());
             let lock = fs::File::create(lock.with_extension("lock")).unwrap();
             lock.lock().unwrap();
@@ -76,7 +77,7 @@ pub(crate) fn compiled(path: &Path) -> PluginUnderTest {
     PluginUnderTest { plugin, digest, limits: GroupLimits::default() }
 }
 
-/// Whether `LANGUAGE-NAME.wasm` imports `range`, and whether it exports `resharding`.
+/// Returns whether `LANGUAGE-NAME.wasm` imports `range`, and whether it exports `resharding`.
 pub(crate) fn range_interfaces(language: &str, name: &str) -> (bool, bool) {
     let checked =
         engine().check(&fs::read(directory().join(format!("{language}-{name}.wasm"))).unwrap()).unwrap();

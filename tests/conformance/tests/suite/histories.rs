@@ -1,6 +1,7 @@
-//! Runs random histories on real components. Three replicas restart, lose commits, are evicted, install
-//! snapshots, take foreground and background checkpoints, and receive queries and lifecycle callbacks. They
-//! must agree on all outcomes, fuel and state. One replica of a store machine runs without rewinding.
+//! Runs random histories (sequences of actions on three replicas of one log) on real components. The replicas
+//! restart, lose commits, are evicted, install snapshots, take foreground and background checkpoints, and
+//! receive queries and lifecycle callbacks. They must agree on all outcomes, fuel and state. One replica of a
+//! store machine runs without rewinding.
 
 use crate::components::{component, config, engine, load, subject};
 use bytes::Bytes;

@@ -1,4 +1,5 @@
-//! Mass expiry in the `naming` plugin stays within the default fuel limit.
+//! Tests that the `naming` plugin stays within the default fuel limit when many service instances expire
+//! together.
 
 use crate::components::component;
 use quorate_replica::{EntryBody, in_memory::InMemoryReplica, ports::Outcome};
@@ -50,7 +51,7 @@ impl Registry {
     }
 }
 
-/// An instance whose metadata is expensive to parse.
+/// Returns a service instance whose metadata is expensive to parse.
 fn instance(port: u16) -> String {
     let metadata: Vec<String> = (0..300).map(|key| format!(r#""{key}":"""#)).collect();
     format!(r#"{{"ip":"127.0.0.1","port":{port},"metadata":{{{}}}}}"#, metadata.join(","))

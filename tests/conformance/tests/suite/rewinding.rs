@@ -1,4 +1,5 @@
-//! A rewound instance of each language's plugin has the memory, globals and tables of a new one.
+//! Tests that a rewound instance of each language's plugin has the same memory, globals and tables as a new
+//! instance.
 
 use crate::{
     components::{component_unless_skipped, config, load},
@@ -10,7 +11,8 @@ use quorate_replica::ports::Outcome;
 use quorate_script::{PluginUnderTest, ScriptReplica};
 use serde_json::json;
 
-/// Enough entries, with a query after each, for the saved pages to be trimmed once.
+/// Enough entries, with a query after each, for the engine to trim the memory pages that it has saved for
+/// rewinding once.
 const ENTRIES: u64 = 10;
 
 /// Applies entries of varying sizes with a query after each, and returns the reply and fuel of every call.

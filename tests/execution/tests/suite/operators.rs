@@ -1,4 +1,5 @@
-//! Every operator that a plugin may contain: its results for edge values, and its fuel.
+//! Checks every WebAssembly operator that a plugin may contain against its recorded fuel and results for edge
+//! values.
 
 use crate::{
     record::Results,
@@ -26,10 +27,12 @@ const NAMESPACES: [&str; 18] = [
     "i32", "i64", "f32", "f64", "v128", "i8x16", "i16x8", "i32x4", "i64x2", "f32x4", "f64x2", "memory",
     "table", "local", "global", "ref", "data", "elem",
 ];
-/// Names in the parser that are not mnemonics. `semantics` has a typed `select`, and a block always has an `end`.
+/// Operator names in `wasmparser` that are not mnemonics of the text format. They are covered anyway: the
+/// `semantics` module has a typed `select`, and every block has an `end`.
 const NO_MNEMONIC: [&str; 3] = ["typed_select", "typed_select_multi", "end"];
 
-/// Three operands each. An operand is read from the low bytes of its number.
+/// The test inputs, with three operands each. An operand narrower than 128 bits is read from the low bytes of
+/// its number.
 const OPERANDS: [[u128; 3]; 8] = [
     // As an address, 520 is in the range that the reply includes.
     [0x0123_4567_89ab_cdef_4004_0000_0000_0208, 0xfedc_ba98_7654_3210_bff8_0000_0000_0003, 5],
@@ -40,7 +43,7 @@ const OPERANDS: [[u128; 3]; 8] = [
     [0x8000_0000_0000_0000_8000_0000_0000_0000, u128::MAX, 0],
     // Signaling NaNs and infinities.
     [0x7ff0_0000_0000_0000_7ff0_0001_7f80_0001, 0xff80_0000_7f80_0000_7ff0_0000_7f80_0000, 1],
-    // Halves, which test rounding.
+    // Floats such as 1.5 and -2.5, which test rounding.
     [0x4f00_0000_bf00_0000_c020_0000_3fc0_0000, 0x0000_0001_8000_0000_4060_0000_4020_0000, 2],
     [
         0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c834,

@@ -1,4 +1,5 @@
-//! A compiled component of the corpus, and the measurements that the records hold.
+//! Compiles a component of the test corpus, and takes the measurements that are compared with the files in
+//! `records/`.
 
 use bytes::Bytes;
 use quorate_machine::{CodeCacheConfig, CompiledPlugin, Engine, EngineConfig, on_plugin_stack};
@@ -64,7 +65,8 @@ impl Subject {
         }
     }
 
-    /// The outcome and fuel of a command, the least budget with which it does not trap, and the replica's digest.
+    /// Returns, as text, the outcome and fuel of a command, the smallest fuel budget with which it does not
+    /// trap, and the replica's digest.
     pub(crate) fn measure(&self, command: &[u8], limits: &GroupLimits) -> String {
         let call = self.apply(command, limits);
         let mut result = self.outcome(&call);

@@ -1,6 +1,6 @@
-//! Cases with a hostile `save` or `load` in background checkpoints. The twin replica never prepares a
-//! checkpoint in advance, and restarts before each step. Neither the timing of a save nor the instance that
-//! performs it may affect the results.
+//! Cases with a hostile `save` or `load` in background checkpoints. Each case runs on two replicas, of which
+//! the second never prepares a checkpoint in advance, and restarts before each step. Neither the timing of a
+//! save nor the instance that performs it may affect the results.
 
 use super::{ENDLESS_LOOP, TRAP_ON_X, UNIT_OK, snapshots::counter};
 use crate::{
@@ -127,8 +127,8 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "memory allocated before and after a background checkpoint",
-            // The successor instance does not inherit the memory that was allocated before the checkpoint,
-            // but repeats the allocations of the commands since then.
+            // The instance that takes over after the checkpoint does not inherit the memory that was
+            // allocated before it, but repeats the allocations of the commands since then.
             &counter().apply(&format!("{grow} {increment}")),
             vec![
                 command("x", replies_number(1)),

@@ -94,7 +94,8 @@ pub(super) fn cases() -> Vec<Case> {
             &Guest::memory()
                 .apply(&format!("{increment} {reply_with_count}"))
                 .lifecycle("(i64.store (i32.const 64) (i64.const 1000))"),
-            // The callback's write affects neither the command count nor the twin replica.
+            // The callback's write to memory must neither change the command count nor make the replicas
+            // diverge.
             vec![
                 command("", replies_number(1)),
                 callback(LEADER_START, 0),

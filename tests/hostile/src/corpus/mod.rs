@@ -1,4 +1,4 @@
-//! The corpus of hostile plugins, grouped by topic.
+//! The corpus of hostile plugins. Each submodule holds one category of test cases, which a `Topic` describes.
 
 mod abi;
 mod background;
@@ -18,9 +18,9 @@ mod upgrades;
 
 use crate::Case;
 
-/// A set of related hostile cases, which one test runs.
+/// A category of hostile cases. Each category has one module and one test.
 pub struct Topic {
-    /// The name of the topic's module and test.
+    /// The name of the category's module and test.
     pub name: &'static str,
     /// The heading that the `list` example prints.
     pub title: &'static str,
@@ -29,7 +29,7 @@ pub struct Topic {
 
 macro_rules! topics {
     ($($name:ident: $title:expr;)*) => {
-        /// All topics of the corpus.
+        /// All categories of test cases in the corpus.
         pub const TOPICS: &[Topic] =
             &[$(Topic { name: stringify!($name), title: $title, cases: $name::cases }),*];
     };

@@ -146,8 +146,8 @@ pub(super) fn cases() -> Vec<Case> {
                 "(i64.store (i32.const 256) (i64.add (i64.load (i32.const 256)) (i64.const 1)))
                 (call $ok (i32.const 256) (i32.const 8))",
             ),
-            // The commands of one entry share an instance. The next entry gets a fresh one, on the twin
-            // replica too.
+            // The commands of one entry share an instance. The next entry gets a fresh instance, whether or
+            // not the replica has restarted.
             vec![
                 entry([("a", replies_number(1)), ("b", replies_number(2))]),
                 Step::Restart,

@@ -1,4 +1,5 @@
-//! Runs every hostile plugin.
+//! Runs every hostile plugin, with one test for each category of cases (`corpus::Topic`), and checks that no
+//! category lacks a test.
 
 mod damaged;
 
@@ -8,7 +9,8 @@ use std::{collections::BTreeSet, sync::OnceLock};
 /// The minimum size of the corpus, which guards against losing cases by accident.
 const CASES_MIN: usize = 40;
 
-/// Returns the cases of a topic. They are built only once, because some components are large.
+/// Returns the cases of the category named `topic`. They are built only once, because some components are
+/// large.
 fn cases(topic: &str) -> &'static [Case] {
     static CASES: [OnceLock<Vec<Case>>; corpus::TOPICS.len()] =
         [const { OnceLock::new() }; corpus::TOPICS.len()];

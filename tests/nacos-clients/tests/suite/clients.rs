@@ -96,7 +96,7 @@ async fn programs_with_nacos_clients_survive_node_and_gateway_failures() {
     };
     let directories = ["old-python", "python", "go", "java"].map(directory);
     deployment.cluster.node_mut(KILLED_NODES[0]).kill();
-    // The old client does not reconnect, so it gets a gateway that is never restarted.
+    // The old Python client does not reconnect, so it gets a gateway that is never restarted.
     let server = |gateway: usize| format!("127.0.0.1:{}", deployment.port(gateway));
     let others = format!("{},{}", server(0), server(1));
     let old = Program::start("Python 2.0", old_python, &server(2), &directories[0]);

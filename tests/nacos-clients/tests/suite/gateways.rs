@@ -41,7 +41,8 @@ async fn instances_survive_gateway_crash_if_owner_reconnects() {
     };
     wait_for_push(&mut subscriber, &[80]).await;
     deployment.kill_gateway(0);
-    // Like a real client, the owner reconnects to another gateway and registers again.
+    // Like a real client, the client that registered the instance reconnects to another gateway and registers
+    // it again.
     let owner = Client::connect(deployment.port(1)).await;
     owner.register("orders", 80).await;
     owner.register("other", 81).await;

@@ -46,8 +46,8 @@ fn check_http(checks: &mut Checks) {
     checks.send(poll, "Long-Pulling-Timeout: 30000\r\nVipserver-Tag: blue", b"", 200, "only%02g%01");
 }
 
-/// Waits until the `current` flags of the clients that listen to `subject`, a config or a service, equal
-/// `expected`.
+/// Waits until the listener summary of `subject`, a config or a service, reports the `expected` values of
+/// `current`, one for each listening client.
 async fn assert_reported(deployment: &Deployment, subject: &Value, expected: Value) {
     let cluster = quorate_client::Client::connect(deployment.cluster.addresses()).await.expect("a client");
     let reported = wait::until("the clients are reported", WAIT_TIMEOUT, async || {

@@ -1,4 +1,5 @@
-//! Cases for the gateway's HTTP server. They share the cluster of `parameters`.
+//! Test cases for the gateway's HTTP server. They run on the cluster that the test in the `parameters` module
+//! starts.
 
 use super::checks::Checks;
 use quorate_cluster::wait::{self, WAIT_TIMEOUT};

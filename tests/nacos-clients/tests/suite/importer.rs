@@ -1,5 +1,5 @@
-//! Tests of imports from a mock server that reproduces the quirks of Nacos 1 and 2. The cases share the
-//! cluster of `parameters`.
+//! Tests of imports from a mock server that reproduces the quirks of Nacos 1 and 2. The cases run on the
+//! cluster that the test in the `parameters` module starts.
 
 use super::checks::Checks;
 use quorate_nacos_clients::Deployment;

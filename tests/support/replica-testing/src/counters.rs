@@ -38,7 +38,7 @@ pub enum Flaw {
     Border(&'static str),
     /// `adopt` returns an error at every index that is a multiple of this.
     AdoptFails(u64),
-    /// `adopt` reads nothing.
+    /// `adopt` ignores the slice without reading it.
     AdoptIgnores,
 }
 
@@ -173,7 +173,7 @@ fn rejection() -> Call {
 
 impl Counters {
     /// Runs a state-changing call, and updates the timer. The fuel depends on the range's bounds, so that a
-    /// rebuild that passes different bounds to the plugin diverges.
+    /// replica diverges if it passes different bounds to the plugin when it replays the call.
     fn run_mutation(
         &mut self,
         mut store: Overlay,

@@ -118,8 +118,8 @@ impl VolatileDisk {
         self.disk().sync_fault.is_some()
     }
 
-    /// Makes only the last file with this extension durable, as a kernel that reorders writes may do. It also works
-    /// without power. `directory` is relative to [`Self::path`].
+    /// Makes only one file durable, the last by name with this extension, as a kernel that reorders writes
+    /// may do. This also works after a power cut. `directory` is relative to [`Self::path`].
     ///
     /// # Errors
     /// If there is no such file.

@@ -1,4 +1,5 @@
-//! The typed probe plugin in Rust, as specified by `tests/typed/README.md`.
+//! The Rust version of `probe`, the plugin with which every typed SDK is tested. `tests/typed/README.md`
+//! specifies it.
 
 #[cfg(test)]
 mod tests;

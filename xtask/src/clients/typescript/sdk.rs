@@ -1,4 +1,5 @@
-//! The typed guest SDK and the plugins that use it, which share the client's compiler and linters.
+//! Checks and tests the typed TypeScript guest SDK and the plugins that use it, with the client's compiler
+//! and linters. This runs on a copy of the sources in the cache.
 
 use super::{Workspace, download, npm, share_tools, workspace};
 use crate::{cargo, clients::VECTORS, paths, stamp};
@@ -7,7 +8,7 @@ use std::{fs, path::PathBuf};
 
 const SDK: &str = "guest-sdk/js/quorate";
 const TEMPLATE: &str = "guest-sdk/js/template/typed";
-/// The package and the tools' settings, which become the root of the copy.
+/// The directory with the npm package and the tools' settings, which becomes the root of the copy.
 const ROOT: &str = "guest-sdk/js/tests/workspace";
 /// The sources to copy. They keep their paths, so that relative imports work.
 const SOURCES: [&str; 3] = ["guest-sdk/js", "tests/typed/typescript", "examples/booking/seats"];

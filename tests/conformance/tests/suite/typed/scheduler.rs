@@ -1,4 +1,4 @@
-//! Scheduled calls. The log time starts at 1,000 ms.
+//! Tests the scheduled calls of typed plugins. The log time starts at 1,000 ms.
 
 use super::probe::{Probe, events};
 use serde_json::json;

@@ -47,7 +47,6 @@ thread_local! {
     static CALLBACKS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
-/// The state machine of the `faulty` plugin.
 #[derive(Debug, Default)]
 pub struct Faulty {
     state: State,

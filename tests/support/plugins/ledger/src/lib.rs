@@ -174,7 +174,8 @@ impl MemoryResharding for Ledger {
         let mut has_deadline = false;
         while let Some((position, mut account)) = Account::read(slice)? {
             let key = key_at(context, &position);
-            // The first range can still take its own slice back.
+            // Only the first range adopts this account, so that it can still take back a slice that it has
+            // released.
             if key == b"!refused" && !context.bounds().start.is_empty() {
                 return Err(io::Error::other("this account stays in the first range"));
             }

@@ -26,7 +26,8 @@ impl Reference {
         Ok(())
     }
 
-    /// Returns the expected applied point at `index`, if any replica has applied that entry.
+    /// Returns the `AppliedPoint` that every replica must have after the entry at `index`, or `None` if no
+    /// replica has applied that entry yet.
     pub(super) fn point(&self, index: u64) -> Option<&AppliedPoint> {
         self.0.get(&index).map(|(_, point)| point)
     }

@@ -203,7 +203,8 @@ fn random_body(fuzz: &Fuzz, random: &mut Random, time_ms: u64, last_checkpoint: 
     match random.below(17) {
         0 => EntryBody::Checkpoint { time_ms },
         14 => EntryBody::BackgroundCheckpoint { time_ms },
-        // Some takeovers are duplicates, or refer to a checkpoint that a later one has made obsolete.
+        // Some `TakeOver` entries are duplicates, or refer to a checkpoint that a later one has made
+        // obsolete.
         15 | 16 => EntryBody::TakeOver { time_ms, checkpoint: last_checkpoint },
         1 if random.below(2) == 0 => EntryBody::ComputeDigest { time_ms },
         1 => EntryBody::Empty,
