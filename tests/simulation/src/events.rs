@@ -33,11 +33,11 @@ pub(crate) enum Event {
     Observe { node: NodeId, incarnation: u64, group: GroupId },
     /// The write of a store machine's snapshot completes.
     SnapshotWritten { node: NodeId, incarnation: u64, group: GroupId },
-    /// A sync of a store machine's state ends.
+    /// A store machine's state has been synced to disk, or the sync has failed.
     StateSynced { node: NodeId, incarnation: u64, group: GroupId },
-    /// A measurement of a store machine's state ends.
+    /// The scan that measures the size of a store machine's state ends.
     StateMeasured { node: NodeId, incarnation: u64, group: GroupId },
-    /// A background checkpoint is prepared, and ready to take over.
+    /// A background checkpoint is prepared, so that its replica can switch to it.
     CheckpointPrepared { node: NodeId, incarnation: u64, group: GroupId },
     /// The compilation of a plugin ends.
     Compiled { node: NodeId, incarnation: u64, plugin: CodeId },
@@ -66,7 +66,7 @@ pub(crate) enum Event {
     Crash { node: NodeId, incarnation: u64 },
     /// A node that is down starts again.
     Start { node: NodeId, incarnation: u64 },
-    /// A machine that has been suspended since the time `since` resumes.
+    /// A node that has been suspended since the time `since` resumes.
     Resume { node: NodeId, incarnation: u64, since: Duration },
     /// A node has capacity for plugin instances again.
     RoomAgain { node: NodeId, incarnation: u64 },

@@ -45,7 +45,7 @@ fault_kinds! {
     Disk = "disk";
     /// Disks complete no writes for a while.
     Stall = "stall";
-    /// Disks and machines are slow.
+    /// Disks, appliers and observers are slow.
     Slow = "slow";
     /// Clocks run at different speeds.
     Drift = "drift";
@@ -53,7 +53,7 @@ fault_kinds! {
     ClockJump = "jump";
     /// Nodes have no capacity for more plugin instances.
     InstanceCapacity = "room";
-    /// Machines are suspended and later resumed.
+    /// Nodes are suspended, like a paused virtual machine, and later resumed.
     Suspend = "suspend";
     /// Snapshots are lost in transit.
     LostSnapshot = "lost-snapshot";
@@ -83,7 +83,7 @@ fault_kinds! {
     Observers = "observers";
     /// Groups are backed up, restored, forked and undeleted.
     Backups = "backups";
-    /// The archive's store fails, loses responses, and executes requests late.
+    /// The archive's object store fails, loses responses, and executes requests after they have timed out.
     Store = "store";
     /// Backup and restore clients hang or are killed.
     Clients = "clients";

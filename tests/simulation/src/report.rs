@@ -144,7 +144,7 @@ coverage! {
     callbacks = "callbacks";
     /// Timers of plugins that fired.
     timers_fired = "timers fired";
-    /// Queries whose observer instance had missed the requested state.
+    /// Queries that an observer could not run, because the replica had advanced past their read point.
     observers_behind = "observers that missed a state";
     /// Observer instances that had to be re-created after a fault.
     observers_renewed = "observers re-created";
@@ -172,7 +172,7 @@ coverage! {
     syncs_after_finalization = "states synced after finalization";
     /// Syncs that the disk failed.
     syncs_failed = "state syncs failed";
-    /// State scans that measured a state in place of a snapshot.
+    /// Scans that measured the size of a state, in place of a snapshot.
     states_measured = "states measured";
     /// Compactions that no snapshot covered.
     compactions_without_snapshot = "logs compacted without a snapshot";
@@ -188,7 +188,7 @@ coverage! {
     snapshots_lost = "snapshots lost";
     /// Transfers that their senders cancelled.
     transfers_cancelled = "snapshot transfers cancelled";
-    /// Transfers that a newer one displaced at the receiver.
+    /// Snapshot transfers that a newer transfer displaced at the receiver.
     transfers_displaced = "snapshot transfers displaced";
     /// Watches that resumed without a gap.
     watches_resumed = "watches resumed";
@@ -210,13 +210,13 @@ coverage! {
     consumers_changed = "consumers changed";
     /// Commands that failed with `STREAM_FULL`.
     streams_full = "commands refused by a full stream";
-    /// Keyed commands that received their first outcome again.
+    /// Commands that repeated an idempotency key, and received its stored outcome.
     keys_repeated = "keyed commands repeated";
     /// Commands that failed with `IDEMPOTENCY_KEY_REUSED`.
     keys_reused = "idempotency keys reused";
     /// Commands that failed with `IDEMPOTENCY_KEYS_FULL`.
     keys_full = "idempotency keys over the limit";
-    /// Tickets of deleted groups that their successors refused.
+    /// Session tickets of deleted groups that a new group of the same name refused.
     old_tickets_refused = "tickets of deleted groups refused";
     /// Reads of the audit log by a tenant whose name was used before.
     recreated_tenants_audited = "audit logs of re-created tenants";
@@ -391,7 +391,7 @@ coverage! {
     slices_adopted = "ranges: slices adopted";
     /// Refused slices that their sources took back.
     slices_returned = "ranges: slices returned";
-    /// Parts that a target kept until the rest of their slice arrived.
+    /// Parts of slices that a target range kept until the rest of the slice arrived.
     slice_parts = "ranges: slice parts";
     /// Emptied ranges that were deleted.
     ranges_deleted = "ranges: ranges deleted";
@@ -401,7 +401,7 @@ coverage! {
     routed_requests = "ranges: routed requests";
     /// Requests for a key of another range.
     requests_redirected = "ranges: requests redirected";
-    /// Requests that met a slice in flight or a fenced range.
+    /// Requests that were refused because their key was in a slice in flight, or their range was fenced.
     requests_paused = "ranges: requests paused";
     /// Events that a watcher of the sharded group received.
     events_merged = "ranges: events merged";

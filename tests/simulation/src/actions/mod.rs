@@ -47,7 +47,7 @@ use quorate_types::{
 };
 use std::{collections::BTreeSet, time::Duration};
 
-/// The share of fault injections that also suspend a machine.
+/// The share of fault injections that also suspend a node.
 const SUSPENSIONS_PER_MILLE: u64 = 60;
 /// The share of fault injections that also start or stop throttling on a node.
 const THROTTLING_PER_MILLE: u64 = 100;
@@ -218,7 +218,8 @@ impl Simulation {
         self.notify_raft(node, [Input::Throttle(groups)]);
     }
 
-    /// Suspends a random machine for a while. Its events are deferred until it resumes.
+    /// Suspends a random node for a while, like a paused virtual machine. Its events are deferred until it
+    /// resumes.
     fn suspend(&mut self) {
         let id = NodeId(self.random.suspensions.between(1, self.plan.nodes));
         let duration = Duration::from_millis(self.random.suspensions.between(50, 5_000));
@@ -233,7 +234,7 @@ impl Simulation {
         self.schedule(duration, Event::Resume { node: id, incarnation, since });
     }
 
-    /// Resumes a machine that has been suspended since the time `since`.
+    /// Resumes a node that has been suspended since the time `since`.
     pub(crate) fn resume(&mut self, id: NodeId, since: Duration) {
         let (now, bug, is_healing) = (self.now, self.settings.bug, self.is_healing);
         self.last_disruption = now;
@@ -250,8 +251,8 @@ impl Simulation {
         led.into_iter().for_each(|group| self.start_read(id, group));
     }
 
-    /// For `Bug::LeaseOutlives`: slows down the clocks of all leaders, or restores all clocks to their normal
-    /// speed.
+    /// For `Bug::LeaseOutlivesTimeout`: slows down the clocks of all leaders, or restores all clocks to their
+    /// normal speed.
     fn slow_leader_clocks(&mut self, slow: bool) {
         if self.settings.bug != Some(Bug::LeaseOutlives) {
             return;

@@ -26,7 +26,8 @@ pub(crate) struct Recreation {
 impl Simulation {
     pub(super) fn remember_session(&mut self, group: GroupId, session: SessionId) {
         let catalog = self.catalog();
-        // A successor that is created before finalization cannot tell the sessions apart.
+        // A group that reuses the name before the upgrade is finalized cannot distinguish the old group's
+        // sessions from its own.
         if let Some(record) = catalog.group(group).filter(|_| catalog.level() >= Level::SAFEGUARDS) {
             self.recreation.sessions.entry(record.name.clone()).or_default().push((group, session));
         }

@@ -107,7 +107,7 @@ impl Simulation {
         }
     }
 
-    /// Adds an answer to a request without a session to the coverage.
+    /// Updates the coverage counters with the answer to a request that has no session.
     pub(crate) fn count_retention_answer(&mut self, answer: &Answer) {
         let coverage = &mut self.coverage;
         match answer {

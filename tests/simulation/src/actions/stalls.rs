@@ -45,7 +45,8 @@ impl Simulation {
         let until = self.now + duration;
         groups.push(GroupId::CATALOG);
         while self.now < until && self.checks.violation().is_none() && self.run_next_event() {
-            // A successor whose clock is trusted only near the end has had no time to take over.
+            // Exempt each group that lacked an eligible successor at any moment. A voter whose clock becomes
+            // trusted only near the end has had no time to take over.
             groups.retain(|group| self.others_could_lead(leader, *group));
         }
         for group in groups {

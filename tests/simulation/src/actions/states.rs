@@ -15,7 +15,8 @@ const DAMAGES_PER_MILLE: u64 = 80;
 const DOWNTIME_MS_MAX: u64 = 1_000;
 
 impl Simulation {
-    /// Occasionally reloads a node's snapshot settings, ends its snapshot interval, or measures its stores for a quota.
+    /// Occasionally changes a node's snapshot settings, or notifies its store machines that a periodic
+    /// snapshot or a size measurement for a quota is due.
     pub(super) fn maintain_states(&mut self, id: NodeId) {
         let input: fn() -> ApplyInput = match self.random.states.below(1_000) {
             0..10 => {

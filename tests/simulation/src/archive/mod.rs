@@ -25,7 +25,7 @@ pub(crate) enum Object {
     Mark,
 }
 
-/// Describes a base.
+/// The manifest of a base, which is a group's full state at one index.
 #[derive(Clone, Debug)]
 pub(crate) struct Manifest {
     identity: ReplayIdentity,
@@ -41,7 +41,7 @@ impl Manifest {
     }
 }
 
-/// One atomic request to the store.
+/// One atomic request to the object store.
 #[derive(Clone, Debug)]
 pub(crate) enum Write {
     Put(HistoryPart, Object),

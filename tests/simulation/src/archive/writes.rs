@@ -31,7 +31,8 @@ impl Write {
 }
 
 impl Archive {
-    /// Stores an export: the chunks that the newest base lacks, the entries, the manifest, and a mark.
+    /// Returns the writes that store an export: the chunks that the newest base lacks, the entries, the
+    /// manifest, and a progress marker.
     pub(crate) fn base_writes(
         &self,
         id: &HistoryId,
@@ -69,7 +70,8 @@ impl Archive {
         writes
     }
 
-    /// Executes a retention plan. The objects within a step are deleted in random order, as the plan allows.
+    /// Returns the writes that execute a retention plan. The objects within a step are deleted in random
+    /// order, as the plan allows.
     pub(crate) fn prune_writes(
         &self,
         id: &HistoryId,
@@ -93,7 +95,8 @@ impl Archive {
         writes
     }
 
-    /// Deletes the retired manifests and the unreferenced chunks whose grace period has ended.
+    /// Returns the writes that delete the retired manifests and the unreferenced chunks whose grace period
+    /// has ended.
     pub(crate) fn garbage_writes(&self, id: &HistoryId, now_ms: u64) -> Vec<Write> {
         let (mut old, mut needed) = (BTreeSet::new(), BTreeSet::new());
         for (part, object) in self.objects(id) {

@@ -63,7 +63,7 @@ impl ReferenceHistory {
         self.first_index() + self.applied.len() as u64
     }
 
-    /// Returns every point that a client may have seen.
+    /// Returns every applied point that a client may have seen.
     pub(super) fn points(&self) -> impl Iterator<Item = &AppliedPoint> {
         self.start.iter().chain(&self.applied).chain(&self.abandoned).map(|applied| &applied.point)
     }
@@ -274,7 +274,7 @@ impl Checks {
             .map(|(position, _)| position)
     }
 
-    /// Returns the points of a group's current history, in order.
+    /// Returns the applied points of a group's current history, in order.
     pub(crate) fn points(&self, group: GroupId) -> impl Iterator<Item = &AppliedPoint> {
         self.groups
             .get(&group)

@@ -103,7 +103,7 @@ invariants! {
     OneHistory = "only committed history is archived";
     /// Every listed index restores to the model's state, and stays listed for the retention period.
     Restorable = "every listed index restores";
-    /// No entry is compacted under a hold, and holds are bounded in time and in bytes.
+    /// No entry is compacted while a backup holds the log, and log holds are bounded in time and in bytes.
     Holds = "holds are honored and bounded";
     /// A group's name refers either to no group, or to a group whose replicas all have the imported state.
     ImportComplete = "a name refers to a complete group";
@@ -149,7 +149,8 @@ invariants! {
     CompactedIsDurable = "compacted entries are durable";
     /// Every write to a log continues the existing log.
     DiskOrder = "logs are written in order";
-    /// The placement driver's moves respect the bounds, pauses and disk limits.
+    /// The placement driver's moves respect the concurrency limits, the operator's pauses and the disk
+    /// limits.
     MovesBounded = "moves respect their limits";
     /// Rolling restarts, a stalled driver, and short or one-way partitions move no replica.
     NoNeedlessMoves = "brief faults move no replica";
@@ -160,8 +161,8 @@ invariants! {
     OneOwner = "each position has one owner";
     /// A key's state continues where its previous range left it.
     RangesEqualModel = "ranges equal an unsharded model";
-    /// A key's time never decreases, and increases when the key moves. Its deadlines fire once, and not
-    /// early.
+    /// The log time that a key sees never decreases, and increases when the key moves to another range. The
+    /// key's deadlines fire once, and not early.
     KeyTime = "a key's time and deadlines move with it";
     /// Once the faults end, the cluster heals and serves requests.
     Available = "a cluster without faults is available";

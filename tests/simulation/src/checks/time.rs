@@ -28,7 +28,7 @@ impl Checks {
     /// Checks a timestamp that a leader assigned, given that clocks drift by at most `drift_ppm_max`. As long
     /// as all replicas know the log time, it must advance by the elapsed time, even across leader changes.
     pub(crate) fn check_timestamp(&mut self, group: GroupId, timestamp: Timestamp, drift_ppm_max: u64) {
-        // An adoption can advance a range's time.
+        // Adopting a slice can advance a range's log time.
         if self.is_sharded && !group.is_catalog() {
             return;
         }

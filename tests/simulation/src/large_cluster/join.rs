@@ -1,4 +1,5 @@
-//! Executes plans after a node has joined, until none remains.
+//! Rebalances the cluster after a node has joined, by executing plans until the planner has no more
+//! decisions.
 
 use super::cluster::ZONES;
 use quorate_placement::{ClusterFacts, PlanOptions, plan};

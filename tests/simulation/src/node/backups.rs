@@ -53,7 +53,8 @@ impl Simulation {
         self.local_replica(id, group).filter(|local| responds && local.applied().index > 0)
     }
 
-    /// Exports a replica as it is, like `--local`, so the export may be older than earlier ones.
+    /// Exports a replica's local state without consulting the leader, like `--local`, so the export may be
+    /// older than earlier exports.
     pub(crate) fn export(&mut self, id: NodeId, history: &HistoryId) -> Option<Export> {
         let catalog = self.node_catalog(id);
         let group = catalog.group(history.group)?;
@@ -77,7 +78,8 @@ impl Simulation {
         })
     }
 
-    /// Answers a cursor with the replica's position, and the indexes of any entries that follow `stored`.
+    /// Answers a backup client's poll with the replica's position, and with the indexes of any entries after
+    /// the client's cursor `stored`.
     pub(crate) fn follow(
         &mut self,
         id: NodeId,

@@ -54,13 +54,13 @@ use std::{
     time::Duration,
 };
 
-/// A simulated machine and its durable state.
+/// A simulated node, with the state that outlives its process.
 pub(crate) struct Node {
     pub(crate) id: NodeId,
     /// Increases with every crash, so that the events of an earlier process can be dropped.
     pub(crate) incarnation: u64,
     pub(crate) clock: Clock,
-    /// The time until which the machine is suspended.
+    /// The time until which the node is suspended.
     pub(crate) suspended_until: Option<Duration>,
     pub(crate) disk: Disk,
     /// The time until which the disk completes no log write.
@@ -71,7 +71,8 @@ pub(crate) struct Node {
     pub(crate) supported_level: Level,
     /// The level that a release must support to open the node's data directory.
     pub(crate) stored_level: Level,
-    /// The node's configuration for local snapshots, without the level.
+    /// The node's configuration for local snapshots. Its `level` is unused, because `snapshot_policy` takes
+    /// that from `stored_level`.
     pub(crate) snapshot_settings: LocalSnapshotPolicy,
     /// The plugins whose files are on the node's disk.
     pub(crate) plugins: BTreeSet<PluginDigest>,

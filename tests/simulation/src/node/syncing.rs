@@ -1,4 +1,5 @@
-//! The durability of store machines: write buffering, syncs, measurements, and the checks that compaction loses nothing.
+//! Simulates the write buffering, disk syncs and size measurements of store machines, and checks that log
+//! compaction loses nothing.
 
 use super::{ApplyInput, Node};
 use crate::{
@@ -11,10 +12,11 @@ use quorate_replica::{StateSync, StoreSnapshot, ports::Snapshots};
 use quorate_types::{GroupId, Level, MachineKind, MemberRole, NodeId};
 
 const FAILED_SYNCS_PER_MILLE: u64 = 50;
-/// The approximate size that stores reach, so that they cross any lower threshold during a run.
+/// The approximate size that the states of store machines reach, so that they cross any lower `bytes_max`
+/// during a run.
 const STATE_BYTES: u64 = 300;
 
-/// Draws a node's settings. [`Node::snapshot_policy`] adds the level.
+/// Draws a node's settings for local snapshots. [`Node::snapshot_policy`] adds the cluster's level.
 pub(crate) fn draw_snapshot_settings(random: &mut Random) -> LocalSnapshotPolicy {
     let mode = match random.below(10) {
         0..2 => LocalSnapshots::Always,
@@ -139,7 +141,8 @@ impl Simulation {
         true
     }
 
-    /// Names a replica that could not rebuild a damaged state by itself, although its settings promise that.
+    /// Describes a replica that could not rebuild a damaged state by itself, although its node's settings
+    /// require local snapshots.
     pub(crate) fn missing_local_snapshot(&self, group: GroupId) -> Option<String> {
         self.member_nodes(group).into_iter().find_map(|id| {
             let node = &self.nodes[&id];

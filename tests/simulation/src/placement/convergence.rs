@@ -1,4 +1,5 @@
-//! The second phase: without faults and under a steady load, the driver finishes its work and stops deciding.
+//! The second phase of the placement scenario: without faults and under a steady load, the driver must finish
+//! its work and stop making decisions.
 
 use crate::{checks::Invariant, cluster::Simulation};
 use quorate_catalog::{CatalogState, Change, Group, NodeStatus};
@@ -139,7 +140,8 @@ impl Simulation {
     }
 }
 
-/// Whether two voters of an unpinned group share a zone, although an open node in an unused zone could take one.
+/// Returns whether two voters of an unpinned group share a zone, although an active node that is not draining
+/// could take one of them into an unused zone.
 fn can_use_another_zone(catalog: &CatalogState, group: &Group) -> bool {
     let zone = |id: NodeId| catalog.node(id)?.labels().get("zone").map(str::to_owned);
     let voters = || group.members.iter().filter(|member| member.role.is_voting());

@@ -1,4 +1,5 @@
-//! The third phase: disturbances of a balanced cluster that may move leaders, but no replica.
+//! The third phase of the placement scenario: disturbs a balanced cluster in ways that may move leaders, but
+//! must not move a replica.
 
 use crate::{checks::Invariant, cluster::Simulation};
 use quorate_types::{GroupId, NodeId, PlacementAction, PlacementDecision};
@@ -84,7 +85,7 @@ impl Simulation {
         self.start_node(node);
     }
 
-    /// Checks a decision that the catalog has accepted.
+    /// Checks that a decision that the catalog accepts during a disturbance is only a leadership transfer.
     pub(super) fn check_undisturbed(&mut self, decision: &PlacementDecision) {
         if let Some(disturbance) = self.placement.disturbance
             && !matches!(decision.action, PlacementAction::TransferLeader { .. })

@@ -172,7 +172,7 @@ bugs! {
     FinalizeUnasked = "finalize-unasked";
     /// A backup client receives entries that are not committed yet.
     ArchiveUncommitted = "archive-uncommitted";
-    /// A backup client's cursor is continued with the entries of another history.
+    /// A backup client's cursor continues across a recovery, with the entries of a different history.
     FollowAcrossRecovery = "follow-across-recovery";
     /// A manifest is written before its chunks.
     ManifestBeforeChunks = "manifest-before-chunks";
@@ -184,7 +184,7 @@ bugs! {
     EndlessHold = "endless-hold";
     /// The first replica of an import starts like that of a new, empty group.
     ImportFoundsEmpty = "import-founds-empty";
-    /// An import gets its name with only its first replica.
+    /// An imported group gets its name while it has only its first replica.
     NameBeforeMembers = "name-before-members";
     /// An imported group continues the indexes and terms of its source.
     KeepSourceIndex = "keep-source-index";
@@ -219,7 +219,7 @@ bugs! {
     IgnorePriorities = "ignore-priorities";
     /// A slice is sent to its target before its release is committed.
     AdoptUncommitted = "adopt-uncommitted";
-    /// A source takes a slice back when its target does not answer.
+    /// The source range takes a slice back when the target range does not answer.
     ReturnOnTimeout = "return-on-timeout";
     /// A recovered range keeps the bounds that its surviving log has.
     RecoveredKeepsBounds = "recovered-keeps-bounds";
@@ -241,9 +241,10 @@ bugs! {
     ForgetWrongRange = "forget-wrong-range";
     /// An emptied range is deleted while it has sessions.
     DeleteWithSessions = "delete-with-sessions";
-    /// An adoption does not advance the target's time past the release.
+    /// Adopting a slice does not advance the target range's log time past the time of the slice's release.
     AdoptBeforeStamp = "adopt-before-stamp";
-    /// A watch passes on events without waiting for a key's previous range.
+    /// A watch of a sharded group delivers an event without waiting for earlier events from the key's
+    /// previous range.
     MergeWithoutRound = "merge-without-round";
 }
 

@@ -48,7 +48,7 @@ pub(crate) struct Call {
 pub(crate) enum CallOrigin {
     Client(usize),
     Resharder(Leader),
-    /// The first half of a resharder's refresh: a read barrier on the catalog.
+    /// The first half of a resharder's refresh of its catalog: a read barrier on the catalog group.
     CatalogBarrier(Leader),
 }
 

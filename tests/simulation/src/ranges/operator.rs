@@ -122,8 +122,9 @@ impl Simulation {
         Some(Change::Ranges(RangeChange::Begin { range, generation: entry.generation, goal, nodes }))
     }
 
-    /// Makes the partner range lose its majority when this entry depends on a resharding step that one of the
-    /// partner's replicas still lacks. Recoveries at random times would rarely lose a release or an adoption.
+    /// Makes the other range of a resharding lose its majority if this entry depends on a step of that range
+    /// which one of its replicas still lacks. Recoveries at random times would rarely lose the release or the
+    /// adoption of a slice.
     pub(super) fn maybe_lose_step(&mut self, body: &EntryBody) {
         let other = self
             .partner_range(body)

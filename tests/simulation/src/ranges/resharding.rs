@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// The slice size limits. At these sizes, a slice holds about one to four keys.
 const SLICE_BYTES: [u32; 3] = [1, 60, 130];
-/// The share of parts that are halved, so that small slices also arrive in several entries.
+/// The share of slice parts that are cut in half, so that small slices also arrive in several entries.
 const HALVED_PER_MILLE: u64 = 200;
 
 /// A replica that considers itself the leader, in one incarnation of its node.

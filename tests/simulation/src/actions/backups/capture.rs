@@ -104,7 +104,7 @@ impl Simulation {
             let next = self.advance_job(process, &id, job);
             process.jobs.extend(next.map(|job| (id, job)));
         }
-        // Pruning by an old catalog would treat newer groups as purged.
+        // Pruning with an outdated catalog would treat newer groups as purged.
         if self.random.backups.chance(POLLS_PER_MILLE) && self.is_catalog_current() {
             self.poll_groups(process, catalog);
             if let Some(write) =

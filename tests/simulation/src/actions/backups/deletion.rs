@@ -1,9 +1,10 @@
-//! Deleting and undeleting groups.
+//! Deletes and undeletes groups, as an operator would.
 
 use crate::cluster::Simulation;
 use quorate_catalog::{CatalogState, LifecycleChange, Phase};
 
-/// The share of rounds after the last fault in which the operator cleans up detached groups.
+/// The share of rounds after the last fault in which the operator cleans up deleted groups and abandoned
+/// imports.
 const SETTLES_PER_MILLE: u64 = 150;
 
 impl Simulation {

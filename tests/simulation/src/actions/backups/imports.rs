@@ -1,4 +1,5 @@
-//! Restores and forks: a client replays to the target, begins an import, uploads the state, and finishes it.
+//! Simulates restores and forks. A client replays the archive up to the target index, begins an import,
+//! uploads the state, and finishes the import.
 
 use super::{history_of, store::replay};
 use crate::{
@@ -36,7 +37,7 @@ pub(super) struct Import {
 
 struct Payload {
     state: State,
-    /// Set only by a planted bug.
+    /// The snapshot's tail: the entries since the plugin saved its state. Set only by `Bug::ImportWithTail`.
     tail: Option<Box<SnapshotTail>>,
 }
 

@@ -39,7 +39,7 @@ const RECOVERIES_PER_MILLE: u64 = 60;
 #[derive(Default)]
 pub(crate) struct Backups {
     archive: Archive,
-    /// Requests that timed out, and that the store executes in the next round.
+    /// Requests that timed out, and that the object store executes in the next round.
     late_writes: Vec<(HistoryId, Write)>,
     /// Histories that received a base older than all their others, from a stale replica or a slow export.
     backfilled: BTreeSet<HistoryId>,
