@@ -286,9 +286,9 @@ impl LogWindow {
         let matching = entries
             .iter()
             .take_while(|entry| {
-                let fits = entry.index == expected && self.term_at(entry.index) == Some(entry.term);
+                let matches_log = entry.index == expected && self.term_at(entry.index) == Some(entry.term);
                 expected += 1;
-                fits
+                matches_log
             })
             .count();
         entries.truncate(matching);

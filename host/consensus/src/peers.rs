@@ -284,10 +284,10 @@ impl Peers {
 mod tests {
     use super::*;
 
-    const OWN: NodeId = NodeId(1);
+    const LOCAL_NODE: NodeId = NodeId(1);
 
     fn peers() -> Peers {
-        let mut config = RaftWorkerConfig::new(OWN, 1);
+        let mut config = RaftWorkerConfig::new(LOCAL_NODE, 1);
         config.wakes_per_tick_max = 3;
         Peers::new(&config)
     }
@@ -409,7 +409,7 @@ mod tests {
         assert_eq!(peers.beat_targets().collect::<Vec<_>>(), [NodeId(2), NodeId(3)]);
         peers.wake(GroupId(1));
         assert_eq!((peers.beat_targets().count(), peers.hibernating_count()), (0, 0));
-        peers.set_catalog_nodes(&BTreeSet::from([OWN, NodeId(3)]));
+        peers.set_catalog_nodes(&BTreeSet::from([LOCAL_NODE, NodeId(3)]));
         assert_eq!(peers.beat_targets().collect::<Vec<_>>(), [NodeId(3)]);
         peers.set_catalog_nodes(&BTreeSet::new());
         assert_eq!(peers.beat_targets().count(), 0);

@@ -290,9 +290,9 @@ impl RaftWorker {
             Input::Tick => {}
             Input::Unreachable { node } => self.on_unreachable(node, touched, effects),
             Input::Throttle(groups) => touched.extend(self.admission.set_throttled(groups, self.partition)),
-            Input::Open(start) => {
-                touched.push(start.group);
-                self.open(now, *start, effects);
+            Input::Open(state) => {
+                touched.push(state.group);
+                self.open(now, *state, effects);
             }
             Input::Close { group } => {
                 touched.push(group);
@@ -379,11 +379,11 @@ impl RaftWorker {
         }
     }
 
-    fn open(&mut self, now: Now, start: RaftState, effects: &mut Vec<Effect>) {
-        let group = start.group;
+    fn open(&mut self, now: Now, state: RaftState, effects: &mut Vec<Effect>) {
+        let group = state.group;
         self.close(group, effects);
-        let failed = failed_status(&start);
-        let opened = catch_unwind(AssertUnwindSafe(|| Replica::open(&self.config, start, now)));
+        let failed = failed_status(&state);
+        let opened = catch_unwind(AssertUnwindSafe(|| Replica::open(&self.config, state, now)));
         let slot = match opened.unwrap_or_else(|panic| Err(ReplicaFault(panic_message(&*panic)))) {
             Ok(mut replica) => {
                 replica.set_clocks(self.node.clocks.clone());

@@ -74,19 +74,19 @@ fn unknown_status(group: GroupId) -> ReplicaStatus {
     failed_status(&RaftState::joining(group, 0.into()))
 }
 
-pub(crate) fn failed_status(start: &RaftState) -> ReplicaStatus {
+pub(crate) fn failed_status(state: &RaftState) -> ReplicaStatus {
     ReplicaStatus {
-        group: start.group,
-        replica: start.replica,
-        is_witness: start.is_witness,
+        group: state.group,
+        replica: state.replica,
+        is_witness: state.is_witness,
         role: Role::Follower,
-        term: start.hard_state.term,
+        term: state.hard_state.term,
         leader: None,
-        configuration: start.configuration.clone(),
-        commit: start.hard_state.commit,
-        applied: start.applied,
-        last: start.log.last().unwrap_or_default(),
-        truncated: start.truncated,
+        configuration: state.configuration.clone(),
+        commit: state.hard_state.commit,
+        applied: state.applied,
+        last: state.log.last().unwrap_or_default(),
+        truncated: state.truncated,
         snapshot: None,
         waiting_bytes: 0,
         progress: Vec::new(),

@@ -4,7 +4,7 @@
 //! applying a backlog. Lag is measured in time, since the cost of an entry varies widely, and relative to the leader, so
 //! that a group under heavy load can still change its members.
 
-use super::{Replica, by_replica::ReplicaMap};
+use super::{Replica, replica_map::ReplicaMap};
 use quorate_types::ReplicaId;
 use raft::eraftpb::MessageType;
 

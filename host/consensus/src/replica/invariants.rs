@@ -103,9 +103,9 @@ mod tests {
     /// Returns a newly elected leader of three voters, whose vote and first entry are not yet on disk.
     fn leader() -> Replica {
         let member = |id| Member { replica: ReplicaId(id), node: NodeId(id), role: MemberRole::Voter };
-        let start = RaftState::bootstrap(GroupId(1), ReplicaId(1), (1..=3).map(member).collect());
+        let state = RaftState::bootstrap(GroupId(1), ReplicaId(1), (1..=3).map(member).collect());
         let config = Arc::new(RaftWorkerConfig::new(NodeId(1), 1));
-        let mut replica = Replica::open(&config, start, Now::default()).expect("a new group");
+        let mut replica = Replica::open(&config, state, Now::default()).expect("a new group");
         replica.raw_node.raft.become_candidate();
         replica.raw_node.raft.become_leader();
         replica

@@ -11,7 +11,7 @@
 //! timeout. A leadership transfer overrides the promises, so a leader that starts one has no lease for the
 //! rest of its term.
 
-use super::{Replica, by_replica::ReplicaMap};
+use super::{Replica, replica_map::ReplicaMap};
 use quorate_types::ReplicaId;
 use raft::{
     StateRole,

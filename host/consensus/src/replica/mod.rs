@@ -3,8 +3,8 @@
 mod announce;
 mod apply_backlog;
 mod apply_lag;
-mod applying;
-mod by_replica;
+mod apply_progress;
+mod replica_map;
 mod commit_notices;
 mod disk;
 mod election;
@@ -42,7 +42,7 @@ pub use recovery::stopped_response;
 pub use stall::STALL_ELECTION_TIMEOUTS;
 
 use apply_lag::ApplyLag;
-use applying::ApplyProgress;
+use apply_progress::ApplyProgress;
 use commit_notices::CommitNotices;
 use disk::DiskState;
 use election::ElectionTimer;

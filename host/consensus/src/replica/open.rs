@@ -1,7 +1,7 @@
 //! Opens a replica from its persisted state.
 
 use super::{
-    AnnouncedRole, Replica, ReplicaFault, apply_lag::ApplyLag, applying::ApplyProgress,
+    AnnouncedRole, Replica, ReplicaFault, apply_lag::ApplyLag, apply_progress::ApplyProgress,
     commit_notices::CommitNotices, disk::DiskState, election::ElectionTimer, election_ticks,
     group_time::GroupTime, hibernation::Hibernation, lease::Lease, preference::LeaderPreference,
     proposals::Proposals, reads::Reads, snapshots::PendingRestore, witness::WitnessReplication,
@@ -21,19 +21,19 @@ fn fault<T>(cause: String) -> Result<T, ReplicaFault> {
 impl Replica {
     pub(crate) fn open(
         config: &Arc<RaftWorkerConfig>,
-        mut start: RaftState,
+        mut state: RaftState,
         now: Now,
     ) -> Result<Self, ReplicaFault> {
-        let mut index = take_log_index(&mut start)?;
-        let RaftState { group, replica, is_witness, truncated, configuration, .. } = start;
-        let RaftState { entries, applied_time_ms, .. } = start;
+        let mut index = take_log_index(&mut state)?;
+        let RaftState { group, replica, is_witness, truncated, configuration, .. } = state;
+        let RaftState { entries, applied_time_ms, .. } = state;
         let last = index.last().unwrap_or(truncated);
         // The state machine may be behind the snapshot at which the log begins. That snapshot is then loaded
         // again first.
-        let needs_restore = start.applied < truncated.index && !is_witness;
-        let applied = start.applied.max(truncated.index);
+        let needs_restore = state.applied < truncated.index && !is_witness;
+        let applied = state.applied.max(truncated.index);
         // Applied and compacted entries are committed, even if the persisted commit index is lower.
-        let commit = start.hard_state.commit.max(applied);
+        let commit = state.hard_state.commit.max(applied);
         if commit > last.index {
             return fault(format!(
                 "the log ends at index {} but the commit index is {commit}: entries were lost from its disk",
@@ -42,13 +42,13 @@ impl Replica {
         }
         index.observe_time(applied_time_ms);
         let hard_state = HardState {
-            term: start.hard_state.term.max(last.term),
-            vote: start.hard_state.vote.map_or(raft::INVALID_ID, |vote| vote.0),
+            term: state.hard_state.term.max(last.term),
+            vote: state.hard_state.vote.map_or(raft::INVALID_ID, |vote| vote.0),
             commit,
             ..HardState::default()
         };
         let is_new = last == RaftState::BOOTSTRAP && hard_state.term == last.term && hard_state.vote == 0;
-        let written = start.hard_state;
+        let written = state.hard_state;
 
         let mut log = LogWindow::new(hard_state, truncated, configuration, index, applied);
         log.fill_cache(entries);
@@ -109,7 +109,7 @@ impl Replica {
         };
         opened.check_own_role(&configuration)?;
         if needs_restore {
-            opened.apply_progress.applied = start.applied;
+            opened.apply_progress.applied = state.applied;
             opened.pending_restore = Some(PendingRestore::on_disk(truncated, configuration));
         }
         Ok(opened)
@@ -120,8 +120,8 @@ impl Replica {
 ///
 /// # Errors
 /// Fails if part of the log is missing.
-fn take_log_index(start: &mut RaftState) -> Result<LogIndex, ReplicaFault> {
-    let (mut index, entries, truncated) = (mem::take(&mut start.log), &start.entries, start.truncated);
+fn take_log_index(state: &mut RaftState) -> Result<LogIndex, ReplicaFault> {
+    let (mut index, entries, truncated) = (mem::take(&mut state.log), &state.entries, state.truncated);
     if index.last().is_none() && !entries.is_empty() {
         index = LogIndex::from_entries(entries).map_err(|error| ReplicaFault(error.to_string()))?;
     }

@@ -201,8 +201,8 @@ impl Proposals {
     /// by its processing time, which is the latency less the network round trip. Commands thus queue while
     /// nodes are busy, but not because of network delay.
     fn pipeline_depth(&self, config: &RaftWorkerConfig) -> usize {
-        let working = self.commit_latency.saturating_sub(self.round_trip);
-        let depth = self.commit_latency.as_micros() / working.as_micros().max(1);
+        let processing_time = self.commit_latency.saturating_sub(self.round_trip);
+        let depth = self.commit_latency.as_micros() / processing_time.as_micros().max(1);
         // The remaining quarter of the in-flight window absorbs bursts. Once the window is full, entries wait
         // for a round trip.
         let depth_max = config.inflight_window() * 3 / 4;

@@ -6,7 +6,7 @@
 //! that commit, a crash leaves the group unchanged. Afterward, non-members from an earlier epoch are ignored
 //! and sent `Superseded`, which stops them.
 
-use super::{Replica, ReplicaFault, by_replica::ReplicaMap, election_ticks, proposals::refuse};
+use super::{Replica, ReplicaFault, replica_map::ReplicaMap, election_ticks, proposals::refuse};
 use crate::{
     Configuration, Effect, EntryBody, RaftMessage, RaftMessageType, Refusal, RequestId, configuration,
     peers::Peers,
@@ -24,7 +24,7 @@ use std::{collections::BTreeSet, mem, time::Duration};
 /// would be indistinguishable.
 pub(crate) const TERMS_SKIPPED: u64 = 1 << 24;
 /// The number of election timeouts within which the survivors must elect this replica.
-const ELECTIONS_MAX: usize = 6;
+const ELECTION_TIMEOUTS_MAX: usize = 6;
 
 /// A recovery in progress.
 pub(super) struct Recovery {
@@ -63,7 +63,7 @@ impl Replica {
         self.force_configuration(&next)?;
         let term = self.raw_node.raft.term.saturating_add(TERMS_SKIPPED);
         self.raw_node.raft.become_follower(term, raft::INVALID_ID);
-        let ticks_left = ELECTIONS_MAX * election_ticks(&self.config);
+        let ticks_left = ELECTION_TIMEOUTS_MAX * election_ticks(&self.config);
         let votes = Vec::new();
         self.recovery = Some(Box::new(Recovery {
             request,

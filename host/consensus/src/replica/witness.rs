@@ -185,10 +185,10 @@ impl Replica {
         let (witnesses, data): (Vec<&Member>, Vec<&Member>) =
             voters.partition(|voter| voter.role.is_witness());
         let majority = (witnesses.len() + data.len()) / 2 + 1;
-        let mut held: Vec<u64> = data.iter().map(|voter| self.durable_index_of(voter.replica)).collect();
-        held.sort_unstable_by(|one, other| other.cmp(one));
+        let mut durable_indexes: Vec<u64> = data.iter().map(|voter| self.durable_index_of(voter.replica)).collect();
+        durable_indexes.sort_unstable_by(|one, other| other.cmp(one));
         let enough = majority.saturating_sub(witnesses.len()).max(1);
-        held.get(enough - 1).copied().unwrap_or(0)
+        durable_indexes.get(enough - 1).copied().unwrap_or(0)
     }
 
     /// Returns the last index that a member has on disk, as far as the leader knows.
@@ -204,9 +204,9 @@ impl Replica {
     /// count: once a witness had an entry that only they have, the remaining voters could not be elected.
     fn max_data_voter_index(&self, configuration: &Configuration) -> u64 {
         let voters = configuration.members.iter().chain(&configuration.outgoing);
-        let held = voters.filter(|voter| voter.role == MemberRole::Voter);
-        let held = held.map(|voter| self.durable_index_of(voter.replica));
-        held.max().unwrap_or(0)
+        let durable_indexes = voters.filter(|voter| voter.role == MemberRole::Voter);
+        let durable_indexes = durable_indexes.map(|voter| self.durable_index_of(voter.replica));
+        durable_indexes.max().unwrap_or(0)
     }
 
     /// Returns `message` if it may be sent now. An append to a witness is stripped of its payloads, and may

@@ -101,7 +101,7 @@ fn window_grows_with_timely_commits_and_halves_on_slow_ones() {
 }
 
 #[test]
-fn slow_commit_at_window_one_adds_shrinking_pauses() {
+fn slow_commit_at_window_size_one_adds_pauses_that_decay() {
     let mut leader = TestLeader::new(1..=2, 1..=2);
     leader.submit([1]);
     leader.complete_writes(FAST);
@@ -153,7 +153,7 @@ fn queued_commands_proceed_when_throttling_ends() {
 }
 
 #[test]
-fn large_entries_set_no_baseline_and_pause_by_size() {
+fn large_entries_set_no_minimum_latency_and_pause_in_proportion_to_size() {
     let pause = |bytes: usize| {
         let mut leader = TestLeader::new(1..=2, 1..=2);
         leader.propose(1..=2, &Command::new(vec![7; bytes]));

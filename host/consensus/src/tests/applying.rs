@@ -31,7 +31,7 @@ fn applied_indexes(effects: &[Effect]) -> Vec<u64> {
 }
 
 #[test]
-fn follower_dispatches_consecutive_entries_in_batches() {
+fn follower_applies_consecutive_entries_in_batches() {
     let (mut lone, last) = follower();
     let dispatched: Vec<_> = (0..17)
         .map(|_| applied_indexes(&receive_next_entry(&mut lone)))
@@ -42,7 +42,7 @@ fn follower_dispatches_consecutive_entries_in_batches() {
 }
 
 #[test]
-fn follower_dispatches_once_the_whole_log_is_committed() {
+fn follower_applies_immediately_once_the_whole_log_is_committed() {
     let (mut lone, last) = follower();
     assert!(
         (0..3).all(|_| receive_next_entry(&mut lone)
@@ -55,7 +55,7 @@ fn follower_dispatches_once_the_whole_log_is_committed() {
 }
 
 #[test]
-fn committed_entry_waits_at_most_one_tick() {
+fn follower_applies_a_committed_entry_within_one_tick() {
     let (mut lone, last) = follower();
     receive_next_entry(&mut lone);
     assert!(applied_indexes(&receive_next_entry(&mut lone)).is_empty());
@@ -63,7 +63,7 @@ fn committed_entry_waits_at_most_one_tick() {
 }
 
 #[test]
-fn read_triggers_an_immediate_dispatch() {
+fn waiting_read_makes_follower_apply_committed_entries_immediately() {
     let (mut lone, last) = follower();
     receive_next_entry(&mut lone);
     assert!(applied_indexes(&receive_next_entry(&mut lone)).is_empty());

@@ -71,7 +71,7 @@ fn skew_without_a_majority_is_reported_but_keeps_the_leader() {
 }
 
 #[test]
-fn stalled_hibernating_leader_transfers_once_a_clock_is_fixed() {
+fn hibernating_leader_with_stalled_disk_transfers_once_a_followers_clock_is_fixed() {
     let mut cluster = Cluster::new(3, 4);
     let leader = cluster.wait_for_leader();
     let (ineligible, wrong) = (1 + leader % 3, 1 + (leader + 1) % 3);

@@ -43,7 +43,7 @@ enum Event {
     Deliver { from: NodeId, message: Box<RaftMessage> },
     SnapshotArrives { from: NodeId, incarnation: u64, snapshot: Box<Machine>, message: Box<RaftMessage> },
     WriteDone { node: NodeId, incarnation: u64, group: GroupId },
-    WorkDone { node: NodeId, incarnation: u64, group: GroupId },
+    ApplyDone { node: NodeId, incarnation: u64, group: GroupId },
     Fetch { node: NodeId, incarnation: u64, group: GroupId, first: u64, last: u64, bytes_max: usize },
     Input { node: NodeId, incarnation: u64, input: Box<Input> },
 }
@@ -420,11 +420,11 @@ impl Cluster {
                     let hosted = self.node(id).groups.get_mut(&group).expect("a group of this node");
                     let previous_index = std::mem::replace(&mut hosted.delivered_index, entry.index);
                     self.checks.on_apply(group, previous_index, &entry, &requests);
-                    self.schedule_work(id, group, ApplyTask::Apply(entry));
+                    self.schedule_apply(id, group, ApplyTask::Apply(entry));
                 }
             }
             Effect::Restore { group, point, .. } => {
-                self.schedule_work(id, group, ApplyTask::Restore { point });
+                self.schedule_apply(id, group, ApplyTask::Restore { point });
             }
             // The simulated disk stores snapshots by index, and the same snapshot may arrive again, so none
             // is deleted.
@@ -504,12 +504,12 @@ impl Cluster {
         self.schedule(delay, Event::WriteDone { node: id, incarnation, group });
     }
 
-    fn schedule_work(&mut self, id: NodeId, group: GroupId, work: ApplyTask) {
+    fn schedule_apply(&mut self, id: NodeId, group: GroupId, task: ApplyTask) {
         let delay = self.random_delay(self.faults.apply_delay_us_max);
         let node = self.node(id);
         let incarnation = node.incarnation;
-        node.groups.get_mut(&group).expect("a group of this node").apply_queue.push_back(work);
-        self.schedule(delay, Event::WorkDone { node: id, incarnation, group });
+        node.groups.get_mut(&group).expect("a group of this node").apply_queue.push_back(task);
+        self.schedule(delay, Event::ApplyDone { node: id, incarnation, group });
     }
 
     /// Processes the next event. Returns `false` if there are no more events.
@@ -533,7 +533,7 @@ impl Cluster {
                 self.on_snapshot_arrival(from, incarnation, *snapshot, *message);
             }
             Event::WriteDone { node, incarnation, group } => self.on_write_done(node, incarnation, group),
-            Event::WorkDone { node, incarnation, group } => self.on_work_done(node, incarnation, group),
+            Event::ApplyDone { node, incarnation, group } => self.on_apply_done(node, incarnation, group),
             Event::Fetch { node, incarnation, group, first, last, bytes_max } => {
                 if self.nodes[&node].incarnation == incarnation
                     && let Some(hosted) = self.nodes[&node].groups.get(&group)
@@ -594,12 +594,12 @@ impl Cluster {
         }
     }
 
-    fn on_work_done(&mut self, id: NodeId, incarnation: u64, group: GroupId) {
+    fn on_apply_done(&mut self, id: NodeId, incarnation: u64, group: GroupId) {
         if self.nodes[&id].incarnation != incarnation {
             return;
         }
         if self.stuck_machines.contains(&id) {
-            self.schedule(Duration::from_millis(10), Event::WorkDone { node: id, incarnation, group });
+            self.schedule(Duration::from_millis(10), Event::ApplyDone { node: id, incarnation, group });
             return;
         }
         let persists_state = self.chance(300);

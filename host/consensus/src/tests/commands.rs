@@ -74,7 +74,7 @@ fn single_command_is_appended_immediately() {
 }
 
 #[test]
-fn slice_adoption_advances_timestamps_in_the_same_step() {
+fn entries_after_a_slice_adoption_are_timestamped_after_the_slice() {
     use quorate_proto::{entry::RangeOrder, log::v1 as wire};
     let released_ms = 1 << 50;
     let slice = Some(wire::Slice { time_ms: released_ms, ..Default::default() });
@@ -107,7 +107,7 @@ fn commands_queued_at_the_in_flight_limit_share_an_entry() {
 }
 
 #[test]
-fn commands_wait_until_they_match_those_in_flight() {
+fn queued_commands_wait_until_they_are_as_many_as_those_in_flight() {
     let mut lone = leader(|config| config.entry_bytes_max = 2_000);
     assert_eq!(commands_per_entry(&lone.step((1..=10).map(|request| propose(request, 10)).collect())), [10]);
     for request in 11..=19 {

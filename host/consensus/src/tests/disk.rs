@@ -91,7 +91,7 @@ fn leader_replicates_entries_while_writing_them() {
 }
 
 #[test]
-fn leader_commits_without_its_disk_but_waits_to_apply() {
+fn leader_commits_before_its_own_write_but_applies_only_after_it() {
     let mut lone = LoneReplica::new(3);
     lone.become_leader();
     let effects = lone.propose(1, b"fast followers");
@@ -271,7 +271,7 @@ fn group_commits_despite_a_followers_stuck_disk() {
 }
 
 #[test]
-fn leader_with_stalled_disk_transfers_and_can_lead_again() {
+fn leader_with_stalled_disk_transfers_leadership_and_can_lead_again() {
     let mut cluster = Cluster::new(3, 2);
     let leader = cluster.wait_for_leader();
     cluster.stuck_disks.insert(NodeId(leader));
@@ -312,7 +312,7 @@ fn disk_completing_other_groups_writes_is_not_stalled() {
 }
 
 #[test]
-fn disk_stall_also_transfers_hibernating_leaders() {
+fn disk_stall_also_transfers_leadership_of_hibernating_groups() {
     let idle_group = GroupId(2);
     let mut cluster = Cluster::new(3, 4);
     cluster.create(idle_group, &voters(1..=3));

@@ -108,7 +108,7 @@ fn rejoining_replica_does_not_depose_the_leader() {
 }
 
 #[test]
-fn leader_is_established_after_earlier_entries_are_dispatched() {
+fn leader_is_established_after_earlier_entries_are_dispatched_to_apply() {
     let mut lone = LoneReplica::new(3);
     let effects = lone.become_leader();
     let position_of = |wanted: fn(&Effect) -> bool| effects.iter().position(wanted).expect("the effect");
@@ -188,7 +188,7 @@ fn unreachable_follower_is_probed() {
 }
 
 #[test]
-fn initial_members_opening_in_sequence_elect_without_a_tick() {
+fn initial_members_opening_in_sequence_elect_a_leader_without_a_tick() {
     let mut cluster = Cluster::without_groups(3, 1);
     cluster.config.heartbeat_interval = Duration::from_secs(3_600);
     cluster.config.election_timeout = cluster.config.heartbeat_interval * 10;

@@ -114,7 +114,7 @@ impl ZeroLatencyCluster {
 }
 
 #[test]
-fn idle_groups_cost_only_one_beat_per_node_pair() {
+fn idle_groups_cost_only_one_coalesced_heartbeat_per_node_pair() {
     let mut cluster = ZeroLatencyCluster::new(2_000);
     let groups = cluster.group_count;
     cluster.wait_for_hibernation();

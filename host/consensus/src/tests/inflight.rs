@@ -63,7 +63,7 @@ fn appends_to_a_dead_follower_respect_the_message_limit() {
 }
 
 #[test]
-fn window_smaller_than_a_message_allows_one_message() {
+fn inflight_byte_limit_below_message_size_allows_one_message() {
     let sent = appends_to_dead_follower(|config| config.inflight_bytes_max = 1);
     assert_eq!(sent.len(), 1);
 }
@@ -117,7 +117,7 @@ fn follower_catches_up_through_a_small_window() {
 }
 
 #[test]
-fn zero_window_is_invalid() {
+fn zero_inflight_byte_limit_is_invalid() {
     let mut config = config();
     config.inflight_bytes_max = 0;
     assert_eq!(config.check().expect_err("refused").field, "inflight_bytes_max");

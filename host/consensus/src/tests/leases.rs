@@ -76,7 +76,7 @@ fn lease_starts_when_the_heartbeat_was_sent() {
 }
 
 #[test]
-fn lease_is_limited_by_the_majoritys_promise() {
+fn lease_is_limited_by_a_followers_shorter_election_timeout() {
     let (mut lone, timestamp) = leader();
     let response = message(RaftMessageType::HeartbeatResponse, 3, lone.status().term);
     lone.receive(RaftMessage { sent_stamp: timestamp, promise_ms: 500, ..response });
@@ -204,7 +204,7 @@ fn follower_withholds_votes_for_an_election_timeout() {
 }
 
 #[test]
-fn catching_up_on_ticks_does_not_shorten_the_promise() {
+fn catching_up_on_ticks_does_not_let_a_follower_vote_early() {
     let mut lone = LoneReplica::new(3);
     lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, 5))]);
     // The Raft worker was delayed, so it processes the heartbeat and catches up on ticks in the same step.
@@ -234,7 +234,7 @@ fn restarted_voter_withholds_votes_for_an_election_timeout() {
 }
 
 #[test]
-fn transfer_campaign_overrides_the_promise() {
+fn follower_votes_for_a_transfer_target_despite_the_lease() {
     let mut lone = LoneReplica::new(3);
     lone.step_and_persist(vec![Input::Message(message(RaftMessageType::Heartbeat, 2, 5))]);
     let transfer_request = RaftMessage { context: "CampaignTransfer".into(), ..vote_request(6) };

@@ -193,7 +193,7 @@ fn invalid_membership_requests_are_refused() {
 }
 
 #[test]
-fn unaware_removed_replica_does_not_disrupt_the_group() {
+fn removed_replica_that_missed_its_removal_does_not_disrupt_the_group() {
     let mut cluster = Cluster::new(4, 7);
     let leader = cluster.wait_for_leader();
     let removed = if leader == 4 { 3 } else { 4 };

@@ -32,7 +32,7 @@ fn commands_wait_for_one_round_trip_to_a_distant_quorum() {
 }
 
 #[test]
-fn equal_delay_from_queuing_produces_large_entries() {
+fn queuing_delay_produces_large_entries_instead_of_a_deeper_pipeline() {
     let mut cluster = Cluster::new(3, 1);
     let leader = cluster.wait_for_leader();
     cluster.run_ms(500);

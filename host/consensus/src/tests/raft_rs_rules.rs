@@ -48,7 +48,7 @@ fn leader_that_demotes_itself_steps_down_immediately() {
 }
 
 /// Creates replica 1 and delivers a snapshot at index 50, which is not persisted yet.
-fn restoring() -> (LoneReplica, Vec<Effect>) {
+fn replica_restoring_snapshot() -> (LoneReplica, Vec<Effect>) {
     let mut lone = LoneReplica::new(3);
     let effects = lone.receive(snapshot(2, 5, LogPoint { index: 50, term: 4 }, voters(1..=3)));
     (lone, effects)
@@ -56,7 +56,7 @@ fn restoring() -> (LoneReplica, Vec<Effect>) {
 
 #[test]
 fn replica_does_not_tick_until_snapshot_is_persisted() {
-    let (mut lone, effects) = restoring();
+    let (mut lone, effects) = replica_restoring_snapshot();
     assert_eq!(persists(&effects).filter(|persist| persist.restored.is_some()).count(), 1);
     assert!(sent_types(&lone.ticks(60)).is_empty(), "no campaign");
     assert_eq!(lone.status().role, Role::Follower);
@@ -64,14 +64,14 @@ fn replica_does_not_tick_until_snapshot_is_persisted() {
 
 #[test]
 fn timeout_now_is_ignored_until_snapshot_is_persisted() {
-    let (mut lone, _) = restoring();
+    let (mut lone, _) = replica_restoring_snapshot();
     lone.receive(message(RaftMessageType::TimeoutNow, 2, 5));
     assert_eq!(lone.status().role, Role::Follower);
 }
 
 #[test]
 fn replica_neither_applies_nor_campaigns_until_snapshot_is_loaded() {
-    let (mut lone, effects) = restoring();
+    let (mut lone, effects) = replica_restoring_snapshot();
     let sequence = persists(&effects).last().expect("a write").sequence;
     let restores = |effects: &[Effect]| effects.iter().any(|effect| matches!(effect, Effect::Restore { .. }));
     assert!(!restores(&effects), "the restore must wait until the log reset is persisted");

@@ -73,7 +73,7 @@ fn survivors_resume_after_quorum_loss() {
 }
 
 #[test]
-fn range_recovery_orders_sharding_then_new_epoch_then_reads() {
+fn range_recovery_repeats_the_shard_entry_before_the_new_epoch_and_delays_reads() {
     let mut cluster = two_survivors_of_five(1);
     let request = cluster.new_request(NodeId(2), GROUP);
     let recover = Request::Recover { survivors: vec![ReplicaId(1), ReplicaId(2)], is_range: true };

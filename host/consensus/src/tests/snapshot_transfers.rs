@@ -40,7 +40,7 @@ fn next_transfer(lone: &mut LoneReplica) -> Option<SnapshotTransferId> {
     })
 }
 
-fn sending() -> (LoneReplica, SnapshotTransferId) {
+fn leader_sending_snapshot() -> (LoneReplica, SnapshotTransferId) {
     let mut lone = LoneReplica::unopened(RaftWorkerConfig { log_margin_entries: 0, ..config() });
     lone.open(RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3)));
     become_leader(&mut lone);
@@ -48,27 +48,27 @@ fn sending() -> (LoneReplica, SnapshotTransferId) {
     (lone, id)
 }
 
-fn fail(lone: &mut LoneReplica, id: SnapshotTransferId) {
+fn fail_transfer(lone: &mut LoneReplica, id: SnapshotTransferId) {
     lone.step(vec![Input::group(GROUP, GroupInput::SnapshotSent { id, delivered: false })]);
 }
 
 #[test]
 fn earlier_term_transfer_is_canceled_and_its_failure_ignored() {
-    let (mut lone, first) = sending();
+    let (mut lone, first) = leader_sending_snapshot();
     let deposed = Input::Message(message(RaftMessageType::Heartbeat, 2, first.term + 1));
     assert!(lone.step_and_persist(vec![deposed]).contains(&Effect::CancelSnapshot(first)));
     become_leader(&mut lone);
     let second = next_transfer(&mut lone).expect("the follower still needs it");
-    fail(&mut lone, first);
+    fail_transfer(&mut lone, first);
     assert_eq!(next_transfer(&mut lone), None);
-    fail(&mut lone, second);
+    fail_transfer(&mut lone, second);
     assert_eq!(next_transfer(&mut lone), Some(second));
     assert!(lone.step(vec![Input::Close { group: GROUP }]).contains(&Effect::CancelSnapshot(second)));
 }
 
 #[test]
 fn log_after_in_flight_snapshot_is_retained() {
-    let (mut lone, id) = sending();
+    let (mut lone, id) = leader_sending_snapshot();
     let truncated_after_command = |lone: &mut LoneReplica, request| {
         let command = Command::new("x");
         lone.step_and_persist(vec![Input::command(GROUP, RequestId(request), command)]);
@@ -76,6 +76,6 @@ fn log_after_in_flight_snapshot_is_retained() {
         lone.status().truncated.index
     };
     assert_eq!(truncated_after_command(&mut lone, 1), 2);
-    fail(&mut lone, id);
+    fail_transfer(&mut lone, id);
     assert_eq!(truncated_after_command(&mut lone, 2), 4);
 }

@@ -214,11 +214,11 @@ fn joining_replica_can_receive_live_state_as_snapshot() {
 }
 
 #[test]
-fn sendable_snapshot_is_not_treated_as_durable() {
+fn streamable_snapshot_is_not_treated_as_durable() {
     let mut lone = replica_with_commands(0);
-    let sendable =
+    let streamable =
         |index, term| Input::group(GROUP, GroupInput::SnapshotStreamable(LogPoint { index, term }));
-    assert!(compactions(&lone.step(vec![sendable(100, 2)])).is_empty());
+    assert!(compactions(&lone.step(vec![streamable(100, 2)])).is_empty());
     assert_eq!(lone.status().snapshot, None);
     assert_eq!(compactions(&lone.step(vec![snapshot_taken(90, 2)])), [LogPoint { index: 90, term: 2 }]);
     assert_eq!(lone.status().snapshot, Some(LogPoint { index: 90, term: 2 }));

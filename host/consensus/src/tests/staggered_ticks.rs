@@ -84,7 +84,7 @@ fn staggered_heartbeats_do_not_make_followers_time_out() {
 }
 
 #[test]
-fn leader_does_not_stagger_if_a_follower_has_a_shorter_timeout() {
+fn leader_does_not_stagger_ticks_if_a_follower_has_a_shorter_timeout() {
     let mut cluster = cluster(1, 4, |config| config.election_timeout = Duration::from_secs(5));
     cluster.config.election_timeout = Duration::from_millis(500);
     cluster.crash(NodeId(3));
@@ -96,7 +96,7 @@ fn leader_does_not_stagger_if_a_follower_has_a_shorter_timeout() {
 }
 
 #[test]
-fn delayed_worker_does_not_expire_election_timeout_in_two_steps() {
+fn leader_on_a_twice_delayed_worker_does_not_step_down() {
     for ticks_before in 0..30 {
         let mut cluster = cluster(1, 5, |_| {});
         cluster.run(cluster.config.heartbeat_interval * ticks_before);
@@ -148,7 +148,7 @@ fn disk_stall_is_reported_once_with_staggered_ticks() {
 }
 
 #[test]
-fn new_groups_on_a_crowded_worker_hibernate_early_only_once() {
+fn new_groups_hibernate_early_only_once_when_ticks_are_staggered() {
     let hibernating = |cluster: &Cluster| {
         groups()
             .filter_map(|group| cluster.status_of(LEADER, group))

@@ -276,7 +276,7 @@ fn witness_joins_without_snapshot_data_and_catches_up_before_voting() {
 }
 
 #[test]
-fn witness_behind_the_compacted_log_skips_ahead() {
+fn witness_behind_the_compacted_log_catches_up() {
     let mut cluster = cluster(7);
     cluster.commit(b"before");
     cluster.crash(NodeId(3));
