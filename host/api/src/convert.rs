@@ -121,7 +121,7 @@ pub(super) fn opened_session(outcome: Outcome) -> Result<v1::OpenSessionResponse
             Ok(v1::OpenSessionResponse { session: Some(session(id)), timeout_ms, commands_max })
         }
         other => {
-            Err(RequestError::Internal { why: format!("unexpected outcome of a session request: {other:?}") }
+            Err(RequestError::Internal { detail: format!("unexpected outcome of a session request: {other:?}") }
                 .into())
         }
     }

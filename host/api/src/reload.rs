@@ -24,7 +24,7 @@ impl ApiRequest for v1::ReloadNodeRequest {
 pub(super) async fn reload(node: &NodeHandle) -> Result<v1::ReloadNodeResponse, ApiError> {
     let reloading = node.clone();
     let reloaded = quorate_runtime::spawn_blocking(move || reloading.reloader.reload()).await;
-    let reloaded = reloaded.map_err(|error| RequestError::Internal { why: error.to_string() })?;
+    let reloaded = reloaded.map_err(|error| RequestError::Internal { detail: error.to_string() })?;
     let changes = reloaded.inspect_err(|error| tracing::warn!("{error}"))?;
     let change = |KeyChange { key, old, new }| v1::ConfigChange { key, old_value: old, new_value: new };
     Ok(v1::ReloadNodeResponse {

@@ -122,7 +122,7 @@ pub(super) fn quotas(quotas: v1::Quotas) -> Result<Quotas, ApiError> {
     for v1::LimitMax { name, max } in quotas.limits_max {
         let bounds = GroupLimits::BOUNDS.iter().find(|(known, _)| *known == name);
         // The catalog would also reject an unknown limit, but only after its name has reached the Raft log.
-        let unknown = || RequestError::CatalogRefused { why: format!("unknown limit {name}") };
+        let unknown = || RequestError::CatalogRefused { detail: format!("unknown limit {name}") };
         let (_, bounds) = bounds.ok_or_else(unknown)?;
         if limits_max.insert(name.clone(), max).is_some_and(|earlier| earlier != max) {
             return Err(validate::invalid("quotas", format!("{name} is given twice, with different values")));

@@ -66,7 +66,7 @@ pub(super) async fn receive<T>(
         // Hashing a large plugin is slow, and would stall the client and peer connections on this thread.
         let actual =
             quorate_runtime::spawn_blocking(move || PluginDigest::of(&hashed)).await.map_err(|error| {
-                ApiError::from(RequestError::Internal { why: format!("failed to hash the plugin: {error}") })
+                ApiError::from(RequestError::Internal { detail: format!("failed to hash the plugin: {error}") })
             })?;
         if actual != declared {
             let cause = format!("the received data has digest {actual}, but the header declared {declared}");
@@ -83,7 +83,7 @@ fn upload_broken(cause: &str) -> ApiError {
 fn too_large(bytes: u64, bytes_max: usize) -> ApiError {
     let refused = RequestError::PluginRefused {
         kind: errors::PLUGIN_TOO_LARGE,
-        why: format!("its size of {bytes} bytes exceeds this node's limit of {bytes_max}"),
+        detail: format!("its size of {bytes} bytes exceeds this node's limit of {bytes_max}"),
         remedy: "build it optimized and without debug information, or raise plugin_bytes_max on all nodes",
     };
     refused.into()

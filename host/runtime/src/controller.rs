@@ -68,7 +68,7 @@ impl ControllerHandle {
     }
 
     /// Returns why a local replica is not running, for an error message.
-    pub(crate) fn why_not_running(&self, group: GroupId) -> String {
+    pub(crate) fn not_running_reason(&self, group: GroupId) -> String {
         match self.replica_state(group) {
             ReplicaState::Starting { reason } | ReplicaState::Failed { reason } => reason,
             ReplicaState::Running => "the replica has just started".to_owned(),

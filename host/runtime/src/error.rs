@@ -37,18 +37,18 @@ pub enum RequestError {
         name: String,
     },
     /// The group exists, but its local replica cannot serve requests yet.
-    #[error("group {group} is not ready on this node: {why}")]
+    #[error("group {group} is not ready on this node: {detail}")]
     GroupNotReady {
         group: GroupId,
         /// The condition that the replica is waiting for.
-        why: String,
+        detail: String,
     },
     /// The group's local replica has stopped because of an error.
-    #[error("the replica of group {group} on this node has stopped: {why}")]
+    #[error("the replica of group {group} on this node has stopped: {detail}")]
     ReplicaFailed {
         group: GroupId,
         /// The error that stopped the replica.
-        why: String,
+        detail: String,
     },
     /// No plugin has the requested name and version.
     #[error("plugin {reference} not found")]
@@ -68,8 +68,8 @@ pub enum RequestError {
         why: &'static str,
     },
     /// A leadership transfer did not reach its target.
-    #[error("failed to transfer leadership of group {name}: {why}")]
-    TransferFailed { name: GroupName, why: String },
+    #[error("failed to transfer leadership of group {name}: {detail}")]
+    TransferFailed { name: GroupName, detail: String },
     /// A recovery from quorum loss was refused or failed.
     #[error("failed to recover group {name}: {why}")]
     RecoveryRefused { name: GroupName, why: String },
@@ -149,11 +149,11 @@ pub enum RequestError {
     #[error("cannot undelete group {name}: another group has had its name since")]
     UndeleteRefused { name: GroupName },
     /// The uploaded state of an import is invalid.
-    #[error("cannot import group {name}: {why}")]
-    ImportInvalid { name: GroupName, why: String },
+    #[error("cannot import group {name}: {detail}")]
+    ImportInvalid { name: GroupName, detail: String },
     /// The uploaded state of an import could not be written to disk.
-    #[error("node {node} failed to store the imported state: {why}")]
-    ImportNotStored { node: NodeId, why: String },
+    #[error("node {node} failed to store the imported state: {detail}")]
+    ImportNotStored { node: NodeId, detail: String },
     /// The plugin cannot take over the group's state.
     #[error("group {name} cannot run {reference}: {why}")]
     UpgradeRefused { name: GroupName, reference: String, why: String },
@@ -170,29 +170,29 @@ pub enum RequestError {
     #[error("range {group} is growing faster than it can be split, so its writers are throttled")]
     RangeThrottled { group: GroupId },
     /// A majority of the group did not respond in time. The request definitely had no effect.
-    #[error("group {group} has no quorum: {why} within {waited:.1?}")]
+    #[error("group {group} has no quorum: {detail} within {waited:.1?}")]
     NoQuorum {
         group: GroupId,
         /// The expected event that did not occur, for the message.
-        why: &'static str,
+        detail: &'static str,
         waited: Duration,
     },
     /// The deadline passed. The request definitely had no effect.
     #[error("deadline exceeded after {waited:.1?} while waiting for {waiting_for}")]
     DeadlineExceeded { waiting_for: String, waited: Duration },
     /// The command may or may not have been applied, because its response was lost.
-    #[error("the command may or may not have been applied to group {group}: {why}")]
+    #[error("the command may or may not have been applied to group {group}: {detail}")]
     OutcomeUnknown {
         group: GroupId,
         /// How the response was lost.
-        why: &'static str,
+        detail: &'static str,
     },
     /// The uploaded file is not a plugin that this cluster can run.
-    #[error("the plugin was refused: {why}")]
+    #[error("the plugin was refused: {detail}")]
     PluginRefused {
         /// The refusal's row in the error table, such as `PLUGIN_FOREIGN_IMPORT`.
         kind: &'static ErrorKind,
-        why: String,
+        detail: String,
         /// The suggested fix for the plugin's author.
         remedy: &'static str,
     },
@@ -214,7 +214,7 @@ pub enum RequestError {
         why: String,
     },
     /// A new group needs more replicas than there are eligible nodes.
-    #[error("failed to create group {name}: {why}")]
+    #[error("failed to create group {name}: {detail}")]
     GroupUnplaced {
         name: GroupName,
         /// The requested plugin, for the command that the remedy suggests.
@@ -222,7 +222,7 @@ pub enum RequestError {
         /// The number of eligible nodes.
         available: usize,
         /// Why the other nodes are not eligible.
-        why: String,
+        detail: String,
     },
     /// The node cannot be removed because it still hosts a replica.
     #[error("cannot remove node {node}: it holds a replica of group {group}")]
@@ -232,8 +232,8 @@ pub enum RequestError {
         group: GroupName,
     },
     /// The catalog refused a change for a reason that has no code of its own.
-    #[error("the catalog refused the change: {why}")]
-    CatalogRefused { why: String },
+    #[error("the catalog refused the change: {detail}")]
+    CatalogRefused { detail: String },
     /// The node's disk is full.
     #[error("the disk of node {node} is full: {why}")]
     StorageFull {
@@ -270,11 +270,11 @@ pub enum RequestError {
     #[error("node {node} is unavailable: node {reported_by} reports that it was removed from the cluster")]
     NodeRemoved { node: NodeId, reported_by: NodeId },
     /// The node has not bootstrapped or joined a cluster yet.
-    #[error("node {node} has not bootstrapped or joined a cluster yet: {why}")]
+    #[error("node {node} has not bootstrapped or joined a cluster yet: {detail}")]
     NotBootstrapped {
         node: NodeId,
         /// The condition that the node is waiting for.
-        why: String,
+        detail: String,
     },
     /// Two nodes belong to different clusters that have the same name.
     #[error("node {node} and node {reported_by} belong to different clusters with the same name")]
@@ -283,11 +283,11 @@ pub enum RequestError {
     #[error("node {node} runs a release that cannot read this cluster's data formats")]
     NodeOutdated { node: NodeId },
     /// The observer that ran the query had a host fault.
-    #[error("the query failed on this node: {why}")]
-    QueryFailed { why: String },
+    #[error("the query failed on this node: {detail}")]
+    QueryFailed { detail: String },
     /// A requested snapshot could not be taken.
-    #[error("failed to take a snapshot: {why}")]
-    SnapshotFailed { why: String },
+    #[error("failed to take a snapshot: {detail}")]
+    SnapshotFailed { detail: String },
     /// The caller is not authenticated or not authorized.
     #[error(transparent)]
     Denied(#[from] Denied),
@@ -333,8 +333,8 @@ pub enum RequestError {
     #[error("the node is shutting down")]
     ShuttingDown,
     /// An unexpected failure in the node itself.
-    #[error("internal error: {why}")]
-    Internal { why: String },
+    #[error("internal error: {detail}")]
+    Internal { detail: String },
 }
 
 fn leader_text(leader: Option<&LeaderHint>) -> String {
@@ -347,7 +347,7 @@ fn leader_text(leader: Option<&LeaderHint>) -> String {
 impl RequestError {
     /// Returns the error for a catalog reply that does not match the submitted change.
     pub(crate) fn unexpected_reply() -> Self {
-        Self::Internal { why: "unexpected reply from the catalog".to_owned() }
+        Self::Internal { detail: "unexpected reply from the catalog".to_owned() }
     }
 
     /// Returns this error's row in the error table.
@@ -517,6 +517,6 @@ impl RequestError {
 
 impl From<PluginRefusal> for RequestError {
     fn from(refusal: PluginRefusal) -> Self {
-        Self::PluginRefused { kind: refusal.kind(), why: refusal.to_string(), remedy: refusal.remedy() }
+        Self::PluginRefused { kind: refusal.kind(), detail: refusal.to_string(), remedy: refusal.remedy() }
     }
 }

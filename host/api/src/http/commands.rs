@@ -88,7 +88,7 @@ pub(super) fn parse_ticket(headers: &HeaderMap) -> Result<Option<v1::Ticket>, Ht
 
 /// Decodes a gRPC message that a node produced. A failure is therefore an internal error.
 pub(super) fn decode<M: Message + Default>(response_bytes: Bytes) -> Result<M, HttpError> {
-    let internal_error = |error: prost::DecodeError| RequestError::Internal { why: error.to_string() };
+    let internal_error = |error: prost::DecodeError| RequestError::Internal { detail: error.to_string() };
     Ok(M::decode(response_bytes).map_err(|error| ApiError::from(internal_error(error)))?)
 }
 

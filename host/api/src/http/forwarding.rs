@@ -314,7 +314,7 @@ mod tests {
         );
         let no_leader = status(RequestError::NotLeader { group, leader: None });
         assert_eq!(NextStep::after(&no_leader, true, RetryPolicy::Never), NextStep::Retry);
-        let unknown = status(RequestError::OutcomeUnknown { group, why: "it was lost" });
+        let unknown = status(RequestError::OutcomeUnknown { group, detail: "it was lost" });
         assert_eq!(NextStep::after(&unknown, true, RetryPolicy::Never), NextStep::ReturnError);
         assert_eq!(NextStep::after(&unknown, true, RetryPolicy::Idempotent), NextStep::Retry);
         assert_eq!(NextStep::after(&unknown, true, RetryPolicy::Deduplicated), NextStep::Retry);

@@ -67,7 +67,7 @@ impl HttpApi {
         let path = PathAndQuery::from_static("/quorate.v1.Plugins/Upload");
         let response = raw::client_streaming(self.grpc.clone(), caller.grpc_request(messages), path).await?;
         let published = UploadPluginResponse::decode(response)
-            .map_err(|error| ApiError::from(RequestError::Internal { why: error.to_string() }))?;
+            .map_err(|error| ApiError::from(RequestError::Internal { detail: error.to_string() }))?;
         Ok(json_response(
             StatusCode::OK,
             &METHODS.message_to_json("quorate.v1.UploadPluginResponse", &published),

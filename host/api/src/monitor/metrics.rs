@@ -23,7 +23,7 @@ pub(super) async fn node_metrics(
             families.retain(|family| names.is_empty() || names.iter().any(|name| name == family.name));
             families
         };
-        let failed = || RequestError::Internal { why: "failed to collect the metrics".to_owned() };
+        let failed = || RequestError::Internal { detail: "failed to collect the metrics".to_owned() };
         vec![to_wire(&call, call.api.node.write_metrics(select).await.ok_or_else(failed)?)]
     } else {
         let (nodes, request) =

@@ -14,8 +14,8 @@ fn examples() -> Vec<ApiError> {
     let requests = [
         RequestError::NotLeader { group, leader: None },
         RequestError::GroupNotFound { name: text() },
-        RequestError::GroupNotReady { group, why: text() },
-        RequestError::ReplicaFailed { group, why: text() },
+        RequestError::GroupNotReady { group, detail: text() },
+        RequestError::ReplicaFailed { group, detail: text() },
         RequestError::PluginNotFound { reference: text() },
         RequestError::NodeNotFound { node: NodeId(1) },
         RequestError::RecoveryRefused { name: "a/b".parse().expect("a name"), why: text() },
@@ -25,21 +25,21 @@ fn examples() -> Vec<ApiError> {
         RequestError::CommandTooLarge { group, bytes: 2, bytes_max: 1 },
         RequestError::RequestTooLarge { group, bytes: 2, bytes_max: 1 },
         RequestError::Overloaded { queue: "the inbox" },
-        RequestError::NoQuorum { group, why: "nothing came", waited: Duration::from_secs(1) },
+        RequestError::NoQuorum { group, detail: "nothing came", waited: Duration::from_secs(1) },
         RequestError::DeadlineExceeded { waiting_for: text(), waited: Duration::from_secs(1) },
-        RequestError::OutcomeUnknown { group, why: "it was lost" },
-        RequestError::PluginRefused { kind: errors::PLUGIN_NOT_WASM, why: text(), remedy: "text" },
+        RequestError::OutcomeUnknown { group, detail: "it was lost" },
+        RequestError::PluginRefused { kind: errors::PLUGIN_NOT_WASM, detail: text(), remedy: "text" },
         RequestError::InvalidArgument { argument: "field", why: text() },
         RequestError::NotEnoughNodes { wanted: 3, available: 1, why: text() },
-        RequestError::CatalogRefused { why: text() },
+        RequestError::CatalogRefused { detail: text() },
         RequestError::StorageFull { node: NodeId(1), why: text() },
         RequestError::StorageStalled { node: NodeId(1) },
         RequestError::StorageFailed { node: NodeId(1), why: text() },
         RequestError::DirectoryLost { node: NodeId(3), reported_by: NodeId(1) },
         RequestError::DirectoryDuplicated { node: NodeId(3), reported_by: NodeId(1) },
-        RequestError::QueryFailed { why: text() },
+        RequestError::QueryFailed { detail: text() },
         RequestError::ShuttingDown,
-        RequestError::Internal { why: text() },
+        RequestError::Internal { detail: text() },
     ];
     let name = "no".parse::<quorate_types::GroupName>().expect_err("the name is invalid");
     let mut examples: Vec<ApiError> = requests.into_iter().map(ApiError::from).collect();
@@ -95,7 +95,7 @@ fn not_leader_metadata_names_the_leader() {
 #[test]
 fn unknown_outcome_has_a_code_that_clients_do_not_retry() {
     let status =
-        Status::from(ApiError::from(RequestError::OutcomeUnknown { group: GroupId(7), why: "lost" }));
+        Status::from(ApiError::from(RequestError::OutcomeUnknown { group: GroupId(7), detail: "lost" }));
     assert_eq!(status.code(), Code::Aborted);
 }
 

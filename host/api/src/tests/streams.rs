@@ -106,7 +106,7 @@ impl FakeGroup {
             tokio::task::yield_now().await;
         }
         if command.ends_with(b"lost") {
-            return Err(RequestError::OutcomeUnknown { group, why: "it was lost" });
+            return Err(RequestError::OutcomeUnknown { group, detail: "it was lost" });
         }
         let (position, outcome) = (Position::default(), Outcome::Reply(command));
         Ok(AppliedCommand { position, outcome, fuel: 5, is_duplicate: false })

@@ -51,7 +51,7 @@ impl ApplyWorker {
             }
             // Only a `Caller::Read` has queries to run.
             ApplyEffect::Query { .. } => {}
-            ApplyEffect::IndexReached(who) => who.notify_index_reached(),
+            ApplyEffect::IndexReached(caller) => caller.notify_index_reached(),
             ApplyEffect::Refused { waiter, reason } => waiter.refuse(shared.group, reason),
             ApplyEffect::Callback { point, event } => {
                 self.observers.callback(ObserveWork::Callback { point, event });
@@ -93,22 +93,22 @@ impl ApplyWorker {
             ApplyEffect::Discard { replica, fault } => {
                 discard_replica(handles, shared.clone(), replica, fault.to_string());
             }
-            ApplyEffect::DiskFull(why) => {
-                handles.health.fail(StorageFailure::Full(why));
+            ApplyEffect::DiskFull(message) => {
+                handles.health.fail(StorageFailure::Full(message));
             }
             ApplyEffect::Notice(notice) => {
                 notices::log(shared, &notice);
                 match notice {
                     Notice::CheckpointFailed { failure } => self.record_snapshot_failure(failure.to_string()),
-                    Notice::SaveFailed { why } => self.record_snapshot_failure(why),
+                    Notice::SaveFailed { why: message } => self.record_snapshot_failure(message),
                     Notice::Synced { index } => {
                         handles.metrics.state_syncs.add(1);
                         shared.progress().record_durable_index(index);
                     }
                     Notice::Measured(size) => shared.progress().record_size(size),
-                    Notice::MeasurementFailed { why } => {
+                    Notice::MeasurementFailed { why: message } => {
                         shared.progress().is_unreadable = true;
-                        self.record_snapshot_failure(why);
+                        self.record_snapshot_failure(message);
                     }
                     Notice::Restored { .. } => handles.metrics.snapshots_restored.add(1),
                     _ => {}
@@ -117,18 +117,18 @@ impl ApplyWorker {
         }
     }
 
-    fn record_snapshot_failure(&self, why: String) {
+    fn record_snapshot_failure(&self, reason: String) {
         self.handles.metrics.snapshots_failed.add(1);
-        self.shared.record_snapshot_failure(why);
+        self.shared.record_snapshot_failure(reason);
     }
 
     /// Publishes the replica's progress to the state that it shares with other threads.
     fn publish_progress(&self) {
         let mut progress = self.shared.progress();
         progress.state = match (self.applier.failure(), self.applier.blocked_on()) {
-            (Some(why), _) => ReplicaState::Failed { reason: why.to_owned() },
-            (None, Some(on @ (BlockedOn::Plugin(_) | BlockedOn::InstanceCapacity))) => {
-                ReplicaState::Starting { reason: on.to_string() }
+            (Some(reason), _) => ReplicaState::Failed { reason: reason.to_owned() },
+            (None, Some(blocked_on @ (BlockedOn::Plugin(_) | BlockedOn::InstanceCapacity))) => {
+                ReplicaState::Starting { reason: blocked_on.to_string() }
             }
             (None, Some(BlockedOn::CheckpointPreparation(_)) | None) => ReplicaState::Running,
         };

@@ -7,7 +7,7 @@ use quorate_replica::{EntryResult, ports::Outcome};
 pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
     let group = &shared.info.name;
     match notice {
-        Notice::Blocked(on) => tracing::info!(%group, %on, "replica blocked"),
+        Notice::Blocked(blocked_on) => tracing::info!(%group, on = %blocked_on, "replica blocked"),
         Notice::Unblocked(_) => tracing::info!(%group, "replica unblocked"),
         Notice::Restored { index } => {
             tracing::info!(%group, index, "replica restored from a peer's snapshot");
@@ -23,26 +23,26 @@ pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
         Notice::Activated { plugin } => {
             tracing::info!(%group, %plugin, "group switched to another plugin version");
         }
-        Notice::ActivationFailed { plugin, why } => {
-            tracing::warn!(%group, %plugin, why, "upgrade failed; the group keeps its current plugin version");
+        Notice::ActivationFailed { plugin, why: reason } => {
+            tracing::warn!(%group, %plugin, why = reason, "upgrade failed; the group keeps its current plugin version");
         }
         Notice::Reconfigured { edit, failure: None } => {
             tracing::info!(%group, %edit, "group reconfigured");
         }
-        Notice::Reconfigured { edit, failure: Some(why) } => {
-            tracing::warn!(%group, %edit, why, "reconfiguration failed; the group keeps its current settings");
+        Notice::Reconfigured { edit, failure: Some(reason) } => {
+            tracing::warn!(%group, %edit, why = reason, "reconfiguration failed; the group keeps its current settings");
         }
         Notice::CheckpointFailed { failure } => {
             tracing::warn!(%group, %failure, "plugin checkpoint failed");
         }
-        Notice::SaveFailed { why } => tracing::warn!(%group, why, "failed to write snapshot"),
+        Notice::SaveFailed { why: reason } => tracing::warn!(%group, why = reason, "failed to write snapshot"),
         Notice::Synced { index } => tracing::debug!(%group, index, "state synced"),
         Notice::Measured(size) => {
             tracing::debug!(%group, index = size.index, bytes = size.bytes, "state measured");
         }
-        Notice::MeasurementFailed { why } => tracing::warn!(%group, why, "failed to measure the state"),
-        Notice::Stopped { why } => {
-            tracing::error!(%group, replica = %shared.replica, why, "replica stopped");
+        Notice::MeasurementFailed { why: reason } => tracing::warn!(%group, why = reason, "failed to measure the state"),
+        Notice::Stopped { why: reason } => {
+            tracing::error!(%group, replica = %shared.replica, why = reason, "replica stopped");
         }
     }
 }
@@ -70,9 +70,9 @@ pub(super) fn log_timers(shared: &ReplicaShared, result: &EntryResult) {
             | Outcome::Session(_)
             | Outcome::Retention(_)
             | Outcome::Range(_) => {}
-            Outcome::Rejection(why) => {
-                let why = String::from_utf8_lossy(why);
-                tracing::info!(%group, index, %why, "plugin rejected its own timer");
+            Outcome::Rejection(reason) => {
+                let reason = String::from_utf8_lossy(reason);
+                tracing::info!(%group, index, why = %reason, "plugin rejected its own timer");
             }
             Outcome::Trapped(trap) => {
                 shared.log.record_trap(index, "timer", trap);

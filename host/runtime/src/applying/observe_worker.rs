@@ -182,8 +182,8 @@ impl ObserveWorker {
     }
 }
 
-fn query_failed(why: &str) -> ReadFailure {
-    ReadFailure::Error(RequestError::QueryFailed { why: why.to_owned() })
+fn query_failed(detail: &str) -> ReadFailure {
+    ReadFailure::Error(RequestError::QueryFailed { detail: detail.to_owned() })
 }
 
 impl Worker for ObserveWorker {

@@ -72,12 +72,12 @@ impl ReplicaDisk for ReplicaStores {
         self.history.clone()
     }
 
-    fn remove_foreign_snapshots(&self, belongs: &dyn Fn(LogPoint) -> bool) -> Result<Vec<u64>, HostFault> {
-        let belongs = |snapshot: &SnapshotInfo| {
+    fn remove_foreign_snapshots(&self, is_own: &dyn Fn(LogPoint) -> bool) -> Result<Vec<u64>, HostFault> {
+        let is_own = |snapshot: &SnapshotInfo| {
             let point = &snapshot.header.point;
-            belongs(LogPoint { index: point.index, term: point.term })
+            is_own(LogPoint { index: point.index, term: point.term })
         };
-        Ok(self.snapshots.remove_foreign(belongs)?)
+        Ok(self.snapshots.remove_foreign(is_own)?)
     }
 }
 
@@ -120,11 +120,11 @@ impl ReplicaOpener {
         let log = Arc::new(PluginLog::new(info.clone(), self.live_config.clone()));
         let (replica_id, stores, opened) =
             open_stored(&self.directory, spec, self.config.checkpoint_policy(), log.clone())?;
-        let OpenedReplica { replica, inputs, foreign } = opened;
+        let OpenedReplica { replica, inputs, foreign: foreign_snapshots } = opened;
         let (group, applied) = (&info.name, replica.applied().index);
         tracing::debug!(%group, replica = %replica_id, applied, "replica opened");
-        if !foreign.is_empty() {
-            tracing::info!(%group, ?foreign, "removed snapshots that the log does not reference");
+        if !foreign_snapshots.is_empty() {
+            tracing::info!(%group, foreign = ?foreign_snapshots, "removed snapshots that the log does not reference");
         }
         let size = replica.state_size().map_err(ReplicaOpenError::from)?;
         let synced_index = if replica.lacks_local_snapshot().map_err(ReplicaOpenError::from)? {

@@ -63,7 +63,7 @@ impl PendingAuditRecord {
     /// Records that the action has succeeded, or has failed with the reason `failure`.
     pub fn finish(mut self, failure: Option<&'static str>) {
         // After `NOT_LEADER`, the client retries at the leader, which records the action.
-        let is_recorded_elsewhere = failure.map_or(self.is_in_catalog, |why| why == reason::NOT_LEADER);
+        let is_recorded_elsewhere = failure.map_or(self.is_in_catalog, |code| code == reason::NOT_LEADER);
         if is_recorded_elsewhere {
             self.record = None;
         }
@@ -201,9 +201,9 @@ impl AuditLog {
                 let _ = self.subscribers.send(refusal.clone());
             }
             let count = due.len();
-            let Err(why) = self.append(category, due).await else { continue };
+            let Err(error) = self.append(category, due).await else { continue };
             self.metrics.audit_records_lost.add(u64::try_from(count).unwrap_or(u64::MAX));
-            tracing::warn!(count, why, "failed to write audit records");
+            tracing::warn!(count, why = error, "failed to write audit records");
         }
     }
 
@@ -238,7 +238,7 @@ impl AuditLog {
             let read = AuditCategory::ALL.map(|category| directory.refusals(category));
             read.into_iter().collect::<Result<Vec<_>, _>>()
         });
-        let mut refusals = read.await.map_err(|why| RequestError::Internal { why })?.concat();
+        let mut refusals = read.await.map_err(|detail| RequestError::Internal { detail })?.concat();
         for category in AuditCategory::ALL {
             refusals.extend(self.buffer(category).lock().unwrap_or_else(PoisonError::into_inner).pending());
         }

@@ -98,10 +98,10 @@ impl CatalogFreshness {
     pub(super) async fn wait_for_first_attempt(&self, deadline: Deadline) -> Result<(), RequestError> {
         while !self.age().has_attempted() {
             if deadline.remaining() <= FIRST_ATTEMPT_POLL_INTERVAL {
-                let why = "the node does not know yet whether clients must authenticate";
+                let detail = "the node does not know yet whether clients must authenticate";
                 return Err(RequestError::NoQuorum {
                     group: GroupId::CATALOG,
-                    why,
+                    detail,
                     waited: deadline.elapsed(),
                 });
             }

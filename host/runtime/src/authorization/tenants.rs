@@ -57,14 +57,14 @@ impl Tenants {
         deadline: Deadline,
     ) -> Result<(Token, String), RequestError> {
         NewToken::check_name(&spec.name)
-            .map_err(|error| RequestError::CatalogRefused { why: error.to_string() })?;
+            .map_err(|error| RequestError::CatalogRefused { detail: error.to_string() })?;
         if let Some(tenant) = spec.grant.tenant().filter(|_| spec.replaces.is_none()) {
             let limit_check = self.local_state().check_token_limit(tenant);
-            limit_check.map_err(|error| RequestError::CatalogRefused { why: wording::error(&error) })?;
+            limit_check.map_err(|error| RequestError::CatalogRefused { detail: wording::error(&error) })?;
         }
         let mut random = [0; 32];
         getrandom::fill(&mut random).map_err(|error| RequestError::Internal {
-            why: format!("failed to get random bytes from the operating system: {error}"),
+            detail: format!("failed to get random bytes from the operating system: {error}"),
         })?;
         let secret = Secret::new(random);
         let expires_ms = spec.valid_for.map(|valid_for| {
@@ -165,12 +165,12 @@ impl Tenants {
                 // Nodes have nothing to acknowledge until the cluster has left the `Open` step.
                 self.change(AccessChange::SetSecurity { step: SecurityStep::Listed }, deadline).await?;
             } else if wait_deadline.remaining() <= POLL_INTERVAL {
-                let why = format!(
+                let detail = format!(
                     "a node that has not learned that authentication is being enabled could still serve \
                      clients without a token: start or remove node {}, or skip it with `--without`",
                     missing.join(", ")
                 );
-                return Err(RequestError::CatalogRefused { why });
+                return Err(RequestError::CatalogRefused { detail });
             }
             tokio::time::sleep(POLL_INTERVAL).await;
             state = self.cluster.catalog_state();

@@ -241,11 +241,11 @@ fn unreadable_error(group: GroupId, fault: &HostFault) -> RequestError {
 }
 
 fn interrupted_error(group: GroupId, gap: Gap) -> RequestError {
-    let why = match gap {
+    let detail = match gap {
         Gap::Compacted => {
             "its log was compacted during the export; if this recurs, raise `log_hold_bytes_max`"
         }
         Gap::NoReplica | Gap::HistoryChanged => "its replica failed or was removed during the export",
     };
-    not_ready(group, why)
+    not_ready(group, detail)
 }

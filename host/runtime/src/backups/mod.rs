@@ -102,19 +102,19 @@ impl Backups {
                 return Err(not_ready(GroupId::CATALOG, "no reachable node has provided the plugin"));
             }
         }
-        let bytes = self.plugins.get(digest).await.map_err(|why| RequestError::Internal { why })?;
+        let bytes = self.plugins.get(digest).await.map_err(|detail| RequestError::Internal { detail })?;
         // Copy each chunk. A slice in a stalled connection would keep the whole plugin in memory after its
         // transfer has ended.
         Ok(Box::new(chunks(bytes.ok_or_else(not_found)?).map(|chunk| Ok(Bytes::copy_from_slice(&chunk)))))
     }
 
     /// Counts an export, and returns whether its audit record names the group rather than only the tenant.
-    pub fn audit_names_export(&self, caller: Principal) -> bool {
+    pub fn should_name_export_in_audit(&self, caller: Principal) -> bool {
         lock(&self.audit).should_name_export(clock::monotonic(), token_of(caller))
     }
 
     /// Counts a poll for log entries, and returns whether it gets an audit record.
-    pub fn audit_records_follow(&self, caller: Principal) -> bool {
+    pub fn should_audit_follow(&self, caller: Principal) -> bool {
         lock(&self.audit).should_record_follow(clock::monotonic(), token_of(caller))
     }
 }
@@ -131,8 +131,8 @@ fn chunks(mut bytes: Bytes) -> impl Iterator<Item = Bytes> {
 }
 
 /// Returns an error after which the client can retry, on this node or another.
-fn not_ready(group: GroupId, why: impl Into<String>) -> RequestError {
-    RequestError::GroupNotReady { group, why: why.into() }
+fn not_ready(group: GroupId, detail: impl Into<String>) -> RequestError {
+    RequestError::GroupNotReady { group, detail: detail.into() }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

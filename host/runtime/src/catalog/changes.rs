@@ -71,10 +71,10 @@ impl Catalog {
                 Err(AttemptError::Retry(other)) => hinted_leader = other.filter(|node| leader != Some(*node)),
             }
             if deadline.remaining() <= RETRY_BACKOFF {
-                let why = "no catalog leader was found";
+                let detail = "no catalog leader was found";
                 return Err(RequestError::NoQuorum {
                     group: GroupId::CATALOG,
-                    why,
+                    detail,
                     waited: deadline.elapsed(),
                 });
             }
@@ -121,7 +121,7 @@ impl Catalog {
         let (state, node) = (self.cluster.catalog_state(), self.cluster.node());
         // Older nodes would mistake an unauthenticated requester for a node's local user.
         let is_supported =
-            |who: Principal| who != Principal::Anonymous || state.level() >= Level::ROLE_CHANGES;
+            |principal: Principal| principal != Principal::Anonymous || state.level() >= Level::ROLE_CHANGES;
         let requester = current_requester().filter(|requester| is_supported(requester.principal()));
         let actor = match requester.as_ref().map(Requester::principal) {
             None => format!("node {node}"),
@@ -138,8 +138,8 @@ impl Catalog {
     fn authorize(&self, command: &Bytes) -> Result<(), RequestError> {
         // The catalog itself refuses a command that cannot be decoded.
         let Ok(command) = CatalogCommand::decode(command) else { return Ok(()) };
-        let at = AuthContext { time_ms: clock::now().wall_ms, ..AuthContext::default() };
-        Ok(self.cluster.catalog_state().allow_change(&command, &at)?)
+        let context = AuthContext { time_ms: clock::now().wall_ms, ..AuthContext::default() };
+        Ok(self.cluster.catalog_state().allow_change(&command, &context)?)
     }
 
     /// Returns the catalog's leader, as far as this node knows.
@@ -177,7 +177,7 @@ impl Catalog {
     ) -> Result<(u64, Outcome), AttemptError> {
         let peers = &self.cluster.peers;
         let unknown =
-            |why| AttemptError::Fatal(RequestError::OutcomeUnknown { group: GroupId::CATALOG, why });
+            |detail| AttemptError::Fatal(RequestError::OutcomeUnknown { group: GroupId::CATALOG, detail });
         match peers.change_catalog(node, command, deadline.remaining()).await {
             Ok(CatalogResponse::Changed(answer)) => {
                 response::decode(answer).ok_or_else(|| unknown("the catalog leader sent an invalid response"))
@@ -200,8 +200,8 @@ impl Catalog {
             Ok(CatalogResponse::Refused { reason, .. })
                 if [reason::TOKEN_INVALID, reason::PERMISSION_DENIED].contains(&reason.as_str()) =>
             {
-                let why = "the catalog leader no longer accepts it";
-                Err(AttemptError::Fatal(Denied::TokenInvalid { why }.into()))
+                let detail = "the catalog leader no longer accepts it";
+                Err(AttemptError::Fatal(Denied::TokenInvalid { why: detail }.into()))
             }
             Ok(CatalogResponse::Refused { reason, message, .. }) => {
                 tracing::debug!(%node, reason, message, "catalog change refused; retrying");
@@ -232,7 +232,7 @@ impl Catalog {
         match self.requests.propose(GroupId::CATALOG, command.into(), deadline).await {
             Ok(submitted) => match response::encode(submitted.position.index, &submitted.outcome) {
                 Some(answer) => CatalogResponse::Changed(answer),
-                None => refused(&RequestError::Internal { why: "the catalog trapped".to_owned() }, false),
+                None => refused(&RequestError::Internal { detail: "the catalog trapped".to_owned() }, false),
             },
             Err(RequestError::NotLeader { leader, .. }) => CatalogResponse::NotLeader {
                 leader: leader.map(|LeaderHint { node, address }| (node, address)),
@@ -254,7 +254,7 @@ async fn wait_applied(registry: &Registry, index: u64, deadline: Deadline) {
 
 /// Converts a catalog refusal into an API error.
 fn catalog_error(error: CatalogError) -> RequestError {
-    let why = wording::error(&error);
+    let detail = wording::error(&error);
     match error {
         CatalogError::NodeUnknown { node } => RequestError::NodeNotFound { node },
         CatalogError::PluginUnknown { reference } => {
@@ -286,7 +286,7 @@ fn catalog_error(error: CatalogError) -> RequestError {
                 .to_owned(),
         },
         CatalogError::LimitOutOfRange { .. } => {
-            RequestError::InvalidArgument { argument: "a limit of the group", why }
+            RequestError::InvalidArgument { argument: "a limit of the group", why: detail }
         }
         CatalogError::InvalidPlacement { cause } => {
             RequestError::InvalidArgument { argument: "the placement request", why: wording::cause(&cause) }
@@ -300,16 +300,16 @@ fn catalog_error(error: CatalogError) -> RequestError {
         CatalogError::TenantInUse { tenant, group } => RequestError::TenantInUse { tenant, group },
         CatalogError::TokenUnknown { token } => RequestError::TokenNotFound { token },
         CatalogError::QuotaExceeded { quota, max, .. } => {
-            RequestError::QuotaExceeded { quota, max: Some(max), why }
+            RequestError::QuotaExceeded { quota, max: Some(max), why: detail }
         }
         CatalogError::DirectoryMismatch { .. }
         | CatalogError::ImportIncomplete { .. }
         | CatalogError::TokenConflict { .. }
         | CatalogError::NodeRemoved { .. }
         | CatalogError::Malformed { .. }
-        | CatalogError::AddressTaken { .. } => RequestError::CatalogRefused { why },
+        | CatalogError::AddressTaken { .. } => RequestError::CatalogRefused { detail },
         CatalogError::CapacityExceeded { resource, max } => RequestError::CatalogRefused {
-            why: format!("the limit of {max} {resource} has been reached: remove some first"),
+            detail: format!("the limit of {max} {resource} has been reached: remove some first"),
         },
     }
 }

@@ -42,11 +42,11 @@ impl Catalog {
                 };
                 let nodes = self.cluster.known_nodes().into_iter().filter(is_outdated);
                 let nodes: Vec<String> = nodes.map(|node| node.to_string()).collect();
-                let why = format!(
+                let detail = format!(
                     "all nodes must run a release that supports {feature}: upgrade or start node {}",
                     nodes.join(", ")
                 );
-                return Err(RequestError::CatalogRefused { why });
+                return Err(RequestError::CatalogRefused { detail });
             }
         }
         Ok(())

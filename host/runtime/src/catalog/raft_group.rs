@@ -35,7 +35,7 @@ impl Catalog {
 
     /// Returns the catalog's own group as a `GroupView`.
     pub(crate) fn raft_group_view(&self) -> Result<GroupView, RequestError> {
-        let internal = |why: &str| RequestError::Internal { why: why.to_owned() };
+        let internal = |detail: &str| RequestError::Internal { detail: detail.to_owned() };
         // Read the Raft configuration before the catalog state. A change that completes in between then
         // appears as in progress, never as a change back to the previous members.
         let current = self.raft_configuration();

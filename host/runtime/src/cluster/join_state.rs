@@ -48,8 +48,8 @@ impl Cluster {
     /// Returns the `NOT_FOUNDED` error, with its cause, if this node belongs to no cluster.
     pub(crate) fn not_joined_error(&self) -> Option<RequestError> {
         match &*self.join_state.borrow() {
-            JoinState::NotJoined(why) => {
-                Some(RequestError::NotBootstrapped { node: self.node(), why: why.clone() })
+            JoinState::NotJoined(reason) => {
+                Some(RequestError::NotBootstrapped { node: self.node(), detail: reason.clone() })
             }
             JoinState::OpeningCatalog | JoinState::Joined => None,
         }

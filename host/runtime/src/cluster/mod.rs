@@ -172,7 +172,7 @@ impl Cluster {
     pub(crate) fn failure_of(&self, node: NodeId) -> Option<RequestError> {
         let peers = self.peers.status();
         let refusal = peers.iter().find(|peer| peer.node == node).and_then(|peer| peer.refusal.as_ref());
-        let by = self.node();
+        let reported_by = self.node();
         let detected = refusal.and_then(|admission| match admission {
             // If two processes run as the same node, one of them keeps serving, so the node is still
             // available.
@@ -180,9 +180,9 @@ impl Cluster {
             | Admission::Unknown
             | Admission::OtherIncarnation
             | Admission::DuplicateProcess => None,
-            Admission::OtherDirectory => Some(RequestError::DirectoryLost { node, reported_by: by }),
-            Admission::OtherCluster => Some(RequestError::ClusterMismatch { node, reported_by: by }),
-            Admission::Removed => Some(RequestError::NodeRemoved { node, reported_by: by }),
+            Admission::OtherDirectory => Some(RequestError::DirectoryLost { node, reported_by }),
+            Admission::OtherCluster => Some(RequestError::ClusterMismatch { node, reported_by }),
+            Admission::Removed => Some(RequestError::NodeRemoved { node, reported_by }),
             Admission::Outdated { .. } => Some(RequestError::NodeOutdated { node }),
         });
         detected.or_else(|| self.peer_problems.failure_of(node))

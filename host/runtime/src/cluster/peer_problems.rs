@@ -36,8 +36,8 @@ impl PeerProblems {
         let reports = self.lock();
         let failure = reports.get(&node).filter(|reports| reports.is_current())?.problems.failure.clone()?;
         let failure = match failure {
-            NodeFailure::DiskFull(why) => StorageFailure::Full(why),
-            NodeFailure::DiskFailed(why) => StorageFailure::Failed(why),
+            NodeFailure::DiskFull(message) => StorageFailure::Full(message),
+            NodeFailure::DiskFailed(message) => StorageFailure::Failed(message),
             NodeFailure::DiskStalled => StorageFailure::Stalled,
         };
         Some(failure.into_error(node))

@@ -18,7 +18,7 @@ use tokio::{sync::oneshot, time::timeout};
 impl ControlTask {
     pub(super) fn execute(&self, effect: ControlEffect) {
         let (task, tasks) = (self.clone(), &self.tasks);
-        let (hosting, plugins) = (self.replica_manager.clone(), self.plugins.clone());
+        let (replica_manager, plugins) = (self.replica_manager.clone(), self.plugins.clone());
         match effect {
             ControlEffect::Change { id, change } => {
                 tasks.spawn(async move { task.change_catalog(id, change).await });
@@ -36,10 +36,10 @@ impl ControlTask {
                 tasks.spawn(async move { task.persist_level(level).await });
             }
             ControlEffect::Open { group, replica, plugin } => {
-                tasks.spawn(async move { hosting.open(group, replica, plugin).await });
+                tasks.spawn(async move { replica_manager.open(group, replica, plugin).await });
             }
             ControlEffect::Remove { group, replica } => {
-                tasks.spawn(async move { hosting.remove(group, replica).await });
+                tasks.spawn(async move { replica_manager.remove(group, replica).await });
             }
             // These tasks may take a long time, so they are canceled when the node stops.
             ControlEffect::Fetch { plugin, from } => {
@@ -58,7 +58,7 @@ impl ControlTask {
             ControlEffect::ReleasePlugin(plugin) => plugins.release(plugin),
             ControlEffect::ProvidePlugin { group, plugin } => plugins.provide(group, plugin),
             ControlEffect::PreserveEvidence { group, replica, reason } => {
-                tasks.spawn(async move { hosting.preserve_evidence(group, replica, reason).await });
+                tasks.spawn(async move { replica_manager.preserve_evidence(group, replica, reason).await });
             }
             // `ControlTask::reconcile` handles these effects itself.
             ControlEffect::Refresh { .. } | ControlEffect::Create { .. } | ControlEffect::Notice(_) => {}
@@ -83,7 +83,7 @@ impl ControlTask {
             .await;
         match &result {
             Ok(()) => tracing::info!(%id, "cluster ID stored"),
-            Err(why) => tracing::warn!(%id, why, "failed to store the cluster ID"),
+            Err(error) => tracing::warn!(%id, why = error, "failed to store the cluster ID"),
         }
         self.control.send(ControlInput::ClusterStored { is_stored: result.is_ok() });
     }
@@ -95,8 +95,8 @@ impl ControlTask {
             Ok(()) => {
                 tracing::info!(%level, "data directory finalized; earlier releases can no longer open it");
             }
-            Err(why) => {
-                tracing::warn!(%level, why, "failed to record the finalization in the data directory");
+            Err(error) => {
+                tracing::warn!(%level, why = error, "failed to record the finalization in the data directory");
             }
         }
         self.control.send(ControlInput::ClusterStored { is_stored: result.is_ok() });
@@ -112,9 +112,9 @@ impl ControlTask {
         replacing: Option<NodeId>,
     ) {
         let (reply, answer) = oneshot::channel();
-        let waiting = self.waiters.register(Waiter::Answer(reply));
+        let registration = self.waiters.register(Waiter::Answer(reply));
         let request = Request::ChangeMembers { members, promote_when_caught_up: false, replacing };
-        self.inbox.push_feedback([Input::request(group, waiting.request(), request)]);
+        self.inbox.push_feedback([Input::request(group, registration.request(), request)]);
         let refused = match timeout(REQUEST_TIMEOUT, answer).await {
             Ok(Ok(Err(Unanswered::Refused(refusal)))) => Some(refusal.to_string()),
             Ok(Ok(Err(Unanswered::Unknown { cause }))) => Some(cause.to_owned()),

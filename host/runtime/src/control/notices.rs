@@ -7,9 +7,9 @@ use quorate_types::{GroupId, GroupName};
 
 pub(super) fn log(catalog: &CatalogState, notice: &Notice) {
     match notice {
-        Notice::Broken { group, replica, why, renewal, renew } => {
+        Notice::Broken { group, replica, why: reason, renewal: plan, renew: hosts_replacement } => {
             let group = group_name(catalog, *group);
-            tracing::warn!(%group, %replica, ?renewal, renew, why, "replica is unusable");
+            tracing::warn!(%group, %replica, renewal = ?plan, renew = hosts_replacement, why = reason, "replica is unusable");
         }
         Notice::BrokenRepeatedly { group, replica } => {
             let group = group_name(catalog, *group);
@@ -24,9 +24,9 @@ pub(super) fn log(catalog: &CatalogState, notice: &Notice) {
             let members = members.collect::<Vec<_>>().join(", ");
             tracing::info!(%group, members, "changing group membership");
         }
-        Notice::MembersRefused { group, why } => {
+        Notice::MembersRefused { group, why: reason } => {
             let group = group_name(catalog, *group);
-            tracing::warn!(%group, why, "membership change refused; retrying");
+            tracing::warn!(%group, why = reason, "membership change refused; retrying");
         }
         Notice::Activating { group, number, target } => {
             let group = group_name(catalog, *group);

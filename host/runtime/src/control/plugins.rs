@@ -48,8 +48,8 @@ impl PluginManager {
     /// Compiles a plugin and retains it, so that it need not be compiled again when a replica needs it.
     pub(super) async fn compile(&self, plugin: CodeId) {
         let result = match self.cache.get(plugin).await {
-            Ok(held) => {
-                self.compiled().insert(plugin, held);
+            Ok(compiled_plugin) => {
+                self.compiled().insert(plugin, compiled_plugin);
                 Ok(())
             }
             Err(error) => {

@@ -27,10 +27,10 @@ use tokio_util::sync::CancellationToken;
 /// The maximum number of replicas opened concurrently. Each may compile a plugin and load a state.
 const CONCURRENT_OPENS_MAX: usize = 2;
 
-fn host_fault(operation: &'static str, why: &dyn Display) -> ReplicaOpenError {
+fn host_fault(operation: &'static str, cause: &dyn Display) -> ReplicaOpenError {
     ReplicaOpenError::Transient(ReplicaFault::Host {
         operation,
-        fault: HostFault::from_message(why.to_string()),
+        fault: HostFault::from_message(cause.to_string()),
     })
 }
 
@@ -76,11 +76,11 @@ impl ReplicaManager {
         for (group, replica) in replicas {
             let created = match &written {
                 Ok(refused) => refused.get(&group.id).map_or(Ok(replica), |error| Err(error.to_string())),
-                Err(why) => Err(why.clone()),
+                Err(message) => Err(message.clone()),
             };
             match &created {
                 Ok(_) => tracing::info!(group = %group.name, id = %group.id, %replica, "replica created"),
-                Err(why) => tracing::warn!(group = %group.name, %replica, why, "failed to create replica"),
+                Err(message) => tracing::warn!(group = %group.name, %replica, why = message, "failed to create replica"),
             }
             self.control.send(ControlInput::Created { group: group.id, result: created });
         }
@@ -159,15 +159,15 @@ impl ReplicaManager {
         };
         match &removed {
             Ok(()) => tracing::info!(%group, %replica, "replica removed"),
-            Err(why) => tracing::warn!(%group, %replica, why, "failed to remove replica"),
+            Err(message) => tracing::warn!(%group, %replica, why = message, "failed to remove replica"),
         }
         self.control.send(ControlInput::Removed { group, result: removed });
     }
 
     /// Preserves the data of an unusable replica for diagnosis.
-    pub(super) async fn preserve_evidence(&self, group: GroupId, replica: ReplicaId, why: String) {
+    pub(super) async fn preserve_evidence(&self, group: GroupId, replica: ReplicaId, reason: String) {
         let directory = self.directory.clone();
-        match run_blocking(move || directory.preserve_evidence(group, replica, &why)).await {
+        match run_blocking(move || directory.preserve_evidence(group, replica, &reason)).await {
             Ok(path) => {
                 tracing::warn!(%group, %replica, path = %path.display(), "preserved the replica's data");
             }

@@ -67,7 +67,7 @@ impl ExecutionSelector {
                         });
                     }
                 }
-                Err(error) => return Err(RequestError::Internal { why: error.to_string() }),
+                Err(error) => return Err(RequestError::Internal { detail: error.to_string() }),
             }
         }
     }

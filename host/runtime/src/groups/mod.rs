@@ -137,11 +137,11 @@ impl Groups {
                 .node_selector
                 .select_data_nodes(wanted, &witness_nodes, &placement, &reservation, deadline)
                 .await;
-            chosen.map_err(|(available, why)| RequestError::GroupUnplaced {
+            chosen.map_err(|(available, detail)| RequestError::GroupUnplaced {
                 name: name.clone(),
                 plugin: plugin.clone(),
                 available,
-                why,
+                detail,
             })?
         } else {
             self.node_selector.reserve_named_nodes(nodes, &reservation, deadline).await?
@@ -221,8 +221,8 @@ impl Groups {
                     | RequestError::Overloaded { .. }
             );
             if !is_transient || !deadline.wait_for_next_poll().await {
-                let why = format!("the group was created but has no leader yet: {error}");
-                return Err(RequestError::GroupNotReady { group: group.id, why });
+                let detail = format!("the group was created but has no leader yet: {error}");
+                return Err(RequestError::GroupNotReady { group: group.id, detail });
             }
         }
     }
@@ -239,8 +239,8 @@ impl Groups {
     ) -> Result<GroupView, RequestError> {
         let group = self.catalog.find_record(name, deadline).await?;
         if group.kind != MachineKind::Memory {
-            let why = format!("{name} has a {} machine, which is never checkpointed", group.kind);
-            return Err(RequestError::InvalidArgument { argument: "the checkpoint mode", why });
+            let detail = format!("{name} has a {} machine, which is never checkpointed", group.kind);
+            return Err(RequestError::InvalidArgument { argument: "the checkpoint mode", why: detail });
         }
         let change = Change::SetCheckpoints { name: name.clone(), checkpoints: mode };
         self.catalog.change_group(change, deadline).await

@@ -99,8 +99,8 @@ impl Imports {
         let placed = self.groups.place(create, deadline).await;
         let (mut group, reservation) = placed.map_err(|error| match error {
             // The remedy of `GroupUnplaced` would suggest creating an empty group under the name.
-            RequestError::GroupUnplaced { available, why, .. } => {
-                RequestError::NotEnoughNodes { wanted, available, why }
+            RequestError::GroupUnplaced { available, detail, .. } => {
+                RequestError::NotEnoughNodes { wanted, available, why: detail }
             }
             error => error,
         })?;
@@ -157,7 +157,7 @@ impl Imports {
             });
         spawned
             .map(drop)
-            .map_err(|error| RequestError::Internal { why: format!("cannot start a thread: {error}") })
+            .map_err(|error| RequestError::Internal { detail: format!("cannot start a thread: {error}") })
     }
 
     /// Looks up an import by its temporary name, even after it has finished.
@@ -183,8 +183,8 @@ impl Imports {
                 .chain(&group.initial_members)
                 .any(|member| member.node == self.cluster.node())
         {
-            let why = format!("this node holds no replica of {name}; call the node that Begin named");
-            return Err(RequestError::InvalidArgument { argument: "the node", why });
+            let detail = format!("this node holds no replica of {name}; call the node that Begin named");
+            return Err(RequestError::InvalidArgument { argument: "the node", why: detail });
         }
         Ok(group)
     }
@@ -236,6 +236,6 @@ impl Imports {
     }
 }
 
-fn invalid(name: &GroupName, why: &impl ToString) -> RequestError {
-    RequestError::ImportInvalid { name: name.base(), why: why.to_string() }
+fn invalid(name: &GroupName, detail: &impl ToString) -> RequestError {
+    RequestError::ImportInvalid { name: name.base(), detail: detail.to_string() }
 }

@@ -63,11 +63,11 @@ impl StorageQuota {
         if bytes <= available {
             return Ok(());
         }
-        let why = format!(
+        let detail = format!(
             "the state exceeds the {available} bytes that tenant {tenant} may still store; \
             deleted and replaced groups count until they are purged"
         );
-        Err(RequestError::QuotaExceeded { quota: "stored_bytes".to_owned(), max: Some(max), why })
+        Err(RequestError::QuotaExceeded { quota: "stored_bytes".to_owned(), max: Some(max), why: detail })
     }
 }
 
@@ -165,7 +165,7 @@ impl Imports {
         let limits = group.limits.clone();
         let decoded =
             self.background.handle().spawn_blocking(move || imported_tables(encoded, index, &limits));
-        let decoded = decoded.await.map_err(|error| RequestError::Internal { why: error.to_string() })?;
+        let decoded = decoded.await.map_err(|error| RequestError::Internal { detail: error.to_string() })?;
         decoded.map_err(|error| invalid(&group.name, &error))
     }
 
@@ -178,7 +178,7 @@ impl Imports {
                 return Ok(replica);
             }
             if !deadline.wait_for_next_poll().await {
-                return Err(RequestError::GroupNotReady { group, why: self.control.why_not_running(group) });
+                return Err(RequestError::GroupNotReady { group, detail: self.control.not_running_reason(group) });
             }
         }
     }
@@ -254,12 +254,12 @@ impl StateUpload<'_> {
     }
 
     async fn join_writer(&mut self) -> Result<(), RequestError> {
-        let why = match (&mut self.writer).await {
+        let detail = match (&mut self.writer).await {
             Ok(Ok(())) => return Ok(()),
-            Ok(Err(ImportFailure::Invalid(why))) => return Err(invalid(&self.name, &why)),
+            Ok(Err(ImportFailure::Invalid(detail))) => return Err(invalid(&self.name, &detail)),
             Ok(Err(ImportFailure::Storage(fault))) => fault.to_string(),
             Err(error) => error.to_string(),
         };
-        Err(RequestError::ImportNotStored { node: self.imports.cluster.node(), why })
+        Err(RequestError::ImportNotStored { node: self.imports.cluster.node(), detail })
     }
 }

@@ -89,37 +89,37 @@ impl Leadership {
         }
         let successor = self.find_successor(group, name, to, deadline).await?;
         let (reply, answer) = oneshot::channel();
-        let waiting = self.waiters.register(Waiter::Transfer(reply));
+        let registration = self.waiters.register(Waiter::Transfer(reply));
         self.inbox.push_feedback([Input::request(
             group,
-            waiting.request(),
+            registration.request(),
             Request::TransferLeader { to: Some(successor.replica) },
         )]);
         let transfer_deadline = deadline.at_most(self.config.election_timeout * TRANSFER_ELECTION_TIMEOUTS);
         let answer = timeout(transfer_deadline.remaining(), answer).await;
-        let moved = self.observed_transfer(group, replica, leadership.term);
-        match (answer, moved) {
-            (Ok(Ok(Ok(leader))), Some(moved)) => Ok(LeadershipTransferResult { to: leader.node, ..moved }),
+        let observed = self.observed_transfer(group, replica, leadership.term);
+        match (answer, observed) {
+            (Ok(Ok(Ok(leader))), Some(observed)) => Ok(LeadershipTransferResult { to: leader.node, ..observed }),
             // The request named no target, so any new leader counts as success.
-            (_, Some(moved)) if to.is_none() => Ok(moved),
+            (_, Some(observed)) if to.is_none() => Ok(observed),
             (Ok(Ok(Err(Unanswered::Refused(Refusal::NotTransferred { cause })))), None) => {
                 Err(transfer_failed(name, cause))
             }
-            (_, Some(moved)) => {
-                Err(transfer_failed(name, format!("node {} became the leader instead", moved.to)))
+            (_, Some(observed)) => {
+                Err(transfer_failed(name, format!("node {} became the leader instead", observed.to)))
             }
             (Ok(Ok(Err(unanswered))), None) => Err(self.router.unanswered_error(group, 0, unanswered)),
             (Ok(Ok(Ok(_))), None) => Err(RequestError::Internal {
-                why: "this node is still the leader after the leadership transfer".to_owned(),
+                detail: "this node is still the leader after the leadership transfer".to_owned(),
             }),
             (Ok(Err(_)), None) => Err(RequestError::ShuttingDown),
             (Err(_), None) => {
-                let why = format!(
+                let detail = format!(
                     "node {} did not become the leader within {:.1?}",
                     successor.node,
                     transfer_deadline.elapsed()
                 );
-                Err(transfer_failed(name, why))
+                Err(transfer_failed(name, detail))
             }
         }
     }
@@ -189,8 +189,8 @@ impl Leadership {
     }
 }
 
-fn transfer_failed(name: &GroupName, why: impl Into<String>) -> RequestError {
-    RequestError::TransferFailed { name: name.clone(), why: why.into() }
+fn transfer_failed(name: &GroupName, detail: impl Into<String>) -> RequestError {
+    RequestError::TransferFailed { name: name.clone(), detail: detail.into() }
 }
 
 /// Returns the voter on node `to`, or the best candidate if no node is named.
@@ -205,8 +205,8 @@ fn choose_successor(
         .filter(|facts| facts.member.replica != leader && facts.member.role == MemberRole::Voter);
     let ready = |member: Member| {
         if members.iter().any(|facts| facts.member == member && facts.is_apply_lagging) {
-            let why = format!("node {} is still applying the log and cannot serve requests yet", member.node);
-            return Err(transfer_failed(name, why));
+            let detail = format!("node {} is still applying the log and cannot serve requests yet", member.node);
+            return Err(transfer_failed(name, detail));
         }
         Ok(member)
     };

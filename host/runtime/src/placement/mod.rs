@@ -136,7 +136,7 @@ impl Placement {
             });
             answered
                 .await
-                .map_err(|error| RequestError::Internal { why: format!("planning failed: {error}") })
+                .map_err(|error| RequestError::Internal { detail: format!("planning failed: {error}") })
         };
         timeout(deadline.remaining(), inspect).await.map_err(|_| RequestError::DeadlineExceeded {
             waiting_for: "the nodes' placement reports".to_owned(),
@@ -199,8 +199,8 @@ impl Placement {
         self.catalog.change(change, deadline).await?;
         // The wait for the local replica ends at the deadline, and the state may then lack the change.
         if deadline.remaining().is_zero() {
-            let why = "this node did not apply the change in time";
-            return Err(RequestError::OutcomeUnknown { group: GroupId::CATALOG, why });
+            let detail = "this node did not apply the change in time";
+            return Err(RequestError::OutcomeUnknown { group: GroupId::CATALOG, detail });
         }
         Ok(self.cluster.catalog_state())
     }
@@ -243,7 +243,7 @@ impl Placement {
                 ),
             ];
             let obstacles = obstacles.into_iter().filter(|(applies, _)| *applies);
-            warnings.extend(obstacles.map(|(_, why)| Problem::ReplicaCount { wanted, why: why.to_owned() }));
+            warnings.extend(obstacles.map(|(_, detail)| Problem::ReplicaCount { wanted, why: detail.to_owned() }));
         }
         warnings
     }

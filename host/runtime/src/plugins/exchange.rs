@@ -26,7 +26,7 @@ impl PluginExchange {
         match put {
             Ok(Ok(())) => Ok(()),
             Ok(Err(error)) => Err(StorageFailure::from(&error).into_error(node)),
-            Err(error) => Err(RequestError::Internal { why: error.to_string() }),
+            Err(error) => Err(RequestError::Internal { detail: error.to_string() }),
         }
     }
 

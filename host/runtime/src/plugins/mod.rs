@@ -64,7 +64,7 @@ impl PublishedPlugins {
         let hashed = bytes.clone();
         let digest = crate::spawn_blocking(move || PluginDigest::of(&hashed)).await;
         let digest = digest
-            .map_err(|error| RequestError::Internal { why: format!("failed to hash the plugin: {error}") })?;
+            .map_err(|error| RequestError::Internal { detail: format!("failed to hash the plugin: {error}") })?;
         // A plugin that is already published is not validated again, because the rules may have become
         // stricter.
         if let Some(published) = published(digest) {
@@ -178,9 +178,9 @@ impl PublishedPlugins {
                 Some(_) => {}
                 None => {
                     let (wanted, available) = (majority, held_by.len());
-                    let why = "a plugin must be stored on a majority of the nodes before it is published"
+                    let detail = "a plugin must be stored on a majority of the nodes before it is published"
                         .to_owned();
-                    return Err(RequestError::NotEnoughNodes { wanted, available, why });
+                    return Err(RequestError::NotEnoughNodes { wanted, available, why: detail });
                 }
             }
         }

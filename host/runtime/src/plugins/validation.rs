@@ -46,9 +46,9 @@ pub fn validate_and_log(
     let determinism = check_determinism_and_log(plugin, checked.digest, commands, on_log)?;
     match unusable_reason(&determinism) {
         None => Ok(ValidatedPlugin { checked, determinism }),
-        Some(why) => Err(RequestError::PluginRefused {
+        Some(detail) => Err(RequestError::PluginRefused {
             kind: errors::PLUGIN_DOES_NOT_RUN,
-            why,
+            detail,
             remedy: errors::PLUGIN_DOES_NOT_RUN.remedy,
         }),
     }
@@ -56,8 +56,8 @@ pub fn validate_and_log(
 
 /// Returns the reason why a deterministic plugin is still unusable in any group, if it is.
 fn unusable_reason(determinism: &DeterminismReport) -> Option<String> {
-    if let Some(Err(why)) = &determinism.snapshot {
-        return Some(format!("the plugin failed to resume from its own saved state: {why}"));
+    if let Some(Err(detail)) = &determinism.snapshot {
+        return Some(format!("the plugin failed to resume from its own saved state: {detail}"));
     }
     let trap = determinism.first_trap.as_ref().filter(|_| determinism.trapped == determinism.commands)?;
     Some(format!("the plugin trapped on all {} test commands: {trap}", determinism.commands))
@@ -68,11 +68,11 @@ impl From<DeterminismFailure> for RequestError {
         match failure {
             DeterminismFailure::NotDeterministic(_) => Self::PluginRefused {
                 kind: errors::PLUGIN_NOT_DETERMINISTIC,
-                why: failure.to_string(),
+                detail: failure.to_string(),
                 remedy: errors::PLUGIN_NOT_DETERMINISTIC.remedy,
             },
             DeterminismFailure::Host(fault) => {
-                Self::Internal { why: format!("failed to check the plugin: {fault}") }
+                Self::Internal { detail: format!("failed to check the plugin: {fault}") }
             }
         }
     }
@@ -113,7 +113,7 @@ mod tests {
         let trapping = Guest::memory()
             .apply("(if (local.get $len) (then unreachable)) (call $ok (i32.const 0) (i32.const 0))");
         for guest in [counter, lossy, random, trapping, Guest::store()] {
-            let validated = validate(&engine, &guest.bytes(), &[]).unwrap_or_else(|why| panic!("{why}"));
+            let validated = validate(&engine, &guest.bytes(), &[]).unwrap_or_else(|detail| panic!("{detail}"));
             assert!(validated.determinism.commands > 10, "{:?}", validated.determinism);
         }
     }

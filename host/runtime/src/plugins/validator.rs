@@ -55,7 +55,7 @@ impl UploadValidator {
             let waiting_for = "the plugin to be checked".to_owned();
             RequestError::DeadlineExceeded { waiting_for, waited: deadline.elapsed() }
         })?;
-        Ok(validated.map_err(|why| RequestError::Internal { why })??.checked)
+        Ok(validated.map_err(|detail| RequestError::Internal { detail })??.checked)
     }
 
     /// Runs `work` on dedicated threads, which can have any priority and whose CPU clocks measure exactly the

@@ -23,14 +23,14 @@ pub(crate) enum Caller {
 
 impl Caller {
     /// Fails the request. The caller may no longer be waiting.
-    pub(crate) fn refuse(self, group: GroupId, why: ReplicaRefusal) {
+    pub(crate) fn refuse(self, group: GroupId, refusal: ReplicaRefusal) {
         match self {
-            Self::Read(tickets) => tickets.into_iter().for_each(|ticket| match why.clone() {
+            Self::Read(tickets) => tickets.into_iter().for_each(|ticket| match refusal.clone() {
                 ReplicaRefusal::Closed => ticket.refuse(Refusal::NoLocalReplica),
-                why => ticket.fail(ReadFailure::Error(to_request_error(group, why))),
+                refusal => ticket.fail(ReadFailure::Error(to_request_error(group, refusal))),
             }),
             Self::Snapshot(reply) => {
-                let _ = reply.send(Err(to_request_error(group, why)));
+                let _ = reply.send(Err(to_request_error(group, refusal)));
             }
             // Dropping the sender signals the failure.
             Self::State(reply) => drop(reply),
@@ -58,14 +58,14 @@ impl Caller {
     }
 }
 
-fn to_request_error(group: GroupId, why: ReplicaRefusal) -> RequestError {
-    match why {
-        ReplicaRefusal::Stopped { reason } => RequestError::ReplicaFailed { group, why: reason },
+fn to_request_error(group: GroupId, refusal: ReplicaRefusal) -> RequestError {
+    match refusal {
+        ReplicaRefusal::Stopped { reason } => RequestError::ReplicaFailed { group, detail: reason },
         ReplicaRefusal::Closed => {
-            RequestError::ReplicaFailed { group, why: "the replica is being closed".to_owned() }
+            RequestError::ReplicaFailed { group, detail: "the replica is being closed".to_owned() }
         }
         ReplicaRefusal::NotLeader => RequestError::NotLeader { group, leader: None },
-        ReplicaRefusal::Unreadable { reason } => RequestError::QueryFailed { why: reason },
-        ReplicaRefusal::SaveFailed { reason } => RequestError::SnapshotFailed { why: reason },
+        ReplicaRefusal::Unreadable { reason } => RequestError::QueryFailed { detail: reason },
+        ReplicaRefusal::SaveFailed { reason } => RequestError::SnapshotFailed { detail: reason },
     }
 }

@@ -26,7 +26,7 @@ impl Requests {
             Outcome::Retention(RetentionAnswer::Changed) => Ok(true),
             Outcome::Retention(RetentionAnswer::Unchanged) => Ok(false),
             other => Err(RequestError::Internal {
-                why: format!("unexpected outcome of a consumer request: {other:?}"),
+                detail: format!("unexpected outcome of a consumer request: {other:?}"),
             }),
         }
     }

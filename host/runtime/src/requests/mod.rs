@@ -132,7 +132,7 @@ impl Requests {
             Ok(Answer::Frozen) => Err(self.router.frozen_error(group)),
             Ok(Answer::Full) => Err(self.router.quota_error(group)),
             Ok(other) => {
-                Err(RequestError::Internal { why: format!("unexpected response to a command: {other:?}") })
+                Err(RequestError::Internal { detail: format!("unexpected response to a command: {other:?}") })
             }
             Err(unanswered) => Err(self.router.unanswered_error(group, bytes, unanswered)),
         }
@@ -190,8 +190,8 @@ impl Requests {
         // Check again: a replica that stopped just before the subscription would never close this watch.
         self.router.replica(group)?;
         subscription.ok_or_else(|| {
-            let why = "its replica on this node is not receiving the log from a leader".to_owned();
-            RequestError::GroupNotReady { group, why }
+            let detail = "its replica on this node is not receiving the log from a leader".to_owned();
+            RequestError::GroupNotReady { group, detail }
         })
     }
 

@@ -55,7 +55,7 @@ impl Requests {
     ) -> Result<QueryResult, RequestError> {
         let results = self.queries(group, &[request], &[route], caller, consistency, deadline).await?.next();
         results
-            .ok_or_else(|| RequestError::Internal { why: "a query completed without a result".to_owned() })?
+            .ok_or_else(|| RequestError::Internal { detail: "a query completed without a result".to_owned() })?
     }
 
     /// Answers the first request as [`query`](Self::query) does, and as many of the following requests as
@@ -197,7 +197,7 @@ impl Requests {
                 RequestError::DeadlineExceeded { waiting_for, waited }
             }
             FinalReadError::Unconfirmed => {
-                RequestError::NoQuorum { group, why: "no majority confirmed the read", waited }
+                RequestError::NoQuorum { group, detail: "no majority confirmed the read", waited }
             }
             FinalReadError::TimedOut => {
                 let waiting_for = "the replica to catch up and the plugin to respond".to_owned();

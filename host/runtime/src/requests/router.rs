@@ -33,7 +33,7 @@ impl Router {
         if let Some(witness) = self.registry.witness(group) {
             // A witness has no state, so it can only redirect the caller.
             return Err(match witness.failure() {
-                Some(why) => RequestError::ReplicaFailed { group, why },
+                Some(detail) => RequestError::ReplicaFailed { group, detail },
                 None => RequestError::NotLeader {
                     group,
                     leader: self.cluster.leader_hint(self.witness_redirect(&witness)),
@@ -42,7 +42,7 @@ impl Router {
         }
         let Some(replica) = self.registry.get(group) else { return Err(self.no_replica_error(group)) };
         match replica.shared.failure() {
-            Some(why) => Err(RequestError::ReplicaFailed { group, why }),
+            Some(detail) => Err(RequestError::ReplicaFailed { group, detail }),
             None => Ok(replica),
         }
     }
@@ -64,7 +64,7 @@ impl Router {
         }
         let opening = || RequestError::GroupNotReady {
             group: GroupId::CATALOG,
-            why: "its replica is being opened".to_owned(),
+            detail: "its replica is being opened".to_owned(),
         };
         Err(self.cluster.not_joined_error().unwrap_or_else(opening))
     }
@@ -96,8 +96,8 @@ impl Router {
             return RequestError::GroupNotFound { name: group.to_string() };
         };
         if record.replica_on(self.cluster.node()).is_some() {
-            let why = self.control.why_not_running(group);
-            return RequestError::GroupNotReady { group, why };
+            let detail = self.control.not_running_reason(group);
+            return RequestError::GroupNotReady { group, detail };
         }
         // Redirect to a data replica, which is more likely to know the leader.
         let with_data = || record.members.iter().filter(|member| !member.role.is_witness());
@@ -144,11 +144,11 @@ impl Router {
             if is_for_memory { ("plugin_memory_bytes", memory_max) } else { ("stored_bytes", stored_max) };
         // The quota may have just been removed.
         let amount = max.map(|max| format!(" of {max}")).unwrap_or_default();
-        let why = format!(
+        let detail = format!(
             "tenant {tenant} has reached its quota{amount} for {quota}: group {name} accepts only commands that \
              do not grow its state"
         );
-        RequestError::QuotaExceeded { quota: quota.to_owned(), max, why }
+        RequestError::QuotaExceeded { quota: quota.to_owned(), max, why: detail }
     }
 
     /// Returns the caller's error for a request of size `bytes` that got no answer.
@@ -160,7 +160,7 @@ impl Router {
     ) -> RequestError {
         match unanswered {
             Unanswered::Refused(refusal) => self.refusal_error(group, bytes, refusal),
-            Unanswered::Unknown { cause } => RequestError::OutcomeUnknown { group, why: cause },
+            Unanswered::Unknown { cause } => RequestError::OutcomeUnknown { group, detail: cause },
         }
     }
 
@@ -175,7 +175,7 @@ impl Router {
             Refusal::TooLarge { bytes: _, bytes_max } => {
                 RequestError::CommandTooLarge { group, bytes, bytes_max }
             }
-            Refusal::Unavailable { cause } => RequestError::GroupNotReady { group, why: cause.to_owned() },
+            Refusal::Unavailable { cause } => RequestError::GroupNotReady { group, detail: cause.to_owned() },
             Refusal::Configuration { cause } => {
                 RequestError::InvalidArgument { argument: "the membership configuration", why: cause }
             }
@@ -183,13 +183,13 @@ impl Router {
             refusal @ (Refusal::NotTransferred { .. }
             | Refusal::NotCaughtUp { .. }
             | Refusal::NotRecovered { .. }) => {
-                RequestError::GroupNotReady { group, why: refusal.to_string() }
+                RequestError::GroupNotReady { group, detail: refusal.to_string() }
             }
             Refusal::LeadershipLost | Refusal::Closed { .. } | Refusal::NoLocalReplica => match self
                 .replica(group)
             {
                 Err(error) => error,
-                Ok(_) => RequestError::GroupNotReady { group, why: "its replica is being opened".to_owned() },
+                Ok(_) => RequestError::GroupNotReady { group, detail: "its replica is being opened".to_owned() },
             },
         }
     }

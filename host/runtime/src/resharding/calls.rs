@@ -18,7 +18,7 @@ impl Resharders {
         deadline: Deadline,
     ) -> Result<RangeReply, RequestError> {
         let cluster = &self.cluster;
-        let mut why = "none of its nodes is reachable".to_owned();
+        let mut detail = "none of its nodes is reachable".to_owned();
         for node in self.candidates(range).into_iter().take_while(|_| !deadline.remaining().is_zero()) {
             let timeout_ms = u64::try_from(deadline.remaining().as_millis()).unwrap_or(u64::MAX);
             let request =
@@ -28,7 +28,7 @@ impl Resharders {
             } else {
                 cluster.peers.call_range(node, request).await
             };
-            why = match reply {
+            detail = match reply {
                 Ok(RangeReply { failure: Some(failure), .. }) => failure,
                 Ok(reply) => {
                     self.leaders().insert(range, node);
@@ -38,7 +38,7 @@ impl Resharders {
             };
         }
         self.leaders().remove(&range);
-        Err(RequestError::GroupNotReady { group: range, why })
+        Err(RequestError::GroupNotReady { group: range, detail })
     }
 
     /// The range's leader according to its local replica, or else the node that answered for it last.
@@ -84,10 +84,10 @@ impl Resharders {
         match operation {
             Some(Ask::Order(order)) => {
                 let order = RangeOrder::try_from(order)
-                    .map_err(|error| RequestError::Internal { why: error.to_string() })?;
-                let handle_call =
+                    .map_err(|error| RequestError::Internal { detail: error.to_string() })?;
+                let answer =
                     requests.send_raft_request(range, Request::ProposeOrder(order.into()), deadline).await;
-                handle_call.map_err(|unanswered| self.router.unanswered_error(range, 0, unanswered))?;
+                answer.map_err(|unanswered| self.router.unanswered_error(range, 0, unanswered))?;
             }
             Some(Ask::Inherit(inheritance)) => self.inherit(range, &inheritance, deadline).await?,
             Some(Ask::Barrier(_)) => requests.barrier(range, deadline).await?,

@@ -238,7 +238,7 @@ impl Source {
 /// The error that ends a watch when its replica delivers no more events.
 #[must_use]
 pub fn watch_ended(group: GroupId) -> RequestError {
-    let why =
+    let detail =
         "the group was replaced or sharded, or its replica on this node was closed or has lost its leader";
-    RequestError::GroupNotReady { group, why: why.to_owned() }
+    RequestError::GroupNotReady { group, detail: detail.to_owned() }
 }

@@ -74,8 +74,8 @@ impl RetainedSource {
                 self.changes.changed().await.map_err(|_| watch_ended(self.group.id))?;
             }
             NextPage::Now => yield_now().await,
-            NextPage::Backlog { pause } => {
-                sleep_if_nonzero(pause).await;
+            NextPage::Backlog { pause: delay } => {
+                sleep_if_nonzero(delay).await;
                 return self.read_in_background().await;
             }
         }
@@ -129,8 +129,8 @@ impl RetainedSource {
             Ok(page) => page,
             // Clients of earlier releases reconnect after this error, and then receive a gap.
             Err(_) if !self.reader.is_strict() => {
-                let why = "event retention was disabled, so the watch must be reopened".to_owned();
-                return Err(RequestError::GroupNotReady { group: self.group.id, why });
+                let detail = "event retention was disabled, so the watch must be reopened".to_owned();
+                return Err(RequestError::GroupNotReady { group: self.group.id, detail });
             }
             Err(refusal) => {
                 return Err(RequestError::RetentionRefused { name: self.group.name.to_string(), refusal });

@@ -70,8 +70,8 @@ impl Watches {
                 return Err(error);
             }
             if deadline.remaining() <= RETRY_BACKOFF_MAX {
-                let why = format!("no replica of this range is available: {}", failure.message);
-                return Err(RequestError::GroupNotReady { group: range, why });
+                let detail = format!("no replica of this range is available: {}", failure.message);
+                return Err(RequestError::GroupNotReady { group: range, detail });
             }
             // Following one redirect at a time keeps stale ones from forming a cycle.
             leader = (leader.is_none() && failure.leader != 0).then_some(NodeId(failure.leader));

@@ -124,8 +124,8 @@ impl Watches {
         let outgoing = |point: &AppliedPoint| Some(point.range.as_ref()?.outgoing.as_ref()?.id.number);
         while outgoing(&*self.applied_point(range)?) == Some(1) {
             if !deadline.wait_for_next_poll().await {
-                let why = "the first slice of a split or merge is in flight".to_owned();
-                return Err(RequestError::GroupNotReady { group: range, why });
+                let detail = "the first slice of a split or merge is in flight".to_owned();
+                return Err(RequestError::GroupNotReady { group: range, detail });
             }
         }
         Ok(())

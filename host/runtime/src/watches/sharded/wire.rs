@@ -13,7 +13,7 @@ use quorate_types::Position;
 use std::str::FromStr;
 
 pub(super) fn malformed() -> RequestError {
-    RequestError::Internal { why: "malformed peer message about the events of a range".to_owned() }
+    RequestError::Internal { detail: "malformed peer message about the events of a range".to_owned() }
 }
 
 pub(super) fn parse<T: FromStr>(text: &str) -> Result<T, RequestError> {
