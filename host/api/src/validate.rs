@@ -32,7 +32,7 @@ pub(super) fn parse<T: FromStr<Err: Display>>(field: &'static str, text: &str) -
 
 /// Creates an `InvalidArgument` error.
 pub(super) fn invalid(field: &'static str, why: impl Into<String>) -> ApiError {
-    RequestError::InvalidArgument { argument: field, why: why.into() }.into()
+    RequestError::InvalidArgument { argument: field, detail: why.into() }.into()
 }
 
 /// Validates the tenant filter of a listing. An empty string means all tenants, and returns `None`.

@@ -60,19 +60,19 @@ pub enum RequestError {
     #[error("node {node} is draining and accepts no new replicas")]
     NodeDraining { node: NodeId },
     /// The node has no replica of the group with the role that the request needs.
-    #[error("node {node} {why} of group {name}")]
+    #[error("node {node} {detail} of group {name}")]
     MemberNotFound {
         name: GroupName,
         node: NodeId,
         /// The verb phrase for the message, such as "holds no voter".
-        why: &'static str,
+        detail: &'static str,
     },
     /// A leadership transfer did not reach its target.
     #[error("failed to transfer leadership of group {name}: {detail}")]
     TransferFailed { name: GroupName, detail: String },
     /// A recovery from quorum loss was refused or failed.
-    #[error("failed to recover group {name}: {why}")]
-    RecoveryRefused { name: GroupName, why: String },
+    #[error("failed to recover group {name}: {detail}")]
+    RecoveryRefused { name: GroupName, detail: String },
     /// A group with this name already exists.
     #[error("group {name} already exists")]
     NameTaken { name: GroupName },
@@ -118,8 +118,8 @@ pub enum RequestError {
     #[error("group {name} is not sharded")]
     NotSharded { name: GroupName },
     /// A split or merge cannot start.
-    #[error("cannot reshard group {name}: {why}")]
-    ReshardingRefused { name: GroupName, why: String },
+    #[error("cannot reshard group {name}: {detail}")]
+    ReshardingRefused { name: GroupName, detail: String },
     /// An error from a range that this node contacted on the client's behalf.
     #[error("{message}")]
     Relayed {
@@ -137,10 +137,10 @@ pub enum RequestError {
     #[error("{feature} is not available until the cluster's upgrade is finalized")]
     NotFinalized { feature: &'static str },
     /// Nodes prevent the finalization of an upgrade.
-    #[error("the upgrade cannot be finalized: {why}")]
+    #[error("the upgrade cannot be finalized: {detail}")]
     FinalizationBlocked {
         /// The blocking nodes, each with its cause.
-        why: String,
+        detail: String,
     },
     /// The group has no upgrade in progress.
     #[error("no upgrade of group {name} is in progress")]
@@ -155,11 +155,11 @@ pub enum RequestError {
     #[error("node {node} failed to store the imported state: {detail}")]
     ImportNotStored { node: NodeId, detail: String },
     /// The plugin cannot take over the group's state.
-    #[error("group {name} cannot run {reference}: {why}")]
-    UpgradeRefused { name: GroupName, reference: String, why: String },
+    #[error("group {name} cannot run {reference}: {detail}")]
+    UpgradeRefused { name: GroupName, reference: String, detail: String },
     /// A plugin version could not be tested on a copy of the group.
-    #[error("failed to verify {reference} on a copy of group {name}: {why}")]
-    UpgradeUnverified { name: GroupName, reference: String, why: String },
+    #[error("failed to verify {reference} on a copy of group {name}: {detail}")]
+    UpgradeUnverified { name: GroupName, reference: String, detail: String },
     /// A bounded queue is full.
     #[error("the node is overloaded: {queue} is full")]
     Overloaded {
@@ -197,21 +197,21 @@ pub enum RequestError {
         remedy: &'static str,
     },
     /// A part of the request is invalid.
-    #[error("{argument} is not valid: {why}")]
+    #[error("{argument} is not valid: {detail}")]
     InvalidArgument {
         /// The invalid part of the request, such as "the priority".
         argument: &'static str,
-        why: String,
+        detail: String,
     },
     /// Fewer nodes are available than the request needs.
-    #[error("not enough nodes ({wanted} required, {available} available): {why}")]
+    #[error("not enough nodes ({wanted} required, {available} available): {detail}")]
     NotEnoughNodes {
         /// The number of nodes required.
         wanted: usize,
         /// The number of eligible nodes.
         available: usize,
         /// Why the other nodes are not eligible.
-        why: String,
+        detail: String,
     },
     /// A new group needs more replicas than there are eligible nodes.
     #[error("failed to create group {name}: {detail}")]
@@ -235,15 +235,15 @@ pub enum RequestError {
     #[error("the catalog refused the change: {detail}")]
     CatalogRefused { detail: String },
     /// The node's disk is full.
-    #[error("the disk of node {node} is full: {why}")]
+    #[error("the disk of node {node} is full: {detail}")]
     StorageFull {
         node: NodeId,
         /// The write error.
-        why: String,
+        detail: String,
     },
     /// A disk write failed for a reason other than lack of space.
-    #[error("storage failed on node {node}: {why}")]
-    StorageFailed { node: NodeId, why: String },
+    #[error("storage failed on node {node}: {detail}")]
+    StorageFailed { node: NodeId, detail: String },
     /// Disk writes neither complete nor fail.
     #[error("the disk of node {node} is stalled; the node is unavailable until writes complete again")]
     StorageStalled { node: NodeId },
@@ -310,14 +310,14 @@ pub enum RequestError {
     #[error("token {token} not found")]
     TokenNotFound { token: TokenId },
     /// The request would exceed one of the tenant's quotas.
-    #[error("{why}")]
+    #[error("{detail}")]
     QuotaExceeded {
         /// The quota's name in the catalog.
         quota: String,
         /// The limit, or `None` if it has just been removed.
         max: Option<u64>,
         /// The full message, including the usage that the request would cause.
-        why: String,
+        detail: String,
     },
     /// The tenant has exceeded a rate limit. The request had no effect.
     #[error(

@@ -42,10 +42,10 @@ impl StorageFailure {
     /// Converts the failure of `node` into the error that clients receive.
     pub(crate) fn into_error(self, node: NodeId) -> RequestError {
         match self {
-            Self::Full(why) => RequestError::StorageFull { node, why },
-            Self::Failed(why) => RequestError::StorageFailed { node, why },
+            Self::Full(cause) => RequestError::StorageFull { node, detail: cause },
+            Self::Failed(cause) => RequestError::StorageFailed { node, detail: cause },
             Self::Stalled => RequestError::StorageStalled { node },
-            Self::RefusedByCluster(why) => why,
+            Self::RefusedByCluster(cause) => cause,
         }
     }
 }

@@ -55,9 +55,9 @@ impl Monitor {
             Some(_) => ReplicaRunState::Running,
             None => group.replica_on(cluster.node()).map(|_| run_state(&control.replica_state(group.id)))?,
         };
-        let lead = registry.raft_role(group.id);
+        let raft_role = registry.raft_role(group.id);
         let (term, leader) =
-            lead.map_or((0, None), |lead| (lead.term, lead.leader.map(|leader| leader.node)));
+            raft_role.map_or((0, None), |raft_role| (raft_role.term, raft_role.leader.map(|leader| leader.node)));
         Some(ReplicaReport { run_state, term, leader, ..ReplicaReport::default() })
     }
 

@@ -123,12 +123,12 @@ impl PeerReceiver {
     /// Handles a peer's rejection of this node: the peer knows it with another data directory, knows it as
     /// removed, or is connected to another process with the same identity. This node's earlier votes and
     /// acknowledgments are then lost or invalid, so it must not vote or acknowledge again.
-    pub(crate) fn handle_rejection(&self, by: NodeId, why: Admission) {
+    pub(crate) fn handle_rejection(&self, peer: NodeId, admission: Admission) {
         let node = self.cluster.node();
-        let error = match why {
-            Admission::Removed => RequestError::NodeRemoved { node, reported_by: by },
-            Admission::DuplicateProcess => RequestError::DirectoryDuplicated { node, reported_by: by },
-            _ => RequestError::DirectoryLost { node, reported_by: by },
+        let error = match admission {
+            Admission::Removed => RequestError::NodeRemoved { node, reported_by: peer },
+            Admission::DuplicateProcess => RequestError::DirectoryDuplicated { node, reported_by: peer },
+            _ => RequestError::DirectoryLost { node, reported_by: peer },
         };
         if !self.health.fail(StorageFailure::RefusedByCluster(error.clone())) {
             return;
@@ -136,7 +136,7 @@ impl PeerReceiver {
         tracing::error!(reason = error.reason(), remedy = error.remedy(), "{error}");
         let groups = self.registry.groups().into_iter();
         self.inbox.push_feedback(groups.map(|group| Input::Close { group }));
-        if why == Admission::DuplicateProcess {
+        if admission == Admission::DuplicateProcess {
             // Disconnect from all peers. Otherwise a peer that starts later would mistake this copy for the
             // original node.
             let peers = self.cluster.peers.clone();
@@ -200,11 +200,11 @@ impl PeerInbound for InboundHandle {
         self.receiver()?.describe_cluster(handshake)
     }
 
-    fn address_advertised(&self, by: NodeId, address: &str) {
+    fn address_advertised(&self, peer: NodeId, address: &str) {
         if let Some(receiver) = self.receiver()
-            && let Err(error) = receiver.cluster.peers.set_advertised_address(by, address)
+            && let Err(error) = receiver.cluster.peers.set_advertised_address(peer, address)
         {
-            tracing::warn!(node = %by, %error, "peer advertised an invalid address");
+            tracing::warn!(node = %peer, %error, "peer advertised an invalid address");
         }
     }
 
@@ -214,9 +214,9 @@ impl PeerInbound for InboundHandle {
         }
     }
 
-    fn excluded_by(&self, by: NodeId, why: Admission) {
+    fn excluded_by(&self, peer: NodeId, admission: Admission) {
         if let Some(receiver) = self.receiver() {
-            receiver.handle_rejection(by, why);
+            receiver.handle_rejection(peer, admission);
         }
     }
 
@@ -225,12 +225,12 @@ impl PeerInbound for InboundHandle {
         from: NodeId,
         offer: SnapshotOffer,
     ) -> Result<Box<dyn SnapshotReceiver>, SnapshotRefusal> {
-        let unwanted = |why: &str| SnapshotRefusal::Unwanted(why.to_owned());
+        let unwanted = |reason: &str| SnapshotRefusal::Unwanted(reason.to_owned());
         let receiver = self.receiver().ok_or_else(|| unwanted("the node is starting or shutting down"))?;
         match receive_snapshot(offer.group, offer.replica, offer.index, &*receiver) {
             SnapshotDecision::Store => {}
             SnapshotDecision::Skip => return Ok(Box::new(DiscardingReceiver::new(&offer))),
-            SnapshotDecision::Refuse(why) => return Err(unwanted(why)),
+            SnapshotDecision::Refuse(reason) => return Err(unwanted(reason)),
         }
         let Some(replica) = receiver.registry.get(offer.group) else {
             return Err(unwanted("the replica is being removed"));

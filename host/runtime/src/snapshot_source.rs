@@ -81,11 +81,11 @@ impl StoredReceiver {
 fn check_log_point(header: &SnapshotHeader, offer: &SnapshotOffer) -> Result<(), SnapshotRefusal> {
     let point = &header.point;
     if (point.index, point.term) != (offer.index, offer.term) {
-        let why = format!(
+        let detail = format!(
             "the snapshot manifest has index {}, but index {} was announced",
             point.index, offer.index
         );
-        return Err(SnapshotRefusal::Damaged(why));
+        return Err(SnapshotRefusal::Damaged(detail));
     }
     Ok(())
 }
@@ -166,11 +166,11 @@ impl SnapshotReceiver for DiscardingReceiver {
 
 #[allow(clippy::needless_pass_by_value)] // Takes the error by value, so that it can be passed to `map_err`.
 fn to_refusal(error: StorageError) -> SnapshotRefusal {
-    let why = error.to_string();
+    let detail = error.to_string();
     match error {
-        StorageError::SnapshotDamaged { .. } => SnapshotRefusal::Damaged(why),
-        StorageError::SnapshotRefused { .. } => SnapshotRefusal::Unwanted(why),
-        StorageError::ChunkOffsetMismatch { .. } => SnapshotRefusal::DamagedChunk(why),
-        _ => SnapshotRefusal::Storage(why),
+        StorageError::SnapshotDamaged { .. } => SnapshotRefusal::Damaged(detail),
+        StorageError::SnapshotRefused { .. } => SnapshotRefusal::Unwanted(detail),
+        StorageError::ChunkOffsetMismatch { .. } => SnapshotRefusal::DamagedChunk(detail),
+        _ => SnapshotRefusal::Storage(detail),
     }
 }

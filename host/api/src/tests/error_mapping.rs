@@ -18,7 +18,7 @@ fn examples() -> Vec<ApiError> {
         RequestError::ReplicaFailed { group, detail: text() },
         RequestError::PluginNotFound { reference: text() },
         RequestError::NodeNotFound { node: NodeId(1) },
-        RequestError::RecoveryRefused { name: "a/b".parse().expect("a name"), why: text() },
+        RequestError::RecoveryRefused { name: "a/b".parse().expect("a name"), detail: text() },
         RequestError::NameTaken { name: "a/b".parse().expect("a name") },
         RequestError::VersionTaken { reference: "a/b@1".parse().expect("a reference") },
         RequestError::PluginInUse { reference: text(), group: text() },
@@ -29,12 +29,12 @@ fn examples() -> Vec<ApiError> {
         RequestError::DeadlineExceeded { waiting_for: text(), waited: Duration::from_secs(1) },
         RequestError::OutcomeUnknown { group, detail: "it was lost" },
         RequestError::PluginRefused { kind: errors::PLUGIN_NOT_WASM, detail: text(), remedy: "text" },
-        RequestError::InvalidArgument { argument: "field", why: text() },
-        RequestError::NotEnoughNodes { wanted: 3, available: 1, why: text() },
+        RequestError::InvalidArgument { argument: "field", detail: text() },
+        RequestError::NotEnoughNodes { wanted: 3, available: 1, detail: text() },
         RequestError::CatalogRefused { detail: text() },
-        RequestError::StorageFull { node: NodeId(1), why: text() },
+        RequestError::StorageFull { node: NodeId(1), detail: text() },
         RequestError::StorageStalled { node: NodeId(1) },
-        RequestError::StorageFailed { node: NodeId(1), why: text() },
+        RequestError::StorageFailed { node: NodeId(1), detail: text() },
         RequestError::DirectoryLost { node: NodeId(3), reported_by: NodeId(1) },
         RequestError::DirectoryDuplicated { node: NodeId(3), reported_by: NodeId(1) },
         RequestError::QueryFailed { detail: text() },
@@ -102,7 +102,7 @@ fn unknown_outcome_has_a_code_that_clients_do_not_retry() {
 #[test]
 fn quota_error_metadata_names_quota_and_limit() {
     let exceeded =
-        RequestError::QuotaExceeded { quota: "groups".to_owned(), max: Some(3), why: "text".to_owned() };
+        RequestError::QuotaExceeded { quota: "groups".to_owned(), max: Some(3), detail: "text".to_owned() };
     let metadata = ApiError::from(exceeded).to_failure().metadata;
     let value = |key: &str| metadata.get(key).map(String::as_str);
     assert_eq!(value(reason::metadata::QUOTA), Some("groups"));

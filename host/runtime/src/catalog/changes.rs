@@ -267,7 +267,7 @@ fn catalog_error(error: CatalogError) -> RequestError {
         CatalogError::GroupUnknown { name } => RequestError::GroupNotFound { name: name.to_string() },
         CatalogError::GroupIdUnknown { id } => RequestError::GroupNotFound { name: id.to_string() },
         CatalogError::MemberUnknown { group, node } => {
-            RequestError::MemberNotFound { name: group, node, why: "holds no replica" }
+            RequestError::MemberNotFound { name: group, node, detail: "holds no replica" }
         }
         CatalogError::NameTaken { name, .. } => RequestError::NameTaken { name },
         CatalogError::NoPreviousVersion { name } => RequestError::NothingToRollBack { name },
@@ -275,32 +275,32 @@ fn catalog_error(error: CatalogError) -> RequestError {
         CatalogError::NotUndeletable { name } => RequestError::UndeleteRefused { name },
         CatalogError::RangeRequired { name } => RequestError::RangeRequired { name },
         CatalogError::ReshardingRefused { name, cause } => {
-            RequestError::ReshardingRefused { name, why: wording::cause(&cause) }
+            RequestError::ReshardingRefused { name, detail: wording::cause(&cause) }
         }
         CatalogError::NoPendingUpgrade { name } => RequestError::NoUpgrade { name },
         CatalogError::MachineKindMismatch { group, reference } => RequestError::UpgradeRefused {
             name: group,
             reference: reference.to_string(),
-            why: "the plugin is of a different kind, and store machines and memory machines cannot exchange \
+            detail: "the plugin is of a different kind, and store machines and memory machines cannot exchange \
                  state"
                 .to_owned(),
         },
         CatalogError::LimitOutOfRange { .. } => {
-            RequestError::InvalidArgument { argument: "a limit of the group", why: detail }
+            RequestError::InvalidArgument { argument: "a limit of the group", detail }
         }
         CatalogError::InvalidPlacement { cause } => {
-            RequestError::InvalidArgument { argument: "the placement request", why: wording::cause(&cause) }
+            RequestError::InvalidArgument { argument: "the placement request", detail: wording::cause(&cause) }
         }
         CatalogError::NodeDraining { node } => RequestError::NodeDraining { node },
         CatalogError::NodeInUse { node, group } => RequestError::NodeInUse { node, group },
         CatalogError::InvalidMembership { cause } => {
-            RequestError::InvalidArgument { argument: "the node selection", why: wording::cause(&cause) }
+            RequestError::InvalidArgument { argument: "the node selection", detail: wording::cause(&cause) }
         }
         CatalogError::TenantUnknown { tenant } => RequestError::TenantNotFound { tenant },
         CatalogError::TenantInUse { tenant, group } => RequestError::TenantInUse { tenant, group },
         CatalogError::TokenUnknown { token } => RequestError::TokenNotFound { token },
         CatalogError::QuotaExceeded { quota, max, .. } => {
-            RequestError::QuotaExceeded { quota, max: Some(max), why: detail }
+            RequestError::QuotaExceeded { quota, max: Some(max), detail }
         }
         CatalogError::DirectoryMismatch { .. }
         | CatalogError::ImportIncomplete { .. }

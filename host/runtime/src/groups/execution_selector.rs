@@ -32,7 +32,7 @@ impl ExecutionSelector {
         self.select(code.plugin, deadline).await?;
         let plugin = self.plugins.get(code).await;
         plugin
-            .map_err(|error| RequestError::InvalidArgument { argument: "the plugin", why: error.to_string() })
+            .map_err(|error| RequestError::InvalidArgument { argument: "the plugin", detail: error.to_string() })
     }
 
     pub(super) async fn select(

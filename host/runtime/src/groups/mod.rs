@@ -240,7 +240,7 @@ impl Groups {
         let group = self.catalog.find_record(name, deadline).await?;
         if group.kind != MachineKind::Memory {
             let detail = format!("{name} has a {} machine, which is never checkpointed", group.kind);
-            return Err(RequestError::InvalidArgument { argument: "the checkpoint mode", why: detail });
+            return Err(RequestError::InvalidArgument { argument: "the checkpoint mode", detail });
         }
         let change = Change::SetCheckpoints { name: name.clone(), checkpoints: mode };
         self.catalog.change_group(change, deadline).await

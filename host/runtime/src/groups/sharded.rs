@@ -54,8 +54,8 @@ impl Groups {
         deadline: Deadline,
     ) -> Result<(NewSharded, Vec<Reservation<'_>>), RequestError> {
         if sharding.boundaries.len() >= RANGES_MAX {
-            let why = format!("a group has at most {RANGES_MAX}");
-            return Err(RequestError::InvalidArgument { argument: "the number of ranges", why });
+            let detail = format!("a group has at most {RANGES_MAX}");
+            return Err(RequestError::InvalidArgument { argument: "the number of ranges", detail });
         }
         let (mut ranges, mut reservations) = (Vec::new(), Vec::new());
         for range_index in 0..=sharding.boundaries.len() {

@@ -100,7 +100,7 @@ impl Imports {
         let (mut group, reservation) = placed.map_err(|error| match error {
             // The remedy of `GroupUnplaced` would suggest creating an empty group under the name.
             RequestError::GroupUnplaced { available, detail, .. } => {
-                RequestError::NotEnoughNodes { wanted, available, why: detail }
+                RequestError::NotEnoughNodes { wanted, available, detail }
             }
             error => error,
         })?;
@@ -184,7 +184,7 @@ impl Imports {
                 .any(|member| member.node == self.cluster.node())
         {
             let detail = format!("this node holds no replica of {name}; call the node that Begin named");
-            return Err(RequestError::InvalidArgument { argument: "the node", why: detail });
+            return Err(RequestError::InvalidArgument { argument: "the node", detail });
         }
         Ok(group)
     }

@@ -46,16 +46,16 @@ impl Imports {
         if let Some(first) = new.sharded.ranges.first() {
             self.check_storage(&first.group.name, state_bytes, deadline).await?;
         }
-        let whole = self
+        let sharded_group = self
             .catalog
             .change_group(Change::Ranges(RangeChange::BeginImport(Box::new(new))), deadline)
             .await?;
-        tracing::info!(group = %whole.name, "import started");
+        tracing::info!(group = %sharded_group.name, "import started");
         let ranges = self.catalog.find(deadline, |state| {
-            Some(self.catalog.group_views(state.sharded(whole.id)?.groups().filter_map(|id| state.group(id))))
+            Some(self.catalog.group_views(state.sharded(sharded_group.id)?.groups().filter_map(|id| state.group(id))))
         });
         let ranges =
-            ranges.await?.ok_or_else(|| RequestError::GroupNotFound { name: whole.name.to_string() })?;
-        Ok((whole, ranges))
+            ranges.await?.ok_or_else(|| RequestError::GroupNotFound { name: sharded_group.name.to_string() })?;
+        Ok((sharded_group, ranges))
     }
 }

@@ -67,7 +67,7 @@ impl StorageQuota {
             "the state exceeds the {available} bytes that tenant {tenant} may still store; \
             deleted and replaced groups count until they are purged"
         );
-        Err(RequestError::QuotaExceeded { quota: "stored_bytes".to_owned(), max: Some(max), why: detail })
+        Err(RequestError::QuotaExceeded { quota: "stored_bytes".to_owned(), max: Some(max), detail })
     }
 }
 

@@ -50,7 +50,7 @@ impl Leadership {
                 self.inbox.push_feedback([transfer]);
             }
         }
-        let handed_over = async {
+        let transferred = async {
             let is_only_member = |replica: &Arc<LocalReplica>| {
                 replica.shared.progress().applied.configuration.members.len() <= 1
             };
@@ -58,7 +58,7 @@ impl Leadership {
                 tokio::time::sleep(HAND_OVER_POLL_INTERVAL).await;
             }
         };
-        if tokio::time::timeout(self.config.election_timeout * 2, handed_over).await.is_err() {
+        if tokio::time::timeout(self.config.election_timeout * 2, transferred).await.is_err() {
             tracing::info!("leadership transfer incomplete; the remaining groups will elect new leaders");
         }
     }

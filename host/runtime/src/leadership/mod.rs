@@ -228,7 +228,7 @@ fn choose_successor(
     let wanted = wanted.ok_or_else(|| RequestError::MemberNotFound {
         name: name.clone(),
         node,
-        why: "holds no voter",
+        detail: "holds no voter",
     })?;
     if !wanted.is_live {
         return Err(transfer_failed(name, format!("node {node} has not responded recently")));

@@ -28,7 +28,7 @@ impl Leadership {
         let member = member.ok_or_else(|| RequestError::MemberNotFound {
             name: name.clone(),
             node,
-            why: "holds no replica",
+            detail: "holds no replica",
         })?;
         if configuration.priority(member.replica) == priority {
             return Ok(());
@@ -37,7 +37,7 @@ impl Leadership {
         match self.requests.send_raft_request(group, request, deadline).await {
             Ok(_) => Ok(()),
             Err(Unanswered::Refused(Refusal::Configuration { cause })) => {
-                Err(RequestError::InvalidArgument { argument: "the priority", why: cause })
+                Err(RequestError::InvalidArgument { argument: "the priority", detail: cause })
             }
             Err(unanswered) => Err(self.router.unanswered_error(group, 0, unanswered)),
         }

@@ -7,8 +7,8 @@ use quorate_catalog::{CatalogReply, Change, MembersEdit, catalog_group};
 use quorate_types::{GroupId, MemberRole, NodeId};
 use std::collections::BTreeSet;
 
-fn invalid<T>(why: impl Into<String>) -> Result<T, RequestError> {
-    Err(RequestError::InvalidArgument { argument: "the node selection", why: why.into() })
+fn invalid<T>(detail: impl Into<String>) -> Result<T, RequestError> {
+    Err(RequestError::InvalidArgument { argument: "the node selection", detail: detail.into() })
 }
 
 impl Members {
@@ -68,7 +68,7 @@ fn edit_voters(before: &BTreeSet<NodeId>, edit: MembersEdit) -> Result<BTreeSet<
                 return Err(RequestError::MemberNotFound {
                     name: catalog_group().name,
                     node: *non_voter,
-                    why: "holds no voter",
+                    detail: "holds no voter",
                 });
             }
             let mut after = before.clone();

@@ -25,7 +25,7 @@ impl Members {
         deadline: Deadline,
     ) -> Result<RecoveryResult, RequestError> {
         let group = self.catalog.find_group_id(name, deadline).await?;
-        let refused = |why: String| Err(RequestError::RecoveryRefused { name: name.clone(), why });
+        let refused = |detail: String| Err(RequestError::RecoveryRefused { name: name.clone(), detail });
         if !survivors.contains(&self.cluster.node()) {
             return refused(format!(
                 "node {} received the request but is not among the survivors",
@@ -47,8 +47,8 @@ impl Members {
             match replica_on(&status.configuration, *node) {
                 Some(replica) => replicas.push(replica),
                 None => {
-                    let why = "holds no replica";
-                    return Err(RequestError::MemberNotFound { name: name.clone(), node: *node, why });
+                    let detail = "holds no replica";
+                    return Err(RequestError::MemberNotFound { name: name.clone(), node: *node, detail });
                 }
             }
         }

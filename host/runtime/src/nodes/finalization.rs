@@ -64,8 +64,8 @@ impl Nodes {
             // The known nodes include every node of `catalog`, which was read earlier.
             let blockers = blockers(self.cluster.known_nodes(), &self.cluster.readable_levels());
             if !blockers.is_empty() {
-                let why = blockers.iter().map(Blocker::to_string).collect::<Vec<_>>().join("; ");
-                return Err(RequestError::FinalizationBlocked { why });
+                let detail = blockers.iter().map(Blocker::to_string).collect::<Vec<_>>().join("; ");
+                return Err(RequestError::FinalizationBlocked { detail });
             }
             let change = raise_level(
                 &catalog,

@@ -33,8 +33,8 @@ pub(crate) struct HealthReporter {
 impl HealthReporter {
     fn current_problems(&self) -> NodeProblems {
         let failure = self.health.failure().and_then(|failure| match failure {
-            StorageFailure::Full(why) => Some(NodeFailure::DiskFull(why)),
-            StorageFailure::Failed(why) => Some(NodeFailure::DiskFailed(why)),
+            StorageFailure::Full(message) => Some(NodeFailure::DiskFull(message)),
+            StorageFailure::Failed(message) => Some(NodeFailure::DiskFailed(message)),
             StorageFailure::Stalled => Some(NodeFailure::DiskStalled),
             // The peers detected this failure, and report it themselves.
             StorageFailure::RefusedByCluster(_) => None,

@@ -91,10 +91,10 @@ impl ClusterJoiner {
                     }
                 }
                 BootstrapStep::Join(cluster) => break cluster,
-                BootstrapStep::DirectoryLost { by } => {
-                    return self.handle_refusal(by, Admission::OtherDirectory).await;
+                BootstrapStep::DirectoryLost { by: reporter } => {
+                    return self.handle_refusal(reporter, Admission::OtherDirectory).await;
                 }
-                BootstrapStep::Removed { by } => return self.handle_refusal(by, Admission::Removed).await,
+                BootstrapStep::Removed { by: reporter } => return self.handle_refusal(reporter, Admission::Removed).await,
             }
         };
         let id = cluster.as_ref().map(|cluster| cluster.id);
@@ -118,21 +118,21 @@ impl ClusterJoiner {
 
     /// Records why the node is still outside the cluster. Each distinct reason is logged once.
     fn record_wait_reason(&self, wait: BootstrapWait, logged: &mut Vec<BootstrapWait>) {
-        let why = wait.to_string();
+        let reason = wait.to_string();
         if !logged.contains(&wait) {
             // These are normal while the nodes start one after another.
             if matches!(wait, BootstrapWait::Unreachable(_) | BootstrapWait::NotBootstrapped(_)) {
-                tracing::info!("waiting to bootstrap or join a cluster: {why}");
+                tracing::info!("waiting to bootstrap or join a cluster: {reason}");
             } else {
-                tracing::warn!("waiting to bootstrap or join a cluster: {why}");
+                tracing::warn!("waiting to bootstrap or join a cluster: {reason}");
             }
             logged.truncate(LOGGED_REASONS_MAX - 1);
             logged.insert(0, wait);
         }
-        self.cluster.join_state.send_if_modified(|standing| {
-            let outside = JoinState::NotJoined(why);
-            let has_changed = *standing != outside;
-            *standing = outside;
+        self.cluster.join_state.send_if_modified(|join_state| {
+            let not_joined = JoinState::NotJoined(reason);
+            let has_changed = *join_state != not_joined;
+            *join_state = not_joined;
             has_changed
         });
     }
@@ -157,7 +157,7 @@ impl ClusterJoiner {
         address: &str,
     ) -> Vec<(NodeId, Result<DiscoveryReply, ProbeError>)> {
         match self.cluster.peers.discover_cluster(node, address, QUERY_TIMEOUT).await {
-            Ok(met) => vec![(node, met.ok_or(ProbeError::Outdated))],
+            Ok(reply) => vec![(node, reply.ok_or(ProbeError::Outdated))],
             Err(error) => {
                 let mut answers = vec![(node, Err(ProbeError::Unreachable(error.to_string())))];
                 answers.extend(self.query_replacement(node, address, &error).await);
@@ -181,9 +181,9 @@ impl ClusterJoiner {
             let answers = self.query_peers().await;
             let cluster = answers.into_values().find_map(|answer| answer.ok()?.cluster);
             if let Some(cluster) = cluster
-                && let Err(why) = self.persist_cluster_identity(cluster).await
+                && let Err(error) = self.persist_cluster_identity(cluster).await
             {
-                tracing::warn!(why, "failed to store the cluster ID");
+                tracing::warn!(why = error, "failed to store the cluster ID");
             }
         }
     }

@@ -16,10 +16,10 @@ const SEARCH_INTERVAL: Duration = Duration::from_millis(500);
 impl ClusterJoiner {
     /// Handles a peer's refusal of this node's ID. A pod takes its next ID, and any other node stays
     /// excluded.
-    pub(super) async fn handle_refusal(&self, by: NodeId, why: Admission) {
+    pub(super) async fn handle_refusal(&self, peer: NodeId, admission: Admission) {
         let old = self.cluster.node();
         let Some(new) = ordinal::next_id(old).filter(|_| self.cluster.config.is_ordinal) else {
-            return self.receiver.handle_rejection(by, why);
+            return self.receiver.handle_rejection(peer, admission);
         };
         let directory = self.opener.directory.clone();
         let renumbered = run_blocking(move || Ok::<_, String>(directory.renumber(new))).await;
@@ -28,7 +28,7 @@ impl ClusterJoiner {
             self.health.fail(failure);
             return;
         }
-        if why == Admission::Removed {
+        if admission == Admission::Removed {
             tracing::info!("node {old} was removed from the cluster: restarting as node {new}");
         } else {
             tracing::warn!(

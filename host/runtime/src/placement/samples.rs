@@ -30,8 +30,8 @@ impl Samples {
 fn sample(replica: &ReplicaShared) -> Option<GroupSample> {
     // Read the activity first, so that a concurrent change marks the replica as active again.
     let (command_time, query_time) = replica.activity.read();
-    let lead = replica.raft_role();
-    if lead.role != Role::Leader || replica.failure().is_some() {
+    let raft_role = replica.raft_role();
+    if raft_role.role != Role::Leader || replica.failure().is_some() {
         return None;
     }
     let (applied, measured, written) = {
@@ -40,7 +40,7 @@ fn sample(replica: &ReplicaShared) -> Option<GroupSample> {
     };
     Some(GroupSample {
         group: replica.group,
-        term: lead.term,
+        term: raft_role.term,
         // Do not add the bytes written since the measurement: under overwrites the size would oscillate, and
         // cause replica moves.
         bytes: measured.unwrap_or(written).max(applied.tables.retained_bytes()),

@@ -44,9 +44,9 @@ impl Placement {
     }
 
     pub(super) fn leading_term(&self) -> Option<u64> {
-        let lead = self.registry.raft_role(GroupId::CATALOG)?;
+        let raft_role = self.registry.raft_role(GroupId::CATALOG)?;
         let is_working = self.health.is_intact() && self.registry.failure(GroupId::CATALOG).is_none();
-        (lead.role == Role::Leader && is_working).then_some(lead.term)
+        (raft_role.role == Role::Leader && is_working).then_some(raft_role.term)
     }
 
     async fn drive(self: &Arc<Self>, term: u64) -> Result<(), JoinError> {

@@ -63,11 +63,11 @@ pub(crate) enum PluginFailure {
     #[error("{0}")]
     Storage(String),
     /// The engine refused to load the plugin.
-    #[error("plugin {digest} cannot run on this node: {why}")]
+    #[error("plugin {digest} cannot run on this node: {detail}")]
     Refused {
         digest: PluginDigest,
         /// The engine's error message.
-        why: String,
+        detail: String,
     },
 }
 
@@ -183,10 +183,10 @@ impl PluginCache {
                 .plugin(digest)
                 .map_err(|error| PluginFailure::Storage(error.to_string()))?
                 .ok_or(PluginFailure::Missing(digest))?;
-            work(loader.as_ref(), &bytes).map_err(|why| PluginFailure::Refused { digest, why })
+            work(loader.as_ref(), &bytes).map_err(|detail| PluginFailure::Refused { digest, detail })
         });
         loaded.await.unwrap_or_else(|error| {
-            Err(PluginFailure::Refused { digest, why: format!("the compilation task failed: {error}") })
+            Err(PluginFailure::Refused { digest, detail: format!("the compilation task failed: {error}") })
         })
     }
 }

@@ -180,7 +180,7 @@ impl PublishedPlugins {
                     let (wanted, available) = (majority, held_by.len());
                     let detail = "a plugin must be stored on a majority of the nodes before it is published"
                         .to_owned();
-                    return Err(RequestError::NotEnoughNodes { wanted, available, why: detail });
+                    return Err(RequestError::NotEnoughNodes { wanted, available, detail });
                 }
             }
         }

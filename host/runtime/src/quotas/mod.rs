@@ -62,7 +62,7 @@ pub struct TenantQuotas {
     workers: Arc<Workers>,
     background: Arc<Background>,
     /// The usage that all nodes have reported. Used only while this node leads the catalog.
-    division: Mutex<QuotaAllocator>,
+    allocator: Mutex<QuotaAllocator>,
     watches: Arc<SlotPool>,
     uploads: Arc<SlotPool>,
     connections: Arc<SlotPool>,
@@ -81,7 +81,7 @@ impl TenantQuotas {
         let uploads = SlotPool::new("uploads", "the pool of upload slots (uploads_max)", config.uploads_max);
         // The node-wide connection limit is enforced where connections are accepted.
         let connections = SlotPool::new("connections", "the pool of connection slots", usize::MAX);
-        let (division, throttled_runtime) = (Mutex::default(), Arc::new(tasks::throttled_runtime()));
+        let (allocator, throttled_runtime) = (Mutex::default(), Arc::new(tasks::throttled_runtime()));
         let management = ManagementLimiter::new(live_config);
         Self {
             cluster,
@@ -91,7 +91,7 @@ impl TenantQuotas {
             meters,
             workers,
             background,
-            division,
+            allocator,
             watches,
             uploads,
             connections,
@@ -193,11 +193,11 @@ impl TenantQuotas {
         if bytes < max {
             return Ok(());
         }
-        let why = format!(
+        let detail = format!(
             "tenant {tenant} has reached its per-node quota of {max} for plugin_memory_bytes: it uses \
              {bytes} on one node; memory is released when its groups become idle"
         );
-        Err(RequestError::QuotaExceeded { quota: "plugin_memory_bytes".to_owned(), max: Some(max), why })
+        Err(RequestError::QuotaExceeded { quota: "plugin_memory_bytes".to_owned(), max: Some(max), detail })
     }
 
     /// Returns the number of uploads and the number of watches in progress.
@@ -224,17 +224,17 @@ impl TenantQuotas {
             return None;
         }
         let (now, state) = (clock::monotonic(), self.cluster.catalog_state());
-        let mut division = self.division.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut allocator = self.allocator.lock().unwrap_or_else(PoisonError::into_inner);
         let tenants: Vec<TenantName> = match usage {
             Some(usage) => {
                 let tenants = usage.keys().cloned().collect();
-                division.record_report(now, node, usage);
+                allocator.record_report(now, node, usage);
                 tenants
             }
-            None => division.tenants(now),
+            None => allocator.tenants(now),
         };
         let shares = tenants.into_iter().map(|tenant| {
-            let share = division.shares(now, node, &tenant, rates_max(&state, tenant.as_str()));
+            let share = allocator.shares(now, node, &tenant, rates_max(&state, tenant.as_str()));
             (tenant, share)
         });
         Some(shares.collect())

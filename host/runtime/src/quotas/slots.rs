@@ -55,10 +55,10 @@ impl SlotPool {
         let mut usage = self.usage();
         if let Some(max) = quota.filter(|max| to_u64(usage.used_by(key)) >= *max) {
             let quota_name = self.quota_name;
-            let why = format!(
+            let detail = format!(
                 "tenant {tenant} has reached its per-node quota of {max} for {quota_name} on this node"
             );
-            return Err(RequestError::QuotaExceeded { quota: quota_name.to_owned(), max: Some(max), why });
+            return Err(RequestError::QuotaExceeded { quota: quota_name.to_owned(), max: Some(max), detail });
         }
         let max = self.max.load(Ordering::Relaxed);
         if usage.used() >= max && !usage.is_below_fair_share(key, max) {

@@ -103,7 +103,7 @@ impl LogWriterThread {
                     refused.into_iter().map(|(group, error)| (group, to_refused_write(group, &error)));
                 let WriteOutcome { inputs, stopped } = self.writer.on_written(refused);
                 self.inbox.push_write_results(inputs);
-                stopped.into_iter().for_each(|(group, why)| self.stop_replica(group, why));
+                stopped.into_iter().for_each(|(group, reason)| self.stop_replica(group, reason));
                 for reply in removed {
                     let _ = reply.send(Ok(()));
                 }
@@ -121,11 +121,11 @@ impl LogWriterThread {
         (tenant, weight)
     }
 
-    fn stop_replica(&self, group: GroupId, why: String) {
+    fn stop_replica(&self, group: GroupId, reason: String) {
         if let Some(replica) = self.registry.get(group) {
-            replica.apply(ApplyInput::Failed(why));
+            replica.apply(ApplyInput::Failed(reason));
         } else if let Some(witness) = self.registry.witness(group) {
-            witness.fail(why);
+            witness.fail(reason);
         }
     }
 
@@ -186,12 +186,12 @@ mod tests {
 
     #[test]
     fn pending_writes_of_removed_replica_are_dropped() {
-        let cut = LogWork::Compact {
+        let compact = LogWork::Compact {
             group: REMOVED,
             truncated: LogPoint { index: 9, term: 1 },
             configuration: Configuration::default(),
         };
-        let result = write_and_collect(vec![persist(REMOVED, 2), persist(HOSTED, 2), cut]);
+        let result = write_and_collect(vec![persist(REMOVED, 2), persist(HOSTED, 2), compact]);
         assert_eq!(result, (vec![Input::group(HOSTED, GroupInput::Persisted { sequence: 4 })], true));
     }
 

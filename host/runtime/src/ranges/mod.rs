@@ -27,8 +27,8 @@ pub struct Ranges {
     pub(crate) resharders: Arc<Resharders>,
 }
 
-fn refused(name: &GroupName, why: impl Into<String>) -> RequestError {
-    RequestError::ReshardingRefused { name: name.clone(), why: why.into() }
+fn refused(name: &GroupName, detail: impl Into<String>) -> RequestError {
+    RequestError::ReshardingRefused { name: name.clone(), detail: detail.into() }
 }
 
 fn is_border(sharded: &ShardedGroup, position: &Bytes) -> bool {

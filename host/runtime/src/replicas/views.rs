@@ -78,14 +78,14 @@ impl ReplicaViews {
     ) -> Option<ReplicaView> {
         let status = statuses.get(&group.id);
         let witness = || self.registry.witness(group.id).map(|witness| self.witness_view(&witness, status));
-        let idle = || {
+        let not_running = || {
             let state = self.control.replica_state(group.id);
             group
                 .replica_on(self.cluster.node())
                 .map(|replica| not_running_view(group.id, replica, self.cluster.node(), state))
         };
         let replica = self.registry.get(group.id).map(|replica| self.replica_view(&replica, status));
-        let mut view = replica.or_else(witness).or_else(idle)?;
+        let mut view = replica.or_else(witness).or_else(not_running)?;
         self.apply_node_failure(&mut view);
         let (log_bytes, evidence_paths) = self.read_disk_info(group.id).await;
         Some(ReplicaView { log_bytes, evidence_paths, ..view })
@@ -106,12 +106,12 @@ impl ReplicaViews {
         let state = self.cluster.catalog_state();
         let local_replica =
             |group: &Group| group.replica_on(self.cluster.node()).map(|replica| (group.id, replica));
-        let mut idle: BTreeMap<GroupId, ReplicaId> = state.groups().filter_map(local_replica).collect();
+        let mut not_running: BTreeMap<GroupId, ReplicaId> = state.groups().filter_map(local_replica).collect();
         let held = self.control.lock().hosting().held().clone();
         // A replica with damaged records may have no known ID. It is then listed only if the catalog assigns
         // it.
-        idle.extend(held.into_iter().filter_map(|(group, replica)| Some((group, replica?))));
-        idle.into_iter()
+        not_running.extend(held.into_iter().filter_map(|(group, replica)| Some((group, replica?))));
+        not_running.into_iter()
             .filter(|(group, _)| self.registry.replica_id(*group).is_none())
             .map(|(group, replica)| (group, replica, self.control.replica_state(group)))
             .collect()

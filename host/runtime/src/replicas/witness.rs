@@ -42,8 +42,8 @@ impl LocalWitness {
         self.state().failure.clone()
     }
 
-    pub(crate) fn fail(&self, why: String) {
-        tracing::error!(group = %self.group, replica = %self.replica, why, "witness stopped");
-        self.state().failure.get_or_insert(why);
+    pub(crate) fn fail(&self, reason: String) {
+        tracing::error!(group = %self.group, replica = %self.replica, why = reason, "witness stopped");
+        self.state().failure.get_or_insert(reason);
     }
 }

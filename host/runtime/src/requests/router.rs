@@ -148,7 +148,7 @@ impl Router {
             "tenant {tenant} has reached its quota{amount} for {quota}: group {name} accepts only commands that \
              do not grow its state"
         );
-        RequestError::QuotaExceeded { quota: quota.to_owned(), max, why: detail }
+        RequestError::QuotaExceeded { quota: quota.to_owned(), max, detail }
     }
 
     /// Returns the caller's error for a request of size `bytes` that got no answer.
@@ -177,7 +177,7 @@ impl Router {
             }
             Refusal::Unavailable { cause } => RequestError::GroupNotReady { group, detail: cause.to_owned() },
             Refusal::Configuration { cause } => {
-                RequestError::InvalidArgument { argument: "the membership configuration", why: cause }
+                RequestError::InvalidArgument { argument: "the membership configuration", detail: cause }
             }
             Refusal::Witness => RequestError::NotLeader { group, leader: None },
             refusal @ (Refusal::NotTransferred { .. }

@@ -104,7 +104,7 @@ impl Resharders {
         let mut running = BTreeMap::<GroupId, AbortHandle>::new();
         loop {
             running.retain(|_, task| !task.is_finished());
-            let has_ranges = self.search(&mut sizes, |range| {
+            let has_ranges = self.search_for_work(&mut sizes, |range| {
                 running.entry(range).or_insert_with(|| tasks.spawn(self.clone().drive(range)));
             });
             sleep(SEARCH_INTERVAL_MIN).await;
@@ -119,12 +119,12 @@ impl Resharders {
 
     /// Calls `start` for each range that this node leads and that has resharding work. Also requests the size
     /// measurements that are due. Returns whether the cluster has any range.
-    fn search(&self, sizes: &mut SizeChecks, mut start: impl FnMut(GroupId)) -> bool {
+    fn search_for_work(&self, sizes: &mut SizeChecks, mut start: impl FnMut(GroupId)) -> bool {
         let catalog = self.cluster.catalog_state();
         sizes.prune(&catalog);
         self.leaders().retain(|range, _| !catalog.was_deleted(*range));
         for sharded in catalog.sharded_groups() {
-            for replica in sharded.groups().filter_map(|range| self.led(range)) {
+            for replica in sharded.groups().filter_map(|range| self.leading_replica(range)) {
                 if self.with_facts(&catalog, &replica, has_work) {
                     start(replica.group);
                 }
@@ -141,7 +141,7 @@ impl Resharders {
         catalog.sharded_groups().next().is_some()
     }
 
-    fn led(&self, range: GroupId) -> Option<Arc<ReplicaShared>> {
+    fn leading_replica(&self, range: GroupId) -> Option<Arc<ReplicaShared>> {
         let replica = self.registry.get(range)?.shared.clone();
         (replica.is_leader() && replica.failure().is_none()).then_some(replica)
     }
@@ -174,7 +174,7 @@ impl Resharders {
     async fn drive(self: Arc<Self>, range: GroupId) {
         let mut resharder = Resharder::default();
         loop {
-            let step = self.led(range).map_or(Step::Done, |replica| {
+            let step = self.leading_replica(range).map_or(Step::Done, |replica| {
                 self.with_facts(&self.cluster.catalog_state(), &replica, |facts| {
                     resharder.next(clock::monotonic(), facts)
                 })
@@ -191,14 +191,14 @@ impl Resharders {
                     continue;
                 }
                 Step::Refresh => self.refresh(range, deadline).await,
-                Step::Call { group, order } => self.order(group, order, deadline).await,
+                Step::Call { group, order } => self.send_order(group, order, deadline).await,
                 Step::Inherit(Inheritance { target, freeze_after_traps, priorities }) => {
                     let priorities =
                         priorities.into_iter().map(|(node, priority)| (node.0, priority)).collect();
                     let operation = Ask::Inherit(v1::Inheritance { freeze_after_traps, priorities });
                     self.call(target, operation, deadline).await.map(|_| StepOutcome::Done)
                 }
-                Step::Change(change) => self.change(change, deadline).await,
+                Step::Change(change) => self.change_catalog(change, deadline).await,
             };
             let outcome = outcome
                 .inspect_err(|error| tracing::debug!(%range, %error, "resharding step failed; retrying"));
@@ -212,14 +212,14 @@ impl Resharders {
         Ok(StepOutcome::Done)
     }
 
-    async fn order(
+    async fn send_order(
         &self,
         range: GroupId,
         order: Option<RangeOrder>,
         deadline: Deadline,
     ) -> Result<StepOutcome, RequestError> {
         let before =
-            self.led(range).and_then(|replica| replica.applied_point().range.clone()).unwrap_or_default();
+            self.leading_replica(range).and_then(|replica| replica.applied_point().range.clone()).unwrap_or_default();
         let operation = order.as_ref().map_or(Ask::Barrier(true), |order| Ask::Order(order.into()));
         let Some(state) = self.call(range, operation, deadline).await?.state else {
             return Ok(StepOutcome::Failed);
@@ -230,7 +230,7 @@ impl Resharders {
                 self.counters.bytes.add(slice.bytes);
             }
             (Some(RangeOrder::SetBounds(set)), _) if set.bounds != before.bounds => tracing::warn!(
-                group = %self.name(range), had = %before.bounds, has = %set.bounds,
+                group = %self.range_name(range), had = %before.bounds, has = %set.bounds,
                 "fitting a range to the catalog after a recovery; the state of the keys that it gains is lost"
             ),
             _ => {}
@@ -238,10 +238,10 @@ impl Resharders {
         Ok(StepOutcome::Range(Arc::new(state.into())))
     }
 
-    async fn change(&self, change: Change, deadline: Deadline) -> Result<StepOutcome, RequestError> {
+    async fn change_catalog(&self, change: Change, deadline: Deadline) -> Result<StepOutcome, RequestError> {
         self.catalog.change(change.clone(), deadline).await?;
         if let Change::Ranges(RangeChange::Finish(end)) = change {
-            let (group, moved_bytes) = (self.name(end.source), end.moved_bytes);
+            let (group, moved_bytes) = (self.range_name(end.source), end.moved_bytes);
             self.counters.ended.add(1);
             self.counters.failed.add(end.failure.is_some().into());
             match end.failure {
@@ -254,7 +254,7 @@ impl Resharders {
         Ok(StepOutcome::Done)
     }
 
-    fn name(&self, range: GroupId) -> String {
+    fn range_name(&self, range: GroupId) -> String {
         self.cluster
             .catalog_state()
             .group(range)

@@ -55,10 +55,10 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The configuration is invalid.
-    #[error("invalid configuration: {why}")]
+    #[error("invalid configuration: {detail}")]
     Config {
         /// A description of the problem.
-        why: String,
+        detail: String,
     },
     /// The data directory cannot be used.
     #[error("{0}")]
@@ -73,10 +73,10 @@ pub enum StartError {
     #[error("failed to start a thread: {0}")]
     Thread(#[source] io::Error),
     /// The local catalog replica cannot be opened.
-    #[error("failed to open this node's catalog replica: {why}")]
+    #[error("failed to open this node's catalog replica: {detail}")]
     Catalog {
         /// A description of the problem.
-        why: String,
+        detail: String,
     },
 }
 
@@ -85,7 +85,7 @@ impl From<OpenError> for StartError {
         match error {
             // Keep a full disk distinguishable, so that the caller can retry once there is free space.
             OpenError::Storage(error) if error.is_disk_full() => Self::Storage(error),
-            error => Self::Catalog { why: error.to_string() },
+            error => Self::Catalog { detail: error.to_string() },
         }
     }
 }
@@ -126,7 +126,7 @@ impl RunningNode {
         });
         let node = started
             .await
-            .map_err(|error| StartError::Config { why: format!("the startup task failed: {error}") })??;
+            .map_err(|error| StartError::Config { detail: format!("the startup task failed: {error}") })??;
         let shared = &node.shared;
         let SharedHandles { registry, engine, cluster, stopping, tasks, .. } = shared;
         let joiner = node.parts.joiner.clone();
@@ -177,8 +177,8 @@ impl RunningNode {
         loader: Option<Arc<dyn PluginLoader>>,
     ) -> Result<Self, StartError> {
         if config.initial_nodes.is_empty() || config.address.is_empty() {
-            let why = format!("node {} has an empty node list or no address of its own", config.node);
-            return Err(StartError::Config { why });
+            let detail = format!("node {} has an empty node list or no address of its own", config.node);
+            return Err(StartError::Config { detail });
         }
         config.initial_nodes.iter().try_for_each(|(_, address)| check_address(address))?;
         // This fails harmlessly if another node in this process has already built the global pool.
@@ -194,11 +194,11 @@ impl RunningNode {
         let config = Arc::new(config);
         let partition = Partition::new(config.consensus_threads);
         let raft_workers = RaftWorker::for_node(raft_worker_config(&config), partition)
-            .map_err(|error| StartError::Config { why: error.to_string() })?;
+            .map_err(|error| StartError::Config { detail: error.to_string() })?;
 
         let exporter = config.traces_collector.as_ref().map(|address| {
             Exporter::new(&config, address).map_err(|error| StartError::Config {
-                why: format!("invalid trace collector address {address}: {error}"),
+                detail: format!("invalid trace collector address {address}: {error}"),
             })
         });
         let (outgoing, exporter) = exporter.transpose()?.unzip();
@@ -372,7 +372,7 @@ fn start_threads(
 /// Loads the node's certificates, if TLS is configured.
 fn load_certificates(config: &NodeConfig) -> Result<Option<Arc<Certificates>>, StartError> {
     let loaded = config.tls.clone().map(|settings| Certificates::load(settings, config.node));
-    let loaded = loaded.transpose().map_err(|error| StartError::Config { why: error.to_string() })?;
+    let loaded = loaded.transpose().map_err(|error| StartError::Config { detail: error.to_string() })?;
     Ok(loaded.map(Arc::new))
 }
 

@@ -15,7 +15,7 @@ use std::{collections::BTreeSet, time::Duration};
 const CAPACITY_BYTES: u64 = 1 << 30;
 
 /// Puts nodes 1 and 2 into zone z2, and each further node into its own zone. Also fixes the disk capacity.
-fn zoned(config: &mut NodeConfig) {
+fn configure_zones(config: &mut NodeConfig) {
     config.labels = format!("zone=z{}", config.node.0.max(2)).parse().expect("labels");
     config.disk_capacity_bytes = Some(CAPACITY_BYTES);
 }
@@ -38,7 +38,7 @@ async fn wait_for_facts(
     .await
 }
 
-async fn labelled(cluster: &Cluster) {
+async fn wait_for_labels(cluster: &Cluster) {
     let count = |facts: &ClusterFacts| facts.nodes.iter().filter(|node| !node.labels.is_empty()).count();
     wait_for_facts(cluster, "all nodes have labels", |facts| count(facts) == cluster.running_nodes().len())
         .await;
@@ -49,7 +49,7 @@ async fn labelled(cluster: &Cluster) {
 }
 
 /// The sum over all nodes of the series with this label value.
-async fn metric(cluster: &Cluster, name: &str, label: &str) -> u64 {
+async fn metric_sum(cluster: &Cluster, name: &str, label: &str) -> u64 {
     let mut sum = 0;
     for node_number in cluster.running_nodes() {
         let families = cluster.node(node_number).write_metrics(|families| families).await.expect("metrics");
@@ -63,9 +63,9 @@ async fn metric(cluster: &Cluster, name: &str, label: &str) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn reports_carry_real_measurements_and_wake_no_group() {
+async fn node_reports_carry_real_measurements_and_wake_no_group() {
     let mut cluster = Cluster::start_with(3, |config| {
-        zoned(config);
+        configure_zones(config);
         config.hibernate_after = Some(Duration::from_secs(1));
     })
     .await;
@@ -104,13 +104,13 @@ async fn reports_carry_real_measurements_and_wake_no_group() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn concurrent_creations_spread_evenly_and_over_zones() {
+async fn concurrently_created_groups_spread_over_nodes_and_zones() {
     let mut cluster = Cluster::start_with(4, |config| {
-        zoned(config);
+        configure_zones(config);
         config.election_timeout = Duration::from_secs(2);
     })
     .await;
-    labelled(&cluster).await;
+    wait_for_labels(&cluster).await;
     let plugin = cluster.create_group("acme/first", counter()).await.plugin;
     let node = cluster.node(1);
     let creations = (0..11).map(|node_number| {
@@ -142,11 +142,11 @@ async fn concurrent_creations_spread_evenly_and_over_zones() {
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_follows_reloaded_label_and_next_driver_repairs_group() {
     let mut cluster = Cluster::start_with(4, |config| {
-        zoned(config);
+        configure_zones(config);
         config.initial_placement_mode = PlacementMode::Act;
     })
     .await;
-    labelled(&cluster).await;
+    wait_for_labels(&cluster).await;
     let plugin = cluster.create_group("acme/first", counter()).await.plugin;
     let placement =
         GroupPlacement { leader_label: Some("tier=fast".parse().expect("a label")), ..Default::default() };
@@ -186,9 +186,9 @@ async fn leader_follows_reloaded_label_and_next_driver_repairs_group() {
         facts.groups.iter().flat_map(|group| &group.members).all(|member| member.node != dead)
     })
     .await;
-    assert!(metric(&cluster, "quorate_placement_decisions_total", "repair").await > 0);
+    assert!(metric_sum(&cluster, "quorate_placement_decisions_total", "repair").await > 0);
     wait_until("one node exports the dead node", || async {
-        (metric(&cluster, "quorate_placement_nodes", "dead").await == 1).then_some(())
+        (metric_sum(&cluster, "quorate_placement_nodes", "dead").await == 1).then_some(())
     })
     .await;
     cluster.stop_all().await;

@@ -182,12 +182,12 @@ impl Exporter {
         Ok(())
     }
 
-    fn log_warning(&mut self, event: &str, why: &str) {
+    fn log_warning(&mut self, event: &str, detail: &str) {
         if self.last_warning.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL) {
             self.last_warning = Some(Instant::now());
             let lost = self.counters.lost.load(Ordering::Relaxed);
-            let why = &why[..why.floor_char_boundary(MESSAGE_BYTES_MAX)];
-            tracing::warn!(collector = self.address, lost, why, "{event}");
+            let detail = &detail[..detail.floor_char_boundary(MESSAGE_BYTES_MAX)];
+            tracing::warn!(collector = self.address, lost, why = detail, "{event}");
         }
     }
 }

@@ -84,10 +84,10 @@ impl Versions {
         probe: Bytes,
         deadline: Deadline,
     ) -> Result<Verification, RequestError> {
-        let unverified = |why: String| RequestError::UpgradeUnverified {
+        let unverified = |detail: String| RequestError::UpgradeUnverified {
             name: name.clone(),
             reference: reference.to_string(),
-            why,
+            detail,
         };
         self.catalog.find_record(name, deadline).await?;
         // A rollout starts with the first range.
@@ -105,10 +105,10 @@ impl Versions {
             .await?
             .ok_or_else(|| RequestError::PluginNotFound { reference: reference.to_string() })?;
         if kind != group.kind {
-            let why =
+            let detail =
                 format!("it is a {kind} machine, and the group has the state of a {} machine", group.kind);
             let (name, reference) = (name.clone(), reference.to_string());
-            return Err(RequestError::UpgradeRefused { name, reference, why });
+            return Err(RequestError::UpgradeRefused { name, reference, detail });
         }
         let slot = self.verifications.reserve(name.tenant()).ok_or_else(|| {
             unverified("another verification for the same tenant is in progress on this node".to_owned())
