@@ -173,7 +173,7 @@ impl AuditLog {
     /// Flushes the records periodically, and once more when the node stops.
     pub(crate) async fn run_flush_loop(self: Arc<Self>, stopping: CancellationToken) {
         let directory = self.directory.clone();
-        if let Err(error) = run_blocking(move || directory.repair_refusals()).await {
+        if let Err(error) = run_blocking(move || directory.repair_audit_log()).await {
             tracing::warn!(error, "failed to read earlier audit records");
         }
         let flush_loop = async {
@@ -220,7 +220,7 @@ impl AuditLog {
             let permit = write_permit.acquire_owned().await.map_err(|error| error.to_string())?;
             let append = move || {
                 let _permit = permit;
-                directory.append_refusals(category, &due)
+                directory.append_audit_records(category, &due)
             };
             run_blocking(append).await
         };
@@ -235,7 +235,7 @@ impl AuditLog {
         let _guard = self.flush_lock.lock().await;
         let directory = self.directory.clone();
         let read = run_blocking(move || {
-            let read = AuditCategory::ALL.map(|category| directory.refusals(category));
+            let read = AuditCategory::ALL.map(|category| directory.audit_records(category));
             read.into_iter().collect::<Result<Vec<_>, _>>()
         });
         let mut refusals = read.await.map_err(|detail| RequestError::Internal { detail })?.concat();

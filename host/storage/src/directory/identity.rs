@@ -78,11 +78,11 @@ impl StoredIdentity {
     }
 
     /// Reads a directory's identity, and checks that it belongs to the `expected` node.
-    pub(super) fn read(directory_id: &Path, expected: &NodeIdentity) -> Result<Self, StorageError> {
-        if !directory_id.exists() {
+    pub(super) fn read(directory: &Path, expected: &NodeIdentity) -> Result<Self, StorageError> {
+        if !directory.exists() {
             return Ok(Self::new());
         }
-        let path = directory_id.join(IDENTITY_FILE);
+        let path = directory.join(IDENTITY_FILE);
         let damaged =
             |reason: &str| StorageError::DamagedIdentity { path: path.clone(), reason: reason.to_owned() };
         let text = match fs::metadata(&path) {
@@ -91,10 +91,10 @@ impl StoredIdentity {
             }
             Ok(_) => fs::read(&path).map_err(StorageError::io("read", &path))?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return match find_foreign_entry(directory_id)? {
+                return match find_foreign_entry(directory)? {
                     None => Ok(Self::new()),
                     Some(found) => Err(StorageError::ForeignContent {
-                        path: directory_id.to_owned(),
+                        path: directory.to_owned(),
                         found,
                         identity: IDENTITY_FILE,
                     }),
@@ -112,7 +112,7 @@ impl StoredIdentity {
         let format = format.ok_or_else(|| damaged("the format is missing or invalid"))?;
         if !(FORMAT_WITHOUT_CLUSTER..=DIRECTORY_FORMAT).contains(&format) {
             return Err(StorageError::UnsupportedFormat {
-                path: directory_id.to_owned(),
+                path: directory.to_owned(),
                 found: format,
                 supported: DIRECTORY_FORMAT,
             });
@@ -140,14 +140,14 @@ impl StoredIdentity {
         }
         if cluster != expected.cluster {
             return Err(StorageError::ClusterMismatch {
-                path: directory_id.to_owned(),
+                path: directory.to_owned(),
                 found: cluster.to_owned(),
                 expected: expected.cluster.clone(),
             });
         }
         if node != expected.node {
             return Err(StorageError::NodeMismatch {
-                path: directory_id.to_owned(),
+                path: directory.to_owned(),
                 cluster: cluster.to_owned(),
                 found: node,
                 expected: expected.node,
@@ -186,7 +186,7 @@ impl NodeIdentity {
 
     pub(super) fn write(
         &self,
-        data_directory: &Path,
+        directory: &Path,
         id: DirectoryId,
         complete: bool,
         joined_cluster: Option<&ClusterIdentity>,
@@ -197,7 +197,7 @@ impl NodeIdentity {
             None => (FORMAT_WITHOUT_CLUSTER, String::new()),
             Some(ClusterIdentity { id, initial_nodes }) => {
                 let initial_nodes =
-                    initial_nodes.iter().map(|(node, data_directory)| format!("{node}:{data_directory}"));
+                    initial_nodes.iter().map(|(node, directory)| format!("{node}:{directory}"));
                 let initial_nodes =
                     Some(initial_nodes.collect::<Vec<_>>().join(" ")).filter(|all| !all.is_empty());
                 let initial_nodes = initial_nodes.as_deref().unwrap_or(UNKNOWN_INITIAL_NODES);
@@ -207,7 +207,7 @@ impl NodeIdentity {
         let text = format!(
             "{HEADER_LINE}\nformat = {format}\ncluster = {cluster}\nnode = {node}\nfolder = {id}\ncomplete = {complete}\n{joined_cluster}"
         );
-        write_file_atomically(&data_directory.join(IDENTITY_FILE), text.as_bytes())
+        write_file_atomically(&directory.join(IDENTITY_FILE), text.as_bytes())
     }
 }
 

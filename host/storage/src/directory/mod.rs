@@ -3,7 +3,7 @@
 mod evidence;
 mod identity;
 mod lock;
-mod refusals;
+mod audit_log;
 mod renumber;
 mod security;
 #[cfg(test)]
@@ -12,7 +12,7 @@ mod tests;
 pub use evidence::EVIDENCE_REPLICAS_MAX;
 pub use identity::{CLUSTER_NAME_BYTES_MAX, DIRECTORY_FORMAT, NodeIdentity};
 pub(crate) use lock::DirectoryLock;
-pub use refusals::AuditCategory;
+pub use audit_log::AuditCategory;
 
 use crate::{
     GroupState, RaftStore, SnapshotStore, StorageError,

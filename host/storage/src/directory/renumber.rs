@@ -37,9 +37,9 @@ mod tests {
         assert!(matches!(open(1), Err(StorageError::NodeMismatch { found: NodeId(1_001), .. })));
 
         let directory = open(1_001).expect("renumbered");
-        let founders = [(NodeId(2), directory.id())].into();
+        let initial_nodes = [(NodeId(2), directory.id())].into();
         directory
-            .join(&ClusterIdentity { id: ClusterId::derive("c", &founders), initial_nodes: founders })
+            .join(&ClusterIdentity { id: ClusterId::derive("c", &initial_nodes), initial_nodes })
             .expect("written");
         directory.renumber(NodeId(2_001)).expect_err("the directory has joined a cluster");
         drop(directory);

@@ -27,8 +27,8 @@ impl DataDirectory {
         if text.trim_end() == UNKNOWN_POLICY {
             return Ok(None);
         }
-        let read = text.trim_end().split_once(' ').and_then(|(changes, step)| {
-            Some(SecurityState { version: changes.parse().ok()?, step: step.parse().ok()? })
+        let read = text.trim_end().split_once(' ').and_then(|(version, step)| {
+            Some(SecurityState { version: version.parse().ok()?, step: step.parse().ok()? })
         });
         let reason = "the policy for clients without a token is missing or invalid".to_owned();
         read.map(Some).ok_or(StorageError::DamagedIdentity { path, reason })

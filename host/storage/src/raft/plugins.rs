@@ -138,7 +138,7 @@ pub(super) fn read_plugins(database: &RaftDatabase) -> Result<BTreeMap<PluginDig
                 plugins.insert(digest, bytes);
             }
             // Treat the plugin as absent, so that it is fetched again when needed.
-            Err(what) => tracing::warn!(%digest, what, "plugin record is damaged"),
+            Err(detail) => tracing::warn!(%digest, what = detail, "plugin record is damaged"),
         }
     }
     Ok(plugins)

@@ -69,8 +69,8 @@ impl GroupDirectory {
                                 let finished = FinishedSnapshot { dir, manifest, origin: Origin::Own };
                                 superseded.extend(snapshots.add(index, finished));
                             }
-                            Err(what) => {
-                                tracing::warn!(%group, index, what, "ignoring a damaged snapshot");
+                            Err(detail) => {
+                                tracing::warn!(%group, index, what = detail, "ignoring a damaged snapshot");
                                 snapshots.damaged.push(directory);
                             }
                         }

@@ -75,12 +75,12 @@ impl SnapshotImport {
         let max = self.snapshot_bytes_max;
         match &mut self.framer {
             Some(framer) => {
-                Ok(self.sink.write(&framer.push(&bytes).map_err(|fault| invalid(&fault))?, Sink::tables)?)
+                Ok(self.sink.write(&framer.push(&bytes).map_err(|fault| invalid(&fault))?, Sink::open_tables)?)
             }
             None if self.bytes > max => {
                 Err(ImportFailure::Invalid(format!("the state exceeds snapshot_bytes_max, which is {max}")))
             }
-            None => Ok(self.sink.write(&[bytes], Sink::file)?),
+            None => Ok(self.sink.write(&[bytes], Sink::open_file)?),
         }
     }
 
@@ -90,7 +90,7 @@ impl SnapshotImport {
     /// If the state is incomplete or cannot be written.
     pub fn finish(mut self) -> Result<(), ImportFailure> {
         if let Some(framer) = self.framer {
-            self.sink.write(&framer.finish().map_err(|fault| invalid(&fault))?, Sink::file)?;
+            self.sink.write(&framer.finish().map_err(|fault| invalid(&fault))?, Sink::open_file)?;
         }
         Ok(self.sink.finish()?)
     }
@@ -101,11 +101,11 @@ fn invalid(fault: &HostFault) -> ImportFailure {
 }
 
 impl Sink {
-    fn file(&self) -> Result<Target, HostFault> {
+    fn open_file(&self) -> Result<Target, HostFault> {
         Ok(Target::File(self.snapshots.begin(&self.header)?))
     }
 
-    fn tables(&self) -> Result<Target, HostFault> {
+    fn open_tables(&self) -> Result<Target, HostFault> {
         let rows = self.header.point.tables.encode();
         let manifest = Manifest::for_stream(self.snapshots.group(), self.header.clone(), rows.len() as u64);
         let mut tables = self.snapshots.receive_stream(&self.state, &manifest.encoded)?;
@@ -136,7 +136,7 @@ impl Sink {
     }
 
     fn finish(mut self) -> Result<(), HostFault> {
-        match self.target.take().map_or_else(|| self.file(), Ok)? {
+        match self.target.take().map_or_else(|| self.open_file(), Ok)? {
             Target::File(file) => file.finish().map(drop),
             Target::Tables(tables) => {
                 tables.finish()?;

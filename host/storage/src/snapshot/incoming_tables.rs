@@ -203,10 +203,10 @@ impl Transfer {
         let resumable = if is_same_snapshot { read_progress(&directory, incarnation) } else { None };
         let total = usize::try_from(manifest.sessions_bytes).unwrap_or(usize::MAX);
         let resumable = resumable.zip(read_sessions(&directory, total));
-        let (tables, mark, bytes) = match resumable {
-            Some(((tables, mark), sessions)) => {
+        let (tables, position, bytes) = match resumable {
+            Some(((tables, position), sessions)) => {
                 remove_unfinished(&directory, tables.sizes.len())?;
-                (tables, mark, sessions)
+                (tables, position, sessions)
             }
             None => {
                 remove_directory(&directory)?;
@@ -216,18 +216,18 @@ impl Transfer {
             }
         };
         let (mut completed, progress_directory) = (tables.clone(), directory.clone());
-        let save_progress = move |table: &Table, mark: StreamPosition| {
+        let save_progress = move |table: &Table, position: StreamPosition| {
             completed.sizes.push(table.bytes);
             write_file_atomically(
                 &progress_directory.join(PROGRESS_FILE),
-                &encode_progress(&completed, &mark),
+                &encode_progress(&completed, &position),
             )
         };
         let data = DataKeys::new(store.group, incarnation);
         let writer =
             TableWriter::begin(state.database(), directory.clone(), data, tables.sizes.len(), save_progress)?;
         let sessions = IncomingSessions { bytes, total };
-        Ok(Self { directory, decoder: StreamDecoder::new(mark), writer, tables, sessions })
+        Ok(Self { directory, decoder: StreamDecoder::new(position), writer, tables, sessions })
     }
 
     fn received_bytes(&self) -> u64 {
@@ -261,14 +261,14 @@ pub(super) fn read_sessions(directory: &Path, total: usize) -> Option<BytesMut> 
     (sessions.len() == total).then(|| sessions.into())
 }
 
-fn encode_progress(tables: &TableFiles, mark: &StreamPosition) -> Vec<u8> {
+fn encode_progress(tables: &TableFiles, position: &StreamPosition) -> Vec<u8> {
     let message = ReceivedTables {
         table_bytes: tables.sizes.clone(),
         incarnation: tables.incarnation,
-        offset: mark.offset,
-        pairs: mark.pairs,
-        checksum: mark.checksum,
-        last_key: mark.last_key.clone(),
+        offset: position.offset,
+        pairs: position.pairs,
+        checksum: position.checksum,
+        last_key: position.last_key.clone(),
     };
     seal(PROGRESS_KEY, &[&message.encode_to_vec()])
 }

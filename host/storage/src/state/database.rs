@@ -198,7 +198,7 @@ impl OpenDatabase {
     /// Adapts the memtables and compactions to the table files. A failure affects only performance and disk usage.
     fn tune(&self) {
         let resized = database::resize_memtables(&self.db, &self.memtable_bytes);
-        if let Err(error) = resized.and_then(|()| self.tombstones.review(&self.db)) {
+        if let Err(error) = resized.and_then(|()| self.tombstones.maintain(&self.db)) {
             tracing::warn!(path = %self.path.display(), %error, "failed to adapt the database options to its size");
         }
     }
@@ -271,10 +271,10 @@ impl StateDatabase {
         let opened = if is_marked_damaged { None } else { Some(open(may_create)) };
         let db = match opened {
             None | Some(Err(StorageError::DamagedDatabase { .. } | StorageError::Missing { .. })) => {
-                let aside = quarantine(path)?;
+                let quarantined = quarantine(path)?;
                 tracing::error!(
                     path = %path.display(),
-                    aside = %aside.display(),
+                    aside = %quarantined.display(),
                     "state database is damaged; rebuilding it from snapshots and logs, or from other replicas; \
                     the old files were moved aside, and can be deleted once all groups are healthy"
                 );

@@ -91,7 +91,7 @@ impl GroupState {
         cursor.seek_to_first();
         let mut rows = Vec::new();
         while let Some((key, record)) = cursor.item() {
-            let value = unseal(key, record).map_err(|what| corruption(group, None, what))?;
+            let value = unseal(key, record).map_err(|detail| corruption(group, None, detail))?;
             let key = key.strip_prefix(prefix.as_slice()).unwrap_or_default();
             rows.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
             cursor.next();
@@ -108,7 +108,7 @@ impl GroupState {
         let key = keys::point(group, self.handle.require_alive(incarnation)?.number);
         let record = database.db.get(&key).map_err(|error| database.convert_read_error(group, error))?;
         let Some(record) = record else { return Ok(None) };
-        let payload = unseal(&key, &record).map_err(|what| corruption(group, None, what))?;
+        let payload = unseal(&key, &record).map_err(|detail| corruption(group, None, detail))?;
         AppliedPoint::decode(payload).map(Some).map_err(|fault| corruption(group, None, fault.to_string()))
     }
 

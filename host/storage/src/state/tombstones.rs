@@ -39,7 +39,7 @@ pub(super) struct Tombstones {
     /// The number of tombstones that slow scans have skipped since the last compaction.
     skipped: AtomicU64,
     /// The size of the table files at the last call of [`maintain`](Self::maintain).
-    reviewed_bytes: AtomicU64,
+    last_checked_bytes: AtomicU64,
     /// Whether a single file in level 0 starts a compaction.
     is_eager: Mutex<bool>,
 }
@@ -91,10 +91,10 @@ impl Tombstones {
     /// Compacts all files if that is cheap for their number of tombstones. Also restores the usual compaction
     /// trigger of level 0 once the last level has files, because suggestions then cover level 0. Call it
     /// regularly while the database is written to.
-    pub(super) fn review(&self, db: &DB) -> Result<(), rocksdb::Error> {
+    pub(super) fn maintain(&self, db: &DB) -> Result<(), rocksdb::Error> {
         let bytes = db.property_int_value(properties::LIVE_SST_FILES_SIZE)?.unwrap_or_default();
         // Listing the files is too slow for every sync.
-        if self.reviewed_bytes.swap(bytes, Ordering::Relaxed) != bytes {
+        if self.last_checked_bytes.swap(bytes, Ordering::Relaxed) != bytes {
             let stored: u64 = db.live_files()?.iter().map(|file| file.num_deletions).sum();
             if stored >= STORED_MIN.max(bytes / REWRITTEN_BYTES_PER_TOMBSTONE_MAX) {
                 return self.compact(db, &[0], &[u8::MAX]);

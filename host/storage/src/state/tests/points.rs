@@ -52,13 +52,13 @@ fn applied_point_matches_keys_after_wal_truncation() {
     };
     let length = std::fs::metadata(wal(&disk)).unwrap().len();
     let mut seen = std::collections::BTreeSet::new();
-    for cut in (0..length).step_by(501) {
+    for truncated_length in (0..length).step_by(501) {
         let crashed = disk.crash();
-        std::fs::File::options().write(true).open(wal(&crashed)).unwrap().set_len(cut).unwrap();
+        std::fs::File::options().write(true).open(wal(&crashed)).unwrap().set_len(truncated_length).unwrap();
         let reopened = state(&crashed);
         let applied = reopened.applied().unwrap().map_or(1, |point| point.index);
         let expected: Vec<_> = (2..=applied).map(|index| format!("{index:03}")).collect();
-        assert_eq!(all_keys(&reopened), expected, "truncated at {cut}");
+        assert_eq!(all_keys(&reopened), expected, "truncated at {truncated_length}");
         seen.insert(applied);
     }
     assert!(seen.len() > 5, "{seen:?}");

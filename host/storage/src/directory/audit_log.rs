@@ -13,7 +13,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-const REFUSALS_DIRECTORY: &str = "refusals";
+const AUDIT_DIRECTORY: &str = "refusals";
 /// The size at which a file is rotated.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
@@ -42,24 +42,24 @@ impl AuditCategory {
 }
 
 impl DataDirectory {
-    fn refusal_files(&self, category: AuditCategory) -> [PathBuf; 2] {
-        category.file_names().map(|name| self.path.join(REFUSALS_DIRECTORY).join(name))
+    fn audit_files(&self, category: AuditCategory) -> [PathBuf; 2] {
+        category.file_names().map(|name| self.path.join(AUDIT_DIRECTORY).join(name))
     }
 
     /// Appends records to the audit log. They are not synced, so a power failure can lose the newest ones.
     ///
     /// # Errors
     /// If the records cannot be written.
-    pub fn append_refusals(
+    pub fn append_audit_records(
         &self,
         category: AuditCategory,
-        refusals: &[LocalAuditRecord],
+        records: &[LocalAuditRecord],
     ) -> Result<(), StorageError> {
-        create_directory(&self.path.join(REFUSALS_DIRECTORY))?;
-        let [old, current] = self.refusal_files(category);
+        create_directory(&self.path.join(AUDIT_DIRECTORY))?;
+        let [old, current] = self.audit_files(category);
         let mut bytes = Vec::new();
-        for refusal in refusals {
-            bytes.extend(to_wire(refusal).encode_length_delimited_to_vec());
+        for record in records {
+            bytes.extend(to_wire(record).encode_length_delimited_to_vec());
         }
         let file = OpenOptions::new().create(true).append(true).open(&current);
         let mut file = file.map_err(StorageError::io("open", &current))?;
@@ -75,21 +75,21 @@ impl DataDirectory {
     ///
     /// # Errors
     /// If the files cannot be read.
-    pub fn refusals(&self, category: AuditCategory) -> Result<Vec<LocalAuditRecord>, StorageError> {
-        let mut refusals = Vec::new();
-        for path in self.refusal_files(category) {
-            refusals.extend(read(&path)?.0);
+    pub fn audit_records(&self, category: AuditCategory) -> Result<Vec<LocalAuditRecord>, StorageError> {
+        let mut records = Vec::new();
+        for path in self.audit_files(category) {
+            records.extend(read(&path)?.0);
         }
-        Ok(refusals)
+        Ok(records)
     }
 
     /// Truncates a record that a crash left half written, so that records appended later are readable.
     ///
     /// # Errors
     /// If the files cannot be read or written.
-    pub fn repair_refusals(&self) -> Result<(), StorageError> {
+    pub fn repair_audit_log(&self) -> Result<(), StorageError> {
         for category in AuditCategory::ALL {
-            let [_, current] = self.refusal_files(category);
+            let [_, current] = self.audit_files(category);
             let (_, length) = read(&current)?;
             if fs::metadata(&current).is_ok_and(|found| found.len() > length) {
                 let file = OpenOptions::new().write(true).open(&current);
@@ -119,31 +119,31 @@ fn read(path: &Path) -> Result<(Vec<LocalAuditRecord>, u64), StorageError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok((Vec::new(), 0)),
         read => read.map_err(StorageError::io("read", path))?,
     };
-    let (mut refusals, mut rest) = (Vec::new(), bytes.as_slice());
+    let (mut records, mut rest) = (Vec::new(), bytes.as_slice());
     let mut unparsed = rest.len();
     while !rest.is_empty() {
         unparsed = rest.len();
         match wire::Refusal::decode_length_delimited(&mut rest) {
             // Blocks that were not written before a crash read as zeros, which decode as an empty record.
-            Ok(refusal) if !refusal.method.is_empty() => refusals.push(from_wire(refusal)),
+            Ok(record) if !record.method.is_empty() => records.push(from_wire(record)),
             _ => break,
         }
         unparsed = rest.len();
     }
     let length = u64::try_from(bytes.len() - unparsed).unwrap_or(u64::MAX);
-    Ok((refusals, length))
+    Ok((records, length))
 }
 
-fn to_wire(refusal: &LocalAuditRecord) -> wire::Refusal {
+fn to_wire(record: &LocalAuditRecord) -> wire::Refusal {
     let LocalAuditRecord { actor, token, client_ip, tenant, method, target, reason, time_ms, count } =
-        refusal.clone();
+        record.clone();
     let token = token.map_or(0, |token| token.0);
     wire::Refusal { actor, token, from: client_ip, tenant, method, on: target, reason, time_ms, count }
 }
 
-fn from_wire(refusal: wire::Refusal) -> LocalAuditRecord {
+fn from_wire(record: wire::Refusal) -> LocalAuditRecord {
     let wire::Refusal { actor, token, from: client_ip, tenant, method, on: target, reason, time_ms, count } =
-        refusal;
+        record;
     let token = (token > 0).then_some(TokenId(token));
     LocalAuditRecord { actor, token, client_ip, tenant, method, target, reason, time_ms, count }
 }
@@ -153,7 +153,7 @@ mod tests {
     use super::*;
     use crate::testing::Disk;
 
-    fn refusal(number: u64) -> LocalAuditRecord {
+    fn record(number: u64) -> LocalAuditRecord {
         LocalAuditRecord {
             token: Some(TokenId(number)),
             method: "M".to_owned(),
@@ -165,18 +165,18 @@ mod tests {
     }
 
     fn times(directory: &DataDirectory, category: AuditCategory) -> Vec<u64> {
-        directory.refusals(category).unwrap().iter().map(|refusal| refusal.time_ms).collect()
+        directory.audit_records(category).unwrap().iter().map(|record| record.time_ms).collect()
     }
 
     #[test]
     fn flood_evicts_only_records_of_its_own_category() {
         let disk = Disk::new();
         let directory = disk.open();
-        directory.append_refusals(AuditCategory::Authenticated, &[refusal(1)]).unwrap();
-        assert_eq!(directory.refusals(AuditCategory::Authenticated).unwrap(), [refusal(1)]);
-        let flood: Vec<LocalAuditRecord> = (1..=1_000).map(refusal).collect();
+        directory.append_audit_records(AuditCategory::Authenticated, &[record(1)]).unwrap();
+        assert_eq!(directory.audit_records(AuditCategory::Authenticated).unwrap(), [record(1)]);
+        let flood: Vec<LocalAuditRecord> = (1..=1_000).map(record).collect();
         for _ in 0..12 {
-            directory.append_refusals(AuditCategory::Unauthenticated, &flood).unwrap();
+            directory.append_audit_records(AuditCategory::Unauthenticated, &flood).unwrap();
         }
         let retained = times(&directory, AuditCategory::Unauthenticated);
         assert!(
@@ -185,7 +185,7 @@ mod tests {
             retained.len()
         );
         assert_eq!(times(&directory, AuditCategory::Authenticated), [1]);
-        directory.append_refusals(AuditCategory::Allowed, &[refusal(2)]).unwrap();
+        directory.append_audit_records(AuditCategory::Allowed, &[record(2)]).unwrap();
         assert_eq!(
             (times(&directory, AuditCategory::Authenticated), times(&directory, AuditCategory::Allowed)),
             (vec![1], vec![2])
@@ -196,14 +196,14 @@ mod tests {
     fn repair_truncates_half_written_record() {
         let disk = Disk::new();
         let directory = disk.open();
-        directory.append_refusals(AuditCategory::Authenticated, &[refusal(1), refusal(2)]).unwrap();
-        let [_, current] = directory.refusal_files(AuditCategory::Authenticated);
+        directory.append_audit_records(AuditCategory::Authenticated, &[record(1), record(2)]).unwrap();
+        let [_, current] = directory.audit_files(AuditCategory::Authenticated);
         let intact = fs::read(&current).unwrap();
         for damaged in [intact[..intact.len() - 1].to_vec(), [&intact[..intact.len() / 2], &[0; 99]].concat()]
         {
             fs::write(&current, damaged).unwrap();
-            directory.repair_refusals().unwrap();
-            directory.append_refusals(AuditCategory::Authenticated, &[refusal(3)]).unwrap();
+            directory.repair_audit_log().unwrap();
+            directory.append_audit_records(AuditCategory::Authenticated, &[record(3)]).unwrap();
             assert_eq!(times(&directory, AuditCategory::Authenticated), [1, 3]);
         }
     }
@@ -212,8 +212,8 @@ mod tests {
     fn partial_write_on_full_disk_is_truncated() {
         let disk = Disk::new();
         let directory = disk.open();
-        directory.append_refusals(AuditCategory::Authenticated, &[refusal(1)]).unwrap();
-        let [_, current] = directory.refusal_files(AuditCategory::Authenticated);
+        directory.append_audit_records(AuditCategory::Authenticated, &[record(1)]).unwrap();
+        let [_, current] = directory.audit_files(AuditCategory::Authenticated);
         let half = &fs::read(&current).unwrap()[..500];
         let mut file = OpenOptions::new().append(true).open(&current).unwrap();
         let full = append(&mut file, |file| {
@@ -221,7 +221,7 @@ mod tests {
             Err(io::ErrorKind::StorageFull.into())
         });
         assert_eq!(full.unwrap_err().kind(), io::ErrorKind::StorageFull);
-        directory.append_refusals(AuditCategory::Authenticated, &[refusal(2)]).unwrap();
+        directory.append_audit_records(AuditCategory::Authenticated, &[record(2)]).unwrap();
         assert_eq!(times(&directory, AuditCategory::Authenticated), [1, 2]);
     }
 }
