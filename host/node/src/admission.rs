@@ -69,8 +69,8 @@ mod tests {
 
     /// Returns the identity of a cluster with the initial nodes 1 and 2.
     fn local_cluster() -> ClusterIdentity {
-        let founders: BTreeMap<_, _> = [1, 2].map(|node| (NodeId(node), directory(node))).into();
-        ClusterIdentity { id: ClusterId::derive("blue", &founders), initial_nodes: founders }
+        let initial_nodes: BTreeMap<_, _> = [1, 2].map(|node| (NodeId(node), directory(node))).into();
+        ClusterIdentity { id: ClusterId::derive("blue", &initial_nodes), initial_nodes }
     }
 
     fn handshake(node: u64, cluster: Option<ClusterId>) -> Handshake {
@@ -113,8 +113,8 @@ mod tests {
             "the initial node has not stored the cluster ID yet"
         );
         assert_eq!(admit(handshake(9, None)), Admission::Unknown);
-        let emptied = Handshake { directory: DirectoryId(7), ..handshake(2, None) };
-        assert_eq!(admit(emptied), Admission::OtherDirectory);
+        let wiped = Handshake { directory: DirectoryId(7), ..handshake(2, None) };
+        assert_eq!(admit(wiped), Admission::OtherDirectory);
         let other_cluster = ClusterId::derive("blue", &BTreeMap::new());
         assert_eq!(admit(handshake(2, Some(other_cluster))), Admission::OtherCluster);
     }

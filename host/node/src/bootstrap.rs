@@ -50,12 +50,12 @@ pub enum BootstrapStep {
     /// The cluster knows this node with a different data directory.
     DirectoryLost {
         /// The peer that reported the different data directory.
-        by: NodeId,
+        reporter: NodeId,
     },
     /// The node has been removed from the cluster.
     Removed {
         /// The peer that reported the removal.
-        by: NodeId,
+        reporter: NodeId,
     },
 }
 
@@ -187,17 +187,17 @@ impl Bootstrap {
         }
         let reporter_of =
             |wanted| members.iter().find(|(_, peer)| peer.caller_status == wanted).map(|(node, _)| *node);
-        if let Some(by) = reporter_of(RegistrationStatus::Removed) {
-            return BootstrapStep::Removed { by };
+        if let Some(reporter) = reporter_of(RegistrationStatus::Removed) {
+            return BootstrapStep::Removed { reporter };
         }
-        let cluster = cluster.map(|(by, cluster)| (by, cluster.clone()));
+        let cluster = cluster.map(|(reporter, cluster)| (reporter, cluster.clone()));
         let initial_directory =
-            cluster.as_ref().and_then(|(by, cluster)| Some((*by, *cluster.initial_nodes.get(&self.node)?)));
-        let by = reporter_of(RegistrationStatus::OtherDirectory).or_else(|| {
-            initial_directory.filter(|(_, directory)| *directory != self.directory).map(|(by, _)| by)
+            cluster.as_ref().and_then(|(reporter, cluster)| Some((*reporter, *cluster.initial_nodes.get(&self.node)?)));
+        let reporter = reporter_of(RegistrationStatus::OtherDirectory).or_else(|| {
+            initial_directory.filter(|(_, directory)| *directory != self.directory).map(|(reporter, _)| reporter)
         });
-        match by {
-            Some(by) => BootstrapStep::DirectoryLost { by },
+        match reporter {
+            Some(reporter) => BootstrapStep::DirectoryLost { reporter },
             None => BootstrapStep::Join(cluster.map(|(_, cluster)| cluster)),
         }
     }

@@ -66,12 +66,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn old_and_unreachable_nodes_block_and_newer_ones_do_not() {
+    fn old_and_unreachable_nodes_block_finalization() {
         let levels =
             [(1, Level::SUPPORTED_MAX), (2, Level::AUTOMATIC_MAX), (4, Level(Level::SUPPORTED_MAX.0 + 1))];
-        let reads = levels.map(|(node, level)| (NodeId(node), level)).into();
-        let named: Vec<String> =
-            blockers([1, 2, 3, 4].map(NodeId), &reads).iter().map(Blocker::to_string).collect();
-        assert_eq!(named, ["node 2 runs an older release", "node 3 is unreachable"]);
+        let supported_levels = levels.map(|(node, level)| (NodeId(node), level)).into();
+        let descriptions: Vec<String> =
+            blockers([1, 2, 3, 4].map(NodeId), &supported_levels).iter().map(Blocker::to_string).collect();
+        assert_eq!(descriptions, ["node 2 runs an older release", "node 3 is unreachable"]);
     }
 }

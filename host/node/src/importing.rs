@@ -70,16 +70,16 @@ pub fn imported_tables(encoded: Bytes, index: u64, limits: &GroupLimits) -> Resu
 /// above limits that were lowered later, so only the upper bounds and the tenant's quotas apply to them.
 #[must_use]
 pub fn state_limits(catalog: &CatalogState, group: &Group) -> GroupLimits {
-    let (own, any) = (&group.limits, group.limits.relaxed_for_existing_state());
+    let (configured, relaxed) = (&group.limits, group.limits.relaxed_for_existing_state());
     let quotas = catalog.access().tenant(group.name.tenant()).map(|tenant| &tenant.quotas.limits_max);
-    let allowed = |name: &str, own: u64, any: u64| {
-        quotas.and_then(|quotas| quotas.get(name)).map_or(any, |quota| any.min(*quota)).max(own)
+    let allowed = |name: &str, configured: u64, relaxed: u64| {
+        quotas.and_then(|quotas| quotas.get(name)).map_or(relaxed, |quota| relaxed.min(*quota)).max(configured)
     };
     GroupLimits {
-        key_bytes_max: allowed("key_bytes_max", own.key_bytes_max, any.key_bytes_max),
-        value_bytes_max: allowed("value_bytes_max", own.value_bytes_max, any.value_bytes_max),
-        timers_max: allowed("timers_max", own.timers_max, any.timers_max),
-        ..any
+        key_bytes_max: allowed("key_bytes_max", configured.key_bytes_max, relaxed.key_bytes_max),
+        value_bytes_max: allowed("value_bytes_max", configured.value_bytes_max, relaxed.value_bytes_max),
+        timers_max: allowed("timers_max", configured.timers_max, relaxed.timers_max),
+        ..relaxed
     }
 }
 

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn write_for_a_removed_replica_stops_nothing() {
+    fn write_for_a_removed_replica_stops_no_other_replica() {
         let mut writer = LogWriter::default();
         writer.begin(vec![persist(ONE, 3)]);
         assert_eq!(writer.on_written([(ONE, RefusedWrite::ReplicaGone)]), WriteOutcome::default());

@@ -59,7 +59,7 @@ pub struct OpenedReplica {
     /// work.
     pub inputs: Vec<Input>,
     /// The indexes of the snapshots that were removed because they do not belong to the log.
-    pub foreign: Vec<u64>,
+    pub foreign_snapshots: Vec<u64>,
 }
 
 /// The reason why a replica could not be opened.
@@ -132,7 +132,7 @@ pub fn open(
 ) -> Result<OpenedReplica, ReplicaOpenError> {
     // The node may have crashed after it received a snapshot, but before the log recorded that. The log may
     // then conflict with the snapshot.
-    let foreign = disk
+    let foreign_snapshots = disk
         .remove_foreign_snapshots(&|point| is_consistent_with(&log, point))
         .map_err(|fault| ReplicaFault::Host { operation: "removing snapshots of other logs", fault })?;
     let group = spec.info.id;
@@ -157,7 +157,7 @@ pub fn open(
         let AppliedPoint { index, term, .. } = newest.header.point;
         inputs.push(Input::group(group, GroupInput::SnapshotTaken(LogPoint { index, term })));
     }
-    Ok(OpenedReplica { replica, inputs, foreign })
+    Ok(OpenedReplica { replica, inputs, foreign_snapshots })
 }
 
 /// Returns the Raft worker input that opens a witness with this log. A witness has no state that could lag
@@ -224,7 +224,7 @@ mod tests {
         let log = RaftState { truncated: point(5, 1), log, ..RaftState::joining(GROUP, REPLICA) };
         let belongs = [point(3, 9), point(5, 1), point(6, 1), point(7, 2)];
         assert_eq!(belongs.map(|point| is_consistent_with(&log, point)), [true; 4]);
-        let foreign = [point(5, 2), point(6, 2), point(7, 1), point(8, 2)];
-        assert_eq!(foreign.map(|point| is_consistent_with(&log, point)), [false; 4]);
+        let foreign_snapshots = [point(5, 2), point(6, 2), point(7, 1), point(8, 2)];
+        assert_eq!(foreign_snapshots.map(|point| is_consistent_with(&log, point)), [false; 4]);
     }
 }

@@ -54,7 +54,7 @@ impl ControllerHandle {
         let advanced = mem::take(&mut *self.advanced_groups.lock().unwrap_or_else(PoisonError::into_inner));
         let mut controller = self.lock();
         advanced.into_iter().for_each(|group| controller.handle(now, ControlInput::LeaderAdvanced(group)));
-        controller.agenda(now, catalog)
+        controller.work_set(now, catalog)
     }
 
     /// Schedules a reconciliation pass.

@@ -165,7 +165,7 @@ fn health(health: NodeHealth) -> v1::NodeHealth {
 }
 
 fn node(node: &NodeOverview) -> v1::PlacementNode {
-    let NodeOverview { facts, figures, .. } = node;
+    let NodeOverview { facts, stats: figures, .. } = node;
     v1::PlacementNode {
         id: facts.id.0,
         labels: messages::labels(&facts.labels),

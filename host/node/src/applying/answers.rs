@@ -88,7 +88,7 @@ impl AppliedEntry {
         for (ordinal, call) in (0_u32..).zip(commands) {
             let position = Position { index, ordinal, time_ms };
             let Call { outcome, fuel, events, event_key, logs, duplicate_of, timers: _ } = call;
-            let repeats = duplicate_of.filter(|_| !planted!(RepeatIsNew));
+            let original_position = duplicate_of.filter(|_| !planted!(RepeatIsNew));
             if !events.is_empty() || !logs.is_empty() {
                 let key = submitted.get(ordinal as usize).and_then(|command| command.routing().event_key());
                 output(PluginOutput { position, key: key.cloned().or(event_key), events, logs });
@@ -101,10 +101,10 @@ impl AppliedEntry {
                 Outcome::Retention(RetentionAnswer::Refused(refusal)) => Answer::RetentionRefused(refusal),
                 Outcome::Range(refusal) => Answer::RangeRefused(refusal),
                 outcome => Answer::Applied(AppliedCommand {
-                    position: repeats.unwrap_or(position),
+                    position: original_position.unwrap_or(position),
                     outcome,
                     fuel,
-                    is_duplicate: repeats.is_some(),
+                    is_duplicate: original_position.is_some(),
                 }),
             };
             answers.push((request, answer));

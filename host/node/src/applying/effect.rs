@@ -177,7 +177,7 @@ pub enum Notice {
         /// The plugin that failed to activate.
         plugin: PluginDigest,
         /// The error message.
-        why: String,
+        reason: String,
     },
     /// A reconfiguration was applied, or has failed.
     Reconfigured {
@@ -201,16 +201,16 @@ pub enum Notice {
     /// The state could not be read.
     MeasurementFailed {
         /// The error message.
-        why: String,
+        reason: String,
     },
     /// A snapshot could not be written, or the state could not be synced.
     SaveFailed {
         /// The error message.
-        why: String,
+        reason: String,
     },
     /// The replica has stopped.
     Stopped {
         /// The error message.
-        why: String,
+        reason: String,
     },
 }

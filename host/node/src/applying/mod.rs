@@ -140,7 +140,7 @@ impl<W> Applier<W> {
         };
         self.failure = Some(reason.clone());
         effects.extend([
-            ApplyEffect::Notice(Notice::Stopped { why: reason.clone() }),
+            ApplyEffect::Notice(Notice::Stopped { reason: reason.clone() }),
             ApplyEffect::PublishStatus,
         ]);
         effects.push(ApplyEffect::CloseRaft);

@@ -107,14 +107,14 @@ impl<W> RunningReplica<W> {
             }
             ApplyInput::LocalSnapshots(policy) => {
                 self.snapshots.policy = policy;
-                self.snapshots.review(&mut self.replica, is_leader, effects)?;
+                self.snapshots.apply_policy(&mut self.replica, is_leader, effects)?;
             }
             ApplyInput::StateSynced(outcome) => {
                 self.snapshots.on_synced(outcome, &mut self.replica, is_leader, effects)?;
             }
             ApplyInput::StateMeasured(outcome) => {
                 self.snapshots.syncing.on_measured(outcome, &mut self.replica, effects)?;
-                self.snapshots.review(&mut self.replica, is_leader, effects)?;
+                self.snapshots.apply_policy(&mut self.replica, is_leader, effects)?;
                 if self.replica.is_resized() {
                     self.snapshots.snapshot_if(true, &mut self.replica, is_leader, effects)?;
                 }

@@ -122,7 +122,7 @@ impl<W> Snapshots<W> {
 
     /// Re-evaluates the local snapshot policy, and starts a snapshot or a sync if one is needed. Call it
     /// after a change of the policy, the members, the state's size or the snapshots on disk.
-    pub(super) fn review(
+    pub(super) fn apply_policy(
         &mut self,
         replica: &mut Replica,
         is_leader: bool,
@@ -224,12 +224,12 @@ impl<W> Snapshots<W> {
         match written {
             Ok(info) => {
                 self.on_taken(*info, effects);
-                self.review(replica, is_leader, effects)?;
+                self.apply_policy(replica, is_leader, effects)?;
             }
             Err(reason) => {
                 // The log cannot be compacted until a later attempt succeeds.
                 self.retry_from = replica.applied().index + self.retry_entries;
-                effects.push(ApplyEffect::Notice(Notice::SaveFailed { why: reason.clone() }));
+                effects.push(ApplyEffect::Notice(Notice::SaveFailed { reason: reason.clone() }));
                 self.refuse_all(&ReplicaRefusal::SaveFailed { reason }, effects);
             }
         }
@@ -251,7 +251,7 @@ impl<W> Snapshots<W> {
             self.begin(replica, is_leader, effects)?;
         }
         // Applying the policy now would immediately repeat a failed sync.
-        if has_succeeded { self.review(replica, is_leader, effects) } else { Ok(()) }
+        if has_succeeded { self.apply_policy(replica, is_leader, effects) } else { Ok(()) }
     }
 
     /// Announces a new snapshot, allows log compaction up to it, and answers the callers that it satisfies.

@@ -71,7 +71,7 @@ impl<W> RunningReplica<W> {
                 let changes_members = result.configuration.is_some();
                 self.on_applied(AppliedEntry { entry, requests, result }, effects);
                 if changes_members || self.replica.adopted_bytes() > adopted_bytes {
-                    self.snapshots.review(&mut self.replica, self.lifecycle.is_leader(), effects)?;
+                    self.snapshots.apply_policy(&mut self.replica, self.lifecycle.is_leader(), effects)?;
                 }
                 // A memory machine has just saved a snapshot. A store machine needs one too, so that its next start and
                 // its new replicas do not depend on the old execution version.
@@ -143,7 +143,7 @@ impl<W> RunningReplica<W> {
         }
         let plugin = record.plugin;
         if let Some(reason) = record.failure.clone() {
-            effects.push(ApplyEffect::Notice(Notice::ActivationFailed { plugin, why: reason }));
+            effects.push(ApplyEffect::Notice(Notice::ActivationFailed { plugin, reason }));
             return;
         }
         effects.push(ApplyEffect::Notice(Notice::Activated { plugin }));
@@ -190,7 +190,7 @@ impl<W> RunningReplica<W> {
         }
         effects.extend(newest.map(ApplyEffect::SnapshotSaved));
         effects.push(ApplyEffect::NotifyRaft(GroupInput::Restored { index, time_ms }));
-        self.snapshots.review(&mut self.replica, self.lifecycle.is_leader(), effects)?;
+        self.snapshots.apply_policy(&mut self.replica, self.lifecycle.is_leader(), effects)?;
         self.reads.serve_ready(&self.replica, effects);
         Ok(())
     }

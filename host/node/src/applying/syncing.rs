@@ -60,7 +60,7 @@ impl Syncing {
                 effects.push(ApplyEffect::Notice(Notice::Synced { index: point.index }));
                 allow_compaction(point, effects);
             }
-            Err(reason) => effects.push(ApplyEffect::Notice(Notice::SaveFailed { why: reason })),
+            Err(reason) => effects.push(ApplyEffect::Notice(Notice::SaveFailed { reason })),
         }
     }
 
@@ -89,7 +89,7 @@ impl Syncing {
         self.is_measuring = false;
         let notice = match outcome {
             Ok(size) => replica.record_size(size)?.then_some(Notice::Measured(size)),
-            Err(reason) => Some(Notice::MeasurementFailed { why: reason }),
+            Err(reason) => Some(Notice::MeasurementFailed { reason }),
         };
         effects.extend(notice.map(ApplyEffect::Notice));
         Ok(())

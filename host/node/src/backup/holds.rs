@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_follower_expires_and_an_export_does_not() {
+    fn unrenewed_follower_hold_expires_but_export_hold_does_not() {
         let mut holds = LogHolds::default();
         let _ = holds.hold(START, GROUP, Holder::Export(1), 8);
         let _ = holds.hold(START, GROUP, follower("a"), 5);

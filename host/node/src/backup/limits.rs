@@ -61,7 +61,7 @@ mod tests {
     use super::{TransferKind::*, *};
 
     #[test]
-    fn tenants_block_neither_the_cluster_nor_other_kinds() {
+    fn tenant_transfers_block_neither_cluster_callers_nor_other_kinds() {
         let [a, b, c] = ["a", "b", "c"].map(|name| name.parse::<TenantName>().expect("a name"));
         let mut transfers = Transfers::default();
         let owners = [Some(&a), Some(&a), Some(&b), Some(&c), None, None];

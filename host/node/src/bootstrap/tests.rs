@@ -112,7 +112,7 @@ fn late_initial_node_joins_the_bootstrapped_cluster() {
     wiped.directory = DirectoryId(7);
     let step =
         wiped.on_responses(&responses([(1, unreachable_response()), (2, Ok(member(2, Some(bootstrapped))))]));
-    assert_eq!(step, BootstrapStep::DirectoryLost { by: NodeId(2) });
+    assert_eq!(step, BootstrapStep::DirectoryLost { reporter: NodeId(2) });
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn new_node_joins_the_cluster_of_a_listed_node() {
     assert_eq!(step, BootstrapStep::Join(None), "the cluster has no ID yet");
     let lost = DiscoveryReply { caller_status: RegistrationStatus::OtherDirectory, ..member(1, None) };
     let step = bootstrap(2).on_responses(&responses([(1, Ok(lost)), (3, unreachable_response())]));
-    assert_eq!(step, BootstrapStep::DirectoryLost { by: NodeId(1) });
+    assert_eq!(step, BootstrapStep::DirectoryLost { reporter: NodeId(1) });
 }
 
 #[test]

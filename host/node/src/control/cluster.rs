@@ -55,8 +55,8 @@ fn expire_groups(view: &View<'_>, pass: &mut Pass<'_>) {
 ///
 /// An unreachable node blocks this, because it may have been downgraded. The exception is a draining node
 /// that hosts nothing: if it returns with an older release, its peers refuse it.
-fn raise_level(view: &View<'_>, identity: &NodeIdentity, own: &LeadingReplica, pass: &mut Pass<'_>) {
-    let (catalog, own) = (view.catalog, &own.applied.configuration);
+fn raise_level(view: &View<'_>, identity: &NodeIdentity, catalog_replica: &LeadingReplica, pass: &mut Pass<'_>) {
+    let (catalog, catalog_replica) = (view.catalog, &catalog_replica.applied.configuration);
     // Initial nodes replicate the catalog before they are registered. Wait for all of them, because the
     // cluster ID is derived from all their data directory IDs.
     let is_registered = |member: &Member| catalog.node(member.node).is_some();
@@ -65,13 +65,13 @@ fn raise_level(view: &View<'_>, identity: &NodeIdentity, own: &LeadingReplica, p
     let is_new = view.cluster.is_some() && catalog.cluster_id().is_none();
     let waits_for_operator = !(is_new || pass.policy.finalizes_upgrades || planted!(FinalizeUnasked));
     let highest = if waits_for_operator { Level::AUTOMATIC_MAX } else { Level::SUPPORTED_MAX };
-    if catalog.level() >= highest || !own.members.iter().all(is_registered) {
+    if catalog.level() >= highest || !catalog_replica.members.iter().all(is_registered) {
         return;
     }
     let is_abandoned = |node: NodeId| {
         catalog.node(node).is_some_and(|node| node.status == NodeStatus::Draining)
             && !view.supported_levels.contains_key(&node)
-            && !own.has_voter_on(node)
+            && !catalog_replica.has_voter_on(node)
             && catalog.any_group_on(node).is_none()
     };
     let nodes = catalog.nodes().map(|node| node.id).filter(|node| !is_abandoned(*node));

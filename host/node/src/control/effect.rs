@@ -123,11 +123,11 @@ pub enum Notice {
         group: GroupId,
         replica: ReplicaId,
         /// The fault that broke the replica.
-        why: String,
+        reason: String,
         /// Whether and when the group can replace the replica.
-        renewal: ReplacementPlan,
+        plan: ReplacementPlan,
         /// Whether this node will host the replacement.
-        renew: bool,
+        hosts_replacement: bool,
     },
     /// The group's replicas keep breaking on this node, so this replica is not replaced.
     BrokenRepeatedly { group: GroupId, replica: ReplicaId },
@@ -141,7 +141,7 @@ pub enum Notice {
     MembersRefused {
         group: GroupId,
         /// Raft's reason for the refusal.
-        why: String,
+        reason: String,
     },
     /// A group is about to switch to another plugin version or new settings.
     Activating {

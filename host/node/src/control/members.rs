@@ -132,9 +132,9 @@ impl MembershipChanges {
             self.in_progress.insert(group, ChangeProgress { number, ..ChangeProgress::default() });
         }
         let Some(in_progress) = self.in_progress.get_mut(&group) else { return };
-        if let Some(why) = in_progress.refusal.clone().filter(|_| mem::take(&mut in_progress.is_refusal_new))
+        if let Some(reason) = in_progress.refusal.clone().filter(|_| mem::take(&mut in_progress.is_refusal_new))
         {
-            pass.notice(Notice::MembersRefused { group, why });
+            pass.notice(Notice::MembersRefused { group, reason });
         }
         let facts = member_facts(status, view.reachable, pass.policy.catch_up_lag_entries_max);
         let step = members_step(status.replica, &facts, configuration.is_joint(), &desired.members);

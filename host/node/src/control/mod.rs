@@ -7,7 +7,7 @@
 //! actions, so a new leader can resume after a crash. The local catalog may be stale, so the controller
 //! requests a [`Refresh`](ControlEffect::Refresh) before it changes anything.
 
-mod agenda;
+mod work_set;
 mod attempts;
 mod cluster;
 mod effect;
@@ -33,7 +33,7 @@ pub use policy::ControlPolicy;
 pub use view::{LeadingReplica, View};
 
 use crate::opening::ReplicaOpenError;
-use agenda::Agenda;
+use work_set::WorkSet;
 use attempts::Attempts;
 use cluster::ClusterReconciler;
 use members::MembershipChanges;
@@ -54,7 +54,7 @@ use versions::Upgrades;
 pub struct Controller {
     identity: NodeIdentity,
     policy: ControlPolicy,
-    agenda: Agenda,
+    work_set: WorkSet,
     cluster: ClusterReconciler,
     refresh: Attempts<()>,
     changes: Attempts<ChangeId>,
@@ -84,7 +84,7 @@ impl Controller {
         Self {
             identity,
             policy,
-            agenda: Agenda::default(),
+            work_set: WorkSet::default(),
             cluster: ClusterReconciler::default(),
             hosting: Hosting::new(held),
             plugins: Plugins::default(),
@@ -113,7 +113,7 @@ impl Controller {
         | ControlInput::Opened { group, .. }
         | ControlInput::Removed { group, .. } = &input
         {
-            self.agenda.groups.insert(*group);
+            self.work_set.groups.insert(*group);
         }
         match input {
             ControlInput::RefreshFailed => self.refresh.end((), Some(now + self.policy.step_interval)),
@@ -149,7 +149,7 @@ impl Controller {
                 self.plugins.compiled(plugin, compiled, now, &self.policy);
             }
             ControlInput::Blocked { group, plugin } => self.plugins.block(group, plugin),
-            ControlInput::LeaderAdvanced(group) => _ = self.agenda.groups.insert(group),
+            ControlInput::LeaderAdvanced(group) => _ = self.work_set.groups.insert(group),
             ControlInput::ReplicaBroken(broken) => self.repair.add_broken(broken),
             ControlInput::EvidencePreserved(group) => self.repair.on_evidence_preserved(group),
         }
@@ -158,8 +158,8 @@ impl Controller {
     /// Returns the groups to examine: those that have changed or have unfinished work, the catalog group, and
     /// periodically all local groups. The next [`decide`](Self::decide) must get them as [`View::groups`],
     /// with the same catalog.
-    pub fn agenda(&mut self, now: Duration, catalog: &CatalogState) -> BTreeSet<GroupId> {
-        self.agenda.next_groups(now, self.policy.sweep_interval, catalog, self.hosting.held().keys().copied())
+    pub fn work_set(&mut self, now: Duration, catalog: &CatalogState) -> BTreeSet<GroupId> {
+        self.work_set.next_groups(now, self.policy.sweep_interval, catalog, self.hosting.held().keys().copied())
     }
 
     /// Runs one reconciliation pass, and appends the resulting effects. Returns the maximum delay until the
@@ -180,7 +180,7 @@ impl Controller {
         self.versions.decide(view, &mut pass);
         Recovery::decide(view, &mut pass);
         self.members.decide(view, &mut pass);
-        self.agenda.groups.append(&mut pass.unsettled);
+        self.work_set.groups.append(&mut pass.unsettled);
         let (is_busy, refresh, next_pass_by) = (pass.is_busy, pass.refresh, pass.next_pass_by);
         // A fresh view needs no further refresh: the next pass observes the results of its effects.
         if let Some(statuses) = refresh.filter(|_| !view.is_fresh && self.refresh.may_begin(())) {
@@ -190,7 +190,7 @@ impl Controller {
         let is_step_due = is_busy && self.refresh.may_begin(());
         let delay = if is_step_due { self.policy.step_interval } else { self.policy.sweep_interval };
         let times =
-            [self.refresh.next_retry(), self.changes.next_retry(), next_pass_by, Some(self.agenda.sweep_at)];
+            [self.refresh.next_retry(), self.changes.next_retry(), next_pass_by, Some(self.work_set.sweep_at)];
         times.into_iter().flatten().map(|at| at.saturating_sub(now)).fold(delay, Duration::min)
     }
 

@@ -88,14 +88,14 @@ impl RepairTask {
         replacements: u32,
         pass: &mut Pass<'_>,
     ) {
-        let renewal = group.replacement_plan(replica);
-        let replaces = matches!(renewal, ReplacementPlan::ReplaceMember | ReplacementPlan::ReplaceJoining);
+        let plan = group.replacement_plan(replica);
+        let replaces = matches!(plan, ReplacementPlan::ReplaceMember | ReplacementPlan::ReplaceJoining);
         let exceeds_limit = replaces && replacements >= pass.policy.replacements_per_group_max;
-        let renew = pass.policy.rebuild_replicas && !exceeds_limit;
+        let hosts_replacement = pass.policy.rebuild_replicas && !exceeds_limit;
         // A membership change is waiting for a broken new member, so it must continue with a replacement, or
         // be reverted.
-        let is_due = renewal == ReplacementPlan::ReplaceJoining
-            || (renewal == ReplacementPlan::ReplaceMember && renew);
+        let is_due = plan == ReplacementPlan::ReplaceJoining
+            || (plan == ReplacementPlan::ReplaceMember && hosts_replacement);
         let id = ChangeId::Broken(group.id);
         let is_reported = group.has_alarm(replica) && !is_due;
         if is_reported || self.evidence == Evidence::InProgress || !pass.may_change(view, id) {
@@ -107,11 +107,11 @@ impl RepairTask {
             self.evidence = Evidence::InProgress;
             return pass.push(ControlEffect::PreserveEvidence { group: group.id, replica, reason });
         }
-        self.is_replaced = renew && replaces;
+        self.is_replaced = hosts_replacement && replaces;
         if pass.policy.rebuild_replicas && exceeds_limit {
             pass.notice(Notice::BrokenRepeatedly { group: group.id, replica });
         }
-        pass.notice(Notice::Broken { group: group.id, replica, why: reason.clone(), renewal, renew });
+        pass.notice(Notice::Broken { group: group.id, replica, reason: reason.clone(), plan, hosts_replacement });
         let (node, replica) = replica_to_replace(view.node, group, replica);
         pass.propose_change(
             id,
@@ -120,7 +120,7 @@ impl RepairTask {
                 node,
                 replica,
                 description: reason,
-                replace: renew,
+                replace: hosts_replacement,
             },
         );
     }

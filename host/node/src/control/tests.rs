@@ -148,7 +148,7 @@ impl Node {
             node: self.id,
             catalog: &self.catalog,
             is_fresh,
-            groups: &self.controller.agenda(self.now, &self.catalog),
+            groups: &self.controller.work_set(self.now, &self.catalog),
             leading: &self.leading,
             statuses: &self.statuses,
             reachable: &self.reachable,
@@ -717,7 +717,7 @@ fn configured_nodes_become_catalog_voters_once_all_are_reachable() {
 #[test]
 fn running_replica_is_examined_only_after_changes_and_in_sweeps() {
     fn is_examined(node: &mut Node) -> bool {
-        node.controller.agenda(node.now, &node.catalog).contains(&GROUP)
+        node.controller.work_set(node.now, &node.catalog).contains(&GROUP)
     }
     let mut node = Node::new(1);
     node.decide(true);
@@ -752,8 +752,8 @@ fn adding_nodes_to_the_configuration_does_not_pin_the_voters() {
     ));
     node.lead_catalog(&[1]);
     node.apply_cluster_change();
-    let own = node.catalog.catalog_members();
-    assert_eq!((own.voters.len(), own.is_pinned), (4, false));
+    let catalog_members = node.catalog.catalog_members();
+    assert_eq!((catalog_members.voters.len(), catalog_members.is_pinned), (4, false));
 }
 
 #[test]

@@ -65,7 +65,7 @@ fn causes_are_listed_before_their_effects_and_warnings_last() {
 
 #[test]
 fn recovery_is_advised_only_after_quorum_loss_with_a_survivor() {
-    let with = |run_state| ReplicaReport { run_state, ..ReplicaReport::default() };
+    let report_with = |run_state| ReplicaReport { run_state, ..ReplicaReport::default() };
     let (running, starting, failed) =
         (ReplicaRunState::Running, ReplicaRunState::Starting, ReplicaRunState::Failed);
     let cases: [([ReplicaRunState; 3], &[u64], bool, &str); 6] = [
@@ -76,13 +76,13 @@ fn recovery_is_advised_only_after_quorum_loss_with_a_survivor() {
         ([running, failed, running], &[3], true, "group recover a/b:9"),
         ([failed, running, running], &[2, 3], true, "group replace-range a/b:9"),
     ];
-    for (runs, down, is_critical, advice) in cases {
-        let reports: Vec<_> = (1..).zip(runs.map(with)).collect();
+    for (run_states, down, is_critical, advice) in cases {
+        let reports: Vec<_> = (1..).zip(run_states.map(report_with)).collect();
         let (name, issue) = ("a/b:9".parse().unwrap(), assess(&reports, down).2[0]);
         let problem = Condition::Group(&name, issue).problem().unwrap();
         assert!(
             problem.is_critical == is_critical && problem.remedy.contains(advice),
-            "{runs:?} {down:?}: {problem:?}"
+            "{run_states:?} {down:?}: {problem:?}"
         );
     }
 }

@@ -5,7 +5,7 @@ use super::{
     DriverEffect, DriverInput, DriverMetrics, DriverPolicy, DriverView, Inspection,
     facts::Observations,
     ranges::{RangePlan, Streaks, plan_ranges},
-    schedule::{Horizon, Schedule, Staleness},
+    schedule::{PlanClock, Schedule, Staleness},
     surveys::Surveys,
 };
 use crate::planted::planted;
@@ -115,8 +115,8 @@ impl Driver {
     /// groups.
     pub fn inspect(&mut self, now: Duration, view: &DriverView<'_>) -> Inspection {
         self.sync_with_catalog(now, view);
-        let mut horizon = Horizon::new(now, view.wall_ms);
-        let facts = self.facts(view, &mut horizon);
+        let mut clock = PlanClock::new(now, view.wall_ms);
+        let facts = self.facts(view, &mut clock);
         let mut ranges = RangePlan::default();
         if view.catalog.sharded_groups().next().is_some()
             || view.catalog.groups().any(|group| group.compare_replicas().is_ne())
@@ -126,7 +126,7 @@ impl Driver {
                 (view.catalog, &facts, &moves),
                 &self.observed.stats,
                 &mut self.streaks.clone(),
-                &mut horizon,
+                &mut clock,
             );
         }
         Inspection::new(self.node, view, ranges, facts, &self.observed.liveness, self.has_enough_reports())
@@ -206,20 +206,20 @@ impl Driver {
         self.schedule.due_at(&self.policy).filter(|_| self.proposal.is_none() && self.has_enough_reports())
     }
 
-    fn facts(&mut self, view: &DriverView<'_>, horizon: &mut Horizon) -> ClusterFacts {
+    fn facts(&mut self, view: &DriverView<'_>, clock: &mut PlanClock) -> ClusterFacts {
         self.observed.stats.prune(view.catalog);
-        self.observed.facts(self.node, view, &self.policy, horizon)
+        self.observed.facts(self.node, view, &self.policy, clock)
     }
 
     /// Runs the planner, and returns the decisions that the placement mode and an operator's pause allow.
     fn plan(&mut self, now: Duration, view: &DriverView<'_>) -> Vec<PlacementDecision> {
-        let mut horizon = Horizon::new(now, view.wall_ms);
-        let facts = self.facts(view, &mut horizon);
+        let mut clock = PlanClock::new(now, view.wall_ms);
+        let facts = self.facts(view, &mut clock);
         let transfers_max =
-            self.observed.transfers.budget(facts.settings.transfers_per_second_max, &mut horizon);
+            self.observed.transfers.budget(facts.settings.transfers_per_second_max, &mut clock);
         let mut full = plan(&facts, PlanOptions { transfers_max, drains_only: false });
         let ranges =
-            plan_ranges((view.catalog, &facts, &full), &self.observed.stats, &mut self.streaks, &mut horizon);
+            plan_ranges((view.catalog, &facts, &full), &self.observed.stats, &mut self.streaks, &mut clock);
         full.decisions.extend(ranges.decisions);
         self.metrics.plans += 1;
         self.metrics.groups = full.counts;
@@ -229,7 +229,7 @@ impl Driver {
         let has_moves = self.observed.moves.count() > 0;
         let has_drains = facts.nodes.iter().any(|node| matches!(node.intent, NodeIntent::Drain { .. }));
         let mut decisions = match facts.settings.mode {
-            _ if paused_until_ms.is_some_and(|until_ms| horizon.is_before_wall(until_ms)) => Vec::new(),
+            _ if paused_until_ms.is_some_and(|until_ms| clock.is_before_wall(until_ms)) => Vec::new(),
             PlacementMode::Act => full.decisions,
             PlacementMode::Advise if has_moves || has_drains => {
                 plan(&facts, PlanOptions { transfers_max, drains_only: true }).decisions
@@ -238,8 +238,8 @@ impl Driver {
         };
         // A new driver has no earlier loads for groups that have just elected a leader, so those look idle.
         if decisions.iter().any(depends_on_stats)
-            && !facts.groups.iter().all(|group| self.observed.stats.is_measured(group.id, &mut horizon))
-            && horizon.is_before(self.running_since + MEASUREMENT_WAIT_MAX)
+            && !facts.groups.iter().all(|group| self.observed.stats.is_measured(group.id, &mut clock))
+            && clock.is_before(self.running_since + MEASUREMENT_WAIT_MAX)
         {
             decisions.retain(|decision| !depends_on_stats(decision));
         }
@@ -248,7 +248,7 @@ impl Driver {
         let interval = self.policy.plan_interval(facts.groups.len());
         let is_busy = has_moves || !decisions.is_empty();
         self.schedule
-            .on_planned(&horizon, if is_busy { interval } else { interval.max(self.policy.survey_interval) });
+            .on_planned(&clock, if is_busy { interval } else { interval.max(self.policy.survey_interval) });
         decisions
     }
 

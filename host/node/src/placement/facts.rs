@@ -5,7 +5,7 @@ use super::{
     group_stats::GroupStats,
     liveness::{Liveness, ObservedNode},
     moves::Moves,
-    schedule::Horizon,
+    schedule::PlanClock,
     transfers::Transfers,
 };
 use crate::planted::planted;
@@ -39,14 +39,14 @@ impl Observations {
         driver: NodeId,
         view: &DriverView<'_>,
         policy: &DriverPolicy,
-        horizon: &mut Horizon,
+        clock: &mut PlanClock,
     ) -> ClusterFacts {
         let mut settings = view.catalog.placement_settings();
         if planted!(NoMargin) {
             (settings.tolerance_percent, settings.cooldown_ms) = (0, 0);
         }
         let groups = view.catalog.groups().map(|group| {
-            let mut facts = self.group_facts(group, &settings, policy, horizon);
+            let mut facts = self.group_facts(group, &settings, policy, clock);
             // A resharding is changing the range's size, so balancing would act on a wrong value.
             facts.is_cooling_down |= view
                 .catalog
@@ -81,16 +81,16 @@ impl Observations {
         group: &Group,
         settings: &PlacementSettings,
         policy: &DriverPolicy,
-        horizon: &mut Horizon,
+        clock: &mut PlanClock,
     ) -> GroupFacts {
         let reported = self.stats.group(group.id);
         let leader = reported.and_then(|reported| reported.leader(&self.liveness));
         let (term, leader) = leader.filter(|(_, node)| group.replica_on(*node).is_some()).unzip();
-        let (command_load, query_load) = reported.map_or((0, 0), |reported| reported.loads(horizon));
+        let (command_load, query_load) = reported.map_or((0, 0), |reported| reported.loads(clock));
         let elected_at = reported.and_then(|reported| reported.elected_at);
         let has_new_leader =
-            elected_at.is_some_and(|at| horizon.is_before(at + policy.rounds(NEW_LEADER_ROUNDS)));
-        let hold = self.transfers.hold(group.id, Duration::from_millis(settings.cooldown_ms), horizon);
+            elected_at.is_some_and(|at| clock.is_before(at + policy.rounds(NEW_LEADER_ROUNDS)));
+        let hold = self.transfers.hold(group.id, Duration::from_millis(settings.cooldown_ms), clock);
         let change = group.pending_change.as_ref().filter(|_| !planted!(ForgetMovesUnderWay));
         GroupFacts {
             id: group.id,
@@ -114,9 +114,9 @@ impl Observations {
             outranked: reported
                 .map_or_else(Vec::new, |reported| self.outranked(group, &reported.latest.priorities)),
             lagging: self.lagging(group, leader),
-            failed_targets: self.moves.failed_targets(group.id, horizon),
+            failed_targets: self.moves.failed_targets(group.id, clock),
             is_cooling_down: group.moved_ms > 0
-                && horizon.is_before_wall(group.moved_ms.saturating_add(settings.cooldown_ms)),
+                && clock.is_before_wall(group.moved_ms.saturating_add(settings.cooldown_ms)),
             bytes: reported.map_or(0, |reported| reported.latest.bytes),
             command_load,
             query_load,

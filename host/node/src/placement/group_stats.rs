@@ -2,7 +2,7 @@
 
 use super::{
     liveness::Liveness,
-    schedule::{Horizon, Staleness},
+    schedule::{PlanClock, Staleness},
     smoothing::LOAD_WINDOW_MIN,
 };
 use quorate_catalog::CatalogState;
@@ -48,11 +48,11 @@ impl ReportedGroup {
 
     /// Returns the command load and the query load. A new leader briefly inherits its predecessor's loads, so
     /// that a transfer does not make a busy group look idle.
-    pub(super) fn loads(&self, horizon: &mut Horizon) -> (u64, u64) {
+    pub(super) fn loads(&self, clock: &mut PlanClock) -> (u64, u64) {
         let loads = (self.latest.command_load, self.latest.query_load);
         let inherits = loads == (0, 0)
             && self.inherited_loads != (0, 0)
-            && self.elected_at.is_some_and(|at| horizon.is_before(at + LOAD_INHERITANCE_PERIOD));
+            && self.elected_at.is_some_and(|at| clock.is_before(at + LOAD_INHERITANCE_PERIOD));
         if inherits { self.inherited_loads } else { loads }
     }
 
@@ -71,7 +71,7 @@ impl ReportedGroup {
         self.claims.push(claim);
         if self.leader(liveness).is_none_or(|leader| leader <= claim) {
             if report.term != self.latest.term {
-                self.inherited_loads = self.loads(&mut Horizon::new(now, 0));
+                self.inherited_loads = self.loads(&mut PlanClock::new(now, 0));
                 self.elected_at = Some(now);
                 if now < self.unmeasured_until {
                     self.unmeasured_until = now + LOAD_INHERITANCE_PERIOD;
@@ -98,9 +98,9 @@ impl GroupStats {
     }
 
     /// Whether the group's size and loads are known.
-    pub(super) fn is_measured(&self, group: GroupId, horizon: &mut Horizon) -> bool {
+    pub(super) fn is_measured(&self, group: GroupId, clock: &mut PlanClock) -> bool {
         self.group(group)
-            .is_some_and(|group| group.loads(horizon) != (0, 0) || !horizon.is_before(group.unmeasured_until))
+            .is_some_and(|group| group.loads(clock) != (0, 0) || !clock.is_before(group.unmeasured_until))
     }
 
     pub(super) fn merge(

@@ -65,8 +65,8 @@ impl Inspection {
     pub fn overview(&self) -> Overview {
         let plan = plan(&self.facts, PlanOptions::all(&self.facts.settings));
         let nodes = self.facts.nodes.iter().zip(plan.nodes).zip(&self.conditions);
-        let nodes = nodes.map(|((facts, figures), &NodeCondition { uptime_ms, silent_ms, is_failed })| {
-            NodeOverview { facts: facts.clone(), figures, uptime_ms, silent_ms, is_failed }
+        let nodes = nodes.map(|((facts, stats), &NodeCondition { uptime_ms, silent_ms, is_failed })| {
+            NodeOverview { facts: facts.clone(), stats, uptime_ms, silent_ms, is_failed }
         });
         Overview {
             driver: self.driver,

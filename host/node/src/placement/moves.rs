@@ -5,7 +5,7 @@ use super::{
     group_stats::GroupStats,
     liveness::Liveness,
     policy::doubled,
-    schedule::{Horizon, Staleness},
+    schedule::{PlanClock, Staleness},
 };
 use quorate_catalog::{CatalogState, DrivenMove, Group};
 use quorate_placement::DiskFacts;
@@ -106,8 +106,8 @@ impl Moves {
         self.in_flight.get(&group).is_some_and(|tracked| tracked.is_stalled)
     }
 
-    pub(super) fn failed_targets(&self, group: GroupId, horizon: &mut Horizon) -> Vec<NodeId> {
-        let failures = self.failures.get(&group).filter(|failures| horizon.is_before(failures.avoided_until));
+    pub(super) fn failed_targets(&self, group: GroupId, clock: &mut PlanClock) -> Vec<NodeId> {
+        let failures = self.failures.get(&group).filter(|failures| clock.is_before(failures.avoided_until));
         failures.map(|failures| failures.targets.clone()).unwrap_or_default()
     }
 

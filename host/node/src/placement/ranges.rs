@@ -1,7 +1,7 @@
 //! The driver's rules that change the number of replicas or ranges: resize, split by size, split by load, and merge.
 
 use super::{
-    creation::range_nodes, group_stats::GroupStats, resizing, schedule::Horizon, smoothing::LOAD_WINDOW_MIN,
+    creation::range_nodes, group_stats::GroupStats, resizing, schedule::PlanClock, smoothing::LOAD_WINDOW_MIN,
 };
 use quorate_catalog::{
     CatalogState, Group, Range, RangeNodes, RangePolicy, Resharding, ReshardingGoal, ShardedGroup,
@@ -28,10 +28,10 @@ const MERGE_DIVISOR: u64 = 4;
 const HEADROOM_DIVISOR: u64 = 10;
 /// The backoff during which the driver does not reshard two ranges again, after their resharding failed or
 /// was stopped.
-const FAILURE_HOLD_MS: u64 = 600_000;
+const FAILURE_BACKOFF_MS: u64 = 600_000;
 /// The backoff doubles with each consecutive failure, this many times at most, because every failed split
 /// leaves an empty range behind.
-const FAILURE_HOLD_DOUBLINGS_MAX: usize = 7;
+const FAILURE_BACKOFF_DOUBLINGS_MAX: usize = 7;
 /// The shortest wait for a merge. A range's load is unknown at first after its bounds have changed.
 const MERGE_DELAY_MIN: Duration = LOAD_WINDOW_MIN.saturating_add(Duration::from_secs(2));
 
@@ -64,7 +64,7 @@ pub(super) fn plan_ranges(
     (catalog, facts, moves): (&CatalogState, &ClusterFacts, &Plan),
     stats: &GroupStats,
     streaks: &mut Streaks,
-    horizon: &mut Horizon,
+    clock: &mut PlanClock,
 ) -> RangePlan {
     let claimed = moves.decisions.iter().map(|decision| decision.group).collect();
     let previous_streaks = mem::take(streaks);
@@ -74,16 +74,16 @@ pub(super) fn plan_ranges(
         moves,
         previous_streaks,
         streaks,
-        horizon,
+        clock,
         claimed,
         plan: RangePlan::default(),
     };
     planner.resize();
-    let driven = catalog
+    let eligible = catalog
         .sharded_groups()
         .filter(|sharded| !sharded.policy.is_fixed && sharded.record.phase.is_active());
     let groups: Vec<_> =
-        driven.map(|sharded| (sharded.effective_policy(), planner.measured_ranges(sharded, stats))).collect();
+        eligible.map(|sharded| (sharded.effective_policy(), planner.measured_ranges(sharded, stats))).collect();
     let all =
         groups.iter().flat_map(|(policy, ranges)| ranges.iter().flatten().map(move |range| (policy, range)));
     let mut all: Vec<_> = all.collect();
@@ -106,12 +106,12 @@ pub(super) fn plan_ranges(
 
 /// Returns when a range's backoff after failed or stopped reshardings ends, in milliseconds since the Unix
 /// epoch, or 0 if there is none.
-fn held_until_ms(sharded: &ShardedGroup, range: GroupId) -> u64 {
+fn backoff_until_ms(sharded: &ShardedGroup, range: GroupId) -> u64 {
     let history = sharded.finished.iter().rev().filter(|finished| finished.resharding.involves(range));
     let mut failed =
         history.take_while(|finished| finished.failure.is_some() || finished.resharding.is_stopping);
     let Some(last) = failed.next() else { return 0 };
-    last.ended_ms.saturating_add(FAILURE_HOLD_MS << failed.count().min(FAILURE_HOLD_DOUBLINGS_MAX))
+    last.ended_ms.saturating_add(FAILURE_BACKOFF_MS << failed.count().min(FAILURE_BACKOFF_DOUBLINGS_MAX))
 }
 
 /// Whether the keys of `source` keep their number of copies in `target`, and their nodes if they are pinned.
@@ -134,7 +134,7 @@ struct Planner<'a> {
     moves: &'a Plan,
     previous_streaks: Streaks,
     streaks: &'a mut Streaks,
-    horizon: &'a mut Horizon,
+    clock: &'a mut PlanClock,
     /// The groups and ranges that an earlier decision of this plan already involves.
     claimed: BTreeSet<GroupId>,
     plan: RangePlan,
@@ -204,11 +204,11 @@ impl<'a> Planner<'a> {
     ) -> Vec<Option<MeasuredRange<'a>>> {
         let groups = &self.facts.groups;
         let measured = sharded.ranges.iter().map(|entry| {
-            let is_held = self.horizon.is_before_wall(held_until_ms(sharded, entry.group));
+            let is_backing_off = self.clock.is_before_wall(backoff_until_ms(sharded, entry.group));
             let facts = &groups[groups.binary_search_by_key(&entry.group, |group| group.id).ok()?];
             let report = stats.group(entry.group)?.latest.range.as_deref()?;
             let is_current = report.bounds == entry.bounds && sharded.resharding_of(entry.group).is_none();
-            (is_current && !is_held).then_some(MeasuredRange { entry, facts, report })
+            (is_current && !is_backing_off).then_some(MeasuredRange { entry, facts, report })
         });
         measured.collect()
     }
@@ -216,9 +216,9 @@ impl<'a> Planner<'a> {
     /// Records that a rule's condition holds, and returns whether it has held for `delay`.
     fn has_held_for(&mut self, rule: PlacementRule, range: &MeasuredRange<'_>, delay: Duration) -> bool {
         let key = (rule, range.entry.group, range.entry.generation);
-        let since = self.previous_streaks.get(&key).copied().unwrap_or(self.horizon.now);
+        let since = self.previous_streaks.get(&key).copied().unwrap_or(self.clock.now);
         self.streaks.insert(key, since);
-        !self.horizon.is_before(since + delay)
+        !self.clock.is_before(since + delay)
     }
 
     fn is_free(&self, range: &MeasuredRange<'_>) -> bool {
@@ -318,7 +318,7 @@ impl<'a> Planner<'a> {
         let crowded_until_ms = lower.report.keys_crowded_until_ms.max(upper.report.keys_crowded_until_ms);
         let is_small = bytes < policy.split_bytes / MERGE_DIVISOR
             && load < policy.split_load / MERGE_DIVISOR
-            && !self.horizon.is_before_wall(crowded_until_ms);
+            && !self.clock.is_before_wall(crowded_until_ms);
         let delay = Duration::from_millis(policy.merge_after_ms).max(MERGE_DELAY_MIN);
         if upper.entry.is_manual || !is_small || !self.has_held_for(PlacementRule::Merge, upper, delay) {
             return;

@@ -150,7 +150,7 @@ impl Reporter {
             self.manual_transfers.pop_front();
         }
         self.manual_transfers.push_back(ManualTransfer {
-            number: advance(&mut self.sequence),
+            number: next_number(&mut self.sequence),
             group,
             at: now,
         });
@@ -178,20 +178,20 @@ impl Reporter {
             if let Some(led) = self.led.get_mut(&sample.group) {
                 led.round = self.round;
                 if led.update(now, sample) {
-                    led.number = advance(&mut self.sequence);
+                    led.number = next_number(&mut self.sequence);
                 }
             } else {
                 self.resigned.remove(&sample.group);
                 self.led.insert(
                     sample.group,
-                    LedGroup::new(now, sample, advance(&mut self.sequence), self.round),
+                    LedGroup::new(now, sample, next_number(&mut self.sequence), self.round),
                 );
             }
         }
         if sampled != self.led.len() {
             self.led.retain(|group, led| {
                 if led.round != self.round {
-                    self.resigned.insert(*group, advance(&mut self.sequence));
+                    self.resigned.insert(*group, next_number(&mut self.sequence));
                 }
                 led.round == self.round
             });
@@ -205,10 +205,10 @@ impl Reporter {
     /// report can be continued.
     fn reset(&mut self) {
         self.resigned.clear();
-        self.first_number = advance(&mut self.sequence);
+        self.first_number = next_number(&mut self.sequence);
         let manual = self.manual_transfers.iter_mut().map(|transfer| &mut transfer.number);
         for number in manual.chain(self.led.values_mut().map(|led| &mut led.number)) {
-            *number = advance(&mut self.sequence);
+            *number = next_number(&mut self.sequence);
         }
     }
 
@@ -227,7 +227,7 @@ impl Reporter {
     }
 }
 
-fn advance(sequence: &mut ReportSequence) -> u64 {
+fn next_number(sequence: &mut ReportSequence) -> u64 {
     sequence.number += 1;
     sequence.number
 }

@@ -28,13 +28,13 @@ impl Staleness {
 /// The current time of one planning run. Records the earliest future deadline that it is compared with, at
 /// which the plan expires.
 #[derive(Debug)]
-pub(super) struct Horizon {
+pub(super) struct PlanClock {
     pub(super) now: Duration,
     wall_ms: u64,
     next_deadline: Option<Duration>,
 }
 
-impl Horizon {
+impl PlanClock {
     pub(super) fn new(now: Duration, wall_ms: u64) -> Self {
         Self { now, wall_ms, next_deadline: None }
     }
@@ -81,10 +81,10 @@ impl Schedule {
         Some(due_at.max(planned_at + self.interval_min).max(self.retry_at))
     }
 
-    pub(super) fn on_planned(&mut self, horizon: &Horizon, interval_min: Duration) {
+    pub(super) fn on_planned(&mut self, clock: &PlanClock, interval_min: Duration) {
         self.staleness = Staleness::Current;
-        self.planned_at = Some(horizon.now);
-        self.expires_at = horizon.next_deadline;
+        self.planned_at = Some(clock.now);
+        self.expires_at = clock.next_deadline;
         self.interval_min = interval_min;
     }
 

@@ -4,7 +4,7 @@
 use super::{
     DriverPolicy,
     policy::doubled,
-    schedule::{Horizon, Staleness},
+    schedule::{PlanClock, Staleness},
 };
 use quorate_placement::LeaderHold;
 use quorate_types::{GroupId, LeaderTransfer, NodeId};
@@ -55,8 +55,8 @@ impl ManualTransferRecord {
 
 impl Transfers {
     /// Returns how many transfers the rate limit allows now.
-    pub(super) fn budget(&mut self, per_second_max: u32, horizon: &mut Horizon) -> usize {
-        self.charged.retain(|until| horizon.is_before(*until));
+    pub(super) fn budget(&mut self, per_second_max: u32, clock: &mut PlanClock) -> usize {
+        self.charged.retain(|until| clock.is_before(*until));
         usize::try_from(per_second_max).unwrap_or(usize::MAX).saturating_sub(self.charged.len())
     }
 
@@ -80,12 +80,12 @@ impl Transfers {
         (reported_term <= Some(transfer.term)).then_some(transfer.to)
     }
 
-    pub(super) fn hold(&self, group: GroupId, cooldown: Duration, horizon: &mut Horizon) -> LeaderHold {
+    pub(super) fn hold(&self, group: GroupId, cooldown: Duration, clock: &mut PlanClock) -> LeaderHold {
         if self.in_flight.contains_key(&group)
-            || self.backoffs.get(&group).is_some_and(|backoff| horizon.is_before(backoff.until))
+            || self.backoffs.get(&group).is_some_and(|backoff| clock.is_before(backoff.until))
         {
             LeaderHold::Busy
-        } else if self.manual.get(&group).is_some_and(|manual| horizon.is_before(manual.expires_at(cooldown)))
+        } else if self.manual.get(&group).is_some_and(|manual| clock.is_before(manual.expires_at(cooldown)))
         {
             LeaderHold::Manual
         } else {

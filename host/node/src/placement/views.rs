@@ -26,7 +26,7 @@ pub struct Overview {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeOverview {
     pub facts: NodeFacts,
-    pub figures: NodeStats,
+    pub stats: NodeStats,
     /// `None` unless the node is live.
     pub uptime_ms: Option<u64>,
     /// How much of [`PlacementSettings::dead_after_ms`] has elapsed. It stays 0 while another node is in

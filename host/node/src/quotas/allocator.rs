@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn limited_nodes_split_what_other_nodes_leave() {
+    fn rate_limited_nodes_split_the_unused_quota() {
         assert_eq!(node_shares(900, &[(500, true)]), [900], "a single node gets the whole quota");
         assert_eq!(node_shares(900, &[(0, false), (0, false), (900, true)]), [30, 30, 900]);
         assert_eq!(node_shares(900, &[(80, false), (900, true), (10, true)]), [100, 400, 400]);

@@ -34,7 +34,7 @@ impl RangeSize {
 
     /// Returns whether the range is so far above its split threshold that the split is evidently blocked.
     #[must_use]
-    pub fn is_overdue(&self, sharded: &ShardedGroup, range: GroupId) -> bool {
+    pub fn is_oversized(&self, sharded: &ShardedGroup, range: GroupId) -> bool {
         let policy = sharded.effective_policy();
         !policy.is_fixed
             && !self.is_outdated

@@ -193,7 +193,7 @@ fn at_every_step() -> impl Iterator<Item = World> {
 }
 
 #[test]
-fn a_lost_reply_or_a_new_leader_at_any_step_changes_nothing() {
+fn resharding_survives_a_lost_reply_or_new_leader_at_any_step() {
     for is_deposed in [false, true] {
         for mut world in at_every_step() {
             world.loses_replies = true;
@@ -208,7 +208,7 @@ fn a_lost_reply_or_a_new_leader_at_any_step_changes_nothing() {
 }
 
 #[test]
-fn a_stop_at_any_step_keeps_every_key() {
+fn stopping_a_resharding_at_any_step_keeps_every_key() {
     for mut world in at_every_step() {
         world.change(RangeChange::Stop(world.sharded().record.name.clone()));
         assert_eq!(world.settle(), ["1"; 4]);

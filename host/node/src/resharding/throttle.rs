@@ -54,12 +54,12 @@ impl Throttle {
         wall_ms: u64,
     ) {
         let policy = sharded.effective_policy();
-        let is_driven = can_reshard
+        let is_split_automatically = can_reshard
             && !policy.is_fixed
             && catalog.placement_settings().mode == PlacementMode::Act
             && catalog.placement_paused_until(wall_ms).is_none();
         self.limit_bytes =
-            is_driven.then(|| policy.split_bytes.saturating_mul(LIMIT_FACTOR).max(LIMIT_BYTES_MIN));
+            is_split_automatically.then(|| policy.split_bytes.saturating_mul(LIMIT_FACTOR).max(LIMIT_BYTES_MIN));
     }
 
     /// Returns whether writers are waiting for the range to shrink, in which case its split should not pause

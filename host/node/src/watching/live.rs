@@ -30,8 +30,8 @@ impl LiveReader {
             Self { topics, cursor: last.unwrap_or_default(), previous: last, has_overflowed: false };
         let mut first = vec![WatchMessage::Started { cursor: reader.cursor.to_string(), retained: false }];
         match recent {
-            Some(events) => first.extend(events.into_iter().filter_map(|event| reader.event(event))),
-            None => first.push(reader.gap()),
+            Some(events) => first.extend(events.into_iter().filter_map(|event| reader.on_event(event))),
+            None => first.push(reader.on_gap()),
         }
         (reader, first)
     }
@@ -44,7 +44,7 @@ impl LiveReader {
     }
 
     /// Returns the message for the replica's next event, if its topic matches.
-    pub fn event(&mut self, event: GroupEvent) -> Option<WatchMessage> {
+    pub fn on_event(&mut self, event: GroupEvent) -> Option<WatchMessage> {
         if mem::take(&mut self.has_overflowed) {
             // The true count is unknown. Resuming from a count that is too low would repeat events, whereas
             // `u32::MAX` reports a gap.
@@ -58,13 +58,13 @@ impl LiveReader {
     }
 
     /// Returns the message for a gap of unknown size between two commands.
-    pub fn gap(&mut self) -> WatchMessage {
+    pub fn on_gap(&mut self) -> WatchMessage {
         self.previous = None;
         WatchMessage::Missed { count: 0 }
     }
 
     /// Returns the message for `count` events that left the replica's buffer before the watcher read them.
-    pub fn overflow(&mut self, count: u64) -> WatchMessage {
+    pub fn on_overflow(&mut self, count: u64) -> WatchMessage {
         self.has_overflowed = true;
         WatchMessage::Missed { count }
     }

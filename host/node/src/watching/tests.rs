@@ -55,7 +55,7 @@ fn read_topics(reader: &mut RetainedReader, point: &AppliedPoint) -> Vec<String>
 }
 
 #[test]
-fn a_replica_that_may_lag_confirms_before_it_refuses() {
+fn lagging_replica_refuses_only_after_linearizable_read() {
     let mut replica = replica(RETENTION_MS);
     let before_retention = replica.replica.applied_point();
     let (behind, current) = (emit(&mut replica, 1, &["a"]), emit(&mut replica, 2, &["b"]));
@@ -143,10 +143,10 @@ fn resuming_after_an_overflow_within_a_command_repeats_nothing() {
     recent.push(&[event(5), event(5), event(5)]);
     recent.push(&[event(6)]);
     let (mut reader, _) = LiveReader::start(Topics::default(), None, Some(Vec::new()));
-    reader.overflow(2);
-    reader.event(event(5));
+    reader.on_overflow(2);
+    reader.on_event(event(5));
     assert_eq!(recent.after(reader.cursor(), |_| true), None);
-    reader.event(event(6));
+    reader.on_event(event(6));
     assert_eq!(recent.after(reader.cursor(), |_| true), Some(Vec::new()));
 }
 

@@ -100,13 +100,13 @@ impl ApplyWorker {
                 notices::log(shared, &notice);
                 match notice {
                     Notice::CheckpointFailed { failure } => self.record_snapshot_failure(failure.to_string()),
-                    Notice::SaveFailed { why: message } => self.record_snapshot_failure(message),
+                    Notice::SaveFailed { reason: message } => self.record_snapshot_failure(message),
                     Notice::Synced { index } => {
                         handles.metrics.state_syncs.add(1);
                         shared.progress().record_durable_index(index);
                     }
                     Notice::Measured(size) => shared.progress().record_size(size),
-                    Notice::MeasurementFailed { why: message } => {
+                    Notice::MeasurementFailed { reason: message } => {
                         shared.progress().is_unreadable = true;
                         self.record_snapshot_failure(message);
                     }

@@ -23,7 +23,7 @@ pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
         Notice::Activated { plugin } => {
             tracing::info!(%group, %plugin, "group switched to another plugin version");
         }
-        Notice::ActivationFailed { plugin, why: reason } => {
+        Notice::ActivationFailed { plugin, reason } => {
             tracing::warn!(%group, %plugin, why = reason, "upgrade failed; the group keeps its current plugin version");
         }
         Notice::Reconfigured { edit, failure: None } => {
@@ -35,13 +35,13 @@ pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
         Notice::CheckpointFailed { failure } => {
             tracing::warn!(%group, %failure, "plugin checkpoint failed");
         }
-        Notice::SaveFailed { why: reason } => tracing::warn!(%group, why = reason, "failed to write snapshot"),
+        Notice::SaveFailed { reason } => tracing::warn!(%group, why = reason, "failed to write snapshot"),
         Notice::Synced { index } => tracing::debug!(%group, index, "state synced"),
         Notice::Measured(size) => {
             tracing::debug!(%group, index = size.index, bytes = size.bytes, "state measured");
         }
-        Notice::MeasurementFailed { why: reason } => tracing::warn!(%group, why = reason, "failed to measure the state"),
-        Notice::Stopped { why: reason } => {
+        Notice::MeasurementFailed { reason } => tracing::warn!(%group, why = reason, "failed to measure the state"),
+        Notice::Stopped { reason } => {
             tracing::error!(%group, replica = %shared.replica, why = reason, "replica stopped");
         }
     }

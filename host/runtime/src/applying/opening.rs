@@ -120,7 +120,7 @@ impl ReplicaOpener {
         let log = Arc::new(PluginLog::new(info.clone(), self.live_config.clone()));
         let (replica_id, stores, opened) =
             open_stored(&self.directory, spec, self.config.checkpoint_policy(), log.clone())?;
-        let OpenedReplica { replica, inputs, foreign: foreign_snapshots } = opened;
+        let OpenedReplica { replica, inputs, foreign_snapshots } = opened;
         let (group, applied) = (&info.name, replica.applied().index);
         tracing::debug!(%group, replica = %replica_id, applied, "replica opened");
         if !foreign_snapshots.is_empty() {

@@ -7,7 +7,7 @@ use quorate_types::{GroupId, GroupName};
 
 pub(super) fn log(catalog: &CatalogState, notice: &Notice) {
     match notice {
-        Notice::Broken { group, replica, why: reason, renewal: plan, renew: hosts_replacement } => {
+        Notice::Broken { group, replica, reason, plan, hosts_replacement } => {
             let group = group_name(catalog, *group);
             tracing::warn!(%group, %replica, renewal = ?plan, renew = hosts_replacement, why = reason, "replica is unusable");
         }
@@ -24,7 +24,7 @@ pub(super) fn log(catalog: &CatalogState, notice: &Notice) {
             let members = members.collect::<Vec<_>>().join(", ");
             tracing::info!(%group, members, "changing group membership");
         }
-        Notice::MembersRefused { group, why: reason } => {
+        Notice::MembersRefused { group, reason } => {
             let group = group_name(catalog, *group);
             tracing::warn!(%group, why = reason, "membership change refused; retrying");
         }

@@ -91,10 +91,10 @@ impl ClusterJoiner {
                     }
                 }
                 BootstrapStep::Join(cluster) => break cluster,
-                BootstrapStep::DirectoryLost { by: reporter } => {
+                BootstrapStep::DirectoryLost { reporter } => {
                     return self.handle_refusal(reporter, Admission::OtherDirectory).await;
                 }
-                BootstrapStep::Removed { by: reporter } => return self.handle_refusal(reporter, Admission::Removed).await,
+                BootstrapStep::Removed { reporter } => return self.handle_refusal(reporter, Admission::Removed).await,
             }
         };
         let id = cluster.as_ref().map(|cluster| cluster.id);

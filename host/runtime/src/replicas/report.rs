@@ -53,6 +53,6 @@ pub(crate) fn report(
             .is_some_and(|range| range.outgoing.is_some() && range.progress.failure.is_some()),
         is_oversized: is_leader
             && progress.can_reshard
-            && state.sharded_of(group).is_some_and(|sharded| size.is_overdue(sharded, group.id)),
+            && state.sharded_of(group).is_some_and(|sharded| size.is_oversized(sharded, group.id)),
     }
 }

@@ -25,7 +25,7 @@ impl LiveSource {
         while messages.is_empty() {
             messages.extend(match self.events.recv().await {
                 Ok(item) => self.convert_item(item),
-                Err(RecvError::Lagged(count)) => Some(self.reader.overflow(count)),
+                Err(RecvError::Lagged(count)) => Some(self.reader.on_overflow(count)),
                 Err(RecvError::Closed) => return Err(watch_ended(self.group)),
             });
         }
@@ -40,7 +40,7 @@ impl LiveSource {
         while messages.len() < BATCH_MESSAGES_MAX {
             messages.extend(match self.events.try_recv() {
                 Ok(item) => self.convert_item(item),
-                Err(TryRecvError::Lagged(count)) => Some(self.reader.overflow(count)),
+                Err(TryRecvError::Lagged(count)) => Some(self.reader.on_overflow(count)),
                 Err(TryRecvError::Closed) if messages.is_empty() => return Err(watch_ended(self.group)),
                 // The next call reports the end.
                 Err(TryRecvError::Empty | TryRecvError::Closed) => break,
@@ -51,8 +51,8 @@ impl LiveSource {
 
     fn convert_item(&mut self, item: WatchItem) -> Option<WatchMessage> {
         match item {
-            WatchItem::Event(event) => self.reader.event(event),
-            WatchItem::Gap => Some(self.reader.gap()),
+            WatchItem::Event(event) => self.reader.on_event(event),
+            WatchItem::Gap => Some(self.reader.on_gap()),
         }
     }
 }

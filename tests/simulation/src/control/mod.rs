@@ -43,7 +43,7 @@ impl Simulation {
         let node = self.node(id);
         let (now, wall_ms) = (node.clock.monotonic(now), node.clock.wall_ms(now));
         let running = node.running.as_mut()?;
-        let groups = running.controller.agenda(now, &catalog);
+        let groups = running.controller.work_set(now, &catalog);
         leading.retain(|replica| groups.contains(&replica.group));
         let view = View {
             node: id,
@@ -155,7 +155,7 @@ impl Simulation {
             ControlEffect::PreserveEvidence { group, .. } => {
                 self.notify_controller(id, ControlInput::EvidencePreserved(group));
             }
-            ControlEffect::Notice(Notice::Broken { group, renewal, .. }) => {
+            ControlEffect::Notice(Notice::Broken { group, plan: renewal, .. }) => {
                 let catalog = self.node_catalog(id);
                 let is_changing = catalog.group(group).is_some_and(|group| group.pending_change.is_some());
                 match renewal {

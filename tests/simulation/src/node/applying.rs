@@ -115,7 +115,7 @@ impl Simulation {
     fn execute_apply_effects(&mut self, id: NodeId, group: GroupId, effects: &mut Effects) {
         let mut stopped = None;
         for effect in effects.drain(..) {
-            if let ApplyEffect::Notice(Notice::Stopped { why: reason }) = effect {
+            if let ApplyEffect::Notice(Notice::Stopped { reason }) = effect {
                 stopped = Some(reason);
             } else {
                 self.execute_apply_effect(id, group, effect);

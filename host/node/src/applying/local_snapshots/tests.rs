@@ -173,7 +173,7 @@ fn only_a_large_replaceable_state_needs_no_snapshot() {
 }
 
 #[test]
-fn the_mode_overrides_size_and_members_but_not_the_level() {
+fn snapshot_mode_overrides_size_and_members_but_not_the_level() {
     let [always, never] =
         [LocalSnapshots::Always, LocalSnapshots::Never].map(|mode| LocalSnapshotPolicy { mode, ..AUTO });
     assert_eq!(always.need(&members("vvv"), 1, false), SnapshotNeed::Immediate);

@@ -224,13 +224,13 @@ impl Cluster {
     }
 
     fn elect(&mut self) {
-        let works = |id: &NodeId| {
+        let is_working = |id: &NodeId| {
             let node = &self.nodes[id];
             node.is_up && !node.vitals.is_failed && node.vitals.directory.0 == id.0
         };
         for (group, (leader, sample)) in &mut self.groups {
             let members = self.catalog.group(*group).unwrap().members.iter();
-            let working: Vec<NodeId> = members.map(|member| member.node).filter(works).collect();
+            let working: Vec<NodeId> = members.map(|member| member.node).filter(is_working).collect();
             if !working.contains(leader) {
                 (*leader, sample.term) = (working[0], sample.term + 1);
             }

@@ -5,13 +5,13 @@ use quorate_types::{GroupId, NodeId, PlacementRule};
 use std::time::Duration;
 
 /// Creates a cluster of three nodes in which the first node leads all groups.
-fn lopsided(groups: usize) -> Cluster {
+fn unbalanced_cluster(groups: usize) -> Cluster {
     Cluster::new(3, &vec![[1, 2, 3]; groups])
 }
 
 #[test]
 fn leaders_are_balanced_at_the_rate_limit_with_the_fewest_transfers() {
-    let mut cluster = lopsided(18);
+    let mut cluster = unbalanced_cluster(18);
     for transfers in [4, 8, 12, 12] {
         cluster.run(1);
         assert_eq!(cluster.count(PlacementRule::BalanceLeaders), transfers);
@@ -23,7 +23,7 @@ fn leaders_are_balanced_at_the_rate_limit_with_the_fewest_transfers() {
 
 #[test]
 fn failed_transfers_back_off() {
-    let mut cluster = lopsided(2);
+    let mut cluster = unbalanced_cluster(2);
     cluster.executes_transfers = false;
     cluster.run(600);
     let failed = cluster.driver.metrics().failed_transfers;
@@ -32,7 +32,7 @@ fn failed_transfers_back_off() {
 
 #[test]
 fn failed_proposals_back_off_and_start_no_transfer() {
-    let mut cluster = lopsided(3);
+    let mut cluster = unbalanced_cluster(3);
     cluster.commits_proposals = false;
     cluster.run(60);
     assert_eq!((cluster.proposals, cluster.leaders_on(1)), (7, 3));
@@ -42,8 +42,8 @@ fn failed_proposals_back_off_and_start_no_transfer() {
 }
 
 #[test]
-fn priorities_outrank_balance() {
-    let mut cluster = lopsided(6);
+fn priorities_take_precedence_over_leader_balancing() {
+    let mut cluster = unbalanced_cluster(6);
     for (_, sample) in cluster.groups.values_mut() {
         sample.priorities = vec![(NodeId(3), 50)];
     }
@@ -53,7 +53,7 @@ fn priorities_outrank_balance() {
 
 #[test]
 fn manual_transfer_cooldown_survives_driver_change() {
-    let mut cluster = lopsided(3);
+    let mut cluster = unbalanced_cluster(3);
     let now = cluster.now;
     (1..=3).for_each(|group| cluster.node(2).reporter.record_manual_transfer(now, GroupId(group)));
     cluster.run(300);
@@ -69,7 +69,7 @@ fn manual_transfer_cooldown_survives_driver_change() {
 
 #[test]
 fn a_group_keeps_its_load_while_a_new_leader_measures_it() {
-    let mut cluster = lopsided(1);
+    let mut cluster = unbalanced_cluster(1);
     for second in 0..40 {
         let (leader, sample) = cluster.groups.get_mut(&GroupId(1)).unwrap();
         sample.query_time += Duration::from_millis(10);

@@ -51,7 +51,7 @@ impl Cluster {
 
     fn finish(&mut self, failure: Option<&str>) {
         let (number, border) = (self.sharded().reshardings[0].number, failure.is_none().then(|| "m".into()));
-        let failure = failure.map(|why| FailureRecord { is_key_too_large: true, cause: why.into() });
+        let failure = failure.map(|cause| FailureRecord { is_key_too_large: true, cause: cause.into() });
         let end = ReshardingEnd { source: FIRST, number, border, generation: 2, moved_bytes: 1, failure };
         self.apply(Change::Ranges(RangeChange::Finish(end)));
     }

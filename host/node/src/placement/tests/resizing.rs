@@ -11,7 +11,7 @@ fn voters_after(cluster: &mut Cluster, seconds: u64) -> Vec<u64> {
     cluster.catalog.group(GROUP).unwrap().desired_nodes(MemberRole::Voter).map(|node| node.0).collect()
 }
 
-fn want(replicas: u32) -> Change {
+fn set_replica_count(replicas: u32) -> Change {
     let edit = GroupPlacementEdit { replicas: Some(replicas), ..Default::default() };
     Change::Placement(PlacementChange::EditGroup { name: "acme/g1".parse().unwrap(), edit })
 }
@@ -19,9 +19,9 @@ fn want(replicas: u32) -> Change {
 #[test]
 fn group_converges_to_replica_count_until_operator_sets_members() {
     let mut cluster = Cluster::new(5, &[[1, 2, 3]]);
-    cluster.apply(want(7));
+    cluster.apply(set_replica_count(7));
     assert_eq!(voters_after(&mut cluster, 10), [1, 2, 3, 4, 5]);
-    cluster.apply(want(4));
+    cluster.apply(set_replica_count(4));
     assert_eq!(voters_after(&mut cluster, 10).len(), 4);
     let edit = MembersEdit::Full([1, 2].map(|node| (NodeId(node), MemberRole::Voter)).to_vec());
     cluster.apply(Change::ChangeMembers { name: "acme/g1".parse().unwrap(), edit });

@@ -5,7 +5,7 @@ use quorate_types::GroupId;
 use std::{collections::BTreeSet, mem, ptr, time::Duration};
 
 #[derive(Debug, Default)]
-pub(super) struct Agenda {
+pub(super) struct WorkSet {
     /// The catalog as of the last pass.
     last_catalog: CatalogState,
     /// Groups with an input since the last pass, or with unfinished work.
@@ -15,7 +15,7 @@ pub(super) struct Agenda {
     pub(super) sweep_at: Duration,
 }
 
-impl Agenda {
+impl WorkSet {
     /// Returns the groups for the next pass. `held` lists the groups with a replica on this node's disk.
     pub(super) fn next_groups(
         &mut self,
