@@ -14,7 +14,7 @@ pub fn recognize_peer(
     node: NodeId,
     directory: DirectoryId,
 ) -> RegistrationStatus {
-    if catalog.was_removed(node) && !planted!(HearRemoved) {
+    if catalog.was_removed(node) && !planted!(AcceptRemovedNode) {
         return RegistrationStatus::Removed;
     }
     // The initial nodes are known before they are registered, and before the catalog has been read.

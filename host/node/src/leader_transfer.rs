@@ -16,7 +16,7 @@ pub fn successor_on_shutdown(
     let eligible = configuration.members.iter().filter(|member| {
         member.role == MemberRole::Voter
             && member.node != local_node
-            && (configuration.priority(member.replica) > 0 || planted!(AnySuccessor))
+            && (configuration.priority(member.replica) > 0 || planted!(IneligibleSuccessor))
             && is_reachable(member.node)
     });
     eligible.min_by_key(|member| clocks.is_wrong(member.node)).copied()

@@ -80,7 +80,7 @@ impl ObserverDriver {
     /// Runs the callback for an event at this read point, or queues it if earlier callbacks are still
     /// pending.
     pub fn callback(&mut self, point: &ReadPoint, event: LifecycleEvent, effects: &mut Vec<ObserveEffect>) {
-        if planted!(CallbackOvertakes) {
+        if planted!(CallbackOutOfOrder) {
             self.pending_callbacks.push_front(event);
             return self.run_pending_callbacks(point, effects);
         }

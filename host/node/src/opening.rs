@@ -111,7 +111,7 @@ pub fn new_log(group: &Group, replica: ReplicaId) -> RaftState {
         return RaftState::joining(group.id, replica);
     }
     let log = RaftState::bootstrap(group.id, replica, group.initial_members.clone());
-    let Some(origin) = group.origin.as_ref().filter(|_| !planted!(ImportFoundsEmpty)) else { return log };
+    let Some(origin) = group.origin.as_ref().filter(|_| !planted!(ImportStartsEmpty)) else { return log };
     let (index, term) = (origin.index, origin.term);
     RaftState {
         hard_state: HardState { term, vote: None, commit: index },
@@ -170,7 +170,7 @@ pub fn open_witness(log: RaftState) -> Input {
 /// Returns the replica's starting point: the group's initial state for an initial member, or an empty point
 /// for a replica that joined later.
 fn initial_point(log: &RaftState, freeze_after_traps: u32, range: Option<Arc<RangeState>>) -> AppliedPoint {
-    if log.truncated != RaftState::BOOTSTRAP && !planted!(JoinsAsFounder) {
+    if log.truncated != RaftState::BOOTSTRAP && !planted!(JoinsAsInitialMember) {
         return AppliedPoint::joining();
     }
     let poison = Poison::freezing_after(freeze_after_traps);

@@ -39,88 +39,88 @@ mod bugs {
         StoppedReplicaSilent,
         /// A replica that joins an existing group starts from the group's initial state, as if it were an
         /// initial member.
-        JoinsAsFounder,
+        JoinsAsInitialMember,
         /// A member with an empty log counts as caught up, and is promoted to voter.
-        CountEmptyVoter,
+        PromoteEmptyLearner,
         /// A plugin version is activated before the group's nodes have compiled it.
         ActivateUnprepared,
         /// A healthy replica is replaced instead of the broken replica.
-        ReplaceSound,
+        ReplaceHealthyReplica,
         /// The node still counts a removed replica as present, and so never creates its replacement.
-        KeepRemoved,
+        KeepRemovedReplica,
         /// The recovery of a group is not reported to the catalog.
         HideRecovery,
         /// When a leader loses the leadership, a command that it had appended is reported as refused instead
         /// of as having an unknown outcome.
-        AppendedIsRefused,
+        RefuseAppendedCommand,
         /// A state counts as fresh for bounded-staleness reads before the confirmed read index has been
         /// applied.
-        StaleIndex,
+        FreshBeforeApplied,
         /// The cluster's level is raised to the highest level that any node supports, although other nodes
         /// cannot read it.
-        RaiseEarly,
+        RaiseLevelEarly,
         /// Connections from a removed node are still accepted.
-        HearRemoved,
+        AcceptRemovedNode,
         /// A new lifecycle callback is delivered before older callbacks that are still queued.
-        CallbackOvertakes,
+        CallbackOutOfOrder,
         /// A broken replica is no longer tracked for repair if its group cannot replace it right now.
-        ForgetBroken,
+        DropBrokenReplica,
         /// A failed plugin compilation is retried without a backoff.
-        CompileAtOnce,
+        CompileWithoutBackoff,
         /// Pending requests are never completed when their replica is closed.
-        ForgetWaiting,
+        DropPendingRequests,
         /// A duplicate session command is reported as newly applied, at the position of the duplicate.
-        RepeatIsNew,
+        DuplicateReportedAsNew,
         /// Session IDs do not depend on the group.
         UnscopedSession,
         /// Watchers are not notified when a snapshot replaces entries.
         GapUnreported,
         /// A lagging replica refuses the starting point of a watch instead of catching up.
-        RefuseWhileBehind,
+        RefuseWatchWhileLagging,
         /// A watch from a log index repeats the events of that entry.
         WatchRepeatsEntry,
         /// A watch of a sharded group delivers an event without waiting for earlier events from the key's
         /// previous range.
-        MergeWithoutRound,
+        MergeEventsOutOfOrder,
         /// During a graceful shutdown, the leadership is transferred to a member that is not allowed to lead.
-        AnySuccessor,
+        IneligibleSuccessor,
         /// An upgrade is finalized as soon as all nodes run the new release, without the operator.
-        FinalizeUnasked,
+        FinalizeWithoutOperator,
         /// Log holds do not reach the Raft worker.
-        IgnoreHold,
+        IgnoreLogHold,
         /// Log holds neither expire nor respect the byte limit.
-        EndlessHold,
+        UnboundedLogHold,
         /// A backup client receives entries that are not committed yet.
         ArchiveUncommitted,
         /// A backup client's cursor continues across a recovery, with the entries of a different history.
         FollowAcrossRecovery,
         /// The first replica of an import starts like that of a new, empty group.
-        ImportFoundsEmpty,
+        ImportStartsEmpty,
         /// Nodes destroy the replicas of a deleted group during its retention period.
         RemoveDeletedEarly,
         /// The log is compacted when a sync of the state begins, instead of when it has succeeded.
-        CutBeforeSync,
+        CompactBeforeSync,
         /// Local snapshots are dropped before the upgrade is finalized.
         SyncBeforeFinalized,
         /// The only data replica of a group keeps no local snapshots.
-        SoleReplicaUnsaved,
+        SoleReplicaWithoutSnapshots,
         /// The placement driver plans as if no move were in flight.
-        ForgetMovesUnderWay,
+        IgnoreMovesInFlight,
         /// The time during which the placement driver did not run counts as a node's silence.
-        CountOwnStall,
+        CountDriverStall,
         /// A node that the placement driver cannot reach is declared dead, although other nodes are in
         /// contact with it.
-        TrustOwnView,
+        IgnorePeerContact,
         /// Balancing has neither a tolerance nor a cooldown.
-        NoMargin,
+        NoBalancingTolerance,
         /// Leaders are transferred to voters with a lower priority.
         IgnorePriorities,
         /// The source range takes a slice back when the target range does not answer.
-        ReturnOnTimeout,
+        ReclaimSliceOnTimeout,
         /// A recovered range keeps its own bounds, instead of adopting the bounds in the catalog's range map.
         RecoveredKeepsBounds,
         /// An emptied range is deleted immediately, with its sessions and events.
-        DeleteWithSessions,
+        DeleteRangeWithSessions,
     }
 
     thread_local! {

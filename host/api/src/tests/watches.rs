@@ -39,7 +39,7 @@ fn start(
 
 fn event(position: Position, topic: &str) -> GroupEvent {
     let emitted = quorate_replica::ports::Event { topic: topic.into(), payload: Bytes::from_static(b"x") };
-    GroupEvent::of_command(position, None, &[emitted]).remove(0)
+    GroupEvent::from_command(position, None, &[emitted]).remove(0)
 }
 
 #[tokio::test]

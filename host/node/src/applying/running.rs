@@ -234,7 +234,7 @@ impl<W> RunningReplica<W> {
                 applying_requests.extend(entries.into_iter().flat_map(|(_, requests)| requests));
             }
         }
-        if !applying_requests.is_empty() && !planted!(ForgetWaiting) {
+        if !applying_requests.is_empty() && !planted!(DropPendingRequests) {
             effects.push(ApplyEffect::Answered(answers::unknown_outcomes(applying_requests)));
         }
         reads.refuse_all(reason, effects);

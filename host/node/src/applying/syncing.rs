@@ -46,7 +46,7 @@ impl Syncing {
         let point = LogPoint { index: sync.index(), term: replica.applied().term };
         (self.in_flight, self.is_requested) = (Some(point), false);
         effects.push(ApplyEffect::Sync(sync));
-        if planted!(CutBeforeSync) {
+        if planted!(CompactBeforeSync) {
             allow_compaction(point, effects);
         }
         Ok(())

@@ -93,7 +93,7 @@ impl LogHolds {
     /// Ends the holds that polling clients have not renewed in time.
     #[must_use]
     pub fn expire(&mut self, now: Duration) -> Vec<Input> {
-        let has_expired = |hold: &Hold| hold.has_expired(now) && !planted!(EndlessHold);
+        let has_expired = |hold: &Hold| hold.has_expired(now) && !planted!(UnboundedLogHold);
         let affected = self.groups.iter().filter(|(_, holds)| holds.iter().any(has_expired));
         let affected: Vec<GroupId> = affected.map(|(group, _)| *group).collect();
         let expire = |group| self.change(group, |holds| holds.retain(|hold| !has_expired(hold)));
@@ -111,7 +111,7 @@ impl LogHolds {
         held.sort_by_key(|(_, bytes)| Reverse(*bytes));
         let mut inputs = Vec::new();
         for (group, bytes) in held {
-            if total <= bytes_max || planted!(EndlessHold) {
+            if total <= bytes_max || planted!(UnboundedLogHold) {
                 break;
             }
             total -= bytes;
@@ -128,7 +128,7 @@ impl LogHolds {
         if after.is_none() {
             self.groups.remove(&group);
         }
-        (after != before && !planted!(IgnoreHold)).then(|| Input::group(group, GroupInput::HoldLog { after }))
+        (after != before && !planted!(IgnoreLogHold)).then(|| Input::group(group, GroupInput::HoldLog { after }))
     }
 }
 

@@ -63,7 +63,7 @@ fn raise_level(view: &View<'_>, identity: &NodeIdentity, catalog_replica: &Leadi
     // A newly bootstrapped cluster has an ID before its catalog has one, and has no earlier release to roll
     // back to.
     let is_new = view.cluster.is_some() && catalog.cluster_id().is_none();
-    let waits_for_operator = !(is_new || pass.policy.finalizes_upgrades || planted!(FinalizeUnasked));
+    let waits_for_operator = !(is_new || pass.policy.finalizes_upgrades || planted!(FinalizeWithoutOperator));
     let highest = if waits_for_operator { Level::AUTOMATIC_MAX } else { Level::SUPPORTED_MAX };
     if catalog.level() >= highest || !catalog_replica.members.iter().all(is_registered) {
         return;
@@ -76,7 +76,7 @@ fn raise_level(view: &View<'_>, identity: &NodeIdentity, catalog_replica: &Leadi
     };
     let nodes = catalog.nodes().map(|node| node.id).filter(|node| !is_abandoned(*node));
     let lowest_supported = nodes.map(|node| view.supported_levels.get(&node).copied()).min().flatten();
-    let highest_supported = view.supported_levels.values().copied().max().filter(|_| planted!(RaiseEarly));
+    let highest_supported = view.supported_levels.values().copied().max().filter(|_| planted!(RaiseLevelEarly));
     let Some(level) = highest_supported.or(lowest_supported).filter(|level| *level > catalog.level()) else {
         return;
     };

@@ -124,7 +124,7 @@ impl Hosting {
     pub(super) fn on_removed(&mut self, group: GroupId, result: Result<(), String>, retry_at: Duration) {
         match result {
             Ok(()) => {
-                if !planted!(KeepRemoved) {
+                if !planted!(KeepRemovedReplica) {
                     self.held.remove(&group);
                 }
                 self.states.remove(&group);

@@ -221,7 +221,7 @@ pub fn member_facts(status: &ReplicaStatus, reachable: &BTreeSet<NodeId>, lag_ma
             member: *member,
             is_live: is_active && reachable.contains(&member.node),
             matched,
-            is_caught_up: planted!(CountEmptyVoter)
+            is_caught_up: planted!(PromoteEmptyLearner)
                 || (is_near && progress.is_some_and(|progress| !progress.awaits_snapshot)),
             is_apply_lagging: progress.is_some_and(|progress| progress.is_apply_lagging),
             may_lead: status.configuration.priority(member.replica) > 0,

@@ -54,7 +54,7 @@ impl Plugins {
                 let expires_at = self.compilations.fail_with_backoff(plugin, now, policy.compiled_plugin_ttl);
                 CachedCompilation { refusal: Some(reason), expires_at }
             }
-            Err(CompileError::Unreadable) if planted!(CompileAtOnce) => {
+            Err(CompileError::Unreadable) if planted!(CompileWithoutBackoff) => {
                 return self.compilations.end(plugin, None);
             }
             Err(CompileError::Unreadable) => {

@@ -71,7 +71,7 @@ impl Repair {
                         group.replacement_plan(replica),
                         ReplacementPlan::ReplaceMember | ReplacementPlan::ReplaceJoining
                     );
-                    is_replaceable || !planted!(ForgetBroken)
+                    is_replaceable || !planted!(DropBrokenReplica)
                 }
                 // A stale catalog may not list the replica yet.
                 None => !pass.ensure_fresh(view),
@@ -129,6 +129,6 @@ impl RepairTask {
 /// Returns the replica to replace, with its node. This is the broken replica, unless a planted bug is
 /// enabled.
 fn replica_to_replace(node: NodeId, group: &Group, broken: ReplicaId) -> (NodeId, ReplicaId) {
-    let healthy = group.members.iter().find(|member| planted!(ReplaceSound) && member.replica != broken);
+    let healthy = group.members.iter().find(|member| planted!(ReplaceHealthyReplica) && member.replica != broken);
     healthy.map_or((node, broken), |healthy| (healthy.node, healthy.replica))
 }

@@ -160,7 +160,7 @@ impl Driver {
     }
 
     fn begin_round(&mut self, now: Duration) {
-        if now > self.next_round_at + self.policy.rounds(STALL_ROUNDS) && !planted!(CountOwnStall) {
+        if now > self.next_round_at + self.policy.rounds(STALL_ROUNDS) && !planted!(CountDriverStall) {
             self.running_since = now;
         }
         self.next_round_at = now + self.policy.survey_interval;

@@ -42,7 +42,7 @@ impl Observations {
         clock: &mut PlanClock,
     ) -> ClusterFacts {
         let mut settings = view.catalog.placement_settings();
-        if planted!(NoMargin) {
+        if planted!(NoBalancingTolerance) {
             (settings.tolerance_percent, settings.cooldown_ms) = (0, 0);
         }
         let groups = view.catalog.groups().map(|group| {
@@ -91,7 +91,7 @@ impl Observations {
         let has_new_leader =
             elected_at.is_some_and(|at| clock.is_before(at + policy.rounds(NEW_LEADER_ROUNDS)));
         let hold = self.transfers.hold(group.id, Duration::from_millis(settings.cooldown_ms), clock);
-        let change = group.pending_change.as_ref().filter(|_| !planted!(ForgetMovesUnderWay));
+        let change = group.pending_change.as_ref().filter(|_| !planted!(IgnoreMovesInFlight));
         GroupFacts {
             id: group.id,
             changes: group.membership_changes,

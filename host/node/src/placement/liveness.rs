@@ -150,14 +150,14 @@ impl Liveness {
     /// Adds one round to the silence of each missing node that no peer has contact with.
     pub(super) fn count_round(&mut self, now: Duration, round: Duration) {
         let has_contact = |id: NodeId| {
-            !planted!(TrustOwnView) && self.nodes.values().any(|other| other.has_contact_with(id))
+            !planted!(IgnorePeerContact) && self.nodes.values().any(|other| other.has_contact_with(id))
         };
         let missing = self.nodes.iter().filter(|(_, node)| node.is_missing());
         let contacts: Vec<bool> = missing.map(|(id, node)| !node.is_failed && has_contact(*id)).collect();
         for (node, has_contact) in self.nodes.values_mut().filter(|node| node.is_missing()).zip(contacts) {
             node.silence = match has_contact {
                 true => Duration::ZERO,
-                false if planted!(CountOwnStall) => now.saturating_sub(node.reported_at),
+                false if planted!(CountDriverStall) => now.saturating_sub(node.reported_at),
                 false => node.silence + round,
             };
             node.is_in_outage |= node.silence >= round * OUTAGE_ROUNDS;

@@ -54,7 +54,7 @@ impl Freshness {
     #[must_use]
     pub fn is_within(&self, max_staleness: Duration, now: Duration, applied: u64) -> bool {
         self.last_confirmed_read.is_some_and(|(requested_at, index)| {
-            let is_applied = applied >= index || planted!(StaleIndex);
+            let is_applied = applied >= index || planted!(FreshBeforeApplied);
             is_applied && now.saturating_sub(requested_at) <= max_staleness
         })
     }

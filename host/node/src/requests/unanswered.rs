@@ -25,7 +25,7 @@ impl Unanswered {
 impl From<Refusal> for Unanswered {
     fn from(refusal: Refusal) -> Self {
         match refusal {
-            refusal if planted!(AppendedIsRefused) => Self::Refused(refusal),
+            refusal if planted!(RefuseAppendedCommand) => Self::Refused(refusal),
             Refusal::LeadershipLost => {
                 Self::Unknown { cause: "this node lost the leadership before it was applied" }
             }

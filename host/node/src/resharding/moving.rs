@@ -99,10 +99,10 @@ impl Resharder {
     pub(super) fn deliver(&mut self, context: &RangeContext<'_>, slice: &Slice) -> Step {
         let settle = |verdict| context.order(RangeOrder::Settle { slice: slice.id, verdict });
         let has_timed_out = self.peer == Some((slice.target, None));
-        if context.facts.catalog.was_deleted(slice.target) || (has_timed_out && planted!(ReturnOnTimeout)) {
+        if context.facts.catalog.was_deleted(slice.target) || (has_timed_out && planted!(ReclaimSliceOnTimeout)) {
             return self
                 .refresh(context)
-                .filter(|_| !planted!(ReturnOnTimeout))
+                .filter(|_| !planted!(ReclaimSliceOnTimeout))
                 .unwrap_or_else(|| settle(Verdict::Refused("it no longer exists".to_owned())));
         }
         let target = self.state_of(slice.target);

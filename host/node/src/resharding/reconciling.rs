@@ -113,7 +113,7 @@ impl Resharder {
         let retired = sharded.retired.iter().find(|retired| retired.group == facts.group)?;
         let limits = &facts.catalog.group(facts.group).filter(|group| group.phase.is_active())?.limits;
         let (tables, age_ms) = (&facts.applied.tables, facts.wall_ms.saturating_sub(retired.since_ms));
-        if !planted!(DeleteWithSessions) {
+        if !planted!(DeleteRangeWithSessions) {
             if age_ms < RETIRED_MS_MIN || events_blocking_deletion(tables, limits, age_ms).is_some() {
                 return None;
             }

@@ -26,7 +26,7 @@ pub struct GroupEvent {
 impl GroupEvent {
     /// Copies all events of a command, whose bytes may share a large buffer with the rest of its entry.
     #[must_use]
-    pub fn of_command(position: Position, key: Option<&Bytes>, events: &[Event]) -> Vec<Self> {
+    pub fn from_command(position: Position, key: Option<&Bytes>, events: &[Event]) -> Vec<Self> {
         let key = key.map(|key| Bytes::copy_from_slice(key));
         let copy = |(count, event): (u32, &Event)| Self {
             id: WatchCursor::Live(EventId { count, ..EventId::next(None, position) }),
@@ -170,7 +170,7 @@ mod tests {
         for (index, count) in (1..).zip(counts) {
             let position = Position { index, ordinal: 0, time_ms: 50 };
             let events = vec![Event { topic: "".into(), payload: Bytes::new() }; *count];
-            recent.push(&GroupEvent::of_command(position, None, &events));
+            recent.push(&GroupEvent::from_command(position, None, &events));
         }
         recent
     }

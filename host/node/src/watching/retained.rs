@@ -13,7 +13,7 @@ pub(super) const PAGE_EVENTS_MAX: u32 = 256;
 /// A page ends with the event that reaches this size.
 const PAGE_BYTES_MAX: usize = 256 * 1024;
 /// The delay between two pages of backlog while the group is applying commands.
-pub(super) const BACKLOG_PAUSE: Duration = Duration::from_millis(4);
+pub(super) const BACKLOG_DELAY: Duration = Duration::from_millis(4);
 /// The maximum number of new events that are read without a delay. Further events count as backlog.
 const BURST_EVENTS_MAX: u64 = 8_192;
 
@@ -53,7 +53,7 @@ pub enum NextPage {
     /// Read again immediately, to keep up with new events.
     Now,
     /// Read again after a delay and at background priority, because commands take precedence over a backlog.
-    Backlog { pause: Duration },
+    Backlog { delay: Duration },
 }
 
 impl RetainedReader {
@@ -131,7 +131,7 @@ impl RetainedReader {
             NextPage::Now
         } else {
             let is_busy = mem::replace(&mut self.applied, applied) != applied;
-            NextPage::Backlog { pause: if is_busy { BACKLOG_PAUSE } else { Duration::ZERO } }
+            NextPage::Backlog { delay: if is_busy { BACKLOG_DELAY } else { Duration::ZERO } }
         }
     }
 }

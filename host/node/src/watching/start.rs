@@ -121,7 +121,7 @@ impl WatchSpec {
             (None, _) => Err(RetentionRefusal::NotRetained),
         };
         let depends_on_lag = match (&opening, &self.start) {
-            (Err(_), _) if planted!(RefuseWhileBehind) => false,
+            (Err(_), _) if planted!(RefuseWatchWhileLagging) => false,
             (Err(_), _) | (_, WatchStart::Consumer(_)) => true,
             (Ok(Opening::Live { .. }), _) | (_, WatchStart::Now) => self.is_strict,
             _ => false,

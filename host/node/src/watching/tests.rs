@@ -1,7 +1,7 @@
 //! Tests of starting, resuming and reading watches of a single group.
 
 use super::{
-    retained::{BACKLOG_PAUSE, PAGE_EVENTS_MAX},
+    retained::{BACKLOG_DELAY, PAGE_EVENTS_MAX},
     *,
 };
 use bytes::Bytes;
@@ -121,10 +121,10 @@ fn backlog_is_rate_limited_only_under_load_and_never_grows() {
     let (mut reader, _) = open(&WatchSpec { topics, ..spec(WatchStart::Oldest) }, &point);
     let page = reader.read(&point).unwrap();
     assert_eq!((page.scanned, page.messages.len(), page.ends_with_skip), (PAGE_EVENTS_MAX, 0, true));
-    assert_eq!(page.next, NextPage::Backlog { pause: Duration::ZERO });
+    assert_eq!(page.next, NextPage::Backlog { delay: Duration::ZERO });
 
     let point = emit(&mut replica, 2, &["a"; 2 * PAGE]);
-    for next in [NextPage::Now, NextPage::Now, NextPage::Backlog { pause: BACKLOG_PAUSE }, NextPage::OnChange]
+    for next in [NextPage::Now, NextPage::Now, NextPage::Backlog { delay: BACKLOG_DELAY }, NextPage::OnChange]
     {
         assert_eq!(reader.read(&point).unwrap().next, next);
     }

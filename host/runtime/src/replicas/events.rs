@@ -252,7 +252,7 @@ impl Events {
     ) -> usize {
         let mut channel = self.channel();
         let Some(open_channel) = channel.as_mut().filter(|_| !events.is_empty()) else { return 0 };
-        let events = GroupEvent::of_command(position, key, events);
+        let events = GroupEvent::from_command(position, key, events);
         open_channel.recent.push(&events);
         let deliveries = events.into_iter().map(|event| open_channel.send(WatchItem::Event(event))).sum();
         if deliveries > 0 {
@@ -283,7 +283,7 @@ mod tests {
     }
 
     fn item(index: u64, topic: &str) -> WatchItem {
-        WatchItem::Event(GroupEvent::of_command(position_at(index), None, &single_event(topic)).remove(0))
+        WatchItem::Event(GroupEvent::from_command(position_at(index), None, &single_event(topic)).remove(0))
     }
 
     #[test]

@@ -74,7 +74,7 @@ impl RetainedSource {
                 self.changes.changed().await.map_err(|_| watch_ended(self.group.id))?;
             }
             NextPage::Now => yield_now().await,
-            NextPage::Backlog { pause: delay } => {
+            NextPage::Backlog { delay } => {
                 sleep_if_nonzero(delay).await;
                 return self.read_in_background().await;
             }

@@ -100,7 +100,7 @@ impl Simulation {
             return self.skip_events(node, group);
         }
         let Some(local) = self.local_replica(node, group) else { return };
-        let events = GroupEvent::of_command(output.position, output.key.as_ref(), &output.events);
+        let events = GroupEvent::from_command(output.position, output.key.as_ref(), &output.events);
         local.feed.recent.push(&events);
         let mut watchers = mem::take(&mut local.feed.watchers);
         for watcher in &mut watchers {

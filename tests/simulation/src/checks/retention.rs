@@ -54,7 +54,7 @@ impl RetentionModel {
             }
             if let Some(stream) = &mut self.stream {
                 let key = commands.get(ordinal as usize).and_then(|command| command.routing().retained_key());
-                for event in GroupEvent::of_command(position, key, &call.events) {
+                for event in GroupEvent::from_command(position, key, &call.events) {
                     stream.push(entry, event);
                 }
             }

@@ -69,7 +69,7 @@ impl Watcher {
         mut is_ready: impl FnMut(GroupId) -> bool,
     ) -> Result<Vec<WatchMessage>, RetentionRefusal> {
         if is_ready(GroupId::CATALOG) {
-            self.merge.ranges(set, 0)?;
+            self.merge.update_ranges(set, 0)?;
         }
         for (group, effect) in mem::take(&mut self.pending) {
             if !is_ready(group) || !self.complete(model, set, group, &effect)? {
@@ -95,7 +95,7 @@ impl Watcher {
         effect: &MergeEffect,
     ) -> Result<bool, RetentionRefusal> {
         let (point, messages, round) = match (effect, model.point(range)) {
-            (MergeEffect::ReadCatalog { round }, _) => return self.merge.ranges(set, *round).map(|()| true),
+            (MergeEffect::ReadCatalog { round }, _) => return self.merge.update_ranges(set, *round).map(|()| true),
             (MergeEffect::Close { .. }, _) => return Ok(true),
             (_, None) => return Ok(false),
             (MergeEffect::Open { start, .. }, Some(point)) => {
@@ -112,7 +112,7 @@ impl Watcher {
             }
         };
         let generation = point.range.as_ref().map_or(0, |range| range.generation);
-        self.merge.page(range, FeedPage { messages, generation, round });
+        self.merge.push_page(range, FeedPage { messages, generation, round });
         Ok(true)
     }
 

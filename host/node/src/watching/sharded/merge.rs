@@ -92,7 +92,7 @@ impl Merge {
     /// # Errors
     /// If the group cannot serve the starting point.
     pub fn open(spec: &WatchSpec, set: &RangeSet) -> Result<Self, MergeRefusal> {
-        let origin = Origin::of(spec, set)?;
+        let origin = Origin::from_spec(spec, set)?;
         let mut merge = Self {
             group: set.group,
             removed: set.removed,
@@ -127,7 +127,7 @@ impl Merge {
                 }
             }
         }
-        merge.ranges(set, 0).map_err(MergeRefusal::Retention)?;
+        merge.update_ranges(set, 0).map_err(MergeRefusal::Retention)?;
         Ok(merge)
     }
 
@@ -145,7 +145,7 @@ impl Merge {
     ///
     /// # Errors
     /// `EventsGone` if a range was deleted that may have had unread retained events. This ends the watch.
-    pub fn ranges(&mut self, set: &RangeSet, round: u64) -> Result<(), RetentionRefusal> {
+    pub fn update_ranges(&mut self, set: &RangeSet, round: u64) -> Result<(), RetentionRefusal> {
         let mut has_gap = false;
         for (range, feed) in self.feeds.extract_if(.., |range, _| !set.ranges.contains(range)) {
             has_gap |= !feed.is_finished;
@@ -170,7 +170,7 @@ impl Merge {
 
     /// Queues a page of a range's feed. The page may repeat `Started`, if the feed was reopened after its
     /// last message.
-    pub fn page(&mut self, range: GroupId, page: FeedPage) {
+    pub fn push_page(&mut self, range: GroupId, page: FeedPage) {
         let Some(feed) = self.feeds.get_mut(&range) else { return };
         if feed.generation.replace(page.generation) != Some(page.generation) {
             feed.needed_round = self.round + 1;
@@ -248,7 +248,7 @@ impl Merge {
         self.begin_round(round);
         let is_known = |feed: &Feed| !feed.queue.is_empty() || feed.completed_round >= round;
         let is_next = self.catalog_round >= round && self.feeds.values().all(is_known);
-        (is_next || planted!(MergeWithoutRound)).then_some(range)
+        (is_next || planted!(MergeEventsOutOfOrder)).then_some(range)
     }
 
     fn begin_round(&mut self, round: u64) {

@@ -91,7 +91,7 @@ pub(super) enum Origin {
 }
 
 impl Origin {
-    pub(super) fn of(spec: &WatchSpec, set: &RangeSet) -> Result<Self, MergeRefusal> {
+    pub(super) fn from_spec(spec: &WatchSpec, set: &RangeSet) -> Result<Self, MergeRefusal> {
         let has_one_log = set.removed == 0 && set.ranges.len() == 1;
         Ok(match &spec.start {
             WatchStart::AfterRanges(cursor) if cursor.group == set.group && cursor.removed <= set.removed => {

@@ -36,7 +36,7 @@ fn deliver(merge: &mut Merge, range: u64, generation: u64, round: u64, times: &[
         };
         messages.push(WatchMessage::Event { event, cursor: cursor(time_ms), range: None });
     }
-    merge.page(GroupId(range), FeedPage { messages, generation, round });
+    merge.push_page(GroupId(range), FeedPage { messages, generation, round });
 }
 
 fn times(merge: &mut Merge) -> Vec<u64> {
@@ -48,13 +48,13 @@ fn times(merge: &mut Merge) -> Vec<u64> {
 }
 
 /// Returns a watch of the ranges 1 and 2 that has completed its first round.
-fn running() -> Merge {
+fn running_merge() -> Merge {
     let set = set(&[1, 2], &[], 0);
     let mut merge = Merge::open(&spec(WatchStart::Oldest), &set).expect("opens");
     deliver(&mut merge, 1, 1, 0, &[5]);
     deliver(&mut merge, 2, 1, 0, &[]);
     assert!(times(&mut merge).is_empty());
-    merge.ranges(&set, 1).expect("no gap");
+    merge.update_ranges(&set, 1).expect("no gap");
     (1..=2).for_each(|range| deliver(&mut merge, range, 1, 1, &[]));
     assert_eq!(times(&mut merge), [5]);
     merge.effects();
@@ -63,7 +63,7 @@ fn running() -> Merge {
 
 #[test]
 fn an_idle_range_delays_nothing_while_bounds_are_stable() {
-    let mut merge = running();
+    let mut merge = running_merge();
     deliver(&mut merge, 2, 1, 1, &[10, 11]);
     assert_eq!(times(&mut merge), [10, 11]);
     assert_eq!(merge.effects(), [MergeEffect::Read { range: GroupId(2), round: 1 }]);
@@ -71,19 +71,19 @@ fn an_idle_range_delays_nothing_while_bounds_are_stable() {
 
 #[test]
 fn events_after_an_adoption_wait_for_every_earlier_owner() {
-    let mut merge = running();
+    let mut merge = running_merge();
     // The key moved from 1 through 3, which this watch does not know yet, to 2.
     deliver(&mut merge, 2, 9, 1, &[30]);
     assert!(times(&mut merge).is_empty());
     assert!(merge.effects().contains(&MergeEffect::ReadCatalog { round: 2 }));
     deliver(&mut merge, 1, 1, 2, &[10]);
     assert_eq!(times(&mut merge), [10]);
-    merge.ranges(&set(&[1, 2, 3], &[], 0), 2).expect("no gap");
+    merge.update_ranges(&set(&[1, 2, 3], &[], 0), 2).expect("no gap");
     assert!(times(&mut merge).is_empty());
     assert!(merge.effects().contains(&MergeEffect::Open { range: GroupId(3), start: FeedStart::Beginning }));
     deliver(&mut merge, 3, 8, 0, &[20]);
     assert!(times(&mut merge).is_empty());
-    merge.ranges(&set(&[1, 2, 3], &[], 0), 3).expect("no gap");
+    merge.update_ranges(&set(&[1, 2, 3], &[], 0), 3).expect("no gap");
     deliver(&mut merge, 1, 1, 3, &[]);
     deliver(&mut merge, 3, 8, 3, &[]);
     assert_eq!(times(&mut merge), [20, 30]);
@@ -91,8 +91,8 @@ fn events_after_an_adoption_wait_for_every_earlier_owner() {
 
 #[test]
 fn a_deleted_range_is_a_gap_unless_it_was_read_to_its_end() {
-    let mut merge = running();
-    merge.ranges(&set(&[1, 2], &[1], 0), 0).expect("no gap");
+    let mut merge = running_merge();
+    merge.update_ranges(&set(&[1, 2], &[1], 0), 0).expect("no gap");
     merge.messages();
     let unfinished = after(&merge.report_cursor());
     deliver(&mut merge, 1, 2, 2, &[]);
@@ -119,7 +119,7 @@ fn a_new_watch_misses_nothing_of_a_retired_range_that_is_deleted() {
             deliver(&mut merge, 1, 1, 0, &[]);
         }
         let mut messages = merge.messages();
-        merge.ranges(&set(&[2], &[], 1), 0).expect("no gap");
+        merge.update_ranges(&set(&[2], &[], 1), 0).expect("no gap");
         messages.extend(merge.messages());
         assert!(matches!(messages[..], [WatchMessage::Started { .. }]), "{messages:?}");
     }
@@ -132,13 +132,13 @@ fn a_cursor_opens_only_ranges_of_its_group() {
         !merge.effects().iter().any(|effect| matches!(effect, MergeEffect::Open { range: GroupId(77), .. }))
     );
     let other = RangeSet { group: GroupId(9), ..set(&[9], &[], 0) };
-    let refusal = Merge::open(&after(&running().report_cursor()), &other).err();
+    let refusal = Merge::open(&after(&running_merge().report_cursor()), &other).err();
     assert_eq!(refusal, Some(MergeRefusal::Retention(RetentionRefusal::CursorUnknown)));
 }
 
 #[test]
 fn only_a_complete_cursor_parses() {
-    let text = running().report_cursor();
+    let text = running_merge().report_cursor();
     assert_eq!(text.parse::<ShardedCursor>().expect("a cursor").ranges.len(), 2);
     assert!((0..text.len()).all(|length| text[..length].parse::<ShardedCursor>().is_err()));
 }

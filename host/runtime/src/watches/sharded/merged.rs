@@ -118,9 +118,9 @@ impl MergedSource {
             input = self.input_receiver.recv() => input,
         };
         match input.ok_or_else(|| watch_ended(self.group))?? {
-            Input::Page(range, page) => self.merge.page(range, page),
+            Input::Page(range, page) => self.merge.push_page(range, page),
             Input::Catalog(round) => {
-                let updated = self.merge.ranges(&self.watches.range_set(self.group)?, round);
+                let updated = self.merge.update_ranges(&self.watches.range_set(self.group)?, round);
                 updated.map_err(|refusal| RequestError::RetentionRefused {
                     name: self.name.to_string(),
                     refusal,
