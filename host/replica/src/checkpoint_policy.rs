@@ -5,7 +5,7 @@ use quorate_proto::entry::EntryBody;
 
 /// Retained events and idempotency keys scale `entries_max` and `commands_max` by their size divided by this
 /// value, because every snapshot rewrites them.
-const RETAINED_BYTES_PER_STRETCH: u64 = 2 << 20;
+const RETAINED_BYTES_PER_SCALE_STEP: u64 = 2 << 20;
 /// A resharding that has moved no slice for this long no longer defers snapshots.
 const RESHARDING_IDLE_MS: u64 = 10_000;
 
@@ -30,7 +30,7 @@ pub struct CheckpointPolicy {
     pub bytes_percent_of_state: u64,
     /// The largest factor by which the thresholds are scaled. It bounds the log, and the replay after a
     /// restart.
-    pub stretch_max: u64,
+    pub scale_max: u64,
     /// The threshold for commands replayed because of traps. After each trap, a memory machine is rebuilt
     /// from its checkpoint.
     pub repeated_commands_max: u64,
@@ -45,7 +45,7 @@ impl Default for CheckpointPolicy {
             commands_max: 100_000,
             bytes_max: 64 << 20,
             bytes_percent_of_state: 50,
-            stretch_max: 16,
+            scale_max: 16,
             repeated_commands_max: 100_000,
             timed_entries_min: 100,
         }
@@ -106,22 +106,22 @@ impl CheckpointPolicy {
             && (growth.is_resized
                 || growth.repeated_commands >= self.repeated_commands_max
                 || (self.exceeds_thresholds(growth, 1, retained_bytes)
-                    && self.exceeds_thresholds(growth, self.stretch(state_bytes()), retained_bytes)))
+                    && self.exceeds_thresholds(growth, self.scale_for_state(state_bytes()), retained_bytes)))
     }
 
-    fn exceeds_thresholds(&self, growth: &LogGrowth, stretch: u64, retained_bytes: u64) -> bool {
+    fn exceeds_thresholds(&self, growth: &LogGrowth, scale: u64, retained_bytes: u64) -> bool {
         // Without this scaling, rewriting the retained events would cost more than running small commands.
-        let counts_stretch = (retained_bytes / RETAINED_BYTES_PER_STRETCH).min(self.stretch_max).max(stretch);
-        growth.entries >= self.entries_max.saturating_mul(counts_stretch)
-            || growth.commands >= self.commands_max.saturating_mul(counts_stretch)
-            || growth.bytes >= self.bytes_max.saturating_mul(stretch)
+        let counts_scale = (retained_bytes / RETAINED_BYTES_PER_SCALE_STEP).min(self.scale_max).max(scale);
+        growth.entries >= self.entries_max.saturating_mul(counts_scale)
+            || growth.commands >= self.commands_max.saturating_mul(counts_scale)
+            || growth.bytes >= self.bytes_max.saturating_mul(scale)
     }
 
     /// Returns the factor by which the thresholds are scaled for a state of this size.
-    fn stretch(&self, state_bytes: u64) -> u64 {
+    fn scale_for_state(&self, state_bytes: u64) -> u64 {
         let bytes = u128::from(state_bytes) * u128::from(self.bytes_percent_of_state) / 100;
-        let stretch = bytes / u128::from(self.bytes_max.max(1));
-        u64::try_from(stretch).unwrap_or(u64::MAX).clamp(1, self.stretch_max.max(1))
+        let scale = bytes / u128::from(self.bytes_max.max(1));
+        u64::try_from(scale).unwrap_or(u64::MAX).clamp(1, self.scale_max.max(1))
     }
 
     /// Returns whether a sync of the state is due. Its cost does not depend on the state's size, so the
@@ -146,7 +146,7 @@ mod tests {
         commands_max: 1_000,
         bytes_max: 10_000,
         bytes_percent_of_state: 50,
-        stretch_max: 4,
+        scale_max: 4,
         repeated_commands_max: 50,
         timed_entries_min: 1,
     };
@@ -160,7 +160,7 @@ mod tests {
         let is_due = |entries, bytes, steps: u64| {
             POLICY.is_due(
                 &LogGrowth { entries, bytes, ..LogGrowth::default() },
-                steps * RETAINED_BYTES_PER_STRETCH,
+                steps * RETAINED_BYTES_PER_SCALE_STEP,
                 || 0,
             )
         };

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nodes_of_a_group_are_due_at_different_moments() {
+    fn the_nodes_of_a_group_are_due_at_different_times() {
         let due_times: Vec<_> = (1..=3).map(|node| due(schedule(node), 7, INTERVAL.as_secs())).collect();
         assert!(due_times[0] != due_times[1] && due_times[1] != due_times[2], "{due_times:?}");
     }

@@ -33,11 +33,11 @@ struct TailEntry {
     body: Bytes,
     /// The ordinals of the calls that a replay must skip, such as those that trapped.
     #[prost(uint32, repeated, tag = "3")]
-    trapped: Vec<u32>,
+    skipped_ordinals: Vec<u32>,
     /// The ordinal from which the rest of the entry was not executed, for example because the group was
     /// frozen or the entry's output limit was reached.
     #[prost(uint32, optional, tag = "4")]
-    frozen: Option<u32>,
+    end_ordinal: Option<u32>,
     /// The effect of a `RangeOrder` entry. Written since cluster level 16.
     #[prost(message, optional, tag = "5")]
     range_change: Option<TailRangeChange>,
@@ -90,9 +90,9 @@ pub(crate) fn write(
     entry: &CommittedEntry,
     skipped: &SkippedCalls,
 ) -> Result<(), HostFault> {
-    let (trapped, frozen) = skipped.for_entry(entry.index);
+    let (skipped_ordinals, end_ordinal) = skipped.for_entry(entry.index);
     let (range_change, input) = skipped.range_change(entry.index).map(TailRangeChange::from_change).unzip();
-    let message = TailEntry { term: entry.term, body: entry.body.encode(), trapped, frozen, range_change };
+    let message = TailEntry { term: entry.term, body: entry.body.encode(), skipped_ordinals, end_ordinal, range_change };
     let length = u32::try_from(message.encoded_len())
         .map_err(|error| HostFault::new(format!("entry {} is too large", entry.index), error))?;
     sink.write_all(&length.to_le_bytes())?;
@@ -152,7 +152,7 @@ pub(crate) fn read(source: &mut dyn Read, index: u64) -> Result<(CommittedEntry,
         .map_err(|error| HostFault::new("decoding an entry of a snapshot's tail", error))?;
     let body = EntryBody::decode(&message.body)
         .map_err(|error| HostFault::new(format!("decoding entry {index} of a snapshot's tail"), error))?;
-    let mut skipped = SkippedCalls::from_entry(index, message.trapped, message.frozen);
+    let mut skipped = SkippedCalls::from_entry(index, message.skipped_ordinals, message.end_ordinal);
     if let Some(change) = message.range_change {
         skipped.add_range_change(index, change.read_input(source)?);
     }

@@ -38,7 +38,7 @@ pub(crate) async fn send_attestations(
         for (node, attestations) in by_node {
             let peers = peers.clone();
             tasks.spawn(async move {
-                if let Err(error) = peers.attest(node, &attestations, SEND_TIMEOUT).await {
+                if let Err(error) = peers.send_attestations(node, &attestations, SEND_TIMEOUT).await {
                     tracing::debug!(%node, %error, "failed to send replica digests to peer");
                 }
             });

@@ -10,7 +10,7 @@ impl PeersHandle {
     ///
     /// # Errors
     /// If the node is unreachable, or does not reply within `timeout`.
-    pub async fn attest(
+    pub async fn send_attestations(
         &self,
         node: NodeId,
         attestations: &[Attestation],

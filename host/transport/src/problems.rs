@@ -59,13 +59,13 @@ impl NodeProblems {
 
     fn to_wire(&self, hello: v1::Hello) -> TroublesRequest {
         let failure = self.failure.clone().map(|failure| {
-            let (kind, why) = match failure {
-                NodeFailure::DiskFull(why) => (Kind::DiskFull, why),
-                NodeFailure::DiskFailed(why) => (Kind::DiskFailed, why),
+            let (kind, cause) = match failure {
+                NodeFailure::DiskFull(cause) => (Kind::DiskFull, cause),
+                NodeFailure::DiskFailed(cause) => (Kind::DiskFailed, cause),
                 // The text is for older nodes, which do not know this kind.
                 NodeFailure::DiskStalled => (Kind::DiskStalled, "disk writes are stalled".to_owned()),
             };
-            v1::NodeFailure { kind: kind.into(), why }
+            v1::NodeFailure { kind: kind.into(), why: cause }
         });
         let snapshots = self.snapshot_failures.iter().map(|failure| v1::SnapshotFailure {
             group: failure.group.0,

@@ -26,7 +26,7 @@ pub(super) struct EntryRecord {
 pub(super) struct CheckedReplica {
     pub(super) memory: InMemoryReplica,
     /// Unused instances that exist only to change the memory addresses of the real ones.
-    ballast: Vec<Box<dyn Instance>>,
+    padding: Vec<Box<dyn Instance>>,
 }
 
 impl CheckedReplica {
@@ -50,7 +50,7 @@ impl CheckedReplica {
             ..disk.start(subject.plugin.clone(), subject.digest, subject.limits.clone())
         };
         let memory = InMemoryReplica::open_on(start, disk).map_err(DeterminismFailure::Host)?;
-        Ok(Self { memory, ballast: Vec::new() })
+        Ok(Self { memory, padding: Vec::new() })
     }
 
     /// Appends an entry to the replica's log, and applies it.
@@ -73,11 +73,11 @@ impl CheckedReplica {
     }
 
     /// Sets the number of unused instances, which shifts the memory addresses of later instances.
-    pub(super) fn set_ballast(&mut self, instances: usize) -> Result<(), ReplicaFault> {
-        self.ballast.truncate(instances);
+    pub(super) fn set_padding(&mut self, instances: usize) -> Result<(), ReplicaFault> {
+        self.padding.truncate(instances);
         let start = &self.memory.start;
-        while self.ballast.len() < instances {
-            self.ballast.push(start.start_instance(None)?);
+        while self.padding.len() < instances {
+            self.padding.push(start.start_instance(None)?);
         }
         Ok(())
     }

@@ -49,7 +49,7 @@ fn lifecycle_events(entry_offset: usize) -> Vec<LifecycleEvent> {
 /// Disturbs a replica in ways that must not affect its results: queries, callbacks, snapshots, restarts and
 /// dropped instances.
 fn disturb(replica: &mut CheckedReplica, entry_offset: usize, command: &Bytes) -> Result<(), ReplicaFault> {
-    replica.set_ballast(entry_offset % 4)?;
+    replica.set_padding(entry_offset % 4)?;
     let memory = &mut replica.memory;
     if entry_offset.is_multiple_of(3) {
         memory.query(command)?;

@@ -13,7 +13,7 @@ use std::{collections::BTreeMap, sync::Arc};
 /// two chunks.
 pub(super) const CHUNK_COMMANDS: usize = 16;
 /// The entry sizes of `Packing::Mixed`, in commands. They repeat cyclically.
-const SIZES: [usize; 6] = [1, 3, 2, 1, 5, 4];
+const MIXED_ENTRY_SIZES: [usize; 6] = [1, 3, 2, 1, 5, 4];
 /// The log time of the first chunk. It is a realistic date, because a plugin may not expect zero.
 const START_TIME_MS: u64 = 1_700_000_000_000;
 /// The log time between two chunks.
@@ -44,7 +44,7 @@ pub(super) fn log(commands: &[Bytes], packing: Packing, mut next: Option<PluginD
     let middle = commands.len() / 2;
     let mut entries = Vec::new();
     let mut index = FIRST_INDEX;
-    let mut sizes = SIZES.into_iter().cycle();
+    let mut sizes = MIXED_ENTRY_SIZES.into_iter().cycle();
     let mut packed_count = 0;
     for (chunk, commands) in (0_u64..).zip(commands.chunks(CHUNK_COMMANDS)) {
         let time_ms = START_TIME_MS + chunk * CHUNK_INTERVAL_MS;

@@ -50,7 +50,7 @@ impl EntryTables {
         } else if let Some(events) = events.take() {
             events.discard(&mut rows);
         }
-        Self { entry, gate: RangeGate::at(point), rows, page: OpenPage::default(), free_bytes }
+        Self { entry, gate: RangeGate::from_point(point), rows, page: OpenPage::default(), free_bytes }
     }
 
     /// Returns whether the next call may emit events. Its events may exceed the limit, so that any command
@@ -79,7 +79,7 @@ impl EntryTables {
         let gate = &self.gate;
         let out_of_range =
             |routing| gate.refuse_command(routing).map(|refusal| Call::from_outcome(Outcome::Range(refusal)));
-        let repeat = |cached: CachedReply| Call {
+        let duplicate = |cached: CachedReply| Call {
             duplicate_of: Some(cached.position),
             ..Call::from_outcome(cached.outcome(gate))
         };
@@ -88,7 +88,7 @@ impl EntryTables {
         match task {
             Task::Timer(_) => None,
             Task::Command(.., routing) => out_of_range(routing),
-            Task::Host(command) => self.manage(tables, limits, command).map(Call::from_outcome),
+            Task::Host(command) => self.run_host_command(tables, limits, command).map(Call::from_outcome),
             // The session is checked before the range's bounds: a command that was applied before its routing
             // key moved must not be forwarded to the new owner.
             Task::SessionCommand(ticket, command, caller, routing) => {
@@ -101,7 +101,7 @@ impl EntryTables {
                         }
                     }),
                     SessionDecision::Duplicate(cached) if cached.is_visible_to(*caller) => {
-                        Some(repeat(cached))
+                        Some(duplicate(cached))
                     }
                     SessionDecision::Duplicate(_) => Some(refuse(SessionRefusal::OtherCommand)),
                     SessionDecision::Refused(refusal) => Some(refuse(refusal)),
@@ -110,14 +110,14 @@ impl EntryTables {
             // The bounds are checked first here, because an idempotency record moves with its routing key.
             Task::Keyed(command) => out_of_range(&command.routing).or_else(|| {
                 match tables.keys.begin(command, gate.partitioning(), time_ms, limits, &mut self.rows) {
-                    Ok(cached) => cached.map(repeat),
+                    Ok(cached) => cached.map(duplicate),
                     Err(refusal) => Some(Call::from_outcome(refusal.into())),
                 }
             }),
         }
     }
 
-    fn manage(&mut self, tables: &mut Tables, limits: &GroupLimits, command: &Command) -> Option<Outcome> {
+    fn run_host_command(&mut self, tables: &mut Tables, limits: &GroupLimits, command: &Command) -> Option<Outcome> {
         let (EntryId { term, time_ms, .. }, rows) = (self.entry, &mut self.rows);
         Some(match command {
             Command::OpenSession { timeout_ms, scope } => {

@@ -35,11 +35,11 @@ pub(super) fn scan(
             return Ok(pairs);
         }
         let limit = range.limit.saturating_sub(pairs.len());
-        let stretch = ScanRange { keys: rest.clone(), limit, ..range.clone() };
+        let subrange = ScanRange { keys: rest.clone(), limit, ..range.clone() };
         let mut merge = Merge {
-            base: BaseCursor::new(view, [entry, command], &stretch),
-            entry: keys_of(entry, &stretch).peekable(),
-            command: keys_of(command, &stretch).peekable(),
+            base: BaseCursor::new(view, [entry, command], &subrange),
+            entry: keys_of(entry, &subrange).peekable(),
+            command: keys_of(command, &subrange).peekable(),
             command_layer: command,
             reverse: range.reverse,
             skipped: 0,

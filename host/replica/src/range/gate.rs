@@ -13,7 +13,7 @@ pub(crate) struct RangeGate {
 }
 
 impl RangeGate {
-    pub(crate) fn at(point: &AppliedPoint) -> Self {
+    pub(crate) fn from_point(point: &AppliedPoint) -> Self {
         Self { range: point.range.clone(), is_fenced: point.is_fenced() }
     }
 

@@ -121,7 +121,7 @@ fn replayed_state_is_importable_and_matches_at_every_index() {
 }
 
 #[test]
-fn a_base_with_a_tail_is_replayed_but_never_imported() {
+fn base_with_tail_entries_needs_replay_before_import() {
     let source = Source::new(MachineKind::Memory, mixed_log());
     let (header, mut state) = source.0.disk.snapshots.open(5).unwrap();
     assert_eq!(StateSummary::from_base(&source.identity(), &header), None);
@@ -173,7 +173,7 @@ fn save_or_load_failure_does_not_fall_back_to_another_state() {
 }
 
 #[test]
-fn a_candidate_keeps_the_indexes_and_replaces_recorded_upgrades() {
+fn candidate_keeps_log_indexes_and_skips_recorded_upgrades() {
     for kind in KINDS {
         let log = [
             commands(&["add x 1", "trap"]),
@@ -219,7 +219,7 @@ fn consumers_advance_when_candidate_emits_different_events() {
 }
 
 #[test]
-fn a_changed_answer_is_attributed_to_single_calls() {
+fn changed_query_answer_is_attributed_to_individual_calls() {
     for kind in KINDS {
         let log = [
             // Timer 4 cancels timer 5.

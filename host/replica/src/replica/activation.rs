@@ -47,7 +47,7 @@ enum RequestedChange<'a> {
 
 /// Determines how the state is carried over to the plugin `next`, or returns the reason why that is
 /// impossible.
-fn migration(before: &dyn Plugin, next: &dyn Plugin, must_read_all: bool) -> Result<StateMigration, String> {
+fn plan_migration(before: &dyn Plugin, next: &dyn Plugin, must_read_all: bool) -> Result<StateMigration, String> {
     if before.kind() != next.kind() {
         let (before, next) = (before.kind(), next.kind());
         return Err(format!("it is a {next} machine, and the group has the state of a {before} machine"));
@@ -197,7 +197,7 @@ impl Replica {
                     // A migration would miss the outgoing slice, so this range could never re-adopt it.
                     Err("the state version cannot change while a slice is moving to another range".to_owned())
                 } else {
-                    migration(self.start.plugin.as_ref(), next.as_ref(), must_read_all)
+                    plan_migration(self.start.plugin.as_ref(), next.as_ref(), must_read_all)
                 }
             }
             RequestedChange::Settings { edit, .. } => {
@@ -246,7 +246,7 @@ impl Replica {
         let next = self.start.compiled_plugin(CodeId { plugin, ..self.code() })?;
         let active_plugin = Some(ActivePlugin { plugin, state_version: next.state_version() });
         let after = AppliedPoint { active_plugin, ..AppliedPoint::clone(&self.applied) };
-        let migrated = match migration(self.start.plugin.as_ref(), next.as_ref(), true) {
+        let migrated = match plan_migration(self.start.plugin.as_ref(), next.as_ref(), true) {
             Ok(migration) => self.migrate(migration, &after)?,
             Err(failure) => Err(failure),
         };

@@ -47,7 +47,7 @@ impl Replica {
             EntryBody::Order { order, .. } => {
                 let result = self.apply_order(entry, order, point, digest)?;
                 if let Machine::Memory(machine) = &mut self.machine {
-                    machine.entry_applied(&self.start, entry)?;
+                    machine.on_entry_applied(&self.start, entry)?;
                 }
                 Ok(result)
             }
@@ -126,7 +126,7 @@ impl Replica {
             Machine::Memory(machine) => {
                 let checkpoint =
                     machine.finish_entry(start, &entry.body, digest, &mut point, &mut self.growth)?;
-                machine.entry_applied(start, entry)?;
+                machine.on_entry_applied(start, entry)?;
                 checkpoint
             }
         };

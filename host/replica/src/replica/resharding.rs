@@ -83,7 +83,7 @@ impl Replica {
             let in_entry = state_in_entry(entry).map(|_| SliceCall::Adopt { state: Bytes::new() });
             let call = call.map(|(call, reply)| (in_entry.unwrap_or(call), reply));
             let change = RangeChange { range: range.clone(), time_ms: point.time_ms, call };
-            machine.range_changed(entry.index, change);
+            machine.on_range_changed(entry.index, change);
         }
         if range.resized_at_index == entry.index {
             (self.growth.is_resized, self.growth.last_slice_ms) = (true, None);

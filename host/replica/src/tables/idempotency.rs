@@ -144,17 +144,17 @@ impl IdempotencyKeys {
     ) -> Result<Option<CachedReply>, RetentionRefusal> {
         let key = row_key(command, partitioning);
         let live = |key: &Bytes| self.records.get(key).filter(|record| time_ms <= record.expires_ms);
-        let repeat = |record: &Record| {
+        let cached_reply = |record: &Record| {
             let is_same = record.command_sha256 == digest(&SHA256, &command.bytes).as_ref()
                 && record.cached.is_visible_to(command.caller.as_ref());
             is_same.then(|| record.cached.clone())
         };
         if let Some(record) = live(&key) {
-            return repeat(record).map(Some).ok_or(RetentionRefusal::KeyReused);
+            return cached_reply(record).map(Some).ok_or(RetentionRefusal::KeyReused);
         }
         // The first attempt may have had no routing key, because the group was not sharded yet.
-        match command.routing.route().and_then(|_| live(&unrouted_key(command))).map(repeat) {
-            Some(Some(kept)) => return Ok(Some(kept)),
+        match command.routing.route().and_then(|_| live(&unrouted_key(command))).map(cached_reply) {
+            Some(Some(cached)) => return Ok(Some(cached)),
             // The key was used for a different command. Nodes before level 17 run the command anyway, so it
             // is refused only with `RetainedKey` routing, which they never write.
             Some(None) if matches!(command.routing, Routing::RetainedKey(_)) => {

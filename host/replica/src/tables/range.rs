@@ -48,7 +48,7 @@ impl MovedRows {
             moved.extend(tables.keys.unrouted_rows());
             let consumers = tables.events.iter().flat_map(super::EventStream::consumers);
             moved.extend(
-                consumers.map(|it| (RowKind::Consumer.key(it.name.as_str().as_bytes()), Bytes::new())),
+                consumers.map(|consumer| (RowKind::Consumer.key(consumer.name.as_str().as_bytes()), Bytes::new())),
             );
         }
         for (key, value) in moved {

@@ -13,7 +13,7 @@ fn host() -> Host {
 }
 
 /// Starts a background checkpoint, and returns its index.
-fn begin(host: &mut Host) -> u64 {
+fn start_checkpoint(host: &mut Host) -> u64 {
     let result = host.append(EntryBody::BackgroundCheckpoint { time_ms: 7 });
     assert_eq!(result.checkpoint, Some(CheckpointResult::InProgress { checkpoint: result.index }));
     result.index
@@ -42,7 +42,7 @@ fn snapshot_index(result: Option<CheckpointResult>) -> u64 {
 fn commands_continue_while_checkpoint_is_prepared() {
     let mut host = host();
     host.apply(&["add a 1", "add b 2"]);
-    let checkpoint = begin(&mut host);
+    let checkpoint = start_checkpoint(&mut host);
     let work = host.replica.background_checkpoint().expect("a checkpoint is in progress");
     host.apply(&["add a 10"]);
     let prepared = work.run().expect("no fault");
@@ -69,7 +69,7 @@ fn restart_before_takeover_uses_previous_checkpoint() {
     let mut host = host();
     host.apply(&["add a 1"]);
     let CheckpointResult::Taken(first) = host.checkpoint() else { panic!("the checkpoint failed") };
-    let checkpoint = begin(&mut host);
+    let checkpoint = start_checkpoint(&mut host);
     let prepared = prepare(&mut host);
     host.replica.checkpoint_prepared(prepared).expect("no fault");
     host.reopen().expect("the replica reopens");
@@ -90,7 +90,7 @@ fn call_after_takeover(before: &[&str], between: &[&[&str]], last: &str) -> (Opt
     let run = |prepares: bool, restarts: bool| {
         let mut host = host();
         host.apply(before);
-        let checkpoint = begin(&mut host);
+        let checkpoint = start_checkpoint(&mut host);
         for (position, commands) in between.iter().enumerate() {
             if prepares && position == between.len() / 2 {
                 let prepared = prepare(&mut host);
@@ -156,7 +156,7 @@ fn successor_that_traps_does_not_take_over() {
         let mut fits = burns.filter(|burns| {
             let mut host = host();
             host.apply(&before);
-            begin(&mut host);
+            start_checkpoint(&mut host);
             trap_kind(&host.apply_one(burns)).is_none()
         });
         // Take the most expensive command that fits.
@@ -174,7 +174,7 @@ fn successor_that_traps_does_not_take_over() {
 #[test]
 fn background_checkpoint_is_unique_and_superseded_by_in_place_one() {
     let mut host = host();
-    let checkpoint = begin(&mut host);
+    let checkpoint = start_checkpoint(&mut host);
     let second = host.append(EntryBody::BackgroundCheckpoint { time_ms: 7 });
     assert_eq!(second.checkpoint, Some(CheckpointResult::InProgress { checkpoint }));
     assert_eq!(take_over(&mut host, second.index), None, "the second checkpoint never started");
@@ -198,7 +198,7 @@ fn store_machine_ignores_background_checkpoints() {
 fn snapshot_with_damaged_tail_is_refused() {
     let mut host = host();
     host.apply(&["add a 1"]);
-    let checkpoint = begin(&mut host);
+    let checkpoint = start_checkpoint(&mut host);
     host.apply(&["add a 1", "trap"]);
     let index = snapshot_index(take_over(&mut host, checkpoint));
     let intact = host.disk.snapshots.content(index).expect("just taken");
@@ -234,7 +234,7 @@ fn receive_peer_snapshot(host: &mut Host) -> u64 {
 fn checkpoint_superseded_by_received_snapshot_is_dropped() {
     let mut host = host();
     host.apply(&["add a 1", "add b 2"]);
-    begin(&mut host);
+    start_checkpoint(&mut host);
     let work = host.replica.background_checkpoint().expect("a checkpoint is in progress");
     host.apply(&["add a 10"]);
     let index = receive_peer_snapshot(&mut host);
@@ -250,7 +250,7 @@ fn checkpoint_superseded_by_received_snapshot_is_dropped() {
 fn successor_that_cannot_catch_up_is_dropped() {
     let mut host = host();
     host.apply(&["add a 1", "add b 2"]);
-    begin(&mut host);
+    start_checkpoint(&mut host);
     let prepared = prepare(&mut host);
     host.apply(&["add a 10"]);
     let index = receive_peer_snapshot(&mut host);
@@ -265,7 +265,7 @@ fn missing_log_entry_fails_the_checkpoint() {
     let mut host = host();
     host.apply(&["add a 1"]);
     let CheckpointResult::Taken(_) = host.checkpoint() else { panic!("the checkpoint failed") };
-    begin(&mut host);
+    start_checkpoint(&mut host);
     let work = host.replica.background_checkpoint().expect("a checkpoint is in progress");
     // The entry is lost rather than compacted.
     host.disk.history.lose_entry(host.replica.applied().index);

@@ -30,7 +30,7 @@ fn pending(host: &Host, name: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_consumer_only_advances_and_holds_expired_events() {
+fn consumer_only_advances_and_retains_expired_events() {
     for kind in KINDS {
         let mut host = host_with_retention(kind);
         let start = host.events().oldest();
@@ -57,7 +57,7 @@ fn a_consumer_only_advances_and_holds_expired_events() {
 }
 
 #[test]
-fn a_full_stream_undoes_commands_that_emit_and_holds_timers() {
+fn full_event_stream_refuses_emitting_commands_and_defers_timers() {
     for kind in KINDS {
         let mut host = host_with_retention(kind);
         change(&mut host, "slow", CREATE);
@@ -89,7 +89,7 @@ fn a_full_stream_undoes_commands_that_emit_and_holds_timers() {
 }
 
 #[test]
-fn invalid_changes_are_refused() {
+fn invalid_consumer_changes_are_refused() {
     assert_eq!(change(&mut Host::new(MachineKind::Store), "c", CREATE), RetentionRefusal::NotRetained.into());
     let mut host = host_with_retention(MachineKind::Store);
     let ahead = ConsumerChange::Acknowledge(Cursor { number: 1, ..host.events().newest() });

@@ -9,7 +9,7 @@ use crate::{
 use quorate_types::MachineKind;
 
 /// Applies a `ComputeDigest` entry, and returns the digest that the replica recorded.
-fn attest(host: &mut Host) -> Attested {
+fn record_digest(host: &mut Host) -> Attested {
     let digest = host.replica.applied().digest;
     let index = host.append(EntryBody::ComputeDigest { time_ms: 5 }).index;
     assert_eq!(host.replica.applied().attested, Some(Attested { index, digest }));
@@ -32,9 +32,9 @@ fn replica_with_majority_digest_continues() {
     for kind in KINDS {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
-        let first = attest(&mut host);
+        let first = record_digest(&mut host);
         verify_digest(&mut host, first, 0).expect("the digests match");
-        let second = attest(&mut host);
+        let second = record_digest(&mut host);
         verify_digest(&mut host, with_wrong_digest(first), 0)
             .expect("the check is ignored, because a newer digest has been recorded");
         assert_ne!(first.digest, second.digest, "the digest covers all earlier entries");
@@ -47,7 +47,7 @@ fn diverged_replica_stops_and_reports_last_agreement() {
     for kind in KINDS {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
-        let attested = attest(&mut host);
+        let attested = record_digest(&mut host);
         host.apply(&["add a 1"]);
         let fault =
             verify_digest(&mut host, with_wrong_digest(attested), 2).expect_err("the replica has diverged");
@@ -64,7 +64,7 @@ fn recorded_digest_survives_restart_and_snapshot() {
     for kind in KINDS {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
-        let attested = attest(&mut host);
+        let attested = record_digest(&mut host);
         match kind {
             MachineKind::Memory => drop(host.checkpoint()),
             MachineKind::Store => host.disk.state.flush(),
@@ -84,7 +84,7 @@ fn only_commands_and_timers_count_as_unattested() {
     host.apply(&["add a 1"]);
     host.fire_timers(5);
     assert_eq!(host.replica.unattested_entries(), 2);
-    attest(&mut host);
+    record_digest(&mut host);
     host.append(EntryBody::Checkpoint { time_ms: 5 });
     assert_eq!(host.replica.unattested_entries(), 0);
 }
@@ -94,7 +94,7 @@ fn diverged_state_can_be_saved_for_diagnosis() {
     for kind in KINDS {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
-        let attested = attest(&mut host);
+        let attested = record_digest(&mut host);
         verify_digest(&mut host, with_wrong_digest(attested), 0).expect_err("the replica has diverged");
         let snapshots = host.disk.snapshots.clone();
         let snapshot = host

@@ -222,7 +222,7 @@ fn each_policy_threshold_makes_a_checkpoint_due() {
         commands_max: u64::MAX,
         bytes_max: u64::MAX,
         bytes_percent_of_state: 50,
-        stretch_max: 1,
+        scale_max: 1,
         repeated_commands_max: u64::MAX,
         timed_entries_min: u64::MAX,
     };

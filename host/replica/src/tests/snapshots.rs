@@ -196,7 +196,7 @@ fn a_snapshot_of_another_plugin_or_kind_is_refused() {
 }
 
 #[test]
-fn growth_since_newest_snapshot_survives_restart() {
+fn log_growth_since_newest_snapshot_survives_restart() {
     for kind in KINDS {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
@@ -224,7 +224,7 @@ fn a_large_state_is_saved_less_often() {
         entries_max: 2,
         bytes_max: 1,
         bytes_percent_of_state: 100,
-        stretch_max: 3,
+        scale_max: 3,
         ..CheckpointPolicy::default()
     };
     for kind in KINDS {

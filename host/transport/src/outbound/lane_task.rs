@@ -230,7 +230,7 @@ impl LaneTask {
                     let Some(inner) = self.inner.upgrade() else { return CallError::Closed };
                     places
                         .iter()
-                        .for_each(|place| inner.add_address_hint(NodeId(place.node), &place.address));
+                        .for_each(|hint| inner.add_address_hint(NodeId(hint.node), &hint.address));
                 }
                 Ok(None) => return target.connection_lost("the peer closed the stream"),
                 Err(status) => return target.status_error(&status),

@@ -41,14 +41,14 @@ async fn attestations_arrive_unchanged() {
         digest: [u8::try_from(replica).expect("fits in u8"); 32],
     };
     peers
-        .attest(NODE_2, &[attestation(1), attestation(2)], TEST_TIMEOUT)
+        .send_attestations(NODE_2, &[attestation(1), attestation(2)], TEST_TIMEOUT)
         .await
         .expect("the peer is reachable");
     assert_eq!(
         *two.mock.attestations.lock().expect("not poisoned"),
         [(NODE_1, vec![attestation(1), attestation(2)])]
     );
-    let error = peers.attest(NodeId(9), &[], TEST_TIMEOUT).await.expect_err("unknown");
+    let error = peers.send_attestations(NodeId(9), &[], TEST_TIMEOUT).await.expect_err("unknown");
     assert_eq!(error, CallError::UnknownNode { node: NodeId(9) });
 }
 
@@ -83,7 +83,7 @@ async fn problem_reports_arrive_unchanged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn unreachable_node_has_a_known_outcome() {
+async fn catalog_change_to_unreachable_node_has_known_outcome() {
     let address = unreachable_address();
     let (peers, _one) = start_peers(config(), &address);
     let error = peers.change_catalog(NODE_2, CHANGE, TEST_TIMEOUT).await.expect_err("nothing is listening");

@@ -52,7 +52,7 @@ impl Host {
             initial: AppliedPoint::initial(members("vvv")),
             checkpoint_policy: CheckpointPolicy {
                 entries_max: ENTRIES,
-                stretch_max: STRETCH,
+                scale_max: STRETCH,
                 bytes_percent_of_state: u64::MAX,
                 ..CheckpointPolicy::default()
             },

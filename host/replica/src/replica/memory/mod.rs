@@ -160,7 +160,7 @@ impl MemoryMachine {
     }
 
     /// Gives the instance its new bounds, and records the change for rebuilds.
-    pub(super) fn range_changed(&mut self, index: u64, change: RangeChange) {
+    pub(super) fn on_range_changed(&mut self, index: u64, change: RangeChange) {
         if let Some(instance) = &mut self.instance {
             instance.set_range(&change.range);
         }
@@ -168,7 +168,7 @@ impl MemoryMachine {
     }
 
     /// Passes a fully applied entry to the background checkpoint in progress, if any.
-    pub(super) fn entry_applied(
+    pub(super) fn on_entry_applied(
         &mut self,
         start: &ReplicaStart,
         entry: &CommittedEntry,

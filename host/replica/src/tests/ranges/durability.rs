@@ -29,7 +29,7 @@ impl Range {
 }
 
 #[test]
-fn a_merge_in_small_parts_survives_a_disturbance_after_every_entry() {
+fn merge_in_small_parts_survives_restarts_snapshots_and_checkpoints() {
     for (seed, kind) in (0..60).zip(KINDS.into_iter().cycle()) {
         let ((mut source, mut target), mut random) = (Range::pair(kind), Random::new(seed));
         let mut counts = [("a", 1), ("f", 0), ("m", 1), ("t", 0), ("z", 1)];
@@ -81,7 +81,7 @@ fn a_slice_larger_than_an_entry_arrives_in_parts_and_leaves_no_rows() {
 }
 
 #[test]
-fn a_snapshot_waits_for_the_end_of_a_resharding_and_is_then_due() {
+fn snapshot_is_deferred_until_resharding_ends() {
     let (mut source, mut target) = Range::pair(MachineKind::Store);
     source.0.replica.set_checkpoint_policy(crate::CheckpointPolicy { entries_max: 5, ..Default::default() });
     source.split(&mut target, "m");

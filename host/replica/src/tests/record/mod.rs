@@ -202,7 +202,7 @@ fn restart_or_hibernation_after_any_entry_gives_same_results() {
         for restart_position in 1..log.len() {
             let mut recorder = Recorder::new(kind);
             for (position, body) in log.iter().enumerate() {
-                check(
+                assert_result_matches(
                     &expected,
                     position,
                     &recorder.append(body.clone()),
@@ -211,7 +211,7 @@ fn restart_or_hibernation_after_any_entry_gives_same_results() {
                 if position == restart_position {
                     for (index, reapplied) in recorder.restart() {
                         let position = usize::try_from(index - 2).expect("small");
-                        check(
+                        assert_result_matches(
                             &expected,
                             position,
                             &reapplied,
@@ -234,12 +234,12 @@ fn random_restarts_and_hibernation_give_same_results() {
         let mut random = Random::new(seed);
         let mut recorder = Recorder::new(kind);
         for (position, body) in log.iter().enumerate() {
-            check(&expected, position, &recorder.append(body.clone()), &format!("{kind}, seed {seed}"));
+            assert_result_matches(&expected, position, &recorder.append(body.clone()), &format!("{kind}, seed {seed}"));
             match random.below(8) {
                 0 => {
                     for (index, reapplied) in recorder.restart() {
                         let position = usize::try_from(index - 2).expect("small");
-                        check(&expected, position, &reapplied, &format!("{kind}, seed {seed}, reapplied"));
+                        assert_result_matches(&expected, position, &reapplied, &format!("{kind}, seed {seed}, reapplied"));
                     }
                 }
                 1 => recorder.host.replica.release_instance(),
@@ -251,6 +251,6 @@ fn random_restarts_and_hibernation_give_same_results() {
 }
 
 #[track_caller]
-fn check(expected: &[String], position: usize, result_text: &str, context: &str) {
+fn assert_result_matches(expected: &[String], position: usize, result_text: &str, context: &str) {
     assert_eq!(format!("{result_text}  asked "), expected[position], "{context}");
 }

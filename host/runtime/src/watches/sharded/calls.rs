@@ -107,7 +107,7 @@ impl Watches {
         let mut replies = if node == cluster.node() {
             self.serve(requests)
         } else {
-            cluster.peers.events(node, requests).await.ok()?
+            cluster.peers.open_event_stream(node, requests).await.ok()?
         };
         Some((replies.next().await?.reply?, replies))
     }
