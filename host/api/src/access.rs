@@ -210,9 +210,9 @@ impl v1::access_server::Access for Api {
         self.handle_with_auth(request, |request, deadline, auth| async move {
             let step = tenancy::security_step(request.step())?;
             if step == SecurityStep::Required && auth.caller().principal == Principal::Anonymous {
-                let why = "authenticate with a cluster admin token first; without one, this change could \
+                let detail = "authenticate with a cluster admin token first; without one, this change could \
                      not be undone";
-                return Err(validate::invalid("step", why));
+                return Err(validate::invalid("step", detail));
             }
             let without: Vec<NodeId> = request.without_nodes.into_iter().map(NodeId).collect();
             self.node.tenants.set_security(step, &without, deadline).await?;

@@ -72,7 +72,7 @@ fn shadow_difference(difference: ShadowDifference) -> v1::UpgradeDifference {
     let shortened = |shortened: Outcome| {
         let shortened = match shortened {
             Outcome::Reply(reply) => Outcome::Reply(truncate(reply)),
-            Outcome::Rejection(why) => Outcome::Rejection(truncate(why)),
+            Outcome::Rejection(payload) => Outcome::Rejection(truncate(payload)),
             other => other,
         };
         outcome(shortened, 0)
@@ -246,7 +246,7 @@ pub(super) fn group(group: &GroupView) -> v1::Group {
         node_alarms: group
             .node_alarms
             .iter()
-            .map(|(node, what)| v1::NodeAlarm { node: node.0, what: what.clone() })
+            .map(|(node, description)| v1::NodeAlarm { node: node.0, what: description.clone() })
             .collect(),
         checkpoints: match group.checkpoints {
             CheckpointMode::Inline => v1::CheckpointMode::Inline,

@@ -48,10 +48,10 @@ pub enum ApiError {
     #[error("the command was not submitted, because an earlier command in the stream failed")]
     EarlierCommandFailed,
     /// The connection failed after the request was forwarded to another node, so the outcome is unknown.
-    #[error("the outcome of the request is unknown: {why}")]
+    #[error("the outcome of the request is unknown: {detail}")]
     ResponseLost {
         /// The message of the transport error.
-        why: String,
+        detail: String,
     },
     /// The group had no leader until the request's deadline.
     #[error("no leader was found for the group within {waited:.1?}")]
@@ -70,10 +70,10 @@ pub enum ApiError {
     #[error("this node requires TLS")]
     TlsRequired,
     /// An upload does not match its header.
-    #[error("invalid upload: {why}")]
+    #[error("invalid upload: {detail}")]
     InvalidUpload {
         /// A description of the mismatch.
-        why: String,
+        detail: String,
     },
 }
 

@@ -168,7 +168,7 @@ fn fork_failed(error: impl Display) -> BackupError {
 fn relayed_error(status: &Status) -> ApiError {
     let message = status.message().to_owned();
     let Some(mut info) = status.get_details_error_info() else {
-        return ApiError::ResponseLost { why: message };
+        return ApiError::ResponseLost { detail: message };
     };
     let [cause, remedy] = [reason::metadata::CAUSE, reason::metadata::CURE]
         .map(|key| info.metadata.remove(key).unwrap_or_default());

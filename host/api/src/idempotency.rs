@@ -11,9 +11,9 @@ pub(super) fn key(headers: &HeaderMap, field: &str) -> Result<String, ApiError> 
     let mut key = field.to_owned();
     for value in headers.get_all(IDEMPOTENCY_KEY) {
         let text = unquote(&String::from_utf8_lossy(value.as_bytes())).ok_or_else(|| {
-            let why =
+            let detail =
                 "a quoted key must end at its closing quote, and may escape only quotes and backslashes";
-            validate::invalid(IDEMPOTENCY_KEY, why)
+            validate::invalid(IDEMPOTENCY_KEY, detail)
         })?;
         // An empty header is refused here. Treating it as absent would make retries unsafe.
         validate::parse::<IdempotencyKey>(IDEMPOTENCY_KEY, &text)?;

@@ -220,8 +220,8 @@ async fn receive_tables(
 }
 
 fn invalid_tables() -> ApiError {
-    let why = format!("expected exactly `tables_bytes`, in parts of 1 to {UPLOAD_CHUNK_BYTES_MAX} bytes");
-    validate::invalid("tables", why)
+    let detail = format!("expected exactly `tables_bytes`, in parts of 1 to {UPLOAD_CHUNK_BYTES_MAX} bytes");
+    validate::invalid("tables", detail)
 }
 
 async fn next_part(parts: &mut Streaming<v1::UploadStateRequest>) -> Result<Part, ApiError> {

@@ -20,10 +20,10 @@ fn redact(text: &mut String) {
 fn redact_plugin_output(error: &mut ApiError) {
     let ApiError::Request(error) = error else { return };
     match error {
-        RequestError::SnapshotFailed { detail: why } | RequestError::ReplicaFailed { detail: why, .. } => redact(why),
+        RequestError::SnapshotFailed { detail } | RequestError::ReplicaFailed { detail, .. } => redact(detail),
         // The text may explain why the plugin cannot load its snapshot. Loading is retried, so the error is
         // not `ReplicaFailed`.
-        RequestError::GroupNotReady { group, detail: why } if *group != GroupId::CATALOG => redact(why),
+        RequestError::GroupNotReady { group, detail } if *group != GroupId::CATALOG => redact(detail),
         _ => {}
     }
 }
@@ -105,11 +105,11 @@ mod tests {
     #[test]
     fn plugin_output_is_redacted_from_errors() {
         const PLUGIN_OUTPUT: &str = "order 7 of ada";
-        let (group, why) = (GroupId(7), || PLUGIN_OUTPUT.to_owned());
+        let (group, output) = (GroupId(7), || PLUGIN_OUTPUT.to_owned());
         for original in [
-            RequestError::SnapshotFailed { detail: why() },
-            RequestError::ReplicaFailed { group, detail: why() },
-            RequestError::GroupNotReady { group, detail: why() },
+            RequestError::SnapshotFailed { detail: output() },
+            RequestError::ReplicaFailed { group, detail: output() },
+            RequestError::GroupNotReady { group, detail: output() },
         ] {
             let mut error = ApiError::from(original);
             assert!(error.to_string().contains(PLUGIN_OUTPUT), "{error}");
@@ -117,7 +117,7 @@ mod tests {
             assert!(!error.to_string().contains(PLUGIN_OUTPUT), "{error}");
         }
         // The catalog runs no plugin, so its errors are not redacted.
-        let mut error = ApiError::from(RequestError::GroupNotReady { group: GroupId::CATALOG, detail: why() });
+        let mut error = ApiError::from(RequestError::GroupNotReady { group: GroupId::CATALOG, detail: output() });
         redact_plugin_output(&mut error);
         assert!(error.to_string().contains(PLUGIN_OUTPUT), "{error}");
     }

@@ -271,11 +271,11 @@ impl Pipeline {
         let command = if group.is_empty() || group == self.group {
             validate::command(command, ticket, &idempotency_key, route)
         } else {
-            let why = format!(
+            let detail = format!(
                 "this stream is bound to group {}; open a separate stream for each group",
                 self.group
             );
-            Err(validate::invalid("group", why))
+            Err(validate::invalid("group", detail))
         };
         // A frozen group or an unfinalized cluster refuses only some kinds of command, so each batch holds
         // one kind. Whether a command follows a failure is known only after the earlier ones are submitted.

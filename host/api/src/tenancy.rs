@@ -31,9 +31,9 @@ pub(super) fn grant(tenant: Option<TenantName>, role: v1::TokenRole) -> Result<G
         (Some(tenant), v1::TokenRole::Publish) => Grant::Tenant { tenant, role: TenantRole::Publish },
         (Some(tenant), v1::TokenRole::Admin) => Grant::Tenant { tenant, role: TenantRole::Admin },
         _ => {
-            let why = "tenant roles are read, write, publish, admin and backup; cluster roles are operator, admin \
+            let detail = "tenant roles are read, write, publish, admin and backup; cluster roles are operator, admin \
                 and backup";
-            return Err(validate::invalid("role", why));
+            return Err(validate::invalid("role", detail));
         }
     })
 }
@@ -111,8 +111,8 @@ pub(super) fn tenant(
 pub(super) fn quotas(quotas: v1::Quotas) -> Result<Quotas, ApiError> {
     let rates_max = Rates { commands: quotas.commands_per_second_max, fuel: quotas.fuel_per_second_max };
     if [rates_max.commands, rates_max.fuel].contains(&Some(0)) {
-        let why = "a rate limit cannot be 0: pause the tenant instead";
-        return Err(validate::invalid("quotas", why));
+        let detail = "a rate limit cannot be 0: pause the tenant instead";
+        return Err(validate::invalid("quotas", detail));
     }
     if quotas.weight.is_some_and(|weight| !WEIGHTS.contains(&weight)) {
         let (minimum, maximum) = (WEIGHTS.start(), WEIGHTS.end());
@@ -128,8 +128,8 @@ pub(super) fn quotas(quotas: v1::Quotas) -> Result<Quotas, ApiError> {
             return Err(validate::invalid("quotas", format!("{name} is given twice, with different values")));
         }
         if max < *bounds.start() {
-            let why = format!("{max} is too low for {name}: the minimum is {}", bounds.start());
-            return Err(validate::invalid("quotas", why));
+            let detail = format!("{max} is too low for {name}: the minimum is {}", bounds.start());
+            return Err(validate::invalid("quotas", detail));
         }
     }
     Ok(Quotas {
@@ -170,9 +170,9 @@ pub(super) fn token(token: &Token) -> v1::Token {
 
 /// Returns this node's policy for clients without a token, and the clients without a token that it has seen.
 pub(super) fn security(node: &NodeHandle) -> v1::GetSecurityResponse {
-    let rights = &node.authorizer;
-    let (since_ms, clients) = rights.anonymous_clients();
-    let step = match rights.security().step {
+    let authorizer = &node.authorizer;
+    let (since_ms, clients) = authorizer.anonymous_clients();
+    let step = match authorizer.security().step {
         SecurityStep::Open => v1::SecurityStep::Open,
         SecurityStep::Listed => v1::SecurityStep::Listed,
         SecurityStep::Required => v1::SecurityStep::Required,
@@ -185,10 +185,10 @@ pub(super) fn security(node: &NodeHandle) -> v1::GetSecurityResponse {
     };
     v1::GetSecurityResponse {
         step: step.into(),
-        is_kept: rights.is_security_persisted(),
+        is_kept: authorizer.is_security_persisted(),
         listed_since_ms: since_ms.unwrap_or_default(),
         clients: clients.into_iter().map(client).collect(),
-        time_ms: rights.time_ms(),
+        time_ms: authorizer.time_ms(),
         nodes_prove: node.config.current().tls.as_ref().is_some_and(TlsSettings::requires_peer_certificates),
     }
 }

@@ -77,7 +77,7 @@ pub(super) async fn receive<T>(
 }
 
 fn upload_broken(cause: &str) -> ApiError {
-    ApiError::InvalidUpload { why: cause.to_owned() }
+    ApiError::InvalidUpload { detail: cause.to_owned() }
 }
 
 fn too_large(bytes: u64, bytes_max: usize) -> ApiError {

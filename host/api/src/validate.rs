@@ -31,8 +31,8 @@ pub(super) fn parse<T: FromStr<Err: Display>>(field: &'static str, text: &str) -
 }
 
 /// Creates an `InvalidArgument` error.
-pub(super) fn invalid(field: &'static str, why: impl Into<String>) -> ApiError {
-    RequestError::InvalidArgument { argument: field, detail: why.into() }.into()
+pub(super) fn invalid(field: &'static str, detail: impl Into<String>) -> ApiError {
+    RequestError::InvalidArgument { argument: field, detail: detail.into() }.into()
 }
 
 /// Validates the tenant filter of a listing. An empty string means all tenants, and returns `None`.
@@ -106,8 +106,8 @@ pub(super) fn consistency(consistency: i32, max_staleness_ms: u64) -> Result<Con
         Ok(v1::Consistency::Local) => Consistency::Local,
         Ok(v1::Consistency::Bounded) => {
             if !(1..=STALENESS_MS_MAX).contains(&max_staleness_ms) {
-                let why = format!("must be 1 to {STALENESS_MS_MAX}, got {max_staleness_ms}");
-                return Err(invalid("max_staleness_ms", why));
+                let detail = format!("must be 1 to {STALENESS_MS_MAX}, got {max_staleness_ms}");
+                return Err(invalid("max_staleness_ms", detail));
             }
             let max_staleness = Duration::from_millis(max_staleness_ms);
             return Ok(Consistency::Bounded { max_staleness });
@@ -178,12 +178,12 @@ pub(super) fn create_group(request: &v1::CreateGroupRequest) -> Result<CreateGro
     let witnesses = match usize::try_from(request.witnesses).unwrap_or(usize::MAX) {
         0 => witness_nodes.len(),
         witnesses if witnesses > REPLICAS_MAX => {
-            let why = format!("{witnesses} requested, but a group can have at most {REPLICAS_MAX} voters");
-            return Err(invalid("witnesses", why));
+            let detail = format!("{witnesses} requested, but a group can have at most {REPLICAS_MAX} voters");
+            return Err(invalid("witnesses", detail));
         }
         witnesses if !witness_nodes.is_empty() && witness_nodes.len() != witnesses => {
-            let why = format!("{} listed for {witnesses} witnesses", witness_nodes.len());
-            return Err(invalid("witness_nodes", why));
+            let detail = format!("{} listed for {witnesses} witnesses", witness_nodes.len());
+            return Err(invalid("witness_nodes", detail));
         }
         witnesses => witnesses,
     };
@@ -194,12 +194,12 @@ pub(super) fn create_group(request: &v1::CreateGroupRequest) -> Result<CreateGro
     };
     if let Some(replicas) = replicas {
         if replicas > REPLICAS_MAX {
-            let why = format!("must be at most {REPLICAS_MAX}, got {replicas}");
-            return Err(invalid("replicas", why));
+            let detail = format!("must be at most {REPLICAS_MAX}, got {replicas}");
+            return Err(invalid("replicas", detail));
         }
         if !nodes.is_empty() && nodes.len() != replicas {
-            let why = format!("{} listed for {replicas} replicas", nodes.len());
-            return Err(invalid("nodes", why));
+            let detail = format!("{} listed for {replicas} replicas", nodes.len());
+            return Err(invalid("nodes", detail));
         }
     }
     let limits = GroupLimits::from(request.limits.unwrap_or_default());

@@ -22,7 +22,7 @@ pub(super) async fn response(verified: Verification) -> v1::VerifyUpgradeRespons
             response.descriptions_compared = true;
             response.breaking_changes = changes.into_iter().take(BREAKING_CHANGES_MAX).map(to_wire).collect();
         }
-        Err(why) => response.comparison_failure = Some(why),
+        Err(detail) => response.comparison_failure = Some(detail),
     }
     response
 }
@@ -39,8 +39,8 @@ fn description(version: &str, reply: Option<Bytes>) -> Result<Option<Description
     match reply.map(|json| Description::parse(&json)) {
         Some(Ok(description)) => Ok(Some(description)),
         None | Some(Err(ParseError::NotADescription(_))) => Ok(None),
-        Some(Err(ParseError::Invalid(why))) => {
-            Err(format!("the description of the {version} version is invalid: {why}"))
+        Some(Err(ParseError::Invalid(detail))) => {
+            Err(format!("the description of the {version} version is invalid: {detail}"))
         }
     }
 }

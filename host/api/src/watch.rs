@@ -24,8 +24,8 @@ pub(super) type Responses = BoxStream<'static, Result<v1::WatchResponse, Status>
 /// Validates a topic filter.
 pub(super) fn topics(topics: Vec<String>) -> Result<Topics, ApiError> {
     if topics.len() > WATCH_TOPICS_MAX {
-        let why = format!("got {} topics, but at most {WATCH_TOPICS_MAX} are allowed", topics.len());
-        return Err(validate::invalid("topics", why));
+        let detail = format!("got {} topics, but at most {WATCH_TOPICS_MAX} are allowed", topics.len());
+        return Err(validate::invalid("topics", detail));
     }
     Ok(topics.into_iter().collect())
 }

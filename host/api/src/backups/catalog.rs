@@ -73,18 +73,18 @@ pub(super) fn settings(state: &CatalogState) -> v1::ClusterSettings {
 /// `seen` or cannot be rolled back.
 fn versions(state: &CatalogState, id: GroupId, seen: &mut BTreeSet<GroupId>) -> Option<v1::GroupVersions> {
     let group = state.group(id)?;
-    let whole = state.sharded_of(group).map_or(group, |sharded| &sharded.record);
-    let previous = whole.previous_plugins();
-    if previous.is_empty() || !seen.insert(whole.id) {
+    let top_level = state.sharded_of(group).map_or(group, |sharded| &sharded.record);
+    let previous = top_level.previous_plugins();
+    if previous.is_empty() || !seen.insert(top_level.id) {
         return None;
     }
     let recent = previous[previous.len().saturating_sub(UPGRADES_MAX)..].iter().copied();
-    let plugins = recent.chain([&whole.plugin]).map(|reference| v1::PluginIdentity {
+    let plugins = recent.chain([&top_level.plugin]).map(|reference| v1::PluginIdentity {
         digest: (state.plugin(reference))
             .map_or_else(Bytes::new, |plugin| Bytes::copy_from_slice(plugin.digest.as_bytes())),
         reference: reference.to_string(),
     });
-    Some(v1::GroupVersions { group: whole.id.0, plugins: plugins.collect() })
+    Some(v1::GroupVersions { group: top_level.id.0, plugins: plugins.collect() })
 }
 
 fn exported_group(state: &CatalogState, group: &GroupView) -> v1::Group {

@@ -25,8 +25,8 @@ pub(super) fn holder(name: &str) -> Result<Option<Arc<str>>, ApiError> {
 
 pub(super) fn cursors(cursors: &[v1::FollowCursor]) -> Result<Vec<FollowCursor>, ApiError> {
     if cursors.len() > CURSORS_MAX {
-        let why = format!("got {} cursors, but at most {CURSORS_MAX} are allowed", cursors.len());
-        return Err(validate::invalid("cursors", why));
+        let detail = format!("got {} cursors, but at most {CURSORS_MAX} are allowed", cursors.len());
+        return Err(validate::invalid("cursors", detail));
     }
     cursors.iter().map(cursor).collect()
 }

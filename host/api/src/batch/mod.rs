@@ -221,7 +221,7 @@ impl BatchStream {
         let known = self.node.routing.resolve_locally(&name);
         let alone = commands
             .extract_if(.., |batched| known.is_none() || !self.node.requests.is_available(&batched.command));
-        let alone: Vec<_> = alone.map(|command| self.submit_alone(name.clone(), command)).collect();
+        let alone: Vec<_> = alone.map(|command| self.submit_unbatched(name.clone(), command)).collect();
         self.unbatched_count += alone.len();
         self.unbatched.extend(alone);
         let Some(known) = known else { return };
@@ -235,7 +235,7 @@ impl BatchStream {
 
     /// Submits one command outside a batch, after refreshing the catalog. The newer catalog may contain the
     /// command's group, or the protocol level that the command needs.
-    fn submit_alone(
+    fn submit_unbatched(
         &self,
         name: Allowed<GroupName>,
         command: BatchedCommand,

@@ -208,16 +208,16 @@ impl Acceptor {
         }
     }
 
-    fn refuse(&mut self, why: &str) {
+    fn refuse(&mut self, cause: &str) {
         self.refused_since_log += 1;
         let since = *self.refused_since.get_or_insert_with(Instant::now);
         if since.elapsed() >= SUSTAINED_REFUSAL {
             self.is_refusing.send_if_modified(|is_refusing| !mem::replace(is_refusing, true));
         }
-        self.log_refusals(why);
+        self.log_refusals(cause);
     }
 
-    fn log_refusals(&mut self, why: &str) {
+    fn log_refusals(&mut self, cause: &str) {
         if self.last_logged.is_some_and(|last_logged| last_logged.elapsed() < LOG_INTERVAL) {
             return;
         }
@@ -230,7 +230,7 @@ impl Acceptor {
             max,
             refused,
             closed,
-            "refused new connections or closed idle ones: {why}; the connection limit depends on the \
+            "refused new connections or closed idle ones: {cause}; the connection limit depends on the \
              open file limit (`ulimit -n`)"
         );
     }

@@ -55,8 +55,8 @@ impl HttpCaller {
             Some(value) => match value.to_str().ok().and_then(|value| value.parse().ok()) {
                 Some(milliseconds) => Some(Duration::from_millis(milliseconds)),
                 None => {
-                    let why = "must be a number of milliseconds";
-                    return Err(HttpError::invalid(StatusCode::BAD_REQUEST, TIMEOUT_HEADER, why));
+                    let detail = "must be a number of milliseconds";
+                    return Err(HttpError::invalid(StatusCode::BAD_REQUEST, TIMEOUT_HEADER, detail));
                 }
             },
         };

@@ -66,7 +66,7 @@ fn parse_session(text: &str) -> Option<v1::SessionId> {
 }
 
 pub(super) fn parse_ticket(headers: &HeaderMap) -> Result<Option<v1::Ticket>, HttpError> {
-    let invalid = |field, why: &str| HttpError::invalid(StatusCode::BAD_REQUEST, field, why);
+    let invalid = |field, detail: &str| HttpError::invalid(StatusCode::BAD_REQUEST, field, detail);
     let Some(ticket) = headers.get(TICKET_HEADER) else { return Ok(None) };
     let parsed = ticket.to_str().ok().and_then(|ticket| {
         let (session_text, sequence) = ticket.rsplit_once('.')?;
@@ -139,8 +139,8 @@ impl HttpApi {
     ) -> Result<HttpResponse, HttpError> {
         let (caller, ticket) = (self.caller(parts)?, parse_ticket(&parts.headers)?);
         if query_string(parts).iter().any(|(name, _)| !route::PARAMETERS.contains(&name.as_str())) {
-            let why = "the supported parameters are `key`, `key_hex` and `before`";
-            return Err(HttpError::invalid(StatusCode::BAD_REQUEST, "the query string", why));
+            let detail = "the supported parameters are `key`, `key_hex` and `before`";
+            return Err(HttpError::invalid(StatusCode::BAD_REQUEST, "the query string", detail));
         }
         let mut route = route(parts)?;
         let idempotency_key = idempotency::key(&parts.headers, "")?;
@@ -193,7 +193,7 @@ impl HttpApi {
         let caller = self.caller(parts)?;
         let (mut consistency, mut max_staleness_ms) = (Consistency::Unspecified, 0);
         for (name, value) in query_string(parts) {
-            let invalid = |field, why: &str| Err(HttpError::invalid(StatusCode::BAD_REQUEST, field, why));
+            let invalid = |field, detail: &str| Err(HttpError::invalid(StatusCode::BAD_REQUEST, field, detail));
             match name.as_str() {
                 "consistency" => {
                     let known = Consistency::from_str_name(&format!("CONSISTENCY_{}", value.to_uppercase()));
@@ -252,8 +252,8 @@ impl HttpApi {
         body: Body,
     ) -> Result<HttpResponse, HttpError> {
         let caller = self.caller(parts)?;
-        let why = "this route has no body; pass `timeout_ms` in the query string";
-        let unexpected = || HttpError::invalid(StatusCode::BAD_REQUEST, "the body", why);
+        let detail = "this route has no body; pass `timeout_ms` in the query string";
+        let unexpected = || HttpError::invalid(StatusCode::BAD_REQUEST, "the body", detail);
         let body = body::read(body, EMPTY_BODY_BYTES_MAX, caller.deadline, unexpected).await?;
         if !matches!(body.trim_ascii(), b"" | b"{}" | b"null") {
             return Err(unexpected());
@@ -263,8 +263,8 @@ impl HttpApi {
             timeout_ms = match value.parse() {
                 Ok(milliseconds) if name == "timeout_ms" => milliseconds,
                 _ => {
-                    let why = "the only supported parameter is `timeout_ms`, a number of milliseconds";
-                    return Err(HttpError::invalid(StatusCode::BAD_REQUEST, "the query string", why));
+                    let detail = "the only supported parameter is `timeout_ms`, a number of milliseconds";
+                    return Err(HttpError::invalid(StatusCode::BAD_REQUEST, "the query string", detail));
                 }
             };
         }
@@ -286,8 +286,8 @@ impl HttpApi {
     ) -> Result<HttpResponse, HttpError> {
         let caller = self.caller(parts)?;
         let Some(session) = parse_session(id) else {
-            let why = "expected a session ID, such as 5.17";
-            return Err(HttpError::invalid(StatusCode::BAD_REQUEST, "the path", why));
+            let detail = "expected a session ID, such as 5.17";
+            return Err(HttpError::invalid(StatusCode::BAD_REQUEST, "the path", detail));
         };
         let message = v1::CloseSessionRequest { group, session: Some(session) }.encode_to_vec();
         let path = method_path("/quorate.v1.Commands/CloseSession");

@@ -91,8 +91,8 @@ impl From<ApiError> for HttpError {
 
 impl HttpError {
     /// Creates an `INVALID_ARGUMENT` error about `field`, with the given HTTP status code.
-    pub(super) fn invalid(http_code: StatusCode, field: &'static str, why: impl Into<String>) -> Self {
-        Self { http_code, ..validate::invalid(field, why).into() }
+    pub(super) fn invalid(http_code: StatusCode, field: &'static str, detail: impl Into<String>) -> Self {
+        Self { http_code, ..validate::invalid(field, detail).into() }
     }
 
     /// Replaces the HTTP status code.

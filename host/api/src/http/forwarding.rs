@@ -143,7 +143,7 @@ fn unknown_outcome_error(status: &Status) -> Option<HttpError> {
     match status.get_details_error_info() {
         Some(info) => (info.reason == reason::OUTCOME_UNKNOWN).then(|| status.clone().into()),
         None if never_processed(status) => None,
-        None => Some(ApiError::ResponseLost { why: status.message().to_owned() }.into()),
+        None => Some(ApiError::ResponseLost { detail: status.message().to_owned() }.into()),
     }
 }
 
@@ -208,7 +208,7 @@ impl HttpApi {
             let leader = match next {
                 NextStep::ReturnError => return Err(unknown.unwrap_or_else(|| status.into())),
                 NextStep::OutcomeUnknown => {
-                    return Err(ApiError::ResponseLost { why: status.message().to_owned() }.into());
+                    return Err(ApiError::ResponseLost { detail: status.message().to_owned() }.into());
                 }
                 NextStep::RetryAt(leader) => match &caller.redirect_path {
                     Some(path) => {

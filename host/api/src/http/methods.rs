@@ -96,21 +96,21 @@ impl HttpApi {
         body: Body,
     ) -> Result<HttpResponse, HttpError> {
         if !accepts_json(method) {
-            let why = "imports and streaming methods require gRPC; see /openapi.json for the HTTP routes for \
+            let detail = "imports and streaming methods require gRPC; see /openapi.json for the HTTP routes for \
                 commands, events and plugins";
-            return Err(HttpError::invalid(StatusCode::NOT_IMPLEMENTED, "the method", why));
+            return Err(HttpError::invalid(StatusCode::NOT_IMPLEMENTED, "the method", detail));
         }
         let is_json = |content: &str| {
             content.split(';').next().is_some_and(|content| content.trim().eq_ignore_ascii_case(JSON))
         };
         if !parts.headers.get(CONTENT_TYPE).and_then(|content| content.to_str().ok()).is_some_and(is_json) {
-            let why = "this route requires JSON with `Content-Type: application/json`";
-            return Err(HttpError::invalid(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body", why));
+            let detail = "this route requires JSON with `Content-Type: application/json`";
+            return Err(HttpError::invalid(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body", detail));
         }
         let caller = HttpCaller::from_parts(parts, &self.node.config, None)?;
         let too_large = || {
-            let why = format!("exceeds the limit of {JSON_BYTES_MAX} bytes");
-            HttpError::invalid(StatusCode::PAYLOAD_TOO_LARGE, "the body", why)
+            let detail = format!("exceeds the limit of {JSON_BYTES_MAX} bytes");
+            HttpError::invalid(StatusCode::PAYLOAD_TOO_LARGE, "the body", detail)
         };
         let json = body::read(body, JSON_BYTES_MAX, caller.deadline, too_large).await?;
         let message = from_json(method.input(), &json)

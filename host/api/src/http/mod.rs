@@ -139,8 +139,8 @@ impl HttpApi {
             self.check_origin(&parts.uri, &parts.headers)?;
         }
         let Some(resource) = resource else {
-            let why = format!("no route matches {}; /openapi.json lists all routes", parts.uri.path());
-            return Err(HttpError::invalid(StatusCode::NOT_FOUND, "the path", why));
+            let detail = format!("no route matches {}; /openapi.json lists all routes", parts.uri.path());
+            return Err(HttpError::invalid(StatusCode::NOT_FOUND, "the path", detail));
         };
         if let Some(response) = self.preflight_response(&parts.method, &parts.headers) {
             return Ok(response);
@@ -224,8 +224,8 @@ fn check_header_size(headers: &HeaderMap) -> Result<(), HttpError> {
     if bytes <= HEADER_BYTES_MAX {
         return Ok(());
     }
-    let why = format!("its size of {bytes} bytes exceeds the limit of {HEADER_BYTES_MAX}");
-    Err(HttpError::invalid(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, "the header section", why))
+    let detail = format!("its size of {bytes} bytes exceeds the limit of {HEADER_BYTES_MAX}");
+    Err(HttpError::invalid(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, "the header section", detail))
 }
 
 /// Refuses an encoded or compressed body, because the plugin would receive the bytes undecoded.
@@ -248,8 +248,8 @@ fn check_encoding(headers: &HeaderMap) -> Result<(), HttpError> {
     {
         return Ok(());
     }
-    let why = "compression is not supported; send the body without `Content-Encoding`";
-    Err(HttpError::invalid(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body", why))
+    let detail = "compression is not supported; send the body without `Content-Encoding`";
+    Err(HttpError::invalid(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body", detail))
 }
 
 /// Builds the response to a health probe, which reveals nothing but the result.
@@ -262,10 +262,10 @@ pub(super) fn probe_response(is_ok: bool) -> HttpResponse {
 }
 
 fn method_not_allowed(method: &Method) -> HttpResponse {
-    let why = format!("this route requires {method}");
+    let detail = format!("this route requires {method}");
     with_allow_header(
         method,
-        HttpError::invalid(StatusCode::METHOD_NOT_ALLOWED, "the method", why).into_response(),
+        HttpError::invalid(StatusCode::METHOD_NOT_ALLOWED, "the method", detail).into_response(),
     )
 }
 

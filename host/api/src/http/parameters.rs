@@ -22,8 +22,8 @@ const TICKET_UNSUPPORTED: &str =
 const KEY_UNSUPPORTED: &str = "only /v1/groups/TENANT/GROUP/commands and gRPC's `Submit` accept this header; \
     commands in JSON and in streams have an `idempotency_key` field instead";
 
-fn refuse(field: &'static str, why: impl Into<String>) -> Result<(), HttpError> {
-    Err(HttpError::invalid(StatusCode::BAD_REQUEST, field, why))
+fn refuse(field: &'static str, detail: impl Into<String>) -> Result<(), HttpError> {
+    Err(HttpError::invalid(StatusCode::BAD_REQUEST, field, detail))
 }
 
 /// Checks an HTTP request. Routes that have query parameters check the names and values themselves.

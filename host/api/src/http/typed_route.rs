@@ -125,8 +125,8 @@ impl HttpApi {
             // On a busy node, the query may time out. That must not be mistaken for a plugin without a
             // description.
             Some(Outcome::Trapped(trap)) if trap.kind() == v1::TrapKind::Watchdog => {
-                let why = "the plugin did not describe itself in time";
-                return Err(HttpError::invalid(StatusCode::SERVICE_UNAVAILABLE, "the routing key", why));
+                let detail = "the plugin did not describe itself in time";
+                return Err(HttpError::invalid(StatusCode::SERVICE_UNAVAILABLE, "the routing key", detail));
             }
             _ => None,
         })

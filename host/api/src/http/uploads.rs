@@ -59,8 +59,8 @@ impl HttpApi {
     ) -> Result<HttpResponse, HttpError> {
         let caller = HttpCaller::from_parts(parts, &self.node.config, Some(UPLOAD_TIMEOUT_DEFAULT))?;
         let Some(size_bytes) = body.size_hint().exact() else {
-            let why = "the `Content-Length` header is required";
-            return Err(HttpError::invalid(StatusCode::LENGTH_REQUIRED, "the body", why));
+            let detail = "the `Content-Length` header is required";
+            return Err(HttpError::invalid(StatusCode::LENGTH_REQUIRED, "the body", detail));
         };
         let header = UploadPluginHeader { reference, size_bytes, digest: Bytes::new() };
         let messages = stream::once(future::ready(encode_part(Part::Header(header)))).chain(chunks(body));

@@ -40,16 +40,16 @@ pub(super) fn request(group: String, parts: &Parts) -> Result<v1::WatchRequest, 
                 .extend(validate::parse::<bool>("from_oldest", &value)?.then_some(Start::FromOldest(true))),
             "consumer" => starts.push(Start::Consumer(value)),
             _ => {
-                let why = "the supported parameters are `topic`, which can be repeated, `key`, `key_hex`, `after`, `after_index`, \
+                let detail = "the supported parameters are `topic`, which can be repeated, `key`, `key_hex`, `after`, `after_index`, \
                     `from_oldest`, `consumer` and `progress`";
-                return Err(validate::invalid("the query string", why));
+                return Err(validate::invalid("the query string", detail));
             }
         }
     }
     request.start = starts.pop();
     if !starts.is_empty() {
-        let why = "give at most one of `after`, `after_index`, `from_oldest` and `consumer`";
-        return Err(validate::invalid("the query string", why));
+        let detail = "give at most one of `after`, `after_index`, `from_oldest` and `consumer`";
+        return Err(validate::invalid("the query string", detail));
     }
     Ok(request)
 }

@@ -105,10 +105,10 @@ pub(super) async fn permissions(
 ) -> Result<v1::GetPermissionsResponse, ApiError> {
     let (node, caller) = (&call.api.node, call.auth.caller());
     let state = node.tenants.local_state();
-    let methods = Action::ALL.iter().map(|act| v1::MethodPermission {
-        method: act.method().to_owned(),
-        allowed: node.authorizer.is_allowed(&caller, *act),
-        roles: act.roles().map(str::to_owned).collect(),
+    let methods = Action::ALL.iter().map(|action| v1::MethodPermission {
+        method: action.method().to_owned(),
+        allowed: node.authorizer.is_allowed(&caller, *action),
+        roles: action.roles().map(str::to_owned).collect(),
     });
     Ok(v1::GetPermissionsResponse {
         token: node.authorizer.token_of(&caller).as_ref().map(tenancy::token),

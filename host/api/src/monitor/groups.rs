@@ -43,8 +43,8 @@ impl<'a> Row<'a> {
             return observations.status(self.record);
         }
         let mut status = GroupStatus::default();
-        for (place, range) in self.parts.iter().enumerate() {
-            status.add_range(&observations.status(range), place >= self.owners);
+        for (index, range) in self.parts.iter().enumerate() {
+            status.add_range(&observations.status(range), index >= self.owners);
         }
         status
     }

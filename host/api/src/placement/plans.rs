@@ -165,7 +165,7 @@ fn health(health: NodeHealth) -> v1::NodeHealth {
 }
 
 fn node(node: &NodeOverview) -> v1::PlacementNode {
-    let NodeOverview { facts, stats: figures, .. } = node;
+    let NodeOverview { facts, stats, .. } = node;
     v1::PlacementNode {
         id: facts.id.0,
         labels: messages::labels(&facts.labels),
@@ -175,11 +175,11 @@ fn node(node: &NodeOverview) -> v1::PlacementNode {
         draining: matches!(facts.intent, NodeIntent::Drain { .. }),
         uptime_ms: node.uptime_ms.unwrap_or_default(),
         silent_ms: node.silent_ms,
-        replicas: figures.replicas,
-        leaders: figures.leaders,
-        state_bytes: figures.bytes,
-        command_load: figures.command_load,
-        query_load: figures.query_load,
+        replicas: stats.replicas,
+        leaders: stats.leaders,
+        state_bytes: stats.bytes,
+        command_load: stats.command_load,
+        query_load: stats.query_load,
         disk_capacity_bytes: facts.disk.map_or(0, |disk| disk.capacity_bytes),
         disk_used_bytes: facts.disk.map_or(0, |disk| disk.used_bytes),
     }

@@ -48,10 +48,10 @@ fn examples() -> Vec<ApiError> {
         ApiError::MessageTooLarge { is_query: true, bytes_max: 1 },
         ApiError::MessageTooLarge { is_query: false, bytes_max: 1 },
         ApiError::EarlierCommandFailed,
-        ApiError::ResponseLost { why: text() },
+        ApiError::ResponseLost { detail: text() },
         ApiError::NoLeader { waited: Duration::from_secs(1) },
         ApiError::OriginRefused { subject: text() },
-        ApiError::InvalidUpload { why: text() },
+        ApiError::InvalidUpload { detail: text() },
     ]);
     examples
 }

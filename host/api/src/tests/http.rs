@@ -135,7 +135,7 @@ async fn invalid_requests_are_refused_before_the_body_is_read() {
     let server = serve(&["acme/there"]).await;
     let (status, error) = call(&server, "Groups/List", r#"{"tenants": "acme"}"#).await;
     assert_eq!((status, &error["reason"]), (400, &"INVALID_ARGUMENT".into()));
-    assert!(error["message"].as_str().is_some_and(|why| why.contains("tenants")), "{error}");
+    assert!(error["message"].as_str().is_some_and(|message| message.contains("tenants")), "{error}");
     let response = send_request(&server.address, "POST /quorate.v1.Groups/List", "", b"{}").await;
     assert_eq!(response.status, 415, "a web page can send this without a preflight: {response:?}");
     // No body follows, so a node that waited for it would never respond.

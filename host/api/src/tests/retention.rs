@@ -39,7 +39,7 @@ impl Watcher {
         Ok(Self { started, messages })
     }
 
-    async fn at(server: &TestServer, start: Start) -> Result<Self, String> {
+    async fn open_at(server: &TestServer, start: Start) -> Result<Self, String> {
         Self::open(server, Some(start), false).await
     }
 
@@ -84,9 +84,9 @@ async fn a_watch_catches_up_and_follows_until_retention_is_disabled() {
     server.create_retaining_group(GROUP, 1 << 20).await;
     let mut early = Watcher::open(&server, None, false).await.unwrap();
     emit(&server, 0..1_500).await;
-    let mut late = Watcher::at(&server, Start::FromOldest(true)).await.unwrap();
+    let mut late = Watcher::open_at(&server, Start::FromOldest(true)).await.unwrap();
     let (_, cursor) = tokio::join!(emit(&server, 1_500..3_000), late.receive(0..2_990));
-    let mut resumed = Watcher::at(&server, Start::After(cursor.clone())).await.unwrap();
+    let mut resumed = Watcher::open_at(&server, Start::After(cursor.clone())).await.unwrap();
     assert_eq!(resumed.started, v1::WatchStarted { cursor: cursor.clone(), retained: true });
     assert_eq!(resumed.receive(2_990..3_000).await, early.receive(0..3_000).await);
 
@@ -99,7 +99,7 @@ async fn a_watch_catches_up_and_follows_until_retention_is_disabled() {
         (Start::FromOldest(true), reason::EVENTS_NOT_RETAINED),
         (Start::FromOldest(false), reason::INVALID_ARGUMENT),
     ] {
-        assert_eq!(Watcher::at(&server, start).await.unwrap_err(), expected);
+        assert_eq!(Watcher::open_at(&server, start).await.unwrap_err(), expected);
     }
 }
 
@@ -107,12 +107,12 @@ async fn a_watch_catches_up_and_follows_until_retention_is_disabled() {
 async fn deleting_a_group_ends_its_watches_and_invalidates_its_cursors() {
     let server = serve(&[]).await;
     server.create_retaining_group(GROUP, 1 << 20).await;
-    let mut watcher = Watcher::at(&server, Start::FromOldest(true)).await.unwrap();
+    let mut watcher = Watcher::open_at(&server, Start::FromOldest(true)).await.unwrap();
     delete(&server, GROUP).await;
     assert_eq!(watcher.next().await.unwrap_err(), reason::GROUP_NOT_FOUND);
     server.create_retaining_group(GROUP, 1 << 20).await;
     assert_eq!(
-        Watcher::at(&server, Start::After(watcher.started.cursor)).await.unwrap_err(),
+        Watcher::open_at(&server, Start::After(watcher.started.cursor)).await.unwrap_err(),
         reason::CURSOR_UNKNOWN
     );
 }
@@ -127,7 +127,7 @@ async fn without_retention_cursors_resume_or_report_a_gap_and_progress_is_opt_in
     let mut resumed = Watcher::open(&server, Some(Start::After(first)), true).await.unwrap();
     let cursor = resumed.receive(1..3).await;
     assert_eq!(resumed.next().await, Ok(Message::Progress(v1::WatchProgress { cursor })));
-    let mut lost = Watcher::at(&server, Start::After(plain.started.cursor.clone())).await.unwrap();
+    let mut lost = Watcher::open_at(&server, Start::After(plain.started.cursor.clone())).await.unwrap();
     assert_eq!(lost.next().await, Ok(Message::Missed(v1::EventsMissed { count: 0 })));
     emit(&server, 3..4).await;
     plain.receive(1..4).await;
@@ -138,7 +138,7 @@ async fn without_retention_cursors_resume_or_report_a_gap_and_progress_is_opt_in
 async fn a_consumer_holds_events_until_it_acknowledges_them() {
     let server = serve(&[]).await;
     server.create_retaining_group(GROUP, 1_024).await;
-    let consume = async || Watcher::at(&server, Start::Consumer("billing".into())).await;
+    let consume = async || Watcher::open_at(&server, Start::Consumer("billing".into())).await;
     let nearly_full = async || value(&scrape(&server).await, "quorate_groups_stream_nearly_full");
     assert_eq!(billing(&server, "Create", json!({})).await, json!({ "created": true }));
     assert_eq!(billing(&server, "Create", json!({})).await, json!({}));
@@ -162,7 +162,7 @@ async fn a_consumer_holds_events_until_it_acknowledges_them() {
     emit(&server, 500..502).await;
     consume().await.unwrap().receive(500..502).await;
     assert_eq!(
-        Watcher::at(&server, Start::After(watcher.started.cursor)).await.unwrap_err(),
+        Watcher::open_at(&server, Start::After(watcher.started.cursor)).await.unwrap_err(),
         reason::EVENTS_GONE
     );
 
@@ -184,7 +184,7 @@ async fn consumers_work_in_a_frozen_and_paused_group() {
     json_call(&server, "Access/PauseGroup", json!({ "name": GROUP, "paused": true })).await;
     assert_eq!(emit(&server, 0..1).await, [reason::PAUSED]);
     assert_eq!(billing(&server, "Create", json!({})).await, json!({ "created": true }));
-    let cursor = Watcher::at(&server, Start::Consumer("billing".into())).await.unwrap().started.cursor;
+    let cursor = Watcher::open_at(&server, Start::Consumer("billing".into())).await.unwrap().started.cursor;
     assert_eq!(billing(&server, "Acknowledge", json!({ "cursor": cursor })).await, json!({}));
 }
 

@@ -190,12 +190,12 @@ impl<'a> Tokens<'a> {
     /// Returns the name and token of each kind of caller, with the reason why `action` must be denied to it,
     /// if any.
     fn expected_denials(&self, action: Action) -> Vec<(String, &str, Option<&'static str>)> {
-        let needs = action.requirement();
+        let requirement = action.requirement();
         let refused = |is_allowed: bool| (!is_allowed).then_some(reason::PERMISSION_DENIED);
-        let missing = (needs != Requirement::Nothing).then_some(reason::TOKEN_MISSING);
+        let missing = (requirement != Requirement::Nothing).then_some(reason::TOKEN_MISSING);
         let mut all = vec![("a client without a token".to_owned(), "", missing)];
         for (role, token) in &self.tenant_tokens {
-            let is_allowed = match needs {
+            let is_allowed = match requirement {
                 Requirement::Nothing | Requirement::Token => true,
                 Requirement::Role(minimum) | Requirement::RoleOrOperator(minimum) => *role >= minimum,
                 Requirement::Operator | Requirement::ClusterAdmin => false,
@@ -205,10 +205,10 @@ impl<'a> Tokens<'a> {
             let is_allowed = is_allowed && !matches!(action, Action::CreateToken | Action::RecordBackup);
             all.push((role.to_string(), token.as_str(), refused(is_allowed)));
         }
-        let is_allowed = !matches!(needs, Requirement::Role(_) | Requirement::ClusterAdmin);
+        let is_allowed = !matches!(requirement, Requirement::Role(_) | Requirement::ClusterAdmin);
         all.push(("operator".to_owned(), self.operator.as_str(), refused(is_allowed)));
         let is_allowed =
-            matches!(needs, Requirement::Nothing | Requirement::Token) || BACKUP_ACTIONS.contains(&action);
+            matches!(requirement, Requirement::Nothing | Requirement::Token) || BACKUP_ACTIONS.contains(&action);
         all.push((
             "backup of a tenant".to_owned(),
             self.tenant_backup.as_str(),
@@ -233,8 +233,8 @@ async fn every_method_admits_exactly_the_permitted_roles() {
     cluster.require_tokens().await;
     for action in Action::ALL {
         let method = action.method();
-        for (who, token, refused) in tokens.expected_denials(*action) {
-            assert_eq!(cluster.denied(method, token).await.as_deref(), refused, "{method} as {who}");
+        for (caller, token, refused) in tokens.expected_denials(*action) {
+            assert_eq!(cluster.denied(method, token).await.as_deref(), refused, "{method} as {caller}");
         }
     }
 }
@@ -253,11 +253,11 @@ async fn raw_http_routes_admit_exactly_the_permitted_roles() {
     let tokens = Tokens::create(&cluster).await;
     cluster.require_tokens().await;
     for (_, request_line, action) in MAPPED_ROUTES {
-        for (who, token, refused) in tokens.expected_denials(action) {
+        for (caller, token, refused) in tokens.expected_denials(action) {
             assert_eq!(
                 cluster.denied_over_http(request_line, token).await.as_deref(),
                 refused,
-                "{request_line} as {who}"
+                "{request_line} as {caller}"
             );
         }
     }

@@ -78,7 +78,7 @@ impl FakeGroup {
         self.release.notify_waiters();
     }
 
-    fn into_finder(self) -> GroupResolver {
+    fn into_resolver(self) -> GroupResolver {
         Box::new(move |name: GroupName| {
             let submit: Box<dyn Submitter> =
                 Box::new(FakeSubmitter { group: self, unanswered: FuturesUnordered::new() });
@@ -127,7 +127,7 @@ impl Client {
         let (requests, stream) = mpsc::unbounded_channel();
         let stream = UnboundedReceiverStream::new(stream);
         let responses =
-            submit_stream::start(group.clone().into_finder(), in_flight_max, &gate, stream).expect("open");
+            submit_stream::start(group.clone().into_resolver(), in_flight_max, &gate, stream).expect("open");
         Self { group, requests: Some(requests), responses, gate, sequence: 0 }
     }
 

@@ -195,7 +195,7 @@ impl Action {
     #[must_use]
     pub fn from_path(path: &str) -> Option<Self> {
         let method = path.strip_prefix('/')?;
-        Self::ALL.iter().copied().find(|act| act.method() == method)
+        Self::ALL.iter().copied().find(|action| action.method() == method)
     }
 
     /// Classifies the calls that are rate limited. Returns `None` for calls that are never delayed.

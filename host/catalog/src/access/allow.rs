@@ -101,11 +101,11 @@ pub enum Denied {
     #[error("this cluster requires a token")]
     TokenMissing,
     /// The token is unknown, revoked or expired.
-    #[error("the token is not valid: {why}")]
-    TokenInvalid { why: &'static str },
+    #[error("the token is not valid: {cause}")]
+    TokenInvalid { cause: &'static str },
     /// The token's role does not permit the action.
-    #[error("the token has the role {grant}, but this action requires {needs}")]
-    InsufficientRole { grant: Grant, needs: Requirement },
+    #[error("the token has the role {grant}, but this action requires {requirement}")]
+    InsufficientRole { grant: Grant, requirement: Requirement },
     /// The resource is outside the token's tenant. This does not reveal whether the resource exists.
     #[error("the token belongs to tenant {own}, and cannot access resources outside it")]
     OtherTenant { own: TenantName },
@@ -118,7 +118,7 @@ pub enum Denied {
     Paused { name: GroupName },
 }
 
-const REVOKED: Denied = Denied::TokenInvalid { why: "it was revoked" };
+const REVOKED: Denied = Denied::TokenInvalid { cause: "it was revoked" };
 
 impl CatalogState {
     /// Checks that the caller may perform an action on a resource.
@@ -165,7 +165,7 @@ impl CatalogState {
             Principal::Token(id) => {
                 let token = self.access().token(id).ok_or(REVOKED)?;
                 if token.expires_ms.is_some_and(|expires_ms| expires_ms <= context.time_ms) {
-                    return Err(Denied::TokenInvalid { why: "it has expired" });
+                    return Err(Denied::TokenInvalid { cause: "it has expired" });
                 }
                 Ok(Some(&token.grant))
             }
@@ -241,8 +241,8 @@ impl CatalogState {
 }
 
 fn check_grant(grant: &Grant, action: Action, scope: ResourceScope<'_>) -> Result<(), Denied> {
-    let needs = action.requirement();
-    let has_role = match (grant, needs) {
+    let requirement = action.requirement();
+    let has_role = match (grant, requirement) {
         (Grant::Admin, _) | (_, Requirement::Nothing | Requirement::Token) => return Ok(()),
         (Grant::Operator, Requirement::Operator | Requirement::RoleOrOperator(_)) => true,
         (
@@ -253,7 +253,7 @@ fn check_grant(grant: &Grant, action: Action, scope: ResourceScope<'_>) -> Resul
         _ => false,
     };
     if !has_role {
-        return Err(Denied::InsufficientRole { grant: grant.clone(), needs });
+        return Err(Denied::InsufficientRole { grant: grant.clone(), requirement });
     }
     let Some(own_tenant) = grant.tenant() else { return Ok(()) };
     let is_own = match scope {
@@ -261,7 +261,7 @@ fn check_grant(grant: &Grant, action: Action, scope: ResourceScope<'_>) -> Resul
         ResourceScope::Tenant(tenant) => tenant == own_tenant.as_str(),
         ResourceScope::Group(name) => name.tenant() == own_tenant.as_str(),
         ResourceScope::Cluster => {
-            return Err(Denied::InsufficientRole { grant: grant.clone(), needs: Requirement::ClusterAdmin });
+            return Err(Denied::InsufficientRole { grant: grant.clone(), requirement: Requirement::ClusterAdmin });
         }
     };
     if is_own { Ok(()) } else { Err(Denied::OtherTenant { own: own_tenant.clone() }) }

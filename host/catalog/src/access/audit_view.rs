@@ -56,11 +56,11 @@ impl AuditView<'_> {
         let Scope::Tenant { tenant, created, .. } = self.0 else {
             return matches!(self.0, Scope::Everything);
         };
-        let at = record.position;
+        let position = record.position;
         // Positions are exact, whereas a deletion and a creation can share a timestamp.
         let is_since_creation = match created {
-            Some(created) => (at.index, at.ordinal) >= (created.index, created.ordinal),
-            None => at.time_ms >= tenant.created_ms,
+            Some(created) => (position.index, position.ordinal) >= (created.index, created.ordinal),
+            None => position.time_ms >= tenant.created_ms,
         };
         is_since_creation && record.tenant == tenant.name.as_str()
     }

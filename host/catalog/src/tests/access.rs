@@ -147,7 +147,7 @@ fn tenant_admin_cannot_create_cluster_tokens() {
     // The error must name the cluster admin role, not the tenant admin role that the token already has.
     assert!(matches!(
         authorize(None),
-        Err(Denied::InsufficientRole { needs: Requirement::ClusterAdmin, .. })
+        Err(Denied::InsufficientRole { requirement: Requirement::ClusterAdmin, .. })
     ));
 }
 
@@ -159,9 +159,9 @@ fn expired_and_revoked_tokens_are_denied() {
         state.allow(&caller(Principal::Token(TokenId(1))), Action::ListNodes, AnyResource, &context).map(drop)
     };
     assert_eq!(authorize(&state, 8_999), Ok(()));
-    assert_eq!(authorize(&state, 9_000), Err(Denied::TokenInvalid { why: "it has expired" }));
+    assert_eq!(authorize(&state, 9_000), Err(Denied::TokenInvalid { cause: "it has expired" }));
     apply_all(&mut state, [access_change(AccessChange::RevokeToken { token: TokenId(1) })]);
-    assert_eq!(authorize(&state, 0), Err(Denied::TokenInvalid { why: "it was revoked" }));
+    assert_eq!(authorize(&state, 0), Err(Denied::TokenInvalid { cause: "it was revoked" }));
     let again = expect_refused(&mut state, access_change(AccessChange::RevokeToken { token: TokenId(1) }));
     assert_eq!(again, CatalogError::TokenUnknown { token: TokenId(1) });
     // The revoked token's ID is not reused.

@@ -87,12 +87,12 @@ fn finish_import(import: &str) -> [LifecycleChange; 2] {
     [StateUploaded(name(import)), FinishImport(name(import))]
 }
 
-pub(super) fn groups_max(max: u64) -> Change {
+pub(super) fn set_groups_quota(max: u64) -> Change {
     let quotas = Some(Quotas { groups_max: Some(max), ..Quotas::default() });
     Change::Access(AccessChange::ChangeTenant { name: acme(), shares_plugins: None, paused: None, quotas })
 }
 
-fn begin_after(previous: &str) -> LifecycleChange {
+fn begin_import_with_previous_plugin(previous: &str) -> LifecycleChange {
     let BeginImport(mut import) = begin_import("acme/b", &[1], false, 7) else { unreachable!() };
     import.source.previous_plugins = vec![previous.parse().expect("a reference")];
     BeginImport(import)
@@ -103,10 +103,10 @@ fn restored_group_inherits_rollback_history() {
     let mut state = new_cluster();
     apply_all(&mut state, [publish("acme/kv@0", b"kv 0"), publish("other/kv@0", b"private")]);
     assert!(matches!(
-        try_step(&mut state, 0, begin_after("other/kv@0")),
+        try_step(&mut state, 0, begin_import_with_previous_plugin("other/kv@0")),
         Err(CatalogError::Malformed { .. })
     ));
-    apply_steps(&mut state, 0, [begin_after("acme/kv@0")]);
+    apply_steps(&mut state, 0, [begin_import_with_previous_plugin("acme/kv@0")]);
     apply_steps(&mut state, 0, finish_import("acme/b~2"));
     assert!(apply(&mut state, NOW_MS, remove_plugin("acme/kv@0")).is_err());
     apply_all(&mut state, [rollback("acme/b")]);
@@ -126,7 +126,7 @@ fn previous_plugins_are_ignored_until_finalization() {
     apply_all(&mut state, [raise]);
     let mut released = state.clone();
     apply_steps(&mut released, 0, [begin_import("acme/b", &[1], false, 7)]);
-    apply_steps(&mut state, 0, [begin_after("other/kv@0")]);
+    apply_steps(&mut state, 0, [begin_import_with_previous_plugin("other/kv@0")]);
     assert_eq!(state.encode(), released.encode());
 }
 
@@ -187,7 +187,7 @@ fn undelete_needs_an_unused_name_and_the_same_plugin() {
 #[test]
 fn deleted_groups_are_purged_for_quota_and_with_their_tenant() {
     let mut state = new_cluster();
-    apply_all(&mut state, [groups_max(2), create_group("acme/b", "acme/kv@1", &[1])]);
+    apply_all(&mut state, [set_groups_quota(2), create_group("acme/b", "acme/kv@1", &[1])]);
     apply_steps(&mut state, 0, [SoftDelete(name("acme/b"))]);
     apply_steps(&mut state, 1, [SoftDelete(name("acme/a"))]);
     apply_all(&mut state, [create_group("acme/c", "acme/kv@1", &[1])]);
@@ -201,7 +201,7 @@ fn deleted_groups_are_purged_for_quota_and_with_their_tenant() {
 #[test]
 fn an_import_replaces_a_group_only_once_it_has_all_replicas() {
     let mut state = new_cluster();
-    apply_all(&mut state, [groups_max(1)]);
+    apply_all(&mut state, [set_groups_quota(1)]);
     assert!(matches!(
         try_step(&mut state, 0, begin_import("acme/a", &[1], false, 9)),
         Err(CatalogError::NameTaken { .. })

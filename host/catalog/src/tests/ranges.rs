@@ -5,7 +5,7 @@ use super::{
         cancel_upgrade, create_group, delete_group, node_ids, publish, remove_plugin, report_activation,
         rollback, upgrade,
     },
-    lifecycle::{NOW_MS, apply, begin_import, groups_max, name, names, new_cluster},
+    lifecycle::{NOW_MS, apply, begin_import, set_groups_quota, name, names, new_cluster},
 };
 use crate::{
     AccessChange, CatalogError, CatalogState, Change, LifecycleChange, NewRange, NewSharded,
@@ -29,7 +29,7 @@ fn layout(starts: &[&'static str]) -> NewSharded {
 
 fn with_ranges(starts: &[&'static str]) -> CatalogState {
     let mut state = new_cluster();
-    must(
+    apply_ok(
         &mut state,
         [
             delete_group("acme/a"),
@@ -41,7 +41,7 @@ fn with_ranges(starts: &[&'static str]) -> CatalogState {
 }
 
 #[track_caller]
-fn must(state: &mut CatalogState, changes: impl IntoIterator<Item = Change>) {
+fn apply_ok(state: &mut CatalogState, changes: impl IntoIterator<Item = Change>) {
     for change in changes {
         apply(state, NOW_MS, change).unwrap();
     }
@@ -57,7 +57,7 @@ fn sharded(state: &CatalogState) -> &ShardedGroup {
     state.sharded_named(&name("acme/s")).unwrap()
 }
 
-fn map(state: &CatalogState) -> String {
+fn range_map_text(state: &CatalogState) -> String {
     sharded(state)
         .ranges
         .iter()
@@ -65,7 +65,7 @@ fn map(state: &CatalogState) -> String {
         .collect()
 }
 
-fn start(range: u64, generation: u64, goal: ReshardingGoal) -> Change {
+fn begin_resharding(range: u64, generation: u64, goal: ReshardingGoal) -> Change {
     let nodes = RangeNodes { voters: node_ids(&[2]), witnesses: Vec::new() };
     Change::Ranges(RangeChange::Begin {
         range: name("acme/s").range(GroupId(range)),
@@ -75,7 +75,7 @@ fn start(range: u64, generation: u64, goal: ReshardingGoal) -> Change {
     })
 }
 
-fn end(source: u64, number: u64, border: &'static str) -> Change {
+fn finish_resharding(source: u64, number: u64, border: &'static str) -> Change {
     let (source, border) = (GroupId(source), Some(border.into()));
     Change::Ranges(RangeChange::Finish(ReshardingEnd {
         source,
@@ -87,7 +87,7 @@ fn end(source: u64, number: u64, border: &'static str) -> Change {
     }))
 }
 
-fn upgrading(state: &CatalogState) -> Vec<u64> {
+fn upgrading_ranges(state: &CatalogState) -> Vec<u64> {
     state.groups().filter(|range| range.pending_upgrade().is_some()).map(|range| range.id.0).collect()
 }
 
@@ -98,34 +98,34 @@ fn ranges_are_created_atomically() {
     for starts in [&["a"][..], &["", "b", "a"], &["", "a", "a"]] {
         assert_refused(&mut state, new(starts), "exactly once");
     }
-    must(&mut state, [groups_max(3)]);
+    apply_ok(&mut state, [set_groups_quota(3)]);
     assert_refused(&mut state, new(&["", "g", "p"]), "quota");
-    must(&mut state, [new(&["", "g"])]);
+    apply_ok(&mut state, [new(&["", "g"])]);
     assert_eq!(names(&state), ["acme/a", "acme/s:2", "acme/s:3"]);
-    assert_refused(&mut state, start(2, 1, ReshardingGoal::Bytes(1)), "quota");
+    assert_refused(&mut state, begin_resharding(2, 1, ReshardingGoal::Bytes(1)), "quota");
     assert_refused(&mut state, create_group("acme/s", "acme/kv@1", &[1]), "already exists");
     assert_refused(&mut state, create_group("acme/s:9", "acme/kv@1", &[1]), "name of a range");
 }
 
 #[test]
-fn the_map_changes_when_a_resharding_ends() {
+fn range_map_changes_when_resharding_ends() {
     let mut state = with_ranges(&["", "p"]);
-    assert_refused(&mut state, start(2, 1, ReshardingGoal::At("q".into())), "does not own");
-    assert_refused(&mut state, start(3, 1, ReshardingGoal::At("p".into())), "already starts");
-    assert_refused(&mut state, start(3, 1, ReshardingGoal::Merge), "no higher range");
-    must(&mut state, [start(3, 1, ReshardingGoal::At("t".into()))]);
-    assert_refused(&mut state, start(2, 1, ReshardingGoal::Merge), "being split or merged");
+    assert_refused(&mut state, begin_resharding(2, 1, ReshardingGoal::At("q".into())), "does not own");
+    assert_refused(&mut state, begin_resharding(3, 1, ReshardingGoal::At("p".into())), "already starts");
+    assert_refused(&mut state, begin_resharding(3, 1, ReshardingGoal::Merge), "no higher range");
+    apply_ok(&mut state, [begin_resharding(3, 1, ReshardingGoal::At("t".into()))]);
+    assert_refused(&mut state, begin_resharding(2, 1, ReshardingGoal::Merge), "being split or merged");
     assert_refused(&mut state, Change::Ranges(RangeChange::Remove(GroupId(4))), "may still own keys");
-    assert_eq!(map(&state), "2[, p)3[p, end)");
-    must(&mut state, [end(3, 1, "u"), end(3, 1, "q")]);
-    assert_eq!(map(&state), "2[, p)3[p, u)4[u, end)");
-    assert_refused(&mut state, start(3, 1, ReshardingGoal::Merge), "just changed");
-    must(
+    assert_eq!(range_map_text(&state), "2[, p)3[p, end)");
+    apply_ok(&mut state, [finish_resharding(3, 1, "u"), finish_resharding(3, 1, "q")]);
+    assert_eq!(range_map_text(&state), "2[, p)3[p, u)4[u, end)");
+    assert_refused(&mut state, begin_resharding(3, 1, ReshardingGoal::Merge), "just changed");
+    apply_ok(
         &mut state,
-        [start(3, 5, ReshardingGoal::Merge), end(3, 2, "p"), Change::Ranges(RangeChange::Remove(GroupId(3)))],
+        [begin_resharding(3, 5, ReshardingGoal::Merge), finish_resharding(3, 2, "p"), Change::Ranges(RangeChange::Remove(GroupId(3)))],
     );
     assert_eq!(
-        (&*map(&state), sharded(&state).removed_count, state.tenant_usage("acme").0),
+        (&*range_map_text(&state), sharded(&state).removed_count, state.tenant_usage("acme").0),
         ("2[, p)4[p, end)", 1, 2)
     );
 }
@@ -133,26 +133,26 @@ fn the_map_changes_when_a_resharding_ends() {
 #[test]
 fn an_upgrade_starts_with_one_range_and_waits_for_reshardings() {
     let mut state = with_ranges(&["", "b", "c", "d", "e", "f", "g"]);
-    must(&mut state, [start(8, 1, ReshardingGoal::Bytes(1)), upgrade("acme/s", "acme/kv@2")]);
-    assert_refused(&mut state, start(4, 1, ReshardingGoal::Merge), "upgrade");
+    apply_ok(&mut state, [begin_resharding(8, 1, ReshardingGoal::Bytes(1)), upgrade("acme/s", "acme/kv@2")]);
+    assert_refused(&mut state, begin_resharding(4, 1, ReshardingGoal::Merge), "upgrade");
     assert_refused(&mut state, upgrade("acme/s:4", "acme/kv@2"), "in progress");
     for wave in [&[2][..], &[3, 4, 5, 6], &[7], &[]] {
-        assert_eq!(upgrading(&state), wave);
-        must(&mut state, wave.iter().map(|range| report_activation(*range, 1, b"kv 2", None)));
+        assert_eq!(upgrading_ranges(&state), wave);
+        apply_ok(&mut state, wave.iter().map(|range| report_activation(*range, 1, b"kv 2", None)));
     }
-    must(&mut state, [end(8, 1, "m"), report_activation(8, 1, b"kv 2", None)]);
+    apply_ok(&mut state, [finish_resharding(8, 1, "m"), report_activation(8, 1, b"kv 2", None)]);
     assert_eq!(sharded(&state).record.plugin.to_string(), "acme/kv@1");
-    must(&mut state, [report_activation(9, 1, b"kv 2", None)]);
+    apply_ok(&mut state, [report_activation(9, 1, b"kv 2", None)]);
     assert_eq!(sharded(&state).record.plugin.to_string(), "acme/kv@2");
     assert_refused(&mut state, remove_plugin("acme/kv@1"), "group acme/s: delete");
-    must(&mut state, [rollback("acme/s"), cancel_upgrade("acme/s")]);
-    assert!(upgrading(&state).is_empty() && sharded(&state).record.pending_upgrade().is_none());
+    apply_ok(&mut state, [rollback("acme/s"), cancel_upgrade("acme/s")]);
+    assert!(upgrading_ranges(&state).is_empty() && sharded(&state).record.pending_upgrade().is_none());
 }
 
 #[test]
 fn a_rollback_undoes_an_upgrade_that_failed_halfway() {
     let mut state = with_ranges(&["", "p"]);
-    must(
+    apply_ok(
         &mut state,
         [
             upgrade("acme/s", "acme/kv@2"),
@@ -162,15 +162,15 @@ fn a_rollback_undoes_an_upgrade_that_failed_halfway() {
     );
     let outcome = sharded(&state).record.upgrades[0].outcome.clone().unwrap();
     assert_eq!(outcome.failure.as_deref(), Some("range acme/s:3: trap"));
-    assert_refused(&mut state, start(2, 1, ReshardingGoal::Merge), "another plugin version");
-    must(&mut state, [rollback("acme/s")]);
-    assert_eq!(upgrading(&state), [2]);
-    must(
+    assert_refused(&mut state, begin_resharding(2, 1, ReshardingGoal::Merge), "another plugin version");
+    apply_ok(&mut state, [rollback("acme/s")]);
+    assert_eq!(upgrading_ranges(&state), [2]);
+    apply_ok(
         &mut state,
         [
             report_activation(2, 2, b"kv 1", None),
             remove_plugin("acme/kv@2"),
-            start(2, 1, ReshardingGoal::Merge),
+            begin_resharding(2, 1, ReshardingGoal::Merge),
         ],
     );
     assert_refused(&mut state, rollback("acme/s"), "no previous");
@@ -179,7 +179,7 @@ fn a_rollback_undoes_an_upgrade_that_failed_halfway() {
 #[test]
 fn repeating_a_rollback_that_failed_halfway_continues_it() {
     let mut state = with_ranges(&["", "p"]);
-    must(
+    apply_ok(
         &mut state,
         [
             upgrade("acme/s", "acme/kv@2"),
@@ -187,7 +187,7 @@ fn repeating_a_rollback_that_failed_halfway_continues_it() {
             report_activation(3, 1, b"kv 2", None),
         ],
     );
-    must(
+    apply_ok(
         &mut state,
         [
             rollback("acme/s"),
@@ -195,32 +195,32 @@ fn repeating_a_rollback_that_failed_halfway_continues_it() {
             report_activation(3, 2, b"kv 1", Some("trap")),
         ],
     );
-    must(&mut state, [rollback("acme/s")]);
-    assert_eq!(upgrading(&state), [3]);
-    must(&mut state, [report_activation(3, 3, b"kv 1", None)]);
+    apply_ok(&mut state, [rollback("acme/s")]);
+    assert_eq!(upgrading_ranges(&state), [3]);
+    apply_ok(&mut state, [report_activation(3, 3, b"kv 1", None)]);
     assert_eq!(sharded(&state).record.plugin.to_string(), "acme/kv@1");
 }
 
 #[test]
 fn ranges_are_paused_deleted_and_undeleted_together() {
     let mut state = with_ranges(&[""]);
-    must(
+    apply_ok(
         &mut state,
         [
             Change::Access(AccessChange::PauseGroup { name: name("acme/s"), paused: true }),
-            start(2, 1, ReshardingGoal::Bytes(1)),
+            begin_resharding(2, 1, ReshardingGoal::Bytes(1)),
         ],
     );
     assert!(["acme/s", "acme/s:3"].iter().all(|paused| state.is_paused(&name(paused))));
     assert_refused(&mut state, delete_group("acme/s:2"), "name of a range");
     let [soft_delete, undelete] = [LifecycleChange::SoftDelete, LifecycleChange::Undelete]
         .map(|step| Change::Lifecycle(step(name("acme/s"))));
-    must(&mut state, [soft_delete.clone(), end(2, 1, "m"), groups_max(1)]);
+    apply_ok(&mut state, [soft_delete.clone(), finish_resharding(2, 1, "m"), set_groups_quota(1)]);
     assert_eq!(names(&state), ["acme/s:2~2", "acme/s:3~3"]);
     assert_refused(&mut state, undelete.clone(), "quota");
-    must(&mut state, [groups_max(2), undelete]);
-    assert_eq!(map(&state), "2[, m)3[m, end)");
-    must(&mut state, [soft_delete, create_group("acme/b", "acme/kv@1", &[1])]);
+    apply_ok(&mut state, [set_groups_quota(2), undelete]);
+    assert_eq!(range_map_text(&state), "2[, m)3[m, end)");
+    apply_ok(&mut state, [soft_delete, create_group("acme/b", "acme/kv@1", &[1])]);
     assert_eq!((names(&state), state.sharded_groups().count()), (vec!["acme/b".to_owned()], 0));
 }
 
@@ -235,7 +235,7 @@ fn imported_ranges_expire_and_are_published_together() {
         replace: true,
         paused: false,
     };
-    must(&mut state, [groups_max(2), Change::Ranges(RangeChange::BeginImport(Box::new(new)))]);
+    apply_ok(&mut state, [set_groups_quota(2), Change::Ranges(RangeChange::BeginImport(Box::new(new)))]);
     let (stalled_ms, mut stalled) = (NOW_MS + IMPORT_STALL_MS_MAX, state.clone());
     apply(&mut stalled, stalled_ms, Change::Lifecycle(Expire)).unwrap();
     assert_eq!(names(&stalled), ["acme/s:2"]);
@@ -245,10 +245,10 @@ fn imported_ranges_expire_and_are_published_together() {
     }
     assert_refused(&mut state, Change::Lifecycle(FinishImport(name("acme/s:3~3"))), "name of a range");
     assert_refused(&mut state, Change::Lifecycle(FinishImport(name("acme/s~3"))), "incomplete");
-    must(
+    apply_ok(
         &mut state,
         [StateUploaded(name("acme/s:4~4")), FinishImport(name("acme/s~3"))].map(Change::Lifecycle),
     );
     assert_eq!(names(&state), ["acme/s:2~2", "acme/s:3", "acme/s:4"]);
-    assert_eq!(map(&state), "3[, p)4[p, end)");
+    assert_eq!(range_map_text(&state), "3[, p)4[p, end)");
 }

@@ -47,7 +47,7 @@ fn report_outcome(state: &CatalogState, failure: Option<&str>) -> Change {
     Change::RecordActivation { group: GroupId(1), record, settings }
 }
 
-fn carry_out(state: &mut CatalogState, request: Change) {
+fn request_and_complete(state: &mut CatalogState, request: Change) {
     apply_all(state, [request]);
     let report = report_outcome(state, None);
     apply_all(state, [report]);
@@ -102,7 +102,7 @@ fn failed_or_canceled_request_changes_no_setting() {
 }
 
 #[test]
-fn one_change_is_in_progress_at_a_time() {
+fn reconfigurations_and_upgrades_run_one_at_a_time() {
     let (settings, plugin) = (reconfigure(None, &[(FUEL, 20_000)]), upgrade("acme/a", "acme/kv@2"));
     let other = reconfigure(None, &[(FUEL, 30_000)]);
     for (first, second) in [(&settings, &other), (&settings, &plugin), (&plugin, &settings)] {
@@ -120,8 +120,8 @@ fn limits_must_be_in_range_and_may_only_move_towards_a_quota() {
     let quotas = Some(Quotas { limits_max: [(FUEL.to_owned(), 50_000)].into(), ..Quotas::default() });
     let limit = AccessChange::ChangeTenant { name: name(), shares_plugins: None, paused: None, quotas };
     apply_all(&mut state, [AccessChange::CreateTenant { name: name() }, limit].map(Change::Access));
-    carry_out(&mut state, reconfigure(None, &[(FUEL, 60_000)]));
-    carry_out(&mut state, reconfigure(None, &[(FUEL, 40_000)]));
+    request_and_complete(&mut state, reconfigure(None, &[(FUEL, 60_000)]));
+    request_and_complete(&mut state, reconfigure(None, &[(FUEL, 40_000)]));
     assert!(matches!(
         expect_refused(&mut state, reconfigure(None, &[(FUEL, 60_000)])),
         CatalogError::QuotaExceeded { .. }
@@ -131,7 +131,7 @@ fn limits_must_be_in_range_and_may_only_move_towards_a_quota() {
 #[test]
 fn version_1_needs_the_same_engine_on_all_replicas() {
     let mut state = with_group();
-    carry_out(&mut state, reconfigure(Some(ExecutionVersion::V2), &[]));
+    request_and_complete(&mut state, reconfigure(Some(ExecutionVersion::V2), &[]));
     apply_all(&mut state, [register_as(2, "10.0.0.2:7600", "wasmtime 60 aarch64")]);
     assert_eq!(group(&state, "acme/a").required_engine(), None);
     let error = expect_refused(&mut state, reconfigure(Some(ExecutionVersion::V1), &[]));
@@ -143,7 +143,7 @@ fn reconfigurations_never_displace_the_rollback_target() {
     let mut state = with_group();
     apply_all(&mut state, [upgrade("acme/a", "acme/kv@2"), report_activation(1, 1, b"kv 2", None)]);
     for fuel in (20_000..).take(UPGRADES_MAX + 1) {
-        carry_out(&mut state, reconfigure(None, &[(FUEL, fuel)]));
+        request_and_complete(&mut state, reconfigure(None, &[(FUEL, fuel)]));
     }
     assert_eq!(group(&state, "acme/a").upgrades.len(), 1 + RECONFIGURATIONS_MAX);
     apply_all(&mut state, [rollback("acme/a")]);
@@ -201,5 +201,5 @@ fn retention_needs_a_finalized_cluster_and_respects_the_size_quota() {
         assert_eq!(change.level(), Level::RETENTION);
         assert!(matches!(expect_refused(&mut state, change), CatalogError::QuotaExceeded { .. }));
     }
-    carry_out(&mut state, reconfigure(None, &[(TIME, 1), (SIZE, 4_096)]));
+    request_and_complete(&mut state, reconfigure(None, &[(TIME, 1), (SIZE, 4_096)]));
 }

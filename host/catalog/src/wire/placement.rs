@@ -25,11 +25,11 @@ fn keys(wire: &v1::LabelKeys) -> Result<Vec<LabelKey>, CatalogError> {
     wire.keys.iter().map(|key| parse(key)).collect()
 }
 
-fn wire_lead(lead: Option<&Label>) -> String {
-    lead.map(Label::to_string).unwrap_or_default()
+fn wire_leader_label(leader_label: Option<&Label>) -> String {
+    leader_label.map(Label::to_string).unwrap_or_default()
 }
 
-fn lead(text: &str) -> Result<Option<Label>, CatalogError> {
+fn leader_label(text: &str) -> Result<Option<Label>, CatalogError> {
     (!text.is_empty()).then(|| parse(text)).transpose()
 }
 
@@ -37,7 +37,7 @@ fn lead(text: &str) -> Result<Option<Label>, CatalogError> {
 pub(super) fn wire_preferences(placement: &GroupPlacement) -> Option<v1::GroupPlacement> {
     (*placement != GroupPlacement::default()).then(|| v1::GroupPlacement {
         spread: placement.spread.as_deref().map(wire_keys),
-        lead: wire_lead(placement.leader_label.as_ref()),
+        lead: wire_leader_label(placement.leader_label.as_ref()),
         is_pinned: placement.is_pinned,
         replicas: placement.replicas,
     })
@@ -47,7 +47,7 @@ pub(super) fn preferences(wire: Option<v1::GroupPlacement>) -> Result<GroupPlace
     let wire = wire.unwrap_or_default();
     Ok(GroupPlacement {
         spread: wire.spread.as_ref().map(keys).transpose()?,
-        leader_label: lead(&wire.lead)?,
+        leader_label: leader_label(&wire.lead)?,
         is_pinned: wire.is_pinned,
         replicas: wire.replicas,
     })
@@ -208,7 +208,7 @@ impl From<&PlacementChange> for v1::ChangePlacement {
             PlacementChange::EditGroup { name, edit } => Wire::EditGroup(v1::EditGroupPlacement {
                 name: name.to_string(),
                 spread: edit.spread.as_deref().map(wire_keys),
-                lead: edit.leader_label.as_ref().map(|lead| wire_lead(lead.as_ref())),
+                lead: edit.leader_label.as_ref().map(|leader_label| wire_leader_label(leader_label.as_ref())),
                 is_pinned: edit.is_pinned,
                 replicas: edit.replicas,
             }),
@@ -246,7 +246,7 @@ impl TryFrom<v1::ChangePlacement> for PlacementChange {
                 name: parse(&wire.name)?,
                 edit: GroupPlacementEdit {
                     spread: wire.spread.as_ref().map(keys).transpose()?,
-                    leader_label: wire.lead.as_deref().map(lead).transpose()?,
+                    leader_label: wire.lead.as_deref().map(leader_label).transpose()?,
                     is_pinned: wire.is_pinned,
                     replicas: wire.replicas,
                 },

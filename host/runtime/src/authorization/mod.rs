@@ -124,7 +124,7 @@ impl Authorizer {
     }
 
     async fn authenticate_token(&self, text: &str, deadline: Deadline) -> Result<Principal, RequestError> {
-        let invalid = |detail| RequestError::from(Denied::TokenInvalid { why: detail });
+        let invalid = |detail| RequestError::from(Denied::TokenInvalid { cause: detail });
         let text: TokenText = text.parse().map_err(|_| invalid("it is truncated or malformed"))?;
         self.freshness.refresh(deadline).await?;
         let digest = text.secret.digest();

@@ -201,7 +201,7 @@ impl Catalog {
                 if [reason::TOKEN_INVALID, reason::PERMISSION_DENIED].contains(&reason.as_str()) =>
             {
                 let detail = "the catalog leader no longer accepts it";
-                Err(AttemptError::Fatal(Denied::TokenInvalid { why: detail }.into()))
+                Err(AttemptError::Fatal(Denied::TokenInvalid { cause: detail }.into()))
             }
             Ok(CatalogResponse::Refused { reason, message, .. }) => {
                 tracing::debug!(%node, reason, message, "catalog change refused; retrying");

@@ -38,7 +38,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
 /// Returns whether the request has a route and a valid body. Panics if a property is violated.
 pub fn run(input: &[u8]) -> bool {
     let mut lines = input.splitn(2, |byte| *byte == b'\n');
-    let Some(parts) = lines.next().and_then(head) else { return false };
+    let Some(parts) = lines.next().and_then(request_head) else { return false };
     check_query(&parts);
     let Some(resource) = Resource::from_uri(&parts.uri) else { return false };
     check_route(&resource, parts.uri.path());
@@ -49,7 +49,7 @@ pub fn run(input: &[u8]) -> bool {
     }
 }
 
-fn head(target: &[u8]) -> Option<Parts> {
+fn request_head(target: &[u8]) -> Option<Parts> {
     Some(Request::get(target).body(()).ok()?.into_parts().0)
 }
 
@@ -57,7 +57,7 @@ fn check_query(parts: &Parts) {
     let pairs = query_string(parts);
     let encode = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
     let query: Vec<_> = pairs.iter().map(|(name, value)| [encode(name), encode(value)].join("=")).collect();
-    let again = head(format!("/?{}", query.join("&")).as_bytes()).expect("a valid target");
+    let again = request_head(format!("/?{}", query.join("&")).as_bytes()).expect("a valid target");
     assert_eq!(query_string(&again), pairs);
 }
 

@@ -79,7 +79,7 @@ async fn the_largest_poll_wakes_no_group_and_invalid_polls_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn positions_and_the_catalog_do_not_wait_behind_a_backlog_of_entries() {
+async fn polls_without_entries_and_catalog_exports_bypass_entry_backlog() {
     let (server, client) = start(|config| config.export_bytes_per_second_max = 1).await;
     let cursor = export(&client, STORE, "archiver").await.cursor();
     fill(&client, 6).await;

@@ -17,7 +17,7 @@ use quorate_types::{
 };
 
 #[test]
-fn a_move_is_recorded_until_it_completes_and_does_not_pin() {
+fn move_is_recorded_until_complete_and_does_not_pin_group() {
     let mut catalog = TestCatalog::in_act_mode();
     assert!(catalog.accepts(1, Spread, move_replica(3, 4)));
     assert_eq!(catalog.desired_nodes(1), [1, 2, 4]);
@@ -110,7 +110,7 @@ fn advise_mode_admits_only_requested_drains_and_cancellations() {
 }
 
 #[test]
-fn a_pause_stops_everything_until_it_expires_or_is_ended() {
+fn pause_blocks_all_decisions_until_expiry_or_resume() {
     let mut catalog = TestCatalog::in_act_mode();
     catalog.apply_ok(request_drain(3, 4));
     catalog.apply_ok(pause(500));

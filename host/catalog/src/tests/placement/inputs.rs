@@ -39,7 +39,7 @@ fn assigned_labels_and_a_drain_survive_a_restart() {
 }
 
 #[test]
-fn edits_are_partial_and_idempotent() {
+fn placement_edits_are_partial_and_idempotent() {
     let mut catalog = TestCatalog::in_act_mode();
     let expected =
         PlacementSettings { dead_after_ms: 1_000, settle_ms: 0, ..catalog.state.placement_settings() };

@@ -105,7 +105,7 @@ fn an_audit_reader_can_resume_after_any_record_of_an_entry() {
 }
 
 #[test]
-fn the_history_is_bounded() {
+fn decision_history_is_bounded() {
     let mut catalog = TestCatalog::in_act_mode();
     let decision = catalog.plan(1, BalanceLeaders, transfer(1, 2));
     let too_many = PlacementChange::Decide(vec![decision.clone(); DECISIONS_PER_CHANGE_MAX + 1]);
