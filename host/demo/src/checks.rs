@@ -27,41 +27,41 @@ pub struct Check {
 }
 
 /// Runs all checks, and returns their results in report order.
-pub(crate) fn run_all(facts: &Observations) -> Vec<Check> {
+pub(crate) fn run_all(observed: &Observations) -> Vec<Check> {
     vec![
-        check_all_accounted_for(facts),
-        check_counter_total(facts),
-        check_stored_packages(facts),
-        check_failover(facts),
-        check_replicas_equal(&facts.counter, "counter_replicas_equal", "the counter replicas are identical"),
-        check_replicas_equal(&facts.kv, "kv_replicas_equal", "the kv replicas are identical"),
-        check_local_answers(facts),
-        check_recorded_leaders(facts),
-        check_tenant_isolation(facts),
-        check_relocation(facts),
+        check_all_accounted_for(observed),
+        check_counter_total(observed),
+        check_stored_packages(observed),
+        check_failover(observed),
+        check_replicas_equal(&observed.counter, "counter_replicas_equal", "the counter replicas are identical"),
+        check_replicas_equal(&observed.kv, "kv_replicas_equal", "the kv replicas are identical"),
+        check_local_answers(observed),
+        check_recorded_leaders(observed),
+        check_tenant_isolation(observed),
+        check_relocation(observed),
     ]
 }
 
 /// Checks that every command was acknowledged or has an unknown outcome, and that none was rejected or
 /// trapped.
-fn check_all_accounted_for(facts: &Observations) -> Check {
-    let (kv, counter) = (&facts.kv.counts, &facts.counter.counts);
-    let packages = u64::try_from(facts.packages.len()).unwrap_or(u64::MAX);
-    let sent = packages.saturating_add(facts.increments);
+fn check_all_accounted_for(observed: &Observations) -> Check {
+    let (kv, counter) = (&observed.kv.counts, &observed.counter.counts);
+    let packages = u64::try_from(observed.packages.len()).unwrap_or(u64::MAX);
+    let sent = packages.saturating_add(observed.increments);
     let acknowledged = kv.acknowledged + counter.acknowledged;
     let refused = kv.rejected + kv.trapped + counter.rejected + counter.trapped;
     let unknown = kv.unknown + counter.unknown;
     Check {
         name: "all_commands_decided",
         claim: "every command is accounted for",
-        held: refused == 0 && kv.completed() == packages && counter.completed() == facts.increments,
+        held: refused == 0 && kv.completed() == packages && counter.completed() == observed.increments,
         detail: format!("{sent} sent: {acknowledged} acknowledged, {unknown} unknown, {refused} refused"),
     }
 }
 
 /// Checks that no acknowledged increment was lost, and that none was applied twice.
-fn check_counter_total(facts: &Observations) -> Check {
-    let counts = &facts.counter.counts;
+fn check_counter_total(observed: &Observations) -> Check {
+    let counts = &observed.counter.counts;
     let (min, max) = (counts.acknowledged, counts.acknowledged + counts.unknown);
     let allowed = if min == max {
         format!("{min} acknowledged")
@@ -71,15 +71,15 @@ fn check_counter_total(facts: &Observations) -> Check {
     Check {
         name: "nothing_lost_or_twice",
         claim: "nothing is lost or counted twice",
-        held: (min..=max).contains(&facts.total),
-        detail: format!("the counter is at {}; {allowed}", facts.total),
+        held: (min..=max).contains(&observed.total),
+        detail: format!("the counter is at {}; {allowed}", observed.total),
     }
 }
 
 /// Checks that the kv group holds exactly the packages of the input file.
-fn check_stored_packages(facts: &Observations) -> Check {
-    let differences = differences(&facts.packages, &facts.pairs);
-    let stored_count = facts.pairs.len();
+fn check_stored_packages(observed: &Observations) -> Check {
+    let differences = differences(&observed.packages, &observed.pairs);
+    let stored_count = observed.pairs.len();
     Check {
         name: "kv_holds_the_file",
         claim: "the stored data matches the input file",
@@ -92,9 +92,9 @@ fn check_stored_packages(facts: &Observations) -> Check {
 }
 
 /// Checks that commands were acknowledged after the leader was killed.
-fn check_failover(facts: &Observations) -> Check {
-    let node = facts.crash.node;
-    let failover = facts.counter.counts.failover;
+fn check_failover(observed: &Observations) -> Check {
+    let node = observed.crash.node;
+    let failover = observed.counter.counts.failover;
     Check {
         name: "failed_over",
         claim: "the cluster survived a leader crash",
@@ -136,21 +136,21 @@ fn check_replicas_equal(group: &GroupObservations, name: &'static str, claim: &'
 }
 
 /// Checks that every replica, including the restarted one, returns the same answers to local queries.
-fn check_local_answers(facts: &Observations) -> Check {
+fn check_local_answers(observed: &Observations) -> Check {
     let mismatch =
-        facts.local_answers.iter().find(|local| local.total != facts.total || local.pairs != facts.pairs);
+        observed.local_answers.iter().find(|local| local.total != observed.total || local.pairs != observed.pairs);
     Check {
         name: "same_answers_alone",
         claim: "every replica gives the same answers",
-        held: mismatch.is_none() && !facts.local_answers.is_empty(),
+        held: mismatch.is_none() && !observed.local_answers.is_empty(),
         detail: match mismatch {
-            None => format!("{} nodes, each queried directly", facts.local_answers.len()),
+            None => format!("{} nodes, each queried directly", observed.local_answers.len()),
             Some(mismatch) => {
                 let pairs =
-                    differences(&facts.pairs, &mismatch.pairs).unwrap_or_else(|| "the same".to_owned());
+                    differences(&observed.pairs, &mismatch.pairs).unwrap_or_else(|| "the same".to_owned());
                 format!(
                     "node {}, queried directly, is at {}, not {}; pairs: {pairs}",
-                    mismatch.node, mismatch.total, facts.total
+                    mismatch.node, mismatch.total, observed.total
                 )
             }
         },
@@ -159,14 +159,14 @@ fn check_local_answers(facts: &Observations) -> Check {
 
 /// Checks that the plugin recorded the killed leader's term and a later one, in order, ending with the
 /// current term.
-fn check_recorded_leaders(facts: &Observations) -> Check {
-    let settled = &facts.counter.final_state;
-    let terms: Vec<u64> = settled.leaders.iter().map(|leader| leader.term).collect();
-    let killed_term = facts.crash.term;
+fn check_recorded_leaders(observed: &Observations) -> Check {
+    let final_state = &observed.counter.final_state;
+    let terms: Vec<u64> = final_state.leaders.iter().map(|leader| leader.term).collect();
+    let killed_term = observed.crash.term;
     let held = terms.is_sorted_by(|previous, next| previous < next)
         && terms.contains(&killed_term)
         && terms.last().is_some_and(|last| *last > killed_term)
-        && settled.is_leader_recorded();
+        && final_state.is_leader_recorded();
     let terms = terms.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
     Check {
         name: "plugin_saw_the_leaders",
@@ -177,8 +177,8 @@ fn check_recorded_leaders(facts: &Observations) -> Check {
 }
 
 /// Checks that another tenant's token can neither list the groups nor increment the counter.
-fn check_tenant_isolation(facts: &Observations) -> Check {
-    let neighbor = &facts.neighbor;
+fn check_tenant_isolation(observed: &Observations) -> Check {
+    let neighbor = &observed.neighbor;
     let groups = neighbor.visible_groups;
     Check {
         name: "tenants_kept_apart",
@@ -194,16 +194,16 @@ fn check_tenant_isolation(facts: &Observations) -> Check {
 }
 
 /// Checks that the cluster kept its state and accepts commands after every node changed its address.
-fn check_relocation(facts: &Observations) -> Check {
-    let (expected, found) = (facts.total + 1, facts.relocation.total);
-    let pause = facts.relocation.downtime.as_secs_f64();
+fn check_relocation(observed: &Observations) -> Check {
+    let (expected, found) = (observed.total + 1, observed.relocation.total);
+    let pause = observed.relocation.downtime.as_secs_f64();
     Check {
         name: "served_after_moving",
         claim: "all nodes survived an address change",
         held: found == expected,
         detail: format!(
             "{pause:.2} s after the restart, one more command left the counter at {found} (was {})",
-            facts.total
+            observed.total
         ),
     }
 }

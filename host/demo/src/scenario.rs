@@ -45,8 +45,8 @@ pub(crate) async fn run(
         ClientConfig { deadline: CALL_DEADLINE, backoff_max: BACKOFF_MAX, ..ClientConfig::default() };
     let admin = cluster.client(config)?;
     progress.line("creating tenants and tokens for two teams");
-    let teams = Tenants::create(cluster, &admin, config).await?;
-    let client = &teams.owner;
+    let tenants = Tenants::create(cluster, &admin, config).await?;
+    let client = &tenants.owner;
     progress.line("uploading two plugins, and creating a group of three replicas for each");
     groups::create(client, plugins).await?;
     print_curl_hints(cluster, progress).await?;
@@ -59,7 +59,7 @@ pub(crate) async fn run(
     cluster.ready().await?;
     progress.line("taking snapshots, and comparing the replicas");
     let node_clients = cluster.node_clients();
-    let neighbor = teams.probe_isolation().await?;
+    let neighbor = tenants.probe_isolation().await?;
     let counter = observe_group(&node_clients, &admin, COUNTER, counter).await?;
     let kv = observe_group(&node_clients, &admin, KV, kv).await?;
     let total = queries::total(client, COUNTER, Consistency::Linearizable).await?;
@@ -92,8 +92,8 @@ async fn print_curl_hints(cluster: &Cluster, progress: Progress) -> Result<(), D
     let follower_address =
         cluster.nodes().iter().find(|node| node.id() != leader.node).map_or("", Node::address);
     let addresses = cluster.addresses().join(",");
-    let authorities = cluster.ca_file().unwrap_or_default();
-    let curl = format!("curl --cacert {}", authorities.display());
+    let ca_file = cluster.ca_file().unwrap_or_default();
+    let curl = format!("curl --cacert {}", ca_file.display());
     progress.line(&format!(
         "while this runs, query the counter: {curl} --data-binary get \
          https://{follower_address}/v1/groups/{COUNTER}/queries"

@@ -46,7 +46,7 @@ fn may_call_itself(component: &[u8]) -> Result<bool> {
     for payload in Parser::new(0).parse_all(component) {
         let payload = payload?;
         validator.payload(&payload)?;
-        if passes_code_around(&payload)? {
+        if exposes_module_or_component(&payload)? {
             return Ok(true);
         }
         match (payload, scopes.last_mut()) {
@@ -96,7 +96,7 @@ fn has_result(validator: &Validator, core_function: u32) -> bool {
 
 /// Whether a section makes a module or a component available outside the place that defines it. That would hide which
 /// code a component runs, and how often it is instantiated.
-fn passes_code_around(payload: &Payload<'_>) -> Result<bool> {
+fn exposes_module_or_component(payload: &Payload<'_>) -> Result<bool> {
     let is_code = |kind| matches!(kind, ComponentExternalKind::Module | ComponentExternalKind::Component);
     let mut found = false;
     match payload {

@@ -25,7 +25,7 @@ impl WasmInstance {
         (state.store, state.sink) = (Some(store), Some(sink));
         let (function, parameters) = (self.plugin.exports.release, (position.time_ms, floor, bytes));
         let call =
-            self.reshard(function, Phase::Release, position, parameters, |boundary: Vec<u8>| boundary.into());
+            self.reshard(function, Phase::Release, position, parameters, |border: Vec<u8>| border.into());
         if let Some(mut sink) = self.sandbox.store.data_mut().sink.take() {
             sink.flush().map_err(|error| HostFault::new("writing a slice", error))?;
         }

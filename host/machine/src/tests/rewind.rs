@@ -48,7 +48,7 @@ fn named_group(id: u64, name: &str) -> GroupInfo {
 /// Asserts that every rewinding mode yields the same replies and fuel as new instances, and reuses an
 /// instance `reused` times.
 #[track_caller]
-fn assert_like_new(component: &[u8], entries: &[(GroupInfo, Bytes)], reused: u64) {
+fn assert_matches_new_instances(component: &[u8], entries: &[(GroupInfo, Bytes)], reused: u64) {
     let run = |config: EngineConfig| {
         let fixture = Fixture::new(component, &config);
         let calls = entries.iter().map(|(group, command)| fixture.apply_entry(group, command));
@@ -100,20 +100,20 @@ fn scattered_writes_are_undone_in_every_memory() {
     // Each word straddles two pages.
     let mut command = || (0..30).flat_map(|_| (random.below(511) * 4096 + 4092).to_le_bytes()).collect();
     let entries: Vec<_> = (0..ENTRIES).map(|_| (group(), command())).collect();
-    assert_like_new(&Guest::store().pages(33).module(&module).apply(body).bytes(), &entries, ENTRIES - 1);
+    assert_matches_new_instances(&Guest::store().pages(33).module(&module).apply(body).bytes(), &entries, ENTRIES - 1);
 }
 
 #[test]
 fn rewind_restores_globals_of_every_type() {
     let (mut module, mut begin, mut body) = (String::new(), String::new(), String::new());
-    for (place, kind) in ["i32", "i64", "f32", "f64", "v128"].into_iter().enumerate() {
+    for (index, kind) in ["i32", "i64", "f32", "f64", "v128"].into_iter().enumerate() {
         let value = |number: u8| match kind {
             "v128" => format!("(v128.const i64x2 {number} {number})"),
             _ => format!("({kind}.const {number})"),
         };
         module += &format!("(global ${kind} (mut {kind}) {})", value(1));
         begin += &format!("(global.set ${kind} {})", value(2));
-        let address = 256 + 16 * place;
+        let address = 256 + 16 * index;
         body += &format!(
             "({kind}.store (i32.const {address}) (global.get ${kind})) (global.set ${kind} {})",
             value(3)
@@ -121,7 +121,7 @@ fn rewind_restores_globals_of_every_type() {
     }
     let module = format!("{module} (func $begin {begin}) (start $begin)");
     let body = format!("{body} (call $ok (i32.const 256) (i32.const 80))");
-    assert_like_new(&Guest::store().module(&module).apply(&body).bytes(), &three_entries(), 2);
+    assert_matches_new_instances(&Guest::store().module(&module).apply(&body).bytes(), &three_entries(), 2);
 
     // A memory machine has no accessors.
     let start_fuel = |guest: Guest| {
@@ -140,7 +140,7 @@ fn state_that_cannot_be_restored_prevents_reuse() {
         let body = format!("(call $ok_u64 (call_indirect $t (result i64) (i32.const 0))) {change}");
         Guest::store().pages(300).module(&format!("{module} {more}")).apply(&body).bytes()
     };
-    assert_like_new(&component("", ""), &three_entries(), 2);
+    assert_matches_new_instances(&component("", ""), &three_entries(), 2);
     for (more, change) in [
         ("", "(table.set $t (i32.const 0) (ref.func $two))"),
         ("", "(table.fill $t (i32.const 0) (ref.func $two) (i32.const 1))"),
@@ -155,7 +155,7 @@ fn state_that_cannot_be_restored_prevents_reuse() {
         ("(func $begin (drop (memory.grow $empty (i32.const 1)))) (start $begin)", ""),
         ("(global $f (mut funcref) (ref.func $one))", "(global.set $f (ref.func $two))"),
     ] {
-        assert_like_new(&component(more, change), &three_entries(), 0);
+        assert_matches_new_instances(&component(more, change), &three_entries(), 0);
     }
 }
 
@@ -168,7 +168,7 @@ fn a_change_of_resource_handles_prevents_reuse() {
         ("(call $close (global.get $out))", 0),
     ] {
         let body = format!("{body} (call $ok_u64 (i64.extend_i32_u (global.get $out)))");
-        assert_like_new(
+        assert_matches_new_instances(
             &wasi::with_wasi(&Guest::store().module(opened).apply(&body)),
             &three_entries(),
             reused,
@@ -176,7 +176,7 @@ fn a_change_of_resource_handles_prevents_reuse() {
     }
     let own = Guest::store()
         .component_items("(type $own (resource (rep i32))) (core func (canon resource.new $own))");
-    assert_like_new(&own.bytes(), &three_entries(), 0);
+    assert_matches_new_instances(&own.bytes(), &three_entries(), 0);
 }
 
 #[test]
@@ -194,7 +194,7 @@ fn cross_group_reuse_needs_same_tenant_and_group_independent_start() {
         [("", 2), ("(call $group (i32.const 256))", 1), ("(i64.store (i32.const 256) (call $random))", 1)]
     {
         let guest = Guest::store().module(&format!("(func $begin {begin}) (start $begin)")).apply(body);
-        assert_like_new(&guest.bytes(), &entries, reused);
+        assert_matches_new_instances(&guest.bytes(), &entries, reused);
     }
 }
 
