@@ -36,7 +36,7 @@ pub enum NodeIntent {
     /// The node keeps its replicas and accepts no new ones.
     Closed,
     /// The node's replicas are moved off it, at most `concurrent_moves_max` at a time.
-    Drain { at_once: u32 },
+    Drain { concurrent_moves_max: u32 },
 }
 
 /// The file system of a node's data directory.

@@ -161,7 +161,7 @@ pub(super) fn registered_facts(node: &Node, health: NodeHealth) -> NodeFacts {
         labels: node.labels(),
         health,
         intent: match (&node.drain, node.status) {
-            (Some(drain), _) => NodeIntent::Drain { at_once: drain.concurrent_moves_max },
+            (Some(drain), _) => NodeIntent::Drain { concurrent_moves_max: drain.concurrent_moves_max },
             (None, NodeStatus::Draining) => NodeIntent::Closed,
             (None, NodeStatus::Active) => NodeIntent::Open,
         },

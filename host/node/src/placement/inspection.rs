@@ -139,7 +139,7 @@ impl Inspection {
         let last = sharded.finished.iter().rfind(|finished| finished.resharding.source == range);
         let failed = last
             .and_then(|last| last.failure.clone())
-            .map(|failure| Problem::ReshardingFailed { why: failure.cause });
+            .map(|failure| Problem::ReshardingFailed { reason: failure.cause });
         self.planned_problems(range).chain(failed).collect()
     }
 

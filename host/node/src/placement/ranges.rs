@@ -91,7 +91,7 @@ pub(super) fn plan_ranges(
     all.sort_by_key(|(policy, range)| Reverse(range.report.bytes / policy.split_bytes.max(1)));
     for (policy, range) in all {
         if let Err(obstacle) = planner.split(policy, range) {
-            planner.plan.problems.push((range.entry.group, Problem::CannotSplit { why: obstacle }));
+            planner.plan.problems.push((range.entry.group, Problem::CannotSplit { reason: obstacle }));
         }
     }
     for (policy, ranges) in &groups {
@@ -160,11 +160,11 @@ impl<'a> Planner<'a> {
             match step {
                 Ok(PlacementAction::AddReplica { to }) if !self.has_disk_space(to, facts.bytes) => {
                     let obstacle = format!("the disk of node {to} would be over {fill_percent}% full");
-                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, why: obstacle }));
+                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, reason: obstacle }));
                 }
                 Ok(PlacementAction::AddReplica { to }) if self.is_at_move_limit(to) => {
                     let obstacle = format!("it waits for other replicas to arrive on node {to}");
-                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, why: obstacle }));
+                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, reason: obstacle }));
                 }
                 Ok(action) => {
                     slots -= 1;
@@ -176,7 +176,7 @@ impl<'a> Planner<'a> {
                     );
                 }
                 Err(obstacle) => {
-                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, why: obstacle }));
+                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, reason: obstacle }));
                 }
             }
         }

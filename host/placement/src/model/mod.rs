@@ -142,7 +142,7 @@ impl Model<'_> {
 
     pub(crate) fn replica(&self, group: usize, assignment: Assignment) -> Replica {
         let mut pool = self.groups[group].pool;
-        pool.lead = Filter::ANY;
+        pool.leader_label = Filter::ANY;
         if assignment.role.is_witness() {
             pool.engine = Filter::ANY;
         }
@@ -159,7 +159,7 @@ impl Model<'_> {
 
     /// Whether a leader on `node` meets the group's preference, if it has one.
     pub(crate) fn is_preferred(&self, group: usize, node: usize) -> bool {
-        self.pools.passes(self.groups[group].pool.lead, node)
+        self.pools.passes(self.groups[group].pool.leader_label, node)
     }
 
     /// Returns whether the group's leader preference depends on this replica's node, because no other voter
@@ -171,7 +171,7 @@ impl Model<'_> {
                 && self.is_preferred(group, other.node)
                 && !self.groups[group].facts.outranked.contains(&self.id(other.node))
         };
-        self.groups[group].pool.lead != Filter::ANY
+        self.groups[group].pool.leader_label != Filter::ANY
             && assignment.role == MemberRole::Voter
             && !self.remaining_members(group, assignment).any(can_meet)
     }

@@ -22,7 +22,7 @@ pub(crate) struct Pool {
     topology: usize,
     pub(crate) engine: Filter,
     /// The nodes with the preferred leader label.
-    pub(crate) lead: Filter,
+    pub(crate) leader_label: Filter,
 }
 
 #[derive(Default)]
@@ -31,7 +31,7 @@ pub(crate) struct Pools<'a> {
     filters: Vec<Vec<bool>>,
     spreads: BTreeMap<Option<&'a [LabelKey]>, usize>,
     engines: BTreeMap<&'a str, Filter>,
-    leads: BTreeMap<&'a Label, Filter>,
+    leader_labels: BTreeMap<&'a Label, Filter>,
 }
 
 impl<'a> Pools<'a> {
@@ -48,10 +48,10 @@ impl<'a> Pools<'a> {
         let engine = group.engine_fingerprint.as_deref().map_or(Filter::ANY, |engine| {
             *self.engines.entry(engine).or_insert_with(|| add(&|node| node.engine_fingerprint == engine))
         });
-        let lead = group.placement.leader_label.as_ref().map_or(Filter::ANY, |label| {
-            *self.leads.entry(label).or_insert_with(|| add(&|node| node.has_label(label)))
+        let leader_label = group.placement.leader_label.as_ref().map_or(Filter::ANY, |label| {
+            *self.leader_labels.entry(label).or_insert_with(|| add(&|node| node.has_label(label)))
         });
-        Pool { topology, engine, lead }
+        Pool { topology, engine, leader_label }
     }
 
     pub(crate) fn topology(&self, pool: Pool) -> &Topology<'a> {
@@ -63,6 +63,6 @@ impl<'a> Pools<'a> {
     }
 
     pub(crate) fn contains(&self, pool: Pool, node: usize) -> bool {
-        self.passes(pool.engine, node) && self.passes(pool.lead, node)
+        self.passes(pool.engine, node) && self.passes(pool.leader_label, node)
     }
 }

@@ -68,15 +68,15 @@ pub enum Problem {
     /// The group does not have its desired number of replicas yet.
     ReplicaCount {
         wanted: u32,
-        why: String,
+        reason: String,
     },
     /// A range is due for a split, but cannot be split.
     CannotSplit {
-        why: String,
+        reason: String,
     },
     ReshardingInFlight,
     ReshardingFailed {
-        why: String,
+        reason: String,
     },
     /// The group is sharded, and the rest of the explanation describes its first range.
     Sharded {
@@ -200,12 +200,12 @@ impl fmt::Display for Problem {
                 "replicas move only for repair or a drain until the group is healthy on {}",
                 nodes_text(nodes)
             ),
-            Self::ReplicaCount { wanted, why } => {
-                write!(formatter, "the group should have {wanted} replicas, but {why}")
+            Self::ReplicaCount { wanted, reason } => {
+                write!(formatter, "the group should have {wanted} replicas, but {reason}")
             }
-            Self::CannotSplit { why } => write!(formatter, "the range should be split, but cannot be: {why}"),
+            Self::CannotSplit { reason } => write!(formatter, "the range should be split, but cannot be: {reason}"),
             Self::ReshardingInFlight => formatter.write_str("a split or merge is in flight"),
-            Self::ReshardingFailed { why } => write!(formatter, "the last split or merge failed: {why}"),
+            Self::ReshardingFailed { reason } => write!(formatter, "the last split or merge failed: {reason}"),
             Self::Sharded { ranges, first } => write!(
                 formatter,
                 "the group has {}; the size and the loads are totals, and the nodes are those of range {first}",

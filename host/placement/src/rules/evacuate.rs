@@ -127,7 +127,7 @@ pub(crate) fn drain(planner: &mut Planner<'_>) {
     let mut stranded = 0;
     for node in 0..planner.model.nodes.len() {
         let facts = &planner.model.nodes[node].facts;
-        let NodeIntent::Drain { at_once } = facts.intent else { continue };
+        let NodeIntent::Drain { concurrent_moves_max } = facts.intent else { continue };
         if facts.is_dead() && !planner.drains_only {
             continue;
         }
@@ -149,7 +149,7 @@ pub(crate) fn drain(planner: &mut Planner<'_>) {
             let model = &planner.model;
             match planner.targets.best_unbounded(model, model.replica(group, assignment)) {
                 None => stranded += 1,
-                Some(_) if model.nodes[node].moves_out >= at_once => planner.record_wait(Wait::MoveSlots),
+                Some(_) if model.nodes[node].moves_out >= concurrent_moves_max => planner.record_wait(Wait::MoveSlots),
                 Some(tier) => planner.try_move(&tier, PlacementRule::Drain, |model| {
                     let left = count_text(model.nodes[node].usage[Measure::Count], "replica");
                     format!("node {} is draining and has {left} left", model.id(node))

@@ -37,8 +37,8 @@ pub(super) struct LeaderGraph {
     load_low: u64,
     /// Marks the nodes from which a search by query load has failed. `count_search_failed` does the same for
     /// leader counts.
-    load_is_settled: Vec<bool>,
-    count_is_settled: Vec<bool>,
+    load_search_failed: Vec<bool>,
+    count_search_failed: Vec<bool>,
 }
 
 impl LeaderGraph {
@@ -48,8 +48,8 @@ impl LeaderGraph {
             tolerance_percent,
             load_high: mean_load.saturating_add(margin),
             load_low: mean_load.saturating_add(margin / 2),
-            load_is_settled: vec![false; nodes.len()],
-            count_is_settled: vec![false; nodes.len()],
+            load_search_failed: vec![false; nodes.len()],
+            count_search_failed: vec![false; nodes.len()],
             nodes,
         }
     }
@@ -68,7 +68,7 @@ impl LeaderGraph {
     /// Returns the transfer that best relieves the node with the highest query load.
     pub(super) fn next_by_load(&mut self) -> Option<Transfer> {
         let is_due =
-            |node: &usize| !self.load_is_settled[*node] && self.nodes[*node].query_load > self.load_high;
+            |node: &usize| !self.load_search_failed[*node] && self.nodes[*node].query_load > self.load_high;
         let mut sources: Vec<_> = (0..self.nodes.len()).filter(is_due).collect();
         sources.sort_by_key(|node| Reverse(self.nodes[*node].query_load));
         for from in sources {
@@ -91,7 +91,7 @@ impl LeaderGraph {
             if let Some((_, edge)) = candidates.min_by_key(|(rank, _)| *rank) {
                 return Some(Transfer { origin: from, from, edge });
             }
-            self.load_is_settled[from] = true;
+            self.load_search_failed[from] = true;
         }
         None
     }
@@ -104,7 +104,7 @@ impl LeaderGraph {
     pub(super) fn next_by_count(&mut self) -> Option<Transfer> {
         let mut origins: Vec<_> = (0..self.nodes.len()).collect();
         origins.sort_by_key(|node| Reverse(self.nodes[*node].leaders));
-        let mut visited = self.count_is_settled.clone();
+        let mut visited = self.count_search_failed.clone();
         for origin in origins {
             if visited[origin] {
                 continue;
@@ -113,7 +113,7 @@ impl LeaderGraph {
                 return Some(transfer);
             }
             // The visited nodes have no more leaders than the origin, and reach no other nodes.
-            self.count_is_settled.copy_from_slice(&visited);
+            self.count_search_failed.copy_from_slice(&visited);
         }
         None
     }

@@ -23,15 +23,15 @@ fn successors<'m>(
     can_take_over: impl Fn(&NodeFacts) -> bool + Copy + 'm,
 ) -> impl Iterator<Item = usize> + 'm {
     let facts = model.groups[group].facts;
-    let is_eligible = move |seat: &&Assignment| {
-        let node = &model.nodes[seat.node].facts;
-        seat.role == MemberRole::Voter
-            && seat.node != leader
+    let is_eligible = move |assignment: &&Assignment| {
+        let node = &model.nodes[assignment.node].facts;
+        assignment.role == MemberRole::Voter
+            && assignment.node != leader
             && can_take_over(node)
             && !facts.outranked.contains(&node.id)
             && !facts.lagging.contains(&node.id)
     };
-    let eligible = model.assignments(group).iter().filter(is_eligible).map(|seat| seat.node);
+    let eligible = model.assignments(group).iter().filter(is_eligible).map(|assignment| assignment.node);
     let can_meet_preference =
         model.is_preferred(group, leader) || eligible.clone().any(|node| model.is_preferred(group, node));
     eligible.filter(move |node| !can_meet_preference || model.is_preferred(group, *node))

@@ -100,7 +100,7 @@ fn spread_reason(model: &Model<'_>, tier: &TargetTier) -> String {
 
 /// Whether the group has a leader preference that none of its data voters meets.
 pub(crate) fn lacks_preferred_voter(model: &Model<'_>, group: usize) -> bool {
-    model.groups[group].pool.lead != Filter::ANY
+    model.groups[group].pool.leader_label != Filter::ANY
         && !model.assignments(group).iter().any(|assignment| {
             assignment.role == MemberRole::Voter && model.is_preferred(group, assignment.node)
         })

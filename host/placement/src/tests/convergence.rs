@@ -43,8 +43,8 @@ fn random_cluster(seed: u64) -> Cluster {
             0 => group.placement.is_pinned = true,
             1 => group.phase = GroupPhase::Deleted,
             2 => group.placement = spread_over(&["rack"]),
-            3..6 => group.placement = lead(&format!("zone=z{}", random.below(4))),
-            6 => group.placement = lead("rack=r0"),
+            3..6 => group.placement = prefer_leader(&format!("zone=z{}", random.below(4))),
+            6 => group.placement = prefer_leader("rack=r0"),
             _ => {}
         }
         group.engine_fingerprint = random.percent(30).then(String::new);

@@ -2,12 +2,12 @@
 
 use super::*;
 
-pub(super) fn wanted(replicas: usize, placement: &GroupPlacement) -> Requirements<'_> {
+pub(super) fn requirements(replicas: usize, placement: &GroupPlacement) -> Requirements<'_> {
     Requirements { replicas, engine_fingerprint: "", placement, bytes: 0, disk_fill_percent: 80 }
 }
 
-fn three(cluster: &Cluster) -> Vec<NodeId> {
-    place(&cluster.candidates(), &[], wanted(3, &GroupPlacement::default())).unwrap()
+fn place_three(cluster: &Cluster) -> Vec<NodeId> {
+    place(&cluster.candidates(), &[], requirements(3, &GroupPlacement::default())).unwrap()
 }
 
 #[test]
@@ -19,7 +19,7 @@ fn emptiest_nodes_are_chosen_regardless_of_order() {
         .for_each(|(candidate, replicas)| candidate.replicas = replicas);
     for _ in 0..candidates.len() {
         candidates.rotate_left(1);
-        assert_eq!(place(&candidates, &[], wanted(3, &GroupPlacement::default())), Ok(ids(&[4, 2, 1])));
+        assert_eq!(place(&candidates, &[], requirements(3, &GroupPlacement::default())), Ok(ids(&[4, 2, 1])));
     }
 }
 
@@ -43,16 +43,16 @@ fn initial_leaders_rotate_over_nodes() {
 fn disk_space_outranks_spread_which_outranks_counts() {
     let mut cluster = Cluster::new("-aabc");
     cluster.add_many(5, &[5], |_| ());
-    assert_eq!(three(&cluster), ids(&[2, 4, 5]));
+    assert_eq!(place_three(&cluster), ids(&[2, 4, 5]));
     cluster.node(5).disk = disk(81);
-    assert_eq!(three(&cluster), ids(&[2, 4, 3]));
+    assert_eq!(place_three(&cluster), ids(&[2, 4, 3]));
 }
 
 #[test]
 fn a_full_disk_is_the_last_resort_and_causes_a_warning() {
     let mut cluster = Cluster::new("---");
     cluster.node(1).disk = disk(85);
-    assert_eq!(three(&cluster), ids(&[2, 3, 1]));
+    assert_eq!(place_three(&cluster), ids(&[2, 3, 1]));
     let members = cluster.add(&[2, 3, 1]).members.clone();
     assert_eq!(
         disk_warnings(&cluster.facts.nodes, &members, 80),
@@ -64,7 +64,7 @@ fn a_full_disk_is_the_last_resort_and_causes_a_warning() {
 fn the_preferred_leader_comes_first() {
     let mut cluster = Cluster::new("abcd");
     cluster.add_many(5, &[4], |_| ());
-    assert_eq!(place(&cluster.candidates(), &[], wanted(3, &lead("zone=d"))), Ok(ids(&[4, 1, 2])));
+    assert_eq!(place(&cluster.candidates(), &[], requirements(3, &prefer_leader("zone=d"))), Ok(ids(&[4, 1, 2])));
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn a_witness_goes_to_another_zone_on_any_engine() {
     let mut cluster = Cluster::new("abac");
     cluster.node(4).engine_fingerprint = "other".into();
     let witnesses = |count| {
-        place_witnesses(&cluster.candidates(), &ids(&[1, 2]), wanted(count, &GroupPlacement::default()))
+        place_witnesses(&cluster.candidates(), &ids(&[1, 2]), requirements(count, &GroupPlacement::default()))
     };
     assert_eq!(witnesses(0), Ok(ids(&[])));
     assert_eq!(witnesses(2), Ok(ids(&[4, 3])));
@@ -85,9 +85,9 @@ fn error_explains_why_nodes_are_ineligible() {
     cluster.node(1).health = NodeHealth::Silent;
     cluster.node(2).intent = NodeIntent::Closed;
     cluster.node(3).engine_fingerprint = "other".into();
-    assert_eq!(three(&cluster), ids(&[4, 5, 6]));
+    assert_eq!(place_three(&cluster), ids(&[4, 5, 6]));
     let error =
-        |count| place(&cluster.candidates(), &[], wanted(count, &GroupPlacement::default())).unwrap_err();
+        |count| place(&cluster.candidates(), &[], requirements(count, &GroupPlacement::default())).unwrap_err();
     assert_eq!(error(0), PlacementError::ZeroReplicas);
     assert_eq!(
         error(4).to_string(),
@@ -118,9 +118,9 @@ fn only_preferences_that_cannot_be_met_cause_warnings() {
         ("abc", spread_over(&["zone", "row"]), &["unknown-label"]),
         ("aabc", spread_over(&["zone"]), &[]),
         ("aabc", pinned(spread_over(&["zone"])), &["shared-domain", "pinned"]),
-        ("abc", lead("zone=d"), &["no-preferred-node"]),
-        ("abcd", lead("zone=d"), &[]),
-        ("abcd", pinned(lead("zone=d")), &["no-preferred-voter", "pinned"]),
+        ("abc", prefer_leader("zone=d"), &["no-preferred-node"]),
+        ("abcd", prefer_leader("zone=d"), &[]),
+        ("abcd", pinned(prefer_leader("zone=d")), &["no-preferred-voter", "pinned"]),
     ];
     for (zones, placement, expected) in cases {
         let mut cluster = Cluster::new(zones);

@@ -128,7 +128,7 @@ fn drain_respects_its_limit_and_runs_in_drains_only_mode() {
     cluster.add_many(10, &[2, 3, 4], |_| ());
     cluster.add_many(10, &[1, 2, 3], |group| group.placement.is_pinned = true);
     cluster.node(4).health = NodeHealth::Dead;
-    cluster.node(1).intent = NodeIntent::Drain { at_once: 3 };
+    cluster.node(1).intent = NodeIntent::Drain { concurrent_moves_max: 3 };
     let rules = |plan: Plan| plan.decisions.iter().take(8).map(|decision| decision.rule).collect::<Vec<_>>();
     assert_eq!(rules(cluster.plan()), [PlacementRule::Repair; 8]);
     assert_eq!(

@@ -69,7 +69,7 @@ fn delayed_move_reports_its_wait() {
 #[test]
 fn spread_and_priorities_outrank_the_leader_preference() {
     let mut cluster = Cluster::new("abcc");
-    cluster.add(&[1, 2, 3]).placement = lead("zone=c");
+    cluster.add(&[1, 2, 3]).placement = prefer_leader("zone=c");
     let mut with_witness = cluster.clone();
     with_witness.group(1).members[2].role = MemberRole::Witness;
     cluster.group(1).outranked = ids(&[3]);

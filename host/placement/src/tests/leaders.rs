@@ -24,7 +24,7 @@ fn rebalance(cluster: &mut Cluster, max: usize) -> usize {
 }
 
 #[test]
-fn chains_even_out_leaders_one_transfer_at_a_time() {
+fn transfer_chains_balance_leader_counts_step_by_step() {
     let mut cluster = staircase();
     cluster.facts.settings.transfers_per_second_max = 1;
     assert_eq!(cluster.plan().waits, [Wait::TransferRate]);
@@ -70,8 +70,8 @@ fn only_eligible_voters_receive_leaders() {
     assert_eq!(transfers(|_| (), |group| group.members[1].role = MemberRole::Witness), (0, 0));
     assert_eq!(transfers(|_| (), |group| group.members[1].role = MemberRole::Learner), (0, 0));
     assert_eq!(transfers(|_| (), |group| group.phase = GroupPhase::Deleted), (0, 0));
-    assert_eq!(transfers(|_| (), |group| group.placement = lead("zone=a")), (0, 0));
-    assert_eq!(transfers(|_| (), |group| group.placement = lead("zone=z")), (2, 2));
+    assert_eq!(transfers(|_| (), |group| group.placement = prefer_leader("zone=a")), (0, 0));
+    assert_eq!(transfers(|_| (), |group| group.placement = prefer_leader("zone=z")), (2, 2));
 }
 
 #[test]

@@ -16,7 +16,7 @@ use quorate_types::{GroupId, GroupPlacement, MemberRole, NodeId, PlacementAction
 
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
-const DRAIN: NodeIntent = NodeIntent::Drain { at_once: 4 };
+const DRAIN: NodeIntent = NodeIntent::Drain { concurrent_moves_max: 4 };
 
 /// A SplitMix64 random number generator.
 struct Random(u64);
@@ -55,7 +55,7 @@ fn disk(used_percent: u64) -> Option<DiskFacts> {
     Some(DiskFacts { capacity_bytes: 100 * GIB, used_bytes: used_percent * GIB })
 }
 
-fn lead(label: &str) -> GroupPlacement {
+fn prefer_leader(label: &str) -> GroupPlacement {
     GroupPlacement { leader_label: Some(label.parse().unwrap()), ..GroupPlacement::default() }
 }
 

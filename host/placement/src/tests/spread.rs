@@ -73,7 +73,7 @@ fn unlabeled_node_takes_no_voter_from_well_spread_group() {
 #[test]
 fn a_leader_preference_moves_one_replica_and_balancing_keeps_it() {
     let mut cluster = Cluster::new("abcd");
-    cluster.add_many(30, &[1, 2, 3], |group| group.placement = lead("zone=d"));
+    cluster.add_many(30, &[1, 2, 3], |group| group.placement = prefer_leader("zone=d"));
     assert_eq!(cluster.plan().counts.misplaced_leaders, 30);
     cluster.settle();
     assert_eq!((cluster.moves, cluster.stats(|node| node.leaders)), (30, vec![0, 0, 0, 30]));

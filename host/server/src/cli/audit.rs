@@ -60,7 +60,7 @@ async fn fetch_records(
     let last = changes.last().cloned();
     let mut records: Vec<AuditRow> = changes.into_iter().map(AuditRow::from).collect();
     let mut unanswered = Vec::new();
-    for (node, refusals) in refusals(client, arguments).await? {
+    for (node, refusals) in fetch_refusals(client, arguments).await? {
         match refusals {
             Ok(refusals) => {
                 records.extend(refusals.into_iter().map(|refusal| AuditRow::from_refusal(refusal, node)));
@@ -75,7 +75,7 @@ async fn fetch_records(
 }
 
 /// Fetches each node's denied requests, or the error that the node returned.
-async fn refusals(
+async fn fetch_refusals(
     client: &Client,
     arguments: &AuditListArguments,
 ) -> Result<Vec<(u64, Result<Vec<Refusal>, Failure>)>, Failure> {

@@ -86,7 +86,7 @@ fn create(arguments: &CertificatesCreateArguments) -> Result<CertificatesReport,
     let directory = &arguments.folder;
     fs::create_dir_all(directory).map_err(|error| write_failure(directory, &error))?;
     let mut written = Vec::new();
-    let authority = authority(directory, &cluster, &mut written)?;
+    let authority = load_or_create_ca(directory, &cluster, &mut written)?;
     let now = SystemTime::now();
     let trusted = read(&directory.join(CA_CERTIFICATE_FILE))?;
     let remaining = remaining_validity(&authority, &trusted, &node_name(&cluster, node), now)?;
@@ -173,7 +173,7 @@ fn read(path: &Path) -> Result<Bytes, Failure> {
 }
 
 /// Loads the CA from `directory`, or creates it if there is none. Adds each file that it writes to `written`.
-fn authority(
+fn load_or_create_ca(
     directory: &Path,
     cluster: &str,
     written: &mut Vec<PathBuf>,

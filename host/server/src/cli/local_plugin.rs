@@ -146,7 +146,7 @@ pub(super) fn check(arguments: PluginCheckArguments, output: Output) -> Result<(
     spinner.set_message("validating, compiling and running");
     let engine = trial_engine()?;
     let mut logs = PluginLines::default();
-    let examined =
+    let validated =
         validate_and_log(&engine, &bytes, ExecutionVersion::LATEST, &commands, &mut |lines| logs.add(lines));
     spinner.finish_and_clear();
     // Show the plugin's log even if the check fails, because authors debug failures by printing.
@@ -154,7 +154,7 @@ pub(super) fn check(arguments: PluginCheckArguments, output: Output) -> Result<(
         note(&text);
     }
     let ValidatedPlugin { checked, determinism } =
-        examined.map_err(|error| Failure::from(ApiError::from(error)))?;
+        validated.map_err(|error| Failure::from(ApiError::from(error)))?;
     let execution = checked.newest_execution;
     if execution < ExecutionVersion::LATEST && !output.is_json() {
         note(&format!(

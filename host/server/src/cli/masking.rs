@@ -20,10 +20,10 @@ impl<W: Write> Write for MaskingWriter<W> {
 /// Masks tokens in a usage error, which quotes the invalid argument.
 pub(super) fn mask_usage_error(error: clap::Error) -> clap::Error {
     let text = error.to_string();
-    let mask_usage_error = mask_tokens(&text);
-    if mask_usage_error == text {
+    let masked = mask_tokens(&text);
+    if masked == text {
         error
     } else {
-        clap::Error::raw(error.kind(), mask_usage_error.trim_start_matches("error: "))
+        clap::Error::raw(error.kind(), masked.trim_start_matches("error: "))
     }
 }

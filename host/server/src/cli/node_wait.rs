@@ -65,14 +65,14 @@ enum Progress {
 pub(super) async fn run(arguments: &NodeWaitArguments, output: Output) -> Result<(), Failure> {
     let NodeWaitArguments { node, server: ServerArguments { timeout, .. } } = *arguments;
     let client = server::client(&arguments.server, ClientConfig::default())?.with_deadline(POLL_TIMEOUT);
-    let (started, mut shown) = (Instant::now(), String::new());
+    let (started, mut last_printed) = (Instant::now(), String::new());
     loop {
-        let why = match poll(&client, node).await {
+        let wait_reason = match poll(&client, node).await {
             Ok(Some(Progress::Ready { unreachable_nodes })) => {
                 let waited_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
                 return output.print(&NodeReady { node, waited_ms, unreachable_nodes });
             }
-            Ok(Some(Progress::Waiting(why))) => why,
+            Ok(Some(Progress::Waiting(wait_reason))) => wait_reason,
             Ok(None) if started.elapsed() < timeout.min(REGISTRATION_TIMEOUT) => {
                 "it has not registered".to_owned()
             }
@@ -85,14 +85,14 @@ pub(super) async fn run(arguments: &NodeWaitArguments, output: Output) -> Result
         };
         if started.elapsed() >= timeout {
             let kind = errors::NODE_NOT_READY;
-            let message = format!("node {node} has not caught up within {timeout:?}: {why}");
+            let message = format!("node {node} has not caught up within {timeout:?}: {wait_reason}");
             return Err(
                 Failure::new(kind.reason, message).remedy(kind.remedy.replace("NODE", &node.to_string()))
             );
         }
-        if why != shown && !output.is_json() && io::stderr().is_terminal() {
-            note(&format!("waiting: {why}"));
-            shown = why;
+        if wait_reason != last_printed && !output.is_json() && io::stderr().is_terminal() {
+            note(&format!("waiting: {wait_reason}"));
+            last_printed = wait_reason;
         }
         sleep(POLL_INTERVAL).await;
     }
@@ -105,7 +105,7 @@ fn is_permanent(error: &ClientError) -> bool {
 
 /// Returns the progress of a node, or `None` if the cluster has no such node.
 async fn poll(client: &Client, id: u64) -> Result<Option<Progress>, ClientError> {
-    let waiting = |why: String| Ok(Some(Progress::Waiting(why)));
+    let waiting = |wait_reason: String| Ok(Some(Progress::Waiting(wait_reason)));
     let nodes = client.list_nodes().await?.nodes;
     let Some(node) = nodes.iter().find(|node| node.id == id) else {
         // A node that has just started lists only itself, until it has read the catalog.
@@ -130,8 +130,8 @@ async fn poll(client: &Client, id: u64) -> Result<Option<Progress>, ClientError>
     }
     if status.release.is_empty() {
         // Fallback for a rolled-back node: releases before 0.3.0 cannot check their own progress.
-        if let Some(behind) = status.replicas.iter().find(|replica| !is_nearly_current(replica)) {
-            return waiting(format!("its replica of {} is catching up", name(behind)));
+        if let Some(lagging) = status.replicas.iter().find(|replica| !is_nearly_current(replica)) {
+            return waiting(format!("its replica of {} is catching up", name(lagging)));
         }
     } else {
         let progress = client.catch_up_at(&node.address).await?;

@@ -70,9 +70,9 @@ async fn reload_remote(id: u64, arguments: &ServerArguments) -> Result<ReloadNod
     let node =
         nodes.iter().find(|node| node.id == id).ok_or_else(|| not_found(format!("node {id} not found")))?;
     // Check the node's ID, because a replacement node may have taken over the address.
-    let answering = client.node_status_at(&node.address).await?.id;
-    if answering != id {
-        return Err(not_found(format!("node {answering} answers at {}, not node {id}", node.address)));
+    let actual_id = client.node_status_at(&node.address).await?.id;
+    if actual_id != id {
+        return Err(not_found(format!("node {actual_id} answers at {}, not node {id}", node.address)));
     }
     Ok(client.reload_node_at(&node.address).await?)
 }

@@ -135,7 +135,7 @@ pub(super) async fn run(
             tracing::warn!("{warning}");
         }
     }
-    let starting = systemd::StartupGuard::begin();
+    let startup_guard = systemd::StartupGuard::begin();
     let node = match RunningNode::start(config.node.clone()).await {
         Err(StartError::Storage(error)) if error.is_disk_full() => {
             drop(listener);
@@ -159,7 +159,7 @@ pub(super) async fn run(
         folder = %config.node.data_directory.display(),
         "node started"
     );
-    starting.ready(node.handle(), stop.clone(), config.node.shutdown_delay + config.node.shutdown_timeout);
+    startup_guard.ready(node.handle(), stop.clone(), config.node.shutdown_delay + config.node.shutdown_timeout);
     let handle = node.handle();
     let notify_ready = async {
         if handle.nodes.readiness(&handle.config).any(future::ready).await {

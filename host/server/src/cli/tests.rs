@@ -226,7 +226,7 @@ fn queries_are_linearizable_by_default() {
 }
 
 #[test]
-fn remaining_subcommands_are_parsed() {
+fn representative_command_lines_are_parsed() {
     assert!(matches!(command("serve --config node.toml"), Command::Serve(_)));
     assert!(matches!(command("dev --folder data"), Command::Dev(_)));
     assert!(matches!(command("demo"), Command::Demo(_)));

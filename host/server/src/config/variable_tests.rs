@@ -148,7 +148,7 @@ fn missing_variables_are_listed_without_a_file() {
 }
 
 #[test]
-fn only_an_explicit_instance_count_is_fixed() {
+fn plugin_instance_limit_is_fixed_only_if_explicit() {
     let is_fixed = |variables| load(Some(FILE), variables).expect("valid").node.plugin_instances_fixed;
     assert!(!is_fixed(&[]) && !is_fixed(&[("LIMITS__PLUGIN_INSTANCES_MAX", "auto")]));
     assert!(is_fixed(&[("LIMITS__PLUGIN_INSTANCES_MAX", "2000")]));

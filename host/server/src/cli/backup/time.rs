@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 pub(crate) fn parse(text: &str) -> Result<u64, &'static str> {
     let time = match text.trim().strip_suffix(" ago") {
         Some(age) => humantime::parse_duration(age).ok().and_then(|age| SystemTime::now().checked_sub(age)),
-        None => absolute(text.trim()),
+        None => parse_absolute(text.trim()),
     };
     time.and_then(|time| time.duration_since(UNIX_EPOCH).ok()?.as_millis().try_into().ok()).ok_or(
         "expected a time with seconds and a time zone, such as 2026-03-01T14:30:00Z or 2026-03-01T15:30:00+01:00, \
@@ -14,7 +14,7 @@ pub(crate) fn parse(text: &str) -> Result<u64, &'static str> {
     )
 }
 
-fn absolute(text: &str) -> Option<SystemTime> {
+fn parse_absolute(text: &str) -> Option<SystemTime> {
     let (local, zone) = text.split_at(text.rfind(['Z', '+', '-'])?);
     let local = humantime::parse_rfc3339(&format!("{}Z", local.trim_end().replace(' ', "T"))).ok()?;
     if zone == "Z" {

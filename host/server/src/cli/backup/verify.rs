@@ -72,13 +72,13 @@ pub(super) async fn run(arguments: &VerifyArguments, output: Output) -> Result<(
                 Err(error) => report.problems.push(error.context(&history.id).into()),
             }
         }
-        let selecting = StateResolver {
+        let resolver = StateResolver {
             archive: &archive,
             inventory: &inventory,
             replay: &arguments.scratch.options(),
             progress: &progress,
         };
-        report.problems.extend(selecting.verify_sharded(&scope).await.into_iter().map(Failure::from));
+        report.problems.extend(resolver.verify_sharded(&scope).await.into_iter().map(Failure::from));
     }
     output.print(&report)?;
     report.problems.into_iter().next().map_or(Ok(()), Err)

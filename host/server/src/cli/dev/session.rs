@@ -187,12 +187,12 @@ impl Session {
     fn compare(&mut self, new: &Description) -> Vec<String> {
         let Some(old) = &self.description else { return Vec::new() };
         let mut changes = breaking_changes(old, Some(new));
-        let fits = |stored: &Description| {
+        let is_compatible = |stored: &Description| {
             !breaking_changes(stored, Some(new)).iter().any(|change| change.affects_state)
         };
         match self.before_mismatch.take().filter(|stored| stored.state_version == new.state_version) {
-            Some(stored) if fits(&stored) => changes.retain(|change| !change.affects_state),
-            stored => self.before_mismatch = stored.or_else(|| (!fits(old)).then(|| old.clone())),
+            Some(stored) if is_compatible(&stored) => changes.retain(|change| !change.affects_state),
+            stored => self.before_mismatch = stored.or_else(|| (!is_compatible(old)).then(|| old.clone())),
         }
         let mut warnings: Vec<_> =
             changes.iter().map(|change| format!("breaking change: {change}")).collect();

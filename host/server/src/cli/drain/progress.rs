@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_halted_drain_waits_only_for_moves_in_flight() {
+    fn halted_drain_waits_only_for_moves_in_flight() {
         for (requested, paused_until_ms, expected) in
             [(true, 5, reason::PLACEMENT_PAUSED), (false, 0, reason::DRAIN_CANCELLED)]
         {
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn the_report_names_the_actual_target() {
+    fn report_names_actual_target_node() {
         let on = |nodes: [u64; 2]| {
             let members = nodes.map(|node| Member { node, ..Member::default() }).to_vec();
             [Group { id: 1, members, ..Group::default() }]

@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn all_selects_groups_with_survivor_but_no_quorum() {
+    fn all_flag_selects_groups_with_survivor_but_no_quorum() {
         let mut hibernating = group("acme/sleeps", &[1, 3, 4]);
         hibernating.leader_node = 3;
         let groups = [

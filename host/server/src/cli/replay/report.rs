@@ -97,8 +97,8 @@ impl Line {
         let heading = match &answer.cause {
             Some(call) => Heading::from_call(entry, call.ordinal, &call.input),
             None => {
-                let passive = || "no command: the answer depends on the time or the index".to_owned();
-                Heading::from_entry(entry, describe(entry).unwrap_or_else(passive))
+                let no_command_text = || "no command: the answer depends on the time or the index".to_owned();
+                Heading::from_entry(entry, describe(entry).unwrap_or_else(no_command_text))
             }
         };
         let cause = answer.cause.as_ref().map(|call| call.ordinal);
@@ -159,15 +159,15 @@ fn describe_range_order(order: &RangeOrder) -> String {
 impl Report for Line {
     fn human(&self) -> String {
         match self {
-            Self::Call { heading, effects } => block(heading, effects.lines()),
+            Self::Call { heading, effects } => format_block(heading, effects.lines()),
             Self::Operation { heading, failure, logs } => {
                 let failure = failure.iter().map(|failure| format!("failed: {}", one_line(failure)));
-                block(heading, failure.chain(logs.iter().map(ToString::to_string)))
+                format_block(heading, failure.chain(logs.iter().map(ToString::to_string)))
             }
             Self::Answer(answer) => answer.human(),
-            Self::Difference { heading, recorded, candidate } => block(
+            Self::Difference { heading, recorded, candidate } => format_block(
                 heading,
-                side("recorded ", recorded.as_ref()).chain(side("candidate", candidate.as_ref())),
+                labeled_lines("recorded ", recorded.as_ref()).chain(labeled_lines("candidate", candidate.as_ref())),
             ),
             Self::Change { heading, before, after, restore_index, restore_time_ms, other_commands } => {
                 let point = restore_time_ms.map_or_else(
@@ -186,7 +186,7 @@ impl Report for Line {
                         heading.index
                     ));
                 }
-                block(heading, lines)
+                format_block(heading, lines)
             }
             Self::Summary { first_index, last_index, totals } => {
                 format!("entries {first_index} to {last_index}: {}", totals.human())
@@ -220,11 +220,11 @@ impl Totals {
     }
 }
 
-fn block(heading: &Heading, lines: impl IntoIterator<Item = String>) -> String {
+fn format_block(heading: &Heading, lines: impl IntoIterator<Item = String>) -> String {
     lines.into_iter().fold(heading.to_string(), |text, line| text + "\n  " + &line)
 }
 
-fn side(label: &str, effects: Option<&Effects>) -> impl Iterator<Item = String> {
+fn labeled_lines(label: &str, effects: Option<&Effects>) -> impl Iterator<Item = String> {
     let lines = effects.map_or_else(|| vec!["did not fire".to_owned()], Effects::lines);
     lines.into_iter().map(move |line| format!("{label}  {line}"))
 }

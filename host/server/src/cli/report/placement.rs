@@ -114,7 +114,7 @@ fn health_name(health: v1::NodeHealth) -> &'static str {
 }
 
 /// Formats a load in microseconds per second as a number of cores.
-fn cores(load: u64) -> String {
+fn format_cores(load: u64) -> String {
     format!("{:.2}", Duration::from_micros(load).as_secs_f64())
 }
 

@@ -1,7 +1,7 @@
 //! The output of `placement explain`.
 
 use super::{
-    NodeLabels, Note, Preferences, cores,
+    NodeLabels, Note, Preferences, format_cores,
     decision::{Decision, Move},
     health_name, line,
 };
@@ -75,7 +75,7 @@ impl ExplainReport {
         // The placement driver does not measure the size or load of the catalog.
         if self.group != CATALOG {
             let (state, commands, queries) =
-                (size(self.state_bytes), cores(self.command_load), cores(self.query_load));
+                (size(self.state_bytes), format_cores(self.command_load), format_cores(self.query_load));
             lines.push(line(
                 "uses",
                 format!("{state} of state, {commands} cores for commands, {queries} for queries"),

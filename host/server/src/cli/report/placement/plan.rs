@@ -1,7 +1,7 @@
 //! The output of `placement plan`.
 
 use super::{
-    DriverStatus, NodeLabels, Note, cores,
+    DriverStatus, NodeLabels, Note, format_cores,
     decision::{Decision, Move},
     health_name, line, rough_duration,
 };
@@ -143,7 +143,7 @@ impl PlanReport {
                 node.replicas.to_string(),
                 node.leaders.to_string(),
                 size(node.state_bytes),
-                cores(node.command_load.saturating_add(node.query_load)),
+                format_cores(node.command_load.saturating_add(node.query_load)),
                 node.disk_text(),
                 node.labels.to_string(),
             ]);
