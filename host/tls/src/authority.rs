@@ -81,7 +81,7 @@ impl CertificateAuthority {
     /// # Errors
     /// If `key` is not a supported private key.
     pub fn with_key(cluster: &str, key: &str) -> Result<(Self, CertificateAndKey), TlsError> {
-        let unusable = |why: String| TlsError::new("the CA key", why);
+        let unusable = |reason: String| TlsError::new("the CA key", reason);
         let key = files::private_key(key.as_bytes()).map_err(unusable)?;
         let key = KeyPair::try_from(&key)
             .map_err(|_| unusable(format!("expected a PKCS#8 key of type {KEY_TYPES}")))?;

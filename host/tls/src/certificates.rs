@@ -87,9 +87,9 @@ impl Certificates {
         // the reload of the other files, and so keep the node out of the quorum.
         if files.public != current.files.public
             && let Some(public) = &files.public
-            && let Some(why) = verify::validity_error(slice::from_ref(public.leaf()), SystemTime::now())
+            && let Some(reason) = verify::validity_error(slice::from_ref(public.leaf()), SystemTime::now())
         {
-            return Err(TlsError::in_file(&public.chain_file, why));
+            return Err(TlsError::in_file(&public.chain_file, reason));
         }
         let loaded = TlsConfigs::new(files, &self.settings, &self.name)?;
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(loaded);

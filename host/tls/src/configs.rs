@@ -59,13 +59,13 @@ impl TlsConfigs {
     pub(crate) fn new(files: TlsFiles, settings: &TlsSettings, name: &str) -> Result<Self, TlsError> {
         let TlsFiles { node, public, authorities } = &files;
         let Verifiers { server, client: verifier } =
-            Verifiers::new(authorities).map_err(|why| TlsError::in_file(&settings.authorities, why))?;
+            Verifiers::new(authorities).map_err(|reason| TlsError::in_file(&settings.authorities, reason))?;
         let resolver = node.resolver()?;
         let node_expiry = verify::check_node_chain(&node.chain, authorities, name, SystemTime::now())
-            .map_err(|why| TlsError::in_file(&node.chain_file, why))?;
+            .map_err(|reason| TlsError::in_file(&node.chain_file, reason))?;
         if let Some(public) = public {
             verify::check_public_leaf(public.leaf())
-                .map_err(|why| TlsError::in_file(&public.chain_file, why))?;
+                .map_err(|reason| TlsError::in_file(&public.chain_file, reason))?;
         }
 
         let unusable = |error: Error| TlsError::new("the TLS configuration", error);

@@ -35,7 +35,7 @@ impl RootCertificates {
     /// If the text contains no certificate, or an invalid one.
     pub fn from_pem(pem: &[u8]) -> Result<Self, TlsError> {
         let read = files::certificates(pem).and_then(|authorities| files::root_store(&authorities));
-        Ok(Self(Arc::new(read.map_err(|why| TlsError::new("the CA certificates", why))?)))
+        Ok(Self(Arc::new(read.map_err(|reason| TlsError::new("the CA certificates", reason))?)))
     }
 }
 
@@ -81,9 +81,9 @@ async fn handshake(
 ) -> io::Result<TlsStream<TcpStream>> {
     let name = ServerName::try_from(name).map_err(invalid_input)?;
     TlsConnector::from(config).connect(name, stream).await.map_err(|error| {
-        let why = error.get_ref().and_then(|why| why.downcast_ref::<Error>());
+        let tls_error = error.get_ref().and_then(|tls_error| tls_error.downcast_ref::<Error>());
         // rustls reports only the unexpected message, which does not reveal the cause.
-        let is_other_protocol = matches!(why, Some(Error::InvalidMessage(_)));
+        let is_other_protocol = matches!(tls_error, Some(Error::InvalidMessage(_)));
         if is_other_protocol { io::Error::new(error.kind(), "the server does not speak TLS") } else { error }
     })
 }

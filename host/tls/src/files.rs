@@ -98,7 +98,7 @@ pub(crate) fn parse<T>(path: &Path, parser: fn(&[u8]) -> Result<T, String>) -> R
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(TlsError::in_file(path, format!("it has more than {FILE_BYTES_MAX} bytes")));
     }
-    parser(&bytes).map_err(|why| TlsError::in_file(path, why))
+    parser(&bytes).map_err(|reason| TlsError::in_file(path, reason))
 }
 
 impl TlsFiles {

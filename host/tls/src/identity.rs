@@ -47,7 +47,7 @@ impl Identity {
         })?;
         let starting_at = |index: usize| CertifiedKey::new(self.chain[index..].to_vec(), key.clone());
         let certified = starting_at(0);
-        let why = match certified.keys_match() {
+        let reason = match certified.keys_match() {
             Ok(()) => return Ok(Arc::new(certified.into())),
             Err(_) if (1..self.chain.len()).any(|index| starting_at(index).keys_match().is_ok()) => {
                 "the chain is in the wrong order; put the server's certificate first, then its intermediates"
@@ -59,6 +59,6 @@ impl Identity {
             ),
             Err(error) => format!("it is not a usable X.509 v3 certificate: {error}"),
         };
-        Err(TlsError::in_file(&self.chain_file, why))
+        Err(TlsError::in_file(&self.chain_file, reason))
     }
 }

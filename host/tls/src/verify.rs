@@ -24,10 +24,10 @@ pub fn verify_node_certificate(
     name: &str,
     now: SystemTime,
 ) -> Result<SystemTime, TlsError> {
-    let authorities = files::certificates(authorities).map_err(|why| TlsError::new("the CA file", why))?;
+    let authorities = files::certificates(authorities).map_err(|reason| TlsError::new("the CA file", reason))?;
     files::certificates(chain)
         .and_then(|chain| check_node_chain(&chain, &authorities, name, now))
-        .map_err(|why| TlsError::new(format!("the certificate of {name}"), why))
+        .map_err(|reason| TlsError::new(format!("the certificate of {name}"), reason))
 }
 
 /// Like [`verify_node_certificate`], for certificates that are already parsed.

@@ -191,8 +191,8 @@ fn load_error_names_the_invalid_file() {
     };
     refused(&one, 2, &one.certificate);
     let key = ca.node(3, PlaintextPolicy::Everybody).key;
-    let why = refused(&TlsSettings { key, ..one.clone() }, 1, &one.certificate);
-    assert!(why.contains("3.key belongs to another certificate"), "{why}");
+    let reason = refused(&TlsSettings { key, ..one.clone() }, 1, &one.certificate);
+    assert!(reason.contains("3.key belongs to another certificate"), "{reason}");
     let other = TestCa::new().settings("none", PlaintextPolicy::Everybody);
     refused(&TlsSettings { authorities: other.key.clone(), ..one.clone() }, 1, &other.key);
     fs::write(&one.key, "no key").expect("the file is written");

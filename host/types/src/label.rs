@@ -159,8 +159,8 @@ impl Labels {
     /// The union of both sets, in which `overrides` wins. It may exceed [`Self::COUNT_MAX`].
     #[must_use]
     pub fn overridden_by(&self, overrides: &Self) -> Self {
-        let kept = self.iter().filter(|label| overrides.get(label.key.as_str()).is_none());
-        let mut labels: Vec<Label> = kept.chain(overrides.iter()).cloned().collect();
+        let inherited = self.iter().filter(|label| overrides.get(label.key.as_str()).is_none());
+        let mut labels: Vec<Label> = inherited.chain(overrides.iter()).cloned().collect();
         labels.sort_unstable();
         Self(labels)
     }
