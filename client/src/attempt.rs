@@ -213,8 +213,8 @@ impl Client {
         run: impl Fn(Attempt) -> F,
     ) -> Result<T, ClientError> {
         let mut route = Route::new(self, call.group, call.retry_policy);
-        if let Some(FirstAttempt { connection, address_index: position, .. }) = &first_attempt {
-            route.set_first_target(connection.batches.address(), *position);
+        if let Some(FirstAttempt { connection, address_index: index, .. }) = &first_attempt {
+            route.set_first_target(connection.batches.address(), *index);
         }
         let current = CurrentAttempt::new(started);
         let hedging = async {
@@ -231,10 +231,10 @@ impl Client {
             {
                 return std::future::pending().await;
             }
-            let start_hedge = |(position, route)| {
+            let start_hedge = |(index, route)| {
                 let (current, run) = (&current, &run);
                 Box::pin(async move {
-                    tokio::time::sleep(silence_timeout * position).await;
+                    tokio::time::sleep(silence_timeout * index).await;
                     self.run_route(route, call, started, None, current, run).await
                 })
             };

@@ -100,7 +100,7 @@ fn reply_len(answer: &Answer) -> usize {
 }
 
 /// Returns whether the command did not run because its log entry was full, and the call retries in that case.
-fn needs_next_entry(call: Call<'_>, answer: &Answer) -> bool {
+fn should_retry_entry_full(call: Call<'_>, answer: &Answer) -> bool {
     let Answer::Applied(SubmitResponse { outcome: Some(Outcome { result, .. }), .. }) = answer else {
         return false;
     };
@@ -118,12 +118,12 @@ impl Client {
         let started = Instant::now();
         let mut first_attempt = self.try_send_now(call, request(), started);
         if let Some(FirstAttempt { pending, .. }) = &mut first_attempt
-            && let Some(answer) = pending.answer_unless_reminded().await
+            && let Some(answer) = pending.answer_unless_timer_fires().await
         {
             let other = match answer {
                 Ok(answer)
                     if reply_len(&answer) <= self.config().answer_bytes_max
-                        && !needs_next_entry(call, &answer) =>
+                        && !should_retry_entry_full(call, &answer) =>
                 {
                     match R::extract_response(answer) {
                         Ok(response) => return Ok(response),
@@ -165,10 +165,10 @@ impl Client {
                 (live_connection(self.address_at(address_index))?, Some(address_index))
             }
         };
-        let (time_left, remind_by) =
+        let (time_left, timer_deadline) =
             (self.attempt_timeout(call, call.deadline), Some(now + self.silence_timeout(call)));
         let pending =
-            connection.batches.try_send(request.into_batched(), self.trace(), time_left, remind_by)?;
+            connection.batches.try_send(request.into_batched(), self.trace(), time_left, timer_deadline)?;
         Some(FirstAttempt { connection, address_index, pending })
     }
 
@@ -203,7 +203,7 @@ impl Client {
                 .await
                 .map_err(|status| AttemptError::from_status(attempt.address(), &status))?,
         };
-        if needs_next_entry(call, &answer) {
+        if should_retry_entry_full(call, &answer) {
             return Err(AttemptError::Reported(ClientError::entry_full()));
         }
         let lost = |message: &str| AttemptError::Lost(ClientError::unexpected(message));

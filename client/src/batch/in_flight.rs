@@ -33,7 +33,7 @@ pub(super) enum Notification {
     Answer(RequestResult),
     /// The stream's shared timer has fired, so the caller must now set its own timer. The answer will arrive
     /// on this new receiver.
-    Reminder(oneshot::Receiver<Notification>),
+    TimerFired(oneshot::Receiver<Notification>),
 }
 
 /// The channel to a waiting caller. If it is dropped without an answer, the caller gets an error.
@@ -41,12 +41,12 @@ pub(super) enum Notification {
 pub(super) struct Responder {
     sender: Option<oneshot::Sender<Notification>>,
     is_sent: bool,
-    is_reminded: bool,
+    has_own_timer: bool,
 }
 
 impl Responder {
     pub(super) fn new(sender: oneshot::Sender<Notification>) -> Self {
-        Self { sender: Some(sender), is_sent: false, is_reminded: false }
+        Self { sender: Some(sender), is_sent: false, has_own_timer: false }
     }
 
     /// Returns whether the caller has stopped waiting.
@@ -56,10 +56,10 @@ impl Responder {
 
     /// Notifies the caller that the shared timer has fired, so that it sets its own timer. Only the first
     /// call has an effect.
-    pub(super) fn remind(&mut self) {
-        if !mem::replace(&mut self.is_reminded, true) {
+    pub(super) fn notify_timer_fired(&mut self) {
+        if !mem::replace(&mut self.has_own_timer, true) {
             let (sender, receiver) = oneshot::channel();
-            self.notify(Notification::Reminder(receiver));
+            self.notify(Notification::TimerFired(receiver));
             self.sender = Some(sender);
         }
     }
@@ -153,8 +153,8 @@ impl InFlight {
     }
 
     /// Notifies all callers that the shared timer has fired, so that they set their own timers.
-    pub(super) fn remind(&self) {
-        self.lock().iter_mut().flat_map(FxHashMap::values_mut).for_each(Responder::remind);
+    pub(super) fn notify_timer_fired(&self) {
+        self.lock().iter_mut().flat_map(FxHashMap::values_mut).for_each(Responder::notify_timer_fired);
     }
 
     /// Marks the stream as ended, and fails all unanswered requests with `reason`.

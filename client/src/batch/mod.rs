@@ -6,7 +6,7 @@
 
 mod in_flight;
 mod outgoing;
-mod reminders;
+mod shared_timers;
 mod send_queue;
 
 use crate::{
@@ -18,7 +18,7 @@ use quorate_proto::{
     v1::{QueryRequest, SubmitRequest, batched_answer, commands_client::CommandsClient},
 };
 use quorate_types::TraceContext;
-use reminders::Reminders;
+use shared_timers::SharedTimers;
 use send_queue::{RequestSender, SendQueue};
 use std::{
     error::Error,
@@ -76,10 +76,10 @@ pub(crate) struct PendingResponse {
 impl PendingResponse {
     /// Waits for the answer. Returns `None` if the stream's shared timer fires first, after which the caller
     /// must set its own timer. The shared timer may fire earlier than the caller requested.
-    pub(crate) async fn answer_unless_reminded(&mut self) -> Option<RequestResult> {
+    pub(crate) async fn answer_unless_timer_fires(&mut self) -> Option<RequestResult> {
         match (&mut self.receiver).await {
             Ok(Notification::Answer(answer)) => Some(answer),
-            Ok(Notification::Reminder(next)) => {
+            Ok(Notification::TimerFired(next)) => {
                 self.receiver = next;
                 None
             }
@@ -89,7 +89,7 @@ impl PendingResponse {
 
     async fn answer(&mut self) -> RequestResult {
         loop {
-            if let Some(answer) = self.answer_unless_reminded().await {
+            if let Some(answer) = self.answer_unless_timer_fires().await {
                 return answer;
             }
         }
@@ -108,7 +108,7 @@ impl PendingResponse {
 #[derive(Debug)]
 struct OpenStream {
     requests: RequestSender,
-    reminders: Arc<Reminders>,
+    timers: Arc<SharedTimers>,
 }
 
 /// The batch stream to one node. The first request opens it, and the next request reopens it after it has
@@ -150,10 +150,10 @@ impl BatchStream {
         request: CommandOrQuery,
         trace: Option<&TraceContext>,
         timeout: Duration,
-        remind_by: Option<Instant>,
+        timer_deadline: Option<Instant>,
     ) -> Option<PendingResponse> {
         let permit = self.permits.clone().try_acquire_owned().ok().filter(|_| !self.is_unsupported())?;
-        Some(self.send_with_permit(permit, request, trace, timeout, remind_by))
+        Some(self.send_with_permit(permit, request, trace, timeout, timer_deadline))
     }
 
     /// Sends a request, unless it is already `pending`, and waits for the answer. Returns `None` if the node
@@ -208,7 +208,7 @@ impl BatchStream {
         request: CommandOrQuery,
         trace: Option<&TraceContext>,
         timeout: Duration,
-        remind_by: Option<Instant>,
+        timer_deadline: Option<Instant>,
     ) -> PendingResponse {
         let (sender, receiver) = oneshot::channel();
         let queued =
@@ -221,8 +221,8 @@ impl BatchStream {
         if let Some(first) = returned {
             *stream = Some(self.open(first));
         }
-        if let Some((open, deadline)) = stream.as_ref().zip(remind_by) {
-            open.reminders.remind_by(deadline);
+        if let Some((open, deadline)) = stream.as_ref().zip(timer_deadline) {
+            open.timers.fire_by(deadline);
         }
         PendingResponse { receiver, permit }
     }
@@ -236,7 +236,7 @@ impl BatchStream {
         send_queue.with_all(|queued| queued.push_back(first));
         let open = OpenStream {
             requests: RequestSender::new(&send_queue),
-            reminders: Reminders::new(&send_queue, &in_flight),
+            timers: SharedTimers::new(&send_queue, &in_flight),
         };
         // The task must not capture `self`, so that the stream ends when the connection is dropped.
         let (address, channel) = (self.address.clone(), self.channel.clone());

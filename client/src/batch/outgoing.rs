@@ -16,7 +16,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 /// The fixed overhead, in bytes, that each request adds toward the message size limit. It ensures that a
 /// message introduces at most `GROUPS_MAX / 2` new groups.
-const REQUEST_FRAME_BYTES: usize = 2 * MESSAGE_BYTES_MAX / GROUPS_MAX;
+const REQUEST_OVERHEAD_BYTES: usize = 2 * MESSAGE_BYTES_MAX / GROUPS_MAX;
 
 /// The maximum number of yields before a message is sent, even if more requests keep arriving.
 const YIELDS_MAX: usize = 4;
@@ -164,7 +164,7 @@ impl CommandOrQuery {
             }
             Self::Query(QueryRequest { group, request, route, .. }) => (group, route, request.len()),
         };
-        REQUEST_FRAME_BYTES + group.len() + route.as_ref().map_or(0, |route| route.key.len()) + bytes
+        REQUEST_OVERHEAD_BYTES + group.len() + route.as_ref().map_or(0, |route| route.key.len()) + bytes
     }
 }
 

@@ -54,7 +54,7 @@ async fn an_expired_grant_is_requested_again() {
 }
 
 #[tokio::test]
-async fn a_grant_whose_renewal_is_also_slow_is_withheld() {
+async fn lock_is_not_acquired_if_renewal_is_also_slow() {
     let node = slow_node(LEASE, None).await;
     let mut lock = Lock::new(&client([&node]).group(RANGE), "job", LEASE);
     assert!(lock.try_acquire().await.expect("a reply").is_none());

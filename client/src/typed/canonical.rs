@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_match_the_vectors() {
+    fn canonical_encoding_matches_test_vectors() {
         let vectors: Vec<String> =
             serde_json::from_str(include_str!("../../../tests/typed/requests.json")).unwrap();
         for expected in vectors {

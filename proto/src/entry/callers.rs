@@ -14,11 +14,11 @@ pub(super) const CALLER_FRAME_BYTES_MAX: usize = 32;
 pub(super) fn encode(commands: &[Command]) -> Option<wire::Callers> {
     commands.iter().find_map(Command::caller)?;
     let (mut distinct, mut numbers) = (Vec::new(), Vec::with_capacity(commands.len()));
-    let mut known = BTreeMap::new();
+    let mut caller_numbers = BTreeMap::new();
     // The commands of a batch share one `Caller` pointer, so adjacent callers are cheap to compare.
     for run in commands.chunk_by(|previous, next| previous.caller() == next.caller()) {
         let number = run.first().and_then(Command::caller).map_or(0, |caller| {
-            *known.entry(caller).or_insert_with(|| {
+            *caller_numbers.entry(caller).or_insert_with(|| {
                 let tenant = caller.tenant().map(Into::into);
                 distinct.push(wire::Caller {
                     tenant,
@@ -58,14 +58,14 @@ mod tests {
     use super::*;
     use crate::entry::EntryBody;
 
-    fn from(tenant: Option<&str>, role: &str) -> Command {
+    fn command_from(tenant: Option<&str>, role: &str) -> Command {
         Command::new("x").with_caller(Some(Caller::new(tenant, "ada", role)))
     }
 
     #[test]
     fn callers_round_trip_and_are_stored_once() {
-        let writer = || from(Some("shop"), "write");
-        let plain = vec![writer(), writer(), Command::new("y"), from(None, "admin"), writer()];
+        let writer = || command_from(Some("shop"), "write");
+        let plain = vec![writer(), writer(), Command::new("y"), command_from(None, "admin"), writer()];
         let keyed = Command::keyed("z", "key".parse().unwrap()).with_caller(writer().caller().cloned());
         let mixed = [vec![Command::OpenSession { timeout_ms: 1, scope: 0 }, keyed], plain.clone()].concat();
         for commands in [plain, mixed] {
@@ -85,7 +85,7 @@ mod tests {
     fn callers_count_towards_the_size_bound() {
         for count in [1, 300] {
             let commands: Vec<_> =
-                (0..count).map(|number| from(Some("shop"), &format!("{number:200}"))).collect();
+                (0..count).map(|number| command_from(Some("shop"), &format!("{number:200}"))).collect();
             let bytes_max =
                 EntryBody::commands_bytes_max(count, commands.iter().map(Command::stored_size).sum());
             assert!(EntryBody::commands(u64::MAX, commands).encode().len() <= bytes_max);

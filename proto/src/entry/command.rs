@@ -179,12 +179,12 @@ impl Command {
     /// although commands of one entry may share it.
     #[must_use]
     pub fn stored_size(&self) -> usize {
-        let own = match self {
+        let content_bytes = match self {
             Self::ApplyKeyed(keyed) => keyed.bytes.len() + keyed.key.as_str().len(),
             Self::Consumer(consumer) => consumer.name.as_str().len(),
             _ => self.size(),
         };
-        own + self.routing().stored_size()
+        content_bytes + self.routing().stored_size()
             + self.caller().map_or(0, |caller| CALLER_FRAME_BYTES_MAX + caller.size())
     }
 

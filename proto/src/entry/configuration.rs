@@ -103,7 +103,7 @@ impl TryFrom<wire::Configuration> for Configuration {
     type Error = EntryError;
 
     fn try_from(message: wire::Configuration) -> Result<Self, EntryError> {
-        let read = |members: Vec<wire::Member>| -> Result<Vec<Member>, EntryError> {
+        let decode_members = |members: Vec<wire::Member>| -> Result<Vec<Member>, EntryError> {
             members.into_iter().map(Member::try_from).collect()
         };
         let wire_members = message.members.iter();
@@ -113,8 +113,8 @@ impl TryFrom<wire::Configuration> for Configuration {
         let reserved_priority =
             message.reserved_priority.map(|reserved| (NodeId(reserved.node), reserved.priority));
         Ok(Self {
-            members: read(message.members)?,
-            outgoing: read(message.outgoing)?,
+            members: decode_members(message.members)?,
+            outgoing: decode_members(message.outgoing)?,
             priorities,
             reserved_priority,
             epoch,

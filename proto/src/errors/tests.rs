@@ -57,7 +57,7 @@ fn errors_are_sorted_alphabetically() {
 }
 
 #[test]
-fn what_was_written_by_hand_stays_on_the_page() {
+fn regeneration_preserves_handwritten_text() {
     let new = render_page("# Errors\n");
     let next = format!(
         "\n## {}",

@@ -15,7 +15,7 @@ use tokio::{
 /// The shared timers of one stream. The references are weak, so that a timer does not keep callers waiting
 /// after the stream has ended.
 #[derive(Debug)]
-pub(super) struct Reminders {
+pub(super) struct SharedTimers {
     send_queue: Weak<SendQueue>,
     in_flight: Weak<InFlight>,
     /// The time at which each Tokio runtime's timer fires next. Callers rely only on their own runtime's
@@ -23,7 +23,7 @@ pub(super) struct Reminders {
     due: Mutex<FxHashMap<runtime::Id, Instant>>,
 }
 
-impl Reminders {
+impl SharedTimers {
     pub(super) fn new(send_queue: &Arc<SendQueue>, in_flight: &Arc<InFlight>) -> Arc<Self> {
         let (send_queue, in_flight) = (Arc::downgrade(send_queue), Arc::downgrade(in_flight));
         Arc::new(Self { send_queue, in_flight, due: Mutex::default() })
@@ -34,32 +34,32 @@ impl Reminders {
     }
 
     /// Ensures that a timer fires no later than `at`, and notifies every caller that is currently waiting.
-    pub(super) fn remind_by(self: &Arc<Self>, at: Instant) {
+    pub(super) fn fire_by(self: &Arc<Self>, at: Instant) {
         let (runtime, mut due) = (Handle::current().id(), self.due());
         if due.get(&runtime).is_some_and(|due| *due <= at) {
             return;
         }
         due.insert(runtime, at);
         drop(due);
-        let reminder = Reminder { reminders: self.clone(), runtime, at };
+        let guard = TimerGuard { timers: self.clone(), runtime, at };
         tokio::spawn(async move {
             sleep_until(at).await;
-            drop(reminder);
+            drop(guard);
         });
     }
 }
 
 /// A guard that notifies the waiting callers when dropped: when its timer fires, or when its runtime shuts
 /// down earlier.
-struct Reminder {
-    reminders: Arc<Reminders>,
+struct TimerGuard {
+    timers: Arc<SharedTimers>,
     runtime: runtime::Id,
     at: Instant,
 }
 
-impl Drop for Reminder {
+impl Drop for TimerGuard {
     fn drop(&mut self) {
-        let mut due = self.reminders.due();
+        let mut due = self.timers.due();
         // An earlier timer has replaced this one, and covers its callers.
         if due.get(&self.runtime) != Some(&self.at) {
             return;
@@ -69,11 +69,11 @@ impl Drop for Reminder {
         drop(due);
         // Visit the queues in the order in which requests move through them, so that none is missed in
         // between.
-        if let Some(send_queue) = self.reminders.send_queue.upgrade() {
-            send_queue.with_all(|queued| queued.iter_mut().for_each(|request| request.responder.remind()));
+        if let Some(send_queue) = self.timers.send_queue.upgrade() {
+            send_queue.with_all(|queued| queued.iter_mut().for_each(|request| request.responder.notify_timer_fired()));
         }
-        if let Some(in_flight) = self.reminders.in_flight.upgrade() {
-            in_flight.remind();
+        if let Some(in_flight) = self.timers.in_flight.upgrade() {
+            in_flight.notify_timer_fired();
         }
     }
 }
@@ -99,20 +99,20 @@ mod tests {
     struct Stream {
         send_queue: Arc<SendQueue>,
         in_flight: Arc<InFlight>,
-        reminders: Arc<Reminders>,
+        timers: Arc<SharedTimers>,
     }
 
     impl Stream {
         fn new() -> Self {
             let (send_queue, in_flight) = (Arc::default(), Arc::default());
-            Self { reminders: Reminders::new(&send_queue, &in_flight), send_queue, in_flight }
+            Self { timers: SharedTimers::new(&send_queue, &in_flight), send_queue, in_flight }
         }
 
         /// Queues a request that is never sent, and returns its caller's receiver.
-        fn enqueue(&self, remind_by: Instant) -> oneshot::Receiver<Notification> {
+        fn enqueue(&self, deadline: Instant) -> oneshot::Receiver<Notification> {
             let (request, receiver) = QueuedRequest::for_group(0);
             self.send_queue.with_all(|queued| queued.push_back(request));
-            self.reminders.remind_by(remind_by);
+            self.timers.fire_by(deadline);
             receiver
         }
     }
@@ -132,9 +132,9 @@ mod tests {
     }
 
     /// Waits for the shared timer's notification, and returns the receiver on which the answer will arrive.
-    async fn expect_reminder(receiver: oneshot::Receiver<Notification>) -> oneshot::Receiver<Notification> {
+    async fn expect_timer_fired(receiver: oneshot::Receiver<Notification>) -> oneshot::Receiver<Notification> {
         match timeout(TEST_TIMEOUT, receiver).await {
-            Ok(Ok(Notification::Reminder(next))) => next,
+            Ok(Ok(Notification::TimerFired(next))) => next,
             other => panic!("no reminder: {other:?}"),
         }
     }
@@ -147,17 +147,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn earliest_deadline_reminds_all_callers_once() {
+    async fn earliest_deadline_notifies_all_callers_once() {
         let (stream, (sender, sent)) = (Stream::new(), oneshot::channel());
         assert!(stream.in_flight.register(vec![(1, Responder::new(sender))]));
         let (late_deadline, early_deadline) = (stream.enqueue(never()), stream.enqueue(Instant::now()));
         let (_, _, mut sent) = tokio::join!(
-            expect_reminder(late_deadline),
-            expect_reminder(early_deadline),
-            expect_reminder(sent)
+            expect_timer_fired(late_deadline),
+            expect_timer_fired(early_deadline),
+            expect_timer_fired(sent)
         );
         // After the timer has fired, a new caller needs a new timer.
-        expect_reminder(stream.enqueue(Instant::now())).await;
+        expect_timer_fired(stream.enqueue(Instant::now())).await;
         stream.in_flight.deliver(vec![BatchedAnswer { sequence: 1, result: None }]);
         assert!(matches!(sent.try_recv(), Ok(Notification::Answer(_))));
     }
@@ -167,13 +167,13 @@ mod tests {
         let (stream, runtimes) = (Stream::new(), [runtime(), runtime()]);
         let [_, receiver] =
             runtimes.each_ref().map(|runtime| in_runtime(runtime, || stream.enqueue(Instant::now())));
-        runtimes[1].block_on(expect_reminder(receiver));
+        runtimes[1].block_on(expect_timer_fired(receiver));
     }
 
     #[test]
-    fn runtime_shutdown_sends_reminders() {
+    fn runtime_shutdown_notifies_waiting_callers() {
         let stream = Stream::new();
         let mut receiver = in_runtime(&runtime(), || stream.enqueue(never()));
-        assert!(matches!(receiver.try_recv(), Ok(Notification::Reminder(_))));
+        assert!(matches!(receiver.try_recv(), Ok(Notification::TimerFired(_))));
     }
 }
