@@ -142,7 +142,7 @@ impl Archive {
         Ok(LogReader {
             archive: self.clone(),
             history: history.id.clone(),
-            wanted: first..=last,
+            remaining: first..=last,
             logs: logs.into(),
             downloads: VecDeque::new(),
         })
@@ -173,7 +173,7 @@ pub struct LogReader {
     archive: Archive,
     history: HistoryId,
     /// The indexes of the entries that have not been returned yet.
-    wanted: RangeInclusive<u64>,
+    remaining: RangeInclusive<u64>,
     logs: VecDeque<LogName>,
     downloads: VecDeque<AbortOnDropHandle<Result<LogBatch>>>,
 }
@@ -188,9 +188,9 @@ impl LogReader {
         }
         let Some((download, &log)) = downloads.pop_front().zip(self.logs.front()) else { return Ok(None) };
         let mut batch = download.await??;
-        batch.entries.retain(|entry| self.wanted.contains(&entry.index));
-        batch.digest = batch.digest.filter(|_| self.wanted.contains(&log.last));
-        self.wanted = log.last + 1..=*self.wanted.end();
+        batch.entries.retain(|entry| self.remaining.contains(&entry.index));
+        batch.digest = batch.digest.filter(|_| self.remaining.contains(&log.last));
+        self.remaining = log.last + 1..=*self.remaining.end();
         self.logs.pop_front();
         self.downloads = downloads;
         Ok(Some(batch))

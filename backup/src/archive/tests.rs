@@ -63,16 +63,16 @@ fn catalog(time_ms: u64, groups: &[v1::Group]) -> v1::ExportCatalogResponse {
 
 async fn back_up(archive: &Archive, index: u64, state: &[u8]) -> BaseSummary {
     let mut writer = archive.begin_base(description(index), index * 10, true).await.unwrap();
-    for piece in state.chunks(MIB - 7) {
-        writer.write_state(piece).await.unwrap();
+    for chunk in state.chunks(MIB - 7) {
+        writer.write_state(chunk).await.unwrap();
     }
     writer.finish(position(index)).await.unwrap()
 }
 
 async fn state(archive: &Archive, base: BaseName) -> Result<Vec<u8>> {
     let (mut reader, mut state) = (archive.read_base(&id(), base).await?.read_state(), Vec::new());
-    while let Some(piece) = reader.next().await? {
-        state.extend_from_slice(&piece);
+    while let Some(chunk) = reader.next().await? {
+        state.extend_from_slice(&chunk);
     }
     Ok(state)
 }
@@ -81,7 +81,7 @@ async fn resolve(archive: &Archive, target: Target) -> Result<RestorePoint> {
     archive.resolve(&Selector::new(id().name, target)).await
 }
 
-fn keep(retention_ms: u64) -> Retention {
+fn retention(retention_ms: u64) -> Retention {
     Retention { retention_ms, ..Retention::default() }
 }
 
@@ -170,7 +170,7 @@ async fn restarted_service_keeps_coverage_and_replaces_retention_period() {
 async fn pruning_keeps_chunks_reused_by_running_backup() {
     let (archive, now) = (archive(), 10 * GRACE_MS);
     let prune =
-        async |time| archive.prune(&Scope::Cluster, keep(0), &catalog(time, &[orders()])).await.unwrap();
+        async |time| archive.prune(&Scope::Cluster, retention(0), &catalog(time, &[orders()])).await.unwrap();
     back_up(&archive, 1, b"reused").await;
     let mut slow = archive.begin_base(description(3), now, true).await.unwrap();
     slow.write_state(b"reused").await.unwrap();
@@ -193,7 +193,7 @@ async fn deleted_group_is_kept_for_retention_period() {
     archive.write_catalog(&Scope::Cluster, &catalog(10, &[orders()])).await.unwrap();
     archive.write_catalog(&Scope::Cluster, &catalog(1_000, &[])).await.unwrap();
     for (now, expected) in [(1_099, (1, 1)), (1_100, (0, 1)), (1_101 + GRACE_MS, (0, 0))] {
-        archive.prune(&Scope::Cluster, keep(100), &catalog(now, &[])).await.unwrap();
+        archive.prune(&Scope::Cluster, retention(100), &catalog(now, &[])).await.unwrap();
         assert_eq!((count(&archive, "base").await, count(&archive, "chunks").await), expected, "{now}");
         let inventory = archive.inventory(&Scope::Cluster).await.unwrap();
         assert_eq!(
@@ -241,7 +241,7 @@ async fn a_summarized_log_is_resolved_resumed_and_pruned() {
     let point = archive.resolve_in(&inventory, &Selector::new(id().name, Target::Time(75))).await.unwrap();
     assert_eq!((point.index, point.history.logs.len()), (7, 1));
     assert_eq!(archive.tip(&point.history).await.unwrap().unwrap().index, 9);
-    archive.prune(&Scope::Cluster, keep(0), &catalog(100, &[orders()])).await.unwrap();
+    archive.prune(&Scope::Cluster, retention(0), &catalog(100, &[orders()])).await.unwrap();
     assert_eq!(count(&archive, "log").await, 4);
 }
 
@@ -258,12 +258,12 @@ async fn name_belongs_to_successor_from_its_creation() {
 }
 
 #[tokio::test]
-async fn full_archive_is_pruned_without_writes_overriding_earlier_retention() {
+async fn immediate_pruning_writes_nothing_and_can_override_service_retention() {
     let archive = archive();
     back_up(&archive, 1, b"expired").await;
     let mut running = archive.begin_base(description(3), 30, true).await.unwrap();
     running.write_state(b"expired").await.unwrap();
-    let kept = back_up(&archive, 2, b"kept").await.name;
+    let retained = back_up(&archive, 2, b"kept").await.name;
     let (cluster, marks, unarchived) = (id().cluster, Vec::new(), Vec::new());
     let service = RunRecord {
         cluster,
@@ -276,7 +276,7 @@ async fn full_archive_is_pruned_without_writes_overriding_earlier_retention() {
     };
     archive.write_run(&service).await.unwrap();
 
-    let (immediate, catalog) = (Retention { is_immediate: true, ..keep(0) }, catalog(100, &[orders()]));
+    let (immediate, catalog) = (Retention { is_immediate: true, ..retention(0) }, catalog(100, &[orders()]));
     let pruned = archive.prune(&Scope::Cluster, immediate, &catalog).await.unwrap();
     assert_eq!((pruned.objects, pruned.warnings.len()), (0, 1));
     archive
@@ -284,7 +284,7 @@ async fn full_archive_is_pruned_without_writes_overriding_earlier_retention() {
         .await
         .unwrap();
     assert_eq!((count(&archive, "chunks").await, count(&archive, "retired").await), (1, 0));
-    assert_eq!(state(&archive, kept).await.unwrap(), b"kept");
+    assert_eq!(state(&archive, retained).await.unwrap(), b"kept");
     assert_eq!(running.finish(position(3)).await.unwrap_err().reason, "BACKUP_INCOMPLETE");
 }
 

@@ -31,9 +31,9 @@ impl ReplayContext {
         let checked = self.compiler.engine.check(plugin).map_err(|refusal| {
             BackupError::new(refusal.kind(), refusal.to_string()).with_remedy(refusal.remedy())
         })?;
-        let provide = |code| self.compiler.get_or_compile(code, || Ok(plugin.clone()));
+        let compile_candidate = |code| self.compiler.get_or_compile(code, || Ok(plugin.clone()));
         let mut candidate = self.open(Span { last: span.after, ..span })?.machine;
-        provide(CodeId { plugin: checked.digest, ..candidate.replayer.code() })?;
+        compile_candidate(CodeId { plugin: checked.digest, ..candidate.replayer.code() })?;
         candidate.replayer.switch_plugin(checked.digest).map_err(BackupError::from)?;
 
         let mut recorded = self.open(span)?;
@@ -41,7 +41,7 @@ impl ReplayContext {
         while let Some(original) = recorded.step()? {
             let entry = original.for_candidate(&candidate.replayer);
             if let Some(code) = candidate.replayer.missing_code(&entry.body) {
-                provide(code)?;
+                compile_candidate(code)?;
             }
             let replayed = candidate.apply(entry)?;
             if let Some(failure) = replayed.failure().filter(|_| original.failure().is_none()) {

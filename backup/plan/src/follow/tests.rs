@@ -61,7 +61,7 @@ fn follower_replicas_are_preferred_unless_lagging() {
 }
 
 #[test]
-fn idle_group_is_checked_instead_of_exported() {
+fn idle_group_base_is_checked_instead_of_reexported() {
     for mut follower in [follower_with_base(false), follower_with_base(true)] {
         assert_eq!(follower.on_poll(&leader_at(10), 900, 800), [Action::Check { index: 10 }]);
         assert_eq!(follower.on_poll(&leader_at(10), 910, 800), []);
