@@ -3,7 +3,7 @@
 use crate::configs::Configs;
 use crate::keys;
 use crate::record::{HistoryExpiry, HistorySize, json_line, parse, parse_history_entry, read};
-use nacos_rules::config::{ConfigName, Past};
+use nacos_rules::config::{ConfigName, HistoryEntry};
 use quorate_guest::{Pair, Range};
 
 /// How long history entries are retained.
@@ -17,7 +17,7 @@ const EXPIRED_PER_CALL_MAX: usize = 100;
 const SCAN_PAGE_SIZE: u32 = 4;
 
 impl Configs<'_> {
-    pub(crate) fn add_to_history(&mut self, entry: &Past, content: &[u8]) {
+    pub(crate) fn add_to_history(&mut self, entry: &HistoryEntry, content: &[u8]) {
         let config = &entry.head.config;
         let bytes = content.len() as u64;
         self.store.put(

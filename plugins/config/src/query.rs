@@ -2,7 +2,7 @@
 
 use crate::record::{Globals, HistorySize, json_line, parse_history_entry, read};
 use crate::{grays, keys, listeners, namespaces, search, split_first_line};
-use nacos_rules::config::{ConfigName, Head, HistoryPage, Past, Query};
+use nacos_rules::config::{ConfigName, Head, HistoryPage, HistoryEntry, Query};
 use quorate_guest::StoreView;
 use std::collections::BTreeSet;
 
@@ -53,7 +53,7 @@ fn version_reply(store: &StoreView, head: Option<&Head>) -> Vec<u8> {
 fn history(store: &StoreView, config: &ConfigName, skip: usize, limit: usize) -> HistoryPage {
     let size: HistorySize = read(store, &keys::history_size(config)).unwrap_or_default();
     let newest_first = store.prefix(keys::history(config)).reversed().page(HISTORY_PAGE_SIZE);
-    let entries: Vec<Past> = newest_first
+    let entries: Vec<HistoryEntry> = newest_first
         .skip(skip)
         .take(limit.min(ENTRIES_PER_REPLY_MAX))
         .filter_map(|pair| parse_history_entry(&pair.value))

@@ -1,7 +1,7 @@
 //! Defines the JSON records in the store, and helpers to encode and decode them.
 
 use change_index::Revisions;
-use nacos_rules::config::{ConfigName, Past};
+use nacos_rules::config::{ConfigName, HistoryEntry};
 use quorate_guest::StoreView;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -51,6 +51,6 @@ pub(crate) fn parse<Record: DeserializeOwned>(value: &[u8]) -> Option<Record> {
 }
 
 /// Parses a stored history entry, without its content.
-pub(crate) fn parse_history_entry(value: &[u8]) -> Option<Past> {
+pub(crate) fn parse_history_entry(value: &[u8]) -> Option<HistoryEntry> {
     parse(crate::split_first_line(value).0)
 }

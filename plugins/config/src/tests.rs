@@ -6,7 +6,7 @@ mod preconditions;
 mod search;
 
 use crate::{Config, history};
-use nacos_rules::config::{HistoryPage, Past};
+use nacos_rules::config::{HistoryPage, HistoryEntry};
 use quorate_guest::Caller;
 use quorate_guest::testing::StoreHarness;
 use serde_json::{Value, json};
@@ -214,5 +214,5 @@ fn history_records_the_verified_author_and_the_claimed_user() {
         [Some(&ada), Some(&ada), None]
     );
     let history: HistoryPage = serde_json::from_value(history).unwrap();
-    assert_eq!(history.entries.iter().map(Past::user).collect::<Vec<_>>(), ["ada", "bob", ""]);
+    assert_eq!(history.entries.iter().map(HistoryEntry::user).collect::<Vec<_>>(), ["ada", "bob", ""]);
 }

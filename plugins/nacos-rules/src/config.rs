@@ -233,8 +233,8 @@ pub enum Refusal {
 impl Refusal {
     /// Combines this reason with a human-readable explanation.
     #[must_use]
-    pub fn with_message(self, why: impl Into<String>) -> Refused {
-        Refused { reason: self, why: why.into() }
+    pub fn with_message(self, message: impl Into<String>) -> Refused {
+        Refused { reason: self, why: message.into() }
     }
 }
 
@@ -377,12 +377,12 @@ pub struct HistoryPage {
     /// The total number of entries in the history.
     pub count: usize,
     /// The entries on this page.
-    pub entries: Vec<Past>,
+    pub entries: Vec<HistoryEntry>,
 }
 
 /// An entry of a configuration's history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Past {
+pub struct HistoryEntry {
     /// The entry's ID. Later entries have higher IDs.
     pub id: u64,
     /// The kind of change that the entry records.
@@ -399,7 +399,7 @@ pub struct Past {
     pub head: Head,
 }
 
-impl Past {
+impl HistoryEntry {
     /// Returns the user that the client named, or else the name of the author's token. Empty if there is
     /// neither.
     #[must_use]

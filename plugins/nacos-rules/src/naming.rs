@@ -348,8 +348,8 @@ pub enum Refusal {
 impl Refusal {
     /// Combines this reason with a human-readable explanation.
     #[must_use]
-    pub fn with_message(self, why: impl Into<String>) -> Refused {
-        Refused { reason: self, why: why.into() }
+    pub fn with_message(self, message: impl Into<String>) -> Refused {
+        Refused { reason: self, why: message.into() }
     }
 }
 

@@ -178,7 +178,7 @@ fn mass_requeue_stays_within_event_limit() {
 }
 
 #[test]
-fn busy_queue_still_reveals_due_messages() {
+fn busy_queue_still_requeues_due_messages() {
     let mut queue = queue();
     for _ in 0..1000 {
         let _ = queue.apply("enqueue jobs x 10");
@@ -208,7 +208,7 @@ fn invalid_requests_are_rejected_with_reason() {
 
 #[test]
 fn ids_and_receipts_from_a_lost_history_are_refused() {
-    let take = |queue: &mut Harness| queue.apply("dequeue jobs").reply_text().replace(" x", "");
+    let dequeue = |queue: &mut Harness| queue.apply("dequeue jobs").reply_text().replace(" x", "");
     // Simulate a history that a recovery lost, and the one that replaced it. Both share the first message,
     // and then enqueue a second one and deliver both, at different times.
     let [(_, lost), (mut recovered, current)] = [1, 2].map(|elapsed_ms| {
@@ -216,7 +216,7 @@ fn ids_and_receipts_from_a_lost_history_are_refused() {
         let _ = queue.apply("enqueue jobs x");
         queue.advance_ms(elapsed_ms);
         let _ = queue.apply("enqueue jobs x");
-        let deliveries = [take(&mut queue), take(&mut queue)];
+        let deliveries = [dequeue(&mut queue), dequeue(&mut queue)];
         (queue, deliveries)
     });
     assert_ne!(lost[1].split(' ').next(), current[1].split(' ').next());
@@ -229,14 +229,14 @@ fn ids_and_receipts_from_a_lost_history_are_refused() {
 #[test]
 fn legacy_delivery_can_be_extended_and_acknowledged() {
     let mut queue = queue();
-    let back_ms = queue.position().time_ms + 1000;
+    let visible_at_ms = queue.position().time_ms + 1000;
     queue.put(
         keys::queue(b"jobs"),
         record::QueueRecord { last_id: 7, hidden: 1, ..Default::default() }.encode(),
     );
-    let message = record::Message { deliveries: 2, visible_at_ms: back_ms, payload: Vec::new() };
+    let message = record::Message { deliveries: 2, visible_at_ms, payload: Vec::new() };
     queue.put(keys::message_key(keys::MESSAGE, b"jobs", 7), message.encode());
-    queue.put(keys::deadline(back_ms, b"jobs", 7), []);
-    assert_eq!(queue.apply("extend jobs 7 2 2000").reply_text(), (back_ms + 1000).to_string());
+    queue.put(keys::deadline(visible_at_ms, b"jobs", 7), []);
+    assert_eq!(queue.apply("extend jobs 7 2 2000").reply_text(), (visible_at_ms + 1000).to_string());
     assert_eq!(queue.apply("ack jobs 7 2").reply_text(), "ok");
 }

@@ -13,7 +13,7 @@ use crate::refusal::{Refusal, RefusalKind};
 use crate::upstream::{ChangeNotice, parse_reply, query_group, watch_changes};
 use bytes::Bytes;
 use nacos_rules::config::{
-    About, Answer, CONTENT_BYTES_MAX, Command, ConfigName, Head, HistoryPage, Namespace, Past, Query,
+    About, Answer, CONTENT_BYTES_MAX, Command, ConfigName, Head, HistoryPage, Namespace, HistoryEntry, Query,
     SearchPage,
 };
 use nacos_rules::gray::{GrayName, Rule};
@@ -179,10 +179,10 @@ impl Configs {
         identity: &Identity,
         config: &ConfigName,
         id: u64,
-    ) -> Result<Option<(Past, String)>, Refusal> {
+    ) -> Result<Option<(HistoryEntry, String)>, Refusal> {
         let reply = self.query(identity, &Query::PastContent { config: config.clone(), id }).await?;
         let (line, content) = split_first_line(&reply);
-        let entry: Option<Past> = parse_reply(&line)?;
+        let entry: Option<HistoryEntry> = parse_reply(&line)?;
         Ok(entry.map(|entry| (entry, decode_content(&content))))
     }
 

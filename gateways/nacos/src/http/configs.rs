@@ -5,7 +5,7 @@ use super::reply::{Reply, response};
 use super::request::HttpRequest;
 use crate::grpc::{config_name, lookup_name, parse_config_metadata};
 use crate::refusal::{Refusal, RefusalKind};
-use nacos_rules::config::{Change, ConfigName, Head, Past};
+use nacos_rules::config::{Change, ConfigName, Head, HistoryEntry};
 use nacos_rules::gray::Rule;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
@@ -65,7 +65,7 @@ pub(super) fn config_json(head: &Head, content: &str) -> Value {
     description
 }
 
-fn history_entry_json(entry: &Past, content: &str) -> Value {
+fn history_entry_json(entry: &HistoryEntry, content: &str) -> Value {
     let change = match entry.change {
         Change::Created => "I",
         Change::Updated => "U",
@@ -168,7 +168,7 @@ impl HttpRequest<'_> {
         Ok(json!(true).into())
     }
 
-    async fn load_history_entry(&self, entry: &Past) -> Result<Value, Refusal> {
+    async fn load_history_entry(&self, entry: &HistoryEntry) -> Result<Value, Refusal> {
         let config = &entry.head.config;
         let configs = self.gateway.configs.for_namespace(&config.namespace);
         let found = configs.history_entry(&*self.identity().await?, config, entry.id).await?;

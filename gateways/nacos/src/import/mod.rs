@@ -19,11 +19,11 @@ use tokio_util::sync::CancellationToken;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ImportError {
     /// The request to the Nacos server failed, or its response is malformed.
-    #[error("request to {address} failed: {why}; check that this is the HTTP address of a Nacos server")]
+    #[error("request to {address} failed: {detail}; check that this is the HTTP address of a Nacos server")]
     Unreachable {
         address: String,
         /// The underlying error.
-        why: String,
+        detail: String,
     },
     /// An argument is invalid.
     #[error(transparent)]
@@ -136,7 +136,7 @@ async fn import_into(
                 Ok(()) => {
                     configs.describe_namespace(gateway.callers.gateway_identity(), namespace, false).await
                 }
-                Err(why) => Err(RefusalKind::Invalid.with_message(why)),
+                Err(message) => Err(RefusalKind::Invalid.with_message(message)),
             };
             summary.record_write(&format!("namespace {id}"), result);
         }

@@ -135,7 +135,7 @@ impl Source {
     }
 
     fn unreachable(&self, cause: &dyn Display) -> ImportError {
-        ImportError::Unreachable { address: self.address.clone(), why: cause.to_string() }
+        ImportError::Unreachable { address: self.address.clone(), detail: cause.to_string() }
     }
 
     /// Sends a request, and retries it after a conflict.
