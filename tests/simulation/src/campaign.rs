@@ -130,21 +130,21 @@ pub fn catch(bug: Bug, first: u64, seeds_max: u64, steps: u64) -> BugSearch {
 /// search still finds another seed.
 fn known_seed(bug: Bug) -> Option<u64> {
     match bug {
-        Bug::AnySuccessor => Some(1_269),
+        Bug::IneligibleSuccessor => Some(1_269),
         Bug::ImportWithoutEvents => Some(283),
         Bug::FollowAcrossRecovery => Some(262),
         Bug::IgnoreOutgoingVoters => Some(198),
-        Bug::RemovedReplicaAgain => Some(181),
-        Bug::ForgetWaiting => Some(145),
-        Bug::StaleIndex => Some(84),
+        Bug::RecreateRemovedReplica => Some(181),
+        Bug::DropPendingRequests => Some(145),
+        Bug::FreshBeforeApplied => Some(84),
         Bug::OmitLogTime => Some(82),
         Bug::StaleTransferReport | Bug::RecoverAsUnsharded | Bug::RecoveredKeepsBounds => Some(77),
         Bug::MonotonicClockJumps => Some(76),
-        Bug::ForgetWrongRange => Some(19),
+        Bug::RedirectNotStored => Some(19),
         Bug::BoundsBeforeSession => Some(15),
-        Bug::AdoptBeforeStamp => Some(7),
-        Bug::MergeWithoutRound => Some(5),
-        Bug::ReturnOnTimeout
+        Bug::AdoptWithoutAdvancingTime => Some(7),
+        Bug::MergeEventsOutOfOrder => Some(5),
+        Bug::ReclaimSliceOnTimeout
         | Bug::BoundsAtProposalOnly
         | Bug::BoundsBeforeReadIndex
         | Bug::AdoptTwice

@@ -14,7 +14,7 @@ pub(crate) enum Event {
     /// A node's Raft workers receive a tick.
     Tick { node: NodeId, incarnation: u64 },
     /// A node's Raft workers process their inbox.
-    Wake { node: NodeId, incarnation: u64 },
+    StepRaftWorkers { node: NodeId, incarnation: u64 },
     /// A Raft message arrives at its target node.
     Deliver { from: NodeId, message: Box<RaftMessage> },
     /// A snapshot arrives at its target node, together with its Raft message.
@@ -22,11 +22,11 @@ pub(crate) enum Event {
     /// An operator transfers the leadership to the replica `to`, or to any other replica if that is `None`.
     MoveLeader { group: GroupId, to: Option<ReplicaId> },
     /// A node's Raft workers receive an input.
-    Tell { node: NodeId, incarnation: u64, input: Box<Input> },
+    RaftInput { node: NodeId, incarnation: u64, input: Box<Input> },
     /// The log writer's write in flight completes.
     LogWritten { node: NodeId, incarnation: u64 },
     /// A read of log entries from the disk completes.
-    Fetch { node: NodeId, incarnation: u64, group: GroupId, first: u64, last: u64, bytes_max: usize },
+    FetchLogEntries { node: NodeId, incarnation: u64, group: GroupId, first: u64, last: u64, bytes_max: usize },
     /// A replica's applier processes its next queued input.
     Apply { node: NodeId, incarnation: u64, group: GroupId },
     /// A replica's observer processes its next queued work item.
@@ -40,19 +40,19 @@ pub(crate) enum Event {
     /// A background checkpoint is prepared, so that its replica can switch to it.
     CheckpointPrepared { node: NodeId, incarnation: u64, group: GroupId },
     /// The compilation of a plugin ends.
-    Compiled { node: NodeId, incarnation: u64, plugin: CodeId },
+    PluginCompiled { node: NodeId, incarnation: u64, plugin: CodeId },
     /// The fetch of a plugin ends. It succeeds if one of the nodes in `from` has the plugin.
-    Fetched { node: NodeId, incarnation: u64, plugin: PluginDigest, from: Vec<NodeId> },
+    PluginFetched { node: NodeId, incarnation: u64, plugin: PluginDigest, from: Vec<NodeId> },
     /// A replica is corrupted or damaged during a membership change of its group.
-    HurtAmidChange { group: GroupId },
+    BreakReplicaDuringChange { group: GroupId },
     /// A node's state database is damaged.
     DamageStates { node: NodeId },
     /// A node runs its periodic reconciliation pass.
-    Look { node: NodeId, incarnation: u64 },
+    Reconcile { node: NodeId, incarnation: u64 },
     /// A replica's applier is notified that its observer has failed.
     ObserverFailed { node: NodeId, incarnation: u64, group: GroupId },
     /// A replica is created on disk, or an existing replica is opened.
-    Host {
+    RunReplicaOperation {
         node: NodeId,
         incarnation: u64,
         group: Box<Group>,
@@ -69,29 +69,29 @@ pub(crate) enum Event {
     /// A node that has been suspended since the time `since` resumes.
     Resume { node: NodeId, incarnation: u64, since: Duration },
     /// A node has capacity for plugin instances again.
-    RoomAgain { node: NodeId, incarnation: u64 },
+    CapacityRestored { node: NodeId, incarnation: u64 },
     /// A replica's attestation of its state digest arrives at its leader.
-    Attested { from: NodeId, to: NodeId, attestation: Attestation },
+    DeliverAttestation { from: NodeId, to: NodeId, attestation: Attestation },
     /// An applier's timer fires, unless the applier has rescheduled it.
-    Woken { node: NodeId, incarnation: u64, group: GroupId, wake: Wake, generation: u64 },
+    ApplierTimer { node: NodeId, incarnation: u64, group: GroupId, wake: Wake, generation: u64 },
     /// A controller receives the result of its request.
-    Answer { node: NodeId, request: RequestId },
+    ControlResult { node: NodeId, request: RequestId },
     /// The attempt timeout or retry delay of a client read expires.
-    ReadDue { node: NodeId, read: RequestId, generation: u32 },
+    ReadTimer { node: NodeId, read: RequestId, generation: u32 },
     /// The operator checks a group that has lost a majority of its voters.
-    Operate,
+    PollRecovery,
     /// Every backup and restore client takes a step.
     BackupRound,
     /// A timer, a survey or a result of the placement driver.
     Driver { node: NodeId, event: Box<DriverEvent> },
     /// The next action of the placement scenario.
-    OperatePlacement,
+    RunPlacementAction,
     /// A timer or a message of the ranges scenario.
     Ranges(Box<RangeEvent>),
     /// A random client or operator action is performed.
-    Act,
+    RunAction,
     /// A random fault is injected.
-    Upset,
+    InjectFault,
 }
 
 impl Event {
@@ -99,10 +99,10 @@ impl Event {
     pub(crate) fn target_node(&self) -> Option<NodeId> {
         match self {
             Self::Tick { node, .. }
-            | Self::Wake { node, .. }
-            | Self::Tell { node, .. }
+            | Self::StepRaftWorkers { node, .. }
+            | Self::RaftInput { node, .. }
             | Self::LogWritten { node, .. }
-            | Self::Fetch { node, .. }
+            | Self::FetchLogEntries { node, .. }
             | Self::Apply { node, .. }
             | Self::Observe { node, .. }
             | Self::ObserverFailed { node, .. }
@@ -110,32 +110,32 @@ impl Event {
             | Self::StateSynced { node, .. }
             | Self::StateMeasured { node, .. }
             | Self::CheckpointPrepared { node, .. }
-            | Self::Compiled { node, .. }
-            | Self::Fetched { node, .. }
-            | Self::Answer { node, .. }
-            | Self::ReadDue { node, .. }
-            | Self::Look { node, .. }
-            | Self::Host { node, .. }
-            | Self::Woken { node, .. }
+            | Self::PluginCompiled { node, .. }
+            | Self::PluginFetched { node, .. }
+            | Self::ControlResult { node, .. }
+            | Self::ReadTimer { node, .. }
+            | Self::Reconcile { node, .. }
+            | Self::RunReplicaOperation { node, .. }
+            | Self::ApplierTimer { node, .. }
             | Self::Driver { node, .. }
-            | Self::Attested { to: node, .. } => Some(*node),
+            | Self::DeliverAttestation { to: node, .. } => Some(*node),
             Self::Deliver { message, .. } | Self::SnapshotArrives { message, .. } => {
                 Some(NodeId(message.to_node))
             }
-            Self::HurtAmidChange { .. }
+            Self::BreakReplicaDuringChange { .. }
             | Self::DamageStates { .. }
             | Self::MoveLeader { .. }
             | Self::Restart { .. }
-            | Self::RoomAgain { .. }
+            | Self::CapacityRestored { .. }
             | Self::Crash { .. }
             | Self::Start { .. }
             | Self::Resume { .. }
-            | Self::Operate
+            | Self::PollRecovery
             | Self::BackupRound
-            | Self::OperatePlacement
+            | Self::RunPlacementAction
             | Self::Ranges(_)
-            | Self::Act
-            | Self::Upset => None,
+            | Self::RunAction
+            | Self::InjectFault => None,
         }
     }
 }

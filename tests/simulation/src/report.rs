@@ -108,7 +108,7 @@ coverage! {
     /// Times that a node had no capacity for more plugin instances.
     nodes_at_capacity = "nodes at instance capacity";
     /// Graceful shutdowns of nodes.
-    planned_stops = "planned stops";
+    graceful_shutdowns = "planned stops";
     /// Nodes that learned that their own clock is wrong.
     clocks_wrong = "wrong clocks detected";
     /// Simulated suspensions of a node's machine.
@@ -145,9 +145,9 @@ coverage! {
     /// Timers of plugins that fired.
     timers_fired = "timers fired";
     /// Queries that an observer could not run, because the replica had advanced past their read point.
-    observers_behind = "observers that missed a state";
+    read_points_missed = "observers that missed a state";
     /// Observer instances that had to be re-created after a fault.
-    observers_renewed = "observers re-created";
+    observers_recreated = "observers re-created";
     /// Log entries that were applied.
     entries_applied = "entries applied";
     /// Commands that trapped.
@@ -155,7 +155,7 @@ coverage! {
     /// Checkpoint entries that were applied.
     checkpoints = "checkpoints";
     /// Checkpoints that started in the background.
-    checkpoints_begun = "background checkpoints started";
+    checkpoints_started = "background checkpoints started";
     /// Background checkpoints that were ready before the replica switched to them.
     checkpoints_prepared = "background checkpoints prepared";
     /// Checkpoints that the plugin failed to create.
@@ -278,7 +278,7 @@ coverage! {
     /// Replacements that were requested for broken replicas.
     replacements_requested = "replacements requested";
     /// Replacements of broken replicas that were not members yet.
-    newcomers_replaced = "joining replicas replaced";
+    joining_replicas_replaced = "joining replicas replaced";
     /// Membership changes that were reverted to replace a broken member that they depended on.
     member_changes_reverted = "membership changes reverted";
     /// Groups that were created.
@@ -406,7 +406,7 @@ coverage! {
     /// Events that a watcher of the sharded group received.
     events_merged = "ranges: events merged";
     /// Restores that had to leave out entries, because the archived logs disagreed about a slice.
-    restores_cut_back = "ranges: restores truncated";
+    restores_truncated = "ranges: restores truncated";
     /// Client histories that were checked for linearizability.
     histories = "histories checked";
     /// Client histories that were too complex for the checker to decide.

@@ -48,7 +48,7 @@ fn recording_trace_does_not_change_run() {
 #[test]
 fn shrunk_run_violates_same_invariant() {
     let (_, settings, outcome) =
-        catch(Bug::OwnClock, 1, SEEDS_PER_BUG, STEPS).caught_by.expect("the bug is caught");
+        catch(Bug::FollowerUsesOwnClock, 1, SEEDS_PER_BUG, STEPS).caught_by.expect("the bug is caught");
     let violation = outcome.violation.expect("the failing run has a violation");
     let (smaller, smaller_violation) = shrink(&settings, &violation);
     assert_eq!(smaller_violation.invariant, violation.invariant);
@@ -57,7 +57,7 @@ fn shrunk_run_violates_same_invariant() {
 }
 
 #[test]
-fn a_run_with_the_placement_driver_is_deterministic() {
+fn placement_scenario_is_deterministic() {
     let settings = Settings { scenario: Scenario::Placement, ..Settings::new(1, STEPS / 4) };
     let outcome = run(&settings);
     assert_eq!(outcome.violation, None);
@@ -66,7 +66,7 @@ fn a_run_with_the_placement_driver_is_deterministic() {
 }
 
 #[test]
-fn a_run_with_ranges_is_deterministic() {
+fn ranges_scenario_is_deterministic() {
     let settings = Settings { scenario: Scenario::Ranges, ..Settings::new(3, STEPS / 4) };
     let outcome = run(&settings);
     assert_eq!(outcome.violation, None);

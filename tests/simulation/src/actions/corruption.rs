@@ -114,23 +114,23 @@ impl Simulation {
             |member: &Member| record.members.iter().any(|existing| existing.replica == member.replica);
         let votes =
             |member: &Member| current.member(member.replica).is_some_and(|member| member.role.is_voting());
-        let newcomers = record.desired_members().iter().filter(|member| !is_member(member) && !votes(member));
-        let newcomers: Vec<Member> = newcomers
+        let joining_members = record.desired_members().iter().filter(|member| !is_member(member) && !votes(member));
+        let joining_members: Vec<Member> = joining_members
             .filter(|member| tolerates_loss_of(record.desired_members(), member.replica))
             .copied()
             .collect();
-        let Some(newcomer) = self.random.disruptions.pick(&newcomers) else { return };
+        let Some(joining) = self.random.disruptions.pick(&joining_members) else { return };
         if self.faults.is_enabled(FaultKind::Damage) && self.random.disruptions.chance(600) {
-            self.damage_member(group, newcomer);
+            self.damage_member(group, joining);
         } else if self.faults.is_enabled(FaultKind::Corrupt)
             && current.members.iter().filter(|member| member.role == MemberRole::Voter).count()
                 >= DATA_VOTERS_MIN
-            && let Some(local) = self.local_replica(newcomer.node, group)
-            && local.replica_id == newcomer.replica
+            && let Some(local) = self.local_replica(joining.node, group)
+            && local.replica_id == joining.replica
             && corrupt_state(local)
         {
             self.coverage.corruptions += 1;
-            self.checks.record_corruption(group, newcomer.replica);
+            self.checks.record_corruption(group, joining.replica);
         }
     }
 

@@ -138,7 +138,7 @@ impl Simulation {
         self.change_catalog(Change::ChangeMembers { name: group.name.clone(), edit });
         if self.random.disruptions.chance(400) {
             let after = Duration::from_millis(self.random.disruptions.between(20, 800));
-            self.schedule(after, Event::HurtAmidChange { group: group.id });
+            self.schedule(after, Event::BreakReplicaDuringChange { group: group.id });
         }
     }
 

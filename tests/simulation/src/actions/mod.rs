@@ -86,7 +86,7 @@ impl Simulation {
             return;
         }
         let delay_us = 1 + self.random.actions.below(self.plan.action_interval_us_max);
-        self.schedule(Duration::from_micros(delay_us), Event::Act);
+        self.schedule(Duration::from_micros(delay_us), Event::RunAction);
         if self.random.operators.chance(REMOVALS_PER_MILLE) {
             self.if_enabled(FaultKind::Members, Self::advance_node_removal);
         }
@@ -136,9 +136,9 @@ impl Simulation {
         // half done.
         let divisor = if self.random.disruptions.chance(300) { 20 } else { 1 };
         let delay_us = 1 + self.random.disruptions.below(self.plan.fault_interval_us_max) / divisor;
-        self.schedule(Duration::from_micros(delay_us), Event::Upset);
+        self.schedule(Duration::from_micros(delay_us), Event::InjectFault);
         if self.random.operators.chance(CAPACITY_FAULTS_PER_MILLE) {
-            self.if_enabled(FaultKind::InstanceCapacity, Self::exhaust_random_node);
+            self.if_enabled(FaultKind::InstanceCapacity, Self::exhaust_instance_capacity);
         }
         if self.random.stalls.chance(STALLS_PER_MILLE) {
             self.if_enabled(FaultKind::Stall, Self::stall_random_disk);
@@ -254,7 +254,7 @@ impl Simulation {
     /// For `Bug::LeaseOutlivesTimeout`: slows down the clocks of all leaders, or restores all clocks to their
     /// normal speed.
     fn slow_leader_clocks(&mut self, slow: bool) {
-        if self.settings.bug != Some(Bug::LeaseOutlives) {
+        if self.settings.bug != Some(Bug::LeaseOutlivesTimeout) {
             return;
         }
         let now = self.now;

@@ -164,7 +164,7 @@ impl Simulation {
         let (node, generation) = (pending.node, pending.generation);
         // The delay is never zero, because the node's clock is rounded and might not advance.
         let after = self.node(node).clock.true_time(after) + Duration::from_micros(1);
-        self.schedule(after, Event::ReadDue { node, read, generation });
+        self.schedule(after, Event::ReadTimer { node, read, generation });
     }
 
     /// Handles the expiry of a read's attempt timeout or retry delay.

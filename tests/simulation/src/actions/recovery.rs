@@ -189,7 +189,7 @@ impl Simulation {
             }
         }
         let delay_ms = self.random.disruptions.between(100, POLL_INTERVAL_MS_MAX);
-        self.schedule(Duration::from_millis(delay_ms), Event::Operate);
+        self.schedule(Duration::from_millis(delay_ms), Event::PollRecovery);
         if is_waiting {
             return;
         }
@@ -274,7 +274,7 @@ impl Simulation {
 
     /// Starts a new history if this replica has become the leader through a recovery. The committed entries
     /// that it lacks are lost, and all replicas other than the survivors are fenced.
-    pub(crate) fn branch_if_recovering(&mut self, id: NodeId, group: GroupId) {
+    pub(crate) fn start_history_if_recovering(&mut self, id: NodeId, group: GroupId) {
         if !self.is_recovering_at(id, group) {
             return;
         }
@@ -317,7 +317,7 @@ impl Simulation {
 
     pub(super) fn begin_quorum_loss(&mut self, loss: QuorumLoss) {
         self.quorum_loss = Some(loss);
-        self.schedule(Duration::from_millis(500), Event::Operate);
+        self.schedule(Duration::from_millis(500), Event::PollRecovery);
     }
 
     fn end_quorum_loss(&mut self) {

@@ -14,13 +14,13 @@ const AT_CAPACITY_MS_MAX: u64 = 1_500;
 
 impl Simulation {
     /// Temporarily exhausts a random node's capacity for plugin instances.
-    pub(super) fn exhaust_random_node(&mut self) {
+    pub(super) fn exhaust_instance_capacity(&mut self) {
         let id = NodeId(self.random.operators.between(1, self.plan.nodes));
         let (incarnation, after) =
             (self.node(id).incarnation, self.random.operators.between(10, AT_CAPACITY_MS_MAX));
         self.coverage.nodes_at_capacity += 1;
         self.set_at_capacity(id, true);
-        self.schedule(Duration::from_millis(after), Event::RoomAgain { node: id, incarnation });
+        self.schedule(Duration::from_millis(after), Event::CapacityRestored { node: id, incarnation });
     }
 
     pub(crate) fn set_at_capacity(&mut self, id: NodeId, is_at_capacity: bool) {
@@ -37,7 +37,7 @@ impl Simulation {
         let leading = running.replicas.iter().filter(|(_, local)| local.is_leader());
         let led: Vec<(GroupId, Configuration)> =
             leading.map(|(group, local)| (*group, local.applied().configuration.clone())).collect();
-        self.coverage.planned_stops += 1;
+        self.coverage.graceful_shutdowns += 1;
         for (group, configuration) in led {
             let successor =
                 successor_on_shutdown(&configuration, id, &clocks, |node| reachable.contains(&node));

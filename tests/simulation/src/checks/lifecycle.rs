@@ -92,7 +92,7 @@ impl Simulation {
                 if lifecycles.holders.get(&group.name).and_then(|holders| holders.last()) != Some(&group.id) {
                     let description =
                         format!("group {} is undeleted, but {} has been used since", group.id, group.name);
-                    self.checks.violate(Invariant::IndexesRise, description);
+                    self.checks.violate(Invariant::IndexesMonotonic, description);
                 }
             }
             (None | Some(Phase::Importing(_)), Phase::Active) => {
@@ -146,7 +146,7 @@ impl Simulation {
                     "it starts at index {} in term {}, and group {earlier} reached index {} in term {}",
                     start.index, start.term, point.index, point.term
                 );
-                return Err((Invariant::IndexesRise, description));
+                return Err((Invariant::IndexesMonotonic, description));
             }
         }
         Ok(())

@@ -81,7 +81,7 @@ invariants! {
     /// Every request is answered at most once.
     AnsweredOnce = "answered once";
     /// Every request is eventually answered, refused or reported as lost.
-    RequestsEnd = "every request ends";
+    RequestsComplete = "every request ends";
     /// A leader sends one snapshot at a time to a follower.
     OneTransfer = "one snapshot transfer per follower";
     /// A watcher receives every event in order, or is notified of the gap.
@@ -108,7 +108,7 @@ invariants! {
     /// A group's name refers either to no group, or to a group whose replicas all have the imported state.
     ImportComplete = "a name refers to a complete group";
     /// Neither a restore nor an undelete makes the indexes or terms of a name decrease.
-    IndexesRise = "a name's indexes never decrease";
+    IndexesMonotonic = "a name's indexes never decrease";
     /// The replicas of an imported group agree with each other and with the source's state, also after traps.
     ForksAgree = "replicas of a fork agree";
     /// A deleted group keeps its record and its replicas until it expires or is purged.
@@ -155,7 +155,7 @@ invariants! {
     /// Rolling restarts, a stalled driver, and short or one-way partitions move no replica.
     NoNeedlessMoves = "brief faults move no replica";
     /// Without faults and under a steady load, repairs and drains finish, and the driver stops deciding.
-    DecisionsCease = "placement converges";
+    PlacementConverges = "placement converges";
     /// At most one range serves a position. A position is unserved only while a resharding in flight holds it
     /// in a slice.
     OneOwner = "each position has one owner";

@@ -88,7 +88,7 @@ impl Simulation {
                 None => {
                     if let Some(request) = self.history.unanswered_command(last) {
                         let description = format!("the outcome of {request:?} will never be reported");
-                        self.checks.violate(Invariant::RequestsEnd, description);
+                        self.checks.violate(Invariant::RequestsComplete, description);
                     }
                     let elapsed = self.now - started;
                     self.coverage.heal_ms += u64::try_from(elapsed.as_millis()).unwrap_or(0);

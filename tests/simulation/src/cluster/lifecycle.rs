@@ -133,7 +133,7 @@ impl Simulation {
         self.open_catalog(id);
         let first_delay = Duration::from_millis(self.random.clocks.below(100));
         self.schedule(first_delay, Event::Tick { node: id, incarnation });
-        self.schedule(first_delay, Event::Look { node: id, incarnation });
+        self.schedule(first_delay, Event::Reconcile { node: id, incarnation });
     }
 
     /// Ticks the node's Raft workers, and schedules the next tick.

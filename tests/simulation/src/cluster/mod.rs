@@ -162,14 +162,14 @@ impl Simulation {
             simulation.checks.is_sharded = true;
             simulation.tick_ranges();
         } else {
-            simulation.schedule(Duration::ZERO, Event::Act);
+            simulation.schedule(Duration::ZERO, Event::RunAction);
         }
-        simulation.schedule(WARM_UP, Event::Upset);
+        simulation.schedule(WARM_UP, Event::InjectFault);
         if simulation.plan.backups.is_some() {
             simulation.schedule(Duration::ZERO, Event::BackupRound);
         }
         if simulation.settings.scenario == Scenario::Placement {
-            simulation.schedule(Duration::ZERO, Event::OperatePlacement);
+            simulation.schedule(Duration::ZERO, Event::RunPlacementAction);
         }
         simulation
     }
@@ -238,20 +238,20 @@ impl Simulation {
             Event::Tick { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
                 self.tick(node);
             }
-            Event::Wake { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
+            Event::StepRaftWorkers { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
                 self.step_raft_workers(node);
             }
             Event::Deliver { from, message } => self.deliver(from, *message),
             Event::SnapshotArrives { transfer, snapshot, message } => {
                 self.on_snapshot_arrived(transfer, *snapshot, *message);
             }
-            Event::Tell { node, incarnation, input } if self.is_current_incarnation(node, incarnation) => {
+            Event::RaftInput { node, incarnation, input } if self.is_current_incarnation(node, incarnation) => {
                 self.notify_raft(node, [*input]);
             }
             Event::LogWritten { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
                 self.on_log_written(node);
             }
-            Event::Fetch { node, incarnation, group, first, last, bytes_max }
+            Event::FetchLogEntries { node, incarnation, group, first, last, bytes_max }
                 if self.is_current_incarnation(node, incarnation) =>
             {
                 self.fetch_log_entries(node, group, first, last, bytes_max);
@@ -287,25 +287,25 @@ impl Simulation {
             {
                 self.on_checkpoint_prepared(node, group);
             }
-            Event::Compiled { node, incarnation, plugin }
+            Event::PluginCompiled { node, incarnation, plugin }
                 if self.is_current_incarnation(node, incarnation) =>
             {
                 self.on_plugin_compiled(node, plugin);
             }
-            Event::Fetched { node, incarnation, plugin, from }
+            Event::PluginFetched { node, incarnation, plugin, from }
                 if self.is_current_incarnation(node, incarnation) =>
             {
                 self.on_plugin_fetched(node, plugin, &from);
             }
-            Event::HurtAmidChange { group } if !self.is_healing => self.break_replica_during_change(group),
+            Event::BreakReplicaDuringChange { group } if !self.is_healing => self.break_replica_during_change(group),
             Event::DamageStates { node } if !self.is_healing && !self.in_final_isolation => {
                 self.damage_states(node);
             }
             Event::MoveLeader { group, to } if !self.is_healing => self.move_leader(group, to),
-            Event::Look { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
+            Event::Reconcile { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
                 self.reconcile(node);
             }
-            Event::Host { node, incarnation, group, replica, operation }
+            Event::RunReplicaOperation { node, incarnation, group, replica, operation }
                 if self.is_current_incarnation(node, incarnation) =>
             {
                 self.run_replica_operation(node, &group, replica, operation);
@@ -326,26 +326,26 @@ impl Simulation {
             Event::Resume { node, incarnation, since } if self.is_current_incarnation(node, incarnation) => {
                 self.resume(node, since);
             }
-            Event::RoomAgain { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
+            Event::CapacityRestored { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
                 self.set_at_capacity(node, false);
             }
-            Event::Attested { from, to, attestation } => self.deliver_attestation(from, to, attestation),
-            Event::Woken { node, incarnation, group, wake, generation }
+            Event::DeliverAttestation { from, to, attestation } => self.deliver_attestation(from, to, attestation),
+            Event::ApplierTimer { node, incarnation, group, wake, generation }
                 if self.is_current_incarnation(node, incarnation) =>
             {
                 self.on_applier_timer(node, group, wake, generation);
             }
-            Event::Answer { request, .. } => self.deliver_control_result(request),
-            Event::ReadDue { read, generation: step_generation, .. } => {
+            Event::ControlResult { request, .. } => self.deliver_control_result(request),
+            Event::ReadTimer { read, generation: step_generation, .. } => {
                 self.on_read_timer(read, step_generation);
             }
-            Event::Operate => self.poll_recovery(),
+            Event::PollRecovery => self.poll_recovery(),
             Event::BackupRound => self.backup_round(),
             Event::Driver { node, event } => self.handle_driver_event(node, *event),
-            Event::OperatePlacement => self.operate_placement(),
+            Event::RunPlacementAction => self.run_placement_action(),
             Event::Ranges(event) => self.handle_range_event(*event),
-            Event::Act => self.run_action(),
-            Event::Upset => self.inject_fault(),
+            Event::RunAction => self.run_action(),
+            Event::InjectFault => self.inject_fault(),
             // The event belongs to an earlier incarnation of its node, or is a fault that came after the
             // faults ended.
             _ => {}

@@ -33,7 +33,7 @@ impl Simulation {
         self.limit_holds(id);
         let Some(interval) = self.run_controller(id, false) else { return };
         let incarnation = self.node(id).incarnation;
-        self.schedule(interval, Event::Look { node: id, incarnation });
+        self.schedule(interval, Event::Reconcile { node: id, incarnation });
         if self.random.work.chance(100) {
             self.trigger_digest_comparisons(id);
         }
@@ -72,7 +72,7 @@ impl Simulation {
         if self.running(id).is_some_and(|running| running.busy_groups.insert(group.id)) {
             self.schedule(
                 after,
-                Event::Host { node: id, incarnation, group: Box::new(group), replica, operation },
+                Event::RunReplicaOperation { node: id, incarnation, group: Box::new(group), replica, operation },
             );
         } else {
             let (group, reason) = (group.id, "another operation on the group is in progress");
@@ -183,7 +183,7 @@ impl Simulation {
     pub(super) fn fetch_plugin(&mut self, id: NodeId, plugin: PluginDigest, from: Vec<NodeId>) {
         let after = delay(&mut self.random.network, self.faults.message_delay_us_max * 10);
         let incarnation = self.node(id).incarnation;
-        self.schedule(after, Event::Fetched { node: id, incarnation, plugin, from });
+        self.schedule(after, Event::PluginFetched { node: id, incarnation, plugin, from });
     }
 
     /// Completes a plugin fetch, which succeeds if a reachable node in `from` has the plugin.
@@ -209,7 +209,7 @@ impl Simulation {
         }
         let after = Duration::from_micros(1 + self.random.versions.below(COMPILE_US_MAX));
         let incarnation = self.node(id).incarnation;
-        self.schedule(after, Event::Compiled { node: id, incarnation, plugin });
+        self.schedule(after, Event::PluginCompiled { node: id, incarnation, plugin });
     }
 
     /// Completes a compilation, which occasionally fails.

@@ -97,8 +97,8 @@ impl Simulation {
                 if handshake == Some(Admission::Removed) {
                     return self.shut_down_removed_node(id);
                 }
-                let is_welcome = handshake == Some(Admission::Accepted);
-                let request = if is_welcome { self.propose_to_catalog(proposed) } else { None };
+                let is_accepted = handshake == Some(Admission::Accepted);
+                let request = if is_accepted { self.propose_to_catalog(proposed) } else { None };
                 self.track_control_request(id, request, ControlRequestKind::Change(change));
             }
             ControlEffect::Request { group, request: proposed } => {
@@ -155,11 +155,11 @@ impl Simulation {
             ControlEffect::PreserveEvidence { group, .. } => {
                 self.notify_controller(id, ControlInput::EvidencePreserved(group));
             }
-            ControlEffect::Notice(Notice::Broken { group, plan: renewal, .. }) => {
+            ControlEffect::Notice(Notice::Broken { group, plan, .. }) => {
                 let catalog = self.node_catalog(id);
                 let is_changing = catalog.group(group).is_some_and(|group| group.pending_change.is_some());
-                match renewal {
-                    ReplacementPlan::ReplaceJoining => self.coverage.newcomers_replaced += 1,
+                match plan {
+                    ReplacementPlan::ReplaceJoining => self.coverage.joining_replicas_replaced += 1,
                     ReplacementPlan::ReplaceMember if is_changing => {
                         self.coverage.member_changes_reverted += 1;
                     }

@@ -105,7 +105,7 @@ impl Simulation {
         let incarnation = self.node(id).incarnation;
         self.control_requests
             .insert(request, ControlRequest { node: id, incarnation, kind, has_succeeded: false });
-        self.schedule(REQUEST_TIMEOUT, Event::Answer { node: id, request });
+        self.schedule(REQUEST_TIMEOUT, Event::ControlResult { node: id, request });
     }
 
     /// Records whether a request succeeded. If a controller sent it, schedules the delivery of the result.
@@ -114,7 +114,7 @@ impl Simulation {
             pending.has_succeeded = has_succeeded;
             let node = pending.node;
             let after = delay(&mut self.random.network, self.faults.message_delay_us_max);
-            self.schedule(after, Event::Answer { node, request });
+            self.schedule(after, Event::ControlResult { node, request });
         }
     }
 

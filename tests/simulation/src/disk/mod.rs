@@ -115,7 +115,7 @@ impl Disk {
     pub(crate) fn create(&mut self, start: &RaftState) -> bool {
         let removed = self.tombstones.contains(&(start.group, start.replica));
         let is_held = self.logs.contains_key(&start.group) || self.damaged.contains_key(&start.group);
-        if is_held || (removed && self.bug != Some(Bug::RemovedReplicaAgain)) {
+        if is_held || (removed && self.bug != Some(Bug::RecreateRemovedReplica)) {
             return false;
         }
         self.logs.insert(start.group, Arc::new(Mutex::new(GroupLog::new(start))));

@@ -28,7 +28,7 @@ use std::time::Duration;
 type Effects = Vec<ApplyEffect<Waiter>>;
 
 /// Changes a command so that a correct replica behaves like one with the bug.
-fn distort(command: &mut Command, bug: Bug) {
+fn apply_bug_to_command(command: &mut Command, bug: Bug) {
     match (bug, &mut *command) {
         (Bug::SkipSessionTable, Command::Apply { ticket, .. }) => *ticket = None,
         (Bug::SkipKeyTable, Command::ApplyKeyed(keyed)) => *command = Command::new(keyed.bytes.clone()),
@@ -101,13 +101,13 @@ impl Simulation {
         let is_follower = local.role != Role::Leader;
         for (entry, _) in entries {
             if let EntryBody::Commands { time_ms, .. } = &mut entry.body
-                && bug == Some(Bug::OwnClock)
+                && bug == Some(Bug::FollowerUsesOwnClock)
                 && is_follower
             {
                 *time_ms = clocks.wall_ms;
             }
             if let (EntryBody::Commands { commands, .. }, Some(bug)) = (&mut entry.body, bug) {
-                commands.iter_mut().for_each(|command| distort(command, bug));
+                commands.iter_mut().for_each(|command| apply_bug_to_command(command, bug));
             }
         }
     }
@@ -239,7 +239,7 @@ impl Simulation {
         }
         match &applied.result.checkpoint {
             Some(CheckpointResult::Taken(_)) => self.coverage.checkpoints += 1,
-            Some(CheckpointResult::InProgress { .. }) => self.coverage.checkpoints_begun += 1,
+            Some(CheckpointResult::InProgress { .. }) => self.coverage.checkpoints_started += 1,
             Some(CheckpointResult::Failed(_)) => self.coverage.checkpoints_failed += 1,
             None => {}
         }
@@ -355,7 +355,7 @@ impl Simulation {
         let generation = local.timer_generations.entry(wake).or_default();
         *generation += 1;
         let generation = *generation;
-        self.schedule(after, Event::Woken { node: id, incarnation, group, wake, generation });
+        self.schedule(after, Event::ApplierTimer { node: id, incarnation, group, wake, generation });
     }
 
     pub(crate) fn on_applier_timer(&mut self, id: NodeId, group: GroupId, wake: Wake, generation: u64) {
@@ -377,13 +377,13 @@ impl Simulation {
 
     /// Sends a replica's attestation of its state digest to the leader.
     fn send_attestation(&mut self, from: NodeId, to: NodeId, mut attestation: Attestation) {
-        if self.settings.bug == Some(Bug::OwnDigest)
+        if self.settings.bug == Some(Bug::NodeDependentDigest)
             && let Some(first) = attestation.digest.first_mut()
         {
             *first ^= from.0.to_le_bytes()[0];
         }
         for after in delivery_delays(&mut self.random.network, &self.faults) {
-            self.schedule(after, Event::Attested { from, to, attestation });
+            self.schedule(after, Event::DeliverAttestation { from, to, attestation });
         }
     }
 

@@ -80,7 +80,7 @@ impl Simulation {
 
     /// Answers a backup client's poll with the replica's position, and with the indexes of any entries after
     /// the client's cursor `stored`.
-    pub(crate) fn follow(
+    pub(crate) fn poll_replica_log(
         &mut self,
         id: NodeId,
         history: &HistoryId,

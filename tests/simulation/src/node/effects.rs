@@ -23,7 +23,7 @@ impl Simulation {
         let Some(running) = &mut node.running else { return };
         running.inbox.extend(inputs);
         if !std::mem::replace(&mut running.is_step_scheduled, true) {
-            self.queue.push(now + wake_delay, Event::Wake { node: id, incarnation });
+            self.queue.push(now + wake_delay, Event::StepRaftWorkers { node: id, incarnation });
         }
     }
 
@@ -128,7 +128,7 @@ impl Simulation {
             Effect::Fetch { group, first, last, bytes_max } => {
                 self.coverage.log_fetches += 1;
                 let delay = delay(&mut self.random.disk, self.faults.disk_delay_us_max);
-                self.schedule(delay, Event::Fetch { node: id, incarnation, group, first, last, bytes_max });
+                self.schedule(delay, Event::FetchLogEntries { node: id, incarnation, group, first, last, bytes_max });
             }
             Effect::Refused { group: _, request, reason } => {
                 self.coverage.requests_refused += 1;
@@ -213,7 +213,7 @@ impl Simulation {
         (local.role, local.term, local.is_established) = (role, term, false);
         self.check_fenced(id, group, role);
         if role == Role::Leader {
-            self.branch_if_recovering(id, group);
+            self.start_history_if_recovering(id, group);
             let Some(local) = self.local_replica(id, group) else { return };
             let (replica, log_terms) = (local.replica_id, local.log_terms.clone());
             self.coverage.elections += 1;
@@ -231,14 +231,14 @@ impl Simulation {
             message.term,
             message.index,
         ]);
-        let message = self.distort_message(message.clone());
+        let message = self.apply_bug_to_message(message.clone());
         for after in delivery_delays(&mut self.random.network, &self.faults) {
             self.schedule(after, Event::Deliver { from, message: Box::new(message.clone()) });
         }
     }
 
     /// Applies the planted bugs that strip the log time or the wall clock reading from a message.
-    fn distort_message(&self, mut message: RaftMessage) -> RaftMessage {
+    fn apply_bug_to_message(&self, mut message: RaftMessage) -> RaftMessage {
         match self.settings.bug {
             Some(Bug::OmitLogTime) => {
                 message.group_ms = 0;

@@ -129,7 +129,7 @@ impl Simulation {
                 }
             }
             QueryOutcome::ReadPointMissed => {
-                self.coverage.observers_behind += 1;
+                self.coverage.read_points_missed += 1;
                 if let Some(request) = request {
                     let waiter = Waiter::Client(request);
                     self.enqueue_apply(id, group, ApplyInput::Read { index: 0, waiter, runs_query: true });
@@ -155,7 +155,7 @@ impl Simulation {
         let outcome = plugin
             .with_start_failure(|| local.observer.query(&point, &Bytes::from_static(b"sum"), None, None));
         if matches!(outcome, QueryOutcome::Failed(_)) {
-            self.coverage.observers_renewed += 1;
+            self.coverage.observers_recreated += 1;
             let (incarnation, after) =
                 (self.node(id).incarnation, self.random.work.below(FAILURE_NOTICE_MS_MAX));
             self.schedule(

@@ -147,7 +147,7 @@ impl Simulation {
             self.coverage.snapshots_lost += 1;
             return self.end_transfer(transfer, false);
         }
-        if self.settings.bug == Some(Bug::SnapshotMessageFirst) {
+        if self.settings.bug == Some(Bug::MessageBeforeSnapshot) {
             self.schedule(after / 2, Event::Deliver { from, message: Box::new(message.clone()) });
         }
         let (snapshot, message) = (Box::new(snapshot), Box::new(message));

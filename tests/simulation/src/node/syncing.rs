@@ -147,14 +147,14 @@ impl Simulation {
         self.member_nodes(group).into_iter().find_map(|id| {
             let node = &self.nodes[&id];
             let members = &node.running.as_ref()?.replicas.get(&group)?.applied().configuration.members;
-            let is_promised = match node.snapshot_settings.mode {
+            let is_required = match node.snapshot_settings.mode {
                 LocalSnapshots::Always => true,
                 LocalSnapshots::Never => false,
                 LocalSnapshots::Auto => {
                     members.iter().filter(|member| member.role == MemberRole::Voter).count() == 1
                 }
             };
-            (is_promised && !node.disk.can_rebuild_state(group))
+            (is_required && !node.disk.can_rebuild_state(group))
                 .then(|| format!("node {id} has no local snapshot"))
         })
     }

@@ -70,6 +70,6 @@ impl Simulation {
         }
         let after = delay(&mut self.random.network, self.faults.message_delay_us_max);
         let input = Box::new(Input::group(id.group, GroupInput::SnapshotSent { id, delivered }));
-        self.schedule(after, Event::Tell { node: from, incarnation, input });
+        self.schedule(after, Event::RaftInput { node: from, incarnation, input });
     }
 }

@@ -39,7 +39,7 @@ fn moves_in_flight(catalog: &CatalogState) -> Vec<Move> {
 }
 
 /// Checks one decision of a batch against the catalog before that batch, and updates the moves in flight.
-fn admit(
+fn check_decision_limits(
     catalog: &CatalogState,
     time_ms: u64,
     moves: &mut Vec<Move>,
@@ -100,8 +100,8 @@ impl Simulation {
         let mut moves = moves_in_flight(&catalog);
         for decision in decisions {
             self.placement.decisions.last = Some((self.now, decision.clone()));
-            let admitted = admit(&catalog, wall_ms, &mut moves, decision);
-            if let Err(reason) = admitted.and_then(|()| self.check_disk(id, &catalog, &moves, decision)) {
+            let result = check_decision_limits(&catalog, wall_ms, &mut moves, decision);
+            if let Err(reason) = result.and_then(|()| self.check_disk(id, &catalog, &moves, decision)) {
                 self.checks.violate(
                     Invariant::MovesBounded,
                     format!("node {id} proposes {decision:?}, but {reason}"),
@@ -167,13 +167,13 @@ impl Simulation {
                     self.coverage.decisions_rejected += 1;
                     continue;
                 }
-                if let Err(reason) = admit(&before, *time_ms, &mut moves, decision) {
+                if let Err(reason) = check_decision_limits(&before, *time_ms, &mut moves, decision) {
                     self.checks.violate(
                         Invariant::MovesBounded,
                         format!("the catalog accepts {decision:?}, but {reason}"),
                     );
                 }
-                self.check_undisturbed(decision);
+                self.check_no_needless_move(decision);
                 self.count_decision(decision);
             }
         }

@@ -37,7 +37,7 @@ impl Simulation {
                 let description = format!(
                     "{CONVERGENCE_MAX:?} after the last fault, {work}\n  waits: {waits:?}\n  last decision: {last:?}"
                 );
-                self.checks.violate(Invariant::DecisionsCease, description);
+                self.checks.violate(Invariant::PlacementConverges, description);
             }
         }
     }
@@ -63,12 +63,12 @@ impl Simulation {
             return;
         }
         self.configure_placement(catalog);
-        let is_open = |id: &NodeId| catalog.node(*id).is_none_or(|node| node.drain.is_none());
+        let is_not_draining = |id: &NodeId| catalog.node(*id).is_none_or(|node| node.drain.is_none());
         let catalog_voters =
             self.checks.configuration(GroupId::CATALOG).map_or(3, |current| current.voters().count());
         let needed =
             catalog.groups().map(|group| group.desired_members().len()).fold(catalog_voters, usize::max);
-        if self.surviving_nodes().into_iter().filter(is_open).count() < needed {
+        if self.surviving_nodes().into_iter().filter(is_not_draining).count() < needed {
             self.join();
         }
         for node in self.removed_nodes.clone() {

@@ -10,7 +10,7 @@ mod driving;
 mod operator;
 mod profile;
 mod reporting;
-mod restraint;
+mod disturbances;
 
 pub(crate) use driving::{DriverEvent, LocalDriver};
 pub(crate) use profile::Profile;
@@ -30,7 +30,7 @@ pub(crate) struct Placement {
     /// Whether the settings and the first groups exist.
     is_set_up: bool,
     /// The disturbance in progress, which must not move a replica.
-    disturbance: Option<restraint::Disturbance>,
+    disturbance: Option<disturbances::Disturbance>,
     decisions: bounds::Decisions,
 }
 
@@ -55,7 +55,7 @@ impl Simulation {
         // A change of size can justify a move, which the third phase would blame on its disturbance.
         self.placement.sizes_fixed_at = Some(self.now);
         self.converge();
-        self.check_restraint();
+        self.run_disturbances();
     }
 
     /// Returns the nodes that have neither died nor been removed.

@@ -23,17 +23,17 @@ const UPLOAD_NODE: NodeId = NodeId(1);
 
 impl Simulation {
     /// Takes one action, and schedules the next.
-    pub(crate) fn operate_placement(&mut self) {
+    pub(crate) fn run_placement_action(&mut self) {
         if self.is_healing || self.in_final_isolation {
             return;
         }
         let catalog = self.catalog();
         if !self.placement.is_set_up {
             self.set_up_placement(&catalog);
-            return self.schedule(SETUP_INTERVAL, Event::OperatePlacement);
+            return self.schedule(SETUP_INTERVAL, Event::RunPlacementAction);
         }
         let after = Duration::from_millis(self.random.placement.between(1, ACTION_INTERVAL_MS_MAX));
-        self.schedule(after, Event::OperatePlacement);
+        self.schedule(after, Event::RunPlacementAction);
         let (nodes, groups) = (self.surviving_nodes(), catalog.groups().collect::<Vec<_>>());
         let random = &mut self.random.placement;
         let (Some(node), Some(group)) = (random.pick(&nodes), random.pick(&groups)) else { return };

@@ -66,7 +66,7 @@ bugs! {
     /// A consumer does not protect the unacknowledged events from before its creation.
     TrimPastConsumer = "trim-past-consumer";
     /// A lagging replica refuses the starting point of a watch instead of catching up.
-    RefuseWhileBehind = "refuse-while-behind";
+    RefuseWatchWhileLagging = "refuse-while-behind";
     /// A watch from a log index repeats the events of that entry.
     WatchRepeatsEntry = "watch-repeats-entry";
     /// An imported group starts without the retained events of its source.
@@ -89,7 +89,7 @@ bugs! {
     RefuseNeedlessSnapshot = "refuse-needless-snapshot";
     /// The clocks of leaders almost stop during a network partition, so that their leases outlast the
     /// election timeout.
-    LeaseOutlives = "lease-outlives";
+    LeaseOutlivesTimeout = "lease-outlives";
     /// The clock that measures leases stops while the machine is suspended.
     SuspensionUndetected = "suspension-unseen";
     /// A node never detects that its disk has stalled.
@@ -111,16 +111,16 @@ bugs! {
     /// A command is acknowledged as soon as its leader has written it to disk.
     ReplyBeforeCommit = "reply-before-commit";
     /// A follower replaces the timestamps of entries with its own wall clock time.
-    OwnClock = "own-clock";
+    FollowerUsesOwnClock = "own-clock";
     /// A removed replica is created again with the same ID.
-    RemovedReplicaAgain = "removed-replica-again";
+    RecreateRemovedReplica = "removed-replica-again";
     /// A snapshot's message is passed to Raft before the snapshot is on disk.
-    SnapshotMessageFirst = "snapshot-message-first";
+    MessageBeforeSnapshot = "snapshot-message-first";
     /// A hibernating leader is woken a second time from its disk, and the duplicate leads without a real
     /// election.
     WokenTwice = "woken-twice";
     /// The digest that a replica reports to its leader depends on its node's ID.
-    OwnDigest = "own-digest";
+    NodeDependentDigest = "own-digest";
     /// The verdict of a digest comparison is never proposed, so a diverged replica keeps running.
     DropVerdict = "verdict-unheard";
     /// A restarted replica runs the plugin version in the catalog, not the version that its state belongs to.
@@ -136,40 +136,40 @@ bugs! {
     StoppedReplicaSilent = "stopped-replica-silent";
     /// A replica that joins an existing group starts from the group's initial state, as if it were an initial
     /// member.
-    JoinsAsFounder = "joins-as-founder";
+    JoinsAsInitialMember = "joins-as-founder";
     /// A member with an empty log counts as caught up, and is promoted to voter.
-    CountEmptyVoter = "count-empty-voter";
+    PromoteEmptyLearner = "count-empty-voter";
     /// A plugin version is activated before the group's nodes have compiled it.
     ActivateUnprepared = "activate-unprepared";
     /// A healthy replica is replaced instead of the broken replica.
-    ReplaceSound = "replace-sound";
+    ReplaceHealthyReplica = "replace-sound";
     /// A node still counts a removed replica as present, and so never creates its replacement.
-    KeepRemoved = "keep-removed";
+    KeepRemovedReplica = "keep-removed";
     /// The recovery of a group is not reported to the catalog.
     HideRecovery = "hide-recovery";
     /// When a leader loses the leadership, a command that it had appended is reported as refused instead of
     /// as having an unknown outcome.
-    AppendedIsRefused = "appended-is-refused";
+    RefuseAppendedCommand = "appended-is-refused";
     /// A state counts as fresh for bounded-staleness reads before the confirmed read index has been applied.
-    StaleIndex = "stale-index";
+    FreshBeforeApplied = "stale-index";
     /// The cluster's level is raised although some nodes do not support the new level.
-    RaiseEarly = "raise-early";
+    RaiseLevelEarly = "raise-early";
     /// Connections from a removed node are still accepted.
-    HearRemoved = "hear-removed";
+    AcceptRemovedNode = "hear-removed";
     /// A new lifecycle callback is delivered before older callbacks that are still queued.
-    CallbackOvertakes = "callback-overtakes";
+    CallbackOutOfOrder = "callback-overtakes";
     /// A broken replica is no longer tracked for repair if its group cannot replace it right now.
-    ForgetBroken = "forget-broken";
+    DropBrokenReplica = "forget-broken";
     /// A failed plugin compilation is retried without a backoff.
-    CompileAtOnce = "compile-at-once";
+    CompileWithoutBackoff = "compile-at-once";
     /// Pending requests are never completed when their replica is closed.
-    ForgetWaiting = "forget-waiting";
+    DropPendingRequests = "forget-waiting";
     /// A duplicate session command is reported as newly applied, at the position of the duplicate.
-    RepeatIsNew = "repeat-is-new";
+    DuplicateReportedAsNew = "repeat-is-new";
     /// During a graceful shutdown, the leadership is transferred to a member that is not allowed to lead.
-    AnySuccessor = "any-successor";
+    IneligibleSuccessor = "any-successor";
     /// An upgrade is finalized as soon as all nodes run the new release, without the operator.
-    FinalizeUnasked = "finalize-unasked";
+    FinalizeWithoutOperator = "finalize-unasked";
     /// A backup client receives entries that are not committed yet.
     ArchiveUncommitted = "archive-uncommitted";
     /// A backup client's cursor continues across a recovery, with the entries of a different history.
@@ -179,11 +179,11 @@ bugs! {
     /// Retention also deletes the newest base from before its window.
     PruneNeededBase = "prune-needed-base";
     /// Log holds do not reach the Raft worker.
-    IgnoreHold = "ignore-hold";
+    IgnoreLogHold = "ignore-hold";
     /// Log holds neither expire nor respect the byte limit.
-    EndlessHold = "endless-hold";
+    UnboundedLogHold = "endless-hold";
     /// The first replica of an import starts like that of a new, empty group.
-    ImportFoundsEmpty = "import-founds-empty";
+    ImportStartsEmpty = "import-founds-empty";
     /// An imported group gets its name while it has only its first replica.
     NameBeforeMembers = "name-before-members";
     /// An imported group continues the indexes and terms of its source.
@@ -193,7 +193,7 @@ bugs! {
     /// Nodes destroy the replicas of a deleted group during its retention period.
     RemoveDeletedEarly = "remove-deleted-early";
     /// The log is compacted when a sync of the state begins, instead of when it has succeeded.
-    CutBeforeSync = "cut-before-sync";
+    CompactBeforeSync = "cut-before-sync";
     /// A failed sync of the state is reported as successful.
     IgnoreFailedSync = "ignore-failed-sync";
     /// Local snapshots are deleted when a sync of the state begins, instead of when it has succeeded.
@@ -203,24 +203,24 @@ bugs! {
     /// Local snapshots are dropped before the upgrade is finalized.
     SyncBeforeFinalized = "sync-before-finalized";
     /// The only data replica of a group keeps no local snapshots.
-    SoleReplicaUnsaved = "sole-replica-unsaved";
+    SoleReplicaWithoutSnapshots = "sole-replica-unsaved";
     /// The placement driver plans on an outdated catalog.
     StaleDriver = "stale-driver";
     /// The placement driver plans as if no move were in flight.
-    ForgetMovesUnderWay = "forget-moves-under-way";
+    IgnoreMovesInFlight = "forget-moves-under-way";
     /// The time during which the placement driver did not run counts as a node's silence.
-    CountOwnStall = "count-own-stall";
+    CountDriverStall = "count-own-stall";
     /// A node that the placement driver cannot reach is declared dead, although other nodes are in contact
     /// with it.
-    TrustOwnView = "trust-own-view";
+    IgnorePeerContact = "trust-own-view";
     /// Balancing has neither a tolerance nor a cooldown.
-    NoMargin = "no-margin";
+    NoBalancingTolerance = "no-margin";
     /// Leaders are transferred to voters with a lower priority.
     IgnorePriorities = "ignore-priorities";
     /// A slice is sent to its target before its release is committed.
     AdoptUncommitted = "adopt-uncommitted";
     /// The source range takes a slice back when the target range does not answer.
-    ReturnOnTimeout = "return-on-timeout";
+    ReclaimSliceOnTimeout = "return-on-timeout";
     /// A recovered range keeps the bounds that its surviving log has.
     RecoveredKeepsBounds = "recovered-keeps-bounds";
     /// A range whose surviving log predates its sharding is recovered like an unsharded group.
@@ -238,14 +238,14 @@ bugs! {
     /// A retry is redirected although its session has the outcome.
     BoundsBeforeSession = "bounds-before-session";
     /// A redirect is not stored in the session as the outcome of its command.
-    ForgetWrongRange = "forget-wrong-range";
+    RedirectNotStored = "forget-wrong-range";
     /// An emptied range is deleted while it has sessions.
-    DeleteWithSessions = "delete-with-sessions";
+    DeleteRangeWithSessions = "delete-with-sessions";
     /// Adopting a slice does not advance the target range's log time past the time of the slice's release.
-    AdoptBeforeStamp = "adopt-before-stamp";
+    AdoptWithoutAdvancingTime = "adopt-before-stamp";
     /// A watch of a sharded group delivers an event without waiting for earlier events from the key's
     /// previous range.
-    MergeWithoutRound = "merge-without-round";
+    MergeEventsOutOfOrder = "merge-without-round";
 }
 
 impl Bug {
@@ -254,13 +254,13 @@ impl Bug {
     pub fn scenario(self) -> Scenario {
         match self {
             Self::StaleDriver
-            | Self::ForgetMovesUnderWay
-            | Self::CountOwnStall
-            | Self::TrustOwnView
-            | Self::NoMargin
+            | Self::IgnoreMovesInFlight
+            | Self::CountDriverStall
+            | Self::IgnorePeerContact
+            | Self::NoBalancingTolerance
             | Self::IgnorePriorities => Scenario::Placement,
             Self::AdoptUncommitted
-            | Self::ReturnOnTimeout
+            | Self::ReclaimSliceOnTimeout
             | Self::RecoveredKeepsBounds
             | Self::RecoverAsUnsharded
             | Self::BoundsAtProposalOnly
@@ -269,10 +269,10 @@ impl Bug {
             | Self::SnapshotWithoutOutgoing
             | Self::ReleaseAfterClose
             | Self::BoundsBeforeSession
-            | Self::ForgetWrongRange
-            | Self::DeleteWithSessions
-            | Self::AdoptBeforeStamp
-            | Self::MergeWithoutRound => Scenario::Ranges,
+            | Self::RedirectNotStored
+            | Self::DeleteRangeWithSessions
+            | Self::AdoptWithoutAdvancingTime
+            | Self::MergeEventsOutOfOrder => Scenario::Ranges,
             _ => Scenario::General,
         }
     }
@@ -283,45 +283,45 @@ impl Bug {
             Self::WakeUpNotReset => Some(PlantedBug::WakeUpNotReset),
             Self::RefusedWriteAcknowledged => Some(PlantedBug::RefusedWriteAcknowledged),
             Self::StoppedReplicaSilent => Some(PlantedBug::StoppedReplicaSilent),
-            Self::JoinsAsFounder => Some(PlantedBug::JoinsAsInitialMember),
-            Self::CountEmptyVoter => Some(PlantedBug::PromoteEmptyLearner),
+            Self::JoinsAsInitialMember => Some(PlantedBug::JoinsAsInitialMember),
+            Self::PromoteEmptyLearner => Some(PlantedBug::PromoteEmptyLearner),
             Self::ActivateUnprepared => Some(PlantedBug::ActivateUnprepared),
-            Self::ReplaceSound => Some(PlantedBug::ReplaceHealthyReplica),
-            Self::KeepRemoved => Some(PlantedBug::KeepRemovedReplica),
+            Self::ReplaceHealthyReplica => Some(PlantedBug::ReplaceHealthyReplica),
+            Self::KeepRemovedReplica => Some(PlantedBug::KeepRemovedReplica),
             Self::HideRecovery => Some(PlantedBug::HideRecovery),
-            Self::AppendedIsRefused => Some(PlantedBug::RefuseAppendedCommand),
-            Self::StaleIndex => Some(PlantedBug::FreshBeforeApplied),
-            Self::RaiseEarly => Some(PlantedBug::RaiseLevelEarly),
-            Self::HearRemoved => Some(PlantedBug::AcceptRemovedNode),
-            Self::CallbackOvertakes => Some(PlantedBug::CallbackOutOfOrder),
-            Self::ForgetBroken => Some(PlantedBug::DropBrokenReplica),
-            Self::CompileAtOnce => Some(PlantedBug::CompileWithoutBackoff),
-            Self::ForgetWaiting => Some(PlantedBug::DropPendingRequests),
+            Self::RefuseAppendedCommand => Some(PlantedBug::RefuseAppendedCommand),
+            Self::FreshBeforeApplied => Some(PlantedBug::FreshBeforeApplied),
+            Self::RaiseLevelEarly => Some(PlantedBug::RaiseLevelEarly),
+            Self::AcceptRemovedNode => Some(PlantedBug::AcceptRemovedNode),
+            Self::CallbackOutOfOrder => Some(PlantedBug::CallbackOutOfOrder),
+            Self::DropBrokenReplica => Some(PlantedBug::DropBrokenReplica),
+            Self::CompileWithoutBackoff => Some(PlantedBug::CompileWithoutBackoff),
+            Self::DropPendingRequests => Some(PlantedBug::DropPendingRequests),
             Self::GapUnreported => Some(PlantedBug::GapUnreported),
-            Self::RefuseWhileBehind => Some(PlantedBug::RefuseWatchWhileLagging),
+            Self::RefuseWatchWhileLagging => Some(PlantedBug::RefuseWatchWhileLagging),
             Self::WatchRepeatsEntry => Some(PlantedBug::WatchRepeatsEntry),
             Self::UnscopedSession => Some(PlantedBug::UnscopedSession),
-            Self::RepeatIsNew => Some(PlantedBug::DuplicateReportedAsNew),
-            Self::AnySuccessor => Some(PlantedBug::IneligibleSuccessor),
-            Self::FinalizeUnasked => Some(PlantedBug::FinalizeWithoutOperator),
+            Self::DuplicateReportedAsNew => Some(PlantedBug::DuplicateReportedAsNew),
+            Self::IneligibleSuccessor => Some(PlantedBug::IneligibleSuccessor),
+            Self::FinalizeWithoutOperator => Some(PlantedBug::FinalizeWithoutOperator),
             Self::ArchiveUncommitted => Some(PlantedBug::ArchiveUncommitted),
             Self::FollowAcrossRecovery => Some(PlantedBug::FollowAcrossRecovery),
-            Self::IgnoreHold => Some(PlantedBug::IgnoreLogHold),
-            Self::EndlessHold => Some(PlantedBug::UnboundedLogHold),
-            Self::ImportFoundsEmpty => Some(PlantedBug::ImportStartsEmpty),
+            Self::IgnoreLogHold => Some(PlantedBug::IgnoreLogHold),
+            Self::UnboundedLogHold => Some(PlantedBug::UnboundedLogHold),
+            Self::ImportStartsEmpty => Some(PlantedBug::ImportStartsEmpty),
             Self::RemoveDeletedEarly => Some(PlantedBug::RemoveDeletedEarly),
-            Self::CutBeforeSync => Some(PlantedBug::CompactBeforeSync),
+            Self::CompactBeforeSync => Some(PlantedBug::CompactBeforeSync),
             Self::SyncBeforeFinalized => Some(PlantedBug::SyncBeforeFinalized),
-            Self::SoleReplicaUnsaved => Some(PlantedBug::SoleReplicaWithoutSnapshots),
-            Self::ForgetMovesUnderWay => Some(PlantedBug::IgnoreMovesInFlight),
-            Self::CountOwnStall => Some(PlantedBug::CountDriverStall),
-            Self::TrustOwnView => Some(PlantedBug::IgnorePeerContact),
-            Self::NoMargin => Some(PlantedBug::NoBalancingTolerance),
+            Self::SoleReplicaWithoutSnapshots => Some(PlantedBug::SoleReplicaWithoutSnapshots),
+            Self::IgnoreMovesInFlight => Some(PlantedBug::IgnoreMovesInFlight),
+            Self::CountDriverStall => Some(PlantedBug::CountDriverStall),
+            Self::IgnorePeerContact => Some(PlantedBug::IgnorePeerContact),
+            Self::NoBalancingTolerance => Some(PlantedBug::NoBalancingTolerance),
             Self::IgnorePriorities => Some(PlantedBug::IgnorePriorities),
-            Self::ReturnOnTimeout => Some(PlantedBug::ReclaimSliceOnTimeout),
+            Self::ReclaimSliceOnTimeout => Some(PlantedBug::ReclaimSliceOnTimeout),
             Self::RecoveredKeepsBounds => Some(PlantedBug::RecoveredKeepsBounds),
-            Self::DeleteWithSessions => Some(PlantedBug::DeleteRangeWithSessions),
-            Self::MergeWithoutRound => Some(PlantedBug::MergeEventsOutOfOrder),
+            Self::DeleteRangeWithSessions => Some(PlantedBug::DeleteRangeWithSessions),
+            Self::MergeEventsOutOfOrder => Some(PlantedBug::MergeEventsOutOfOrder),
             _ => None,
         }
     }

@@ -30,13 +30,13 @@ impl Simulation {
                 match (bug, owns(routing.route()?)) {
                     (Bug::BoundsAtProposalOnly, true) => *routing = Routing::Local,
                     (Bug::BoundsBeforeSession, false) => return redirect,
-                    (Bug::ForgetWrongRange, false) if !self.ranges.model.has_applied(bytes) => {
+                    (Bug::RedirectNotStored, false) if !self.ranges.model.has_applied(bytes) => {
                         return redirect;
                     }
                     _ => {}
                 }
             }
-            (Bug::AdoptBeforeStamp, Payload::Order(RangeOrder::Adopt(part))) => part.slice.time_ms = 0,
+            (Bug::AdoptWithoutAdvancingTime, Payload::Order(RangeOrder::Adopt(part))) => part.slice.time_ms = 0,
             (Bug::AdoptTwice, Payload::Order(RangeOrder::Adopt(part))) => {
                 let state = part.data.slice(..usize::try_from(part.slice.state_bytes).ok()?);
                 let previous = self.ranges.previous_slices.insert(call.group, state)?;

@@ -86,7 +86,7 @@ impl Simulation {
             }
             RangeEvent::Return(CallOrigin::Client(client), reply) => self.handle_client_reply(client, reply),
             RangeEvent::Return(CallOrigin::CatalogBarrier(leader), Reply::State(_)) => {
-                self.call(CallOrigin::Resharder(leader), Some(leader.node), leader.group, Payload::Barrier);
+                self.start_range_call(CallOrigin::Resharder(leader), Some(leader.node), leader.group, Payload::Barrier);
             }
             RangeEvent::Return(CallOrigin::Resharder(leader) | CallOrigin::CatalogBarrier(leader), reply) => {
                 self.handle_resharder_reply(leader, reply);
@@ -97,7 +97,7 @@ impl Simulation {
     }
 
     /// Starts a call whose reply reaches `origin` exactly once. The call fails if `node` is `None`.
-    pub(super) fn call(
+    pub(super) fn start_range_call(
         &mut self,
         origin: CallOrigin,
         node: Option<NodeId>,

@@ -98,7 +98,7 @@ impl Simulation {
             Payload::Query(..) => self.ranges.random.pick(&Vec::from_iter(self.replica_nodes(range))),
             _ => self.leader_of(range),
         };
-        self.call(CallOrigin::Client(index), node, range, payload);
+        self.start_range_call(CallOrigin::Client(index), node, range, payload);
     }
 
     fn draw_operation(&mut self, sharded: &ShardedGroup) -> Option<Operation> {

@@ -110,7 +110,7 @@ impl Simulation {
     pub(crate) fn tick_ranges(&mut self) {
         self.push_range_event(TICK, RangeEvent::Tick);
         if !self.is_healing {
-            self.operate_ranges();
+            self.run_range_action();
         }
         let Some(sharded) = self.ranges.sharded() else { return };
         self.start_resharders();
@@ -133,7 +133,7 @@ impl Simulation {
             let events = applied.result.commands.iter().flat_map(|call| &call.events);
             let keys = events.map(|event| event.topic.to_string()).collect();
             self.ranges.entries.push(restore::RecordedEntry { range: group, index: point.index, keys });
-            self.maybe_lose_step(&applied.entry.body);
+            self.maybe_lose_partner_majority(&applied.entry.body);
             self.ranges.model.apply(&self.ranges.catalog, group, applied, point, &mut self.coverage)
         };
         if let Err((invariant, detail)) = checked {

@@ -28,7 +28,7 @@ const RANGES_MAX: usize = 4;
 const EVENT_RETENTION_MS: u64 = 8_000;
 
 impl Simulation {
-    pub(super) fn operate_ranges(&mut self) {
+    pub(super) fn run_range_action(&mut self) {
         let catalog = self.ranges.catalog.clone();
         if !self.ranges.random.chance(ACTIONS_PER_MILLE) || catalog.level() < Level::RANGES {
             return;
@@ -125,7 +125,7 @@ impl Simulation {
     /// Makes the other range of a resharding lose its majority if this entry depends on a step of that range
     /// which one of its replicas still lacks. Recoveries at random times would rarely lose the release or the
     /// adoption of a slice.
-    pub(super) fn maybe_lose_step(&mut self, body: &EntryBody) {
+    pub(super) fn maybe_lose_partner_majority(&mut self, body: &EntryBody) {
         let other = self
             .partner_range(body)
             .filter(|_| self.faults.is_enabled(FaultKind::QuorumLoss) && !self.in_final_isolation);

@@ -76,7 +76,7 @@ impl Simulation {
                 return self.push_range_event(delay + Duration::from_millis(1), RangeEvent::Step(leader));
             }
             Step::Refresh => {
-                return self.call(
+                return self.start_range_call(
                     CallOrigin::CatalogBarrier(leader),
                     Some(leader.node),
                     GroupId::CATALOG,
@@ -102,7 +102,7 @@ impl Simulation {
         };
         let node = if group == leader.group { Some(leader.node) } else { self.leader_of(group) };
         let node = node.filter(|node| *node == leader.node || self.can_deliver(leader.node, *node));
-        self.call(CallOrigin::Resharder(leader), node, group, payload);
+        self.start_range_call(CallOrigin::Resharder(leader), node, group, payload);
     }
 
     pub(super) fn handle_resharder_reply(&mut self, leader: Leader, reply: Reply) {

@@ -36,7 +36,7 @@ impl Simulation {
                     .checks
                     .violate(Invariant::Restorable, format!("{timelines:?} are restored as {cut:?}"));
             }
-            self.coverage.restores_cut_back +=
+            self.coverage.restores_truncated +=
                 u64::from(cut.is_some_and(|cut| cut.omitted_from_ms.is_some()));
         }
     }
@@ -51,9 +51,9 @@ impl Simulation {
         let (initial, mut steps) =
             (KeyOwnership::from_range_state(points.next()?.range.as_deref()), Vec::<TimelineStep>::new());
         for point in points.take_while(|point| point.index <= last) {
-            let holding = KeyOwnership::from_range_state(point.range.as_deref());
-            if holding != *steps.last().map_or(&initial, |step| &step.ownership) {
-                steps.push(TimelineStep { index: point.index, time_ms: point.time_ms, ownership: holding });
+            let current = KeyOwnership::from_range_state(point.range.as_deref());
+            if current != *steps.last().map_or(&initial, |step| &step.ownership) {
+                steps.push(TimelineStep { index: point.index, time_ms: point.time_ms, ownership: current });
             }
         }
         Some(Timeline { initial, steps, last })
@@ -63,12 +63,12 @@ impl Simulation {
     /// the key's history.
     fn is_consistent(&self, cut: &Cut, partitioning: Partitioning) -> bool {
         let is_omitted = |entry: &RecordedEntry| {
-            !cut.ranges.iter().any(|piece| piece.group == entry.range && entry.index <= piece.index)
+            !cut.ranges.iter().any(|restored| restored.group == entry.range && entry.index <= restored.index)
         };
         (0..KEYS).map(key).all(|key| {
             let position = partitioning.position(key.as_bytes());
             let history = self.ranges.entries.iter().filter(|entry| entry.keys.contains(&key));
-            cut.ranges.iter().filter(|piece| piece.bounds.contains(&position)).count() == 1
+            cut.ranges.iter().filter(|restored| restored.bounds.contains(&position)).count() == 1
                 && history.map(is_omitted).is_sorted()
         })
     }

@@ -72,7 +72,7 @@ impl Watcher {
             self.merge.update_ranges(set, 0)?;
         }
         for (group, effect) in mem::take(&mut self.pending) {
-            if !is_ready(group) || !self.complete(model, set, group, &effect)? {
+            if !is_ready(group) || !self.complete_effect(model, set, group, &effect)? {
                 self.pending.insert(group, effect);
             }
         }
@@ -87,7 +87,7 @@ impl Watcher {
     }
 
     /// Completes a range's pending work. Returns `false` if the range cannot respond yet.
-    fn complete(
+    fn complete_effect(
         &mut self,
         model: &Model,
         set: &RangeSet,

@@ -100,7 +100,7 @@ fn memory_machine_timers_survive_checkpoint_and_restart() {
 }
 
 #[test]
-fn faulty_timer_has_the_same_outcome_as_a_command() {
+fn faulty_timer_traps_like_a_command() {
     let limits = GroupLimits { fuel_per_command: 20_000_000, ..GroupLimits::default() };
     for (fault, kind) in [
         ("trap", TrapKind::Instruction),

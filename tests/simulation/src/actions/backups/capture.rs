@@ -53,7 +53,7 @@ impl BackupProcess {
 
 enum Job {
     Queued(Action),
-    Writing { writes: VecDeque<Write>, started_ms: u64, goal: JobResult },
+    Writing { writes: VecDeque<Write>, started_ms: u64, success_result: JobResult },
 }
 
 /// The result of a job whose writes all succeed.
@@ -143,7 +143,7 @@ impl Simulation {
     fn poll(&mut self, client: u64, group: &Group, id: &HistoryId, cursor: Option<Position>) -> Poll {
         let mut poll = Poll::new(id.epoch);
         for member in &group.members {
-            match self.follow(member.node, id, cursor) {
+            match self.poll_replica_log(member.node, id, cursor) {
                 Ok((report, _)) => {
                     poll.add(report);
                     if let Some(cursor) = cursor {
@@ -160,7 +160,7 @@ impl Simulation {
     /// Advances a job by one step, and returns the remaining work.
     fn advance_job(&mut self, process: &mut BackupProcess, id: &HistoryId, job: Job) -> Option<Job> {
         let now_ms = self.archive_ms();
-        let (mut writes, started_ms, goal) = match job {
+        let (mut writes, started_ms, success_result) = match job {
             Job::Queued(Action::Fetch { .. })
                 if process.delays_fetches && self.has_lost_majority(id.group) =>
             {
@@ -178,16 +178,16 @@ impl Simulation {
                 process.followers.get_mut(id)?.on_check_finished(is_restorable, now_ms);
                 return None;
             }
-            Job::Writing { writes, started_ms, goal } => (writes, started_ms, goal),
+            Job::Writing { writes, started_ms, success_result } => (writes, started_ms, success_result),
         };
         let count = usize::try_from(self.random.backups.between(0, WRITES_PER_ROUND_MAX)).unwrap_or(0);
         let is_ok = now_ms - started_ms <= BACKUP_DURATION_MS_MAX
             && writes.drain(..count.min(writes.len())).all(|write| self.send_write(id, write));
         if is_ok && !writes.is_empty() {
-            return Some(Job::Writing { writes, started_ms, goal });
+            return Some(Job::Writing { writes, started_ms, success_result });
         }
         let follower = process.followers.get_mut(id)?;
-        match goal {
+        match success_result {
             JobResult::Fetched(result) => {
                 return follower
                     .on_fetch_finished(if is_ok { result } else { FetchResult::Failed })
@@ -217,12 +217,12 @@ impl Simulation {
         if holds_log {
             self.hold_log(node, id.group, process.id, export.end.index);
         }
-        let goal = JobResult::Exported(export.end);
+        let success_result = JobResult::Exported(export.end);
         let mut writes = self.backups.archive.base_writes(id, export, started_ms, &mut self.random.backups);
         if self.settings.bug == Some(Bug::ManifestBeforeChunks) {
             writes.sort_by_key(|write| matches!(write, Write::Put(HistoryPart::Chunk(_), _)));
         }
-        Some(Job::Writing { writes: writes.into(), started_ms, goal })
+        Some(Job::Writing { writes: writes.into(), started_ms, success_result })
     }
 
     fn fetch_entries(
@@ -233,7 +233,7 @@ impl Simulation {
     ) -> (Option<Write>, FetchResult) {
         let mut failure = FetchResult::Failed;
         for &node in sources {
-            match self.follow(node, id, Some(after)) {
+            match self.poll_replica_log(node, id, Some(after)) {
                 Ok((report, Some(indexes))) => {
                     let entries = self.read_log(node, id.group, indexes, LOG_OBJECT_BYTES_MAX);
                     let Some((write, end)) = Write::log(after, entries, None) else { continue };
@@ -275,7 +275,7 @@ impl Simulation {
             }
             process.jobs.push((
                 id.clone(),
-                Job::Writing { writes: writes.into(), started_ms: now_ms, goal: JobResult::Pruned },
+                Job::Writing { writes: writes.into(), started_ms: now_ms, success_result: JobResult::Pruned },
             ));
         }
     }

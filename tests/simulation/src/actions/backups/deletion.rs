@@ -5,7 +5,7 @@ use quorate_catalog::{CatalogState, LifecycleChange, Phase};
 
 /// The share of rounds after the last fault in which the operator cleans up deleted groups and abandoned
 /// imports.
-const SETTLES_PER_MILLE: u64 = 150;
+const CLEANUPS_PER_MILLE: u64 = 150;
 
 impl Simulation {
     pub(super) fn soft_delete(&mut self, catalog: &CatalogState) {
@@ -25,8 +25,8 @@ impl Simulation {
 
     /// Undeletes every group that can be undeleted, and aborts abandoned imports, whose expiry takes longer
     /// than a run. Superseded groups must expire on their own.
-    pub(super) fn settle_detached(&mut self, catalog: &CatalogState) {
-        if !self.random.backups.chance(SETTLES_PER_MILLE) {
+    pub(super) fn clean_up_inactive_groups(&mut self, catalog: &CatalogState) {
+        if !self.random.backups.chance(CLEANUPS_PER_MILLE) {
             return;
         }
         for group in catalog.groups() {

@@ -66,7 +66,7 @@ impl Simulation {
                 format!("{selector:?} is listed, but resolves to {resolved:?}"),
             );
         }
-        let payload = self.payload(None, history, index)?;
+        let payload = self.replay_payload(None, history, index)?;
         self.begin_import(catalog, id, payload)?;
         self.coverage.restores += 1;
         Some(())
@@ -81,14 +81,14 @@ impl Simulation {
         for write in archive.base_writes(&id, export, self.archive_ms(), &mut self.random.backups) {
             archive.apply(&id, write);
         }
-        let mut payload = self.payload(Some(&archive), &archive.history(&id), index)?;
+        let mut payload = self.replay_payload(Some(&archive), &archive.history(&id), index)?;
         payload.state.with_consumers = false;
         self.begin_import(catalog, &id, payload)?;
         self.coverage.forks += 1;
         Some(())
     }
 
-    fn payload(&mut self, private: Option<&Archive>, history: &History, index: u64) -> Option<Payload> {
+    fn replay_payload(&mut self, private: Option<&Archive>, history: &History, index: u64) -> Option<Payload> {
         let (archive, base) = (private.unwrap_or(&self.backups.archive), history.base_for(index)?);
         if self.settings.bug == Some(Bug::ImportWithTail)
             && let Ok((header, bytes)) = archive.read_base(history, base)
@@ -104,7 +104,7 @@ impl Simulation {
         if catalog.groups().count() as u64 >= self.plan.groups + EXTRA_GROUPS_MAX {
             return None;
         }
-        let (ticket, random) = (self.next_request_id().0, &mut self.random.backups);
+        let (unique_id, random) = (self.next_request_id().0, &mut self.random.backups);
         let mut nodes: Vec<NodeId> = catalog.nodes().map(|node| node.id).collect();
         nodes.sort_by_cached_key(|_| random.next());
         let (replicas, voters) = random.pick(&[(1, 1), (2, 3), (3, 3), (3, 3), (3, 4)])?;
@@ -128,7 +128,7 @@ impl Simulation {
         // The catalog stores only the source cluster's ID, so a unique ID lets the client recognize its own
         // import.
         let source = ImportSource {
-            cluster: ticket.to_string(),
+            cluster: unique_id.to_string(),
             group: id.group,
             name: id.name.clone(),
             index,

@@ -59,7 +59,7 @@ impl Simulation {
         let catalog = self.catalog();
         self.advance_imports(&catalog);
         if self.is_healing {
-            return self.settle_detached(&catalog);
+            return self.clean_up_inactive_groups(&catalog);
         }
         let mut processes = mem::take(&mut self.backups.processes);
         processes.retain_mut(|process| self.run_process(process, plan, &catalog));

@@ -25,7 +25,7 @@ pub(super) enum Disturbance {
 }
 
 impl Simulation {
-    pub(super) fn check_restraint(&mut self) {
+    pub(super) fn run_disturbances(&mut self) {
         use Disturbance::{DriverStall, OneWayPartition, RollingRestart, ShortPartition};
         for _ in 0..DISTURBANCES_PER_RUN {
             let disturbance =
@@ -86,7 +86,7 @@ impl Simulation {
     }
 
     /// Checks that a decision that the catalog accepts during a disturbance is only a leadership transfer.
-    pub(super) fn check_undisturbed(&mut self, decision: &PlacementDecision) {
+    pub(super) fn check_no_needless_move(&mut self, decision: &PlacementDecision) {
         if let Some(disturbance) = self.placement.disturbance
             && !matches!(decision.action, PlacementAction::TransferLeader { .. })
         {
