@@ -187,12 +187,12 @@ async fn commands_count_once_and_watchers_miss_nothing() {
 
     // Clients try addresses in order, so faults in that order also hit the nodes that serve the watches.
     workload.round(|| cluster.node_mut(1).kill()).await;
-    let behind = cluster.replica(2, "retained").await.expect("a replica").log_last;
-    cluster.submit_until_compacted("retained", behind, |_| "a rejected command".to_owned()).await;
+    let last_index = cluster.replica(2, "retained").await.expect("a replica").log_last;
+    cluster.submit_until_compacted("retained", last_index, |_| "a rejected command".to_owned()).await;
     cluster.node_mut(1).start();
     make_leader(&cluster, 2).await;
     let restored = cluster.replica(1, "retained").await.expect("a replica");
-    assert!(restored.log_first > behind + 1, "node 1 did not catch up by snapshot: {restored:?}");
+    assert!(restored.log_first > last_index + 1, "node 1 did not catch up by snapshot: {restored:?}");
 
     workload.round(|| cluster.node(2).pause()).await;
     cluster.node(2).resume();

@@ -24,7 +24,7 @@ const ENTRIES: u64 = 120;
 
 /// An `apply` body that stores each command under its first two bytes. After the write, it traps if the
 /// command starts with `!`, and rejects it if it starts with `-`.
-const CELLS_APPLY: &str = "
+const STORE_APPLY: &str = "
     (if (i32.and (i32.gt_u (local.get $len) (i32.const 0))
                  (i32.eq (i32.load8_u (local.get $ptr)) (i32.const 33)))
         (then (call $put (local.get $ptr) (local.get $len) (local.get $ptr) (local.get $len)) unreachable))
@@ -36,7 +36,7 @@ const CELLS_APPLY: &str = "
 
 /// A `query` body that replies with the allocator's next address, which reveals what else has run on the
 /// instance.
-const CELLS_QUERY: &str = "(call $ok_u64 (i64.extend_i32_u (call $realloc (i32.const 0) (i32.const 0) (i32.const 1) (local.get $len))))";
+const STORE_QUERY: &str = "(call $ok_u64 (i64.extend_i32_u (call $realloc (i32.const 0) (i32.const 0) (i32.const 1) (local.get $len))))";
 
 fn balance_command(random: &mut Random) -> Bytes {
     match random.below(16) {
@@ -126,14 +126,14 @@ fn harmless_faulty_query(random: &mut Random) -> Bytes {
     }
 }
 
-fn cells_command(random: &mut Random) -> Bytes {
+fn store_command(random: &mut Random) -> Bytes {
     let prefix = ["!", "-", "+", "+", "+", "+"][random.below_usize(6)];
     // Some values exceed the value size limit or the memory limit.
     let max_length = [9_000, 60_000][random.below_usize(2)];
     format!("{prefix}{} {}", random.below(9), "v".repeat(random.below_usize(max_length))).into()
 }
 
-fn cells_query(random: &mut Random) -> Bytes {
+fn store_query(random: &mut Random) -> Bytes {
     "q".repeat(random.below_usize(4_000)).into()
 }
 
@@ -195,16 +195,16 @@ fn faulty_fuzz() -> Fuzz {
 }
 
 /// A store machine with a tight memory limit.
-fn cells_fuzz() -> Fuzz {
-    let component = Guest::store().lifecycle("").apply(CELLS_APPLY).query(CELLS_QUERY).bytes();
+fn store_fuzz() -> Fuzz {
+    let component = Guest::store().lifecycle("").apply(STORE_APPLY).query(STORE_QUERY).bytes();
     let plugin = engine().compile(&component).unwrap();
     let limits = GroupLimits { memory_bytes_max: 2 << 16, value_bytes_max: 40_000, ..GroupLimits::default() };
     let subject = PluginUnderTest { digest: plugin.digest(), plugin, limits };
     let (query, harmless_query) =
-        (cells_query as fn(&mut Random) -> Bytes, cells_query as fn(&mut Random) -> Bytes);
+        (store_query as fn(&mut Random) -> Bytes, store_query as fn(&mut Random) -> Bytes);
     Fuzz {
         variant: Some(engine_without_rewinding().compile(&component).unwrap()),
-        command: cells_command,
+        command: store_command,
         query,
         harmless_query,
         final_queries: to_bytes(&[""]),
@@ -286,7 +286,7 @@ fn faulty_memory_machine_agrees_in_all_histories() {
 
 #[test]
 fn faulty_store_machine_agrees_in_all_histories() {
-    let coverage = run("cells", &cells_fuzz(), SEEDS);
+    let coverage = run("cells", &store_fuzz(), SEEDS);
     assert_covered(&coverage, &ACTIONS);
     assert_covered(
         &coverage,
@@ -301,7 +301,7 @@ fn query_on_apply_instance_is_detected() {
     let rust = |name| subject("rust", name).expect("Rust is never skipped");
     let all = [
         ("faulty", faulty_fuzz()),
-        ("cells", cells_fuzz()),
+        ("cells", store_fuzz()),
         ("balance", balance_fuzz(rust("balance"), ENTRIES)),
         ("dictionary", dictionary_fuzz(rust("dictionary"), ENTRIES)),
     ];

@@ -16,7 +16,7 @@ use crate::{languages, runner};
 async fn run(name: &'static str) {
     let Some(driver) = languages::driver(name).await else { return };
     // The scenarios that wait longest start first.
-    let topics = [
+    let categories = [
         routing::all(),
         retries::all(),
         security::all(),
@@ -28,7 +28,7 @@ async fn run(name: &'static str) {
         batches::all(),
         requests::all(),
     ];
-    runner::run(&driver, topics.into_iter().flatten().collect()).await;
+    runner::run(&driver, categories.into_iter().flatten().collect()).await;
 }
 
 macro_rules! tests {
