@@ -133,10 +133,10 @@ impl Walkthrough {
         let started_at = Instant::now();
         loop {
             let output = self.shell(command);
-            let is_early = command.starts_with("quorate group recover ")
+            let should_retry = command.starts_with("quorate group recover ")
                 && output.stderr.contains("RECOVERY_REFUSED")
                 && started_at.elapsed() < wait::WAIT_TIMEOUT;
-            if !is_early {
+            if !should_retry {
                 return output;
             }
             thread::sleep(Duration::from_millis(100));
@@ -209,12 +209,12 @@ pub fn commands_of(page: &str, excluded: &[&str]) -> Vec<String> {
         Instruction::Run(line) => Some(line),
         Instruction::Write { .. } => None,
     });
-    let is_run = |line: &String| {
+    let is_selected = |line: &String| {
         ["quorate ", "curl "].iter().any(|program| line.starts_with(program))
             || assigned_variable(line).is_some()
     };
     instructions
-        .filter(|line| is_run(line) && !excluded.iter().any(|start| line.starts_with(start)))
+        .filter(|line| is_selected(line) && !excluded.iter().any(|start| line.starts_with(start)))
         .collect()
 }
 

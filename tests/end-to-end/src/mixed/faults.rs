@@ -19,22 +19,22 @@ impl MixedRun {
                 self.restart_backup_service();
             }
             let node = random.choice(self.members.borrow().iter().copied()).expect("the cluster has nodes");
-            let length = Duration::from_millis(random.u64(FAULT_DURATION_MS));
+            let duration = Duration::from_millis(random.u64(FAULT_DURATION_MS));
             match random.u8(..5) {
                 0 => {
                     self.record("restart the backup service", "");
                     self.restart_backup_service();
                 }
                 1 | 2 => {
-                    self.record("kill", &format!("node {node} for {length:?}"));
+                    self.record("kill", &format!("node {node} for {duration:?}"));
                     self.cluster.borrow_mut().node_mut(node).kill();
-                    sleep(length).await;
+                    sleep(duration).await;
                     self.cluster.borrow_mut().node_mut(node).start();
                 }
                 _ => {
-                    self.record("freeze", &format!("node {node} for {length:?}"));
+                    self.record("freeze", &format!("node {node} for {duration:?}"));
                     self.cluster.borrow().node(node).pause();
-                    sleep(length).await;
+                    sleep(duration).await;
                     self.cluster.borrow().node(node).resume();
                 }
             }

@@ -190,9 +190,9 @@ impl MixedRun {
             ("ranges", "/ranges/0/nodes")
         };
         wait::until(&format!("{name} has {replicas} replicas"), async || {
-            let shown = self.admin.ok(&format!("group {command} {name}")).await;
-            let count = shown.pointer(pointer).and_then(|nodes| nodes.as_array()).map(Vec::len);
-            if count == Some(replicas) { Ok(()) } else { Err(shown.to_string()) }
+            let report = self.admin.ok(&format!("group {command} {name}")).await;
+            let count = report.pointer(pointer).and_then(|nodes| nodes.as_array()).map(Vec::len);
+            if count == Some(replicas) { Ok(()) } else { Err(report.to_string()) }
         })
         .await;
     }

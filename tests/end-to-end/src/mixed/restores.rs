@@ -82,9 +82,9 @@ impl MixedRun {
             let uncovered = [reason::BACKUP_POINT_NOT_COVERED, reason::BACKUP_NOT_FOUND];
             let report =
                 self.admin.retry(&format!("{line} {option} {}", format_time(time_ms)), &[], &uncovered).await;
-            let mut whole = report.ok_or(format!("{option} {time_ms} is not covered"))?;
-            let mut report = whole["groups"][0].take();
-            report["stderr"] = whole["stderr"].take();
+            let mut full_report = report.ok_or(format!("{option} {time_ms} is not covered"))?;
+            let mut report = full_report["groups"][0].take();
+            report["stderr"] = full_report["stderr"].take();
             self.record("restored", &format!("{option} {time_ms}: {report}"));
             let source = |field: &str| report["source"][field].as_u64().expect("a number");
             // A sharded group's source is its first range, which is never older than the group.

@@ -274,9 +274,9 @@ pub async fn rounds(
     let mut random = seed;
     for cut in 1..=cuts {
         random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        let drawn = random >> 33;
-        if cut > 1 && drawn.is_multiple_of(4) {
-            tokio::time::sleep(Duration::from_millis(drawn / 4 % STARTUP_CUT_DELAY_MS_MAX)).await;
+        let cut_seed = random >> 33;
+        if cut > 1 && cut_seed.is_multiple_of(4) {
+            tokio::time::sleep(Duration::from_millis(cut_seed / 4 % STARTUP_CUT_DELAY_MS_MAX)).await;
         } else {
             cluster.ready().await;
             cluster
@@ -284,7 +284,7 @@ pub async fn rounds(
                 .await
                 .unwrap_or_else(|cause| panic!("seed {seed}, before cut {cut}: {cause}"));
             if cut.is_multiple_of(CUTS_PER_CHURN) {
-                cluster.churn(CHURN_BYTES_MIN + drawn % CHURN_BYTES_MIN).await;
+                cluster.churn(CHURN_BYTES_MIN + cut_seed % CHURN_BYTES_MIN).await;
             }
             if cut % CUTS_PER_FLUSH_CUT == 2 && cluster.cut_during_flush().await {
                 report.during_flush += 1;
@@ -294,11 +294,11 @@ pub async fn rounds(
             if cut % 2 == 1 {
                 report.after_state_sync += u64::from(cluster.await_compaction_without_snapshot().await);
             }
-            cluster.wait_for_progress(1 + drawn / 4 % STEPS_BETWEEN_CUTS_MAX).await;
+            cluster.wait_for_progress(1 + cut_seed / 4 % STEPS_BETWEEN_CUTS_MAX).await;
             let checked = cluster.check(false).await;
             checked.unwrap_or_else(|cause| panic!("seed {seed}, before cut {cut}: {cause}"));
         }
-        let lost = cluster.cut_power(Loss::Seeded(drawn));
+        let lost = cluster.cut_power(Loss::Seeded(cut_seed));
         report.lost.pages += lost.pages;
         report.lost.directory_changes += lost.directory_changes;
         on_cut(cut);

@@ -25,7 +25,7 @@ const COMMANDS: [&str; 8] = [
     "unknown 0",
 ];
 
-fn frozen(language: &str) -> Vec<u8> {
+fn committed_component(language: &str) -> Vec<u8> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("components/{language}.wasm.lzma"));
     let mut component = Vec::new();
     let packed = BufReader::new(File::open(path).unwrap());
@@ -33,8 +33,8 @@ fn frozen(language: &str) -> Vec<u8> {
     component
 }
 
-fn check_frozen(language: &str) {
-    run(&frozen(language), |results, version| results.check(language, version));
+fn check_committed_component(language: &str) {
+    run(&committed_component(language), |results, version| results.check(language, version));
 }
 
 fn run(component: &[u8], check: impl Fn(Results, ExecutionVersion)) {
@@ -63,22 +63,22 @@ fn run(component: &[u8], check: impl Fn(Results, ExecutionVersion)) {
 
 #[test]
 fn rust_behaves_as_recorded() {
-    check_frozen("rust");
+    check_committed_component("rust");
 }
 
 #[test]
 fn c_behaves_as_recorded() {
-    check_frozen("c");
+    check_committed_component("c");
 }
 
 #[test]
 fn go_behaves_as_recorded() {
-    check_frozen("go");
+    check_committed_component("go");
 }
 
 #[test]
 fn javascript_behaves_as_recorded() {
-    check_frozen("js");
+    check_committed_component("js");
 }
 
 #[test]

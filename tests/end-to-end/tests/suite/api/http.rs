@@ -155,8 +155,8 @@ async fn possibly_applied_command_reports_unknown_outcome() {
     assert_eq!(response.status, 503, "{response:?}");
     wait::until("the follower notices that there is no leader", async || {
         let response = submit(&cluster, follower, "connect-timeout-ms: 3000\r\n").await;
-        let is_noticed = (response.status, response.header("quorate-reason")) == (503, Some("no_quorum"));
-        if is_noticed { Ok(()) } else { Err(format!("{response:?}")) }
+        let reports_no_quorum = (response.status, response.header("quorate-reason")) == (503, Some("no_quorum"));
+        if reports_no_quorum { Ok(()) } else { Err(format!("{response:?}")) }
     })
     .await;
 }
@@ -334,8 +334,8 @@ async fn every_node_enforces_permissions_and_ignores_forged_headers() {
         assert_eq!(denial_reason(&cluster, 2, method, "").await, Some("TOKEN_MISSING".into()), "{method}");
         assert_eq!(denial_reason(&cluster, 2, method, &root).await, None, "{method}");
         for caller in &callers {
-            let at = |node| denial_reason(&cluster, node, method, caller);
-            let (one, two, three) = tokio::join!(at(1), at(2), at(3));
+            let denial_at = |node| denial_reason(&cluster, node, method, caller);
+            let (one, two, three) = tokio::join!(denial_at(1), denial_at(2), denial_at(3));
             assert!(one == two && two == three, "{method}: {one:?}, {two:?}, {three:?}");
         }
     }

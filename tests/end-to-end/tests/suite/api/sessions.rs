@@ -250,11 +250,11 @@ async fn expired_session_is_refused_and_applies_nothing() {
                 .expect_err("the session has expired");
             assert_eq!(reason_of(&status), reason::SESSION_EXPIRED, "{status:?}");
         }
-        let keep =
+        let keep_request =
             KeepSessionRequest { group: format!("test/{group}"), session: ticket.session, answered_below: 0 };
         let keep_alive = call_leader(&cluster, group, |mut node| {
-            let keep = keep.clone();
-            async move { node.keep_session(keep).await }
+            let keep_request = keep_request.clone();
+            async move { node.keep_session(keep_request).await }
         });
         assert_eq!(
             reason_of(&keep_alive.await.expect_err("the session has expired")),

@@ -44,8 +44,8 @@ async fn begin_import<'a>(
         replace: true,
         ..BeginImportRequest::default()
     };
-    let begun = client.begin_import(request).await?;
-    let (address, name) = (fixture.cluster.node(begun.node).address(), begun.group.expect("a group").name);
+    let response = client.begin_import(request).await?;
+    let (address, name) = (fixture.cluster.node(response.node).address(), response.group.expect("a group").name);
     let state_version = described.replica.expect("a replica").state_version;
     Ok((address, UploadStateHeader { name, state_version, ..UploadStateHeader::default() }))
 }
@@ -68,7 +68,7 @@ async fn replace_by_import(
     upload.finish().await?;
     wait::until("the import ends", async || match client.finish_import_at(address, &name).await {
         Ok(progress) if !progress.is_finished => Err(progress.waits_for),
-        ended => Ok(ended),
+        result => Ok(result),
     })
     .await?;
     assert!(client.finish_import_at(address, &name).await?.is_finished, "finishing can be repeated");

@@ -14,8 +14,8 @@ struct Page(VecDeque<String>);
 
 impl Page {
     fn read(path: &str) -> Self {
-        let bare = |line: &String| line.split("  #").next().unwrap_or(line).replacen("quorate ", "", 1);
-        Self(commands_of(path, &[]).iter().map(bare).collect())
+        let to_arguments = |line: &String| line.split("  #").next().unwrap_or(line).replacen("quorate ", "", 1);
+        Self(commands_of(path, &[]).iter().map(to_arguments).collect())
     }
 
     fn set(&mut self, variable: &str, value: &str) {

@@ -51,7 +51,7 @@ async fn workflow_from_upload_to_delete() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lines_are_submitted_in_order_and_counted() {
+async fn submitted_lines_are_applied_in_order_and_counted() {
     const LINES: usize = 1000;
     let cluster = Cluster::start().await;
     cluster.upload("kv").await;

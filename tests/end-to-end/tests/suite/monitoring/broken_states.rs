@@ -189,8 +189,8 @@ async fn perform(cluster: &mut Cluster, name: &str, step: &str) -> Option<Backgr
         Some("start") => cluster.node_mut(3).start(),
         Some("add") => cluster.node_mut(4).start(),
         Some(step @ ("unmount" | "mount")) => {
-            let (data, away) = (cluster.node(3).data_directory(), cluster.directory().join("volume"));
-            let (from, to) = if step == "mount" { (away, data) } else { (data, away) };
+            let (data, unmounted) = (cluster.node(3).data_directory(), cluster.directory().join("volume"));
+            let (from, to) = if step == "mount" { (unmounted, data) } else { (data, unmounted) };
             fs::remove_dir_all(&to).ok();
             fs::rename(from, to).expect("the directory moves");
         }

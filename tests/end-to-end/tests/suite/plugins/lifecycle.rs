@@ -5,8 +5,8 @@ use quorate_proto::v1::Consistency;
 
 /// Returns the terms for which the plugin has recorded a new leader.
 async fn recorded_terms(cluster: &Cluster, group: &str) -> Vec<String> {
-    let noted = cluster.query_reply(group, "leaders").await;
-    noted.lines().map(|line| line.split(" at ").next().unwrap_or_default().to_owned()).collect()
+    let recorded = cluster.query_reply(group, "leaders").await;
+    recorded.lines().map(|line| line.split(" at ").next().unwrap_or_default().to_owned()).collect()
 }
 
 async fn check_leader_change_callback(plugin: &str) {
@@ -60,8 +60,8 @@ async fn plugin_receives_every_lifecycle_callback() {
     wait_for_callback(&cluster, follower, "start-following").await;
     // The command that the plugin proposed from its callback is applied through the log.
     wait::until("the proposal is applied", || async {
-        let noted = cluster.query_reply("group", "noted").await;
-        if noted.contains("leader-start") { Ok(()) } else { Err(noted) }
+        let recorded = cluster.query_reply("group", "noted").await;
+        if recorded.contains("leader-start") { Ok(()) } else { Err(recorded) }
     })
     .await;
 

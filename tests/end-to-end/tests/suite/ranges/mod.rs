@@ -98,8 +98,8 @@ async fn requests_reach_their_range() {
 
 async fn follow_manual(cluster: &Cluster) {
     fs::copy(component("kv"), cluster.directory().join("kv.wasm")).expect("the plugin is copied");
-    let walk = Walkthrough::for_pages(&["docs/sharding.md"], &["quorate plugin build"], cluster);
-    tokio::task::spawn_blocking(move || walk.execute()).await.expect("the manual's examples work");
+    let walkthrough = Walkthrough::for_pages(&["docs/sharding.md"], &["quorate plugin build"], cluster);
+    tokio::task::spawn_blocking(move || walkthrough.execute()).await.expect("the manual's examples work");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

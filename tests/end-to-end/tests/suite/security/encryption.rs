@@ -135,8 +135,8 @@ async fn running_cluster_migrates_to_tls_only() {
     // Retry, because `node status` skips a node that is slow to respond or has had no recent contact.
     wait::until("all nodes show their certificate's expiry", async || {
         let status = cluster.quorate(&["node", "status", "--authorities", &file]);
-        let certified = status.stdout.matches("certificate valid until").count();
-        if certified == 3 { Ok(()) } else { Err(format!("{status:?}")) }
+        let expiry_count = status.stdout.matches("certificate valid until").count();
+        if expiry_count == 3 { Ok(()) } else { Err(format!("{status:?}")) }
     })
     .await;
     run_encryption_page(&cluster).await;
