@@ -48,7 +48,7 @@ fn check_http(checks: &mut Checks) {
 
 /// Waits until the listener summary of `subject`, a config or a service, reports the `expected` values of
 /// `current`, one for each listening client.
-async fn assert_reported(deployment: &Deployment, subject: &Value, expected: Value) {
+async fn assert_listener_summary(deployment: &Deployment, subject: &Value, expected: Value) {
     let cluster = quorate_client::Client::connect(deployment.cluster.addresses()).await.expect("a client");
     let reported = wait::until("the clients are reported", WAIT_TIMEOUT, async || {
         let query =
@@ -74,8 +74,8 @@ async fn check_grpc(deployment: &Deployment) {
     }
     listener.subscribe("db").await;
     let config = json!({ "config": { "data_id": "a", "group": "g" } });
-    assert_reported(deployment, &config, json!([true, true])).await;
-    assert_reported(deployment, &json!({ "service": { "name": "db" } }), json!([null])).await;
+    assert_listener_summary(deployment, &config, json!([true, true])).await;
+    assert_listener_summary(deployment, &json!({ "service": { "name": "db" } }), json!([null])).await;
 
     let beta =
         json!({ "dataId": "a", "group": "g", "content": "next", "additionMap": { "betaIps": "127.0.0.1" } });
@@ -83,7 +83,7 @@ async fn check_grpc(deployment: &Deployment) {
     listener.wait_for_config("a", "next").await;
     assert_eq!(listener.request("ConfigQueryRequest", &name).await["beta"], true);
     drop(other);
-    assert_reported(deployment, &config, json!([false])).await;
+    assert_listener_summary(deployment, &config, json!([false])).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,7 +10,7 @@ mod importer;
 mod lifecycle;
 mod limits;
 mod namespaces;
-mod page;
+mod doc_examples;
 mod parameters;
 mod programs;
 mod roles;

@@ -8,7 +8,7 @@ fn faulty() -> MemoryHarness<Faulty> {
 }
 
 #[test]
-fn stored_text_shows_whether_fault_was_rolled_back() {
+fn stored_text_shows_whether_command_was_rolled_back() {
     let mut faulty = faulty();
     let _ = faulty.apply("set one two");
     assert_eq!(faulty.query("get").reply_text(), "one two");

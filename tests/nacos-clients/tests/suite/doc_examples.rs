@@ -38,7 +38,7 @@ impl Drop for DevServer {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_calls_of_the_page_are_answered() {
+async fn documented_calls_succeed() {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/nacos.md");
     let page = fs::read_to_string(page).expect("a page");
     let calls: Vec<&str> = page.lines().filter(|line| line.starts_with("curl ")).collect();
