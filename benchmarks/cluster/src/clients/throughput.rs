@@ -50,17 +50,17 @@ const VARIANTS: [Variant; 9] = [
     Variant { batch: false, ..Variant::new(ASYNCIO_UNARY, "PYTHON_ASYNCIO") },
 ];
 
-struct Running {
+struct RunningVariant {
     variant: Variant,
     client: Client,
     /// Commands per second in each round.
     rates: Vec<f64>,
 }
 
-impl Running {
+impl RunningVariant {
     /// Runs the load for `duration`, and returns the commands per second. Asserts that the counter has
     /// increased by the number of replies that the client reports.
-    async fn turn(&self, duration: Duration) -> f64 {
+    async fn measure_throughput(&self, duration: Duration) -> f64 {
         let counter = async || self.client.query("get").await.number();
         let before = counter().await;
         let completed =
@@ -91,30 +91,30 @@ pub(super) async fn run(arguments: &Arguments) {
         log_progress(&format!("warming up {}", variant.name));
         let options = json!({"batch": variant.batch});
         let client = Client::connect(&driver, &cluster.addresses(), "test/counter", options).await;
-        let running = Running { variant, client, rates: Vec::new() };
+        let running = RunningVariant { variant, client, rates: Vec::new() };
         for _ in 0..running.variant.warm_up_turns {
-            running.turn(arguments.duration()).await;
+            running.measure_throughput(arguments.duration()).await;
         }
         all.push(running);
     }
     for round in 0..arguments.rounds {
         log_progress(&format!("throughput: round {} of {}", round + 1, arguments.rounds));
         for index in order(round, all.len()) {
-            let rate = all[index].turn(arguments.duration()).await;
+            let rate = all[index].measure_throughput(arguments.duration()).await;
             all[index].rates.push(rate);
         }
     }
     report(&all);
 }
 
-fn report(all: &[Running]) {
+fn report(all: &[RunningVariant]) {
     let rates = |name| all.iter().find(|running| running.variant.name == name).map(|running| &running.rates);
     let rust = rates(RUST).expect("`cargo xtask bench clients` provides the Rust driver");
     let mut table = Table::new(
         &format!("{CALLERS} callers increment one counter on three nodes, exactly once; median (min to max)"),
         &["client", "commands/s", "relative to Rust", "goal"],
     );
-    for Running { variant, rates, .. } in all {
+    for RunningVariant { variant, rates, .. } in all {
         let relative = ratios(rates, rust);
         let cells = [variant.name.to_owned(), format_spread(rates, 0)];
         table.row_with_goal(cells, median(&relative), format_spread(&relative, 2), variant.goal);

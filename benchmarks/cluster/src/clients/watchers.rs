@@ -37,7 +37,7 @@ enum Watcher {
 const VARIANTS: [(&str, Watcher); 3] =
     [("none", Watcher::Absent), ("catching up", Watcher::CatchingUp), ("not reading", Watcher::Stalled)];
 
-struct Turn {
+struct Measurement {
     commands: Round,
     events_per_second: f64,
 }
@@ -62,7 +62,7 @@ pub(super) async fn run(arguments: &Arguments) {
             stop.cancel();
             let events = watcher.await.expect("the watcher does not fail");
             let events_per_second = events as f64 / (SETTLING_TIME + arguments.duration()).as_secs_f64();
-            turns[index].push(Turn { commands, events_per_second });
+            turns[index].push(Measurement { commands, events_per_second });
         }
     }
     runtime.shutdown_background();
@@ -147,7 +147,7 @@ async fn from_oldest(client: &Client) -> EventStream {
         .expect("the watch starts")
 }
 
-fn report(arguments: &Arguments, turns: &[Vec<Turn>; 3]) {
+fn report(arguments: &Arguments, turns: &[Vec<Measurement>; 3]) {
     let Arguments { rate, backlog, .. } = arguments;
     let mut table = Table::new(
         &format!(
@@ -155,7 +155,7 @@ fn report(arguments: &Arguments, turns: &[Vec<Turn>; 3]) {
         ),
         &["watcher", "events read/s", "p50 in ms", "ratio", "p99 in ms", "ratio"],
     );
-    let latencies: [fn(&Turn) -> f64; 2] =
+    let latencies: [fn(&Measurement) -> f64; 2] =
         [|turn| milliseconds(turn.commands.p50), |turn| milliseconds(turn.commands.p99)];
     for ((name, _), measured) in VARIANTS.iter().zip(turns) {
         let read: Vec<f64> = measured.iter().map(|turn| turn.events_per_second).collect();

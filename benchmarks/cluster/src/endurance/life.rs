@@ -20,7 +20,7 @@ const COMPARED_BLOCKS: u64 = 5;
 /// The largest allowed ratios of final to initial values, for the CPU time per block and for the size of the
 /// data directory.
 const CPU_RATIO_MAX: f64 = 1.2;
-const DIRECTORY_MAX: f64 = 2.0;
+const SIZE_RATIO_MAX: f64 = 2.0;
 /// Sizes below this are rounded up to it, because tables that await compaction take a few MiB however little
 /// is stored. A leak of 16 bytes per round still shows after a million rounds.
 const SIZE_FLOOR_BYTES: u64 = 8 << 20;
@@ -71,18 +71,18 @@ pub(super) async fn run(arguments: &Arguments) -> bool {
         .map_or(vec![Workload::Queue, Workload::Lock, Workload::Sessions], |workload| vec![workload]);
     let mut passed = true;
     for workload in workloads {
-        let (name, life) = match workload {
+        let (name, kind) = match workload {
             Workload::Queue => ("queue", ChurnKind::Queue),
             Workload::Lock => ("lock", ChurnKind::Lock),
             Workload::Sessions => ("sessions", ChurnKind::Sessions),
         };
-        passed &= check_limits(name, &soak(name, life, arguments.rounds.div_ceil(BLOCK_ROUNDS)).await);
+        passed &= check_limits(name, &soak(name, kind, arguments.rounds.div_ceil(BLOCK_ROUNDS)).await);
     }
     passed
 }
 
-async fn soak(name: &str, life: ChurnKind, blocks: u64) -> Measurements {
-    let mut group = ChurnWorkload::start(life, "").await;
+async fn soak(name: &str, kind: ChurnKind, blocks: u64) -> Measurements {
+    let mut group = ChurnWorkload::start(kind, "").await;
     let mut measurements = Measurements { rounds: blocks * BLOCK_ROUNDS, ..Measurements::default() };
     let compared = COMPARED_BLOCKS.min(blocks);
     for number in 1..=blocks - compared {
@@ -92,7 +92,7 @@ async fn soak(name: &str, life: ChurnKind, blocks: u64) -> Measurements {
             measurements.stored_bytes[0] = group.stored_bytes();
         }
     }
-    let mut new = ChurnWorkload::start(life, "").await;
+    let mut new = ChurnWorkload::start(kind, "").await;
     for _ in 0..compared {
         measurements.last.push(run_block(&mut group, name).await);
         measurements.first.push(run_block(&mut new, "a new group").await);
@@ -130,7 +130,7 @@ fn check_limits(name: &str, measurements: &Measurements) -> bool {
     let (cpu, elapsed) = (relative(|block| block.cpu), relative(|block| block.elapsed));
     // A run that is too short has no early size to compare with.
     let [before, after] = [initial_bytes, final_bytes].map(|bytes| SIZE_FLOOR_BYTES.max(*bytes) as f64);
-    let directory = if *initial_bytes == 0 { 1.0 } else { after / before };
+    let size_ratio = if *initial_bytes == 0 { 1.0 } else { after / before };
     print_line(&format!("{name}, {rounds} rounds:"));
     print_line(&format!(
         "  last blocks of {BLOCK_ROUNDS} rounds, relative to a new group's first: CPU time {cpu:.2} \
@@ -138,12 +138,12 @@ fn check_limits(name: &str, measurements: &Measurements) -> bool {
     ));
     print_line(&format!(
         "  disk usage after a restart: {:.1} MiB, compared with {:.1} MiB after {} rounds; adjusted ratio \
-         {directory:.2} (limit: {DIRECTORY_MAX})",
+         {size_ratio:.2} (limit: {SIZE_RATIO_MAX})",
         mebibytes(*final_bytes),
         mebibytes(*initial_bytes),
         COMPARED_BLOCKS * BLOCK_ROUNDS
     ));
-    cpu <= CPU_RATIO_MAX && directory <= DIRECTORY_MAX
+    cpu <= CPU_RATIO_MAX && size_ratio <= SIZE_RATIO_MAX
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ mod picture;
 use crate::{
     figures::{format_spread, log_progress, median, print_line},
     large_state,
-    load::{self, Loop, Shape},
+    load::{self, Loop, WorkloadOptions},
     process,
     table::Table,
 };
@@ -106,9 +106,9 @@ fn check_disk_space(dimensions: &[Dimension]) -> Result<(), String> {
 }
 
 async fn measure(setting: &Setting, arguments: &Arguments) -> SettingResults {
-    let shape = Shape { clients: 1, groups: setting.groups, value_bytes: setting.value_bytes };
+    let workload = WorkloadOptions { clients: 1, groups: setting.groups, value_bytes: setting.value_bytes };
     let (cluster, mut subject) =
-        load::start_with(&shape, Settings { nodes: setting.nodes, ..Settings::default() }).await;
+        load::start_with(&workload, Settings { nodes: setting.nodes, ..Settings::default() }).await;
     // Each caller overwrites a single key, so that the load does not grow the state.
     subject.keys = 1;
     let first = &subject.groups[0];

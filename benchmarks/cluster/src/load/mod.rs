@@ -32,7 +32,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_delimiter = ',')]
     rate: Vec<u32>,
     #[command(flatten)]
-    shape: Shape,
+    shape: WorkloadOptions,
     /// Number of rounds for each workload
     #[arg(long, default_value_t = 5)]
     rounds: usize,
@@ -43,7 +43,7 @@ pub(crate) struct Arguments {
 
 /// Options shared by all workloads.
 #[derive(Args)]
-pub(crate) struct Shape {
+pub(crate) struct WorkloadOptions {
     /// Number of clients that the callers share, each with its own connection
     #[arg(long, default_value_t = 1)]
     pub(crate) clients: usize,
@@ -55,7 +55,7 @@ pub(crate) struct Shape {
     pub(crate) value_bytes: usize,
 }
 
-impl fmt::Display for Shape {
+impl fmt::Display for WorkloadOptions {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.clients {
             0 | 1 => formatter.write_str("one client")?,
@@ -79,25 +79,25 @@ pub(crate) async fn run(arguments: &Arguments) {
 }
 
 /// Starts a cluster, and creates the groups and clients that `workload` describes.
-pub(crate) async fn start(shape: &Shape, encrypted: bool) -> (Cluster, Subject) {
-    start_with(shape, Settings { encrypted, ..Settings::default() }).await
+pub(crate) async fn start(workload: &WorkloadOptions, encrypted: bool) -> (Cluster, Subject) {
+    start_with(workload, Settings { encrypted, ..Settings::default() }).await
 }
 
 /// Like `start`, but with custom cluster settings.
-pub(crate) async fn start_with(shape: &Shape, settings: Settings) -> (Cluster, Subject) {
+pub(crate) async fn start_with(workload: &WorkloadOptions, settings: Settings) -> (Cluster, Subject) {
     let cluster = Cluster::start_with(settings).await;
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
     let client = || cluster.client(config).expect("valid addresses");
     let (admin, plugin) = (client(), "test/kv@1");
     let kv = fs::read(component("kv")).expect("the component can be read");
     admin.upload_plugin(plugin, kv, |_| {}).await.expect("uploaded");
-    let groups: Vec<String> = (0..shape.groups.max(1)).map(|group| format!("test/pairs-{group}")).collect();
+    let groups: Vec<String> = (0..workload.groups.max(1)).map(|group| format!("test/pairs-{group}")).collect();
     groups::create(&admin, plugin, groups.iter().cloned()).await;
     let subject = Subject {
-        clients: (0..shape.clients.max(1)).map(|_| client()).collect(),
+        clients: (0..workload.clients.max(1)).map(|_| client()).collect(),
         groups,
         keys: KEYS,
-        value: "v".repeat(shape.value_bytes),
+        value: "v".repeat(workload.value_bytes),
         nodes: cluster.nodes().iter().filter_map(Node::process).collect(),
     };
     (cluster, subject)

@@ -176,7 +176,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn node_runs_floor_component() {
+    async fn node_runs_minimal_store_component() {
         let (floor, node) = (Subjects::new().floor, InProcessNode::start(None).await);
         node.create(&floor).await;
         let submitted = node.client.submit(&group_name(&floor), commands(1, COMMAND_BYTES).remove(0)).await;

@@ -88,9 +88,9 @@ impl Instance for NativeMemory {
 struct NativeStore;
 
 /// Adapts the overlay to the `KeyValueStore` interface. Panics on a store fault, which these benchmarks never cause.
-struct OverlayCells(RefCell<Overlay>);
+struct OverlayStore(RefCell<Overlay>);
 
-impl KeyValueStore for OverlayCells {
+impl KeyValueStore for OverlayStore {
     fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
         self.0.borrow().get(key).expect("no host fault").map(Vec::from)
     }
@@ -103,9 +103,9 @@ impl KeyValueStore for OverlayCells {
 
 impl Instance for NativeStore {
     fn apply(&mut self, _: Position, command: &Bytes, store: Overlay) -> Result<(Call, Overlay), HostFault> {
-        let mut cells = OverlayCells(RefCell::new(store));
-        let reply = tally::replace_value(&mut cells, command);
-        Ok((reply_call(reply), cells.0.into_inner()))
+        let mut overlay = OverlayStore(RefCell::new(store));
+        let reply = tally::replace_value(&mut overlay, command);
+        Ok((reply_call(reply), overlay.0.into_inner()))
     }
 
     fn query(&mut self, _: Position, _: &Bytes, _: Arc<dyn StoreView>) -> Result<Call, HostFault> {

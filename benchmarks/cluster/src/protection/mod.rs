@@ -8,7 +8,7 @@ mod tokens;
 
 use crate::{
     figures::{format_spread, log_progress, print_line},
-    load::{self, Loop, Round, Shape, Side, Subject},
+    load::{self, Loop, Round, WorkloadOptions, Side, Subject},
 };
 use clap::{Args, value_parser};
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub(crate) struct Arguments {
     #[arg(long)]
     alone: bool,
     #[command(flatten)]
-    shape: Shape,
+    shape: WorkloadOptions,
     /// Number of rounds
     #[arg(long, default_value_t = 10, value_parser = value_parser!(u16).range(1..=1_000))]
     rounds: u16,

@@ -23,7 +23,7 @@ const WARM_UP_ROUNDS: u32 = 2;
 const BALANCE_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-struct Sample {
+struct MeasuredCluster {
     nodes: Nodes,
     group: GroupHandle,
     /// The CPU time that each node has used during the measurement.
@@ -38,11 +38,11 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
         let nodes = Nodes::start(arguments, size, true).await;
         let borders = (1..RANGES).map(|range| range * KEYS_PER_RANGE);
         let group = nodes.create("scaled", fixed_sharding(Partitioning::Ordered, borders)).await;
-        samples.push(Sample { cpu: vec![Duration::ZERO; nodes.processes().len()], nodes, group, sent: 0 });
+        samples.push(MeasuredCluster { cpu: vec![Duration::ZERO; nodes.processes().len()], nodes, group, sent: 0 });
     }
     let start = Instant::now();
     for (sample, size) in samples.iter().zip(SIZES) {
-        while sample.shares().await.iter().any(|(_, leaders)| *leaders as u64 != RANGES / size)
+        while sample.replica_and_leader_counts().await.iter().any(|(_, leaders)| *leaders as u64 != RANGES / size)
             && start.elapsed() < BALANCE_TIMEOUT
         {
             sleep(POLL_INTERVAL).await;
@@ -57,7 +57,7 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
 
 /// Measures and reports all clusters. `rates` are the commands per second of each cluster.
 async fn measure(
-    samples: &mut [Sample],
+    samples: &mut [MeasuredCluster],
     load: &str,
     rates: [u32; 3],
     arguments: &Arguments,
@@ -75,11 +75,11 @@ async fn measure(
         }
     }
     print_line(&format!("Scaling, with {RANGES} ranges and {load}: {rates:?} commands/s"));
-    let busiest = |sample: &Sample| {
+    let busiest = |sample: &MeasuredCluster| {
         microseconds(sample.cpu.iter().copied().max().unwrap_or_default()) / sample.sent as f64
     };
     for (sample, size) in samples.iter().zip(SIZES) {
-        print_line(&format!("  {size} nodes with (replicas, leaders) {:?}", sample.shares().await));
+        print_line(&format!("  {size} nodes with (replicas, leaders) {:?}", sample.replica_and_leader_counts().await));
         let proportional = busiest(&samples[0]) * SIZES[0] as f64 / size as f64;
         let mean = microseconds(sample.cpu.iter().sum()) / sample.sent as f64 / size as f64;
         let label = format!(
@@ -90,9 +90,9 @@ async fn measure(
     }
 }
 
-impl Sample {
+impl MeasuredCluster {
     /// Returns the number of replicas and leaders on each node.
-    async fn shares(&self) -> Vec<(usize, usize)> {
+    async fn replica_and_leader_counts(&self) -> Vec<(usize, usize)> {
         let ranges = self.nodes.client.list_ranges(self.group.name(), true).await.expect("the ranges").ranges;
         let share = |node| {
             let replicas = ranges.iter().filter(|range| range.nodes.contains(&node));
