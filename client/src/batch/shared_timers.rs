@@ -135,7 +135,7 @@ mod tests {
     async fn expect_timer_fired(receiver: oneshot::Receiver<Notification>) -> oneshot::Receiver<Notification> {
         match timeout(TEST_TIMEOUT, receiver).await {
             Ok(Ok(Notification::TimerFired(next))) => next,
-            other => panic!("no reminder: {other:?}"),
+            other => panic!("the timer did not fire: {other:?}"),
         }
     }
 

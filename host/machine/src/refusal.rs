@@ -101,12 +101,12 @@ pub enum PluginRefusal {
     TwoKinds,
     /// The plugin exceeds one of the complexity limits in `PluginLimits`.
     #[error(
-        "the component has {found} {what}, which exceeds the limit of {max}: make it smaller, or raise the \
+        "the component has {found} {resource}, which exceeds the limit of {max}: make it smaller, or raise the \
         limit"
     )]
     TooMany {
         /// The resource that is limited, such as "core modules".
-        what: &'static str,
+        resource: &'static str,
         /// The count that was found.
         found: u64,
         /// The limit for this resource.

@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_has_every_limit() {
+    fn generated_page_lists_every_limit() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/limits.md");
         let page = fs::read_to_string(&path).expect("the page exists");
         let (before, rest) = page.split_once(TABLE_HEAD).expect("the page has the table");

@@ -36,7 +36,7 @@ fn render_page(current_page: &str) -> String {
 }
 
 #[test]
-fn the_page_says_what_the_table_says() {
+fn generated_page_matches_the_error_table() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/errors.md");
     let current_page = fs::read_to_string(&path).expect("the errors page exists");
     let expected = render_page(&current_page);

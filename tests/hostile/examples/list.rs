@@ -5,9 +5,9 @@
 use quorate_hostile::{case::Expectation, corpus};
 
 fn main() {
-    for topic in corpus::TOPICS {
-        println!("{}", topic.title);
-        for case in (topic.cases)() {
+    for category in corpus::CATEGORIES {
+        println!("{}", category.title);
+        for case in (category.cases)() {
             let expectation = match case.expectation {
                 Expectation::Refused { .. } => "refused",
                 Expectation::Contained { .. } => "contained",

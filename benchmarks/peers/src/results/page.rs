@@ -49,7 +49,7 @@ mod tests {
     const WORDS_MAX: usize = 2_500;
 
     #[test]
-    fn the_page_shows_the_published_results() -> Result<()> {
+    fn generated_page_shows_the_published_results() -> Result<()> {
         let results = serde_json::from_str(&read(RESULTS_PATH)?)?;
         if env::var_os("QUORATE_WRITE_DOCS").is_some() {
             publish(&results)?;
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_is_short() -> Result<()> {
+    fn performance_page_is_short() -> Result<()> {
         let words = read(PAGE_PATH)?.split_whitespace().count();
         assert!(words <= WORDS_MAX, "the page has {words} words");
         Ok(())

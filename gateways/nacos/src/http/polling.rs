@@ -90,9 +90,9 @@ impl HttpRequest<'_> {
 }
 
 /// A waiting long poll. Dropping it, as happens when the client disconnects, removes its listeners.
-struct LongPoll<'asked> {
-    request: &'asked HttpRequest<'asked>,
-    listened: &'asked [ListenedConfig],
+struct LongPoll<'request> {
+    request: &'request HttpRequest<'request>,
+    listened: &'request [ListenedConfig],
     id: u64,
 }
 

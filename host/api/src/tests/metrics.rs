@@ -140,7 +140,7 @@ async fn per_group_series_are_limited_by_config() {
 const TABLE_HEAD: &str = "| Metric | Description |\n| --- | --- |\n";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_page_lists_every_metric() {
+async fn generated_page_lists_every_metric() {
     let scraped = scrape(&serve(&[]).await).await;
     let rows = scraped.lines().filter_map(|line| line.strip_prefix("# HELP ")?.split_once(' '));
     let table: String = rows.map(|(name, help)| format!("| `{name}` | {help} |\n")).collect();
@@ -154,7 +154,7 @@ async fn the_page_lists_every_metric() {
         assert_eq!(
             page, expected,
             "the page is outdated; regenerate it with QUORATE_WRITE_DOCS=1 cargo test -p quorate-api \
-             the_page"
+             generated_page"
         );
     }
 }

@@ -508,7 +508,7 @@ fn every_action_has_a_unique_method() {
 }
 
 #[test]
-fn the_page_lists_the_required_role_of_each_method() {
+fn generated_page_lists_the_required_role_of_each_method() {
     const TABLE_HEAD: &str = "| method | needs |\n| --- | --- |\n";
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/roles.md");
     let page = std::fs::read_to_string(&path).expect("roles.md exists");
@@ -523,7 +523,7 @@ fn the_page_lists_the_required_role_of_each_method() {
     } else {
         assert_eq!(
             page, expected,
-            "roles.md is out of date: run QUORATE_WRITE_DOCS=1 cargo test -p quorate-catalog the_page"
+            "roles.md is out of date: run QUORATE_WRITE_DOCS=1 cargo test -p quorate-catalog generated_page"
         );
     }
 }

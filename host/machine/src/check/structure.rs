@@ -198,5 +198,5 @@ pub(super) fn check_limit(
     max: impl Into<u64>,
 ) -> Result<(), PluginRefusal> {
     let max = max.into();
-    if found > max { Err(PluginRefusal::TooMany { what: resource, found, max }) } else { Ok(()) }
+    if found > max { Err(PluginRefusal::TooMany { resource, found, max }) } else { Ok(()) }
 }

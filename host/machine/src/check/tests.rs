@@ -280,7 +280,7 @@ fn every_plugin_limit_is_enforced() {
     check(&bytes, &defaults()).expect("the plugin is within the default limits");
     for (expected, limits) in cases {
         let refusal = check(&bytes, &limits).expect_err(expected);
-        assert!(matches!(refusal, PluginRefusal::TooMany { what, .. } if what == expected), "{refusal}");
+        assert!(matches!(refusal, PluginRefusal::TooMany { resource, .. } if resource == expected), "{refusal}");
     }
 }
 
@@ -295,7 +295,7 @@ fn exponential_instantiation_is_refused() {
             &format!("(component $c{level} (alias outer 1 $c{} (component $below)) {instances})", level - 1);
     }
     let refusal = refusal(&wat(&format!("(component {text})")));
-    assert!(matches!(refusal, PluginRefusal::TooMany { what: "instances", .. }), "{refusal}");
+    assert!(matches!(refusal, PluginRefusal::TooMany { resource: "instances", .. }), "{refusal}");
 }
 
 /// Builds a component with one function that has `locals` locals. Its body is `before`, `text` and `after`,
@@ -310,7 +310,7 @@ fn repetitive_function(locals: usize, before: &str, count: usize, text: &str, af
 fn slow_to_compile_functions_are_refused() {
     let assert_refused = |bytes: &[u8], expected: &str| {
         let refusal = refusal(bytes);
-        assert!(matches!(refusal, PluginRefusal::TooMany { what, .. } if what == expected), "{refusal}");
+        assert!(matches!(refusal, PluginRefusal::TooMany { resource, .. } if resource == expected), "{refusal}");
     };
     let effort_limit = "units of compilation effort in one function";
     // These functions of 30 to 250 KB each take between twenty seconds and several minutes to compile.
@@ -345,7 +345,7 @@ fn empty_functions_and_locals_count_as_compile_effort() {
     for bytes in [empty, locals] {
         let refusal = check(&bytes, &limits).expect_err("the effort exceeds the limit");
         assert!(
-            matches!(refusal, PluginRefusal::TooMany { what: "units of compilation effort", .. }),
+            matches!(refusal, PluginRefusal::TooMany { resource: "units of compilation effort", .. }),
             "{refusal}"
         );
     }

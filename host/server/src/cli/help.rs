@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_lists_every_command() {
+    fn generated_page_lists_every_command() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/commands.md");
         let page = fs::read_to_string(&path).expect("the page exists");
         let (before, _) = page.split_once(TABLE_HEAD).expect("the page has the table");
@@ -86,7 +86,7 @@ mod tests {
             assert_eq!(
                 page, expected,
                 "the page is outdated; regenerate it with QUORATE_WRITE_DOCS=1 cargo test -p \
-                     quorate-server the_page"
+                     quorate-server generated_page"
             );
         }
     }

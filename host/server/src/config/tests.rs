@@ -121,7 +121,7 @@ fn example_fits_help_width() {
 }
 
 #[test]
-fn the_page_shows_the_example() {
+fn generated_page_lists_every_configuration_key() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/configuration.md");
     let page = fs::read_to_string(&path).expect("the page exists");
     let (before, rest) = page.split_once("```toml\n").expect("an example");

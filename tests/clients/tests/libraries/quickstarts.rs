@@ -15,7 +15,7 @@ const QUICKSTARTS: [(&str, &str); 5] = [
 ];
 
 #[tokio::test]
-async fn each_prints_its_reply_event_and_query() {
+async fn every_quickstart_prints_the_documented_output() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     let admin = cluster.client(Default::default()).expect("a client").with_deadline(WAIT_TIMEOUT);
     let (name, plugin) = ("demo/counter".to_owned(), "demo/counter@1".to_owned());

@@ -1,4 +1,4 @@
-//! The corpus of hostile plugins. Each submodule holds one category of test cases, which a `Topic` describes.
+//! The corpus of hostile plugins. Each submodule holds one category of test cases, which a `Category` describes.
 
 mod abi;
 mod background;
@@ -19,7 +19,7 @@ mod upgrades;
 use crate::Case;
 
 /// A category of hostile cases. Each category has one module and one test.
-pub struct Topic {
+pub struct Category {
     /// The name of the category's module and test.
     pub name: &'static str,
     /// The heading that the `list` example prints.
@@ -27,15 +27,15 @@ pub struct Topic {
     pub cases: fn() -> Vec<Case>,
 }
 
-macro_rules! topics {
+macro_rules! categories {
     ($($name:ident: $title:expr;)*) => {
         /// All categories of test cases in the corpus.
-        pub const TOPICS: &[Topic] =
-            &[$(Topic { name: stringify!($name), title: $title, cases: $name::cases }),*];
+        pub const CATEGORIES: &[Category] =
+            &[$(Category { name: stringify!($name), title: $title, cases: $name::cases }),*];
     };
 }
 
-topics! {
+categories! {
     abi: "Violations of the component ABI";
     background: "Saves and loads in background checkpoints";
     binaries: "Invalid binaries and forbidden features";

@@ -1,4 +1,4 @@
-//! Runs every hostile plugin, with one test for each category of cases (`corpus::Topic`), and checks that no
+//! Runs every hostile plugin, with one test for each category of cases (`corpus::Category`), and checks that no
 //! category lacks a test.
 
 mod damaged;
@@ -9,43 +9,43 @@ use std::{collections::BTreeSet, sync::OnceLock};
 /// The minimum size of the corpus, which guards against losing cases by accident.
 const CASES_MIN: usize = 40;
 
-/// Returns the cases of the category named `topic`. They are built only once, because some components are
+/// Returns the cases of the category named `category`. They are built only once, because some components are
 /// large.
-fn cases(topic: &str) -> &'static [Case] {
-    static CASES: [OnceLock<Vec<Case>>; corpus::TOPICS.len()] =
-        [const { OnceLock::new() }; corpus::TOPICS.len()];
-    let index = corpus::TOPICS
+fn cases(category: &str) -> &'static [Case] {
+    static CASES: [OnceLock<Vec<Case>>; corpus::CATEGORIES.len()] =
+        [const { OnceLock::new() }; corpus::CATEGORIES.len()];
+    let index = corpus::CATEGORIES
         .iter()
-        .position(|candidate| candidate.name == topic)
-        .expect("the topic is in the corpus");
-    CASES[index].get_or_init(corpus::TOPICS[index].cases)
+        .position(|candidate| candidate.name == category)
+        .expect("the category is in the corpus");
+    CASES[index].get_or_init(corpus::CATEGORIES[index].cases)
 }
 
-fn run(topic: &str) {
-    let failures: Vec<String> = cases(topic)
+fn run(category: &str) {
+    let failures: Vec<String> = cases(category)
         .iter()
         .filter_map(|case| runner::run(case).err().map(|error| format!("{}: {error}", case.name)))
         .collect();
-    assert!(failures.is_empty(), "{} cases of {topic} failed:\n{}", failures.len(), failures.join("\n"));
+    assert!(failures.is_empty(), "{} cases of {category} failed:\n{}", failures.len(), failures.join("\n"));
 }
 
-macro_rules! topics {
-    ($($topic:ident),*) => {
+macro_rules! categories {
+    ($($category:ident),*) => {
         $(#[test]
-        fn $topic() {
-            run(stringify!($topic));
+        fn $category() {
+            run(stringify!($category));
         })*
 
         #[test]
-        fn every_topic_is_run() {
-            let run = [$(stringify!($topic)),*];
-            let all: Vec<&str> = corpus::TOPICS.iter().map(|topic| topic.name).collect();
+        fn every_category_has_a_test() {
+            let run = [$(stringify!($category)),*];
+            let all: Vec<&str> = corpus::CATEGORIES.iter().map(|category| category.name).collect();
             assert_eq!(run[..], all[..]);
         }
     };
 }
 
-topics!(
+categories!(
     abi,
     background,
     binaries,
@@ -65,7 +65,7 @@ topics!(
 
 #[test]
 fn corpus_is_large_and_case_names_are_unique() {
-    let all: Vec<&Case> = corpus::TOPICS.iter().flat_map(|topic| cases(topic.name)).collect();
+    let all: Vec<&Case> = corpus::CATEGORIES.iter().flat_map(|category| cases(category.name)).collect();
     let names: BTreeSet<&str> = all.iter().map(|case| case.name).collect();
     assert_eq!(names.len(), all.len());
     assert!(names.len() >= CASES_MIN, "{} cases", names.len());

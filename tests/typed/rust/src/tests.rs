@@ -17,7 +17,7 @@ fn the_checked_in_description_is_current() {
 }
 
 #[test]
-fn the_vectors_pass() {
+fn codec_test_vectors_pass() {
     let vectors: Value = serde_json::from_str(include_str!("../../vectors.json")).unwrap();
     let mut group = Harness::<Probe>::new();
     let request = |method, vector: &Value| {

@@ -25,19 +25,19 @@ pub(super) fn all() -> Vec<Scenario> {
         slow_requests_succeed_on_a_healthy_node: PerTransport,
         a_node_that_is_frozen_from_the_start_is_skipped: Once,
         a_frozen_node_makes_an_at_most_once_command_unknown: PerTransport,
-        a_silent_deadline_is_unknown_for_a_command_and_an_error_for_a_query: PerTransport,
+        a_timeout_is_an_unknown_outcome_for_a_command_and_an_error_for_a_query: PerTransport,
         attempts_share_one_deadline_and_stop_at_it: PerTransport,
         a_deadline_after_a_refusal_is_an_error: PerTransport,
         the_retry_delay_of_a_node_is_honored: PerTransport,
         a_refused_connection_is_not_ambiguous: PerTransport,
         without_a_known_leader_every_node_is_tried: PerTransport,
         a_leader_is_followed_and_remembered_for_each_group: With("grpc"),
-        nodes_that_name_each_other_cause_backoff: Once,
+        redirect_loops_cause_backoff: Once,
     ];
     for kind in [Kind::Session, Kind::Keyed, Kind::Query] {
-        let name = format!("a_node_that_freezes_is_left ({kind:?})");
+        let name = format!("requests_fail_over_from_a_frozen_node ({kind:?})");
         all.push(Scenario::new(&name, PerTransport, move |context| async move {
-            a_node_that_freezes_is_left(&context, kind).await;
+            requests_fail_over_from_a_frozen_node(&context, kind).await;
         }));
     }
     all
@@ -81,7 +81,7 @@ async fn slow_requests_succeed_on_a_healthy_node(context: &Context) {
     assert_eq!(nodes.calls(Method::Submit).iter().filter(|call| call.ticket.is_none()).count(), 1);
 }
 
-async fn a_node_that_freezes_is_left(context: &Context, kind: Kind) {
+async fn requests_fail_over_from_a_frozen_node(context: &Context, kind: Kind) {
     let (nodes, client) = (&context.nodes, context.client().await);
     nodes.script(kind.method(), [Freeze, Succeed]);
     kind.send(&client).await.is("reply a");
@@ -113,7 +113,7 @@ async fn a_frozen_node_makes_an_at_most_once_command_unknown(context: &Context) 
     Kind::AtMostOnce.send(&client).await.is("reply a");
 }
 
-async fn a_silent_deadline_is_unknown_for_a_command_and_an_error_for_a_query(context: &Context) {
+async fn a_timeout_is_an_unknown_outcome_for_a_command_and_an_error_for_a_query(context: &Context) {
     let (nodes, client) = (&context.nodes, context.client().await);
     nodes.script(Method::Submit, [Ignore]);
     nodes.script(Method::Query, [Ignore]);
@@ -195,7 +195,7 @@ async fn a_leader_is_followed_and_remembered_for_each_group(context: &Context) {
     assert_eq!(route, [1, 2]);
 }
 
-async fn nodes_that_name_each_other_cause_backoff(context: &Context) {
+async fn redirect_loops_cause_backoff(context: &Context) {
     const ATTEMPTS_PER_SECOND_MAX: usize = 150;
     let mut first = None;
     context.nodes.on(Method::Submit, move |call| {

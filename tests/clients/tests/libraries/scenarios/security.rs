@@ -28,7 +28,7 @@ pub(super) fn all() -> Vec<Scenario> {
         a_watch_survives_several_token_rotations: Once,
         tls_works_with_a_private_ca: PerTransport,
         nothing_is_sent_to_an_unverified_node: Once,
-        a_named_leader_is_verified: With("grpc"),
+        a_redirect_verifies_the_certificate_of_the_leader: With("grpc"),
     ]
 }
 
@@ -148,7 +148,7 @@ async fn nothing_is_sent_to_an_unverified_node(context: &Context) {
     assert!(context.nodes.log().is_empty());
 }
 
-async fn a_named_leader_is_verified(context: &Context) {
+async fn a_redirect_verifies_the_certificate_of_the_leader(context: &Context) {
     let (nodes, ca) = (&context.nodes, Ca::new());
     for (node, name) in [LOOPBACK, OTHER_NAME, LOOPBACK].into_iter().enumerate() {
         ca.certify(context, node, name);

@@ -17,8 +17,8 @@ const CALLERS: u64 = 16;
 pub(super) fn all() -> Vec<Scenario> {
     scenarios![
         close_is_bounded_if_the_nodes_do_not_respond: Once,
-        a_command_that_pins_a_full_reply_cache_takes_a_new_number: Once,
-        an_ambiguous_command_keeps_its_number: Once,
+        a_command_that_pins_a_full_reply_cache_takes_a_new_sequence_number: Once,
+        an_ambiguous_command_keeps_its_sequence_number: Once,
         concurrent_callers_share_one_session: PerTransport,
         each_group_has_a_session_that_close_ends: Once,
         a_full_window_blocks_until_the_oldest_command_completes: PerTransport,
@@ -135,7 +135,7 @@ async fn a_full_window_blocks_until_the_oldest_command_completes(context: &Conte
 
 /// Later replies can fill the session's reply cache, which cannot shrink while the oldest command keeps its
 /// sequence number.
-async fn a_command_that_pins_a_full_reply_cache_takes_a_new_number(context: &Context) {
+async fn a_command_that_pins_a_full_reply_cache_takes_a_new_sequence_number(context: &Context) {
     let (nodes, client) = (&context.nodes, context.client().await);
     nodes.on(Method::Submit, |call| {
         let is_blocked = call.payload == "oldest" && call.ticket().answered_below == 1;
@@ -149,7 +149,7 @@ async fn a_command_that_pins_a_full_reply_cache_takes_a_new_number(context: &Con
     assert_nothing_is_open(context, &client).await;
 }
 
-async fn an_ambiguous_command_keeps_its_number(context: &Context) {
+async fn an_ambiguous_command_keeps_its_sequence_number(context: &Context) {
     let script = [vec![Fail(OUTCOME_UNKNOWN)], vec![Fail(SESSION_WINDOW_FULL); 5], vec![Repeat]];
     context.nodes.script(Method::Submit, script.concat());
     context.client().await.submit("a").await.is("reply a");

@@ -22,7 +22,7 @@ pub(super) fn all() -> Vec<Scenario> {
         resuming_outlasts_the_timeout_and_backs_off: Once,
         a_silent_watch_moves_to_another_node: Once,
         a_slow_reader_gets_backpressure_and_does_not_block_commands: Once,
-        opening_waits_for_started: Once,
+        opening_a_watch_waits_for_the_started_message: Once,
         every_starting_point_is_replaced_by_a_cursor_on_resume: Once,
         a_watch_resumes_after_its_last_event_or_progress: Once,
         events_gaps_and_progress_arrive_in_order: Once,
@@ -57,7 +57,7 @@ pub(super) async fn all_watches_end(context: &Context) {
         .await;
 }
 
-async fn opening_waits_for_started(context: &Context) {
+async fn opening_a_watch_waits_for_the_started_message(context: &Context) {
     context.nodes.script(Method::Watch, [Stream(Vec::new())]);
     context.client_with(json!({"timeout_ms": SHORT_TIMEOUT_MS})).await.try_watch(json!({})).await.is("error");
     all_watches_end(context).await;
