@@ -6,8 +6,8 @@
 
 mod in_flight;
 mod outgoing;
-mod shared_timers;
 mod send_queue;
+mod shared_timers;
 
 use crate::{
     ClientError, attempt_error::AttemptError, credentials::AuthenticatedChannel, last_contact::LastContact,
@@ -18,8 +18,8 @@ use quorate_proto::{
     v1::{QueryRequest, SubmitRequest, batched_answer, commands_client::CommandsClient},
 };
 use quorate_types::TraceContext;
-use shared_timers::SharedTimers;
 use send_queue::{RequestSender, SendQueue};
+use shared_timers::SharedTimers;
 use std::{
     error::Error,
     sync::{

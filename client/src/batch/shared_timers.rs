@@ -70,7 +70,9 @@ impl Drop for TimerGuard {
         // Visit the queues in the order in which requests move through them, so that none is missed in
         // between.
         if let Some(send_queue) = self.timers.send_queue.upgrade() {
-            send_queue.with_all(|queued| queued.iter_mut().for_each(|request| request.responder.notify_timer_fired()));
+            send_queue.with_all(|queued| {
+                queued.iter_mut().for_each(|request| request.responder.notify_timer_fired())
+            });
         }
         if let Some(in_flight) = self.timers.in_flight.upgrade() {
             in_flight.notify_timer_fired();
@@ -132,7 +134,9 @@ mod tests {
     }
 
     /// Waits for the shared timer's notification, and returns the receiver on which the answer will arrive.
-    async fn expect_timer_fired(receiver: oneshot::Receiver<Notification>) -> oneshot::Receiver<Notification> {
+    async fn expect_timer_fired(
+        receiver: oneshot::Receiver<Notification>,
+    ) -> oneshot::Receiver<Notification> {
         match timeout(TEST_TIMEOUT, receiver).await {
             Ok(Ok(Notification::TimerFired(next))) => next,
             other => panic!("the timer did not fire: {other:?}"),

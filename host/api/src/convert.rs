@@ -120,10 +120,10 @@ pub(super) fn opened_session(outcome: Outcome) -> Result<v1::OpenSessionResponse
             let OpenedSession { session: id, timeout_ms, commands_max } = opened;
             Ok(v1::OpenSessionResponse { session: Some(session(id)), timeout_ms, commands_max })
         }
-        other => {
-            Err(RequestError::Internal { detail: format!("unexpected outcome of a session request: {other:?}") }
-                .into())
+        other => Err(RequestError::Internal {
+            detail: format!("unexpected outcome of a session request: {other:?}"),
         }
+        .into()),
     }
 }
 

@@ -20,7 +20,9 @@ fn redact(text: &mut String) {
 fn redact_plugin_output(error: &mut ApiError) {
     let ApiError::Request(error) = error else { return };
     match error {
-        RequestError::SnapshotFailed { detail } | RequestError::ReplicaFailed { detail, .. } => redact(detail),
+        RequestError::SnapshotFailed { detail } | RequestError::ReplicaFailed { detail, .. } => {
+            redact(detail)
+        }
         // The text may explain why the plugin cannot load its snapshot. Loading is retried, so the error is
         // not `ReplicaFailed`.
         RequestError::GroupNotReady { group, detail } if *group != GroupId::CATALOG => redact(detail),
@@ -117,7 +119,8 @@ mod tests {
             assert!(!error.to_string().contains(PLUGIN_OUTPUT), "{error}");
         }
         // The catalog runs no plugin, so its errors are not redacted.
-        let mut error = ApiError::from(RequestError::GroupNotReady { group: GroupId::CATALOG, detail: output() });
+        let mut error =
+            ApiError::from(RequestError::GroupNotReady { group: GroupId::CATALOG, detail: output() });
         redact_plugin_output(&mut error);
         assert!(error.to_string().contains(PLUGIN_OUTPUT), "{error}");
     }

@@ -66,7 +66,9 @@ pub(super) async fn receive<T>(
         // Hashing a large plugin is slow, and would stall the client and peer connections on this thread.
         let actual =
             quorate_runtime::spawn_blocking(move || PluginDigest::of(&hashed)).await.map_err(|error| {
-                ApiError::from(RequestError::Internal { detail: format!("failed to hash the plugin: {error}") })
+                ApiError::from(RequestError::Internal {
+                    detail: format!("failed to hash the plugin: {error}"),
+                })
             })?;
         if actual != declared {
             let cause = format!("the received data has digest {actual}, but the header declared {declared}");

@@ -33,7 +33,11 @@ pub(crate) fn run_all(observed: &Observations) -> Vec<Check> {
         check_counter_total(observed),
         check_stored_packages(observed),
         check_failover(observed),
-        check_replicas_equal(&observed.counter, "counter_replicas_equal", "the counter replicas are identical"),
+        check_replicas_equal(
+            &observed.counter,
+            "counter_replicas_equal",
+            "the counter replicas are identical",
+        ),
         check_replicas_equal(&observed.kv, "kv_replicas_equal", "the kv replicas are identical"),
         check_local_answers(observed),
         check_recorded_leaders(observed),
@@ -137,8 +141,10 @@ fn check_replicas_equal(group: &GroupObservations, name: &'static str, claim: &'
 
 /// Checks that every replica, including the restarted one, returns the same answers to local queries.
 fn check_local_answers(observed: &Observations) -> Check {
-    let mismatch =
-        observed.local_answers.iter().find(|local| local.total != observed.total || local.pairs != observed.pairs);
+    let mismatch = observed
+        .local_answers
+        .iter()
+        .find(|local| local.total != observed.total || local.pairs != observed.pairs);
     Check {
         name: "same_answers_alone",
         claim: "every replica gives the same answers",

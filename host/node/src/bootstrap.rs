@@ -191,10 +191,13 @@ impl Bootstrap {
             return BootstrapStep::Removed { reporter };
         }
         let cluster = cluster.map(|(reporter, cluster)| (reporter, cluster.clone()));
-        let initial_directory =
-            cluster.as_ref().and_then(|(reporter, cluster)| Some((*reporter, *cluster.initial_nodes.get(&self.node)?)));
+        let initial_directory = cluster
+            .as_ref()
+            .and_then(|(reporter, cluster)| Some((*reporter, *cluster.initial_nodes.get(&self.node)?)));
         let reporter = reporter_of(RegistrationStatus::OtherDirectory).or_else(|| {
-            initial_directory.filter(|(_, directory)| *directory != self.directory).map(|(reporter, _)| reporter)
+            initial_directory
+                .filter(|(_, directory)| *directory != self.directory)
+                .map(|(reporter, _)| reporter)
         });
         match reporter {
             Some(reporter) => BootstrapStep::DirectoryLost { reporter },

@@ -73,7 +73,10 @@ pub fn state_limits(catalog: &CatalogState, group: &Group) -> GroupLimits {
     let (configured, relaxed) = (&group.limits, group.limits.relaxed_for_existing_state());
     let quotas = catalog.access().tenant(group.name.tenant()).map(|tenant| &tenant.quotas.limits_max);
     let allowed = |name: &str, configured: u64, relaxed: u64| {
-        quotas.and_then(|quotas| quotas.get(name)).map_or(relaxed, |quota| relaxed.min(*quota)).max(configured)
+        quotas
+            .and_then(|quotas| quotas.get(name))
+            .map_or(relaxed, |quota| relaxed.min(*quota))
+            .max(configured)
     };
     GroupLimits {
         key_bytes_max: allowed("key_bytes_max", configured.key_bytes_max, relaxed.key_bytes_max),

@@ -92,7 +92,13 @@ pub(crate) fn write(
 ) -> Result<(), HostFault> {
     let (skipped_ordinals, end_ordinal) = skipped.for_entry(entry.index);
     let (range_change, input) = skipped.range_change(entry.index).map(TailRangeChange::from_change).unzip();
-    let message = TailEntry { term: entry.term, body: entry.body.encode(), skipped_ordinals, end_ordinal, range_change };
+    let message = TailEntry {
+        term: entry.term,
+        body: entry.body.encode(),
+        skipped_ordinals,
+        end_ordinal,
+        range_change,
+    };
     let length = u32::try_from(message.encoded_len())
         .map_err(|error| HostFault::new(format!("entry {} is too large", entry.index), error))?;
     sink.write_all(&length.to_le_bytes())?;

@@ -91,7 +91,8 @@ pub(crate) async fn start_with(workload: &WorkloadOptions, settings: Settings) -
     let (admin, plugin) = (client(), "test/kv@1");
     let kv = fs::read(component("kv")).expect("the component can be read");
     admin.upload_plugin(plugin, kv, |_| {}).await.expect("uploaded");
-    let groups: Vec<String> = (0..workload.groups.max(1)).map(|group| format!("test/pairs-{group}")).collect();
+    let groups: Vec<String> =
+        (0..workload.groups.max(1)).map(|group| format!("test/pairs-{group}")).collect();
     groups::create(&admin, plugin, groups.iter().cloned()).await;
     let subject = Subject {
         clients: (0..workload.clients.max(1)).map(|_| client()).collect(),

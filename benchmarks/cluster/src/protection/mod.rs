@@ -8,7 +8,7 @@ mod tokens;
 
 use crate::{
     figures::{format_spread, log_progress, print_line},
-    load::{self, Loop, Round, WorkloadOptions, Side, Subject},
+    load::{self, Loop, Round, Side, Subject, WorkloadOptions},
 };
 use clap::{Args, value_parser};
 use std::time::Duration;

@@ -38,11 +38,20 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
         let nodes = Nodes::start(arguments, size, true).await;
         let borders = (1..RANGES).map(|range| range * KEYS_PER_RANGE);
         let group = nodes.create("scaled", fixed_sharding(Partitioning::Ordered, borders)).await;
-        samples.push(MeasuredCluster { cpu: vec![Duration::ZERO; nodes.processes().len()], nodes, group, sent: 0 });
+        samples.push(MeasuredCluster {
+            cpu: vec![Duration::ZERO; nodes.processes().len()],
+            nodes,
+            group,
+            sent: 0,
+        });
     }
     let start = Instant::now();
     for (sample, size) in samples.iter().zip(SIZES) {
-        while sample.replica_and_leader_counts().await.iter().any(|(_, leaders)| *leaders as u64 != RANGES / size)
+        while sample
+            .replica_and_leader_counts()
+            .await
+            .iter()
+            .any(|(_, leaders)| *leaders as u64 != RANGES / size)
             && start.elapsed() < BALANCE_TIMEOUT
         {
             sleep(POLL_INTERVAL).await;
@@ -79,7 +88,10 @@ async fn measure(
         microseconds(sample.cpu.iter().copied().max().unwrap_or_default()) / sample.sent as f64
     };
     for (sample, size) in samples.iter().zip(SIZES) {
-        print_line(&format!("  {size} nodes with (replicas, leaders) {:?}", sample.replica_and_leader_counts().await));
+        print_line(&format!(
+            "  {size} nodes with (replicas, leaders) {:?}",
+            sample.replica_and_leader_counts().await
+        ));
         let proportional = busiest(&samples[0]) * SIZES[0] as f64 / size as f64;
         let mean = microseconds(sample.cpu.iter().sum()) / sample.sent as f64 / size as f64;
         let label = format!(

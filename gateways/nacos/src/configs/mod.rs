@@ -13,7 +13,7 @@ use crate::refusal::{Refusal, RefusalKind};
 use crate::upstream::{ChangeNotice, parse_reply, query_group, watch_changes};
 use bytes::Bytes;
 use nacos_rules::config::{
-    About, Answer, CONTENT_BYTES_MAX, Command, ConfigName, Head, HistoryPage, Namespace, HistoryEntry, Query,
+    About, Answer, CONTENT_BYTES_MAX, Command, ConfigName, Head, HistoryEntry, HistoryPage, Namespace, Query,
     SearchPage,
 };
 use nacos_rules::gray::{GrayName, Rule};

@@ -44,8 +44,8 @@ impl Api {
         });
         // The error bypasses the queue, so that an interrupted stream never looks complete.
         let error = stream::once(task).filter_map(|ended| {
-            let ended =
-                ended.unwrap_or_else(|error| Err(RequestError::Internal { detail: error.to_string() }.into()));
+            let ended = ended
+                .unwrap_or_else(|error| Err(RequestError::Internal { detail: error.to_string() }.into()));
             ready(ended.err().map(|error| Err(Status::from(error))))
         });
         Ok(ReceiverStream::new(receiver).flat_map(stream::iter).map(Ok).chain(error).boxed())

@@ -193,7 +193,8 @@ impl HttpApi {
         let caller = self.caller(parts)?;
         let (mut consistency, mut max_staleness_ms) = (Consistency::Unspecified, 0);
         for (name, value) in query_string(parts) {
-            let invalid = |field, detail: &str| Err(HttpError::invalid(StatusCode::BAD_REQUEST, field, detail));
+            let invalid =
+                |field, detail: &str| Err(HttpError::invalid(StatusCode::BAD_REQUEST, field, detail));
             match name.as_str() {
                 "consistency" => {
                     let known = Consistency::from_str_name(&format!("CONSISTENCY_{}", value.to_uppercase()));

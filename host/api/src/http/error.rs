@@ -195,7 +195,8 @@ mod tests {
 
     #[test]
     fn unknown_outcome_has_a_status_that_clients_do_not_retry() {
-        let unknown = ApiError::from(RequestError::OutcomeUnknown { group: GroupId(7), detail: "it was lost" });
+        let unknown =
+            ApiError::from(RequestError::OutcomeUnknown { group: GroupId(7), detail: "it was lost" });
         let refused = HttpError::from(unknown);
         assert!(!CURL_RETRIED_CODES.contains(&refused.http_code.as_u16()), "{refused:?}");
         assert_eq!(refused.to_json()["reason"], "OUTCOME_UNKNOWN");

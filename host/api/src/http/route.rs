@@ -16,7 +16,9 @@ pub(super) fn route(parts: &Parts) -> Result<Option<v1::Route>, ApiError> {
     for (name, value) in query_string(parts) {
         match name.as_str() {
             "key" => keys.push(Bytes::from(value)),
-            "key_hex" => keys.push(decode_hex(&value).map_err(|detail| validate::invalid("key_hex", detail))?),
+            "key_hex" => {
+                keys.push(decode_hex(&value).map_err(|detail| validate::invalid("key_hex", detail))?)
+            }
             "before" => before = validate::parse("before", &value)?,
             _ => {}
         }

@@ -207,8 +207,8 @@ impl<'a> Tokens<'a> {
         }
         let is_allowed = !matches!(requirement, Requirement::Role(_) | Requirement::ClusterAdmin);
         all.push(("operator".to_owned(), self.operator.as_str(), refused(is_allowed)));
-        let is_allowed =
-            matches!(requirement, Requirement::Nothing | Requirement::Token) || BACKUP_ACTIONS.contains(&action);
+        let is_allowed = matches!(requirement, Requirement::Nothing | Requirement::Token)
+            || BACKUP_ACTIONS.contains(&action);
         all.push((
             "backup of a tenant".to_owned(),
             self.tenant_backup.as_str(),

@@ -261,7 +261,10 @@ fn check_grant(grant: &Grant, action: Action, scope: ResourceScope<'_>) -> Resul
         ResourceScope::Tenant(tenant) => tenant == own_tenant.as_str(),
         ResourceScope::Group(name) => name.tenant() == own_tenant.as_str(),
         ResourceScope::Cluster => {
-            return Err(Denied::InsufficientRole { grant: grant.clone(), requirement: Requirement::ClusterAdmin });
+            return Err(Denied::InsufficientRole {
+                grant: grant.clone(),
+                requirement: Requirement::ClusterAdmin,
+            });
         }
     };
     if is_own { Ok(()) } else { Err(Denied::OtherTenant { own: own_tenant.clone() }) }

@@ -5,7 +5,7 @@ use super::{
         cancel_upgrade, create_group, delete_group, node_ids, publish, remove_plugin, report_activation,
         rollback, upgrade,
     },
-    lifecycle::{NOW_MS, apply, begin_import, set_groups_quota, name, names, new_cluster},
+    lifecycle::{NOW_MS, apply, begin_import, name, names, new_cluster, set_groups_quota},
 };
 use crate::{
     AccessChange, CatalogError, CatalogState, Change, LifecycleChange, NewRange, NewSharded,
@@ -122,7 +122,11 @@ fn range_map_changes_when_resharding_ends() {
     assert_refused(&mut state, begin_resharding(3, 1, ReshardingGoal::Merge), "just changed");
     apply_ok(
         &mut state,
-        [begin_resharding(3, 5, ReshardingGoal::Merge), finish_resharding(3, 2, "p"), Change::Ranges(RangeChange::Remove(GroupId(3)))],
+        [
+            begin_resharding(3, 5, ReshardingGoal::Merge),
+            finish_resharding(3, 2, "p"),
+            Change::Ranges(RangeChange::Remove(GroupId(3))),
+        ],
     );
     assert_eq!(
         (&*range_map_text(&state), sharded(&state).removed_count, state.tenant_usage("acme").0),

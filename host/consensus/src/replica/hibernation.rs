@@ -10,7 +10,7 @@
 //! leader wakes without a lease. To avoid needless elections, an awake follower that receives no heartbeats
 //! sends `Wake` to its leader before it campaigns.
 
-use super::{Replica, replica_map::ReplicaMap, election_ticks};
+use super::{Replica, election_ticks, replica_map::ReplicaMap};
 use crate::{Effect, GroupInput, RaftMessage, RaftMessageType, peers::Peers};
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 use raft::StateRole;

@@ -6,7 +6,7 @@
 //! that commit, a crash leaves the group unchanged. Afterward, non-members from an earlier epoch are ignored
 //! and sent `Superseded`, which stops them.
 
-use super::{Replica, ReplicaFault, replica_map::ReplicaMap, election_ticks, proposals::refuse};
+use super::{Replica, ReplicaFault, election_ticks, proposals::refuse, replica_map::ReplicaMap};
 use crate::{
     Configuration, Effect, EntryBody, RaftMessage, RaftMessageType, Refusal, RequestId, configuration,
     peers::Peers,

@@ -185,7 +185,8 @@ impl Replica {
         let (witnesses, data): (Vec<&Member>, Vec<&Member>) =
             voters.partition(|voter| voter.role.is_witness());
         let majority = (witnesses.len() + data.len()) / 2 + 1;
-        let mut durable_indexes: Vec<u64> = data.iter().map(|voter| self.durable_index_of(voter.replica)).collect();
+        let mut durable_indexes: Vec<u64> =
+            data.iter().map(|voter| self.durable_index_of(voter.replica)).collect();
         durable_indexes.sort_unstable_by(|one, other| other.cmp(one));
         let enough = majority.saturating_sub(witnesses.len()).max(1);
         durable_indexes.get(enough - 1).copied().unwrap_or(0)

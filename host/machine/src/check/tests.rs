@@ -280,7 +280,10 @@ fn every_plugin_limit_is_enforced() {
     check(&bytes, &defaults()).expect("the plugin is within the default limits");
     for (expected, limits) in cases {
         let refusal = check(&bytes, &limits).expect_err(expected);
-        assert!(matches!(refusal, PluginRefusal::TooMany { resource, .. } if resource == expected), "{refusal}");
+        assert!(
+            matches!(refusal, PluginRefusal::TooMany { resource, .. } if resource == expected),
+            "{refusal}"
+        );
     }
 }
 
@@ -310,7 +313,10 @@ fn repetitive_function(locals: usize, before: &str, count: usize, text: &str, af
 fn slow_to_compile_functions_are_refused() {
     let assert_refused = |bytes: &[u8], expected: &str| {
         let refusal = refusal(bytes);
-        assert!(matches!(refusal, PluginRefusal::TooMany { resource, .. } if resource == expected), "{refusal}");
+        assert!(
+            matches!(refusal, PluginRefusal::TooMany { resource, .. } if resource == expected),
+            "{refusal}"
+        );
     };
     let effort_limit = "units of compilation effort in one function";
     // These functions of 30 to 250 KB each take between twenty seconds and several minutes to compile.

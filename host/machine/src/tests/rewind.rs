@@ -100,7 +100,11 @@ fn scattered_writes_are_undone_in_every_memory() {
     // Each word straddles two pages.
     let mut command = || (0..30).flat_map(|_| (random.below(511) * 4096 + 4092).to_le_bytes()).collect();
     let entries: Vec<_> = (0..ENTRIES).map(|_| (group(), command())).collect();
-    assert_matches_new_instances(&Guest::store().pages(33).module(&module).apply(body).bytes(), &entries, ENTRIES - 1);
+    assert_matches_new_instances(
+        &Guest::store().pages(33).module(&module).apply(body).bytes(),
+        &entries,
+        ENTRIES - 1,
+    );
 }
 
 #[test]

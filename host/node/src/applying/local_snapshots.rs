@@ -57,7 +57,9 @@ impl LocalSnapshotPolicy {
         match self.mode {
             LocalSnapshots::Always => SnapshotNeed::Immediate,
             LocalSnapshots::Never => SnapshotNeed::None,
-            LocalSnapshots::Auto if voters <= 1 && planted!(SoleReplicaWithoutSnapshots) => SnapshotNeed::None,
+            LocalSnapshots::Auto if voters <= 1 && planted!(SoleReplicaWithoutSnapshots) => {
+                SnapshotNeed::None
+            }
             LocalSnapshots::Auto if voters <= 1 => SnapshotNeed::Immediate,
             LocalSnapshots::Auto => {
                 let is_replaceable = if lacks_snapshot {

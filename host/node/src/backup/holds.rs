@@ -128,7 +128,8 @@ impl LogHolds {
         if after.is_none() {
             self.groups.remove(&group);
         }
-        (after != before && !planted!(IgnoreLogHold)).then(|| Input::group(group, GroupInput::HoldLog { after }))
+        (after != before && !planted!(IgnoreLogHold))
+            .then(|| Input::group(group, GroupInput::HoldLog { after }))
     }
 }
 

@@ -55,7 +55,12 @@ fn expire_groups(view: &View<'_>, pass: &mut Pass<'_>) {
 ///
 /// An unreachable node blocks this, because it may have been downgraded. The exception is a draining node
 /// that hosts nothing: if it returns with an older release, its peers refuse it.
-fn raise_level(view: &View<'_>, identity: &NodeIdentity, catalog_replica: &LeadingReplica, pass: &mut Pass<'_>) {
+fn raise_level(
+    view: &View<'_>,
+    identity: &NodeIdentity,
+    catalog_replica: &LeadingReplica,
+    pass: &mut Pass<'_>,
+) {
     let (catalog, catalog_replica) = (view.catalog, &catalog_replica.applied.configuration);
     // Initial nodes replicate the catalog before they are registered. Wait for all of them, because the
     // cluster ID is derived from all their data directory IDs.
@@ -76,7 +81,8 @@ fn raise_level(view: &View<'_>, identity: &NodeIdentity, catalog_replica: &Leadi
     };
     let nodes = catalog.nodes().map(|node| node.id).filter(|node| !is_abandoned(*node));
     let lowest_supported = nodes.map(|node| view.supported_levels.get(&node).copied()).min().flatten();
-    let highest_supported = view.supported_levels.values().copied().max().filter(|_| planted!(RaiseLevelEarly));
+    let highest_supported =
+        view.supported_levels.values().copied().max().filter(|_| planted!(RaiseLevelEarly));
     let Some(level) = highest_supported.or(lowest_supported).filter(|level| *level > catalog.level()) else {
         return;
     };

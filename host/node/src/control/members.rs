@@ -132,7 +132,8 @@ impl MembershipChanges {
             self.in_progress.insert(group, ChangeProgress { number, ..ChangeProgress::default() });
         }
         let Some(in_progress) = self.in_progress.get_mut(&group) else { return };
-        if let Some(reason) = in_progress.refusal.clone().filter(|_| mem::take(&mut in_progress.is_refusal_new))
+        if let Some(reason) =
+            in_progress.refusal.clone().filter(|_| mem::take(&mut in_progress.is_refusal_new))
         {
             pass.notice(Notice::MembersRefused { group, reason });
         }

@@ -7,7 +7,6 @@
 //! actions, so a new leader can resume after a crash. The local catalog may be stale, so the controller
 //! requests a [`Refresh`](ControlEffect::Refresh) before it changes anything.
 
-mod work_set;
 mod attempts;
 mod cluster;
 mod effect;
@@ -24,6 +23,7 @@ mod repair;
 mod tests;
 mod versions;
 mod view;
+mod work_set;
 
 pub use effect::{ChangeId, ControlEffect, Notice};
 pub use hosting::{Hosting, ReplicaState};
@@ -33,7 +33,6 @@ pub use policy::ControlPolicy;
 pub use view::{LeadingReplica, View};
 
 use crate::opening::ReplicaOpenError;
-use work_set::WorkSet;
 use attempts::Attempts;
 use cluster::ClusterReconciler;
 use members::MembershipChanges;
@@ -48,6 +47,7 @@ use std::{
     time::Duration,
 };
 use versions::Upgrades;
+use work_set::WorkSet;
 
 /// The I/O-free reconciliation logic of one node.
 #[derive(Debug)]
@@ -159,7 +159,12 @@ impl Controller {
     /// periodically all local groups. The next [`decide`](Self::decide) must get them as [`View::groups`],
     /// with the same catalog.
     pub fn work_set(&mut self, now: Duration, catalog: &CatalogState) -> BTreeSet<GroupId> {
-        self.work_set.next_groups(now, self.policy.sweep_interval, catalog, self.hosting.held().keys().copied())
+        self.work_set.next_groups(
+            now,
+            self.policy.sweep_interval,
+            catalog,
+            self.hosting.held().keys().copied(),
+        )
     }
 
     /// Runs one reconciliation pass, and appends the resulting effects. Returns the maximum delay until the
@@ -189,8 +194,12 @@ impl Controller {
         }
         let is_step_due = is_busy && self.refresh.may_begin(());
         let delay = if is_step_due { self.policy.step_interval } else { self.policy.sweep_interval };
-        let times =
-            [self.refresh.next_retry(), self.changes.next_retry(), next_pass_by, Some(self.work_set.sweep_at)];
+        let times = [
+            self.refresh.next_retry(),
+            self.changes.next_retry(),
+            next_pass_by,
+            Some(self.work_set.sweep_at),
+        ];
         times.into_iter().flatten().map(|at| at.saturating_sub(now)).fold(delay, Duration::min)
     }
 

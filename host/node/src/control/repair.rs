@@ -111,7 +111,13 @@ impl RepairTask {
         if pass.policy.rebuild_replicas && exceeds_limit {
             pass.notice(Notice::BrokenRepeatedly { group: group.id, replica });
         }
-        pass.notice(Notice::Broken { group: group.id, replica, reason: reason.clone(), plan, hosts_replacement });
+        pass.notice(Notice::Broken {
+            group: group.id,
+            replica,
+            reason: reason.clone(),
+            plan,
+            hosts_replacement,
+        });
         let (node, replica) = replica_to_replace(view.node, group, replica);
         pass.propose_change(
             id,
@@ -129,6 +135,7 @@ impl RepairTask {
 /// Returns the replica to replace, with its node. This is the broken replica, unless a planted bug is
 /// enabled.
 fn replica_to_replace(node: NodeId, group: &Group, broken: ReplicaId) -> (NodeId, ReplicaId) {
-    let healthy = group.members.iter().find(|member| planted!(ReplaceHealthyReplica) && member.replica != broken);
+    let healthy =
+        group.members.iter().find(|member| planted!(ReplaceHealthyReplica) && member.replica != broken);
     healthy.map_or((node, broken), |healthy| (healthy.node, healthy.replica))
 }

@@ -82,8 +82,9 @@ pub(super) fn plan_ranges(
     let eligible = catalog
         .sharded_groups()
         .filter(|sharded| !sharded.policy.is_fixed && sharded.record.phase.is_active());
-    let groups: Vec<_> =
-        eligible.map(|sharded| (sharded.effective_policy(), planner.measured_ranges(sharded, stats))).collect();
+    let groups: Vec<_> = eligible
+        .map(|sharded| (sharded.effective_policy(), planner.measured_ranges(sharded, stats)))
+        .collect();
     let all =
         groups.iter().flat_map(|(policy, ranges)| ranges.iter().flatten().map(move |range| (policy, range)));
     let mut all: Vec<_> = all.collect();

@@ -85,8 +85,7 @@ impl Transfers {
             || self.backoffs.get(&group).is_some_and(|backoff| clock.is_before(backoff.until))
         {
             LeaderHold::Busy
-        } else if self.manual.get(&group).is_some_and(|manual| clock.is_before(manual.expires_at(cooldown)))
-        {
+        } else if self.manual.get(&group).is_some_and(|manual| clock.is_before(manual.expires_at(cooldown))) {
             LeaderHold::Manual
         } else {
             LeaderHold::Free

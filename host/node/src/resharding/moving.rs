@@ -99,7 +99,9 @@ impl Resharder {
     pub(super) fn deliver(&mut self, context: &RangeContext<'_>, slice: &Slice) -> Step {
         let settle = |verdict| context.order(RangeOrder::Settle { slice: slice.id, verdict });
         let has_timed_out = self.peer == Some((slice.target, None));
-        if context.facts.catalog.was_deleted(slice.target) || (has_timed_out && planted!(ReclaimSliceOnTimeout)) {
+        if context.facts.catalog.was_deleted(slice.target)
+            || (has_timed_out && planted!(ReclaimSliceOnTimeout))
+        {
             return self
                 .refresh(context)
                 .filter(|_| !planted!(ReclaimSliceOnTimeout))

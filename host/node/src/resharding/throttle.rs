@@ -58,8 +58,8 @@ impl Throttle {
             && !policy.is_fixed
             && catalog.placement_settings().mode == PlacementMode::Act
             && catalog.placement_paused_until(wall_ms).is_none();
-        self.limit_bytes =
-            is_split_automatically.then(|| policy.split_bytes.saturating_mul(LIMIT_FACTOR).max(LIMIT_BYTES_MIN));
+        self.limit_bytes = is_split_automatically
+            .then(|| policy.split_bytes.saturating_mul(LIMIT_FACTOR).max(LIMIT_BYTES_MIN));
     }
 
     /// Returns whether writers are waiting for the range to shrink, in which case its split should not pause

@@ -203,9 +203,13 @@ impl fmt::Display for Problem {
             Self::ReplicaCount { wanted, reason } => {
                 write!(formatter, "the group should have {wanted} replicas, but {reason}")
             }
-            Self::CannotSplit { reason } => write!(formatter, "the range should be split, but cannot be: {reason}"),
+            Self::CannotSplit { reason } => {
+                write!(formatter, "the range should be split, but cannot be: {reason}")
+            }
             Self::ReshardingInFlight => formatter.write_str("a split or merge is in flight"),
-            Self::ReshardingFailed { reason } => write!(formatter, "the last split or merge failed: {reason}"),
+            Self::ReshardingFailed { reason } => {
+                write!(formatter, "the last split or merge failed: {reason}")
+            }
             Self::Sharded { ranges, first } => write!(
                 formatter,
                 "the group has {}; the size and the loads are totals, and the nodes are those of range {first}",

@@ -64,7 +64,10 @@ fn a_full_disk_is_the_last_resort_and_causes_a_warning() {
 fn the_preferred_leader_comes_first() {
     let mut cluster = Cluster::new("abcd");
     cluster.add_many(5, &[4], |_| ());
-    assert_eq!(place(&cluster.candidates(), &[], requirements(3, &prefer_leader("zone=d"))), Ok(ids(&[4, 1, 2])));
+    assert_eq!(
+        place(&cluster.candidates(), &[], requirements(3, &prefer_leader("zone=d"))),
+        Ok(ids(&[4, 1, 2]))
+    );
 }
 
 #[test]
@@ -86,8 +89,9 @@ fn error_explains_why_nodes_are_ineligible() {
     cluster.node(2).intent = NodeIntent::Closed;
     cluster.node(3).engine_fingerprint = "other".into();
     assert_eq!(place_three(&cluster), ids(&[4, 5, 6]));
-    let error =
-        |count| place(&cluster.candidates(), &[], requirements(count, &GroupPlacement::default())).unwrap_err();
+    let error = |count| {
+        place(&cluster.candidates(), &[], requirements(count, &GroupPlacement::default())).unwrap_err()
+    };
     assert_eq!(error(0), PlacementError::ZeroReplicas);
     assert_eq!(
         error(4).to_string(),

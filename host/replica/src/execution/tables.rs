@@ -117,7 +117,12 @@ impl EntryTables {
         }
     }
 
-    fn run_host_command(&mut self, tables: &mut Tables, limits: &GroupLimits, command: &Command) -> Option<Outcome> {
+    fn run_host_command(
+        &mut self,
+        tables: &mut Tables,
+        limits: &GroupLimits,
+        command: &Command,
+    ) -> Option<Outcome> {
         let (EntryId { term, time_ms, .. }, rows) = (self.entry, &mut self.rows);
         Some(match command {
             Command::OpenSession { timeout_ms, scope } => {

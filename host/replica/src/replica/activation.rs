@@ -47,7 +47,11 @@ enum RequestedChange<'a> {
 
 /// Determines how the state is carried over to the plugin `next`, or returns the reason why that is
 /// impossible.
-fn plan_migration(before: &dyn Plugin, next: &dyn Plugin, must_read_all: bool) -> Result<StateMigration, String> {
+fn plan_migration(
+    before: &dyn Plugin,
+    next: &dyn Plugin,
+    must_read_all: bool,
+) -> Result<StateMigration, String> {
     if before.kind() != next.kind() {
         let (before, next) = (before.kind(), next.kind());
         return Err(format!("it is a {next} machine, and the group has the state of a {before} machine"));

@@ -47,9 +47,10 @@ impl MovedRows {
         if is_first {
             moved.extend(tables.keys.unrouted_rows());
             let consumers = tables.events.iter().flat_map(super::EventStream::consumers);
-            moved.extend(
-                consumers.map(|consumer| (RowKind::Consumer.key(consumer.name.as_str().as_bytes()), Bytes::new())),
-            );
+            moved
+                .extend(consumers.map(|consumer| {
+                    (RowKind::Consumer.key(consumer.name.as_str().as_bytes()), Bytes::new())
+                }));
         }
         for (key, value) in moved {
             put_part(data, &key);

@@ -40,7 +40,9 @@ pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
         Notice::Measured(size) => {
             tracing::debug!(%group, index = size.index, bytes = size.bytes, "state measured");
         }
-        Notice::MeasurementFailed { reason } => tracing::warn!(%group, why = reason, "failed to measure the state"),
+        Notice::MeasurementFailed { reason } => {
+            tracing::warn!(%group, why = reason, "failed to measure the state")
+        }
         Notice::Stopped { reason } => {
             tracing::error!(%group, replica = %shared.replica, why = reason, "replica stopped");
         }

@@ -49,7 +49,8 @@ impl TransferPool {
         work: impl FnOnce() -> Result<T, RequestError> + Send + 'static,
     ) -> Result<T, RequestError> {
         let result = spawn_blocking_on(&self.background.handle(), work).await;
-        result.map_err(|error| RequestError::Internal { detail: format!("background task failed: {error}") })?
+        result
+            .map_err(|error| RequestError::Internal { detail: format!("background task failed: {error}") })?
     }
 }
 

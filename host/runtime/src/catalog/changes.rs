@@ -281,16 +281,18 @@ fn catalog_error(error: CatalogError) -> RequestError {
         CatalogError::MachineKindMismatch { group, reference } => RequestError::UpgradeRefused {
             name: group,
             reference: reference.to_string(),
-            detail: "the plugin is of a different kind, and store machines and memory machines cannot exchange \
+            detail:
+                "the plugin is of a different kind, and store machines and memory machines cannot exchange \
                  state"
-                .to_owned(),
+                    .to_owned(),
         },
         CatalogError::LimitOutOfRange { .. } => {
             RequestError::InvalidArgument { argument: "a limit of the group", detail }
         }
-        CatalogError::InvalidPlacement { cause } => {
-            RequestError::InvalidArgument { argument: "the placement request", detail: wording::cause(&cause) }
-        }
+        CatalogError::InvalidPlacement { cause } => RequestError::InvalidArgument {
+            argument: "the placement request",
+            detail: wording::cause(&cause),
+        },
         CatalogError::NodeDraining { node } => RequestError::NodeDraining { node },
         CatalogError::NodeInUse { node, group } => RequestError::NodeInUse { node, group },
         CatalogError::InvalidMembership { cause } => {

@@ -234,12 +234,22 @@ fn random_restarts_and_hibernation_give_same_results() {
         let mut random = Random::new(seed);
         let mut recorder = Recorder::new(kind);
         for (position, body) in log.iter().enumerate() {
-            assert_result_matches(&expected, position, &recorder.append(body.clone()), &format!("{kind}, seed {seed}"));
+            assert_result_matches(
+                &expected,
+                position,
+                &recorder.append(body.clone()),
+                &format!("{kind}, seed {seed}"),
+            );
             match random.below(8) {
                 0 => {
                     for (index, reapplied) in recorder.restart() {
                         let position = usize::try_from(index - 2).expect("small");
-                        assert_result_matches(&expected, position, &reapplied, &format!("{kind}, seed {seed}, reapplied"));
+                        assert_result_matches(
+                            &expected,
+                            position,
+                            &reapplied,
+                            &format!("{kind}, seed {seed}, reapplied"),
+                        );
                     }
                 }
                 1 => recorder.host.replica.release_instance(),
