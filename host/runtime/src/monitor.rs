@@ -56,8 +56,8 @@ impl Monitor {
             None => group.replica_on(cluster.node()).map(|_| run_state(&control.replica_state(group.id)))?,
         };
         let raft_role = registry.raft_role(group.id);
-        let (term, leader) =
-            raft_role.map_or((0, None), |raft_role| (raft_role.term, raft_role.leader.map(|leader| leader.node)));
+        let (term, leader) = raft_role
+            .map_or((0, None), |raft_role| (raft_role.term, raft_role.leader.map(|leader| leader.node)));
         Some(ReplicaReport { run_state, term, leader, ..ReplicaReport::default() })
     }
 

@@ -22,12 +22,15 @@ pub(crate) fn current_caller() -> Option<Caller> {
 pub(crate) fn current_requester() -> Option<Requester> {
     let caller = current_caller()?;
     // A proxy reports its client's address without a port.
-    let address =
-        caller.address.map(|address| if address.port() == 0 { address.ip().to_string() } else { address.to_string() });
+    let address = caller
+        .address
+        .map(|address| if address.port() == 0 { address.ip().to_string() } else { address.to_string() });
     match caller.principal {
         // An anonymous requester without an address would be mistaken for the node's local user.
         Principal::Anonymous => Some(Requester { token: None, address: address? }),
         Principal::Local => Some(Requester { token: None, address: String::new() }),
-        Principal::Token(token) => Some(Requester { token: Some(token), address: address.unwrap_or_default() }),
+        Principal::Token(token) => {
+            Some(Requester { token: Some(token), address: address.unwrap_or_default() })
+        }
     }
 }

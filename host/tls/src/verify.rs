@@ -24,7 +24,8 @@ pub fn verify_node_certificate(
     name: &str,
     now: SystemTime,
 ) -> Result<SystemTime, TlsError> {
-    let authorities = files::certificates(authorities).map_err(|reason| TlsError::new("the CA file", reason))?;
+    let authorities =
+        files::certificates(authorities).map_err(|reason| TlsError::new("the CA file", reason))?;
     files::certificates(chain)
         .and_then(|chain| check_node_chain(&chain, &authorities, name, now))
         .map_err(|reason| TlsError::new(format!("the certificate of {name}"), reason))

@@ -73,8 +73,12 @@ fn from_wire(reply: &MeetReply) -> Result<DiscoveryReply, String> {
     if reply.founders.len() > INITIAL_NODES_MAX {
         return Err(format!("invalid number of bootstrap nodes: {}", reply.founders.len()));
     }
-    let initial_nodes =
-        || reply.founders.iter().map(|initial_node| (NodeId(initial_node.node), DirectoryId(initial_node.folder)));
+    let initial_nodes = || {
+        reply
+            .founders
+            .iter()
+            .map(|initial_node| (NodeId(initial_node.node), DirectoryId(initial_node.folder)))
+    };
     let caller_status = match v1::Acquaintance::try_from(reply.knows).map_err(|error| error.to_string())? {
         v1::Acquaintance::Unspecified => RegistrationStatus::Unknown,
         v1::Acquaintance::Known => RegistrationStatus::Registered,

@@ -26,7 +26,11 @@ impl PeersHandle {
     ///
     /// # Errors
     /// If the node is unreachable. It may have received the first request anyway.
-    pub async fn open_event_stream(&self, node: NodeId, requests: EventsRequests) -> Result<EventsReplies, CallError> {
+    pub async fn open_event_stream(
+        &self,
+        node: NodeId,
+        requests: EventsRequests,
+    ) -> Result<EventsReplies, CallError> {
         let target = self.inner.target(node)?;
         let peer = self.inner.peer(node).ok_or(CallError::UnknownNode { node })?;
         let shared = || peer.events_connection.lock().unwrap_or_else(PoisonError::into_inner);

@@ -4,7 +4,8 @@ use crate::record::{Globals, json_line, read};
 use crate::{grays, keys};
 use change_index::Entry;
 use nacos_rules::config::{
-    About, Answer, Author, By, CONTENT_BYTES_MAX, Change, ConfigName, Expected, Head, HistoryEntry, Refusal, Refused,
+    About, Answer, Author, By, CONTENT_BYTES_MAX, Change, ConfigName, Expected, Head, HistoryEntry, Refusal,
+    Refused,
 };
 use quorate_guest::{Caller, Context, Store};
 
@@ -164,7 +165,10 @@ impl<'call> Configs<'call> {
     fn record_history(&mut self, change: Change, by: By, head: Head, content: &[u8]) {
         let id = self.next_id();
         let author = self.author();
-        self.add_to_history(&HistoryEntry { id, change, at_ms: self.context.time_ms(), by, author, head }, content);
+        self.add_to_history(
+            &HistoryEntry { id, change, at_ms: self.context.time_ms(), by, author, head },
+            content,
+        );
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::record::{Globals, HistorySize, json_line, parse_history_entry, read};
 use crate::{grays, keys, listeners, namespaces, search, split_first_line};
-use nacos_rules::config::{ConfigName, Head, HistoryPage, HistoryEntry, Query};
+use nacos_rules::config::{ConfigName, Head, HistoryEntry, HistoryPage, Query};
 use quorate_guest::StoreView;
 use std::collections::BTreeSet;
 

@@ -6,7 +6,7 @@ mod preconditions;
 mod search;
 
 use crate::{Config, history};
-use nacos_rules::config::{HistoryPage, HistoryEntry};
+use nacos_rules::config::{HistoryEntry, HistoryPage};
 use quorate_guest::Caller;
 use quorate_guest::testing::StoreHarness;
 use serde_json::{Value, json};

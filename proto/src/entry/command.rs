@@ -184,7 +184,8 @@ impl Command {
             Self::Consumer(consumer) => consumer.name.as_str().len(),
             _ => self.size(),
         };
-        content_bytes + self.routing().stored_size()
+        content_bytes
+            + self.routing().stored_size()
             + self.caller().map_or(0, |caller| CALLER_FRAME_BYTES_MAX + caller.size())
     }
 

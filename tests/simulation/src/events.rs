@@ -26,7 +26,14 @@ pub(crate) enum Event {
     /// The log writer's write in flight completes.
     LogWritten { node: NodeId, incarnation: u64 },
     /// A read of log entries from the disk completes.
-    FetchLogEntries { node: NodeId, incarnation: u64, group: GroupId, first: u64, last: u64, bytes_max: usize },
+    FetchLogEntries {
+        node: NodeId,
+        incarnation: u64,
+        group: GroupId,
+        first: u64,
+        last: u64,
+        bytes_max: usize,
+    },
     /// A replica's applier processes its next queued input.
     Apply { node: NodeId, incarnation: u64, group: GroupId },
     /// A replica's observer processes its next queued work item.

@@ -31,8 +31,10 @@ impl ExecutionSelector {
     ) -> Result<Arc<dyn Plugin>, RequestError> {
         self.select(code.plugin, deadline).await?;
         let plugin = self.plugins.get(code).await;
-        plugin
-            .map_err(|error| RequestError::InvalidArgument { argument: "the plugin", detail: error.to_string() })
+        plugin.map_err(|error| RequestError::InvalidArgument {
+            argument: "the plugin",
+            detail: error.to_string(),
+        })
     }
 
     pub(super) async fn select(

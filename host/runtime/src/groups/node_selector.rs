@@ -82,7 +82,11 @@ impl NodeSelector {
             let known = self.cluster.known_nodes().len();
             if data.len() + wanted > known || !wait_deadline.wait_for_next_poll().await {
                 let detail = format!("among the nodes without a data replica of the group, {error}");
-                return Err(RequestError::NotEnoughNodes { wanted, available: error.eligible_count(), detail });
+                return Err(RequestError::NotEnoughNodes {
+                    wanted,
+                    available: error.eligible_count(),
+                    detail,
+                });
             }
         }
     }

@@ -52,10 +52,14 @@ impl Imports {
             .await?;
         tracing::info!(group = %sharded_group.name, "import started");
         let ranges = self.catalog.find(deadline, |state| {
-            Some(self.catalog.group_views(state.sharded(sharded_group.id)?.groups().filter_map(|id| state.group(id))))
+            Some(
+                self.catalog
+                    .group_views(state.sharded(sharded_group.id)?.groups().filter_map(|id| state.group(id))),
+            )
         });
-        let ranges =
-            ranges.await?.ok_or_else(|| RequestError::GroupNotFound { name: sharded_group.name.to_string() })?;
+        let ranges = ranges
+            .await?
+            .ok_or_else(|| RequestError::GroupNotFound { name: sharded_group.name.to_string() })?;
         Ok((sharded_group, ranges))
     }
 }

@@ -178,7 +178,10 @@ impl Imports {
                 return Ok(replica);
             }
             if !deadline.wait_for_next_poll().await {
-                return Err(RequestError::GroupNotReady { group, detail: self.control.not_running_reason(group) });
+                return Err(RequestError::GroupNotReady {
+                    group,
+                    detail: self.control.not_running_reason(group),
+                });
             }
         }
     }

@@ -99,7 +99,9 @@ impl Leadership {
         let answer = timeout(transfer_deadline.remaining(), answer).await;
         let observed = self.observed_transfer(group, replica, leadership.term);
         match (answer, observed) {
-            (Ok(Ok(Ok(leader))), Some(observed)) => Ok(LeadershipTransferResult { to: leader.node, ..observed }),
+            (Ok(Ok(Ok(leader))), Some(observed)) => {
+                Ok(LeadershipTransferResult { to: leader.node, ..observed })
+            }
             // The request named no target, so any new leader counts as success.
             (_, Some(observed)) if to.is_none() => Ok(observed),
             (Ok(Ok(Err(Unanswered::Refused(Refusal::NotTransferred { cause })))), None) => {
@@ -205,7 +207,8 @@ fn choose_successor(
         .filter(|facts| facts.member.replica != leader && facts.member.role == MemberRole::Voter);
     let ready = |member: Member| {
         if members.iter().any(|facts| facts.member == member && facts.is_apply_lagging) {
-            let detail = format!("node {} is still applying the log and cannot serve requests yet", member.node);
+            let detail =
+                format!("node {} is still applying the log and cannot serve requests yet", member.node);
             return Err(transfer_failed(name, detail));
         }
         Ok(member)

@@ -80,7 +80,8 @@ impl Members {
             }
             if !wait_deadline.wait_for_next_poll().await {
                 let unreachable = unreachable.join(", ");
-                let detail = format!("node {unreachable} is unreachable, so {group_label} would have no quorum");
+                let detail =
+                    format!("node {unreachable} is unreachable, so {group_label} would have no quorum");
                 return Err(RequestError::NotEnoughNodes { wanted, available, detail });
             }
         }

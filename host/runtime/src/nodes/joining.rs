@@ -94,7 +94,9 @@ impl ClusterJoiner {
                 BootstrapStep::DirectoryLost { reporter } => {
                     return self.handle_refusal(reporter, Admission::OtherDirectory).await;
                 }
-                BootstrapStep::Removed { reporter } => return self.handle_refusal(reporter, Admission::Removed).await,
+                BootstrapStep::Removed { reporter } => {
+                    return self.handle_refusal(reporter, Admission::Removed).await;
+                }
             }
         };
         let id = cluster.as_ref().map(|cluster| cluster.id);

@@ -243,7 +243,9 @@ impl Placement {
                 ),
             ];
             let obstacles = obstacles.into_iter().filter(|(applies, _)| *applies);
-            warnings.extend(obstacles.map(|(_, detail)| Problem::ReplicaCount { wanted, reason: detail.to_owned() }));
+            warnings.extend(
+                obstacles.map(|(_, detail)| Problem::ReplicaCount { wanted, reason: detail.to_owned() }),
+            );
         }
         warnings
     }

@@ -63,8 +63,9 @@ impl PublishedPlugins {
         // peers.
         let hashed = bytes.clone();
         let digest = crate::spawn_blocking(move || PluginDigest::of(&hashed)).await;
-        let digest = digest
-            .map_err(|error| RequestError::Internal { detail: format!("failed to hash the plugin: {error}") })?;
+        let digest = digest.map_err(|error| RequestError::Internal {
+            detail: format!("failed to hash the plugin: {error}"),
+        })?;
         // A plugin that is already published is not validated again, because the rules may have become
         // stricter.
         if let Some(published) = published(digest) {

@@ -113,7 +113,8 @@ mod tests {
         let trapping = Guest::memory()
             .apply("(if (local.get $len) (then unreachable)) (call $ok (i32.const 0) (i32.const 0))");
         for guest in [counter, lossy, random, trapping, Guest::store()] {
-            let validated = validate(&engine, &guest.bytes(), &[]).unwrap_or_else(|detail| panic!("{detail}"));
+            let validated =
+                validate(&engine, &guest.bytes(), &[]).unwrap_or_else(|detail| panic!("{detail}"));
             assert!(validated.determinism.commands > 10, "{:?}", validated.determinism);
         }
     }

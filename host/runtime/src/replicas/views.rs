@@ -106,12 +106,14 @@ impl ReplicaViews {
         let state = self.cluster.catalog_state();
         let local_replica =
             |group: &Group| group.replica_on(self.cluster.node()).map(|replica| (group.id, replica));
-        let mut not_running: BTreeMap<GroupId, ReplicaId> = state.groups().filter_map(local_replica).collect();
+        let mut not_running: BTreeMap<GroupId, ReplicaId> =
+            state.groups().filter_map(local_replica).collect();
         let held = self.control.lock().hosting().held().clone();
         // A replica with damaged records may have no known ID. It is then listed only if the catalog assigns
         // it.
         not_running.extend(held.into_iter().filter_map(|(group, replica)| Some((group, replica?))));
-        not_running.into_iter()
+        not_running
+            .into_iter()
             .filter(|(group, _)| self.registry.replica_id(*group).is_none())
             .map(|(group, replica)| (group, replica, self.control.replica_state(group)))
             .collect()

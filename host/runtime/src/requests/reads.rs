@@ -54,8 +54,9 @@ impl Requests {
         deadline: Deadline,
     ) -> Result<QueryResult, RequestError> {
         let results = self.queries(group, &[request], &[route], caller, consistency, deadline).await?.next();
-        results
-            .ok_or_else(|| RequestError::Internal { detail: "a query completed without a result".to_owned() })?
+        results.ok_or_else(|| RequestError::Internal {
+            detail: "a query completed without a result".to_owned(),
+        })?
     }
 
     /// Answers the first request as [`query`](Self::query) does, and as many of the following requests as

@@ -189,7 +189,9 @@ impl Router {
                 .replica(group)
             {
                 Err(error) => error,
-                Ok(_) => RequestError::GroupNotReady { group, detail: "its replica is being opened".to_owned() },
+                Ok(_) => {
+                    RequestError::GroupNotReady { group, detail: "its replica is being opened".to_owned() }
+                }
             },
         }
     }

@@ -218,8 +218,10 @@ impl Resharders {
         order: Option<RangeOrder>,
         deadline: Deadline,
     ) -> Result<StepOutcome, RequestError> {
-        let before =
-            self.leading_replica(range).and_then(|replica| replica.applied_point().range.clone()).unwrap_or_default();
+        let before = self
+            .leading_replica(range)
+            .and_then(|replica| replica.applied_point().range.clone())
+            .unwrap_or_default();
         let operation = order.as_ref().map_or(Ask::Barrier(true), |order| Ask::Order(order.into()));
         let Some(state) = self.call(range, operation, deadline).await?.state else {
             return Ok(StepOutcome::Failed);

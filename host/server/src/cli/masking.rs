@@ -21,9 +21,5 @@ impl<W: Write> Write for MaskingWriter<W> {
 pub(super) fn mask_usage_error(error: clap::Error) -> clap::Error {
     let text = error.to_string();
     let masked = mask_tokens(&text);
-    if masked == text {
-        error
-    } else {
-        clap::Error::raw(error.kind(), masked.trim_start_matches("error: "))
-    }
+    if masked == text { error } else { clap::Error::raw(error.kind(), masked.trim_start_matches("error: ")) }
 }

@@ -159,7 +159,11 @@ pub(super) async fn run(
         folder = %config.node.data_directory.display(),
         "node started"
     );
-    startup_guard.ready(node.handle(), stop.clone(), config.node.shutdown_delay + config.node.shutdown_timeout);
+    startup_guard.ready(
+        node.handle(),
+        stop.clone(),
+        config.node.shutdown_delay + config.node.shutdown_timeout,
+    );
     let handle = node.handle();
     let notify_ready = async {
         if handle.nodes.readiness(&handle.config).any(future::ready).await {

@@ -1,18 +1,18 @@
 //! Opens a node's data directory: checks its identity, locks it, and provides the stores inside it.
 
+mod audit_log;
 mod evidence;
 mod identity;
 mod lock;
-mod audit_log;
 mod renumber;
 mod security;
 #[cfg(test)]
 mod tests;
 
+pub use audit_log::AuditCategory;
 pub use evidence::EVIDENCE_REPLICAS_MAX;
 pub use identity::{CLUSTER_NAME_BYTES_MAX, DIRECTORY_FORMAT, NodeIdentity};
 pub(crate) use lock::DirectoryLock;
-pub use audit_log::AuditCategory;
 
 use crate::{
     GroupState, RaftStore, SnapshotStore, StorageError,

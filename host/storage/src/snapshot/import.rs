@@ -74,9 +74,9 @@ impl SnapshotImport {
         self.bytes = self.bytes.saturating_add(bytes.len() as u64);
         let max = self.snapshot_bytes_max;
         match &mut self.framer {
-            Some(framer) => {
-                Ok(self.sink.write(&framer.push(&bytes).map_err(|fault| invalid(&fault))?, Sink::open_tables)?)
-            }
+            Some(framer) => Ok(self
+                .sink
+                .write(&framer.push(&bytes).map_err(|fault| invalid(&fault))?, Sink::open_tables)?),
             None if self.bytes > max => {
                 Err(ImportFailure::Invalid(format!("the state exceeds snapshot_bytes_max, which is {max}")))
             }

@@ -228,9 +228,7 @@ impl LaneTask {
             match welcomes.message().await {
                 Ok(Some(LaneWelcome { places, .. })) => {
                     let Some(inner) = self.inner.upgrade() else { return CallError::Closed };
-                    places
-                        .iter()
-                        .for_each(|hint| inner.add_address_hint(NodeId(hint.node), &hint.address));
+                    places.iter().for_each(|hint| inner.add_address_hint(NodeId(hint.node), &hint.address));
                 }
                 Ok(None) => return target.connection_lost("the peer closed the stream"),
                 Err(status) => return target.status_error(&status),

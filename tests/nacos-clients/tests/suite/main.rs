@@ -2,6 +2,7 @@
 
 mod checks;
 mod clients;
+mod doc_examples;
 mod frameworks;
 mod gateways;
 mod gray;
@@ -10,7 +11,6 @@ mod importer;
 mod lifecycle;
 mod limits;
 mod namespaces;
-mod doc_examples;
 mod parameters;
 mod programs;
 mod roles;

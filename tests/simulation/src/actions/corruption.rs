@@ -114,7 +114,8 @@ impl Simulation {
             |member: &Member| record.members.iter().any(|existing| existing.replica == member.replica);
         let votes =
             |member: &Member| current.member(member.replica).is_some_and(|member| member.role.is_voting());
-        let joining_members = record.desired_members().iter().filter(|member| !is_member(member) && !votes(member));
+        let joining_members =
+            record.desired_members().iter().filter(|member| !is_member(member) && !votes(member));
         let joining_members: Vec<Member> = joining_members
             .filter(|member| tolerates_loss_of(record.desired_members(), member.replica))
             .copied()

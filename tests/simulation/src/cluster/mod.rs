@@ -238,14 +238,18 @@ impl Simulation {
             Event::Tick { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
                 self.tick(node);
             }
-            Event::StepRaftWorkers { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
+            Event::StepRaftWorkers { node, incarnation }
+                if self.is_current_incarnation(node, incarnation) =>
+            {
                 self.step_raft_workers(node);
             }
             Event::Deliver { from, message } => self.deliver(from, *message),
             Event::SnapshotArrives { transfer, snapshot, message } => {
                 self.on_snapshot_arrived(transfer, *snapshot, *message);
             }
-            Event::RaftInput { node, incarnation, input } if self.is_current_incarnation(node, incarnation) => {
+            Event::RaftInput { node, incarnation, input }
+                if self.is_current_incarnation(node, incarnation) =>
+            {
                 self.notify_raft(node, [*input]);
             }
             Event::LogWritten { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
@@ -297,7 +301,9 @@ impl Simulation {
             {
                 self.on_plugin_fetched(node, plugin, &from);
             }
-            Event::BreakReplicaDuringChange { group } if !self.is_healing => self.break_replica_during_change(group),
+            Event::BreakReplicaDuringChange { group } if !self.is_healing => {
+                self.break_replica_during_change(group)
+            }
             Event::DamageStates { node } if !self.is_healing && !self.in_final_isolation => {
                 self.damage_states(node);
             }
@@ -326,10 +332,14 @@ impl Simulation {
             Event::Resume { node, incarnation, since } if self.is_current_incarnation(node, incarnation) => {
                 self.resume(node, since);
             }
-            Event::CapacityRestored { node, incarnation } if self.is_current_incarnation(node, incarnation) => {
+            Event::CapacityRestored { node, incarnation }
+                if self.is_current_incarnation(node, incarnation) =>
+            {
                 self.set_at_capacity(node, false);
             }
-            Event::DeliverAttestation { from, to, attestation } => self.deliver_attestation(from, to, attestation),
+            Event::DeliverAttestation { from, to, attestation } => {
+                self.deliver_attestation(from, to, attestation)
+            }
             Event::ApplierTimer { node, incarnation, group, wake, generation }
                 if self.is_current_incarnation(node, incarnation) =>
             {

@@ -72,7 +72,13 @@ impl Simulation {
         if self.running(id).is_some_and(|running| running.busy_groups.insert(group.id)) {
             self.schedule(
                 after,
-                Event::RunReplicaOperation { node: id, incarnation, group: Box::new(group), replica, operation },
+                Event::RunReplicaOperation {
+                    node: id,
+                    incarnation,
+                    group: Box::new(group),
+                    replica,
+                    operation,
+                },
             );
         } else {
             let (group, reason) = (group.id, "another operation on the group is in progress");

@@ -128,7 +128,10 @@ impl Simulation {
             Effect::Fetch { group, first, last, bytes_max } => {
                 self.coverage.log_fetches += 1;
                 let delay = delay(&mut self.random.disk, self.faults.disk_delay_us_max);
-                self.schedule(delay, Event::FetchLogEntries { node: id, incarnation, group, first, last, bytes_max });
+                self.schedule(
+                    delay,
+                    Event::FetchLogEntries { node: id, incarnation, group, first, last, bytes_max },
+                );
             }
             Effect::Refused { group: _, request, reason } => {
                 self.coverage.requests_refused += 1;

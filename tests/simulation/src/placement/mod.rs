@@ -6,11 +6,11 @@
 
 mod bounds;
 mod convergence;
+mod disturbances;
 mod driving;
 mod operator;
 mod profile;
 mod reporting;
-mod disturbances;
 
 pub(crate) use driving::{DriverEvent, LocalDriver};
 pub(crate) use profile::Profile;

@@ -36,7 +36,9 @@ impl Simulation {
                     _ => {}
                 }
             }
-            (Bug::AdoptWithoutAdvancingTime, Payload::Order(RangeOrder::Adopt(part))) => part.slice.time_ms = 0,
+            (Bug::AdoptWithoutAdvancingTime, Payload::Order(RangeOrder::Adopt(part))) => {
+                part.slice.time_ms = 0
+            }
             (Bug::AdoptTwice, Payload::Order(RangeOrder::Adopt(part))) => {
                 let state = part.data.slice(..usize::try_from(part.slice.state_bytes).ok()?);
                 let previous = self.ranges.previous_slices.insert(call.group, state)?;

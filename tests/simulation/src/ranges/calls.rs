@@ -86,7 +86,12 @@ impl Simulation {
             }
             RangeEvent::Return(CallOrigin::Client(client), reply) => self.handle_client_reply(client, reply),
             RangeEvent::Return(CallOrigin::CatalogBarrier(leader), Reply::State(_)) => {
-                self.start_range_call(CallOrigin::Resharder(leader), Some(leader.node), leader.group, Payload::Barrier);
+                self.start_range_call(
+                    CallOrigin::Resharder(leader),
+                    Some(leader.node),
+                    leader.group,
+                    Payload::Barrier,
+                );
             }
             RangeEvent::Return(CallOrigin::Resharder(leader) | CallOrigin::CatalogBarrier(leader), reply) => {
                 self.handle_resharder_reply(leader, reply);

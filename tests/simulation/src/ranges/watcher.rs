@@ -95,7 +95,9 @@ impl Watcher {
         effect: &MergeEffect,
     ) -> Result<bool, RetentionRefusal> {
         let (point, messages, round) = match (effect, model.point(range)) {
-            (MergeEffect::ReadCatalog { round }, _) => return self.merge.update_ranges(set, *round).map(|()| true),
+            (MergeEffect::ReadCatalog { round }, _) => {
+                return self.merge.update_ranges(set, *round).map(|()| true);
+            }
             (MergeEffect::Close { .. }, _) => return Ok(true),
             (_, None) => return Ok(false),
             (MergeEffect::Open { start, .. }, Some(point)) => {

@@ -58,7 +58,8 @@ pub(super) async fn run(arguments: &ReplayArguments, output: Output) -> Result<E
             .cause("only `quorate backup run --continuous` archives every entry")
             .remedy("choose a range that `quorate backup list` shows, or read the state with --query"));
     }
-    let exit_on_closed_stdout = if matches!(mode, Mode::Compare { .. }) { Exit::Failed } else { Exit::Success };
+    let exit_on_closed_stdout =
+        if matches!(mode, Mode::Compare { .. }) { Exit::Failed } else { Exit::Success };
     let (options, progress, interrupted) =
         (arguments.scratch.options(), progress(output), stop_on_signals()?);
     let work = move |context: &ReplayContext| execute(context, mode, span, output);

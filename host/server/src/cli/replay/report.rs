@@ -167,7 +167,8 @@ impl Report for Line {
             Self::Answer(answer) => answer.human(),
             Self::Difference { heading, recorded, candidate } => format_block(
                 heading,
-                labeled_lines("recorded ", recorded.as_ref()).chain(labeled_lines("candidate", candidate.as_ref())),
+                labeled_lines("recorded ", recorded.as_ref())
+                    .chain(labeled_lines("candidate", candidate.as_ref())),
             ),
             Self::Change { heading, before, after, restore_index, restore_time_ms, other_commands } => {
                 let point = restore_time_ms.map_or_else(

@@ -155,7 +155,8 @@ async fn possibly_applied_command_reports_unknown_outcome() {
     assert_eq!(response.status, 503, "{response:?}");
     wait::until("the follower notices that there is no leader", async || {
         let response = submit(&cluster, follower, "connect-timeout-ms: 3000\r\n").await;
-        let reports_no_quorum = (response.status, response.header("quorate-reason")) == (503, Some("no_quorum"));
+        let reports_no_quorum =
+            (response.status, response.header("quorate-reason")) == (503, Some("no_quorum"));
         if reports_no_quorum { Ok(()) } else { Err(format!("{response:?}")) }
     })
     .await;

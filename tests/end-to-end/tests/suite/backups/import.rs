@@ -45,7 +45,8 @@ async fn begin_import<'a>(
         ..BeginImportRequest::default()
     };
     let response = client.begin_import(request).await?;
-    let (address, name) = (fixture.cluster.node(response.node).address(), response.group.expect("a group").name);
+    let (address, name) =
+        (fixture.cluster.node(response.node).address(), response.group.expect("a group").name);
     let state_version = described.replica.expect("a replica").state_version;
     Ok((address, UploadStateHeader { name, state_version, ..UploadStateHeader::default() }))
 }

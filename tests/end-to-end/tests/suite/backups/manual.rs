@@ -14,7 +14,8 @@ struct Page(VecDeque<String>);
 
 impl Page {
     fn read(path: &str) -> Self {
-        let to_arguments = |line: &String| line.split("  #").next().unwrap_or(line).replacen("quorate ", "", 1);
+        let to_arguments =
+            |line: &String| line.split("  #").next().unwrap_or(line).replacen("quorate ", "", 1);
         Self(commands_of(path, &[]).iter().map(to_arguments).collect())
     }
 

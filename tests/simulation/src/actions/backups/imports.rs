@@ -88,7 +88,12 @@ impl Simulation {
         Some(())
     }
 
-    fn replay_payload(&mut self, private: Option<&Archive>, history: &History, index: u64) -> Option<Payload> {
+    fn replay_payload(
+        &mut self,
+        private: Option<&Archive>,
+        history: &History,
+        index: u64,
+    ) -> Option<Payload> {
         let (archive, base) = (private.unwrap_or(&self.backups.archive), history.base_for(index)?);
         if self.settings.bug == Some(Bug::ImportWithTail)
             && let Ok((header, bytes)) = archive.read_base(history, base)

@@ -1,9 +1,9 @@
 //! The output of `placement explain`.
 
 use super::{
-    NodeLabels, Note, Preferences, format_cores,
+    NodeLabels, Note, Preferences,
     decision::{Decision, Move},
-    health_name, line,
+    format_cores, health_name, line,
 };
 use crate::cli::{
     arguments::CATALOG,

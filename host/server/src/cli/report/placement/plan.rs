@@ -1,9 +1,9 @@
 //! The output of `placement plan`.
 
 use super::{
-    DriverStatus, NodeLabels, Note, format_cores,
+    DriverStatus, NodeLabels, Note,
     decision::{Decision, Move},
-    health_name, line, rough_duration,
+    format_cores, health_name, line, rough_duration,
 };
 use crate::cli::{
     output::{Report, size, table, table_text},
