@@ -150,7 +150,7 @@ pub(crate) fn drain(planner: &mut Planner<'_>) {
             match planner.targets.best_unbounded(model, model.replica(group, assignment)) {
                 None => stranded += 1,
                 Some(_) if model.nodes[node].moves_out >= concurrent_moves_max => {
-                    planner.record_wait(Wait::MoveSlots)
+                    planner.record_wait(Wait::MoveSlots);
                 }
                 Some(tier) => planner.try_move(&tier, PlacementRule::Drain, |model| {
                     let left = count_text(model.nodes[node].usage[Measure::Count], "replica");

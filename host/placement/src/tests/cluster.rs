@@ -74,7 +74,7 @@ impl Cluster {
     pub(super) fn create(&mut self, count: usize) {
         let (mut candidates, placement) = (self.candidates(), GroupPlacement::default());
         for _ in 0..count {
-            let nodes = place(&candidates, &[], creation::wanted(3, &placement)).unwrap();
+            let nodes = place(&candidates, &[], creation::requirements(3, &placement)).unwrap();
             let nodes: Vec<u64> = nodes.iter().map(|node| node.0).collect();
             nodes.iter().for_each(|node| candidates[node_index(*node)].replicas += 1);
             candidates[node_index(nodes[0])].first_choices += 1;

@@ -62,13 +62,13 @@ pub(super) fn cases() -> Vec<Case> {
                 "i32 ".repeat(4_000),
                 "local.get 3 if i32.const 1 local.set 9 end ".repeat(8_000)
             )),
-            TooMany { what: "units of compilation effort in one function", .. },
+            TooMany { resource: "units of compilation effort in one function", .. },
             "effort"
         ),
         refused!(
             "thousands of loops",
             module(&format!("(func (local i32) {})", "loop local.get 0 br_if 0 end ".repeat(12_000))),
-            TooMany { what: "units of compilation effort in one function", .. },
+            TooMany { resource: "units of compilation effort in one function", .. },
             "effort"
         ),
         refused!(
@@ -78,7 +78,7 @@ pub(super) fn cases() -> Vec<Case> {
                 "loop ".repeat(150),
                 "local.get 0 br_if 0 end ".repeat(150)
             )),
-            TooMany { what: "levels of nested loops in one function", .. },
+            TooMany { resource: "levels of nested loops in one function", .. },
             "loops"
         ),
         refused!(
@@ -88,25 +88,25 @@ pub(super) fn cases() -> Vec<Case> {
                 "i32 ".repeat(300),
                 format!("block local.get 0 br_table {} end ", "0 ".repeat(1_000)).repeat(100)
             )),
-            TooMany { what: "units of compilation effort in one function", .. },
+            TooMany { resource: "units of compilation effort in one function", .. },
             "effort"
         ),
         refused!(
             "a function that is too long",
             module(&format!("(func {})", "nop ".repeat((1 << 20) + 1))),
-            TooMany { what: "bytes in one function", .. },
+            TooMany { resource: "bytes in one function", .. },
             "bytes in one function"
         ),
         refused!(
             "hundreds of thousands of functions",
             module(&"(func) ".repeat(200_001)),
-            TooMany { what: "functions", .. },
+            TooMany { resource: "functions", .. },
             "functions"
         ),
         refused!(
             "hundreds of modules",
             wat(&format!("(component {})", "(core module) ".repeat(200))),
-            TooMany { what: "core modules", .. },
+            TooMany { resource: "core modules", .. },
             "core modules"
         ),
         refused!(
@@ -115,13 +115,13 @@ pub(super) fn cases() -> Vec<Case> {
                 "(component (core module $m) {})",
                 "(core instance (instantiate $m)) ".repeat(1_000)
             )),
-            TooMany { what: "instances", .. },
+            TooMany { resource: "instances", .. },
             "instances"
         ),
         refused!(
             "components that expand into millions",
             exponential_instances(),
-            TooMany { what: "instances", .. },
+            TooMany { resource: "instances", .. },
             "instances"
         ),
         refused!(

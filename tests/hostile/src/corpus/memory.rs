@@ -68,13 +68,13 @@ pub(super) fn cases() -> Vec<Case> {
         refused!(
             "forty memories",
             Guest::store().module(&memories).bytes(),
-            TooMany { what: "linear memories", .. },
+            TooMany { resource: "linear memories", .. },
             "linear memories"
         ),
         refused!(
             "seventy tables",
             Guest::store().module(&tables).bytes(),
-            TooMany { what: "tables", .. },
+            TooMany { resource: "tables", .. },
             "tables"
         ),
         contained_within(
