@@ -5,7 +5,7 @@ use crate::{CatalogState, Group};
 use quorate_types::{CodeId, GroupId, NodeId, PluginDigest, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The replicas and plugins that a node currently has, and its engine.
+/// The replicas and plugins that a node currently has, and the fingerprint of its WebAssembly engine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeInventory {
     /// Identifies the node's WebAssembly engine and its configuration.
@@ -18,7 +18,8 @@ pub struct NodeInventory {
 
 /// A step that a node must take to match the catalog.
 #[derive(Clone, Debug, PartialEq, Eq)]
-// A node gets only a few at a time, and they are short-lived.
+// The size of the variants does not matter: a node gets only a few instructions at a time, and they are
+// short-lived.
 #[allow(clippy::large_enum_variant)]
 pub enum Instruction {
     /// Remove a replica that is no longer a member, with its log and state. Precedes any
@@ -50,7 +51,7 @@ pub enum Instruction {
     EngineMismatch {
         group: GroupId,
         replica: ReplicaId,
-        /// The engine that the group requires.
+        /// The fingerprint of the WebAssembly engine that the group requires.
         engine_fingerprint: String,
     },
 }

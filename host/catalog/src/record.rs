@@ -15,8 +15,9 @@ pub struct Node {
     pub id: NodeId,
     /// The address at which clients and peers reach the node.
     pub address: String,
-    /// Identifies the node's WebAssembly engine and its configuration. On execution version 1, all data
-    /// replicas of a group need the same fingerprint.
+    /// Identifies the node's WebAssembly engine and its configuration. All data replicas of a group need the
+    /// same fingerprint if the group uses version 1 of the deterministic execution rules, which depends on
+    /// the engine.
     pub engine_fingerprint: String,
     /// Whether the node accepts new replicas.
     pub status: NodeStatus,
@@ -26,7 +27,8 @@ pub struct Node {
     pub configured_labels: Labels,
     /// The labels that an operator set.
     pub assigned_labels: Labels,
-    /// Set while an operator wants the node emptied. The status is then [`NodeStatus::Draining`].
+    /// Set while an operator wants all replicas moved off the node. The status is then
+    /// [`NodeStatus::Draining`].
     pub drain: Option<Drain>,
 }
 
@@ -56,7 +58,7 @@ pub struct PublishedPlugin {
     pub digest: PluginDigest,
     /// The size of the plugin's file.
     pub bytes: u64,
-    /// Whether the plugin is a memory machine or a store machine.
+    /// Whether the plugin keeps its state in its own memory or in the node's key-value store.
     pub kind: MachineKind,
     /// Whether the plugin exports `lifecycle`.
     pub has_lifecycle: bool,
@@ -73,16 +75,17 @@ pub struct PublishedPlugin {
 /// The catalog's record of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Group {
-    /// Never reused.
+    /// The group's ID, which is never reused.
     pub id: GroupId,
     /// The group's name, which has the form `tenant/name~ID` unless the phase is [`Phase::Active`].
     pub name: GroupName,
     pub plugin: PluginReference,
     /// The digest of the current plugin.
     pub digest: PluginDigest,
-    /// Whether the plugin is a memory machine or a store machine.
+    /// Whether the plugin keeps its state in its own memory or in the node's key-value store.
     pub kind: MachineKind,
-    /// The engine that the group's data replicas need on execution version 1.
+    /// The fingerprint of the WebAssembly engine that the group's data replicas need. It applies only under
+    /// version 1 of the deterministic execution rules, which depends on the engine.
     pub engine_fingerprint: String,
     /// The membership at the start of the group's log.
     pub initial_members: Vec<Member>,
@@ -103,14 +106,17 @@ pub struct Group {
     pub upgrades: Vec<Upgrade>,
     /// The most recent alarms about broken replicas, oldest first.
     pub alarms: Vec<Alarm>,
-    /// The execution version, as of the last reconfiguration that the group's log has reported.
+    /// The version of the deterministic execution rules, such as fuel costs, as of the last settings change
+    /// that was reported as applied in the group's log.
     pub execution: ExecutionVersion,
-    /// The limits, as of the last reconfiguration that the group's log has reported.
+    /// The group's resource limits, as of the last settings change that was reported as applied in the
+    /// group's log.
     pub limits: GroupLimits,
     /// The settings that the group was created with, or `None` until it is reconfigured. See
     /// [`Group::initial_settings()`].
     pub initial_settings: Option<Arc<GroupSettings>>,
-    /// The initial number of consecutive trapped commands after which the group freezes. 0 disables freezing.
+    /// The number of consecutive trapped commands after which the group freezes (refuses commands), as set at
+    /// its creation. 0 disables freezing.
     pub freeze_after_traps: u32,
     pub checkpoints: CheckpointMode,
     /// When the group was created or its import finished, in milliseconds since the Unix epoch.
@@ -119,20 +125,23 @@ pub struct Group {
     /// Set if the group was restored or forked.
     pub origin: Option<Arc<ImportOrigin>>,
     pub placement: GroupPlacement,
-    /// When a move by the placement driver last started or finished, in milliseconds since the Unix epoch; 0 if never.
+    /// When the placement driver last started or finished moving one of the group's replicas, in milliseconds
+    /// since the Unix epoch; 0 if never.
     pub moved_ms: u64,
     /// Set if the group is a range of a sharded group.
     pub range: Option<Arc<RangeOrigin>>,
 }
 
 impl Group {
-    /// Whether this is the [record](crate::ShardedGroup::record) of a sharded group, and not a Raft group.
+    /// Whether this is the [record](crate::ShardedGroup::record) that describes a sharded group as a whole,
+    /// and not a Raft group.
     #[must_use]
     pub fn is_sharded(&self) -> bool {
         self.members.is_empty()
     }
 
-    /// The range state at the start of the group's log.
+    /// If the group is a range of a sharded group, its state as a range, such as its key bounds, at the start
+    /// of its log.
     #[must_use]
     pub fn initial_range(&self) -> Option<Arc<RangeState>> {
         let origin = self.range.as_ref()?;
@@ -158,7 +167,7 @@ impl Group {
         self.placement.replicas.map_or(Ordering::Equal, count)
     }
 
-    /// The membership change in flight, if it is a move by the placement driver.
+    /// The membership change in flight, if the placement driver started it to move a replica.
     #[must_use]
     pub fn driven_move(&self) -> Option<DrivenMove> {
         self.pending_change.as_ref()?.driven
@@ -185,14 +194,14 @@ impl Group {
         self.initial_settings.clone().unwrap_or_else(|| Arc::new(self.settings()))
     }
 
-    /// The plugin and execution version that the group currently runs.
+    /// The plugin that the group currently runs, and its version of the deterministic execution rules.
     #[must_use]
     pub fn code(&self) -> CodeId {
         CodeId { plugin: self.digest, execution: self.execution }
     }
 
-    /// The plugin and execution version that the group will run once the pending upgrade or reconfiguration,
-    /// if any, has succeeded.
+    /// The plugin and the version of the deterministic execution rules that the group will use once the
+    /// pending upgrade or reconfiguration, if any, has succeeded.
     #[must_use]
     pub fn desired_code(&self) -> CodeId {
         let Some(upgrade) = self.pending_upgrade() else { return self.code() };
@@ -275,7 +284,8 @@ impl Group {
         self.initial_members.iter().any(|member| member.replica == replica)
     }
 
-    /// How far the first index of an imported group was ahead of the catalog's clock; 0 for other groups.
+    /// For a restored or forked group, how far its first log index, interpreted as a time in microseconds,
+    /// was ahead of the catalog's clock. 0 for other groups.
     #[must_use]
     pub fn clock_lead_ms(&self) -> u64 {
         self.origin.as_ref().map_or(0, |origin| origin.clock_lead_ms)
@@ -302,7 +312,8 @@ pub struct MembersChange {
     /// The node and role of a new replica to add once this change completes, as the replacement for a broken
     /// one.
     pub replacement: Option<(NodeId, MemberRole)>,
-    /// Set if this is a move by the placement driver. A change that supersedes the move does not inherit it.
+    /// Set if the placement driver started this change to move a replica. A change that supersedes this one
+    /// does not inherit the value.
     pub driven: Option<DrivenMove>,
 }
 
@@ -330,7 +341,8 @@ pub struct CatalogMembers {
     pub changes: u64,
     /// The nodes that a recovery of the catalog excluded. Their catalog replicas are invalid.
     pub lost: Vec<NodeId>,
-    /// An operator chose the voters, so the placement driver changes them only for repair or a drain.
+    /// Whether an operator chose the voters. If so, the placement driver changes them only for repair or to
+    /// drain a node.
     pub is_pinned: bool,
 }
 
@@ -392,7 +404,8 @@ impl Upgrade {
 /// The result of a finished upgrade.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UpgradeOutcome {
-    /// The index of the activation in the group's log, or `None` if the upgrade was abandoned before that.
+    /// The index of the entry that activates the upgrade in the group's log, or `None` if the upgrade was
+    /// abandoned before that.
     pub index: Option<u64>,
     /// The log time of the activation, or the time at which the upgrade was abandoned, in milliseconds since
     /// the Unix epoch.
@@ -401,7 +414,7 @@ pub struct UpgradeOutcome {
     pub failure: Option<String>,
 }
 
-/// The record of a purged group.
+/// The record of a deleted group whose data has been purged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tombstone {
     pub id: GroupId,
@@ -415,15 +428,16 @@ pub struct Tombstone {
 /// An audit log record of one catalog change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditRecord {
-    /// The position of the command in the catalog's log. Positions are unique: each placement decision takes
-    /// an ordinal, which shifts the later records of its entry.
+    /// The command's position in the catalog's log: an entry index and an ordinal within the entry. Positions
+    /// are unique: each placement decision in a batch gets its own ordinal, which increases the ordinals of
+    /// the entry's later records.
     pub position: Position,
     /// The name of the client or node that requested the change.
     pub actor: String,
     /// The stored description of the change. Display it with [`wording::description`](crate::wording::description).
     pub description: String,
     /// The client on whose behalf the change was made. `None` if a node acted on its own, or for a client
-    /// without a token while the cluster was below `Level::ROLE_CHANGES`.
+    /// without a token while the cluster's protocol level was below `Level::ROLE_CHANGES`.
     pub requester: Option<Requester>,
     /// The affected tenant. Empty if there is none, or if the change has no requester and is not a placement
     /// decision.

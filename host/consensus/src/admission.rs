@@ -2,8 +2,9 @@
 //!
 //! An entry passes through queues that are unaware of tenants: the cores, disks and connections of several
 //! nodes. A command that waits here instead delays no other tenant. As in LEDBAT (RFC 6817), queuing is
-//! detected by comparing an entry's commit latency with the minimum. The window grows by one entry per round,
-//! and a slow commit halves it. If a window of one is still too much, a pause is inserted between entries.
+//! detected by comparing an entry's commit latency with the minimum. The congestion window grows by one entry
+//! after a full window of timely commits, and a slow commit halves it. If a window of one is still too much,
+//! a pause is inserted between entries.
 //!
 //! Each Raft worker has its own window per tenant. The windows react to the same queues, like flows that
 //! share a link.
@@ -20,9 +21,9 @@ use std::{
 /// However slow commits are, the window admits at least 1/`ROUNDS_MAX` of the waiting groups. A group
 /// therefore waits for at most about this many commits.
 const ROUNDS_MAX: usize = 16;
-/// The pause after a small entry is measured in steps. At this maximum, it equals the commit latency limit. A
-/// timely commit removes one step and a slow commit adds `PAUSE_STEPS_IF_SLOW`, so about one in
-/// `PAUSE_STEPS_IF_SLOW` commits is slow.
+/// The maximum number of steps in the pause after a small entry. With this many steps, the pause equals the
+/// latency above which a commit counts as slow. A timely commit removes one step and a slow commit adds
+/// `PAUSE_STEPS_IF_SLOW`, so in equilibrium about one in `PAUSE_STEPS_IF_SLOW` commits is slow.
 const PAUSE_STEPS_MAX: u32 = 256;
 const PAUSE_STEPS_IF_SLOW: u32 = 32;
 /// The size limit of a small entry. Only small entries are sampled for the minimum commit latency. The pause
@@ -118,7 +119,8 @@ impl TenantWindow {
         } else if self.pause_steps > 0 {
             self.pause_steps -= 1;
         } else if !self.queue.is_empty() {
-            // Grow only while the window is the limit. Otherwise it would reach sizes that were never tested.
+            // Grow the window only while groups are waiting for room in it. Otherwise it would reach sizes
+            // that were never tested under load.
             self.timely_commits += 1;
             if self.timely_commits >= self.size {
                 (self.size, self.timely_commits) = (self.size + 1, 0);
@@ -255,7 +257,8 @@ impl Admission {
         self.windows.values_mut().find_map(|window| window.next_group(now))
     }
 
-    /// Returns the earliest end of a pause for which a group is waiting.
+    /// Returns the earliest time at which a waiting group may append, once its tenant's pause between entries
+    /// has ended.
     pub(crate) fn next_admission(&self) -> Option<Duration> {
         self.windows.values().filter_map(TenantWindow::next_admission).min()
     }

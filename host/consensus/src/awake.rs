@@ -9,8 +9,8 @@ use crate::{RaftWorkerConfig, replica::election_ticks};
 use quorate_types::GroupId;
 use std::{collections::BTreeMap, mem};
 
-/// An election timeout spans at least this many tick batches plus one tick. A leader that misses a batch is
-/// thus not considered dead, and a delayed heartbeat does not trigger a `Wake` message.
+/// An election timeout spans at least this many tick batches plus one tick. A leader whose heartbeat for one
+/// batch is lost is thus not considered dead, and a delayed heartbeat does not trigger a `Wake` message.
 const BATCHES_PER_ELECTION_MIN: usize = 3;
 
 /// The tick state of one replica.
@@ -25,7 +25,7 @@ struct TickState {
 #[derive(Default)]
 pub(crate) struct AwakeReplicas {
     replicas: BTreeMap<GroupId, TickState>,
-    /// The number of ticks so far, which determines the replicas that are due.
+    /// The number of ticks so far, which determines which replicas receive their batch of ticks next.
     tick_count: u64,
 }
 
@@ -54,7 +54,8 @@ impl AwakeReplicas {
         self.replicas.values_mut().for_each(|ticks| ticks.pending = ticks.pending.min(pending_max));
     }
 
-    /// Advances by one tick. Returns the replicas that are due, each with its number of pending ticks.
+    /// Advances by one tick. Returns the replicas that must be ticked now, each with its number of pending
+    /// ticks.
     pub(crate) fn tick(&mut self, config: &RaftWorkerConfig) -> impl Iterator<Item = (GroupId, usize)> {
         self.tick_count += 1;
         let tick_number = self.tick_count;
@@ -63,7 +64,7 @@ impl AwakeReplicas {
         self.replicas.iter_mut().filter_map(move |(group, ticks)| {
             ticks.pending += 1;
             // The group ID staggers groups that were created or woken together. The second condition covers a
-            // change of the period.
+            // change of the batching period.
             let is_due =
                 tick_number.wrapping_add(group.0).is_multiple_of(period as u64) || ticks.pending >= period;
             (is_due || !ticks.is_steady).then(|| (*group, mem::take(&mut ticks.pending)))

@@ -14,8 +14,9 @@ pub struct RaftWorkerConfig {
     pub election_timeout: Duration,
     /// The interval between a leader's heartbeats, which is also the length of a tick.
     pub heartbeat_interval: Duration,
-    /// How much earlier the first tick occurs; less than one tick. This desynchronizes nodes that start
-    /// together, because a tick causes work for all groups on all their nodes.
+    /// How much earlier than one full heartbeat interval the first tick occurs; less than the interval. This
+    /// desynchronizes nodes that start together, because a tick causes work for all groups on all their
+    /// nodes.
     pub tick_phase: Duration,
     /// How much shorter a leader lease is than the election timeout. It must exceed the clock drift between
     /// two nodes over one election timeout. A tenth of the timeout is ample for working clocks.
@@ -49,8 +50,8 @@ pub struct RaftWorkerConfig {
     pub inflight_bytes_max: usize,
     /// The maximum number of uncommitted entries per group. Further commands are queued and batched.
     pub inflight_entries_max: usize,
-    /// The tolerated queuing delay for [throttled](crate::Input::Throttle) groups. Their window shrinks when
-    /// a commit takes longer than twice the minimum latency plus this delay.
+    /// The tolerated queuing delay for [throttled](crate::Input::Throttle) groups. Their limit on entries in
+    /// flight shrinks when a commit takes longer than twice the minimum latency plus this delay.
     pub neighbor_delay_max: Duration,
     /// The maximum lag, in entries, at which a learner may become a voter.
     pub promotion_lag_entries_max: u64,
@@ -61,8 +62,9 @@ pub struct RaftWorkerConfig {
     /// The maximum bytes of entries per group that are dispatched to apply and not yet applied. Further
     /// entries stay in the log.
     pub applying_bytes_max: usize,
-    /// The maximum bytes of already dispatched and sent entries that a leader caches for members that may
-    /// still lack them. Older entries are fetched from disk on demand.
+    /// The maximum bytes of entries that a leader still caches after it has sent them and dispatched them to
+    /// the state machine, for members that may still lack them. Older entries are fetched from disk on
+    /// demand.
     pub log_cache_bytes_max: usize,
     /// The number of entries retained before a snapshot, so that a slow follower can catch up without the
     /// snapshot.

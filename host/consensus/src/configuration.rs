@@ -36,7 +36,8 @@ pub(crate) fn matches_conf_state(state: &ConfState, configuration: &Configuratio
 }
 
 /// Returns the next configuration on the way from `current`, which must not be joint, to `members`. If the
-/// node `replacing` has no replica among `members`, its priority is reserved.
+/// node `replacing` has no replica among `members`, its leader priority is reserved for a later replica on
+/// that node.
 ///
 /// # Errors
 /// Fails if the members are invalid or unchanged.
@@ -95,7 +96,7 @@ pub(crate) fn next(
     Ok(target)
 }
 
-/// A new replica inherits the priority of its predecessor on the same node.
+/// A new replica inherits the leader priority of its predecessor on the same node.
 fn inherit_node_priorities(current: &Configuration, target: &mut Configuration, replacing: Option<NodeId>) {
     let priority_on = |node: NodeId| {
         let mut on_node = current.members.iter().filter(|member| member.node == node);
@@ -113,8 +114,8 @@ fn inherit_node_priorities(current: &Configuration, target: &mut Configuration, 
     target.reserved_priority = vacant.and_then(|node| Some((node, priority_on(node)?)));
 }
 
-/// When exactly one voter replaces another, as in a drain, the new voter inherits the priority unless it has
-/// its own.
+/// When exactly one voter replaces another, as when a node is drained, the new voter inherits the old one's
+/// leader priority unless it has its own.
 fn inherit_moved_priority(current: &Configuration, target: &mut Configuration) {
     let voters_only_in = |one: &Configuration, other: &Configuration| -> Vec<ReplicaId> {
         let voters = one.members.iter().filter(|member| member.role == MemberRole::Voter);
@@ -162,7 +163,7 @@ fn check_priorities(configuration: &Configuration) -> Result<(), String> {
 pub(crate) fn change(current: &Configuration, next: &Configuration) -> ConfChangeV2 {
     let mut conf_change = ConfChangeV2::default();
     if current.is_joint() && !next.is_joint() {
-        // An empty change leaves the joint configuration.
+        // In raft-rs, an empty change means exiting the joint configuration.
         return conf_change;
     }
     if next.is_joint() {

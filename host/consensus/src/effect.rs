@@ -44,7 +44,8 @@ pub struct SnapshotTransferId {
 pub enum Effect {
     /// Writes to the group's log on disk.
     Persist(Persist),
-    /// Sends a message to the node that it names, on its [`lane`](crate::lane). The message may be lost.
+    /// Sends a message to its destination node, on the stream that [`lane`](crate::lane) selects. The message
+    /// may be lost.
     Send(RaftMessage),
     /// Transfers the snapshot that the message refers to, and delivers the message once the receiver has
     /// stored the snapshot.
@@ -110,9 +111,9 @@ pub enum Effect {
         /// The leader, if known.
         leader: Option<Member>,
     },
-    /// Sets the log time of a group that this replica leads, which determines when its timers fire. Emitted
-    /// before [`LeaderEstablished`](Self::LeaderEstablished) and after every correction. In between, the host
-    /// extrapolates it with its monotonic clock.
+    /// Sets the log time (the clock that timestamps entries) of a group that this replica leads, which
+    /// determines when its timers fire. Emitted before [`LeaderEstablished`](Self::LeaderEstablished) and
+    /// after every correction. In between, the host extrapolates it with its monotonic clock.
     SetLogTime {
         group: GroupId,
         /// The log time, in milliseconds since the Unix epoch.

@@ -13,8 +13,8 @@ pub struct Now {
     /// The time since an arbitrary fixed instant. It never decreases, and keeps advancing while the machine
     /// is suspended.
     pub monotonic: Duration,
-    /// Milliseconds since the Unix epoch; may jump. It sets a group's log time only if no voter knows that
-    /// time.
+    /// Milliseconds since the Unix epoch; may jump. It sets a group's log time (the clock that timestamps
+    /// entries) only if no voter knows the current log time.
     pub wall_ms: u64,
 }
 
@@ -113,18 +113,19 @@ pub enum GroupInput {
         /// Whether the receiving node has stored the snapshot and received the message.
         delivered: bool,
     },
-    /// A snapshot at this position is on disk. It may be sent, and the log may be compacted up to it, less a
-    /// margin. After [`Open`](Input::Open), the host also reports the newest snapshot that it finds on disk.
+    /// A snapshot at this position is on disk. It may be sent, and the log may be compacted up to it, except
+    /// for a margin of entries kept for slow followers. After [`Open`](Input::Open), the host also reports
+    /// the newest snapshot that it finds on disk.
     SnapshotTaken(LogPoint),
     /// The host can stream a snapshot at this or a later applied position without writing it to disk first.
     /// This answers [`Effect::SnapshotWanted`](crate::Effect::SnapshotWanted), but does not allow compaction.
     /// The snapshot that is sent may be newer than the one that Raft requested.
     SnapshotStreamable(LogPoint),
-    /// Delays log compaction, so that a backup can still read the entries. This hold replaces the group's
-    /// previous hold, and survives closing the replica. It does not wake the group, and does not prevent a
-    /// snapshot from the leader from replacing the log.
+    /// Places a hold on the log, which delays compaction so that a backup can still read the entries. It
+    /// replaces the group's previous hold, and survives closing the replica. It does not wake the group, and
+    /// does not prevent a snapshot from the leader from replacing the log.
     HoldLog {
-        /// The entries after this index are kept. `None` ends the hold.
+        /// The entries after this index are protected from compaction. `None` ends the protection.
         after: Option<u64>,
     },
 }
@@ -161,8 +162,9 @@ pub enum Request {
         /// Non-members first join as learners. The change is abandoned if they make no progress for thirty
         /// election timeouts or leadership is lost, and they then remain learners.
         promote_when_caught_up: bool,
-        /// The node whose replica is removed now and replaced by a later change. Its priority is reserved for the
-        /// replacement. Earlier releases drop the reservation, so this requires `Level::SAFEGUARDS`.
+        /// The node whose replica is removed now and replaced by a later change. The replica's leader
+        /// priority is reserved for the replacement. Earlier releases drop the reservation, so this requires
+        /// protocol level `Level::SAFEGUARDS`.
         replacing: Option<NodeId>,
     },
     /// Changes the leader [priorities](crate::Configuration::priorities) of the listed members, and leaves
@@ -188,7 +190,8 @@ pub enum Request {
         survivors: Vec<ReplicaId>,
         /// Whether the catalog lists the group as a range of a sharded group. The survivors may have lost the
         /// entry that made it a range, so that entry is appended again before the configuration with the new
-        /// epoch, which then fences the range.
+        /// epoch. That configuration then fences the range, so that it serves no keys that may have moved to
+        /// another range.
         is_range: bool,
     },
     /// Requests a read index: an index at which the state machine reflects every command that any replica

@@ -40,8 +40,9 @@ pub(crate) struct LogWindow {
     /// The newest entries, contiguous up to the end of the log.
     cached: VecDeque<Entry>,
     cached_bytes: usize,
-    /// For each undispatched entry that advanced the latest timestamp, its index and the previous timestamp.
-    /// If the entry is overwritten, the timestamp is rolled back.
+    /// For each entry that advanced the log's latest timestamp and is not yet dispatched to the state
+    /// machine, its index and the previous timestamp. If the entry is overwritten, the timestamp is rolled
+    /// back.
     time_undo: VecDeque<(u64, u64)>,
     /// The last index dispatched to apply. Up to it, the log is committed and its configurations are in
     /// effect.
@@ -84,7 +85,7 @@ impl LogWindow {
         }
     }
 
-    /// Caches entries that are already in the index.
+    /// Caches entries whose metadata is already in the [`LogIndex`].
     pub(crate) fn fill_cache(&mut self, entries: impl IntoIterator<Item = LogEntry>) {
         for entry in entries {
             self.cache(raft_entry(entry));
@@ -107,7 +108,7 @@ impl LogWindow {
         self.index.time_ms()
     }
 
-    /// Raises the latest timestamp to that of the applied state on which the log builds.
+    /// Raises the log's latest timestamp to that of the state machine's applied state, if that is later.
     pub(crate) fn observe_time(&mut self, time_ms: u64) {
         self.index.observe_time(time_ms);
         for (_, before) in &mut self.time_undo {
@@ -232,7 +233,8 @@ impl LogWindow {
     }
 
     /// Evicts the oldest entries while the cache exceeds `bytes_max`. Entries after `persisted` stay, because
-    /// they cannot be read back. Entries that apply still needs are retained up to `unapplied_bytes_max`.
+    /// they cannot be read back. Entries not yet dispatched to the state machine stay unless the cache also
+    /// exceeds `unapplied_bytes_max`.
     pub(crate) fn evict(
         &mut self,
         bytes_max: usize,
@@ -388,8 +390,9 @@ impl Storage for LogWindow {
             return Err(StorageError::Unavailable.into());
         }
         if !context.can_async() {
-            // raft-rs is reading committed entries, to apply them or to scan for configurations. Apply loads
-            // the payloads separately, from the cache or from disk, at its own pace.
+            // raft-rs is reading committed entries, to apply them or to scan for configurations. It needs no
+            // payloads: those are loaded separately, from the cache or from disk, as fast as the state
+            // machine applies them.
             return Ok(self.headers(low, high));
         }
         let bytes_max = max_size.into().unwrap_or(u64::MAX);

@@ -17,7 +17,7 @@ pub enum Lane {
     Append,
 }
 
-/// Returns the lane that carries `message`.
+/// Returns which of the streams between two nodes carries `message`.
 #[must_use]
 pub fn lane(message: &RaftMessage) -> Lane {
     match message.r#type() {

@@ -24,7 +24,8 @@ const READING_AGE_MAX: Duration = Duration::from_secs(10);
 pub(crate) struct Contact {
     /// When the peer's last coalesced heartbeat (`Beat`) arrived.
     last_beat_at: Duration,
-    /// The incarnation of the peer that sent the last beat, or 0 before the first beat.
+    /// The random process ID that the peer sent in its last `Beat` message, or 0 before the first one. It
+    /// changes when the peer restarts.
     incarnation: u64,
     /// The peer's wall clock, according to the recent message with the lowest latency.
     wall_clock: Option<ClockReading>,
@@ -170,9 +171,9 @@ impl Peers {
         }
     }
 
-    /// Returns the peers that need a beat in every tick, even without heartbeats of awake groups. These are
-    /// the peers that share hibernating groups and, so that clocks can be compared, those that are alive or
-    /// share the catalog.
+    /// Returns the peers that need a coalesced heartbeat (`Beat`) in every tick, even without heartbeats of
+    /// awake groups. These are the peers that share hibernating groups and, so that clocks can be compared,
+    /// those that are alive or, like this node, host a catalog replica.
     pub(crate) fn beat_targets(&self) -> impl Iterator<Item = NodeId> {
         let is_due = |peer: &Peer| peer.is_alive || peer.shares_catalog || !peer.groups.is_empty();
         self.peers.iter().filter(move |(_, peer)| is_due(peer)).map(|(node, _)| *node)
@@ -193,7 +194,8 @@ impl Peers {
             return;
         }
         // The replicas of a restarted node no longer lead, and know no leader. If the node has merely
-        // reconnected, only the groups that hibernated without it must wake.
+        // reconnected, the only groups that must wake are those that began to hibernate without the agreement
+        // of its replica.
         let woken = self.groups_on(node).filter(|(_, hibernated)| {
             let leads_there = hibernated.leader == Some(node);
             if restarted {

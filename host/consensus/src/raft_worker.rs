@@ -35,8 +35,8 @@ pub struct RaftWorker {
     peers: Peers,
     admission: Admission,
     early_messages: EarlyMessages,
-    /// The index of each group's current [`GroupInput::HoldLog`], which is applied again when its replica is
-    /// reopened.
+    /// For each group with a [`GroupInput::HoldLog`] in effect, the index after which its entries must not be
+    /// compacted. It is applied again when the group's replica is reopened.
     log_holds: BTreeMap<GroupId, u64>,
     /// The time to which the timers were last advanced, or `None` before the first step.
     ticked_at: Option<Duration>,
@@ -143,8 +143,8 @@ impl RaftWorker {
         while let Some(group) = self.admission.next_group(now.monotonic) {
             self.advance_replica(now, group, AppendAllowance::OneEntry, effects);
         }
-        // This must run after the replicas have advanced, so that a stalled disk also wakes those that have
-        // just hibernated.
+        // This must run after the replicas have been processed, so that a disk stall also wakes the replicas
+        // that began to hibernate in this step.
         self.sync_node_state(now.monotonic, ticks, effects);
         self.send_beats(now, ticks, first, effects);
     }

@@ -163,8 +163,8 @@ fn check_local_answers(observed: &Observations) -> Check {
     }
 }
 
-/// Checks that the plugin recorded the killed leader's term and a later one, in order, ending with the
-/// current term.
+/// Checks that the leader terms that the counter plugin recorded are increasing, include the killed leader's
+/// term, and end with a later term, which is the current one.
 fn check_recorded_leaders(observed: &Observations) -> Check {
     let final_state = &observed.counter.final_state;
     let terms: Vec<u64> = final_state.leaders.iter().map(|leader| leader.term).collect();

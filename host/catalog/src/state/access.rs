@@ -1,4 +1,4 @@
-//! Applies changes to tenants, tokens and the security setting, and checks tenant quotas.
+//! Applies changes to tenants, tokens and the policy for clients without a token, and checks tenant quotas.
 
 use super::{
     CatalogState,
@@ -39,7 +39,7 @@ impl NewToken {
 }
 
 impl CatalogState {
-    /// Returns the access control state: tenants, tokens and the security setting.
+    /// Returns the access control state: tenants, tokens and the policy for clients without a token.
     #[must_use]
     pub fn access(&self) -> &AccessState {
         &self.access
@@ -142,8 +142,8 @@ impl CatalogState {
         Ok((CatalogReply::Tenant(tenant), audit_text))
     }
 
-    /// Also removes the tenant's plugins, tokens and retained groups, so that a later tenant with the same
-    /// name does not inherit them.
+    /// Deletes a tenant with its plugins, its tokens and the retained data of its deleted groups, so that a
+    /// later tenant with the same name does not inherit them.
     fn delete_tenant(&mut self, name: &TenantName, time_ms: u64) -> ChangeResult {
         self.require_tenant(name)?;
         let is_own = |plugin: &PluginReference| plugin.name.tenant() == name.as_str();
@@ -255,8 +255,8 @@ impl CatalogState {
         Ok((CatalogReply::Security(*security), Some(audit_text)))
     }
 
-    /// Records that a node has persisted the security setting. This is internal bookkeeping, so it writes no
-    /// audit record.
+    /// Records that a node has persisted the security setting (the policy for clients without a token). This
+    /// is internal bookkeeping, so it writes no audit record.
     fn record_security_persisted(&mut self, node: NodeId) -> ChangeResult {
         self.require_node(node)?;
         if !self.access.is_security_persisted_by(node) {
@@ -298,7 +298,7 @@ impl CatalogState {
     ) -> Result<(), CatalogError> {
         let Some(tenant) = self.access.tenant(name.tenant()) else { return Ok(()) };
         self.check_group_count(name.tenant(), 1, replaced)?;
-        // The size of retained events is checked when retention is enabled.
+        // The quota on the size of retained events applies only while event retention is enabled.
         let applies = |name: &str| name != RETENTION_BYTES_LIMIT || limits.event_retention_ms > 0;
         for (name, max) in tenant.quotas.limits_max.iter().filter(|(name, _)| applies(name)) {
             check_quota(tenant, name, limits.get(name).unwrap_or_default(), *max)?;

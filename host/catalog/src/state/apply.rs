@@ -87,7 +87,8 @@ impl CatalogState {
         {
             self.advance_rollout_of(group.id, position.time_ms);
         }
-        // IDs must never be reused, because the previous owner may have left data on a disk.
+        // IDs must never be reused, because the group or replica that had the ID may have left data on a
+        // disk.
         let is_monotonic = self.last_group_id >= last_ids.0 && self.last_replica_id >= last_ids.1;
         assert!(
             is_monotonic,
@@ -121,7 +122,8 @@ impl CatalogState {
     }
 
     pub(super) fn append_audit_record(&mut self, mut record: AuditRecord) {
-        // Readers resume after a position, so the records of a batch of decisions must not share one.
+        // Readers of the audit log resume after a log position, so the records of a batch of placement
+        // decisions must each have a distinct position.
         if self.is_placement_enabled() {
             for last in [self.audit.newest(), self.system_audit.newest()].into_iter().flatten() {
                 if last.position.index == record.position.index {

@@ -48,7 +48,8 @@ impl CatalogState {
         Ok((CatalogReply::CatalogMembers(self.catalog_members.as_ref().clone()), Some(audit_text)))
     }
 
-    /// Makes the survivors of a recovery the only voters, and marks all other registered nodes as lost.
+    /// Makes the survivors of a recovery from quorum loss the catalog's only voters, and marks all other
+    /// registered nodes as lost.
     pub(super) fn retain_catalog_survivors(&mut self, survivors: &[Member]) {
         let mut surviving: Vec<NodeId> = survivors.iter().map(|member| member.node).collect();
         surviving.sort_unstable();

@@ -33,8 +33,8 @@ impl CatalogState {
             return Ok((CatalogReply::Level(self.level), None));
         }
         if level >= Level::PLACEMENT && !self.is_placement_enabled() {
-            // An upgraded cluster starts in advise mode, because nothing records which of its groups were
-            // placed manually.
+            // In an upgraded cluster, the placement driver starts in advise mode, where it only plans moves
+            // and drains nodes, because nothing records which groups were placed manually.
             self.start_placement(if is_new_cluster { placement_mode } else { PlacementMode::Advise });
         }
         self.level = level;

@@ -29,12 +29,14 @@ impl CatalogState {
         group.ok_or_else(|| CatalogError::RangeRequired { name: name.clone() })
     }
 
-    /// Looks up a group, a range, or the record of a sharded group.
+    /// Looks up any catalog record by name: an unsharded group, a sharded group, or one range of a sharded
+    /// group.
     pub(super) fn require_record(&self, name: &GroupName) -> Result<&Group, CatalogError> {
         self.record_named(name).ok_or_else(|| CatalogError::GroupUnknown { name: name.clone() })
     }
 
-    /// Looks up an unsharded group or the record of a sharded group, and refuses the name of a range.
+    /// Looks up an unsharded group or a sharded group as a whole. Refuses the name of a single range of a
+    /// sharded group.
     pub(super) fn require_top_level(&self, name: &GroupName) -> Result<&Group, CatalogError> {
         check_not_range(name)?;
         self.require_record(name)

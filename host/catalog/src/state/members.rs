@@ -112,7 +112,7 @@ impl CatalogState {
             } else {
                 self.require_active_node(*id)
             }?;
-            // A witness runs no plugin, so its engine does not matter.
+            // A witness runs no plugin, so its node's WebAssembly engine does not matter.
             if !group.supports_engine(&node.engine_fingerprint) && !role.is_witness() {
                 return Err(invalid_membership(format!(
                     "node {id} runs another engine ({}) than the group ({}), on which its plugin may behave \
@@ -148,8 +148,9 @@ impl CatalogState {
         if let Some(replacement) = change.replacement {
             let edit =
                 MembersEdit::Partial { add: vec![replacement], remove: Vec::new(), promote: Vec::new() };
-            // Allow the replacement even on a draining node. The driver will then move it, whereas it adds a
-            // missing replica only if the group sets a number of replicas.
+            // Allow the replacement even on a draining node, from which the placement driver will then move
+            // it. If it were omitted, the driver would add the missing replica only for a group with a
+            // configured replica count.
             let node = self.is_placement_enabled().then_some(replacement.0);
             // If the node cannot host the replacement, the group continues without it.
             audit_text = match self.change_members(&group.name, &edit, node.as_slice(), time_ms) {
@@ -205,8 +206,8 @@ impl CatalogState {
             group.placed_members().filter(lost).map(|member| member.node.to_string()).collect();
         let mut group = group.clone();
         if self.level >= Level::RELEASE_0_4 && !group.placement.is_pinned {
-            // Set the number of replicas, so that the driver restores the group's size. The driver adds no
-            // witnesses, so voters with data replace lost witnesses.
+            // Set the group's target replica count, so that the placement driver restores the group's size.
+            // The driver adds no witnesses, so voters with data replace lost witnesses.
             let voters = group.desired_members().iter().filter(|member| member.role.is_voting()).count();
             let witnesses = survivors.iter().filter(|member| member.role.is_witness()).count();
             let replicas = u32::try_from(voters.saturating_sub(witnesses)).ok();

@@ -115,16 +115,18 @@ impl CatalogState {
         Ok((CatalogReply::Group(group), Some(audit_text)))
     }
 
-    /// Whether a group repeats the upgrades and reconfigurations that a recovery has undone.
+    /// Whether a group applies upgrades and reconfigurations again if their log entries were lost in a
+    /// recovery from quorum loss.
     #[must_use]
     pub fn repeats_lost_upgrades(&self, group: &Group) -> bool {
         group.range.is_some() || self.level() >= Level::RELEASE_0_4
     }
 
-    /// Records the outcome of an activation. The group's own log is authoritative, even if the upgrade was
-    /// canceled or superseded in the meantime.
+    /// Records the outcome of the log entry that activates an upgrade. The group's own log is authoritative,
+    /// even if the upgrade was canceled or superseded in the meantime.
     ///
-    /// A former leader's report of an earlier activation may arrive late, and then only updates the history.
+    /// A former leader's report of an earlier activation may arrive late, and then only updates the upgrade
+    /// history.
     pub(super) fn record_activation(
         &mut self,
         id: GroupId,
@@ -166,8 +168,8 @@ impl CatalogState {
             push_upgrade(&mut group, upgrade);
             target
         };
-        // Do this after a plugin upgrade too: an earlier canceled reconfiguration may have been applied
-        // without being reported.
+        // Adopt the reported settings after a plugin upgrade too: an earlier canceled reconfiguration may
+        // have been applied without being reported.
         if let Some(settings) = settings.filter(|_| !is_stale) {
             adopt_settings(&mut group, settings);
         }
@@ -215,7 +217,8 @@ pub(super) fn abandon_upgrade(upgrade: &mut Upgrade, cause: &str, time_ms: u64) 
     upgrade.outcome.get_or_insert(UpgradeOutcome { index: None, time_ms, failure });
 }
 
-/// Records an upgrade as the group's newest. Drops the oldest of its kind if the history is full.
+/// Records an upgrade as the group's newest. Plugin upgrades and reconfigurations have separate history
+/// limits, and the oldest of the same kind is dropped if the limit is exceeded.
 pub(super) fn push_upgrade(group: &mut Group, upgrade: Upgrade) {
     let is_reconfiguration = upgrade.edit.is_some();
     let is_same_kind = |other: &Upgrade| other.edit.is_some() == is_reconfiguration;

@@ -111,8 +111,8 @@ fn roles_permit_only_their_actions_in_their_tenant() {
             .allow(&caller(Principal::Token(TokenId(token))), action, group(name), &AuthContext::default())
             .is_ok()
     };
-    // Each row has an action, the weakest tenant token that may perform it (9 for none), and whether an
-    // operator may.
+    // Each row has an action, the ID of the least privileged tenant token that may perform it (9 for none),
+    // and whether an operator may.
     for (action, weakest, operator) in [
         (Action::Query, 1, false),
         (Action::Submit, 2, false),

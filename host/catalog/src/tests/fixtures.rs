@@ -151,7 +151,8 @@ pub(super) fn remove_node(node: u64) -> Change {
     Change::RemoveNode { node: NodeId(node) }
 }
 
-/// Raises the level to the highest that this release supports, on behalf of these nodes.
+/// Returns a change that raises the cluster's protocol level to the highest that this release supports, and
+/// lists these nodes as supporting it.
 pub(super) fn raise_level(supported_by: &[u64]) -> Change {
     Change::RaiseLevel {
         level: Level::SUPPORTED_MAX,

@@ -66,7 +66,7 @@ fn readded_replica_keeps_its_id_if_not_yet_removed() {
         [edit_members("acme/a", &[], &[3], &[]), edit_members("acme/a", &learners(&[3]), &[], &[])],
     );
     assert_eq!(pending_change(&state).desired[2], member(3, 3, MemberRole::Learner));
-    // The same holds for a replica that was still joining.
+    // A replica that was still joining also keeps its ID when it is removed and added again.
     apply_all(
         &mut state,
         [edit_members("acme/a", &voters(&[4]), &[], &[]), edit_members("acme/a", &[], &[4], &[])],

@@ -98,7 +98,7 @@ fn every_group_limit_is_encoded() {
         panic!("expected CreateGroup")
     };
     let defaults = create.limits.expect("limits");
-    // An omitted limit would be 0, and none of these limits is 0.
+    // An omitted limit would be encoded as 0, so check that no limit is 0.
     for field in format!("{defaults:?}").split(',') {
         assert!(!field.trim_end_matches([' ', '}']).ends_with(": 0"), "{field}");
     }

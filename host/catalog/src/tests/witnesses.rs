@@ -102,7 +102,7 @@ fn witness_needs_no_plugin_or_matching_engine() {
         matches!(&instructions[..], [Instruction::Create { group, replica: ReplicaId(3) }] if group.id == GroupId(1)),
         "{instructions:?}"
     );
-    // Every node is a source of plugins, including one that only has a witness.
+    // A plugin's file may be fetched from any other node, including one that hosts only a witness.
     let inventory =
         NodeInventory { engine_fingerprint: super::fixtures::ENGINE.into(), ..NodeInventory::default() };
     apply_all(

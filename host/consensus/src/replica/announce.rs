@@ -58,7 +58,8 @@ impl Replica {
         }
         self.resolve_transfer(current.leader, effects);
         if current.established && !(same_term && previous.established) {
-            // A crash must not be able to undo the vote of an established leader.
+            // A leader is reported as established only once its own vote is durable, so that a crash cannot
+            // undo the vote.
             assert_eq!(
                 current.visible_role,
                 Role::Leader,

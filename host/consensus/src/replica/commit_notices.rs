@@ -30,8 +30,8 @@ impl CommitNotices {
 }
 
 impl Replica {
-    /// Records that this tick's heartbeats carry the commit index. Separate commit notices in addition would
-    /// be sent by all busy groups at the same instant.
+    /// Records that this tick's heartbeats carry the commit index, so that no separate commit notice (an
+    /// empty append) follows. Otherwise all busy groups would send such a notice at the same instant.
     pub(super) fn tick_commit_notices(&mut self) {
         let is_leader = self.is_leader();
         let (committed, notices) = (self.raw_node.raft.raft_log.committed, &mut self.commit_notices);
@@ -48,7 +48,8 @@ impl Replica {
         if !is_leader || committed <= notices.notified_commit {
             return false;
         }
-        // The catalog's commit notices are not rate limited, because nodes act on its entries.
+        // For the catalog, the empty appends that announce the commit index are not rate limited, because
+        // nodes act on its entries.
         let is_notice_due = !notices.notified_this_tick && committed > notices.heartbeat_commit;
         let is_idle = committed == raft.raft_log.last_index() && (is_catalog || is_notice_due);
         if !is_idle && !notices.has_waiting_read {

@@ -46,7 +46,7 @@ impl DiskState {
         self.held_messages.shrink_to_fit();
     }
 
-    /// Whether there are no pending writes and no held messages.
+    /// Whether there are no pending writes and no messages waiting for a write to become durable.
     pub(crate) fn is_empty(&self) -> bool {
         self.pending.is_empty() && self.held_messages.is_empty()
     }

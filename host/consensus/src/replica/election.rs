@@ -11,11 +11,11 @@ pub(crate) struct ElectionTimer {
     seed: u64,
     replica: u64,
     timeout_ticks_min: usize,
-    /// The failed campaigns since there was last a leader. Each changes the random timeout, or two replicas
-    /// could split the vote forever.
+    /// The number of failed campaigns since there was last a leader. Each one changes the random timeout;
+    /// otherwise two replicas could split the vote forever.
     attempts: u64,
     early_campaign: Option<EarlyCampaign>,
-    /// The minimum priority that a replica needs in order to campaign.
+    /// The minimum leader priority that a replica needs in order to campaign.
     priority_threshold: u32,
     /// The ticks for which this replica has deferred its campaign since `priority_threshold` was last
     /// lowered.
@@ -88,8 +88,9 @@ impl ElectionTimer {
         self.attempts += 1;
     }
 
-    /// Whether to make the first early attempt, which does not wait for a tick. A replica that has seen a
-    /// later term skips it, because it may have granted a lease to that term's leader.
+    /// Whether to start a new group's first campaign, which waits for neither the election timeout nor a
+    /// tick. A replica that has seen a later term skips it, because it may have granted a lease to that
+    /// term's leader.
     pub(crate) fn is_first_attempt_due(&mut self, term: u64, has_leader: bool) -> bool {
         self.early_campaign.as_ref().is_some_and(|early| early.attempts_left == EARLY_ATTEMPTS)
             && self.tick_early_campaign(term, has_leader)
@@ -104,7 +105,8 @@ impl ElectionTimer {
         self.early_campaign = Some(EarlyCampaign { term, ticks_left: 1, attempts_left: EARLY_ATTEMPTS });
     }
 
-    /// Advances the early campaign schedule by one tick, and returns whether to campaign now.
+    /// Advances by one tick the schedule on which a new group campaigns before its election timeout, and
+    /// returns whether to campaign now.
     pub(crate) fn tick_early_campaign(&mut self, term: u64, has_leader: bool) -> bool {
         const RETRY_TICKS: u32 = 2;
         let Some(early) = &mut self.early_campaign else { return false };

@@ -24,7 +24,7 @@ const SLEW_INTERVAL: Duration = Duration::from_secs(1);
 /// instant.
 const CORRECTION_MIN: Duration = Duration::from_millis(10);
 
-/// A replica's estimate of its group's log time.
+/// A replica's estimate of its group's log time: the clock with which the leader timestamps entries.
 #[derive(Default)]
 pub(super) struct GroupTime {
     /// The log time. `None` until the replica learns it from a leader or voter, or initializes it as the
@@ -32,10 +32,10 @@ pub(super) struct GroupTime {
     current: Option<ClockReading>,
     /// The latest timestamp in the log, extrapolated from when it was first seen.
     last_timestamp: ClockReading,
-    /// On the leader, the end of the period in which a time initialized from wall clocks may still be
-    /// stepped.
+    /// On the leader, the end of the period in which a log time that was initialized from wall clocks may
+    /// still be corrected by a jump instead of gradually.
     provisional_until: Option<Duration>,
-    /// On the leader, the time last reported to the host, which extrapolates it.
+    /// On the leader, the log time last reported to the host, which extrapolates it.
     reported: ClockReading,
 }
 
@@ -59,35 +59,36 @@ impl GroupTime {
         }
     }
 
-    /// Adopts the leader's time, but no less than the latest timestamp. Otherwise timestamps would stand
-    /// still under this replica's leadership until the time had caught up.
+    /// Adopts the leader's log time, but no less than the latest entry's timestamp. Otherwise, if this
+    /// replica became the leader, its timestamps would stand still until the log time had caught up.
     fn adopt_leader_time(&mut self, time_ms: u64, now: Duration) {
         let time = Duration::from_millis(time_ms).max(self.last_timestamp.value());
         self.current = Some(ClockReading::new(time, now));
         self.provisional_until = None;
     }
 
-    /// Adopts the time from a vote response, if the time is unknown or still provisional.
+    /// Adopts the log time from a vote response, if this replica's log time is unknown, or was so recently
+    /// initialized from wall clocks that it is still provisional.
     fn adopt_voter_time(&mut self, time_ms: u64, now: Duration) {
         if self.current.is_none() || self.provisional_until.is_some() {
             self.adopt_leader_time(time_ms, now);
         }
     }
 
-    /// Initializes an unknown time from the wall clocks, but not below the latest timestamp.
+    /// Initializes an unknown log time from the wall clocks, but not below the latest entry's timestamp.
     fn initialize(&mut self, wall: Duration, now: Duration, provisional_until: Duration) {
         self.current = Some(ClockReading::new(wall.max(self.last_timestamp.at(now)), now));
         self.provisional_until = Some(provisional_until);
     }
 
-    /// Whether the leader should compare the time with the wall clocks now.
+    /// Whether the leader should compare its log time with the wall clocks now.
     fn is_adjustment_due(&self, now: Duration) -> bool {
         let elapsed = self.current.map(|current| now.saturating_sub(current.read_at()));
         self.provisional_until.is_some() || elapsed.is_some_and(|elapsed| elapsed >= SLEW_INTERVAL)
     }
 
-    /// Adjusts the leader's time toward the wall clock time `wall`: by a step while it is provisional, and by
-    /// slewing afterward.
+    /// Adjusts the leader's log time toward the wall clock time `wall`: by a jump shortly after it was
+    /// initialized from wall clocks, and gradually afterward.
     fn adjust(&mut self, wall: Duration, now: Duration) {
         let Some(current) = self.current else { return };
         let time = current.at(now);
@@ -104,7 +105,7 @@ impl GroupTime {
             Some(ClockReading::new(wall.clamp(time.saturating_sub(slew_max), time + slew_max), now));
     }
 
-    /// Whether the time deviates from the host's extrapolation of the last report.
+    /// Whether the log time deviates from what the host extrapolates from the value last reported to it.
     fn deviates_from_reported(&self, now: Duration) -> bool {
         let reported = self.reported.at(now);
         self.current.is_some_and(|current| current.at(now).abs_diff(reported) >= CORRECTION_MIN)
@@ -114,8 +115,8 @@ impl GroupTime {
 impl Replica {
     /// Returns the timestamp for an entry that this leader appends now.
     pub(super) fn next_timestamp_ms(&mut self, peers: &Peers) -> u64 {
-        // During resharding, the entry that adopts a slice can be timestamped ahead of the log time, and may
-        // still be in the unstable log of raft-rs.
+        // During resharding, an entry that receives keys from another range can be timestamped ahead of this
+        // group's log time, and may still be in the unstable log of raft-rs.
         let unstable = self.raw_node.raft.raft_log.unstable_entries().iter();
         let unstable_ms = unstable.rev().find_map(|entry| EntryBody::peek_time_ms(&entry.data));
         let last_ms = self.raw_node.store().time_ms().max(unstable_ms.unwrap_or(0));
@@ -155,7 +156,7 @@ impl Replica {
         }
     }
 
-    /// Reports the log time to the host, which fires timers by it.
+    /// Reports the log time to the host, which uses it to decide when timers fire.
     pub(super) fn report_time(&mut self, peers: &Peers, effects: &mut Vec<Effect>) {
         let time_ms = self.next_timestamp_ms(peers);
         self.group_time.reported = ClockReading::new(Duration::from_millis(time_ms), self.now);
@@ -202,7 +203,7 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    /// Returns a time that a leader initialized from the wall clock `wall_ms` at the monotonic time 1 s.
+    /// Returns a log time that a leader initialized from the wall clock `wall_ms` at the monotonic time 1 s.
     fn initialized(wall_ms: u64) -> GroupTime {
         let mut time = GroupTime::default();
         time.initialize(ms(wall_ms), ms(1_000), ms(2_000));

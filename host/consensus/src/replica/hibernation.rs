@@ -15,8 +15,8 @@ use crate::{Effect, GroupInput, RaftMessage, RaftMessageType, peers::Peers};
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 use raft::StateRole;
 
-/// Divides the idle time before a new group's first hibernation if its Raft worker has so many awake replicas
-/// that ticks are batched.
+/// The factor by which the idle time before a new group's first hibernation is shortened if its Raft worker
+/// has so many awake replicas that ticks are batched.
 const EXPEDITED_DIVISOR: u32 = 10;
 
 #[derive(Default)]
@@ -24,7 +24,7 @@ pub(super) struct Hibernation {
     is_hibernating: bool,
     /// Whether the replica bootstrapped its group in this process, and has not hibernated since.
     is_new: bool,
-    /// Whether the idle time is divided by [`EXPEDITED_DIVISOR`].
+    /// Whether the idle time required before hibernation is divided by [`EXPEDITED_DIVISOR`].
     is_expedited: bool,
     /// On the leader, the number of consecutive idle ticks.
     idle_ticks: usize,
@@ -46,8 +46,8 @@ pub(crate) struct HibernatedGroup {
     pub(crate) other_nodes: Vec<NodeId>,
     /// The nodes among `other_nodes` whose members do not vote.
     pub(crate) learner_nodes: Vec<NodeId>,
-    /// On the leader, the nodes among `other_nodes` whose members have not agreed because the node seemed
-    /// dead.
+    /// On the leader, the nodes among `other_nodes` whose members have not agreed to hibernate because the
+    /// node seemed dead.
     pub(crate) absent_nodes: Vec<NodeId>,
 }
 
@@ -73,8 +73,8 @@ pub(crate) fn wakes_group(event: &GroupInput) -> bool {
 
 impl Hibernation {
     /// Returns the state of a newly opened replica. A replica of an existing group hibernates until it
-    /// receives input or is dequeued to wake, so that a node that restarts with thousands of groups does not
-    /// tick them or campaign for them all at once.
+    /// receives input or reaches the front of the wake queue, so that a node that restarts with thousands of
+    /// groups does not tick them or campaign for them all at once.
     pub(super) fn on_open(is_hibernating: bool, is_new: bool) -> Self {
         Self { is_hibernating, is_new, ..Self::default() }
     }
@@ -115,7 +115,7 @@ impl Replica {
     pub(crate) fn is_woken_by(&self, message: &RaftMessage) -> bool {
         match message.r#type() {
             RaftMessageType::Heartbeat | RaftMessageType::HeartbeatResponse => !message.sleep,
-            // A removed replica may send `Wake` forever.
+            // Only current members may wake the leader, because a removed replica may send `Wake` forever.
             RaftMessageType::Wake => {
                 self.configuration.member(ReplicaId(message.from_replica)).is_some() && self.is_leader()
             }
@@ -227,7 +227,7 @@ impl Replica {
         let ticks = self.hibernation.idle_ticks;
         let (before, idle) = (idle_for(ticks - 1), idle_for(ticks));
         self.hibernation.is_proposed = idle >= hibernate_after;
-        // Emitted once per idle period.
+        // `HibernationImminent` is emitted once per idle period, halfway to hibernation.
         if before < hibernate_after / 2 && idle >= hibernate_after / 2 {
             effects.push(Effect::HibernationImminent { group: self.group });
         }
@@ -307,8 +307,8 @@ impl Replica {
         }
     }
 
-    /// Decides, before a follower responds, whether it hibernates. It does not agree while it has pending
-    /// work.
+    /// Decides whether a follower accepts its leader's proposal to hibernate, before it responds to the
+    /// heartbeat. It does not accept while it has pending work.
     pub(super) fn decide_to_hibernate(&mut self) {
         if self.is_leader() {
             return;

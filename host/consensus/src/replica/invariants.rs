@@ -18,7 +18,8 @@ impl Replica {
         let committed = self.raw_node.raft.raft_log.committed;
         let before = self.checked_commit;
         assert!(committed >= before, "the commit index moved back from {before} to {committed}");
-        // This replica may have learned of commits in earlier terms before it was elected.
+        // Check only commits in the current term: this replica may have learned of commits in earlier terms
+        // before it was elected.
         let is_current_term =
             || self.raw_node.raft.raft_log.term(committed).is_ok_and(|term| term == self.raw_node.raft.term);
         if committed > before && self.is_leader() && is_current_term() {
@@ -40,7 +41,7 @@ impl Replica {
         total == 0 || holders > total / 2
     }
 
-    /// Asserts that `entry` is the next entry to dispatch, and that it matches the log.
+    /// Asserts that `entry` is the next entry to dispatch to the state machine, and that it matches the log.
     pub(super) fn check_dispatch(&self, entry: &LogEntry) {
         let next = self.apply_progress.dispatched + 1;
         assert!(

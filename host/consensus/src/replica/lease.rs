@@ -49,7 +49,7 @@ impl Lease {
         Self { promised_until, ..Self::default() }
     }
 
-    /// Discards the acknowledgments, such as after a change of term or leader.
+    /// Discards the heartbeat acknowledgments, such as after a change of term or leader.
     pub(super) fn reset(&mut self) {
         self.acks.clear();
     }
@@ -134,8 +134,8 @@ impl Replica {
     pub(super) fn may_vote(&self, message: &Message) -> bool {
         let is_request =
             matches!(message.get_msg_type(), MessageType::MsgRequestVote | MessageType::MsgRequestPreVote);
-        // A request from an earlier term is rejected anyway, and the rejection tells the sender the current
-        // term.
+        // A vote request from an earlier term is let through: it is rejected anyway, and the rejection tells
+        // the sender the current term.
         !is_request
             || message.term < self.raw_node.raft.term
             || message.context == CAMPAIGN_TRANSFER

@@ -100,7 +100,8 @@ pub(crate) struct Replica {
     disk: DiskState,
     apply_progress: ApplyProgress,
     pending_restore: Option<PendingRestore>,
-    /// A snapshot message that is deferred until the dispatched entries have been applied.
+    /// A snapshot message that is deferred until the state machine has applied all entries already dispatched
+    /// to it.
     deferred_snapshot: Option<Box<Message>>,
     snapshot_transfers: Vec<snapshot_transfers::InFlightSnapshot>,
     stall: stall::StallDetector,
@@ -288,7 +289,8 @@ impl Replica {
             && !self.is_campaign_blocked()
             && !self.is_witness
         {
-            // This fails while a committed configuration is unapplied. The election timeout retries it.
+            // Campaigning fails while a committed configuration is unapplied. It is then retried after the
+            // election timeout.
             let _ = self.raw_node.campaign();
         }
     }

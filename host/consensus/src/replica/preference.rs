@@ -56,8 +56,8 @@ impl Replica {
     /// responsive, has the whole log, and its state machine is not lagging.
     pub(super) fn preferred_leader(&self) -> Option<ReplicaId> {
         if self.is_disk_stalled {
-            // Clients are blocked, so accept the best available voter. The transfer first sends it the
-            // entries that it lacks.
+            // The stalled disk blocks all clients, so accept the best available voter even if it lags. The
+            // leadership transfer first sends it the entries that it lacks.
             return self.successor().filter(|voter| self.is_responsive(*voter));
         }
         let has_equal_priorities =
@@ -90,7 +90,8 @@ impl Replica {
             || self.transfer.is_some()
             || !(is_due || (must_not_lead && self.preference.attempts == 0))
             || !self.raw_node.raft.commit_to_current_term()
-            // A leader with a stalled disk never sees a pending membership change complete.
+            // A pending membership change delays the leadership transfer, unless the disk has stalled: this
+            // leader would then never see the change complete.
             || (self.raw_node.raft.has_pending_conf() && !self.is_disk_stalled)
         {
             return;

@@ -8,7 +8,8 @@ use std::{collections::VecDeque, mem, time::Duration};
 
 /// The overhead charged for each queued command, so that empty commands also count toward the limit.
 const COMMAND_OVERHEAD_BYTES: usize = 64;
-/// The maximum number of queued control entries (`Order`).
+/// The maximum number of queued control entries (`Order`), which carry administrative operations instead of
+/// commands.
 const WAITING_ORDERS_MAX: usize = 64;
 /// The nominal size of a control entry, for refusals that report bytes.
 const ORDER_BYTES: usize = 64;
@@ -187,8 +188,8 @@ impl Proposals {
             return Some(PackedEntry { body: body.stamped(time_ms), requests: Vec::new(), bytes: 0 });
         }
         if let Some((request, order)) = self.orders.pop_front() {
-            // A key's log time must increase when it moves between ranges, however far apart their clocks
-            // are.
+            // When keys move here from another range, timestamp the entry later than the source range's time.
+            // The time that a key observes must increase, however far apart the ranges' clocks are.
             let time_ms =
                 order.slice_part().map_or(time_ms, |part| time_ms.max(part.slice.time_ms.saturating_add(1)));
             let body = EntryBody::Order { time_ms, order };
@@ -198,7 +199,7 @@ impl Proposals {
     }
 
     /// Returns the number of entries over which the commands in flight are spread: the commit latency divided
-    /// by its processing time, which is the latency less the network round trip. Commands thus queue while
+    /// by the processing time, which is that latency minus the network round trip. Commands thus queue while
     /// nodes are busy, but not because of network delay.
     fn pipeline_depth(&self, config: &RaftWorkerConfig) -> usize {
         let processing_time = self.commit_latency.saturating_sub(self.round_trip);
@@ -209,7 +210,8 @@ impl Proposals {
         usize::try_from(depth).unwrap_or(usize::MAX).min(depth_max).max(1)
     }
 
-    /// Marks the queued commands as overdue, so that they no longer wait for the apply backlog.
+    /// Marks the queued commands as overdue, so that the state machine's backlog no longer delays packing
+    /// them into an entry.
     pub(crate) fn tick(&mut self) {
         self.is_overdue = true;
     }
@@ -244,7 +246,7 @@ impl Proposals {
             } else {
                 EntryBody::commands_bytes_max(count + 1, bytes)
             };
-            // A command that is larger than an entry is packed alone.
+            // A command that exceeds the entry size limit gets an entry of its own.
             if count > 0 && entry_bytes > config.entry_bytes_max {
                 break;
             }

@@ -111,7 +111,7 @@ impl Replica {
     }
 
     /// Whether this leader's commit index is recent enough for linearizable reads: it has committed an entry
-    /// in its term, and is not recovering a range.
+    /// in its term, and is not recovering a range of a sharded group from quorum loss.
     pub(super) fn may_confirm_reads(&self) -> bool {
         self.raw_node.raft.commit_to_current_term() && !self.is_recovering_range()
     }
@@ -210,7 +210,8 @@ impl Replica {
         }
     }
 
-    /// Sends the appends that no longer need to be held back from witnesses.
+    /// Sends to witnesses the appends that were held back until the data voters had their entries, and that
+    /// may now be sent.
     fn send_released_appends(&mut self, effects: &mut Vec<Effect>) {
         for message in self.take_released_appends() {
             self.send_message(message, effects);
@@ -380,8 +381,8 @@ impl Replica {
 
     fn evict_cached_entries(&mut self) {
         let persisted = self.raw_node.raft.raft_log.persisted;
-        // Entries not yet sent to a follower are retained like those not yet dispatched to apply. Reading
-        // them back from disk would delay both.
+        // Entries not yet sent to a follower stay cached, like those not yet dispatched to the state machine.
+        // Reading them back from disk would delay replication or applying.
         let dispatched = self.apply_progress.dispatched.min(self.sent_to_all_replicating());
         let (bytes_max, unapplied_max) = (self.config.log_cache_bytes_max, self.config.applying_bytes_max);
         let unneeded = dispatched.min(persisted).min(self.matched_by_all());

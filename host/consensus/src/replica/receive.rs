@@ -114,8 +114,8 @@ impl Replica {
         }
         match message.get_msg_type() {
             MessageType::MsgSnapshot if self.pending_restore.is_some() => return,
-            // Apply may still need entries that the snapshot replaces: a memory machine that traps is rebuilt
-            // from the log.
+            // Defer the snapshot, because applying may still need the entries that it replaces: after a trap,
+            // a plugin's in-memory state is rebuilt from the log.
             MessageType::MsgSnapshot if self.apply_progress.applied < self.apply_progress.dispatched => {
                 // A newer snapshot replaces a deferred one.
                 let point = self.deferred_snapshot.replace(Box::new(message)).as_deref().map(snapshot_point);
@@ -165,7 +165,8 @@ impl Replica {
         }
     }
 
-    /// Passes entries that were read from disk to apply, and to the sends that were waiting for them.
+    /// Passes entries that were read from disk to the state machine, and to the append messages that were
+    /// waiting for them.
     pub(super) fn on_fetched(&mut self, first: u64, entries: Vec<LogEntry>) -> Result<(), ReplicaFault> {
         let found = !entries.is_empty();
         let entries = self.raw_node.store().matching_prefix(first, entries);

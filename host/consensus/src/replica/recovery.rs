@@ -211,8 +211,8 @@ impl Replica {
         self.append_configuration(&next, Some(request)).is_ok()
     }
 
-    /// Whether this replica is recovering a range of a sharded group. Until the new epoch fences the range,
-    /// it may hold keys that have moved to another range.
+    /// Whether this replica is recovering a range of a sharded group. Until the new recovery epoch stops the
+    /// range from serving requests, it may hold keys that have moved to another range.
     pub(super) fn is_recovering_range(&self) -> bool {
         self.recovery.as_ref().is_some_and(|recovery| recovery.is_range)
     }
@@ -269,9 +269,9 @@ impl Replica {
     ) -> Result<bool, ReplicaFault> {
         let local_epoch = self.configuration.epoch;
         if message.r#type() == RaftMessageType::Superseded {
-            // A joining replica that has received nothing yet has no epoch and no data that could be
-            // obsolete. It most likely belongs to the later epoch, and the sender has not learned of it yet
-            // or has already seen its removal.
+            // Ignore `Superseded` on a joining replica that has received nothing yet: it has no epoch and no
+            // data that could be obsolete. It most likely belongs to the later epoch, and the sender either
+            // has not learned of this replica yet or has already seen its removal.
             let holds_nothing = self.configuration.members.is_empty();
             if message.epoch > local_epoch && !holds_nothing {
                 return Err(ReplicaFault(format!(

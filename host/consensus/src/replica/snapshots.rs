@@ -82,7 +82,8 @@ impl Replica {
         log.offer_snapshot(restoring.point);
     }
 
-    /// Offers a new snapshot to followers, and compacts the log up to it, less a margin.
+    /// Offers a new snapshot to followers, and compacts the log up to it, except for a margin of entries kept
+    /// for slow followers.
     pub(super) fn on_snapshot_taken(&mut self, point: LogPoint, effects: &mut Vec<Effect>) {
         // A snapshot covers only applied and thus committed entries, so compacting up to it loses nothing.
         let applied = self.apply_progress.applied;
@@ -102,8 +103,8 @@ impl Replica {
         }
     }
 
-    /// Prevents the compaction of entries after the index `after`, or lifts that hold if it is `None`.
-    /// Compacts the entries that only the previous hold retained.
+    /// Prevents the compaction of entries after the index `after`, or allows it again if `after` is `None`.
+    /// Compacts the entries that were kept only because of the previous call.
     pub(crate) fn hold_log(&mut self, after: Option<u64>, effects: &mut Vec<Effect>) {
         self.log_held_after = after;
         if self.held_log_bytes > 0 {

@@ -68,7 +68,8 @@ impl Replica {
             && self.transfer.is_none()
             && self.promotion.is_none()
             && self.recovery.is_none()
-            // With witnesses, the leader checks in every tick which voters are in sync.
+            // In a group with witnesses, the leader must check in every tick which data voters keep up with
+            // its log.
             && !self.configuration.members.iter().any(|member| member.role.is_witness())
     }
 
@@ -98,13 +99,15 @@ impl Replica {
         self.raw_node.raft.set_randomized_election_timeout(timeout);
         let would_campaign = !self.is_leader() && self.raw_node.raft.election_elapsed + 1 >= timeout;
         if would_campaign && self.lease.forbids_vote(self.now) {
-            // The timeout has expired in ticks but not by the clock, because the Raft worker was delayed.
+            // The election timeout has expired in ticks but not by the clock, because the Raft worker was
+            // delayed, so do not campaign yet.
             return;
         }
         if has_leader && !would_campaign {
             self.election.reset(self.configuration.highest_priority());
         } else if would_campaign && (self.is_witness || !self.election.may_campaign(self.own_priority())) {
-            // Hold the raft-rs election timer at a value at which this voter grants votes to others.
+            // This voter must not campaign now. Keep its raft-rs election timer at or above the minimum
+            // timeout, so that it still grants votes to others.
             let raft = &mut self.raw_node.raft;
             raft.election_elapsed = raft.election_elapsed.max(election_ticks);
             return;

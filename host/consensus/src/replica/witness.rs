@@ -29,10 +29,10 @@ const COMMITTED_ENTRIES_MAX: u64 = 1_024;
 pub(super) struct WitnessReplication {
     /// The appends that are held back from each witness, in order.
     held_appends: BTreeMap<ReplicaId, VecDeque<Message>>,
-    /// The ticks since a held append was last released.
+    /// The number of ticks since an append that was held back from a witness was last sent.
     held_ticks: usize,
-    /// The data voters that, at some tick, had the log as of the previous tick, and have not fallen behind
-    /// since.
+    /// The data voters that keep up with the log. A voter is added at a tick if it has every entry that the
+    /// leader had at the previous tick, and is removed when it falls behind.
     in_sync: BTreeSet<ReplicaId>,
     /// The last index at the previous tick.
     previous_last_index: u64,
@@ -244,7 +244,7 @@ impl Replica {
         }
     }
 
-    /// Removes and returns the held appends that may now be sent.
+    /// Removes and returns the appends that were held back from witnesses and may now be sent.
     pub(super) fn take_released_appends(&mut self) -> Vec<Message> {
         if self.witnesses.held_appends.is_empty() {
             return Vec::new();
@@ -297,7 +297,8 @@ impl Replica {
         }
     }
 
-    /// Removes the voters on an unreachable node from the in-sync set.
+    /// Removes the voters on an unreachable node from the in-sync set, so that appends to witnesses no longer
+    /// wait for their acknowledgments.
     pub(super) fn mark_out_of_sync(&mut self, node: NodeId) {
         let unreachable_voters: Vec<ReplicaId> =
             self.data_voters().filter(|voter| voter.node == node).map(|voter| voter.replica).collect();

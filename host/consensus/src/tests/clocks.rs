@@ -85,7 +85,7 @@ fn hibernating_leader_with_stalled_disk_transfers_once_a_followers_clock_is_fixe
     );
     cluster.wait_for_answer(id);
     cluster.run_ms(1_000);
-    // A write of another group reveals that the disk has stalled.
+    // Create another group, whose log write reveals that the disk has stalled.
     cluster.stuck_disks.insert(NodeId(leader));
     cluster.create(quorate_types::GroupId(99), &super::cluster::voters([leader]));
     cluster.run_ms(30_000);

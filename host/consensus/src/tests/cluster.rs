@@ -75,7 +75,7 @@ pub(super) struct Cluster {
     pub(super) raft_workers: BTreeMap<NodeId, usize>,
     /// The Raft workers that are not stepped, by node and index, with their queued inputs.
     pub(super) stuck_raft_workers: BTreeMap<(NodeId, usize), Vec<Input>>,
-    /// The total number of steps of all non-primary Raft workers.
+    /// The total number of steps of all Raft workers other than each node's first (primary) one.
     pub(super) secondary_steps: usize,
     /// The nodes that emulate an earlier release, which neither sends nor receives log time and wall clocks.
     pub(super) nodes_without_log_time: BTreeSet<NodeId>,

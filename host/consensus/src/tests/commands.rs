@@ -301,7 +301,7 @@ fn former_leader_answers_commands_that_still_commit() {
     lone.step_and_persist(vec![propose(1, 1)]);
     let last = lone.status().last;
     let term = last.term + 1;
-    // The new leader has the entry.
+    // The new leader also has the entry with the command, and commits it.
     let more = append(2, term, last, &[EntryBody::Empty], last.index + 1);
     let effects = lone.step_and_persist(vec![Input::Message(more)]);
     let requests = effects.iter().filter_map(|effect| match effect {
@@ -413,7 +413,8 @@ fn commands_wait_during_a_leadership_transfer() {
     assert_eq!(sent_types(&effects), [RaftMessageType::TimeoutNow]);
     let effects = lone.step_and_persist(vec![propose(1, 1)]);
     assert!(effects.is_empty(), "{effects:?}");
-    // The target does not take over, so this leader resumes after an election timeout.
+    // The target of the leadership transfer never becomes the leader, so this leader resumes after an
+    // election timeout.
     let mut effects = Vec::new();
     for _ in 0..12 {
         let heartbeat_response = |replica| RaftMessage {

@@ -108,8 +108,8 @@ fn leader_commits_before_its_own_write_but_applies_only_after_it() {
 
 #[test]
 fn sole_voter_sends_nothing_before_its_term_is_durable() {
-    // A sole voter needs no votes, so nothing else delays it. If it forgot its term, it could lead in that
-    // term twice.
+    // A sole voter needs no votes, so only the write of its term delays its messages. If it forgot its term
+    // in a crash, it could lead in that term twice.
     let learner = Member { replica: ReplicaId(2), node: NodeId(2), role: MemberRole::Learner };
     let mut members = voters([1]);
     members.push(learner);

@@ -68,8 +68,8 @@ fn leader_announces_imminent_hibernation_once_per_idle_period() {
         let body = EntryBody::ComputeDigest { time_ms: 0 };
         cluster.input(NodeId(leader), Input::group(GROUP, GroupInput::ProposeEntry(body)));
         wait_for_hibernation(&mut cluster, &[1, 2, 3]);
-        // One announcement for the idle period that the entry ended, and one for the period that led to
-        // hibernation.
+        // One `HibernationImminent` for the idle period that was interrupted by the proposed entry, and one
+        // for the period that led to hibernation.
         assert_eq!(announcements(&cluster), [NodeId(leader); 2]);
         cluster.run_ms(60_000);
         assert_eq!(announcements(&cluster).len(), 2, "a hibernating leader announces nothing");

@@ -90,7 +90,7 @@ fn unsent_entries_of_a_slow_follower_stay_cached() {
         lone.step_and_persist(vec![Input::Message(answers[0].clone())]);
         lone.step(vec![Input::group(GROUP, GroupInput::Applied { index: lone.status().commit })]);
     }
-    // Replica 3 acknowledges two entries, which opens its window.
+    // Replica 3 acknowledges two entries, which makes room in its window of in-flight appends.
     answers[1].index += 2;
     let effects = lone.step(vec![Input::Message(answers[1].clone())]);
     assert!(!appends(&effects, 3).is_empty(), "{effects:?}");

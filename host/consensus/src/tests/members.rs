@@ -261,7 +261,8 @@ fn responsive_member_is_always_recently_active() {
 
 #[test]
 fn voter_learns_a_membership_commit_from_a_stale_rejection() {
-    // See `Replica::learn_commit` for the livelock that this prevents.
+    // See `Replica::learn_commit` for the livelock that would occur if the voter ignored the commit index in
+    // a rejection from an earlier term.
     let mut lone = LoneReplica::new(2);
     let joint =
         crate::Configuration { outgoing: voters([1, 2]), ..crate::Configuration::new(voters([1, 3])) };

@@ -51,7 +51,8 @@ fn highest_priority_survivor_becomes_leader() {
         cluster.crash(NodeId(1));
         let before = cluster.now;
         assert_eq!(cluster.wait_for_leader_excluding(&[1]), 3, "seed {seed}");
-        // Allow up to two election timeouts, plus one for the priority threshold to decay.
+        // Allow up to two election timeouts, plus one for the minimum priority needed to campaign to
+        // decrease.
         let waited = (cluster.now - before).as_millis();
         assert!(waited < 3_500, "seed {seed}: the election waited {waited} ms for the crashed voter");
     }

@@ -123,7 +123,7 @@ fn read_waits_for_first_commit_of_the_term() {
     assert_eq!(lone.status().role, Role::Leader);
     let effects = lone.step(vec![Input::request(GROUP, RequestId(7), Request::Read(ReadMode::Linearizable))]);
     assert!(effects.is_empty(), "{effects:?}");
-    // A read forwarded by a follower waits too.
+    // A read forwarded by a follower also waits for the leader's first commit of its term.
     let forwarded = crate::RaftMessage {
         context: Bytes::from_static(b"0123456789abcdef"),
         ..message(RaftMessageType::ReadIndex, 3, 0)

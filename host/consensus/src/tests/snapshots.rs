@@ -340,7 +340,7 @@ fn deferred_snapshot_is_reported_unused_only_when_superseded() {
     let entries = super::lone::append(2, 2, LogPoint { index: 12, term: 2 }, &bodies, 16);
     lone.step_and_persist(vec![Input::Message(entries)]);
     assert_eq!(unused_reports(&lone.receive(incoming_snapshot(2, 20))), []);
-    // The leader changes before the delivered entries are applied.
+    // The leader changes before the state machine has applied the entries dispatched to it.
     let heartbeat = message(RaftMessageType::Heartbeat, 3, 3);
     lone.step_and_persist(vec![Input::Message(heartbeat)]);
     assert_eq!(
