@@ -71,7 +71,7 @@ impl Drop for TimerGuard {
         // between.
         if let Some(send_queue) = self.timers.send_queue.upgrade() {
             send_queue.with_all(|queued| {
-                queued.iter_mut().for_each(|request| request.responder.notify_timer_fired())
+                queued.iter_mut().for_each(|request| request.responder.notify_timer_fired());
             });
         }
         if let Some(in_flight) = self.timers.in_flight.upgrade() {

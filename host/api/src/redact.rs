@@ -21,7 +21,7 @@ fn redact_plugin_output(error: &mut ApiError) {
     let ApiError::Request(error) = error else { return };
     match error {
         RequestError::SnapshotFailed { detail } | RequestError::ReplicaFailed { detail, .. } => {
-            redact(detail)
+            redact(detail);
         }
         // The text may explain why the plugin cannot load its snapshot. Loading is retried, so the error is
         // not `ReplicaFailed`.

@@ -17,7 +17,7 @@ pub(super) fn route(parts: &Parts) -> Result<Option<v1::Route>, ApiError> {
         match name.as_str() {
             "key" => keys.push(Bytes::from(value)),
             "key_hex" => {
-                keys.push(decode_hex(&value).map_err(|detail| validate::invalid("key_hex", detail))?)
+                keys.push(decode_hex(&value).map_err(|detail| validate::invalid("key_hex", detail))?);
             }
             "before" => before = validate::parse("before", &value)?,
             _ => {}

@@ -41,7 +41,7 @@ pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
             tracing::debug!(%group, index = size.index, bytes = size.bytes, "state measured");
         }
         Notice::MeasurementFailed { reason } => {
-            tracing::warn!(%group, why = reason, "failed to measure the state")
+            tracing::warn!(%group, why = reason, "failed to measure the state");
         }
         Notice::Stopped { reason } => {
             tracing::error!(%group, replica = %shared.replica, why = reason, "replica stopped");

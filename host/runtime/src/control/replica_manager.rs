@@ -81,7 +81,7 @@ impl ReplicaManager {
             match &created {
                 Ok(_) => tracing::info!(group = %group.name, id = %group.id, %replica, "replica created"),
                 Err(message) => {
-                    tracing::warn!(group = %group.name, %replica, why = message, "failed to create replica")
+                    tracing::warn!(group = %group.name, %replica, why = message, "failed to create replica");
                 }
             }
             self.control.send(ControlInput::Created { group: group.id, result: created });

@@ -302,7 +302,7 @@ impl Simulation {
                 self.on_plugin_fetched(node, plugin, &from);
             }
             Event::BreakReplicaDuringChange { group } if !self.is_healing => {
-                self.break_replica_during_change(group)
+                self.break_replica_during_change(group);
             }
             Event::DamageStates { node } if !self.is_healing && !self.in_final_isolation => {
                 self.damage_states(node);
@@ -338,7 +338,7 @@ impl Simulation {
                 self.set_at_capacity(node, false);
             }
             Event::DeliverAttestation { from, to, attestation } => {
-                self.deliver_attestation(from, to, attestation)
+                self.deliver_attestation(from, to, attestation);
             }
             Event::ApplierTimer { node, incarnation, group, wake, generation }
                 if self.is_current_incarnation(node, incarnation) =>

@@ -37,7 +37,7 @@ impl Simulation {
                 }
             }
             (Bug::AdoptWithoutAdvancingTime, Payload::Order(RangeOrder::Adopt(part))) => {
-                part.slice.time_ms = 0
+                part.slice.time_ms = 0;
             }
             (Bug::AdoptTwice, Payload::Order(RangeOrder::Adopt(part))) => {
                 let state = part.data.slice(..usize::try_from(part.slice.state_bytes).ok()?);
