@@ -19,7 +19,8 @@ pub(crate) enum Listener {
     Poll(Arc<Notify>),
 }
 
-/// A listener's entry in the summaries that the gateway reports.
+/// The details of a listener that the gateway includes when it reports who listens to a configuration or
+/// service.
 #[derive(Clone, Debug)]
 pub(crate) struct ListenerInfo {
     pub(crate) profile: Arc<Profile>,
@@ -33,15 +34,15 @@ impl ListenerInfo {
     }
 }
 
-/// The listeners of one name.
+/// The listeners of one configuration or service.
 #[derive(Debug, Default)]
 struct ListenerSet {
     listeners: HashMap<u64, (Listener, ListenerInfo)>,
     revision: u64,
 }
 
-/// Returns the next revision. All indexes share one counter, so that reports can order configurations and
-/// services by age.
+/// Returns the next revision number for a change to a set of listeners. All `ListenerIndex`es share one
+/// counter, so that reports can order configurations and services by when their listeners last changed.
 fn next_revision() -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     NEXT.fetch_add(1, Ordering::Relaxed)

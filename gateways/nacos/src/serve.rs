@@ -168,8 +168,8 @@ async fn serve_grpc(
         () = gateway.stopping.cancelled() => {}
     }
     tracing::info!("shutting down; redirecting clients to other gateways");
-    // Send the resets concurrently, so that a client that does not read delays neither the others nor the
-    // shutdown.
+    // Ask all clients concurrently to reconnect elsewhere, so that a client that does not read delays neither
+    // the others nor the shutdown.
     let mut resets = JoinSet::new();
     for connection in gateway.connections.all() {
         resets.spawn(async move {

@@ -13,8 +13,8 @@ const VERSION: u32 = 3;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The longest that a node waits for a plugin to compile. The gateway cannot serve without its plugins anyway.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
-/// The retry delay while the cluster awaits finalization. It is longer than `RETRY_DELAY`, because a node
-/// compiles the plugin for each attempt.
+/// The retry delay while the cluster has not finalized its upgrade, which enables the features that the
+/// plugins need. It is longer than `RETRY_DELAY`, because a node compiles the plugin for each attempt.
 const FINALIZATION_RETRY_DELAY: Duration = Duration::from_secs(5);
 const FINALIZE_REMEDY: &str = "the built-in config plugin needs a finalized cluster: start all nodes with the gateway's \
     release, then run `quorate cluster finalize`";
@@ -75,7 +75,8 @@ pub(crate) async fn set_up(
                 tracing::warn!("waiting for the cluster: {error}");
                 sleep(RETRY_DELAY).await;
             }
-            // A new cluster finalizes itself when its last node starts.
+            // Keep waiting, because a new cluster enables its newest features (finalizes) by itself when its
+            // last node starts.
             Err(error) if needs_finalization(&error) => {
                 tracing::warn!("waiting for the cluster: {FINALIZE_REMEDY}");
                 sleep(FINALIZATION_RETRY_DELAY).await;

@@ -70,7 +70,7 @@ impl Host {
     ///
     /// Returns `None` if the request was not authenticated, for commands from [`Callback::propose`], and in
     /// timers and lifecycle callbacks. Only a plugin that uses this method imports `caller`, which requires a
-    /// cluster at level 13.
+    /// cluster at protocol level 13.
     #[must_use]
     pub fn caller(&self) -> Option<Caller> {
         backend::caller()
@@ -141,10 +141,12 @@ impl Context {
         backend::emit(topic, payload.as_ref());
     }
 
-    /// Sets the routing key of all events of this call, so that a watch of another key skips them. The last
-    /// key set wins, and a command's own routing key takes precedence. Traps if `key` exceeds 4,096 bytes.
+    /// Sets the routing key of all events that this command or timer emits, so that a watch that filters on
+    /// another key skips them. The last key set wins, and a command's own routing key takes precedence. Traps
+    /// if `key` exceeds 4,096 bytes.
     ///
-    /// Only a plugin that uses this method imports `event-key`, which requires a cluster finalized at 0.4.0.
+    /// Only a plugin that uses this method imports `event-key`, which requires a cluster whose upgrade to
+    /// 0.4.0 has been finalized.
     pub fn set_event_key(&self, key: impl AsRef<[u8]>) {
         backend::set_event_key(key.as_ref());
     }

@@ -1,4 +1,5 @@
-//! Buffered streams for writing and reading snapshots and resharding slices.
+//! Buffered streams for writing and reading snapshots, and the slices of state that move between ranges
+//! during resharding.
 
 use crate::backend;
 use std::io::{self, BufRead, Read, Write};
@@ -6,7 +7,8 @@ use std::io::{self, BufRead, Read, Write};
 /// The number of bytes that one host call writes or reads.
 const CHUNK_BYTES: usize = 256 * 1024;
 
-/// The writer to which a memory machine saves its state, or a range writes a slice. It accepts writes of any size.
+/// The writer to which a memory machine saves its state, or to which a range (shard) writes the state that
+/// moves to another range. It accepts writes of any size.
 #[derive(Debug, Default)]
 pub struct SnapshotWriter {
     buffer: Vec<u8>,
@@ -41,7 +43,8 @@ impl Write for SnapshotWriter {
     }
 }
 
-/// The reader from which a memory machine loads its state, or a range reads a slice.
+/// The reader from which a memory machine loads its state, or from which a range (shard) reads the state that
+/// it receives from another range.
 #[derive(Debug, Default)]
 pub struct SnapshotReader {
     buffer: Vec<u8>,

@@ -107,16 +107,16 @@ impl Api {
         message.authorize(&auth)?;
         let _permit = self.admit_management(Req::ACTION, message.subject(), &auth, deadline).await?;
         let audit = message.audit(&auth);
-        // Only operators get redacted errors, so the context is cloned only for actions that they may
-        // perform.
+        // Errors are redacted only for operators, so clone the `AuthContext` for redaction only if an
+        // operator may perform this action.
         let is_operator_action =
             matches!(Req::ACTION.requirement(), Requirement::Operator | Requirement::RoleOrOperator(_));
         let redactor = is_operator_action.then(|| auth.clone());
         let caller = auth.caller();
         let result = on_behalf_of(caller, handler(message, deadline, auth)).await;
         if Req::IS_LIST {
-            // The list may come from a newer catalog state, in which the caller's tenant was deleted and its
-            // name reused.
+            // Authorize again, because the list may come from a newer catalog state, in which the caller's
+            // tenant was deleted and its name reused.
             self.node.authorizer.allow(&caller, Req::ACTION, AnyResource).map_err(ApiError::from)?;
         }
         if let Some(audit) = audit {

@@ -34,7 +34,8 @@ pub(super) fn start(
         return Err(validate::invalid("after_ordinal", "requires `after_index`"));
     }
     let in_flight = gate.enter()?;
-    // The catalog emits no events, but its stream ends when this node stops receiving changes.
+    // The catalog emits no events. Watch it only to detect when this node stops receiving catalog changes,
+    // which ends the watch.
     let mut catalog = node.requests.watch(GroupId::CATALOG)?;
     let mut refusals = node.authorizer.audit_log.subscribe();
     let mut seen = match after_index {

@@ -57,7 +57,8 @@ impl AuthContext {
         let caller = node.authorizer.identify(bearer_token(metadata), from, action, deadline).await?;
         node.authorizer.allow(&caller, action, AnyResource)?;
         let visible_tenant = node.authorizer.visible_tenant(&caller)?;
-        // The connections of forwarding nodes and trusted proxies are shared between tenants.
+        // Count only direct connections against the tenant's quota, because those of forwarding nodes and
+        // trusted proxies are shared between tenants.
         if let (Some(tenant), Some(connection)) = (&visible_tenant, extensions.get::<ConnectionInfo>())
             && connection.remote_address == caller.address
         {
@@ -80,8 +81,9 @@ impl AuthContext {
         self.visible_tenant.as_ref()
     }
 
-    /// The tenant that is charged for a management call: that of the token or, without a token, that of `subject`.
-    /// Cluster-wide tokens are not charged, so that operators never wait behind a tenant.
+    /// The tenant whose quota a management call counts against: that of the token or, without a token, that
+    /// of `subject`. Calls with a cluster-wide token count against none, so that operators never wait behind
+    /// a tenant.
     pub(super) fn charged_tenant(&self, subject: &str) -> Option<TenantName> {
         if self.caller.principal == Principal::Anonymous {
             subject.split('/').next()?.parse().ok()
@@ -143,8 +145,8 @@ impl AuthContext {
             }
             _ => {
                 if self.visible_tenant.is_some() {
-                    // Audits the denial without the token's owner, because the tenant can read its own
-                    // denials.
+                    // This check fails, which records the denial in the audit log. It omits the token's
+                    // owner, because the caller's tenant can read its own denials.
                     let _ = self.authorize(None::<TenantName>);
                 }
                 Err(RequestError::TokenNotFound { token }.into())
@@ -158,7 +160,8 @@ impl AuthContext {
         Ok(self.node.authorizer.allow_plugin(&self.caller, self.action, &plugin)?)
     }
 
-    /// Checks that a tenant's caller that names specific nodes has the permission to change members.
+    /// If the request names specific nodes and the caller belongs to a tenant, checks that the caller may
+    /// change group members.
     pub(super) fn authorize_nodes(&self, _field: &'static str, nodes: &[u64]) -> Result<(), ApiError> {
         if !nodes.is_empty() && self.visible_tenant.is_some() {
             self.node.authorizer.allow(&self.caller, Action::ChangeMembers, AnyResource)?;

@@ -20,7 +20,8 @@ use quorate_types::{
 };
 use std::time::UNIX_EPOCH;
 
-/// The maximum number of bytes shown of a command and its outcomes, where two plugin versions differ.
+/// The maximum number of bytes shown of a command and of each of its outcomes, when reporting that two plugin
+/// versions gave different outcomes.
 const SHOWN_BYTES_MAX: usize = 256;
 
 /// Converts an optional node ID. On the wire, 0 means no node.
@@ -292,8 +293,8 @@ pub(super) fn upgrade(upgrade: &Upgrade) -> v1::Upgrade {
         digest: Bytes::copy_from_slice(upgrade.digest.as_bytes()),
         rollback: upgrade.is_rollback,
         settings: upgrade.edit.as_ref().map(settings_change),
-        // The actor is passed on as stored, without `wording`: the compatibility tests require the actors in
-        // the upgrade histories of earlier releases to stay unchanged.
+        // The actor's name is not reworded for display by the `wording` module, because the compatibility
+        // tests require the actors in the upgrade histories of earlier releases to stay unchanged.
         actor: upgrade.actor.clone(),
         asked_ms: upgrade.requested_ms,
         prepared_nodes: upgrade.prepared.iter().map(|node| node.0).collect(),

@@ -12,8 +12,8 @@ use std::{collections::HashMap, time::Duration};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
-/// A status omits a range's bounds if their text is longer than this, because gRPC clients commonly limit
-/// headers to 8 KiB.
+/// A gRPC error status omits the key bounds of a range (shard) if their text is longer than this, because
+/// gRPC clients commonly limit headers to 8 KiB.
 const STATUS_BOUNDS_BYTES_MAX: usize = 3 * 1024;
 
 /// The error of a request, detected by the API layer or returned by the runtime.
@@ -25,7 +25,7 @@ pub enum ApiError {
     /// A configuration reload failed, and changed nothing.
     #[error(transparent)]
     Reload(#[from] ReloadError),
-    /// A fork that a node ran for the client failed.
+    /// Forking (copying) a group on the client's behalf failed.
     #[error(transparent)]
     Fork(#[from] BackupError),
     /// A request field contains an invalid name.

@@ -23,8 +23,8 @@ fn redact_plugin_output(error: &mut ApiError) {
         RequestError::SnapshotFailed { detail } | RequestError::ReplicaFailed { detail, .. } => {
             redact(detail);
         }
-        // The text may explain why the plugin cannot load its snapshot. Loading is retried, so the error is
-        // not `ReplicaFailed`.
+        // The text may quote the plugin's reason for failing to load its snapshot. That failure is retried,
+        // so it is reported as `GroupNotReady` and not as `ReplicaFailed`.
         RequestError::GroupNotReady { group, detail } if *group != GroupId::CATALOG => redact(detail),
         _ => {}
     }

@@ -277,8 +277,9 @@ impl Pipeline {
             );
             Err(validate::invalid("group", detail))
         };
-        // A frozen group or an unfinalized cluster refuses only some kinds of command, so each batch holds
-        // one kind. Whether a command follows a failure is known only after the earlier ones are submitted.
+        // Each batch holds one kind of command, because only some kinds are refused by a group that is frozen
+        // after repeated traps, or by a cluster whose upgrade is not finalized. Submit the earlier commands
+        // first, to learn whether one of them fails and so blocks this one.
         let kind = |command: &Command| (command.has_session(), command.level());
         if command.as_ref().ok().map(kind) != self.unsubmitted.last().map(|last| kind(&last.command)) {
             self.flush();

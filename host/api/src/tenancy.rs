@@ -11,7 +11,7 @@ use quorate_types::{
 };
 use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
 
-/// The valid range of a tenant's weight.
+/// The valid range of a tenant's weight, which is its relative share of a busy node.
 pub(crate) const WEIGHTS: RangeInclusive<u32> = 1..=10_000;
 
 /// Parses a tenant name. An empty string means the cluster, and yields `None`.
@@ -193,7 +193,7 @@ pub(super) fn security(node: &NodeHandle) -> v1::GetSecurityResponse {
     }
 }
 
-/// Converts an audit record, with its displayed wording.
+/// Converts an audit record, and rewords its stored text for display.
 pub(super) fn audit_record(record: &AuditRecord) -> v1::AuditRecord {
     let requester = record.requester.as_ref();
     let token = requester.and_then(|requester| requester.token);

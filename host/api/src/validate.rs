@@ -234,7 +234,8 @@ fn node_set(field: &'static str, ids: &[u64]) -> Result<BTreeSet<NodeId>, ApiErr
     Ok(nodes)
 }
 
-/// Validates a checkpoint mode that must be specified, because it is all that the request changes.
+/// Validates the checkpoint mode of a request that changes nothing else, and so must not leave the mode
+/// unspecified.
 pub(super) fn required_checkpoints(mode: i32) -> Result<CheckpointMode, ApiError> {
     if mode == i32::from(v1::CheckpointMode::Unspecified) {
         return Err(invalid("checkpoints", "a checkpoint mode is required"));
@@ -326,7 +327,7 @@ pub(super) fn routing_key(field: &'static str, key: &[u8]) -> Result<(), ApiErro
     Ok(())
 }
 
-/// Validates the route of a command or query.
+/// Validates the route (routing key) of a command or query.
 pub(super) fn route(route: Option<v1::Route>) -> Result<Option<Route>, ApiError> {
     let Some(v1::Route { key, before }) = route else { return Ok(None) };
     routing_key("the routing key", &key)?;

@@ -59,8 +59,8 @@ pub(super) fn after(cursor: &str) -> Result<WatchStart, ApiError> {
 
 /// Validates a request, together with its [`last_event`].
 pub(super) fn spec(request: v1::WatchRequest, last: Option<WatchStart>) -> Result<WatchSpec, ApiError> {
-    // Clients of earlier releases set neither `progress` nor `start`. They expect a watch to start without a
-    // quorum, and to continue after a gap.
+    // Clients of earlier releases set neither `progress` nor `start`. They expect a watch to start even if
+    // the group has no quorum, and to continue after missed events.
     let is_strict = request.progress || request.start.is_some();
     let start = match request.start {
         None => last.clone().unwrap_or_default(),

@@ -28,9 +28,9 @@ pub struct CatalogCommand {
 
 /// An operation on the catalog.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(clippy::large_enum_variant)] // Values are short-lived and handled one at a time.
+#[allow(clippy::large_enum_variant)] // The size does not matter, because values are short-lived and handled one at a time.
 pub enum Change {
-    /// Registers a node, or updates its address and engine. Idempotent.
+    /// Registers a node, or updates its address and the fingerprint of its WebAssembly engine. Idempotent.
     RegisterNode {
         node: NodeId,
         /// The address at which clients and peers reach the node.
@@ -54,14 +54,14 @@ pub enum Change {
         reference: PluginReference,
     },
     CreateGroup(NewGroup),
-    /// Sets a group's checkpoint mode.
+    /// Sets whether a group's machine saves and reloads its state inline or in the background.
     SetCheckpoints {
         name: GroupName,
         checkpoints: CheckpointMode,
     },
     /// Requests an upgrade or rollback of a group's plugin, superseding any upgrade in progress. The
-    /// replicas' nodes compile the new version, and then the leader appends an activation to the group's own
-    /// log.
+    /// replicas' nodes compile the new version, and then the leader appends an entry to the group's own log
+    /// that activates it.
     UpgradeGroup {
         name: GroupName,
         /// The new version, or `None` to roll back the last upgrade.
@@ -83,12 +83,13 @@ pub enum Change {
         /// The reason why the node can never run the version, or `None` on success.
         failure: Option<String>,
     },
-    /// Records the outcome of an activation in a group's own log, which is authoritative even if the upgrade
-    /// was canceled or superseded. Ignored if already recorded.
+    /// Records the outcome of the entry in a group's own log that activates an upgrade. That outcome is
+    /// authoritative even if the upgrade was canceled or superseded. Ignored if already recorded.
     RecordActivation {
         group: GroupId,
         record: ActivationRecord,
-        /// The settings in effect after the activation, or `None` if the group was never reconfigured.
+        /// The group's settings after the upgrade or reconfiguration was applied, or `None` if the group was
+        /// never reconfigured.
         settings: Option<Arc<GroupSettings>>,
     },
     /// Cancels an upgrade that has not reached the group's log yet.
@@ -97,7 +98,8 @@ pub enum Change {
     },
     /// Requests a membership change. The group's record holds it as a [`MembersChange`](crate::MembersChange)
     /// until the group's leader has carried it out. Requesting the already desired membership has no effect.
-    /// From [`Level::PLACEMENT`] on, a change pins the group.
+    /// From [`Level::PLACEMENT`] on, a change also pins the group, so that its replicas move automatically
+    /// only for repair or a drain.
     ChangeMembers {
         name: GroupName,
         edit: MembersEdit,
@@ -113,12 +115,13 @@ pub enum Change {
     /// higher than the recorded one.
     RecordRecovery {
         group: GroupId,
-        /// The group's epoch after the recovery.
+        /// The group's epoch after the recovery. Each recovery increases the epoch, to exclude the former
+        /// members.
         epoch: u64,
         survivors: Vec<Member>,
     },
     /// Sets the desired voters of the catalog's own Raft group, for its leader to carry out. From
-    /// [`Level::PLACEMENT`] on, a change pins the voters.
+    /// [`Level::PLACEMENT`] on, a change also pins the voters, so that automatic placement does not undo it.
     ChangeCatalogVoters {
         /// The complete new set of voters.
         voters: Vec<NodeId>,
@@ -158,14 +161,15 @@ pub enum Change {
         supported_by: Vec<NodeId>,
         /// Whether the cluster was just bootstrapped, and so starts with the current defaults.
         is_new_cluster: bool,
-        /// The placement driver's initial mode, if the cluster is new. An upgraded cluster starts in advise mode.
+        /// The placement driver's initial mode, if the cluster is new. An upgraded cluster starts in advise
+        /// mode, in which the driver only plans moves and drains nodes.
         placement_mode: PlacementMode,
     },
     /// A change to tenants, tokens or the security setting.
     Access(AccessChange),
     /// A step in the import or the deletion of a group.
     Lifecycle(LifecycleChange),
-    /// A change of the placement driver's inputs, or its decisions.
+    /// A change to the placement driver's inputs, or a set of decisions that the driver made.
     Placement(PlacementChange),
     /// A change of a sharded group.
     Ranges(RangeChange),
@@ -209,9 +213,9 @@ pub struct NewGroup {
     pub nodes: Vec<NodeId>,
     /// The nodes chosen for the witnesses.
     pub witnesses: Vec<NodeId>,
-    /// Anything but the default requires [`Level::PLACEMENT`].
+    /// The group's placement preferences. Any value but the default requires [`Level::PLACEMENT`].
     pub placement: GroupPlacement,
-    /// The rules under which the plugin runs.
+    /// The version of the deterministic execution rules, such as fuel costs, under which the plugin runs.
     pub execution: ExecutionVersion,
     /// The resource limits for the group's plugin.
     pub limits: GroupLimits,
@@ -273,7 +277,7 @@ pub struct PluginToPublish {
 
 /// The result of a successful catalog command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-// There is one short-lived value per change.
+// The size does not matter, because there is only one short-lived value per change.
 #[allow(clippy::large_enum_variant)]
 pub enum CatalogReply {
     /// The node's record after the change.
@@ -286,7 +290,7 @@ pub enum CatalogReply {
     GroupDeleted(Tombstone),
     /// The desired membership of the catalog's own Raft group.
     CatalogMembers(CatalogMembers),
-    /// The catalog's epoch after its own recovery.
+    /// The catalog's epoch (its recovery counter) after the catalog itself was recovered from quorum loss.
     Recovered {
         epoch: u64,
     },

@@ -129,10 +129,10 @@ pub enum CatalogError {
         value: u64,
         max: u64,
     },
-    /// The name of a deleted group has been used since.
+    /// A deleted group cannot be undeleted, because its name has been reused since the deletion.
     #[error("the name of group {name} has been used since its deletion")]
     NotUndeletable { name: GroupName },
-    /// An import lacks its state or some of its replicas.
+    /// A group's import is not finished: its state has not arrived yet, or some of its replicas are missing.
     #[error(
         "the import of group {name} is incomplete: wait for it, or abort it with `quorate group delete {name}`"
     )]
@@ -146,7 +146,7 @@ pub enum CatalogError {
     /// A range cannot be split, merged or replaced.
     #[error("cannot reshard {name}: {cause}")]
     ReshardingRefused { name: GroupName, cause: String },
-    /// The change applies to one range, and names a sharded group.
+    /// The change must name a single range (shard), but it names a whole sharded group.
     #[error("group {name} is sharded: name one of the ranges that `quorate group ranges {name}` lists")]
     RangeRequired { name: GroupName },
     /// One of the catalog's fixed capacity limits has been reached.

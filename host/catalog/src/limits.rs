@@ -50,34 +50,35 @@ pub const ALARM_BYTES_MAX: usize = 1024;
 pub const DELETE_RETENTION_MS_DEFAULT: u64 = 24 * 3_600 * 1_000;
 /// The longest retention period for deleted groups, in milliseconds: 30 days.
 pub const DELETE_RETENTION_MS_MAX: u64 = 30 * DELETE_RETENTION_MS_DEFAULT;
-/// The maximum number of retained deleted groups per tenant. A further deletion purges the one that would
-/// expire first.
+/// The maximum number of deleted groups per tenant whose data is kept for undeletion. A further deletion
+/// purges the one that would expire first.
 pub const TENANT_DELETED_GROUPS_MAX: usize = 1_000;
 /// The time without progress after which an import is deleted, in milliseconds: one hour.
 pub const IMPORT_STALL_MS_MAX: u64 = 3_600 * 1_000;
 /// The maximum number of unfinished imports per tenant.
 pub const TENANT_IMPORTS_MAX: usize = 16;
-/// How far the source of an import may be ahead of the catalog's clock, in milliseconds: one day.
+/// How far the log time of an imported state may be ahead of the catalog's clock, in milliseconds: one day.
 pub const SOURCE_AHEAD_MS_MAX: u64 = 24 * 3_600 * 1_000;
 /// The maximum length of the cluster ID of an import's source.
 pub const SOURCE_CLUSTER_BYTES_MAX: usize = 64;
 /// The maximum number of decisions in the placement history.
 pub const PLACEMENT_HISTORY_MAX: usize = 4_096;
-/// The maximum number of placement decisions in one change. This exceeds what the largest settings allow in
-/// one plan.
+/// The maximum number of placement decisions in one catalog change. The placement driver plans fewer than
+/// this at a time, even with its settings at their maximum.
 pub const DECISIONS_PER_CHANGE_MAX: usize = 2_048;
 /// The maximum length of a placement decision's reason. Longer reasons are truncated.
 pub const DECISION_REASON_BYTES_MAX: usize = 512;
-/// The maximum number of ranges in a sharded group, including retired ones.
+/// The maximum number of ranges in a sharded group, including retired ranges, which no longer own any keys.
 pub const RANGES_MAX: usize = 1_024;
 /// The maximum number of splits and merges in flight in one sharded group.
 pub const GROUP_RESHARDINGS_MAX: usize = 16;
-/// The maximum number of splits and merges that the placement driver has in flight in the cluster, not
-/// counting stalled ones of other groups.
+/// The maximum number of splits and merges that the placement driver has in flight in the cluster. When it
+/// starts one in a sharded group, stalled ones in other sharded groups do not count towards this limit.
 pub const DRIVEN_RESHARDINGS_MAX: usize = 4;
 /// The maximum number of finished splits and merges in a sharded group's history.
 pub const FINISHED_RESHARDINGS_MAX: usize = 64;
-/// The maximum number of ranges that are upgraded concurrently, after the first has succeeded.
+/// The maximum number of a sharded group's ranges that are upgraded concurrently, once the upgrade of the
+/// first range has succeeded.
 pub const ROLLOUT_RANGES_MAX: usize = 4;
 /// The lowest size threshold for splits, in bytes.
 pub const SPLIT_BYTES_MIN: u64 = 16 << 10;

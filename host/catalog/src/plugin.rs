@@ -52,9 +52,10 @@ impl CatalogHandle {
 
 /// The catalog, implemented as a memory machine in native code.
 ///
-/// The apply instance publishes every change to the [`CatalogHandle`]. Each handle must therefore have
-/// exactly one replica and no observer, which would publish the old states that it replays. The plugin
-/// answers no queries, because readers use the handle.
+/// The instance that applies commands publishes every change to the [`CatalogHandle`]. Each handle must
+/// therefore have exactly one replica and no observer (a second instance for queries and callbacks), which
+/// would publish the old states that it replays. The plugin answers no queries, because readers use the
+/// handle.
 #[derive(Clone, Debug, Default)]
 pub struct CatalogPlugin {
     handle: CatalogHandle,

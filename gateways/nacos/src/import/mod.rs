@@ -45,7 +45,7 @@ pub(crate) enum ImportError {
         /// The response body, with the access token masked.
         body: String,
     },
-    /// One item cannot be imported faithfully.
+    /// A configuration or service cannot be imported without changing it. The text gives the reason.
     #[error("{0}")]
     Unsupported(&'static str),
     /// The Nacos server returned an error.

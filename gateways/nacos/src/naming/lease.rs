@@ -106,7 +106,8 @@ impl Naming {
         if last_refusal.is_some() {
             tracing::info!(group = self.group, "instance registration is available on this gateway");
         }
-        // A re-created group assigns the same IDs to different instances.
+        // Forget the cached instance IDs: if the group was re-created, it assigns the same IDs to different
+        // instances.
         self.heartbeats.lock().clear();
         self.pending_heartbeats.lock().clear();
         self.lease_state.send_replace(LeaseState::acquired(name));
@@ -138,8 +139,8 @@ impl Naming {
             }
         }
         for (connection, service, mut sent, mut receiver) in pending {
-            // Except for quota errors, an operation that is refused now was also refused originally. A
-            // receive error means that the client has disconnected.
+            // Only quota errors need handling, because any other refusal also occurred when the client first
+            // published these instances. A receive error means that the client has disconnected.
             while let Ok(answer) = receiver.await {
                 if answer.is_err_and(|refusal| refusal.kind == RefusalKind::OverQuota) {
                     // The client assumes that it is still registered. Disconnect it, so that it registers

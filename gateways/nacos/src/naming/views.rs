@@ -1,4 +1,5 @@
-//! Queries and caches the views of services, and manages subscriptions to them.
+//! Queries and caches service views (the current instances of each service), and manages subscriptions to
+//! them.
 
 use super::Naming;
 use crate::callers::Identity;
@@ -107,7 +108,8 @@ impl Naming {
         identity: &Identity,
         namespace: &str,
     ) -> Result<Vec<ServiceName>, Refusal> {
-        // One query, because pages would shift when services come and go.
+        // Use a single query, because services that are added or removed between queries would shift the page
+        // offsets.
         Ok(self.list(identity, namespace, None, 0, COUNT_MAX).await?.services)
     }
 

@@ -1,4 +1,5 @@
-//! Watches a group for changed names, and queries its change index to recover from missed events.
+//! Watches a group to learn which configurations or services changed. To recover from missed events, queries
+//! the group's index of changes by revision.
 
 use super::{parse_reply, query_group};
 use crate::refusal::Refusal;

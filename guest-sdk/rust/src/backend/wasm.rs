@@ -22,7 +22,8 @@ pub(crate) fn routing_key() -> Option<Vec<u8>> {
 }
 
 pub(crate) fn position(key: &[u8]) -> Cow<'_, [u8]> {
-    // A group never changes its partitioning, so an instance in an ordered group calls the host only once.
+    // In a group that is partitioned by key order rather than by hash, a key is its own position. The
+    // partitioning never changes, so an instance needs to ask the host only once.
     thread_local! { static IS_ORDERED: Cell<bool> = const { Cell::new(false) }; }
     if IS_ORDERED.get() {
         return Cow::Borrowed(key);
@@ -37,7 +38,8 @@ pub(crate) fn bounds() -> Bounds {
     Bounds { start, end }
 }
 
-/// Returns whether the range owns `position`. Fetches the bounds from the host once per log entry.
+/// Returns whether this range (shard) owns `position` in the key space. Fetches the range's bounds from the
+/// host once per log entry.
 pub(crate) fn owns(entry: u64, position: &[u8]) -> bool {
     thread_local! { static CACHE: RefCell<(u64, Bounds)> = const { RefCell::new((0, Bounds::ALL)) }; }
     CACHE.with_borrow_mut(|cache| {

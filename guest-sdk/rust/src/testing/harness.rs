@@ -109,27 +109,30 @@ macro_rules! common_methods {
             self.harness.routing_key = key.map(<[u8]>::to_vec);
         }
 
-        /// Makes the group hashed. The hash differs from that of a node.
+        /// Simulates a group that is sharded by the hash of the routing key. The harness uses a different
+        /// hash function than a real node.
         #[must_use]
         pub fn hashed(mut self) -> Self {
             self.harness.host.is_hashed = true;
             self
         }
 
-        /// Makes the group a range with these bounds. Unlike a node, the harness does not enforce them.
+        /// Simulates one range (shard) of a sharded group, with these bounds. Unlike a node, the harness does
+        /// not enforce them.
         #[must_use]
         pub fn in_range(mut self, bounds: $crate::Bounds) -> Self {
             self.harness.host.bounds = bounds;
             self
         }
 
-        /// Returns the positions that the range owns.
+        /// Returns the interval of the key space that this range (shard) owns.
         #[must_use]
         pub fn bounds(&self) -> &$crate::Bounds {
             &self.harness.host.bounds
         }
 
-        /// Returns the position of a routing key.
+        /// Returns a routing key's position in the key space: the key itself, or its hash if the group is
+        /// sharded by hash.
         #[must_use]
         pub fn position_of(&self, key: impl AsRef<[u8]>) -> Vec<u8> {
             self.harness.host.position_of(key.as_ref()).into_owned()

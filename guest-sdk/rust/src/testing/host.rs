@@ -111,8 +111,8 @@ impl Default for MemoryHost {
 }
 
 impl MemoryHost {
-    /// Returns the position of a routing key. Uses the standard library's hash, because SHA-256 would add a
-    /// dependency to every plugin.
+    /// Returns a routing key's position in the key space: the key itself, or its hash if the group is sharded
+    /// by hash. Uses the standard library's hash, because SHA-256 would add a dependency to every plugin.
     pub(crate) fn position_of<'key>(&self, key: &'key [u8]) -> Cow<'key, [u8]> {
         if !self.is_hashed {
             return key.into();

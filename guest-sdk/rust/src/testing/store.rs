@@ -108,10 +108,12 @@ impl<Machine: StoreMachine> StoreHarness<Machine> {
 }
 
 impl<Machine: StoreResharding> StoreHarness<Machine> {
-    /// Releases about `bytes` of state at or above the position `floor`, and narrows the bounds.
+    /// Removes about `bytes` of state at or above the key position `floor`, and returns it as a slice for
+    /// another range to adopt. Narrows this range's bounds accordingly.
     ///
     /// # Errors
-    /// Fails if the machine fails or returns an invalid border. The state is then unchanged.
+    /// Fails if the machine fails or returns an invalid border between the ranges. The state is then
+    /// unchanged.
     ///
     /// # Panics
     /// Panics if `floor` is outside the range.
@@ -121,7 +123,8 @@ impl<Machine: StoreResharding> StoreHarness<Machine> {
         })
     }
 
-    /// Adopts a slice, and widens the bounds. A new harness takes the bounds of the slice.
+    /// Adds a slice of state that another range released, and widens this range's bounds to include it. A new
+    /// harness takes the bounds of the slice.
     ///
     /// # Errors
     /// Returns the machine's error or panic message. The state is then unchanged.

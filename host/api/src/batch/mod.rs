@@ -250,7 +250,7 @@ impl BatchStream {
         in_span(span, on_behalf_of(self.auth.caller(), work))
     }
 
-    /// Starts queries that differ only in their payloads and routes.
+    /// Starts queries that differ only in their payloads and their `Route`s (routing keys).
     fn query(&mut self, similar: &mut [v1::BatchedQuery], span: Option<Span>) {
         let routes = similar.iter_mut().map(|query| query.route.take());
         let routes =

@@ -1,4 +1,5 @@
-//! Runs the queries of one `Batch` message that differ only in their payloads and routes.
+//! Runs the queries of one `Batch` message that differ only in their payloads and their `Route`s (routing
+//! keys).
 //!
 //! Such queries share one quorum confirmation, and are passed between threads as a unit.
 
@@ -82,7 +83,8 @@ impl QueryBatch {
         }
     }
 
-    /// Routes each query by itself, so that a key that is moving delays no other.
+    /// Routes each query separately, so that a query whose key is moving between ranges (shards) does not
+    /// delay the others.
     async fn run_sharded(mut self, node: &NodeHandle) -> Completion {
         if self.requests.len() > 1 {
             let remaining = (0..self.requests.len()).rev().map(|index| self.split_off(index)).collect();

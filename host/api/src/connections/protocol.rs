@@ -83,7 +83,8 @@ fn spawn_connection(
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_frame_size(FRAME_BYTES_MAX)
-        // No limit, as in tonic's server, because resets are counted over the whole lifetime of a connection.
+        // Do not limit stream resets, as in tonic's server, because they are counted over the whole lifetime
+        // of a connection.
         .max_local_error_reset_streams(None)
         .keep_alive_interval(KEEPALIVE_INTERVAL)
         .keep_alive_timeout(KEEPALIVE_TIMEOUT);

@@ -153,7 +153,8 @@ impl HttpApi {
         if route.is_none() && ticket.is_none() && !idempotency_key.is_empty() {
             route = Box::pin(self.route_for_keyed_command(&caller, &group, &command)).await?;
         }
-        // A session belongs to one range, so its client does the routing.
+        // A session belongs to one range (shard), so the node never derives a routing key for a command with
+        // a session ticket. The client must route it.
         let mut may_route = route.is_none() && ticket.is_none();
         let mut encoded =
             Bytes::from(v1::SubmitRequest { group, command, ticket, idempotency_key, route }.encode_to_vec());

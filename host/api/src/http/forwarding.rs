@@ -83,7 +83,7 @@ impl PeerChannels {
             None => endpoint.connect_lazy(),
         };
         if channels.len() >= CHANNELS_MAX {
-            // Entries go stale when nodes change their addresses, so start over.
+            // The cache is full. Clear it, because entries go stale when nodes change their addresses.
             channels.clear();
         }
         channels.insert(leader.clone(), channel.clone());

@@ -126,7 +126,8 @@ impl HttpApi {
         }
         self.add_cors_headers(origin.as_ref(), &mut response);
         if parts.version < Version::HTTP_2 && !self.health.is_ready() {
-            // A TCP load balancer can move a client to another node only when the client reconnects.
+            // This node is not ready, so close the connection: a TCP load balancer can move a client to
+            // another node only when the client reconnects.
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
         response

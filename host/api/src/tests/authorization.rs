@@ -47,8 +47,8 @@ async fn final_error<T>(stream: &mut Streaming<T>) -> Status {
     }
 }
 
-/// Returns the next message of an audit watch, skipping local audit records. Those of earlier calls can
-/// arrive late, because they are streamed when they are written.
+/// Returns the next message of an audit watch, skipping the node's own records of refused calls. The records
+/// of earlier calls can arrive late, because they are streamed when they are written.
 async fn next_change(
     stream: &mut Streaming<v1::WatchAuditResponse>,
 ) -> Option<v1::watch_audit_response::Message> {
@@ -113,8 +113,8 @@ impl TenantCluster {
             .expect("the quotas are changed");
     }
 
-    /// Enables the listing of clients without a token, and checks that a client cannot forge a forwarded
-    /// address.
+    /// Makes the cluster list the addresses of clients that send no token, and checks that a client cannot
+    /// forge a forwarded address.
     pub(super) async fn list_anonymous_clients(&self) {
         let request = v1::SetSecurityRequest { step: SecurityStep::Listed.into(), ..Default::default() };
         self.access()
@@ -462,7 +462,8 @@ async fn streams_honor_pause_and_end_when_token_loses_permission() {
         .revoke_token(with_token(revoke, &cluster.admin_token))
         .await
         .expect("the token is revoked");
-    // The read role still permits watches and queries, so these streams end only with their token.
+    // The read role still permits watches and queries, so these streams end only when their token is revoked
+    // or expires.
     for status in
         [final_error(&mut watch).await, batches.final_error().await, final_error(&mut expired).await]
     {

@@ -171,7 +171,8 @@ async fn invalid_requests_are_refused_before_the_body_is_read() {
     assert_eq!(response.status, 411, "{response:?}");
 }
 
-/// Without the deadline, the whole body would arrive and the response would be different.
+/// If the deadline were not enforced, the whole body would eventually arrive, and the response would not be a
+/// timeout.
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_body_times_out_and_frees_its_upload_slot() {
     let server = serve_with(&["acme/there"], |config| config.uploads_max = 1).await;

@@ -82,7 +82,7 @@ async fn tls_client_connects_only_with_trusted_ca() {
         "quorate_certificate_expiration_timestamp_seconds{certificate=\"node\"} ",
         "quorate_certificate_expiration_timestamp_seconds{certificate=\"authority\"} ",
         "quorate_certificate_renewal_timestamp_seconds{certificate=\"node\"} ",
-        // The gRPC channel above, and this scrape.
+        // The two plaintext connections are the gRPC channel above and this metrics request.
         "quorate_plain_connections{by=\"clients\"} 2",
         "quorate_plain_connections{by=\"nodes\"} 0",
     ] {

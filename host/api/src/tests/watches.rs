@@ -101,7 +101,7 @@ async fn unread_watch_ends_when_its_gate_closes() {
     let (events, receiver) = channel(EVENTS);
     let ((guard, released), (revoke, revoked)) = (oneshot::channel::<()>(), oneshot::channel::<()>());
     let gate = ShutdownGate::default().with_revocation(async {
-        // Dropping the sender is the signal.
+        // Dropping the sender signals the revocation, so the receive error is expected.
         let _ = revoked.await;
         RequestError::ShuttingDown.into()
     });

@@ -202,7 +202,7 @@ impl Action {
     #[must_use]
     pub fn management_kind(self) -> Option<ManagementKind> {
         match self {
-            // These have their own queues.
+            // These calls wait in their own queues, so the rate limit on management calls does not apply.
             Self::Submit
             | Self::SubmitStream
             | Self::Batch
@@ -216,9 +216,10 @@ impl Action {
             | Self::FollowLogs
             | Self::UploadState
             | Self::UploadPlugin => None,
-            // A flood from a leaked token must not delay its revocation.
+            // A flood of requests with a leaked token must not delay the revocation of that token.
             Self::RevokeToken => None,
-            // These wait for other calls, which are rate limited. Holding a permit meanwhile could deadlock.
+            // These calls make other calls, which are rate limited. Holding a rate limit permit while waiting
+            // for those could deadlock.
             Self::ForkGroup
             | Self::ListProblems
             | Self::MonitorNodes

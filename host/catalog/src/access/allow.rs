@@ -224,7 +224,8 @@ impl CatalogState {
         }
     }
 
-    /// Whether this group, or its whole tenant, is paused. A detached group always is.
+    /// Whether this group, or its whole tenant, is paused. A detached group (one that is deleted but still
+    /// kept, or is still being imported) always counts as paused.
     #[must_use]
     pub fn is_paused(&self, name: &GroupName) -> bool {
         let access = self.access();

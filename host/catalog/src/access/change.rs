@@ -67,7 +67,8 @@ pub enum AccessChange {
     SetSecurity {
         step: SecurityStep,
     },
-    /// Records that a node has persisted that clients may need tokens.
+    /// Records that a node has saved the security setting to its disk, and so knows after a restart that
+    /// clients may need tokens.
     RecordSecurityPersisted {
         node: NodeId,
     },

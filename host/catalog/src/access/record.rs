@@ -181,8 +181,8 @@ impl AccessState {
         self.security
     }
 
-    /// Whether a node has persisted that clients may need tokens. Such a node never again assumes that its
-    /// cluster has always been open.
+    /// Whether a node has saved the security setting to its disk. Such a node knows that clients may need
+    /// tokens, and never again assumes that its cluster has always accepted clients without one.
     #[must_use]
     pub fn is_security_persisted_by(&self, node: NodeId) -> bool {
         self.security_persisted_by.contains(&node)

@@ -15,7 +15,7 @@ use quorate_types::{
 use serde_json::{Value, json};
 use std::ops::RangeInclusive;
 
-/// The optional suffix that names a range.
+/// The pattern of the optional `:ID` suffix with which a group name selects one range (shard).
 const RANGE_SUFFIX: &str = "(:(0|[1-9][0-9]{0,18}))?";
 /// The longest name of a token, in bytes.
 const TOKEN_NAME_BYTES_MAX: usize = 63;
