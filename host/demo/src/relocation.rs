@@ -17,8 +17,8 @@ pub(crate) struct Relocation {
     pub(crate) downtime: Duration,
 }
 
-/// Restarts all nodes at new addresses. Only node 1's configuration lists the others' new addresses, and they
-/// learn its address from its handshake.
+/// Restarts all nodes at new addresses. Only node 1 is configured with the other nodes' new addresses. They
+/// learn node 1's new address from its handshake.
 pub(crate) async fn relocate_all(
     cluster: &mut Cluster,
     config: ClientConfig,

@@ -8,12 +8,12 @@ use quorate_cluster::Cluster;
 const OWNER: &str = "demo";
 const NEIGHBOR: &str = "neighbour";
 
-/// The result of the neighbor's attempts to list and increment the owner's counter.
+/// The result of a second tenant's attempts to list and increment the counter that the demo's tenant owns.
 #[derive(Clone, Debug)]
 pub(crate) struct IsolationProbe {
-    /// The number of groups that the neighbor can list. It has none of its own.
+    /// The number of groups that the second tenant (the neighbor) can list. It has none of its own.
     pub(crate) visible_groups: usize,
-    /// The error reason for the neighbor's increment, or `None` if it succeeded.
+    /// The error reason with which the second tenant's increment was refused, or `None` if it succeeded.
     pub(crate) refusal_reason: Option<String>,
 }
 

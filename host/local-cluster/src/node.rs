@@ -145,8 +145,8 @@ impl Node {
         self.environment = variables.into_iter().map(|(name, value)| (name.into(), value)).collect();
     }
 
-    /// Sets a variable whenever the node runs its current binary, because another release may reject it.
-    /// [`set_environment`](Self::set_environment) overrides it.
+    /// Sets an environment variable that applies only while the node runs its current binary, because another
+    /// release may reject the variable. [`set_environment`](Self::set_environment) overrides it.
     pub fn set_variable_for_binary(&mut self, name: &str, value: &str) {
         self.binary_environment.push((self.binary.clone(), name.into(), value.into()));
     }

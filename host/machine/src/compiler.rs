@@ -8,7 +8,8 @@ use quorate_types::{ExecutionVersion, MachineKind, PluginDigest};
 use std::{sync::Arc, thread};
 use wasmtime::{Engine, Result, component::Component};
 
-/// Part of the code cache's key. Increment it when plugins are rewritten differently within a release.
+/// Part of the code cache's key. Increment it when the instrumentation that is added to plugins changes
+/// within a release.
 pub(crate) const INSTRUMENTATION_REVISION: u32 = 1;
 
 /// Compiles a component for `engine`, which must have been created with `config`.
@@ -30,7 +31,8 @@ pub(crate) fn compile(
         unsafe { Component::deserialize(engine, code) }
     };
     let component = if may_rewind(checked, version) {
-        // The fallback also covers a component that exceeds an engine limit once the accessors are added.
+        // If compiling with the accessor functions for resetting instances fails, compile without them. This
+        // also covers a component that they push over an engine limit.
         build(Some(checked.digest)).or_else(|reason| {
             tracing::debug!(plugin = %checked.digest, %reason, "cannot rewind a plugin's instances");
             build(None)
@@ -45,16 +47,18 @@ pub(crate) fn compile(
     component
 }
 
-/// Whether the plugin's instances can be rewound. Memory machines are excluded because their instances are
-/// long-lived, and execution version 1 because it runs components without instrumentation.
+/// Whether the plugin's instances can be rewound (reset to their initial state for reuse). Memory machines
+/// are excluded because their instances are long-lived, and execution version 1 because it runs components
+/// without instrumentation.
 fn may_rewind(checked: &CheckedPlugin, version: ExecutionVersion) -> bool {
     checked.kind == MachineKind::Store
         && ExecutionRules::for_version(version).counts_depth
         && version <= checked.newest_execution
 }
 
-/// Fills an empty function cache in the background, from a plugin whose code was loaded from disk. Otherwise the first
-/// edit after a restart would compile every function.
+/// Fills an empty cache of compiled functions in the background, from a plugin whose code was loaded from
+/// disk. Otherwise, after a restart, the first modified version of the plugin would have all its functions
+/// recompiled.
 pub(crate) fn warm_up(
     config: &EngineConfig,
     function_cache: &Arc<FunctionCache>,
@@ -63,7 +67,8 @@ pub(crate) fn warm_up(
     checked: &CheckedPlugin,
 ) {
     if function_cache.claim_warm_up() {
-        // The accessors shift type indexes, which are part of the cache's keys.
+        // Instrument as a real compilation would: the added accessor functions shift type indexes, which are
+        // part of the cache's keys.
         let rewind_digest = may_rewind(checked, version).then_some(checked.digest);
         let (config, function_cache, bytes) = (config.clone(), function_cache.clone(), bytes.to_vec());
         // A failure only makes the next compilation slower.
@@ -74,8 +79,8 @@ pub(crate) fn warm_up(
     }
 }
 
-/// Instruments and compiles a component. If `rewind_digest` holds the plugin's digest, also adds the
-/// accessors for rewinding.
+/// Instruments and compiles a component. If `rewind_digest` holds the plugin's digest, also adds the accessor
+/// functions through which the host resets an instance for reuse.
 pub(crate) fn precompile(
     config: &EngineConfig,
     function_cache: Option<&Arc<FunctionCache>>,

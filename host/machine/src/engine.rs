@@ -43,7 +43,7 @@ struct EngineInner {
     config: Arc<EngineConfig>,
     fingerprint: EngineFingerprint,
     instance_pool: Arc<InstancePool>,
-    /// `None` if instances are not rewound.
+    /// Finds the memory pages that an instance has modified. `None` if instances are not reset and reused.
     page_map: Option<Arc<PageMap>>,
     code_cache: Option<CodeCache>,
     function_cache: Option<Arc<FunctionCache>>,
@@ -116,8 +116,8 @@ impl Engine {
         })
     }
 
-    /// Returns a handle for trial runs of plugins. The memory of their instances is not charged to any
-    /// tenant, regardless of their group names.
+    /// Returns a handle for the test runs that validate plugins. The memory of their instances is not charged
+    /// to any tenant, regardless of their group names.
     #[must_use]
     pub fn for_trials(&self) -> Self {
         Self { memory: MemoryByTenant::default(), ..self.clone() }
@@ -136,7 +136,8 @@ impl Engine {
         self.inner.config.memory_reservation_bytes
     }
 
-    /// The value that must be equal on two nodes for a group on execution version 1 to run on both.
+    /// Identifies how this engine runs version 1 of the deterministic execution rules. A group that uses
+    /// version 1 can run on two nodes only if their fingerprints are equal.
     #[must_use]
     pub fn fingerprint(&self) -> &EngineFingerprint {
         &self.inner.fingerprint

@@ -46,14 +46,14 @@ pub(crate) struct InstancePool {
     reused: AtomicU64,
 }
 
-/// Counts of the group instances that an engine has created and reused.
+/// Counts of the plugin instances that an engine has created and reused for groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InstanceStats {
-    /// The total number of new instances.
+    /// The total number of instances that were created from scratch.
     pub created: u64,
-    /// The total number of times that a rewound instance replaced a new one.
+    /// The total number of times that an instance was reset and reused instead of creating a new one.
     pub reused: u64,
-    /// The number of rewound instances that wait to be reused.
+    /// The number of instances that have been reset and wait to be reused.
     pub idle: u64,
 }
 
@@ -120,8 +120,8 @@ impl InstancePool {
         }
     }
 
-    /// Takes a rewound instance that is equivalent to a new one for this group. The caller must hold a
-    /// permit.
+    /// Takes an idle instance that has been reset, and is equivalent to a new one for this group. The caller
+    /// must hold a permit.
     pub(crate) fn take_idle(
         &self,
         plugin: PluginKey,
@@ -197,7 +197,7 @@ impl InstancePool {
     }
 
     /// Whether another instance of this kind can start and live for its normal lifetime. A memory machine
-    /// must leave the share of short-lived instances free.
+    /// must not use the capacity that is reserved for short-lived instances.
     pub(crate) fn has_long_lived_capacity(&self, kind: MachineKind) -> bool {
         let usage = self.lock();
         let (fits, reserved_bytes) = match kind {

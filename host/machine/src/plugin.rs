@@ -41,12 +41,12 @@ pub(crate) struct PluginInner {
     pub(crate) instance_pre: InstancePre<HostState>,
     pub(crate) exports: Exports,
     pub(crate) config: Arc<EngineConfig>,
-    /// The state version that the plugin reports. Set by `try_start`.
+    /// The version of its state format that the plugin reports. Set by `try_start`.
     pub(crate) state_version: OnceLock<u32>,
     pub(crate) instance_pool: Arc<InstancePool>,
     /// The per-tenant counters that the memory of the plugin's instances is charged to.
     pub(crate) memory: MemoryByTenant,
-    /// `None` if the plugin's instances are never rewound.
+    /// Resets the plugin's instances for reuse. `None` if they are never reused.
     pub(crate) rewinder: Option<Rewinder>,
 }
 
@@ -238,7 +238,8 @@ impl Plugin for CompiledPlugin {
         }
         Ok(match WasmInstance::start(self.inner.clone(), group, limits, Purpose::Group)? {
             Ok(instance) => Box::new(instance),
-            // The plugin started at upload, so the cause is specific to this group, such as its limits.
+            // The plugin started successfully when it was uploaded, so the cause of this trap is specific to
+            // this group, such as its limits.
             Err(trap) => Box::new(TrappedOnStart::new(trap)),
         })
     }

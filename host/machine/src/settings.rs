@@ -33,7 +33,8 @@ const INSTANCE_BYTES_MAX: usize = 8 << 20;
 /// The table memory that stays resident in a slot after its instance ends.
 const TABLE_KEEP_RESIDENT_BYTES: usize = 64 << 10;
 
-/// Returns the wasmtime configuration for an execution version, without a [`pool`].
+/// Returns the wasmtime configuration for one version of the deterministic execution rules, without the
+/// instance [`pool`].
 pub(crate) fn config(config: &EngineConfig, version: ExecutionVersion) -> Result<Config> {
     let rules = ExecutionRules::for_version(version);
     let mut settings = Config::new();

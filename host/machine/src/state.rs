@@ -23,13 +23,14 @@ pub(crate) enum Phase {
     Query,
     Save,
     Load,
-    /// The plugin reports the version of its state.
+    /// The plugin reports the version of its state format.
     StateVersion,
-    /// The plugin migrates the state of another version.
+    /// The plugin migrates state that another version of the plugin wrote.
     Migrate(MigrationSource),
-    /// The plugin writes a slice for another range.
+    /// During a shard split or merge, the plugin writes out the part of its state that moves to another key
+    /// range.
     Release,
-    /// The plugin reads a slice from another range.
+    /// During a shard split or merge, the plugin reads in state that another key range has given up.
     Adopt,
     /// A lifecycle callback, and whether it may propose commands.
     Lifecycle {
@@ -66,24 +67,25 @@ impl Phase {
 /// The data of a wasmtime `Store`: the host's state for one instance and its current call.
 pub(crate) struct HostState {
     group: Arc<GroupInfo>,
-    /// Whether the plugin has received a value that depends on the group.
+    /// Whether the plugin has received a value that depends on which group it runs in.
     pub(crate) has_read_group: bool,
-    /// Whether the plugin has received or dropped a resource handle, which rewinding cannot undo.
+    /// Whether the plugin has received or dropped a resource handle, which resetting the instance for reuse
+    /// cannot undo.
     pub(crate) has_changed_handles: bool,
     pub(crate) limits: Arc<GroupLimits>,
     pub(crate) memory: MemoryLimiter,
     pub(crate) phase: Phase,
     pub(crate) position: Position,
-    /// The caller of the call in progress.
+    /// The identity of the client that requested the call in progress.
     pub(crate) caller: Option<Caller>,
-    /// The caller for the next call. Taken when a call begins, so that no call inherits the caller of an
-    /// earlier one.
+    /// The client identity for the next call. Taken when a call begins, so that no call inherits the identity
+    /// of an earlier one.
     pub(crate) next_caller: Option<Caller>,
     /// The routing key of the call in progress.
     pub(crate) routing_key: Option<Bytes>,
     /// The routing key for the next call. Taken when a call begins, like `next_caller`.
     pub(crate) next_routing_key: Option<Bytes>,
-    /// The range that this group serves. `None` in an unsharded group.
+    /// The key range that this group serves. `None` in an unsharded group.
     pub(crate) range: Option<Arc<RangeState>>,
     pub(crate) random: Option<RandomStream>,
     pub(crate) logs: Vec<LogLine>,
@@ -150,7 +152,8 @@ impl HostState {
         }
     }
 
-    /// Clears all call state of a rewound instance, and stops counting its memory as in use.
+    /// Clears all call state of an instance that was reset for reuse, and stops counting its memory as in
+    /// use.
     pub(crate) fn suspend(&mut self) {
         *self = Self::with_memory(self.group.clone(), self.limits.clone(), self.memory.suspended());
     }
@@ -169,7 +172,8 @@ impl HostState {
         &self.group
     }
 
-    /// Returns the group for a value that the plugin receives, and records that the instance depends on it.
+    /// Returns the group's identity, for computing a value that is passed to the plugin. Records that the
+    /// instance now depends on its group.
     pub(crate) fn read_group(&mut self) -> &Arc<GroupInfo> {
         self.has_read_group = true;
         &self.group

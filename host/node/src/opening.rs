@@ -36,7 +36,7 @@ pub struct ReplicaSpec {
     pub info: GroupInfo,
     /// The settings that the group was created with. Any later settings are recorded in its state.
     pub initial_settings: Arc<GroupSettings>,
-    /// The kind of checkpoint that the replica proposes as the leader.
+    /// Whether the checkpoints that the replica proposes as the leader run inline or in the background.
     pub checkpoint_mode: CheckpointMode,
     /// The plugin that the state on disk requires, as far as that is known.
     pub plugin: Arc<dyn Plugin>,
@@ -46,9 +46,10 @@ pub struct ReplicaSpec {
     pub initial_plugin: PluginDigest,
     /// Looks up the other plugins that are compiled on the node.
     pub plugins: Arc<dyn Plugins>,
-    /// The group's initial number of consecutive traps after which it freezes. 0 means never.
+    /// The number of consecutive traps after which the group freezes (refuses commands), as set at its
+    /// creation. 0 means never.
     pub freeze_after_traps: u32,
-    /// The group's initial range state, if it was created as a range.
+    /// The initial state of the group's key range, if it was created as a shard of a sharded group.
     pub range: Option<Arc<RangeState>>,
 }
 

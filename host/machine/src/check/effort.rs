@@ -21,7 +21,7 @@ mod units {
     pub(super) const VALUE: u64 = 8;
     /// The cost of each value that is live at a branch.
     pub(super) const LIVE_VALUE: u64 = 4;
-    /// The divisor of the squared branch count.
+    /// The squared number of branches is divided by this value to get their cost.
     pub(super) const BRANCHES_SQUARED_PER_UNIT: u64 = 32;
 }
 

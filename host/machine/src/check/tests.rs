@@ -244,14 +244,14 @@ fn import_type_mismatch_is_refused() {
 
 #[test]
 fn unknown_exports_are_ignored() {
-    // QuickJS adds an extra export.
+    // Plugins built with QuickJS have an extra export.
     let guest = Guest::store().component_items(r#"(component $extra) (export "extra" (component $extra))"#);
     check(&guest.bytes(), &PluginLimits::default()).expect("extra exports are allowed");
 }
 
 #[test]
 fn plugin_must_have_exactly_one_kind() {
-    // Both kinds: a memory machine, which exports `snapshot`, that also imports `store`.
+    // This plugin both exports `snapshot`, like a memory machine, and imports `store`, like a store machine.
     let text = Guest::memory().text();
     let store = r#"(component (import "quorate:machine/store@0.1.0" (instance))"#;
     assert_eq!(refusal(&wat(&text.replacen("(component", store, 1))), PluginRefusal::TwoKinds);

@@ -1,5 +1,5 @@
-//! Reads and writes code cache files. A file holds a checksum of the remainder, a header that identifies the
-//! code, and the code.
+//! Reads and writes code cache files. A file holds a checksum of the rest of the file, a header that
+//! identifies the code, and the code.
 
 use sha2::{Digest, Sha256};
 use std::{

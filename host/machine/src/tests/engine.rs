@@ -79,7 +79,8 @@ fn oversized_initial_memory_is_refused_or_traps() {
     let refusal = engine().compile(&Guest::store().pages(5_000).bytes()).expect_err("313 MiB");
     assert!(matches!(refusal, PluginRefusal::DoesNotStart { .. }), "{refusal}");
     let limits = GroupLimits { memory_bytes_max: 64 << 10, ..GroupLimits::default() };
-    // If the group's limit is below that of the trial start, commands trap. This is not a host fault.
+    // If the plugin's initial memory passed the check at upload but exceeds the group's limit, commands trap.
+    // This is not a host fault.
     let call = apply(Guest::store().pages(2).start_with(&limits).as_mut(), b"");
     let (kind, message) = expect_trap(&call);
     assert_eq!(kind, TrapKind::OutOfMemory, "it needs two pages");

@@ -32,8 +32,8 @@ fn reused_slot_has_no_data_from_previous_instance() {
     }
 }
 
-/// Slots are reused across tenants, and the scan can miss a page that the kernel is migrating. No test can
-/// trigger that race, so this checks the setting.
+/// Slots are reused across tenants, and wasmtime's pagemap scan can miss a page that the kernel is migrating.
+/// No test can trigger that race, so this checks that the scan is disabled.
 #[test]
 fn slot_reset_does_not_use_pagemap_scan() {
     assert_eq!(crate::settings::pool(&small_config(), 0).get_pagemap_scan(), wasmtime::Enabled::No);

@@ -19,7 +19,8 @@ pub struct AppliedCommand {
     pub outcome: Outcome,
     /// The fuel that the command consumed. A trap is charged the whole budget.
     pub fuel: u64,
-    /// Whether an earlier request with the same ticket or idempotency key already applied the command.
+    /// Whether an earlier request with the same session ID and sequence number, or the same idempotency key,
+    /// already applied the command.
     pub is_duplicate: bool,
 }
 
@@ -28,15 +29,16 @@ pub struct AppliedCommand {
 pub enum Answer {
     /// The command was applied.
     Applied(AppliedCommand),
-    /// The command was not applied, because the group is frozen.
+    /// The command was not applied, because the group is frozen after too many consecutive traps.
     Frozen,
     /// The command had no effect, because the group's storage quota is exhausted.
     Full,
     /// The command was not applied, because its session refused it.
     SessionRefused(SessionRefusal),
-    /// The command had no effect, because of retained events, a consumer or its idempotency key.
+    /// The command had no effect, because of an error about the group's stored events, an event consumer or
+    /// the command's idempotency key.
     RetentionRefused(RetentionRefusal),
-    /// The command was not applied: the range does not serve its routing key.
+    /// The command was not applied, because this shard's key range does not serve the command's routing key.
     RangeRefused(RangeRefusal),
     /// The control entry (`Order`) was applied.
     OrderApplied,

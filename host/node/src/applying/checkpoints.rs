@@ -46,8 +46,8 @@ impl Checkpoints {
         effects.extend(work.map(ApplyEffect::PrepareCheckpoint));
     }
 
-    /// Schedules a retry of the preparation at `index`, which lacked instance capacity and blocks no entry
-    /// yet.
+    /// Schedules a retry of preparing the checkpoint at `index`. Used when the node had no capacity for
+    /// another plugin instance, and no entry is waiting for the checkpoint yet.
     pub(super) fn schedule_retry<W>(&self, index: u64, effects: &mut Effects<W>) {
         if self.is_preparing(index) {
             effects.push(ApplyEffect::WakeAfter {
@@ -63,7 +63,8 @@ impl Checkpoints {
         Some(now.monotonic.saturating_sub(preparation.started_at))
     }
 
-    /// Schedules the takeover proposal, giving followers as much extra time as the leader's preparation took.
+    /// Schedules the proposal to switch to the checkpoint's new instance, giving followers as much extra time
+    /// as the leader's preparation took.
     pub(super) fn wait_for_followers<W>(&self, elapsed: Duration, effects: &mut Effects<W>) {
         let after = elapsed.min(self.follower_wait_max);
         effects.push(ApplyEffect::WakeAfter { wake: Wake::Takeover, after });

@@ -26,16 +26,17 @@ pub enum ApplyEffect<W> {
     LeadersSeen(Vec<LeaderTerm>),
     /// An entry was applied: deliver the plugin's output, and answer the waiting requests.
     Applied(AppliedEntry),
-    /// A snapshot has replaced entries, whose events this replica never sees. Watchers must be notified.
+    /// A snapshot was installed in place of log entries, so this replica never sees those entries' events.
+    /// Watchers must be notified.
     EventsSkipped,
-    /// The state may keep its commits in memory from now on. Views and syncs include them, but a killed process loses
-    /// them.
+    /// From now on, the state store may buffer its committed writes in memory. Reads and flushes to disk
+    /// include them, but they are lost if the process is killed.
     BufferWrites,
-    /// The state must write its buffered commits, and stop buffering.
+    /// The state store must write out its buffered writes, and stop buffering.
     FlushWrites,
     /// Answer these requests.
     Answered(Vec<(RequestId, Answer)>),
-    /// Run a query on an observer.
+    /// Run a query on an observer, a plugin instance that never applies commands.
     Query {
         /// The state that the query reads.
         point: ReadPoint,
@@ -46,23 +47,24 @@ pub enum ApplyEffect<W> {
     IndexReached(W),
     /// Fail a caller's request.
     Refused { waiter: W, reason: ReplicaRefusal },
-    /// Run a lifecycle callback on an observer, after all earlier callbacks.
+    /// Run a lifecycle callback on an observer (a read-only plugin instance), after all earlier callbacks.
     Callback {
         /// The state at the time of the event.
         point: ReadPoint,
         event: LifecycleEvent,
     },
-    /// Run the pending lifecycle callbacks at this newer read point, because their original read point is no
-    /// longer available.
+    /// Run the pending lifecycle callbacks against this newer view of the state, because their original view
+    /// is no longer available.
     CallbackReadPoint(ReadPoint),
-    /// Replace an observer that has failed.
+    /// Replace an observer (an instance for queries and callbacks) that has failed.
     ReplaceObserver {
-        /// The index among the replica's observers.
+        /// The failed observer's index in the replica's list of observers.
         slot: usize,
         /// The replacement.
         observer: Observer,
     },
-    /// Make the observers release their instances, which can be recreated on demand.
+    /// Make the observers, which run queries and callbacks, release their plugin instances. These can be
+    /// recreated on demand.
     ReleaseObservers,
     /// Write this snapshot, and make it as durable as the state. Answered by
     /// [`SnapshotWritten`](super::ApplyInput::SnapshotWritten).
@@ -84,7 +86,7 @@ pub enum ApplyEffect<W> {
     /// Prepare this checkpoint in the background. Answered by
     /// [`CheckpointPrepared`](super::ApplyInput::CheckpointPrepared).
     PrepareCheckpoint(BackgroundCheckpoint),
-    /// Fetch and compile this plugin, which blocks the replica. Answered by
+    /// Fetch and compile this plugin, without which the replica cannot continue. Answered by
     /// [`PluginReady`](super::ApplyInput::PluginReady), without a timeout.
     Compile(CodeId),
     /// Set a timer, which replaces any pending timer of the same kind. Answered by

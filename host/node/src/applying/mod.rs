@@ -64,7 +64,8 @@ pub struct Applier<W> {
     running: Option<RunningReplica<W>>,
     /// The error that stopped the replica.
     failure: Option<String>,
-    /// Outlives `running`, so that a stopped replica's commits are still flushed.
+    /// Controls the buffering of state writes. Outlives `running`, so that a stopped replica's buffered
+    /// writes are still flushed.
     buffering: Buffering,
 }
 

@@ -1,4 +1,5 @@
-//! Holds each read until its index has been applied, and then passes it to an observer.
+//! Holds each read until its index has been applied, and then passes it to an observer, the plugin instance
+//! that runs queries.
 
 use super::{ApplyEffect, ReplicaRefusal, effect::Effects};
 use quorate_replica::Replica;

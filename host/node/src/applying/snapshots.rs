@@ -19,7 +19,7 @@ use std::mem;
 
 /// Tracks a replica's snapshot requests and snapshot work in progress.
 pub(super) struct Snapshots<W> {
-    /// The kind of checkpoint that the leader proposes.
+    /// Whether the checkpoints that this replica proposes as the leader run inline or in the background.
     mode: CheckpointMode,
     /// The callers that wait for a snapshot, each with the applied index at the time of its request.
     waiters: Vec<(W, u64)>,
@@ -32,10 +32,11 @@ pub(super) struct Snapshots<W> {
     /// The number of entries to apply after a failed snapshot before the next attempt.
     retry_entries: u64,
     pub(super) policy: LocalSnapshotPolicy,
-    /// The result of the last [`apply_policy`](Self::apply_policy).
+    /// How urgently the replica needs a local snapshot, as last determined by
+    /// [`apply_policy`](Self::apply_policy).
     need: SnapshotNeed,
     /// The index of the last snapshot that a caller requested. That snapshot is kept until the next regular
-    /// sync.
+    /// flush of the state to disk.
     last_requested_index: Option<u64>,
     pub(super) syncing: Syncing,
 }
@@ -98,7 +99,8 @@ impl<W> Snapshots<W> {
         effects: &mut Effects<W>,
     ) -> Result<(), ReplicaFault> {
         if self.need == SnapshotNeed::None {
-            // Otherwise, an idle group would keep its log after a restart or a failed sync.
+            // Flush the state to disk. Otherwise, an idle group would never compact its log after a restart
+            // or a failed flush.
             self.syncing.request_through(replica.applied().index);
         } else if replica.lacks_local_snapshot()? {
             return self.begin(replica, is_leader, effects);
@@ -106,7 +108,8 @@ impl<W> Snapshots<W> {
         self.snapshot_if(replica.checkpoint_due_by_time(), replica, is_leader, effects)
     }
 
-    /// Updates the state's known size and allows log compaction, with a snapshot only if the replica keeps them.
+    /// Updates the state's known size and allows log compaction. Takes a snapshot to do so only if the
+    /// replica keeps local snapshots.
     pub(super) fn save_or_measure(
         &mut self,
         replica: &mut Replica,
@@ -132,8 +135,8 @@ impl<W> Snapshots<W> {
             return Ok(());
         }
         let lacks_snapshot = replica.lacks_local_snapshot()?;
-        // Snapshots are deferred during a resharding, so a large target range can compact its log only by
-        // syncing its state.
+        // Count the bytes received from another shard too. Snapshots are deferred during a split or merge, so
+        // a large receiving shard can compact its log only by flushing its state to disk.
         let state_bytes = replica.state_size()?.map_or(0, |size| size.bytes) + replica.adopted_bytes();
         self.need = self.policy.need(&replica.applied().configuration, state_bytes, lacks_snapshot);
         match self.need {
@@ -173,8 +176,8 @@ impl<W> Snapshots<W> {
             return Ok(());
         }
         match replica.newest_snapshot()? {
-            // The sync in flight may be deleting the newest snapshot. The callers are served when the sync
-            // ends.
+            // The state flush in flight may be deleting the newest snapshot. The callers are served when the
+            // flush ends.
             Some(_) if self.syncing.is_in_flight() => {}
             Some(newest) => self.answer((&newest).into(), effects),
             None => {
@@ -206,7 +209,8 @@ impl<W> Snapshots<W> {
     pub(super) fn offer_state(&mut self, replica: &Replica, effects: &mut Effects<W>) {
         let (index, term) = (replica.applied().index, replica.applied().term);
         if self.follower_index_min.take_if(|wanted| index >= *wanted).is_some() {
-            // Raft ignores a point beyond the applied index that it knows.
+            // Report the applied index first, because Raft ignores an offered snapshot beyond the applied
+            // index that it knows.
             effects.push(ApplyEffect::NotifyRaft(GroupInput::Applied { index }));
             effects.push(ApplyEffect::NotifyRaft(GroupInput::SnapshotStreamable(LogPoint { index, term })));
         }
@@ -237,7 +241,7 @@ impl<W> Snapshots<W> {
         if self.waiters.is_empty() { Ok(()) } else { self.begin(replica, is_leader, effects) }
     }
 
-    /// Handles the outcome of a sync.
+    /// Handles the outcome of flushing the state to disk.
     pub(super) fn on_synced(
         &mut self,
         outcome: Result<(), String>,
@@ -250,7 +254,7 @@ impl<W> Snapshots<W> {
         if !self.waiters.is_empty() {
             self.begin(replica, is_leader, effects)?;
         }
-        // Applying the policy now would immediately repeat a failed sync.
+        // After a failed flush of the state, applying the snapshot policy would immediately retry the flush.
         if has_succeeded { self.apply_policy(replica, is_leader, effects) } else { Ok(()) }
     }
 

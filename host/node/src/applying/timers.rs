@@ -79,9 +79,9 @@ impl Timers {
         }
     }
 
-    /// Returns when a timer that is due at `due_ms` should fire. Each firing costs an entry on every replica,
-    /// however many timers it covers, so firings are no more frequent than those of a timer that keeps
-    /// rearming itself.
+    /// Returns when a timer that is due at `due_ms` should fire. Each firing costs a log entry on every
+    /// replica, however many timers it covers. Firings are therefore spaced by the group's minimum timer
+    /// delay, capped at `COALESCING_MS_MAX`.
     fn firing_time_ms(&self, due_ms: u64, delay_ms_min: u64) -> u64 {
         due_ms.max(self.fired_ms.saturating_add(delay_ms_min.min(COALESCING_MS_MAX)))
     }

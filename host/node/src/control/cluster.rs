@@ -1,6 +1,6 @@
-//! Reconciles cluster-wide state. Every node stores the cluster ID and level in its data directory. The
-//! catalog's leader also raises the level, adds newly configured nodes as catalog voters, and expires deleted
-//! groups.
+//! Reconciles cluster-wide state. Every node stores the cluster ID and the protocol level (the cluster's
+//! protocol version) in its data directory. The catalog's leader also raises the level, adds newly configured
+//! nodes as catalog voters, and expires deleted groups.
 
 use super::{Attempts, ChangeId, ControlEffect, LeadingReplica, NodeIdentity, Pass, View};
 use crate::{finalization, planted::planted};
@@ -8,7 +8,7 @@ use quorate_catalog::{Change, LifecycleChange, NodeStatus, PlacementChange};
 use quorate_types::{Level, Member, NodeId};
 use std::time::Duration;
 
-/// Tracks the write of the cluster ID or level to this node's data directory.
+/// Tracks the write of the cluster ID or protocol level to this node's data directory.
 #[derive(Debug, Default)]
 pub(super) struct ClusterReconciler {
     writes: Attempts<()>,
@@ -42,7 +42,8 @@ impl ClusterReconciler {
     }
 }
 
-/// Removes deleted groups and stalled imports when their time is up. The catalog checks again, by its log time.
+/// Removes deleted groups and stalled imports once they have expired. The catalog checks the expiry again,
+/// using the timestamp of the log entry.
 fn expire_groups(view: &View<'_>, pass: &mut Pass<'_>) {
     if view.catalog.next_expiry_ms().is_some_and(|at_ms| at_ms <= view.wall_ms)
         && pass.may_change(view, ChangeId::Expiry)
@@ -51,7 +52,7 @@ fn expire_groups(view: &View<'_>, pass: &mut Pass<'_>) {
     }
 }
 
-/// Raises the catalog's level to the highest one that every node supports.
+/// Raises the protocol level in the catalog to the highest one that every node supports.
 ///
 /// An unreachable node blocks this, because it may have been downgraded. The exception is a draining node
 /// that hosts nothing: if it returns with an older release, its peers refuse it.
@@ -65,8 +66,8 @@ fn raise_level(
     // Initial nodes replicate the catalog before they are registered. Wait for all of them, because the
     // cluster ID is derived from all their data directory IDs.
     let is_registered = |member: &Member| catalog.node(member.node).is_some();
-    // A newly bootstrapped cluster has an ID before its catalog has one, and has no earlier release to roll
-    // back to.
+    // Only in a newly bootstrapped cluster do the nodes have a cluster ID before the catalog records one.
+    // Such a cluster has no earlier release to roll back to.
     let is_new = view.cluster.is_some() && catalog.cluster_id().is_none();
     let waits_for_operator = !(is_new || pass.policy.finalizes_upgrades || planted!(FinalizeWithoutOperator));
     let highest = if waits_for_operator { Level::AUTOMATIC_MAX } else { Level::SUPPORTED_MAX };

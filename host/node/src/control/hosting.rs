@@ -31,7 +31,8 @@ pub enum ReplicaState {
 /// Tracks the replicas on a node's disk, except the catalog's, and the operations in flight on them.
 #[derive(Debug, Default)]
 pub struct Hosting {
-    /// The ID is `None` if the replica's records are damaged, and the catalog has not supplied it yet.
+    /// The ID of each group's replica on disk. It is `None` if the replica's records are damaged, and the
+    /// catalog has not supplied the ID yet.
     held: BTreeMap<GroupId, Option<ReplicaId>>,
     states: BTreeMap<GroupId, ReplicaState>,
     tasks: Attempts<GroupId>,
@@ -210,9 +211,9 @@ impl Hosting {
         }
     }
 
-    /// Returns the replicas on disk for the groups in this pass. A damaged replica with an unknown ID adopts
-    /// the ID that the first fresh catalog assigns to this node. Recreating the replica under that ID would
-    /// lose its vote.
+    /// Returns the replicas on disk for the groups in this reconciliation pass. A damaged replica with an
+    /// unknown ID takes the ID that the first up-to-date catalog lists for this node, because recreating the
+    /// replica under that ID would lose its Raft vote.
     fn resolve_replicas(&mut self, view: &View<'_>) -> BTreeMap<GroupId, ReplicaId> {
         let resolve_id = |group: &GroupId| {
             let held = self.held.get_mut(group)?;
@@ -224,8 +225,9 @@ impl Hosting {
         view.groups.iter().filter_map(resolve_id).collect()
     }
 
-    /// Removes a replica. A stale catalog is safe for this, because replica IDs ascend, so a replica that is
-    /// newer than the catalog is recognized. Only a replica with an unknown ID needs a fresh catalog.
+    /// Removes a replica. This is safe even with a stale catalog: replica IDs only increase, so a replica
+    /// that is newer than the catalog can be recognized. Only a replica with an unknown ID needs an
+    /// up-to-date catalog.
     fn remove(&mut self, view: &View<'_>, group: GroupId, replica: ReplicaId, pass: &mut Pass<'_>) {
         let is_safe = replica != UNKNOWN_REPLICA || pass.ensure_fresh(view);
         if is_safe && self.tasks.may_begin(group) {

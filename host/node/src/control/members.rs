@@ -36,7 +36,7 @@ struct ChangeProgress {
 /// The condition that a membership change is waiting for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum ChangeWait {
-    /// A precondition of the next step.
+    /// A precondition for the next step of the membership change.
     Placement(MembersWait),
     /// The transfer of leadership to this replica, away from this node.
     LeaderTransfer(ReplicaId, NodeId),
@@ -109,8 +109,9 @@ impl MembershipChanges {
         self.in_progress.retain(|group, _| pending.contains(group));
         pass.unsettled.extend(&pending);
         for group in pending {
-            // Skip a group whose recovery the catalog has not recorded yet, because the catalog still lists
-            // the lost members. Check Raft's epoch, which changes before the recovery is applied.
+            // Skip a group whose recovery from quorum loss the catalog has not recorded yet, because the
+            // catalog still lists the lost members. Check Raft's epoch (its recovery counter), which changes
+            // before the recovery is applied.
             let catalog_epoch = view.catalog.epoch_of(group);
             let is_leader = |status: &&ReplicaStatus| {
                 status.role == Role::Leader && Some(status.configuration.epoch) == catalog_epoch
@@ -185,8 +186,8 @@ impl ChangeProgress {
     }
 }
 
-/// Returns the node whose broken replica is being replaced, provided that all nodes support reserved
-/// priorities.
+/// Returns the node whose broken replica is being replaced, provided that all nodes support keeping that
+/// node's leader election priority for the replacement.
 fn node_being_replaced(catalog: &CatalogState, group: GroupId) -> Option<NodeId> {
     let (node, _) = catalog.group(group)?.pending_change.as_ref()?.replacement?;
     (catalog.level() >= Level::SAFEGUARDS).then_some(node)

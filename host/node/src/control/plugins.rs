@@ -17,8 +17,8 @@ pub(super) struct Plugins {
     blocked: BTreeMap<GroupId, CodeId>,
     /// The time of the next check for unreferenced plugins. `None` until the first pass.
     removal_at: Option<Duration>,
-    /// The published plugin that was last fetched without a replica needing it. `copy_at` is the time to
-    /// check for the next one.
+    /// The last plugin that was fetched only to keep a copy, without a replica needing it. `copy_at` is the
+    /// time to check for the next such plugin.
     copied: Option<PluginDigest>,
     copy_at: Duration,
 }
@@ -204,8 +204,8 @@ impl Plugins {
     }
 }
 
-/// Returns why this node cannot provide the limits of a group's pending reconfiguration, if it cannot. Its
-/// replica would stop at that entry.
+/// Returns the reason, if any, why this node cannot support the limits that a group's pending reconfiguration
+/// sets. The node's replica would stop when it applied that reconfiguration.
 fn exceeded_capacity(group: &Group, policy: &ControlPolicy) -> Option<String> {
     let wanted =
         group.pending_upgrade()?.edit.as_ref()?.applied_to(&group.settings()).limits.memory_bytes_max;

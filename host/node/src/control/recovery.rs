@@ -10,7 +10,7 @@ use quorate_catalog::{CatalogState, Change};
 use quorate_consensus::Configuration;
 use quorate_types::GroupId;
 
-/// A group's recovery that the catalog has not recorded yet.
+/// A group's recovery from quorum loss that the catalog has not recorded yet.
 pub(super) struct Recovery<'a> {
     group: GroupId,
     configuration: &'a Configuration,
@@ -23,7 +23,7 @@ impl<'a> Recovery<'a> {
         is_unrecorded.then_some(Self { group, configuration })
     }
 
-    /// Reports all unrecorded recoveries to the catalog.
+    /// Reports to the catalog all recoveries from quorum loss that it has not recorded yet.
     pub(super) fn decide(view: &View<'a>, pass: &mut Pass<'_>) {
         for recovery in view.leading.iter().filter_map(|replica| Self::unrecorded(view.catalog, replica)) {
             pass.unsettled.insert(recovery.group);

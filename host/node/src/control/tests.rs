@@ -636,8 +636,8 @@ impl Node {
         self.leading = vec![LeadingReplica { group: GroupId::CATALOG, applied }];
     }
 
-    /// Runs a stale and a fresh pass, and applies and returns the cluster-wide change that they propose, if
-    /// any.
+    /// Runs one reconciliation pass with a stale view of the catalog and one with a refreshed view. Applies
+    /// and returns the cluster-wide change that they propose, if any.
     fn apply_cluster_change(&mut self) -> Option<Change> {
         let effects: Vec<ControlEffect> = [self.decide(false), self.decide(true)].concat();
         let change = effects.into_iter().find_map(|effect| match effect {

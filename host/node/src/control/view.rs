@@ -23,7 +23,7 @@ pub struct View<'a> {
     pub is_fresh: bool,
     /// The groups to examine, from [`Controller::work_set`](super::Controller::work_set).
     pub groups: &'a BTreeSet<GroupId>,
-    /// This node's leading replicas, at least those of `groups`.
+    /// This node's replicas that lead their groups. Includes at least the leaders of the groups in `groups`.
     pub leading: &'a [LeadingReplica],
     /// The Raft statuses of the local replicas that the [`Refresh`](super::ControlEffect::Refresh) requested.
     pub statuses: &'a BTreeMap<GroupId, ReplicaStatus>,
@@ -32,11 +32,11 @@ pub struct View<'a> {
     /// The nodes with recent contact, including this node. Raft itself learns nothing about remote members
     /// while their group hibernates.
     pub reachable: &'a BTreeSet<NodeId>,
-    /// The highest level that each connected node supports, including this node.
+    /// The highest protocol level that each connected node supports, including this node.
     pub supported_levels: &'a BTreeMap<NodeId, Level>,
     /// The cluster ID in the node's data directory, if it has one.
     pub cluster: Option<ClusterId>,
-    /// The level that a release must support to open the node's data directory.
+    /// The protocol level that a release must support to open the node's data directory.
     pub stored_level: Level,
 }
 
@@ -44,6 +44,6 @@ pub struct View<'a> {
 #[derive(Clone, Debug)]
 pub struct LeadingReplica {
     pub group: GroupId,
-    /// The replica's applied point.
+    /// The replica's last applied index, and its replicated metadata at that index.
     pub applied: Arc<AppliedPoint>,
 }

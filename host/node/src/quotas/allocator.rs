@@ -207,8 +207,8 @@ mod tests {
             }
         }
         for (second, admitted) in by_second.iter().enumerate().skip(5) {
-            // A node that starts has a burst of one second at its minimum share, or at the whole quota if no
-            // other node was using it.
+            // A node that starts to receive commands admits a burst of one second's worth of its minimum
+            // share, or of the whole quota if no other node was using it.
             let is_ramping_up = second % 5 <= 2 && second < 18;
             let upper_bound = if is_ramping_up { MAX * 3 } else { MAX * 11 / 10 };
             assert!((MAX * 9 / 10..=upper_bound).contains(admitted), "{second}: {by_second:?}");

@@ -86,13 +86,14 @@ impl Meter {
         self.memory_bytes() > self.memory_bytes_max.load(Relaxed)
     }
 
-    /// Records whether the plugin memory quota, on any node, keeps the tenant's memory machines from growing.
+    /// Records whether the tenant's memory machines are barred from growing because the tenant exceeds its
+    /// plugin memory quota on some node.
     pub fn set_memory_full(&self, is_full: bool) {
         self.is_memory_full.store(is_full, Relaxed);
     }
 
-    /// Returns the value last passed to [`set_memory_full`](Self::set_memory_full). It selects the quota that
-    /// an error names.
+    /// Returns the value last passed to [`set_memory_full`](Self::set_memory_full). It determines whether a
+    /// quota error names the memory quota or the storage quota.
     #[must_use]
     pub fn is_memory_full(&self) -> bool {
         self.is_memory_full.load(Relaxed)

@@ -79,8 +79,8 @@ pub(super) fn add_to_linker(interface: &str, instance: &mut LinkerInstance<'_, H
     Ok(())
 }
 
-/// Implements a host function that returns a new resource. Every handle must be created here, so that
-/// rewinding can detect it.
+/// Implements a host function that returns a new resource. Every handle must be created here, so that an
+/// instance that has received one is not reset and reused.
 pub(super) fn new_handle<T: 'static>(
     mut context: StoreContextMut<'_, HostState>,
     rep: u32,
