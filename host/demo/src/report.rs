@@ -13,7 +13,7 @@ use std::{path::PathBuf, time::Duration};
 pub struct DemoReport {
     /// Whether all checks passed.
     pub held: bool,
-    /// The statistics of each group, in the order in which the groups were loaded.
+    /// The statistics of each group, in the order in which the demo ran the groups' workloads.
     pub groups: Vec<GroupRow>,
     /// The leader that was killed.
     pub killed: Crash,
@@ -43,7 +43,7 @@ pub struct GroupRow {
     pub sent_again: u64,
     /// The longest time without an acknowledged command after the leader was killed.
     pub failover_ms: Option<u64>,
-    /// The time from the start of the load to the last outcome.
+    /// The time from the start of the workload until its last command finished.
     pub elapsed_ms: u64,
     /// The throughput of acknowledged commands.
     pub commands_per_second: u64,

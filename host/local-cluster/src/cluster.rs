@@ -34,8 +34,8 @@ pub struct Settings {
     pub configuration: String,
     /// Whether the nodes require TLS.
     pub encrypted: bool,
-    /// Whether the placement driver acts, as it does in production. By default it only advises, so that no leader or
-    /// replica moves unexpectedly during a slow run.
+    /// Whether the placement driver moves leaders and replicas, as it does in production. By default it only
+    /// recommends moves, so that no leader or replica moves unexpectedly during a slow run.
     pub placement_acts: bool,
     /// The values of the `zone` label, assigned to the nodes in rotation. If empty, nodes have no labels.
     pub zones: Vec<&'static str>,
@@ -247,8 +247,8 @@ impl Drop for Cluster {
     }
 }
 
-/// Returns whether `binary` supports the placement keys. Benchmarks also run earlier builds, which reject
-/// unknown keys. A binary that cannot run at all is reported later, when a node starts.
+/// Returns whether `binary` supports the placement driver's configuration keys. Benchmarks also run earlier
+/// builds, which reject unknown keys. A binary that cannot run at all is reported later, when a node starts.
 fn has_placement_driver(binary: &Path) -> bool {
     let help = Command::new(binary).args(["serve", "--help"]).output();
     help.is_ok_and(|help| String::from_utf8_lossy(&help.stdout).contains("initial_mode"))

@@ -35,16 +35,20 @@ pub struct EngineConfig {
     /// instance ends. The remainder is returned to the system, and costs the next instance one page fault for
     /// each page that it uses.
     pub memory_keep_resident_bytes: usize,
-    /// Whether instances of store machines are rewound and reused where possible.
+    /// Whether instances of store machines are rewound (reset to their initial state) and reused where
+    /// possible.
     pub rewind_instances: bool,
-    /// Whether rewinding may use the page scan of Linux 6.7.
+    /// Whether resetting an instance for reuse may find its modified pages with the `PAGEMAP_SCAN` ioctl of
+    /// Linux 6.7.
     pub use_page_scan: bool,
-    /// For tests: compare each rewound instance with a new one before its reuse. A difference is a host fault.
+    /// For tests: before reusing an instance that was reset (rewound), compare it with a new one. A
+    /// difference is a host fault.
     pub verify_rewinds: bool,
     /// The on-disk cache of compiled code. `None` disables it.
     pub code_cache: Option<CodeCacheConfig>,
-    /// Memory for compiled functions, which speeds up compiling a plugin that resembles an earlier one. `None` disables
-    /// this cache. All tenants share it, and could detect each other's code by timing.
+    /// The memory limit of the cache of compiled functions, which speeds up compiling a plugin that resembles
+    /// an earlier one. `None` disables this cache. All tenants share it, and could detect each other's code
+    /// by timing.
     pub function_cache_bytes_max: Option<usize>,
     /// Whether a plugin is compiled on several threads.
     pub parallel_compilation: bool,
@@ -55,7 +59,7 @@ pub struct EngineConfig {
     pub query_ticks_max: u64,
     /// The timeout for a lifecycle callback, in engine ticks.
     pub lifecycle_ticks_max: u64,
-    /// The watchdog timeout for a save or a load, in engine ticks.
+    /// The watchdog timeout for saving or loading a plugin's state, in engine ticks.
     pub snapshot_ticks_max: u64,
     /// The watchdog timeout for a migration to another plugin version, in engine ticks.
     pub migration_ticks_max: u64,

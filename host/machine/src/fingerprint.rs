@@ -1,4 +1,4 @@
-//! Identifies the behavior of execution version 1, and the engine build.
+//! Identifies the engine build, and how it runs version 1 of the deterministic execution rules.
 
 use crate::settings::TARGET;
 use std::{env::consts, fmt};
@@ -6,7 +6,8 @@ use std::{env::consts, fmt};
 /// The exact version of wasmtime that is linked. The manifest pins it, and a test compares it with the lock file.
 pub const WASMTIME_VERSION: &str = "48.0.12";
 
-/// Identifies how a node runs execution version 1. The replicas of a version 1 group need the same fingerprint.
+/// Identifies how a node runs version 1 of the deterministic execution rules. All replicas of a group that
+/// uses version 1 need the same fingerprint.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct EngineFingerprint(String);
 

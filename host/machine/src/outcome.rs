@@ -19,8 +19,8 @@ const UNKNOWN_IMPORT_PREFIX: &str = "unknown import: `";
 /// The maximum number of bytes of the plugin's log that a trap message quotes.
 const LOG_EXCERPT_BYTES_MAX: usize = 1_000;
 
-/// Appends the plugin's logged warnings and errors to the message of an instruction trap. The engine knows
-/// only that the plugin aborted, while the log says why.
+/// Appends the plugin's logged warnings and errors to the message of a trap that a WebAssembly instruction
+/// raised. The engine knows only that the plugin aborted, while the log says why.
 pub(crate) fn with_log_excerpt(trap: Trap, logs: &[LogLine]) -> Trap {
     let logged = logs.iter().filter(|line| line.level >= LogLevel::Warn && !line.message.is_empty());
     let logged = logged.map(|line| line.message.as_str()).collect::<Vec<_>>().join(" / ");
@@ -74,8 +74,8 @@ pub(crate) fn classify(
         Some(wasmtime::Trap::UnreachableCodeReached) if depth::is_exceeded(&error) => {
             trap(TrapKind::StackOverflow, "the call exceeded the maximum call depth".into())
         }
-        // With counted depth, only contrived frames reach this. As a host fault, it would stop the group
-        // permanently.
+        // Where call depth is limited by a counter, only artificially large stack frames can overflow the
+        // native stack. Report a trap, because a host fault would stop the group permanently.
         Some(wasmtime::Trap::StackOverflow) => {
             trap(TrapKind::StackOverflow, "the call exceeded the maximum stack size".into())
         }

@@ -46,7 +46,7 @@ pub enum PluginRefusal {
     /// The plugin has imports that are not in the contract.
     #[error("the component imports {names}, which quorate:machine@{contract} does not provide: {advice}")]
     ForeignImport {
-        /// The first few foreign imports, quoted and separated by commas.
+        /// The first few unsupported imports, quoted and separated by commas.
         names: String,
         /// The contract version that this host implements.
         contract: &'static str,

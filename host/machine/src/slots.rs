@@ -27,7 +27,8 @@ impl Slots {
     }
 }
 
-/// Stack size and fuel costs are settings of a wasmtime engine, so each execution version needs its own slots.
+/// The instance slots for each version of the execution rules. Each version needs its own, because stack size
+/// and fuel costs are settings of a wasmtime engine.
 struct SlotsByVersion {
     v1: Slots,
     v2: Slots,

@@ -38,12 +38,13 @@ pub fn admit_peer(
     if local_cluster.is_some_and(|local_cluster| cluster.is_some_and(|other| other != local_cluster.id)) {
         return Admission::OtherCluster;
     }
-    // A cluster has an ID only if all its nodes support `Level::CLUSTER_ID`. The data directory shows this before
-    // the catalog has been read.
+    // A cluster has an ID only if all its nodes support `Level::CLUSTER_ID`. An ID in the local data
+    // directory therefore implies that protocol level, even before the catalog has been read.
     let level =
         if local_cluster.is_some() { catalog.level().max(Level::CLUSTER_ID) } else { catalog.level() };
-    // Checked first, because an older node that is refused for its data directory stops participating, even
-    // if it belongs to another cluster.
+    // Check the protocol level before the data directory. A node of an older release stops participating in
+    // its cluster if it is refused for its data directory, even if the refusal comes from a different
+    // cluster.
     if max_level < level {
         return Admission::Outdated { level };
     }

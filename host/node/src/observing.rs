@@ -9,12 +9,13 @@ use quorate_replica::{
 use quorate_types::{Caller, Route};
 use std::collections::VecDeque;
 
-/// Drives one of a replica's observers, keeping callbacks in order across faults.
+/// Drives one of a replica's observers (instances for queries and callbacks), keeping callbacks in order
+/// across faults.
 pub struct ObserverDriver {
     /// `None` while a failed observer is being replaced.
     observer: Option<Observer>,
-    /// The callbacks whose read point was no longer reachable, followed by all later ones, so that the plugin
-    /// receives events in order.
+    /// The callbacks whose view of the state was no longer available, followed by all later ones, so that the
+    /// plugin receives events in order.
     pending_callbacks: VecDeque<LifecycleEvent>,
 }
 
@@ -23,13 +24,14 @@ pub struct ObserverDriver {
 pub enum QueryOutcome {
     /// The plugin ran the query.
     Answered(Call),
-    /// The replica has advanced past the read point. The query can be retried at a newer one.
+    /// The replica has advanced past the state that the query was to read. The query can be retried on a
+    /// newer state.
     ReadPointMissed,
     /// The node has no capacity for the instance.
     NoCapacity,
-    /// The observer is being replaced.
+    /// The observer (the instance that runs queries) has failed earlier, and is being replaced.
     Replacing,
-    /// The observer has failed, and must be replaced.
+    /// The observer (the instance that runs queries) has failed, and must be replaced.
     Failed(ReplicaFault),
 }
 
@@ -46,7 +48,7 @@ pub enum ObserveEffect {
     },
     /// Send [`CallbackReadPointMissed`](crate::applying::ApplyInput::CallbackReadPointMissed) to the applier.
     CallbackReadPointMissed,
-    /// The observer has failed, and must be replaced.
+    /// The observer (the instance that runs callbacks) has failed, and must be replaced.
     Failed(ReplicaFault),
 }
 
@@ -56,8 +58,8 @@ impl ObserverDriver {
         Self { observer: Some(observer), pending_callbacks: VecDeque::new() }
     }
 
-    /// Runs a query at this read point. The instance may be reused for the queries that follow, until
-    /// [`ObserverDriver::end_sharing`].
+    /// Runs a query against the state at `point`. The plugin instance may be reused for the queries that
+    /// follow, until [`ObserverDriver::end_sharing`] is called.
     pub fn query(
         &mut self,
         point: &ReadPoint,
@@ -77,8 +79,8 @@ impl ObserverDriver {
         }
     }
 
-    /// Runs the callback for an event at this read point, or queues it if earlier callbacks are still
-    /// pending.
+    /// Runs the callback for an event against the state at `point`, or queues it if earlier callbacks are
+    /// still pending.
     pub fn callback(&mut self, point: &ReadPoint, event: LifecycleEvent, effects: &mut Vec<ObserveEffect>) {
         if planted!(CallbackOutOfOrder) {
             self.pending_callbacks.push_front(event);
@@ -91,7 +93,7 @@ impl ObserverDriver {
         }
     }
 
-    /// Runs the pending callbacks at this read point.
+    /// Runs the pending callbacks against the state at `point`.
     pub fn run_pending_callbacks(&mut self, point: &ReadPoint, effects: &mut Vec<ObserveEffect>) {
         while let Some(event) = self.pending_callbacks.pop_front() {
             let applied = point.applied().index;
@@ -120,7 +122,7 @@ impl ObserverDriver {
     }
 
     /// Drops the instance that consecutive queries have shared. Call it when no query is waiting, or when
-    /// other work runs first.
+    /// other work will run before the next query.
     pub fn end_sharing(&mut self) {
         if let Some(observer) = &mut self.observer {
             observer.end_sharing();

@@ -56,8 +56,8 @@ mod bugs {
         /// A state counts as fresh for bounded-staleness reads before the confirmed read index has been
         /// applied.
         FreshBeforeApplied,
-        /// The cluster's level is raised to the highest level that any node supports, although other nodes
-        /// cannot read it.
+        /// The cluster's protocol level is raised to the highest one that any node supports, although other
+        /// nodes do not support it.
         RaiseLevelEarly,
         /// Connections from a removed node are still accepted.
         AcceptRemovedNode,
@@ -75,51 +75,56 @@ mod bugs {
         UnscopedSession,
         /// Watchers are not notified when a snapshot replaces entries.
         GapUnreported,
-        /// A lagging replica refuses the starting point of a watch instead of catching up.
+        /// A lagging replica rejects a watch's start position instead of catching up first.
         RefuseWatchWhileLagging,
         /// A watch from a log index repeats the events of that entry.
         WatchRepeatsEntry,
-        /// A watch of a sharded group delivers an event without waiting for earlier events from the key's
-        /// previous range.
+        /// A watch of a sharded group delivers an event without waiting for earlier events from the shard
+        /// that previously owned the key.
         MergeEventsOutOfOrder,
         /// During a graceful shutdown, the leadership is transferred to a member that is not allowed to lead.
         IneligibleSuccessor,
         /// An upgrade is finalized as soon as all nodes run the new release, without the operator.
         FinalizeWithoutOperator,
-        /// Log holds do not reach the Raft worker.
+        /// Backup clients' requests to delay log compaction (log holds) do not reach the Raft worker.
         IgnoreLogHold,
-        /// Log holds neither expire nor respect the byte limit.
+        /// Backup clients' requests to delay log compaction (log holds) neither expire nor respect the byte
+        /// limit.
         UnboundedLogHold,
         /// A backup client receives entries that are not committed yet.
         ArchiveUncommitted,
-        /// A backup client's cursor continues across a recovery, with the entries of a different history.
+        /// After a recovery from quorum loss, a backup client's cursor stays valid, and continues with
+        /// entries of a different log history.
         FollowAcrossRecovery,
-        /// The first replica of an import starts like that of a new, empty group.
+        /// The first replica of an imported group starts empty, like that of a new group.
         ImportStartsEmpty,
         /// Nodes destroy the replicas of a deleted group during its retention period.
         RemoveDeletedEarly,
-        /// The log is compacted when a sync of the state begins, instead of when it has succeeded.
+        /// The log is compacted when a flush of the state to disk begins, instead of when it has succeeded.
         CompactBeforeSync,
-        /// Local snapshots are dropped before the upgrade is finalized.
+        /// Local snapshots are dropped before the cluster's rolling upgrade is finalized.
         SyncBeforeFinalized,
         /// The only data replica of a group keeps no local snapshots.
         SoleReplicaWithoutSnapshots,
-        /// The placement driver plans as if no move were in flight.
+        /// The placement driver plans as if no replica move were in progress.
         IgnoreMovesInFlight,
-        /// The time during which the placement driver did not run counts as a node's silence.
+        /// Time during which the placement driver itself was stalled counts as time during which a node did
+        /// not respond.
         CountDriverStall,
         /// A node that the placement driver cannot reach is declared dead, although other nodes are in
         /// contact with it.
         IgnorePeerContact,
-        /// Balancing has neither a tolerance nor a cooldown.
+        /// Load balancing tolerates no imbalance, and has no cooldown between moves.
         NoBalancingTolerance,
-        /// Leaders are transferred to voters with a lower priority.
+        /// Leadership is transferred to voters with a lower priority.
         IgnorePriorities,
-        /// The source range takes a slice back when the target range does not answer.
+        /// During a shard split or merge, the source range takes back the state that it sent when the target
+        /// range does not answer.
         ReclaimSliceOnTimeout,
-        /// A recovered range keeps its own bounds, instead of adopting the bounds in the catalog's range map.
+        /// A shard that was recovered from quorum loss keeps its own key bounds, instead of adopting those in
+        /// the catalog's range map.
         RecoveredKeepsBounds,
-        /// An emptied range is deleted immediately, with its sessions and events.
+        /// A shard whose keys have all moved away is deleted immediately, with its sessions and events.
         DeleteRangeWithSessions,
     }
 

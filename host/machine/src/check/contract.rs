@@ -1,7 +1,8 @@
 //! Lists the interfaces and function signatures of `wit/machine.wit`, in the format that [`super::type_text`]
 //! produces.
 
-/// An interface of the contract: its name within the package, and the names and signatures of its functions.
+/// An interface of the plugin contract (`wit/machine.wit`): its name within the package, and the names and
+/// signatures of its functions.
 pub(crate) struct Interface {
     pub(crate) name: &'static str,
     pub(crate) functions: &'static [(&'static str, &'static str)],

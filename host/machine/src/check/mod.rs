@@ -27,7 +27,7 @@ use quorate_types::{ExecutionVersion, MachineKind, PluginDigest};
 use structure::Structure;
 use wasmparser::component_types::{ComponentAnyTypeId, ComponentEntityType, ComponentInstanceTypeId};
 
-/// The properties of a plugin that passed validation against the contract.
+/// The properties of a plugin that passed validation against the plugin contract (`wit/machine.wit`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckedPlugin {
     /// The SHA-256 hash of the plugin's file.
@@ -42,7 +42,7 @@ pub struct CheckedPlugin {
     pub has_lifecycle: bool,
     /// Whether the plugin exports `timers`, which is called when a timer fires.
     pub has_timers: bool,
-    /// Whether the plugin exports `upgrade`, which migrates the state of other versions.
+    /// Whether the plugin exports `upgrade`, which migrates state that another version of the plugin wrote.
     pub has_upgrade: bool,
     /// Whether the plugin imports `caller`.
     pub imports_caller: bool,
@@ -50,13 +50,15 @@ pub struct CheckedPlugin {
     pub imports_event_key: bool,
     /// Whether the plugin imports `range`.
     pub imports_range: bool,
-    /// Whether the plugin exports `resharding`, so that its ranges can split and merge.
+    /// Whether the plugin exports `resharding`, so that the key ranges of a sharded group that runs it can
+    /// split and merge.
     pub has_resharding: bool,
-    /// The newest execution version that can run the plugin.
+    /// The newest version of the deterministic execution rules, such as fuel costs, under which the plugin
+    /// can run.
     pub newest_execution: ExecutionVersion,
 }
 
-/// The maximum number of foreign imports that an error message lists.
+/// The maximum number of unsupported imports that an error message lists.
 const LISTED_IMPORTS_MAX: usize = 5;
 
 /// Validates an uploaded plugin against the contract and `limits`.

@@ -49,7 +49,7 @@ impl TypeWriter<'_> {
     }
 
     fn push(&mut self, text: &str) {
-        // A single name may be as long as the plugin.
+        // Truncate each piece of text, because a single name could be almost as large as the plugin's file.
         self.text.extend(text.chars().take(TEXT_BYTES_MAX));
     }
 

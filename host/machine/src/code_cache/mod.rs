@@ -27,9 +27,9 @@ const SHARED_BYTES_MAX: u64 = 1 << 30;
 pub struct CodeCacheConfig {
     /// A directory dedicated to the cache.
     pub directory: PathBuf,
-    /// Identifies the directory's owner. Code compiled by another owner is never loaded, and is removed along
-    /// with all unrelated files. With `None`, all programs of one user share the directory, and no other user
-    /// may write to it.
+    /// Identifies the node that has exclusive use of the directory. Code compiled by another owner is never
+    /// loaded, and is removed along with all unrelated files. With `None`, all programs of one user share the
+    /// directory, and no other user may write to it.
     pub owner: Option<String>,
     /// The maximum total size of the cache files, including those of other programs. The least recently used
     /// are evicted first.
@@ -78,8 +78,8 @@ impl CodeCache {
                 // Any other file comes from another version, CPU or owner, or from an interrupted write.
                 !name.ends_with(&suffix)
             } else {
-                // Other engines may need the code that this one cannot use, and unrelated files belong to the
-                // user.
+                // In a shared directory, remove only old temporary files: other engines may need the code
+                // that this one cannot use, and unrelated files belong to the user.
                 let is_old =
                     metadata.modified()?.elapsed().is_ok_and(|elapsed| elapsed > STALE_TEMPORARY_AGE);
                 is_old && file::is_temporary(&name)

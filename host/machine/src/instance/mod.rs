@@ -43,7 +43,7 @@ type ApplyParams<'a> = (u64, u32, u64, &'a [u8]);
 /// The parameters of `query`. The lifetime works as in `ApplyParams`.
 type QueryParams<'a> = (&'a [u8],);
 
-/// One instance of a plugin. Callers cannot observe whether it is new or rewound.
+/// One instance of a plugin. Callers cannot observe whether it is new, or was reset and reused.
 pub(crate) struct WasmInstance {
     plugin: Arc<PluginInner>,
     sandbox: SandboxLease,
@@ -85,7 +85,7 @@ impl WasmInstance {
         found.map_err(|error| HostFault::from_message(format!("calling a plugin: {error:#}")))
     }
 
-    /// Looks up and calls an exported function. A trap or a fault poisons the instance.
+    /// Looks up and calls an exported function. A trap or a host fault makes the instance unusable.
     fn call<P, R>(
         &mut self,
         function: &ComponentExportIndex,
@@ -100,8 +100,8 @@ impl WasmInstance {
         self.call_typed(&function, parameters, options)
     }
 
-    /// Calls an exported function, and returns its result and the fuel used. A trap or a fault poisons the
-    /// instance.
+    /// Calls an exported function, and returns its result and the fuel used. A trap or a host fault makes the
+    /// instance unusable.
     fn call_typed<P, R>(
         &mut self,
         function: &TypedFunc<P, R>,
@@ -162,7 +162,7 @@ impl WasmInstance {
     }
 
     /// Collects the outcome, logs and effects of a finished call. Events and timer changes are kept only if
-    /// the call replied.
+    /// the call returned a reply, not a rejection or a trap.
     fn finish_call(&mut self, outcome: Outcome, fuel: u64) -> Call {
         let state = self.sandbox.store.data_mut();
         let (events, timers) = (mem::take(&mut state.events), mem::take(&mut state.timers));
@@ -234,14 +234,15 @@ impl WasmInstance {
     }
 }
 
-/// Runs plugin code under the rules of its execution version.
+/// Runs plugin code under the given version of the deterministic execution rules.
 fn run_guest<T>(
     execution: ExecutionVersion,
     store: &mut Store<HostState>,
     call: impl FnOnce(&mut Store<HostState>) -> wasmtime::Result<T>,
 ) -> wasmtime::Result<T> {
     let result = stack::call(execution, || call(store))?;
-    // The engine checks fuel only at some instructions, and which ones differs between its releases.
+    // Trap if the call returned with no fuel left. wasmtime checks fuel only at some instructions, and which
+    // ones differs between its releases.
     if ExecutionRules::for_version(execution).pins_fuel && store.get_fuel()? == 0 {
         return Err(wasmtime::Trap::OutOfFuel.into());
     }
@@ -423,7 +424,7 @@ impl Instance for WasmInstance {
 
     fn set_limits(&mut self, limits: &GroupLimits) {
         // Instantiation might have had a different result under the new limits, so the instance must not be
-        // rewound.
+        // reset and reused in place of a new one.
         self.sandbox.baseline = None;
         self.sandbox
             .store
@@ -439,14 +440,14 @@ impl Instance for WasmInstance {
 }
 
 impl WasmInstance {
-    /// Takes back the store overlay that was lent to the instance for a call.
+    /// Takes back the overlay (the buffer of store writes) that was lent to the instance for a call.
     fn take_overlay(&mut self) -> Result<Overlay, HostFault> {
         let store = self.sandbox.store.data_mut().store.take();
         store.ok_or_else(|| HostFault::from_message("the command's store overlay is missing"))
     }
 
-    /// Gives a query or callback read access to the store. The overlay stays empty, because writes trap in
-    /// these phases.
+    /// Gives a query or callback read access to the store. The write buffer (overlay) stays empty, because
+    /// writes trap in these calls.
     fn attach_store_view(&mut self, view: Arc<dyn StoreView>) {
         if self.plugin.checked.kind == MachineKind::Store {
             let state = self.sandbox.store.data_mut();

@@ -117,7 +117,7 @@ fn code_from_another_node_is_never_loaded() {
     let other = engine(&directory, "node 2", CACHE_BYTES);
     assert!(files(&directory).is_empty(), "a new owner must clear the directory");
     compile(&other, 7);
-    // The foreign code is also rejected under this node's own file name.
+    // The other node's code is rejected even if it is stored under this node's own file name.
     let [own] = &files(&directory)[..] else { panic!("one file") };
     fs::write(own, bytes).expect("writable");
     assert_eq!(compile(&other, 7).origin(), CodeOrigin::Compiled);

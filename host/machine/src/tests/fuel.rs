@@ -78,7 +78,7 @@ fn command_traps_at_exact_fuel_limit() {
         let limits = GroupLimits { fuel_per_command, ..GroupLimits::default() };
         apply(worker().start_with(&limits).as_mut(), b"\xffabc")
     };
-    // A call must return with fuel left.
+    // A call succeeds only if at least one unit of fuel is left when it returns.
     let call = apply_with_fuel(fuel + 1);
     assert_eq!(call.fuel, fuel);
     expect_reply(call);

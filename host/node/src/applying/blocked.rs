@@ -14,7 +14,8 @@ pub enum BlockedOn {
     Plugin(CodeId),
     /// The node has no capacity for another plugin instance.
     InstanceCapacity,
-    /// The next entry switches to the checkpoint at this index, which is still being prepared.
+    /// The next entry switches to the plugin instance of the checkpoint at this index, which is still being
+    /// prepared.
     CheckpointPreparation(u64),
 }
 

@@ -1,6 +1,6 @@
-//! Detects diverged replicas. Each replica records its digest at a `ComputeDigest` entry, and reports it to
-//! the leader. On a mismatch, the leader proposes a verdict that stops any replica that disagrees with the
-//! majority.
+//! Detects diverged replicas. Each replica records its state digest at a `ComputeDigest` entry, and reports
+//! it to the leader. On a mismatch, the leader proposes an entry with the majority's digest, which stops any
+//! replica that disagrees.
 
 use super::{ApplyEffect, Notice, ReplicaLocation, effect::Effects};
 use crate::LifecycleTracker;

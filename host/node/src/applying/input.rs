@@ -15,12 +15,12 @@ use std::time::Duration;
 pub enum ApplyInput<W> {
     /// The next consecutive entries that Raft has committed, each with the local requests that it answers.
     Entries(Vec<(CommittedEntry, Vec<RequestId>)>),
-    /// Replace the state with the snapshot that was received for this point.
+    /// Replace the state with the snapshot that was received for this log index and term.
     Restore(LogPoint),
     /// The replica's Raft role has changed.
     Role(RoleChange),
-    /// Raft has set the log time of a group that this replica leads. From then on, it advances with the
-    /// monotonic clock.
+    /// Raft has set the log time (the clock that timestamps entries) of a group that this replica leads. From
+    /// then on, it advances with the monotonic clock.
     TimeSet {
         /// The log time, in milliseconds since the Unix epoch.
         time_ms: u64,
@@ -73,7 +73,8 @@ pub enum ApplyInput<W> {
         index: u64,
         prepared: Result<PreparedCheckpoint, ReplicaFault>,
     },
-    /// The comparison interval has elapsed. Digests are compared if anything has changed.
+    /// The interval between comparisons of the replicas' state digests has elapsed. They are compared if
+    /// anything has changed.
     ComparisonDue,
     /// A replica on another node has reported its digest.
     Attested(Attestation),
@@ -81,12 +82,12 @@ pub enum ApplyInput<W> {
     PluginReady(CodeId),
     /// A timer set by [`WakeAfter`](super::ApplyEffect::WakeAfter) has fired.
     Woken(Wake),
-    /// The observer can no longer reach a callback's read point. Answered by
+    /// The view of the state that a lifecycle callback was to read is no longer available. Answered by
     /// [`CallbackReadPoint`](super::ApplyEffect::CallbackReadPoint).
     CallbackReadPointMissed,
-    /// An observer has failed, and must be replaced.
+    /// An observer (an instance for queries and callbacks) has failed, and must be replaced.
     ObserverFailed {
-        /// The index among the replica's observers.
+        /// The failed observer's index in the replica's list of observers.
         slot: usize,
         fault: ReplicaFault,
     },
@@ -112,6 +113,6 @@ pub enum Wake {
     /// The followers have had time to prepare the checkpoint, so propose the takeover entry, at which all
     /// replicas switch to the prepared instance.
     Takeover,
-    /// Commits have been buffered for long enough.
+    /// The state store has buffered its writes for long enough, and must write them out.
     FlushWrites,
 }

@@ -12,7 +12,8 @@ pub struct ApplyPolicy {
     /// The interval between checks for free instance capacity.
     pub capacity_poll_interval: Duration,
     /// The maximum time that the leader waits for its followers after its own checkpoint is prepared. A
-    /// follower that is not ready by then finishes its preparation at the takeover entry.
+    /// follower that is not ready by then finishes preparing when it reaches the entry that switches to the
+    /// checkpoint's new instance.
     pub takeover_wait_max: Duration,
 }
 

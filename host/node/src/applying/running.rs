@@ -157,7 +157,8 @@ impl<W> RunningReplica<W> {
                 effects.extend(self.callback_read_point().map(ApplyEffect::CallbackReadPoint));
             }
             ApplyInput::ObserverFailed { slot, fault } => {
-                // A permanent fault that an observer finds in the local state affects the whole replica.
+                // If an instance that runs queries (an observer) finds a permanent fault in the local state,
+                // the whole replica is affected.
                 if fault.is_permanent() {
                     return Err(fault.into());
                 }
@@ -201,7 +202,8 @@ impl<W> RunningReplica<W> {
         self.blocked.unblock(awaited, effects);
         match prepared {
             Ok(prepared) => self.replica.checkpoint_prepared(prepared)?,
-            // The replica prepares the checkpoint inline, at the takeover entry.
+            // The replica will instead prepare the checkpoint synchronously, when it applies the entry that
+            // switches to the new instance.
             Err(_) if lacks_capacity => return Ok(()),
             Err(fault) if self.replica.checkpoint_in_progress().is_some() => return Err(fault.into()),
             // Another snapshot has superseded this checkpoint.
@@ -213,8 +215,8 @@ impl<W> RunningReplica<W> {
         Ok(())
     }
 
-    /// Returns the current read point for a lifecycle callback, or `None` if the plugin has no callback or
-    /// the state is unreadable.
+    /// Returns the current view of the state for a lifecycle callback, or `None` if the plugin has no
+    /// callback or the state is unreadable.
     fn callback_read_point(&self) -> Option<ReadPoint> {
         if !self.replica.plugin().has_lifecycle() {
             return None;

@@ -73,12 +73,14 @@ impl<W> RunningReplica<W> {
                 if changes_members || self.replica.adopted_bytes() > adopted_bytes {
                     self.snapshots.apply_policy(&mut self.replica, self.lifecycle.is_leader(), effects)?;
                 }
-                // A memory machine has just saved a snapshot. A store machine needs one too, so that its next start and
-                // its new replicas do not depend on the old execution version.
+                // When the version of the execution rules changes, a memory machine saves a snapshot as part
+                // of the change. A store machine needs one too, so that its next start and its new replicas
+                // do not depend on the old version.
                 let execution_version_changed = self.replica.code().execution != code.execution
                     && self.replica.kind() == MachineKind::Store;
                 if self.replica.code() != code {
-                    // Without snapshots, a sync ends the dependence on the previous code.
+                    // A replica without local snapshots flushes its state to disk instead, so that a restart
+                    // no longer needs the previous plugin code.
                     self.snapshots.syncing.request();
                 }
                 self.snapshots.snapshot_if(

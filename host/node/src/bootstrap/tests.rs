@@ -211,7 +211,7 @@ fn simulate_bootstrap(seed: u64, wipes_max: u64, skips_second_round: bool) -> BT
     let (mut wiped, mut viable) = (0, BTreeSet::new());
     for step in 0..400 {
         if wiped == wipes_max && all.iter().all(|node| node.cluster.is_some()) {
-            // The state is final.
+            // Every node belongs to a cluster and no wipes are left, so nothing can change any more.
             break;
         }
         let (one, other) = (below(3), below(3));

@@ -13,7 +13,7 @@ pub enum ControlEffect {
     /// [`decide`](super::Controller::decide) with a fresh [`View`](super::View), or by
     /// [`RefreshFailed`](super::ControlInput::RefreshFailed).
     Refresh {
-        /// The groups whose Raft status the fresh view must have.
+        /// The groups whose Raft status the refreshed view must include.
         statuses: BTreeSet<GroupId>,
     },
     /// Propose a catalog change. Answered by [`ChangeFinished`](super::ControlInput::ChangeFinished).
@@ -22,7 +22,7 @@ pub enum ControlEffect {
         id: ChangeId,
         change: Change,
     },
-    /// Submit a request to Raft. There is no answer: later passes observe the result.
+    /// Submit a request to Raft. There is no answer: later reconciliation passes observe the result.
     Request {
         /// A group that this node leads.
         group: GroupId,
@@ -32,18 +32,19 @@ pub enum ControlEffect {
     /// [`MembersAnswered`](super::ControlInput::MembersAnswered).
     ProposeMembers {
         group: GroupId,
-        /// The number of the catalog's membership change that this step belongs to.
+        /// The sequence number, in the catalog, of the membership change that this proposal is a step of.
         change_number: u64,
         /// The new members.
         members: Vec<Member>,
-        /// The node whose replica is being replaced, and whose priority the group must keep.
+        /// The node whose replica is being replaced, and whose leader election priority the group must keep.
         replacing: Option<NodeId>,
     },
     /// Store the cluster ID in the data directory, and use it in handshakes. Answered by
     /// [`ClusterStored`](super::ControlInput::ClusterStored).
     StoreClusterId(ClusterId),
-    /// Store the finalized level in the data directory, which then refuses releases that do not support it.
-    /// Answered by [`ClusterStored`](super::ControlInput::ClusterStored).
+    /// Store the cluster's finalized protocol level in the data directory, so that releases that do not
+    /// support it cannot open the directory. Answered by
+    /// [`ClusterStored`](super::ControlInput::ClusterStored).
     StoreLevel(Level),
     /// Create a replica on disk. Answered by [`Created`](super::ControlInput::Created).
     Create {
@@ -97,7 +98,7 @@ pub enum ChangeId {
     Registration,
     /// The labels in the node's configuration have changed.
     Labels,
-    /// Raises the cluster's level, because all nodes support a higher one.
+    /// Raises the cluster's protocol level, because all nodes support a higher one.
     Level,
     /// Makes newly configured nodes voters of the catalog.
     CatalogVoters,

@@ -20,7 +20,7 @@ pub enum ControlInput {
     /// The outcome of [`ProposeMembers`](super::ControlEffect::ProposeMembers).
     MembersAnswered {
         group: GroupId,
-        /// The number of the catalog's membership change that the step belongs to.
+        /// The sequence number, in the catalog, of the membership change that the proposal was a step of.
         change_number: u64,
         /// Raft's reason for refusing the step, or `None` if the step was accepted.
         refusal: Option<String>,
@@ -52,7 +52,8 @@ pub enum ControlInput {
     /// The group's replica cannot apply entries until it has this plugin. Answered by
     /// [`ProvidePlugin`](super::ControlEffect::ProvidePlugin).
     Blocked { group: GroupId, plugin: CodeId },
-    /// The leading replica of this group has applied a new term, configuration or activation.
+    /// The leader of this group has applied a new term, a membership change, or a switch of plugin version or
+    /// settings.
     LeaderAdvanced(GroupId),
     /// A replica on this node is permanently broken.
     ReplicaBroken(BrokenReplica),

@@ -187,7 +187,8 @@ impl Controller {
         self.members.decide(view, &mut pass);
         self.work_set.groups.append(&mut pass.unsettled);
         let (is_busy, refresh, next_pass_by) = (pass.is_busy, pass.refresh, pass.next_pass_by);
-        // A fresh view needs no further refresh: the next pass observes the results of its effects.
+        // If the view was just refreshed, do not request another refresh: the next pass observes the results
+        // of this pass's effects.
         if let Some(statuses) = refresh.filter(|_| !view.is_fresh && self.refresh.may_begin(())) {
             self.refresh.begin(());
             effects.push(ControlEffect::Refresh { statuses });

@@ -26,11 +26,11 @@ pub struct ControlPolicy {
     pub replacements_per_group_max: u32,
     /// The maximum number of entries by which a new member may lag and still be promoted to voter.
     pub catch_up_lag_entries_max: u64,
-    /// How long an upgrade waits for unreachable nodes once all reachable ones are ready. When such a node
-    /// returns, it compiles the plugin before it applies any entry after the activation.
+    /// How long a plugin upgrade waits for unreachable nodes once all reachable ones are ready. When such a
+    /// node returns, it compiles the plugin before it applies any entry after the switch to that plugin.
     pub unreachable_node_timeout: Duration,
-    /// The delay after which an activation that has not been applied is proposed again. A duplicate has no
-    /// effect.
+    /// The delay after which an entry that activates a plugin upgrade is proposed again if it has not been
+    /// applied. A duplicate has no effect.
     pub activation_retry_delay: Duration,
     /// Whether an upgrade of Quorate is finalized without an operator, as soon as all nodes run the new release.
     pub finalizes_upgrades: bool,

@@ -92,8 +92,8 @@ impl RepairTask {
         let replaces = matches!(plan, ReplacementPlan::ReplaceMember | ReplacementPlan::ReplaceJoining);
         let exceeds_limit = replaces && replacements >= pass.policy.replacements_per_group_max;
         let hosts_replacement = pass.policy.rebuild_replicas && !exceeds_limit;
-        // A membership change is waiting for a broken new member, so it must continue with a replacement, or
-        // be reverted.
+        // If the broken replica is still joining, a membership change is waiting for it. That change must
+        // either continue with a replacement, or be reverted.
         let is_due = plan == ReplacementPlan::ReplaceJoining
             || (plan == ReplacementPlan::ReplaceMember && hosts_replacement);
         let id = ChangeId::Broken(group.id);
@@ -132,8 +132,8 @@ impl RepairTask {
     }
 }
 
-/// Returns the replica to replace, with its node. This is the broken replica, unless a planted bug is
-/// enabled.
+/// Returns the replica to replace, with its node. This is the broken replica, unless the simulator has
+/// enabled a deliberate bug.
 fn replica_to_replace(node: NodeId, group: &Group, broken: ReplicaId) -> (NodeId, ReplicaId) {
     let healthy =
         group.members.iter().find(|member| planted!(ReplaceHealthyReplica) && member.replica != broken);

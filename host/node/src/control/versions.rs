@@ -1,6 +1,6 @@
 //! Drives plugin upgrades. The catalog records the desired version, and the nodes of the group's replicas
-//! compile it. The leader then proposes the activation in the group's own log, and reports its outcome to the
-//! catalog. A new leader can resume after a crash.
+//! compile it. The leader then proposes the activation, an entry in the group's own log that switches to that
+//! version, and reports its outcome to the catalog. A new leader can resume after a crash.
 
 use super::{ChangeId, ControlEffect, LeadingReplica, Notice, Pass, View};
 use crate::planted::planted;
@@ -25,7 +25,7 @@ struct UpgradeProgress {
     /// The upgrade's sequence number within the group.
     number: u64,
     waits_for: UpgradeWait,
-    /// The time since which all nodes that are not ready have been unreachable.
+    /// The time since which the upgrade has been waiting only for unreachable nodes.
     only_unreachable_since: Option<Duration>,
     proposed_at: Option<Duration>,
 }
@@ -37,7 +37,7 @@ enum UpgradeWait {
     Compilation(Vec<NodeId>),
     /// These nodes have yet to compile the plugin, and are all unreachable.
     UnreachableNodes(Vec<NodeId>),
-    /// The activation has been proposed, but not applied.
+    /// The entry that activates the upgrade has been proposed, but not applied.
     Activation,
 }
 
@@ -107,7 +107,8 @@ impl UpgradeProgress {
         Self { number, waits_for: UpgradeWait::Activation, only_unreachable_since: None, proposed_at: None }
     }
 
-    /// Returns whether to propose the activation now, and if so, records the proposal.
+    /// Returns whether to propose the entry that activates the upgrade now, and if so, records the time of
+    /// the proposal.
     fn is_due(&mut self, nodes: Option<UpgradeWait>, pass: &Pass<'_>) -> bool {
         let (now, policy) = (pass.now, pass.policy);
         let is_ready = match &nodes {
@@ -129,7 +130,8 @@ impl UpgradeProgress {
     }
 }
 
-/// Returns the replica's last applied activation, if its outcome has not been reported to the catalog yet.
+/// Returns the outcome of the last upgrade or reconfiguration that the replica applied, if it has not been
+/// reported to the catalog yet.
 fn unreported_activation<'a>(group: &Group, replica: &'a LeadingReplica) -> Option<&'a ActivationRecord> {
     replica.applied.activation.as_deref().filter(|record| !is_reported(group, record))
 }
@@ -146,7 +148,8 @@ fn is_reported(group: &Group, record: &ActivationRecord) -> bool {
 /// Returns the group's next desired upgrade that the replica has not applied yet.
 fn pending_upgrade<'a>(view: &View<'_>, group: &'a Group, replica: &LeadingReplica) -> Option<&'a Upgrade> {
     let last = replica.applied.activation.as_ref().map_or(0, |record| record.number);
-    // A recovery can undo an upgrade. The group repeats it, so that it runs the version that the catalog reports.
+    // A recovery from quorum loss can undo an upgrade. The group then repeats the upgrade, so that it runs
+    // the version that the catalog reports.
     let was_recovered = group.epoch > 0 && view.catalog.repeats_lost_upgrades(group);
     let may_be_lost = |upgrade: &&Upgrade| was_recovered && upgrade.has_succeeded();
     group
@@ -163,8 +166,8 @@ fn nodes_to_wait_for(view: &View<'_>, group: &Group, upgrade: &Upgrade) -> Optio
     // Witnesses run no plugin.
     let with_data = group.placed_members().filter(|member| !member.role.is_witness());
     let waiting: Vec<NodeId> = with_data.map(|member| member.node).filter(|node| !is_ready(*node)).collect();
-    // No node compiles ahead for an upgrade that is repeated after a recovery. A replica compiles the plugin
-    // when it reaches the activation entry.
+    // When an upgrade is repeated after a recovery from quorum loss, no node compiles the plugin in advance.
+    // Each replica compiles it on reaching the entry that activates it.
     if waiting.is_empty() || upgrade.has_succeeded() || planted!(ActivateUnprepared) {
         return None;
     }

@@ -20,8 +20,8 @@ pub struct FullnessDecision {
 }
 
 impl FullnessDecision {
-    /// Combines this storage quota decision with the plugin memory quota's. A memory machine is subject to
-    /// both.
+    /// Combines this storage quota decision with the decision for the plugin memory quota. A memory machine
+    /// is subject to both quotas.
     #[must_use]
     pub fn with_memory(self, memory: Self) -> Self {
         let is_full = match (self.is_full, memory.is_full) {
@@ -29,7 +29,8 @@ impl FullnessDecision {
             (Some(false), Some(false)) => Some(false),
             _ => None,
         };
-        // Linear memory shrinks only at a checkpoint, so the memory quota can also call for a measurement.
+        // Linear memory shrinks only at a checkpoint, which is how a memory machine is measured. The memory
+        // quota can therefore request a measurement too.
         Self { is_full, should_measure: self.should_measure || memory.should_measure }
     }
 }

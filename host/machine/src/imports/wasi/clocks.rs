@@ -1,4 +1,5 @@
-//! Implements `wasi:clocks`. The clocks return the log time of the call, and waits complete immediately.
+//! Implements `wasi:clocks`. The clocks return the call's log time (the timestamp from the Raft log), and
+//! waits complete immediately.
 
 use super::resources::{Pollable, new_handle};
 use crate::{fuel, state::HostState};
@@ -27,8 +28,8 @@ impl Datetime {
     }
 }
 
-/// Returns the log time of the current call, but at least 1. There is no log time during instantiation, and
-/// some language runtimes treat a clock at zero as broken.
+/// Returns the current call's log time (the timestamp from the Raft log), but at least 1. There is no log
+/// time during instantiation, and some language runtimes treat a clock at zero as broken.
 fn time_ms(context: &Context<'_>) -> u64 {
     context.data().position.time_ms.max(1)
 }
