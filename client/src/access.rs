@@ -165,8 +165,8 @@ impl Client {
     /// Sets the cluster-wide policy for unauthenticated clients.
     ///
     /// # Errors
-    /// Fails if a node has not yet recorded that tokens may become required, or the catalog cannot be updated before
-    /// the deadline.
+    /// Before tokens become required, every node must record on disk that this may happen. The call fails if
+    /// a node has not done so yet, or the catalog cannot be updated before the deadline.
     pub async fn set_security(&self, step: SecurityStep) -> Result<(), ClientError> {
         self.set_security_without(step, &[]).await
     }

@@ -28,8 +28,8 @@ use tonic::{Request, metadata::MetadataValue};
 /// The minimum number of attempts that fit into the deadline of a retryable call, even if no node responds.
 const ATTEMPTS_MIN: u32 = 4;
 
-/// A retry may take this multiple of the time that its call has already used. The first attempt thus abandons
-/// an unresponsive node early, while a slow request can still complete.
+/// The timeout of a retry, as a multiple of the time that the call has taken so far. The first attempt can
+/// thus abandon an unresponsive node early, while a slow request can still complete in a later attempt.
 const ATTEMPT_GROWTH_FACTOR: u32 = 3;
 
 /// The routing, retry policy and deadline of a call.
@@ -270,7 +270,8 @@ impl Client {
         }
     }
 
-    /// Runs the retry loop along one route through the nodes, and records each attempt in `current`.
+    /// Runs the retry loop, trying nodes in the order that `route` chooses, and records each attempt in
+    /// `current`.
     async fn run_route<T, E: IntoAttemptError, F: Future<Output = Result<T, E>>>(
         &self,
         mut route: Route<'_>,
@@ -375,7 +376,8 @@ impl Client {
             error = run_boxed(|| self.wait_until_unresponsive(address)), if call.retry_policy == RetryPolicy::Idempotent => Err(AttemptError::Lost(error)),
         };
         result.inspect_err(|failed| {
-            // An open stream keeps the token that it was opened with.
+            // An open stream keeps the token that it was opened with, so reconnect to use the token source's
+            // current one.
             let has_old_token = |error: &ClientError| {
                 error.reason == reason::TOKEN_INVALID && self.connections().credentials().has_source()
             };

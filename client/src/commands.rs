@@ -41,7 +41,7 @@ impl Client {
         self.query_at(group, None, &request.into(), consistency, self.config().deadline).await?.try_into()
     }
 
-    /// Queries a group or one range, without following redirects to other ranges.
+    /// Queries a group, or one key range of a sharded group, without following redirects to other ranges.
     pub(crate) async fn query_at(
         &self,
         group: &str,

@@ -20,14 +20,17 @@ use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
-/// The flow-control window of an ordinary connection, in bytes. Each stream buffers at most 2 MiB. With the default of
-/// 5 MiB, three unread watches would block all other calls, including their own acknowledgements.
+/// The HTTP/2 flow-control window of a connection for ordinary calls, in bytes. Each stream buffers at most 2
+/// MiB. With the default window of 5 MiB, three unread watches would block all other calls, including those
+/// that acknowledge their events.
 const CONNECTION_WINDOW_BYTES: u32 = 1024 * 1024 * 1024;
-/// The flow-control window of one transfer, in bytes.
+/// The HTTP/2 flow-control window of one bulk transfer (a backup or import stream), in bytes.
 const TRANSFER_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
-/// The number of unread transfers that fit into the window of their connection.
+/// The number of bulk transfer streams that can stall with a full buffer before they exhaust their
+/// connection's flow-control window.
 const TRANSFERS_PER_CONNECTION: u32 = 64;
-/// The largest HTTP/2 frame of a transfer, in bytes. The default of 16 KiB costs a system call for each frame.
+/// The largest HTTP/2 frame of a bulk transfer (a backup or import stream), in bytes. The default of 16 KiB
+/// costs a system call for each frame.
 const TRANSFER_FRAME_BYTES_MAX: u32 = 512 * 1024;
 
 /// Serializes the attempts to connect to one node. It holds the start time and error of the last failed
@@ -39,7 +42,7 @@ type ConnectLock = Arc<tokio::sync::Mutex<Option<(Instant, ClientError)>>>;
 pub(crate) struct Connections {
     cached: Mutex<FxHashMap<String, Arc<Connection>>>,
     connect_locks: Mutex<FxHashMap<String, ConnectLock>>,
-    /// The connections for bulk transfers.
+    /// The connections for bulk transfers (backups and imports), by node address.
     transfers: Mutex<FxHashMap<String, AuthenticatedChannel>>,
     /// The token that is sent with every call, and the trusted CA certificates.
     credentials: Credentials,
@@ -195,7 +198,7 @@ impl Connections {
         Ok(())
     }
 
-    /// Like [`Self::replace_token`], with a callback.
+    /// Like [`Self::replace_token`], but sets a callback that supplies the token.
     pub(crate) fn set_token_source(&self, source: TokenSource) {
         self.credentials.set_source(source);
         self.transfers().clear();

@@ -29,16 +29,19 @@ pub struct ClientError {
     /// Whether the call failed in transit between client and node. The reason alone does not show this,
     /// because a reset stream is `INTERNAL`.
     pub(crate) is_transport_error: bool,
-    /// Set if the last attempt went to the wrong range, even if an earlier attempt makes the outcome unknown.
+    /// Set if the last attempt went to the wrong key range of a sharded group, even if an earlier attempt
+    /// makes the outcome unknown.
     pub(crate) misroute: Option<Misroute>,
 }
 
-/// A refusal that shows the cached range map to be out of date.
+/// An error that shows that the client's cached map of a sharded group's key ranges is out of date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Misroute {
-    /// The range does not own the key. For a command with a ticket, this is the final answer to all its attempts.
+    /// The range does not own the key. For a command that a session deduplicates, this also proves that no
+    /// earlier attempt was applied.
     WrongRange,
-    /// The name no longer identifies a range. This implies nothing about earlier attempts.
+    /// The group name in the request no longer identifies a key range. This does not show whether earlier
+    /// attempts were applied.
     NoSuchRange,
 }
 

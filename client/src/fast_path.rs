@@ -99,7 +99,8 @@ fn reply_len(answer: &Answer) -> usize {
     }
 }
 
-/// Returns whether the command did not run because its log entry was full, and the call retries in that case.
+/// Returns whether to resend a command: it did not run because earlier commands in its log entry reached the
+/// entry's output limit, and `call` allows a retry in that case.
 fn should_retry_entry_full(call: Call<'_>, answer: &Answer) -> bool {
     let Answer::Applied(SubmitResponse { outcome: Some(Outcome { result, .. }), .. }) = answer else {
         return false;

@@ -27,10 +27,12 @@ impl Client {
         Ok(self.create_group_with_warnings(request).await?.0)
     }
 
-    /// Like [`Client::create_group`], but also returns the placement preferences that the nodes cannot satisfy.
+    /// Like [`Client::create_group`], but also returns the placement preferences that the nodes cannot
+    /// satisfy.
     ///
     /// # Errors
-    /// Fails like [`Client::create_group`]. Setting `spread`, `lead` or `sharding` requires a finalized cluster.
+    /// Fails like [`Client::create_group`]. Setting `spread`, `lead` or `sharding` requires that the
+    /// cluster's rolling upgrade has been finalized.
     pub async fn create_group_with_warnings(
         &self,
         request: CreateGroupRequest,
@@ -267,13 +269,15 @@ impl Client {
         Ok(())
     }
 
-    /// Requests a change of a group's execution version or limits, and returns once the request is recorded.
+    /// Requests a change of a group's limits or execution version (the deterministic rules for its plugin,
+    /// such as fuel costs), and returns once the request is recorded.
     ///
     /// [`Client::describe_group`] lists the outcome among the upgrades, under the returned number.
     ///
     /// # Errors
-    /// Returns `NOT_FINALIZED` before the cluster is finalized, `CHANGE_IN_PROGRESS` during another upgrade or
-    /// reconfiguration, and `INVALID_ARGUMENT` or `QUOTA_EXCEEDED` for a limit that is not allowed.
+    /// Returns `NOT_FINALIZED` until the cluster's rolling upgrade is finalized, `CHANGE_IN_PROGRESS` during
+    /// another upgrade or reconfiguration of the group, and `INVALID_ARGUMENT` or `QUOTA_EXCEEDED` for a
+    /// limit that is not allowed.
     pub async fn reconfigure_group(
         &self,
         request: ReconfigureGroupRequest,
@@ -285,7 +289,8 @@ impl Client {
         Ok(self.call(self.any_node_call(RetryPolicy::Idempotent), run).await?.into_inner())
     }
 
-    /// Sets the mode for future checkpoints of a group that runs a memory machine, and returns the group.
+    /// Sets whether a group's plugin saves its in-memory state in the background or while commands wait, and
+    /// returns the group. The mode applies to future checkpoints.
     ///
     /// # Errors
     /// Fails if the change is not confirmed before the deadline, in which case it may still take effect.

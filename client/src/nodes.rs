@@ -12,8 +12,8 @@ use quorate_proto::v1::{
 use std::mem;
 use tonic::{Response, Status};
 
-/// Returns whether the list contains a participating node. The list from a node that the cluster has excluded
-/// contains none.
+/// Returns whether the list contains a node that is reachable and reports no failure. The list from a node
+/// that the cluster has excluded contains none.
 fn has_participating_node(listed: &ListNodesResponse) -> bool {
     listed.nodes.iter().any(|node| node.reachable && node.failure.is_none())
 }

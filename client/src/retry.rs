@@ -13,7 +13,8 @@ pub(crate) enum RetryPolicy {
     Idempotent,
     /// Like `Idempotent`, but the call is normally fast, so a slow first attempt is abandoned.
     FastIdempotent,
-    /// A command of a group handle, with a ticket or an idempotency key. A slow first attempt is abandoned.
+    /// A command sent through a `GroupHandle`, which the group deduplicates by its session sequence number or
+    /// idempotency key. A slow first attempt is abandoned.
     Deduplicated,
     /// The call must not be executed twice, so it is not retried after a lost response.
     AtMostOnce,
@@ -58,21 +59,22 @@ pub(crate) const NODE_FAULT_REASONS: [&str; 7] = [
 /// The maximum number of consecutive leader redirects that a call follows without a backoff.
 const REDIRECTS_MAX: u32 = 3;
 
-/// After this many `SESSION_WINDOW_FULL` errors, a command of a group handle releases its sequence number.
-/// That number may be what keeps the group from discarding the replies of later commands.
+/// After this many `SESSION_WINDOW_FULL` errors, a `GroupHandle` command gives up its session sequence number
+/// and takes a new one. While the old number is pending, it may keep the group from discarding the stored
+/// replies of later commands.
 const WINDOW_REFUSALS_MAX: u32 = 3;
 
-/// Returns the backoff for a key that is moving between ranges. A move takes three commits, so the usual
-/// delays would multiply the time for which the key is unavailable.
+/// Returns the backoff for a key that is moving between ranges of a sharded group. A move takes only three
+/// Raft commits, so the usual retry delays would multiply the time for which the key is unavailable.
 pub(crate) fn moving_backoff() -> Backoff {
     const SHORTEST: Duration = Duration::from_millis(10);
     const LONGEST: Duration = Duration::from_millis(40);
     Backoff::new(SHORTEST, LONGEST)
 }
 
-/// After a node has timed out waiting for a quorum, the time left is at most the attempt's timeout divided by
-/// this value. Nodes reserve half of that remainder for sending the response, and may make their last check
-/// slightly earlier.
+/// A node counts as having used up an attempt's time waiting for a quorum if at most
+/// `timeout / TIME_RESERVE_DIVISOR` remains. Nodes reserve a tenth of the timeout for sending the response.
+/// This fraction is twice that, because they may give up slightly earlier.
 const TIME_RESERVE_DIVISOR: u32 = 5;
 
 /// Returns whether a node used up the attempt's time waiting for a quorum. The remaining time was reserved
@@ -101,9 +103,10 @@ pub(crate) struct Route<'a> {
     /// The index of the address to try if no leader is known.
     address_index: usize,
     redirects: u32,
-    /// Whether a node has redirected the call to a leader since the last full round of all nodes.
+    /// Whether a node has redirected the call to a leader during the current pass through all node addresses.
     was_redirected: bool,
-    /// The number of nodes in the current round that were unreachable, or failed with a node-local fault.
+    /// The number of nodes that were unreachable, or failed with a node-local fault, during the current pass
+    /// through all node addresses.
     failed_nodes: usize,
     /// Whether a node reported that there is no leader, and no node has named a leader since.
     is_leaderless: bool,
@@ -204,9 +207,9 @@ impl<'a> Route<'a> {
         }
     }
 
-    /// Returns the more informative of two consecutive errors. A timeout or an unreachable node does not hide
-    /// an earlier `NO_QUORUM`. Any other earlier error may come from a node that only redirected the call, or
-    /// was skipped.
+    /// Returns the error to report out of two consecutive ones: the later error, unless it is a timeout or an
+    /// unreachable node and the earlier one is `NO_QUORUM`. Other earlier errors are not kept, because they
+    /// may come from a node that only redirected the call, or was skipped.
     pub(crate) fn more_informative_error(
         &self,
         previous: Option<ClientError>,
@@ -340,8 +343,8 @@ impl<'a> Route<'a> {
         if let Some(group) = self.group {
             self.client.leaders().invalidate(group, address);
         }
-        // The failure of a presumed leader is no reason to skip the current address, unless they are the same
-        // node.
+        // Advance to the next configured address, unless the failed node was a presumed leader at a different
+        // address, in which case the current one is still untried.
         if self.leader.take().is_none() || self.client.address_at(self.address_index) == address {
             self.address_index = self.address_index.wrapping_add(1);
         }

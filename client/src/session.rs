@@ -59,7 +59,8 @@ impl Client {
         })
     }
 
-    /// Opens a session, and returns its window and its timeout.
+    /// Opens a session. Returns the `Window` that tracks the sequence numbers of its pending commands, and
+    /// its idle timeout.
     pub(crate) async fn open_window(
         &self,
         group: &str,
@@ -134,7 +135,8 @@ impl Session {
         client.close_session(group, window.session).await
     }
 
-    /// Returns the session ID used in logs and tickets: the Raft term in which the session was opened, and its number.
+    /// Returns the session ID, as it appears in logs and requests: the Raft term in which the session was
+    /// opened, and the session's number.
     #[must_use]
     pub fn id(&self) -> (u64, u64) {
         let SessionId { term, number } = self.shared.window.session;

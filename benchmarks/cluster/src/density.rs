@@ -21,10 +21,10 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 /// The kind of plugin that the groups run.
 #[derive(Clone, Copy, Default, ValueEnum)]
 enum Machine {
-    /// A store machine, `kv`: holds no instance while it is idle
+    /// The `kv` plugin, which keeps its state on disk and needs no WebAssembly instance while it is idle
     #[default]
     Store,
-    /// A memory machine, `counter`: its state is in the memory of an instance
+    /// The `counter` plugin, which keeps its state in the memory of a WebAssembly instance
     Memory,
 }
 

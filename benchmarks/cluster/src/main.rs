@@ -58,7 +58,7 @@ enum Command {
     Placement(placement::Arguments),
     /// Measure sharded groups: a split under load, the cost of routing, and scaling with nodes
     Ranges(ranges::Arguments),
-    /// Measure the time from a save to the first answer of the new code in `quorate dev`
+    /// Measure the time from saving a source file to the first answer of the new code in `quorate dev`
     Dev(dev::Arguments),
     /// Scale up callers, busy groups, values and states, and plot throughput and memory for the manual
     Growth(growth::Arguments),
@@ -97,7 +97,8 @@ enum Command {
 #[tokio::main]
 async fn main() -> ExitCode {
     let command = Arguments::parse().command;
-    // Endurance runs are tests, and keep the tests' four consensus threads.
+    // Benchmarks use the default number of consensus threads. Endurance runs keep the four that end-to-end
+    // tests use.
     if !matches!(command, Command::Endurance(_)) {
         quorate_end_to_end::Cluster::use_default_threads();
     }

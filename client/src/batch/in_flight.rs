@@ -141,9 +141,9 @@ impl InFlight {
         self.deliver_remaining();
     }
 
-    /// Delivers the answers that [`deliver`](Self::deliver) has not reached yet. The thread that is woken for
-    /// the first caller may preempt the delivering task. Without this step, it would send each caller's next
-    /// request in a separate message.
+    /// Delivers the answers that [`deliver`](Self::deliver) has not handed out yet. The sending task calls
+    /// this too, because waking the first caller may preempt the delivering task. Otherwise the callers would
+    /// wake one at a time, and each one's next request would be sent in a separate message.
     pub(super) fn deliver_remaining(&self) {
         let next = || self.undelivered.lock().unwrap_or_else(PoisonError::into_inner).next();
         while let Some((responder, result)) = next() {

@@ -271,8 +271,8 @@ async fn run_stream(
                         let detail = "the node closed the stream before responding";
                         break AttemptError::Lost(ClientError::unreachable(&address, detail));
                     }
-                    // A node that ends the stream with a reason has answered every request that it started,
-                    // so the rest are not lost.
+                    // If the error comes from the node itself, the node has answered every request that it
+                    // started, so the unanswered ones certainly did not run.
                     Err(status) => {
                         break ClientError::from_node_status(&status).map_or_else(
                             || AttemptError::Lost(ClientError::from_grpc(&address, &status)),

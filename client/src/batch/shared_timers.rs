@@ -33,7 +33,7 @@ impl SharedTimers {
         self.due.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Ensures that a timer fires no later than `at`, and notifies every caller that is currently waiting.
+    /// Ensures that a timer fires no later than `at`. When it fires, it notifies every waiting caller.
     pub(super) fn fire_by(self: &Arc<Self>, at: Instant) {
         let (runtime, mut due) = (Handle::current().id(), self.due());
         if due.get(&runtime).is_some_and(|due| *due <= at) {
@@ -60,7 +60,7 @@ struct TimerGuard {
 impl Drop for TimerGuard {
     fn drop(&mut self) {
         let mut due = self.timers.due();
-        // An earlier timer has replaced this one, and covers its callers.
+        // A timer with an earlier due time has replaced this one, and notifies this timer's callers instead.
         if due.get(&self.runtime) != Some(&self.at) {
             return;
         }

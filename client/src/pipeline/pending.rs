@@ -71,7 +71,8 @@ impl PendingQueue {
     }
 
     /// Like `complete_first`, but holds the permits until [`release_permits`](Self::release_permits).
-    /// Releasing them one command at a time would wake a thread for each, only to submit one more command.
+    /// Releasing them one command at a time would wake the submitting thread each time, with capacity for
+    /// only one more command.
     pub(super) fn complete_first_holding_permits(&mut self, result: Result<Submitted, ClientError>) {
         let Some(pending) = self.commands.pop_front() else { return };
         self.first_sequence += 1;

@@ -27,8 +27,8 @@ pub(super) enum StreamEnd {
     Done,
     /// The pending commands were certainly not applied, so they can be retried.
     Refused(AttemptError),
-    /// A command may have been applied after a failure, so a retry is unsafe. Every command in flight has
-    /// received its result.
+    /// A retry is unsafe, because a pending command may have been applied despite the failure. Every command
+    /// in flight has received its result.
     Broken,
 }
 
@@ -287,7 +287,7 @@ fn decode_result(response: SubmitStreamResponse) -> Result<Submitted, ClientErro
     }
 }
 
-/// Returns whether a node continues with later commands after this result.
+/// Returns whether a node still processes the stream's later commands after this result.
 pub(super) fn stream_continues_after(result: &Result<Submitted, ClientError>) -> bool {
     result.as_ref().err().is_none_or(|error| error.code == Code::InvalidArgument)
 }

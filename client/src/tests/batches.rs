@@ -93,7 +93,7 @@ async fn node_without_batch_support_gets_unary_calls() {
         assert!(wait_for("answers", all).await.iter().all(Result::is_ok));
     }
     assert_eq!((batch_sizes(&node), node.submit.call_count()), (vec![0], 10), "batching is tried only once");
-    // The node may have been upgraded by the time of the next connection.
+    // A new connection tries batching again, because the node may have been upgraded meanwhile.
     node.lacks_batches.store(false, Ordering::SeqCst);
     let new_client = Client::lazy([&node.address], config()).expect("an address");
     wait_for("applied", new_client.submit(GROUP, "x")).await.expect("applied");

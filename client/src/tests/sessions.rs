@@ -1,4 +1,5 @@
-//! Tests of explicit sessions: tickets, retries, the window and the session's lifecycle.
+//! Tests of explicit sessions: sequence numbers, retries, the limit on pending commands, and the session's
+//! lifecycle.
 
 use super::support::{FakeNode, GROUP, applied, client, connected_client, node_error, wait_for};
 use crate::{Client, Session, reason};
@@ -27,8 +28,8 @@ fn ticket(request: &SubmitRequest) -> Ticket {
     request.ticket.expect("a session command has a ticket")
 }
 
-/// Makes the node answer commands with `answer`, which receives the call's number, starting at 1. Returns the
-/// recorded tickets.
+/// Makes the node answer commands with `answer`, which receives the call's number, starting at 1. Returns a
+/// list that records each command's ticket (its session ID and sequence number).
 pub(super) fn record_tickets(
     node: &FakeNode,
     mut answer: impl FnMut(usize) -> Result<SubmitResponse, Status> + Send + 'static,
@@ -149,7 +150,7 @@ async fn dropping_a_command_advances_the_window() {
     let mut first = session.command("x").await;
     first.submit().await.expect_err("refused");
     session.submit("y").await.expect("applied");
-    // The window holds two commands, so the third waits until the first is dropped.
+    // The session allows two pending commands, so the third waits until the first is dropped.
     let third = session.submit("z");
     let drop_first = async { drop(first) };
     let (third, ()) = wait_for("room", async { tokio::join!(third, drop_first) }).await;

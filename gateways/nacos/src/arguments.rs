@@ -51,8 +51,8 @@ pub(crate) struct Arguments {
     /// Tenant whose `naming` and `config` groups store the data. Missing groups are created.
     #[arg(long, global = true, value_name = "TENANT", default_value = "nacos")]
     pub(crate) tenant: String,
-    /// Number of groups of each kind to spread namespaces over. Applies only to the tenant's first gateway, which
-    /// creates the groups; later gateways use the existing ones.
+    /// Number of naming groups, and of config groups, to spread namespaces over. Applies only to the tenant's
+    /// first gateway, which creates the groups; later gateways use the existing ones.
     #[arg(long, global = true, value_name = "COUNT", default_value_t = 1, value_parser = value_parser!(u32).range(1..=i64::from(GROUPS_MAX)))]
     groups: u32,
     /// Comma-separated networks, such as 10.0.0.0/8, in which the gateway runs TCP health checks on persistent
@@ -132,7 +132,8 @@ impl Arguments {
         Ok(Nodes { addresses: self.servers(), ca_certificates })
     }
 
-    /// Returns the partitioning to use if the tenant has no Nacos groups yet.
+    /// Returns the number of groups to spread namespaces over, which applies if the tenant has no Nacos
+    /// groups yet.
     pub(crate) fn partitioning(&self) -> Partitioning {
         Partitioning::new(self.groups)
     }

@@ -78,8 +78,8 @@ impl Gateway {
     }
 
     /// Cleans up after each disconnected client, and deregisters its instances. During shutdown the instances
-    /// are kept: their clients are about to reconnect to another gateway, and this gateway's lease covers the
-    /// gap.
+    /// are kept: their clients are about to reconnect to another gateway, and this gateway's lease in the
+    /// registry keeps the instances registered until then.
     pub(crate) async fn handle_disconnects(&self, mut disconnects: mpsc::UnboundedReceiver<Arc<Connection>>) {
         while let Some(connection) = disconnects.recv().await {
             self.connections.remove(&connection);

@@ -16,8 +16,8 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const CONCURRENT_CHECKS_MAX: usize = 64;
-/// The number of consecutive equal results that changes an instance's health. A refused connection counts
-/// immediately.
+/// The number of consecutive successful or failed checks that changes an instance's health. A refused
+/// connection makes it unhealthy immediately.
 const STREAK_THRESHOLD: u32 = 3;
 
 /// Identifies an instance by its service and address.

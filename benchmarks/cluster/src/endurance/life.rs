@@ -15,14 +15,15 @@ use std::time::{Duration, Instant};
 
 /// The number of rounds in one measured block.
 const BLOCK_ROUNDS: u64 = 10_000;
-/// The number of the old group's last blocks that are compared with the new group's first blocks.
+/// The number of blocks of rounds that are compared: the last ones of the long-running group with the first
+/// ones of a new group.
 const COMPARED_BLOCKS: u64 = 5;
 /// The largest allowed ratios of final to initial values, for the CPU time per block and for the size of the
 /// data directory.
 const CPU_RATIO_MAX: f64 = 1.2;
 const SIZE_RATIO_MAX: f64 = 2.0;
-/// Sizes below this are rounded up to it, because tables that await compaction take a few MiB however little
-/// is stored. A leak of 16 bytes per round still shows after a million rounds.
+/// Measured disk usage below this is rounded up to it, because tables that await compaction take a few MiB
+/// however little is stored. A leak of 16 bytes per round still shows after a million rounds.
 const SIZE_FLOOR_BYTES: u64 = 8 << 20;
 
 #[derive(Args)]
@@ -57,7 +58,8 @@ struct Block {
 #[derive(Clone, Debug, Default)]
 struct Measurements {
     rounds: u64,
-    /// The last blocks of the old group. `first` has the first blocks of a new group.
+    /// The timings of the long-running group's last blocks of rounds. `first` has those of a new group's
+    /// first blocks.
     last: Vec<Block>,
     first: Vec<Block>,
     /// The disk usage after the first `COMPARED_BLOCKS` blocks, and at the end.
@@ -120,7 +122,8 @@ fn mebibytes(bytes: u64) -> f64 {
     bytes as f64 / f64::from(1 << 20)
 }
 
-/// Prints how the old group compares with a new one, and returns whether it is within the limits.
+/// Prints how the long-running group's speed and disk usage have changed, and returns whether both are within
+/// the limits.
 fn check_limits(name: &str, measurements: &Measurements) -> bool {
     let Measurements { rounds, last, first, stored_bytes: [initial_bytes, final_bytes] } = measurements;
     let median = |blocks: &[Block], metric: fn(&Block) -> Duration| {

@@ -4,7 +4,7 @@ use quorate_charts::Unit;
 
 /// The initial state sizes, in bytes. The last is measured only on request.
 const STATE_SIZES: [u64; 4] = [10_000_000, 100_000_000, 1_000_000_000, 10_000_000_000];
-/// The values of the parameters that a dimension does not vary.
+/// The default value of each parameter, used while another parameter is being scaled.
 const BASE_SETTING: Setting = Setting { nodes: 3, callers: 100, groups: 1, value_bytes: 250, state_bytes: 0 };
 
 /// The cluster size and workload of one measurement.
@@ -38,7 +38,8 @@ impl Dimension {
     }
 }
 
-/// Returns the state size dimension including the largest size, on `nodes` nodes.
+/// Returns the benchmark dimension that scales the state size up to and including the optional largest size,
+/// on `nodes` nodes.
 pub(super) fn largest_state(nodes: u64) -> Dimension {
     let title = if nodes == 1 { "State size, one node".into() } else { format!("State size, {nodes} nodes") };
     state_size_dimension(title, &STATE_SIZES, nodes)

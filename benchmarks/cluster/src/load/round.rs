@@ -58,7 +58,8 @@ pub(crate) struct Round {
 }
 
 impl Round {
-    /// Combines parts of equal duration into one round. Its latency percentiles are the means of theirs.
+    /// Combines the results of several equally long runs into one round. Each latency percentile is the mean
+    /// over the runs.
     pub(crate) fn from_parts(parts: &[Self]) -> Self {
         let count = parts.len() as f64;
         let sum = |metric: &dyn Fn(&Self) -> f64| parts.iter().map(metric).sum::<f64>();

@@ -1,4 +1,5 @@
-//! Runs the same load on two variants in alternating rounds, so that noise on the machine affects both.
+//! Runs the same load on two variants of a cluster or client in alternating rounds, so that noise on the
+//! machine affects both.
 
 use super::round::{Loop, Round, Subject};
 use crate::figures::{format_spread, log_progress, milliseconds, print_line};

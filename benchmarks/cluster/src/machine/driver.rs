@@ -1,5 +1,5 @@
-//! Drives a replica with in-memory storage as fast as possible, to measure a command's path between the log
-//! and the disk.
+//! Drives a replica with in-memory storage as fast as possible, to measure the cost of applying committed
+//! commands without Raft or disk I/O.
 
 use bytes::Bytes;
 use quorate_replica::{
@@ -42,7 +42,8 @@ impl Driver {
         entry
     }
 
-    /// Applies an entry and keeps it in the log, from which a memory machine is rebuilt after a trap.
+    /// Applies an entry and keeps it in the log, which is replayed to rebuild a plugin's in-memory state
+    /// after a trap.
     pub(super) fn apply(&mut self, body: EntryBody) -> EntryResult {
         let entry = self.entry(body);
         self.memory.apply(&entry).expect("no host fault")

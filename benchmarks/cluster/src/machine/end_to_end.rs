@@ -117,7 +117,7 @@ impl InProcessNode {
     }
 }
 
-/// Returns the name of the subject's plugin and group.
+/// Returns the name of the plugin under test, which is also the name of its group.
 fn group_name(subject: &Subject) -> String {
     format!("bench/{}", subject.name.replace(' ', "-"))
 }

@@ -1,5 +1,5 @@
-//! The lower bound for a store machine: a component that makes the same host calls as `tally-store`, and does
-//! nothing else.
+//! Measures the lowest possible cost of a plugin that uses the key-value store, with a component that makes
+//! the same host calls as `tally-store` and does nothing else.
 
 use quorate_guests::Guest;
 

@@ -87,7 +87,8 @@ impl Instance for NativeMemory {
 
 struct NativeStore;
 
-/// Adapts the overlay to the `KeyValueStore` interface. Panics on a store fault, which these benchmarks never cause.
+/// Adapts an `Overlay`, which buffers writes on top of the store, to the `KeyValueStore` interface. Panics on
+/// a storage error, which these benchmarks never cause.
 struct OverlayStore(RefCell<Overlay>);
 
 impl KeyValueStore for OverlayStore {

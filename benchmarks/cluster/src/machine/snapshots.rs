@@ -1,4 +1,4 @@
-//! Measures how fast a memory machine saves and loads a large state.
+//! Measures how fast a plugin that keeps its state in memory saves and loads a large state.
 
 use super::{Subjects, driver::group};
 use crate::table::Table;

@@ -18,7 +18,7 @@ pub(super) enum Load {
     Uploads,
     /// Timers that are due immediately
     Timers,
-    /// Events, each for many watches
+    /// Emitted events, each of which is delivered to many watchers
     Watches,
     /// Groups that are created, listed and deleted over 32 connections
     Management,

@@ -19,7 +19,8 @@ use tokio::time::sleep;
 
 /// The time that a workload gets to reach full speed.
 const WARM_UP: Duration = Duration::from_secs(1);
-/// How long after the measured tenant stops until the noisy neighbor is no longer throttled.
+/// The time that the nodes need to stop throttling the noisy neighbor once the measured tenant's load has
+/// ended.
 const THROTTLE_RELEASE_TIME: Duration = Duration::from_millis(3_500);
 
 #[derive(Args)]

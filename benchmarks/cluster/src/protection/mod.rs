@@ -19,8 +19,8 @@ const TLS_PERCENT_MAX: u32 = 10;
 const AUTHORIZATION_PERCENT_MAX: u32 = 2;
 /// The goal for the overhead of fair queuing, in percent.
 const QUEUES_PERCENT_MAX: u32 = 2;
-/// How often per second of a round the clusters alternate. From one second to the next, a machine's speed
-/// varies by more than the measured effect.
+/// Each second of load on a cluster is split into this many parts, which alternate with those of the other
+/// cluster. From one second to the next, a machine's speed varies by more than the measured effect.
 const TURNS_PER_SECOND: u16 = 5;
 
 #[derive(Args)]
@@ -92,7 +92,7 @@ impl Arguments {
     }
 }
 
-/// Prints the percentage by which the second side's CPU time per command exceeds the first side's.
+/// Prints the percentage by which the second cluster's CPU time per command exceeds the first cluster's.
 fn report(label: &str, rounds: &[Vec<Round>; 2], percent_max: u32) {
     let added = |metric: fn(&Round) -> f64| {
         let percent = load::ratios(rounds, metric).into_iter().map(|ratio| (ratio - 1.0) * 100.0);

@@ -35,8 +35,8 @@ pub(super) fn overhead_us() -> f64 {
     (fair - plain) / f64::from(ITEMS_PER_SAMPLE)
 }
 
-/// Times the queue operations of an apply thread: before and after taking an item, it checks whether another
-/// thread has work, and afterwards it charges the tenant.
+/// Times the queue operations of a thread that applies commands: before and after taking an item, it checks
+/// whether there is work for another thread, and then it charges the elapsed time to the item's tenant.
 fn time_fair_queue(queue: &mut FairQueue<usize>) -> Duration {
     // The tenants that are running on other threads. Each tenant is checked against this list before its next
     // item is taken.

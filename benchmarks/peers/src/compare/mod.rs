@@ -1,4 +1,5 @@
-//! `cargo xtask bench peers`: selects the scenarios and their peers, runs them, and reports the results.
+//! `cargo xtask bench peers`: selects the benchmark scenarios and the systems to compare Quorate with, runs
+//! them, and reports the results.
 
 mod rounds;
 mod time_slices;
@@ -58,7 +59,7 @@ pub(crate) struct Arguments {
     bulk: Bulk,
 }
 
-/// The other side of a comparison.
+/// What the current Quorate build is compared with: another system, or another Quorate binary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Contender<'a> {
     System(System),
@@ -126,7 +127,8 @@ async fn compare(
     rounds::compare(arguments, plans, other, &mut results.comparisons).await
 }
 
-/// Runs the scenarios that have no peer, on Quorate and on each baseline.
+/// Runs the scenarios that involve no other system, on the current Quorate build and on each `--baseline`
+/// binary.
 async fn measure_alone(arguments: &Arguments, results: &mut Results) {
     let quorate = Contender::System(System::Quorate);
     for contender in [quorate].into_iter().chain(arguments.baselines()) {
@@ -178,8 +180,8 @@ impl Arguments {
     fn plans(&self) -> Vec<Plan> {
         if self.loads.is_empty() {
             let mut plans = Plan::selected(&self.scenarios, &self.shape);
-            // A scenario that disables a feature on only one side would look like a regression against a
-            // baseline.
+            // With `--baseline`, skip scenarios that disable a feature only in the current build, unless they
+            // were requested by name. Their results would look like a regression.
             let is_named =
                 |plan: &Plan| self.names_scenario(&plan.name) || self.names_scenario(plan.section.name());
             plans.retain(|plan| {
@@ -190,7 +192,8 @@ impl Arguments {
         self.loads.iter().map(|load| Plan::custom(*load, &self.shape)).collect()
     }
 
-    /// Whether a scenario without a peer is selected. With named systems, `all` does not include it.
+    /// Returns whether to run the Quorate-only scenario `name`. If the command line names systems or
+    /// workloads, the scenario must be requested by name, and `all` does not select it.
     fn runs_alone(&self, name: &str) -> bool {
         self.names_scenario(name)
             || (self.loads.is_empty() && self.systems.is_empty() && selects(&self.scenarios, name))

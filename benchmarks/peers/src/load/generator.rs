@@ -63,7 +63,8 @@ pub(super) async fn run<S: Store>(seed: u64, connect: impl AsyncFn() -> Result<S
     Ok(())
 }
 
-/// Waits for a leader, then writes the first [`KEYS`] keys, which reach every group, or all keys of a sharded one.
+/// Waits for a leader, then writes the first [`KEYS`] keys, which is enough to write to every group. If the
+/// dataset is sharded, writes all its keys instead.
 async fn fill<S: Store>(store: &S) -> Result<()> {
     wait::until("a put succeeds", WAIT_TIMEOUT, async || {
         if store.execute(0, Operation::Put, 0).await { Ok(()) } else { Err("the put failed".to_owned()) }

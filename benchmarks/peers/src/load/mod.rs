@@ -38,7 +38,8 @@ pub(crate) enum Protocol {
     Http,
     /// One gRPC call per operation, to etcd's leader
     Etcd,
-    /// One HTTP/1.1 request per call of a typed template, to the group's leader
+    /// One HTTP/1.1 request per method call, to the leader of a Quorate group that runs a typed plugin
+    /// template
     Typed,
     /// One HTTP/1.1 request per call of Restate's counter, to the nodes in rotation
     Restate,

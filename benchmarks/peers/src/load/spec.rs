@@ -19,7 +19,7 @@ pub(crate) enum Operation {
     Bounded,
     /// A read of the contacted node's local state.
     Local,
-    /// A random mix of this percentage of linearizable reads with puts.
+    /// A random mix of linearizable reads and puts. The value is the percentage of reads.
     Mixed(u8),
 }
 
@@ -69,7 +69,7 @@ impl Operation {
         plain.into_iter().find(|operation| operation.to_string() == text)
     }
 
-    /// Resolves a mix to a read or a put.
+    /// Randomly picks a read or a put for a `Mixed` operation. Returns any other operation unchanged.
     pub(super) fn draw(self, random: &mut fastrand::Rng) -> Self {
         match self {
             Self::Mixed(percent) if random.u8(..100) < percent => Self::Linearizable,

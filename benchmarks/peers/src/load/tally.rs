@@ -42,7 +42,7 @@ impl Tally {
         Self { period, latencies_us, failed: 0 }
     }
 
-    /// Creates a tally with a resolution of 0.1%, for comparing latencies.
+    /// Creates a recorder whose latency histogram has a resolution of 0.1%, for comparing latencies.
     pub(super) fn precise(period: Period) -> Self {
         Self {
             period,

@@ -38,7 +38,8 @@ pub(crate) struct Arguments {
     /// Workload to run: see `cargo xtask bench peers --help`
     #[arg(long, default_value = "put:callers:256")]
     load: Load,
-    /// Profile the workload and the cluster of a scenario that has a peer
+    /// Profile the workload and cluster setup of this scenario, which must be one that compares Quorate with
+    /// another system
     #[arg(long, conflicts_with_all = ["load", "value_bytes", "connections", "groups"])]
     scenario: Option<String>,
     /// Print CPU shares of all nodes and the load generator by process, thread, object and symbol, instead of

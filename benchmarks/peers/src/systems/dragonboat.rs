@@ -21,7 +21,7 @@ pub(super) fn build() -> Result<String> {
 
 pub(super) fn start(config: &BenchConfig) -> Result<RunningSystem> {
     let binary = binary()?;
-    // Only scenarios give dragonboat as many groups as Quorate.
+    // In scenarios with random keys, dragonboat gets as many Raft groups as Quorate. Otherwise it gets one.
     let groups = if config.setup.random_keys.is_some() { config.groups } else { 1 }.to_string();
     let nodes = Processes::start(|ports, number, data| {
         let mut command = Command::new(&binary);

@@ -1,4 +1,4 @@
-//! Starts a Quorate cluster that runs `kv` or a typed template.
+//! Starts a Quorate cluster that runs the `kv` plugin or one of the typed plugin templates.
 
 use super::{BenchConfig, Nodes, Proxy, RunningSystem, plugins, processes::NODES, tools};
 use crate::load::{Protocol, group, submit_all};

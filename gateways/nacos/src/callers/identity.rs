@@ -17,7 +17,7 @@ pub(crate) struct Identity {
     token: Option<Token>,
     /// The token's role, as last reported by the cluster.
     role: Guarded<TokenRole>,
-    /// The submitters, by group name.
+    /// The `Submitter` that sends this identity's commands to each group, by group name.
     submitters: Guarded<HashMap<String, Arc<Submitter>>>,
     writers: Guarded<HashMap<String, Writer>>,
     last_used: Guarded<Instant>,
@@ -94,7 +94,8 @@ impl Identity {
         submitters.entry(group.to_owned()).or_insert_with(new).clone()
     }
 
-    /// Returns this identity's operation writer for the naming group `group`, starting it on first use.
+    /// Returns the `Writer` that queues this identity's service registry operations for `group`, starting it
+    /// on first use.
     pub(crate) fn writer(&self, group: &str) -> Writer {
         let submitter = self.submitter(group);
         self.writers.lock().entry(group.to_owned()).or_insert_with(|| Writer::start(submitter)).clone()

@@ -1,5 +1,5 @@
-//! Routes listen requests to the `config` groups. One request may list configurations from several
-//! partitions.
+//! Routes listen requests to the `config` groups. One request may list configurations that are stored in
+//! different groups.
 
 use super::Configs;
 use crate::callers::Identity;
@@ -21,8 +21,8 @@ pub(crate) struct ListenedConfig {
     pub(crate) md5: String,
 }
 
-/// Returns the outdated entries among those with an invalid name. Such a configuration counts as absent, so
-/// it is outdated only if the client has content for it.
+/// Returns the listened configurations that have an invalid name and that the client must refresh. Such a
+/// configuration counts as nonexistent, so it is outdated only if the client has content for it.
 fn outdated_invalid(listened: &[ListenedConfig]) -> Vec<ListenedConfig> {
     listened
         .iter()
@@ -32,7 +32,8 @@ fn outdated_invalid(listened: &[ListenedConfig]) -> Vec<ListenedConfig> {
 }
 
 impl Partitioned<Configs> {
-    /// Groups the entries by partition, omitting invalid names and partitions without an entry.
+    /// Splits the listened configurations by the `config` group that stores them. Omits invalid names, and
+    /// groups that store none of them.
     fn group_by_partition(&self, listened: &[ListenedConfig]) -> Vec<(&Configs, Vec<ListenedConfig>)> {
         let mut groups = Vec::new();
         for (partition, configs) in self.entries() {
@@ -47,7 +48,8 @@ impl Partitioned<Configs> {
         groups
     }
 
-    /// Returns the entries whose MD5 differs from that of the current content.
+    /// Returns the listened configurations for which the client's MD5 differs from that of the current
+    /// content.
     pub(crate) async fn outdated(
         &self,
         identity: &Identity,

@@ -28,7 +28,8 @@ const MD5S_PER_QUERY: usize = 500;
 /// The gateway's handle to one `config` group, with the local clients that listen to it.
 #[derive(Debug)]
 pub(crate) struct Configs {
-    /// The gateway's own identity, used to watch for changes and to report listeners.
+    /// The gateway's own identity, used to watch for changes and to tell the group which clients are
+    /// listening.
     gateway_identity: Arc<Identity>,
     group: String,
     listener_index: ListenerIndex<ConfigName>,
@@ -205,7 +206,8 @@ impl Configs {
         self.submit(identity, &Command::RemoveNamespace { id: id.to_owned() }, "", true).await.map(drop)
     }
 
-    /// Returns the entries whose MD5 differs from that of the version that this client should receive.
+    /// Returns the listened configurations for which the client's MD5 differs from that of the version that
+    /// it should receive.
     async fn outdated(
         &self,
         identity: &Identity,

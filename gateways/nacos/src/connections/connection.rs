@@ -40,7 +40,7 @@ pub(crate) struct Connection {
     push_scheduled: Notify,
     setup_done: watch::Sender<bool>,
     closed: CancellationToken,
-    /// Tracks the client's unfinished registry operations.
+    /// Tracks the client's unfinished operations on the service registry.
     in_flight: TaskTracker,
 }
 

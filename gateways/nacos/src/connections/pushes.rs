@@ -1,5 +1,5 @@
-//! Tracks a client's pending pushes until it acknowledges them. Each subject has one entry, however often it
-//! changes, so a slow client costs little memory and receives the latest state.
+//! Tracks a client's pending pushes until it acknowledges them. Each service or configuration has one entry,
+//! however often it changes, so a slow client costs little memory and receives the latest state.
 
 use nacos_rules::config::ConfigName;
 use nacos_rules::naming::ServiceName;

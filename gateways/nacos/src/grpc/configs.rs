@@ -12,7 +12,7 @@ use nacos_rules::gray::{GrayName, Rule};
 use nacos_rules::{DEFAULT_GROUP, DEFAULT_NAMESPACE};
 use serde_json::{Value, json};
 
-/// Applies the default namespace and group. The result may be a name that no configuration can have.
+/// Builds a configuration name with the default namespace and group applied, without validating it.
 pub(crate) fn unchecked_name(namespace: &str, group: &str, data_id: &str) -> ConfigName {
     ConfigName {
         namespace: or_default(namespace, DEFAULT_NAMESPACE),
@@ -31,7 +31,8 @@ pub(crate) fn config_name(namespace: &str, group: &str, data_id: &str) -> Result
     Ok(config)
 }
 
-/// Builds the name of a configuration to read. An invalid name counts as absent, as it does for listeners.
+/// Builds the name of a configuration to read. An invalid name is treated as a configuration that does not
+/// exist, as it is for listeners.
 pub(crate) fn lookup_name(namespace: &str, group: &str, data_id: &str) -> Result<ConfigName, Refusal> {
     config_name(namespace, group, data_id).map_err(|refusal| match refusal.kind {
         RefusalKind::Invalid => {
@@ -46,7 +47,7 @@ fn requested_config(fields: Fields<'_>) -> Result<ConfigName, Refusal> {
     config_name(fields.text("tenant"), fields.text("group"), fields.text("dataId"))
 }
 
-/// Returns the gray release to read or remove, if the request names one.
+/// Returns the name of the gray (canary) release to read or remove, if the request names one.
 fn gray_name(fields: Fields<'_>) -> Result<Option<GrayName>, Refusal> {
     gray::requested_name(fields.flag("beta", false), fields.text("betaIps"), fields.text("tag"))
 }

@@ -44,7 +44,8 @@ impl GrpcRequest<'_> {
         header.map(String::as_str).or_else(|| self.fields.object("headers").optional_text(name))
     }
 
-    /// Returns the connection's profile, with the request's own tag if it has one.
+    /// Returns the client's description of itself, which selects its gray (canary) releases. A tag in the
+    /// request's headers overrides the connection's tag.
     fn profile(&self) -> Arc<Profile> {
         let mut profile = self.connection.profile();
         if let Some(tag) = self.header(profile::TAG_LABEL).filter(|tag| !tag.is_empty()) {
@@ -187,7 +188,8 @@ async fn read_stream(
         if connection.add_stream(stream.clone()) {
             tokio::spawn(run_push_loop(gateway.clone(), connection.clone()));
         }
-        // Clients that sent no ability table treat a `SetupAckRequest` as an error.
+        // A client whose setup request had no `abilityTable` (its list of supported features) treats a
+        // `SetupAckRequest` as an error.
         if fields["abilityTable"].is_object() {
             let abilities = json!({ "abilityTable": { "supportPersistentInstanceByGrpc": true } });
             let _ = stream.send(Ok(server_request("SetupAckRequest", "setup", abilities))).await;

@@ -96,8 +96,8 @@ impl HttpRequest<'_> {
     pub(super) async fn read_config(&self) -> Result<(Head, String), Refusal> {
         let config = lookup_name(self.namespace(), self.group(), self.fields().text("dataId"))?;
         let configs = self.gateway.configs.for_namespace(&config.namespace);
-        // A user who edits a configuration must get the published version, even at an IP address that a beta
-        // release selects.
+        // A user who edits a configuration must get the published version, even if the user's IP address is
+        // targeted by a beta release.
         let is_admin = self.path.contains("/admin/") || self.fields().text("show") == "all";
         let client = (!is_admin).then(|| self.profile().labels);
         let found =
@@ -208,8 +208,9 @@ impl HttpRequest<'_> {
         Ok(history_entry_json(&entry, &content).into())
     }
 
-    /// Returns the latest history entry of the configuration with the given ID, or the entry before the
-    /// history entry with that ID. Both kinds of ID come from one counter.
+    /// Returns a configuration's previous version. If the `id` parameter is the configuration's ID, that is
+    /// its latest history entry. If `id` is a history entry's ID, it is the entry before that one. Both kinds
+    /// of ID come from one counter, so they never collide.
     pub(crate) async fn get_previous(&self) -> Result<Reply, Refusal> {
         let id = self
             .fields()

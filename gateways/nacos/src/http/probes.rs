@@ -70,14 +70,16 @@ impl HttpRequest<'_> {
     /// Returns the readiness message, which notes if instance registration is unavailable.
     ///
     /// # Errors
-    /// If the gateway is shutting down, or a registry is unavailable for a reason other than its quota.
+    /// If the gateway is shutting down, or cannot hold its lease in a service registry group for a reason
+    /// other than the tenant's quota.
     pub(crate) fn readiness(&self) -> Result<String, Refusal> {
         if self.gateway.draining.is_cancelled() {
             return Err(RefusalKind::Unavailable.with_message("the gateway is shutting down"));
         }
         let refusals: Vec<Refusal> =
             self.gateway.naming.entries().filter_map(|(_, naming)| naming.lease_refusal()).collect();
-        // A registry that refuses the gateway's lease because of a quota can still be read.
+        // If only the tenant's quota keeps the gateway from acquiring its lease in the service registry, it
+        // can still serve reads, so it counts as ready.
         if let Some(refusal) = refusals.iter().find(|refusal| refusal.kind != RefusalKind::OverQuota) {
             return Err(RefusalKind::Unavailable.with_message(&*refusal.message));
         }
