@@ -83,8 +83,8 @@ impl Certificates {
         if files == current.files {
             return Ok(false);
         }
-        // Check the validity of the public certificate only if it was replaced: an expired one must not block
-        // the reload of the other files, and so keep the node out of the quorum.
+        // Check the validity of the public (client-facing) certificate only if it was replaced. Otherwise an
+        // expired one would block the reload of the other files, which could keep the node out of the quorum.
         if files.public != current.files.public
             && let Some(public) = &files.public
             && let Some(reason) = verify::validity_error(slice::from_ref(public.leaf()), SystemTime::now())
@@ -113,7 +113,8 @@ impl Certificates {
         &self.settings
     }
 
-    /// The earliest expiry among the node's chain, the CA that issued it, and the public chain.
+    /// The earliest expiry among the node's certificate chain, the CA that issued it, and the chain of the
+    /// public (client-facing) certificate.
     #[must_use]
     pub fn expiry(&self) -> SystemTime {
         self.current().expiry

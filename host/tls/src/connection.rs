@@ -1,4 +1,4 @@
-//! Tracks the TLS identity, quota guard and throttling of an accepted connection.
+//! Tracks an accepted connection's TLS identity, its slot in a tenant's quota, and whether it is throttled.
 
 use crate::{names::covers, node_name};
 use quorate_types::NodeId;

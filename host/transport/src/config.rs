@@ -40,11 +40,11 @@ pub struct PeersConfig {
     pub message_bytes_max: usize,
     /// The size up to which Raft messages are batched into one frame, called an envelope.
     pub envelope_bytes_max: usize,
-    /// The maximum number of messages in one envelope.
+    /// The maximum number of Raft messages that are batched into one frame (envelope).
     pub envelope_messages_max: usize,
-    /// The capacity of a lane's send queue, in bytes.
+    /// The capacity of the send queue of each lane (Raft connection to a peer), in bytes.
     pub lane_bytes_max: usize,
-    /// The capacity of a lane's send queue, in messages.
+    /// The capacity of the send queue of each lane (Raft connection to a peer), in messages.
     pub lane_messages_max: usize,
     /// The timeout for connecting, including the handshake.
     pub connect_timeout: Duration,

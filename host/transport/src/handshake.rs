@@ -32,7 +32,7 @@ pub enum HandshakeRefusal {
         same release on both"
     )]
     ProtocolVersion {
-        /// The peer's protocol version, or the level that it requires.
+        /// The peer's protocol version, or the cluster feature level that it requires this node to support.
         version: u32,
     },
     /// The peer does not know this node.
@@ -104,7 +104,7 @@ pub(crate) fn cluster_id_from_wire(id: &[u8]) -> Result<Option<ClusterId>, Clust
     (!id.is_empty()).then(|| ClusterId::try_from(id)).transpose()
 }
 
-/// Extracts the peer's identity from its reply to a lane's handshake.
+/// Extracts the peer's identity from its reply to the handshake of a Raft connection.
 pub(crate) fn handshake_from_welcome(
     node: NodeId,
     welcome: &LaneWelcome,
@@ -124,8 +124,8 @@ impl PeerIdentity {
         self.cluster_identity.get().map(|cluster| cluster.id)
     }
 
-    /// Returns whether a peer in `cluster` has authority over this node: the cluster IDs match, or this node
-    /// has none.
+    /// Returns whether to believe a peer in `cluster` when it says that this node is excluded: true if the
+    /// cluster IDs match, or this node has none.
     pub(crate) fn trusts_cluster(&self, cluster: Option<ClusterId>) -> bool {
         self.cluster_id().is_none_or(|own| cluster == Some(own))
     }
@@ -205,8 +205,8 @@ impl PeerIdentity {
             Admission::Removed => Kind::Removed,
             Admission::OtherIncarnation => Kind::OtherRun,
             Admission::DuplicateProcess => Kind::RunsTwice,
-            // Refuse with `Kind::ProtocolVersion`, because the first release understands it, and advises its
-            // operator to run the same version on all nodes.
+            // Refuse with `Kind::ProtocolVersion`, because even nodes of Quorate's first release understand
+            // that code, and advise their operator to run the same version on all nodes.
             Admission::Outdated { level } => {
                 return Err(self.refuse_with_version(Kind::ProtocolVersion, level.0));
             }

@@ -32,8 +32,8 @@ thread_local! {
 }
 
 /// Calls `wake`, then briefly polls on this thread the [inline tasks](InlineTask) that it woke, directly or
-/// indirectly. The caller must not hold a lock that those tasks take, and must not have a low priority, which
-/// would delay other threads.
+/// indirectly. The caller must not hold a lock that those tasks take. It must not be a low-priority thread
+/// either, because that would delay other threads.
 pub(crate) fn run_woken(wake: impl FnOnce()) {
     let _scope = InlineScope { outer: WOKEN.replace(Some(VecDeque::new())) };
     wake();

@@ -1,4 +1,5 @@
-//! Reports the tenants' usage on this node to the catalog leader, which replies with their quota shares.
+//! Reports the tenants' usage on this node to the catalog leader, which replies with the part of each
+//! tenant's cluster-wide rate limits that this node may use.
 
 use crate::{
     CallError, PeersHandle,

@@ -11,7 +11,7 @@ pub struct Handshake {
     pub directory: DirectoryId,
     /// The node's cluster. `None` if it has not joined one yet, or if its cluster has no ID.
     pub cluster: Option<ClusterId>,
-    /// The highest level that the node supports.
+    /// The highest cluster protocol version that the node supports.
     pub max_level: Level,
     /// Identifies the node's process: the value changes at every restart. 0 if the node does not report it.
     pub incarnation: u64,
@@ -35,9 +35,9 @@ pub enum Admission {
     /// Another process with the peer's node ID is still running, so the peer uses a copy of its data
     /// directory.
     DuplicateProcess,
-    /// The peer's release does not support the cluster's level.
+    /// The peer's release does not support the cluster's level (protocol version).
     Outdated {
-        /// The level that the peer must support.
+        /// The cluster protocol version that the peer must support.
         level: Level,
     },
 }

@@ -10,7 +10,7 @@ use std::fmt;
 pub struct Level(pub u32);
 
 impl Level {
-    /// The level of the first release, whose nodes do not report a level.
+    /// The protocol version of Quorate's first release, whose nodes do not report one.
     pub const FIRST: Self = Self(1);
     /// The cluster has an ID, nodes can be removed, several nodes can have had the same address, and a plugin
     /// upgrade fails unless the new plugin reads the entire saved state.
@@ -19,33 +19,40 @@ impl Level {
     pub const TENANTS: Self = Self(3);
     /// Tenants can have rate limits (quotas per second).
     pub const RATE_LIMITS: Self = Self(4);
-    /// Tenants have weights and storage quotas, and groups can be marked as full.
+    /// Tenants have scheduling weights and storage quotas, and groups can be marked as full when their tenant
+    /// exceeds its quota.
     pub const STORAGE_QUOTAS: Self = Self(5);
-    /// A token's role can be changed, nodes record on disk that tokens may become required, and a catalog
-    /// change without a token is attributed to the client's address.
+    /// A token's role can be changed, nodes record on disk that clients may need tokens, and a catalog change
+    /// without a token is attributed to the client's address.
     pub const ROLE_CHANGES: Self = Self(6);
     /// Tenants have quotas on the resources that they hold on each node.
     pub const PER_NODE_QUOTAS: Self = Self(7);
     /// The per-node quotas include plugin memory.
     pub const MEMORY_QUOTAS: Self = Self(8);
-    /// Groups have execution versions, and are reconfigured by log entries.
+    /// Groups have execution versions (versions of the deterministic execution rules, such as fuel costs),
+    /// and are reconfigured by log entries.
     pub const EXECUTION: Self = Self(9);
-    /// Session IDs are scoped to their group, trapped timers can be retried, quotas limit memory machines, and the
-    /// replacement of a broken replica keeps its priority.
+    /// Session IDs are scoped to their group, timer calls that trap can be retried, quotas also limit plugins
+    /// that keep their state in memory, and the replacement of a broken replica inherits its election
+    /// priority.
     pub const SAFEGUARDS: Self = Self(10);
-    /// Groups can be imported, deleted groups can be retained, and tokens can have the backup role.
+    /// Groups can be imported (restored or forked), the data of deleted groups can be kept for undeletion,
+    /// and tokens can have the backup role.
     pub const BACKUPS: Self = Self(11);
-    /// Groups can retain events, consumers and idempotency keys.
+    /// Groups can keep past events, consumers (named event cursors) and idempotency keys in their replicated
+    /// state.
     pub const RETENTION: Self = Self(12);
-    /// Commands carry their caller, and plugins can import `caller`.
+    /// Commands carry the identity of the client that sent them, and plugins can import `caller` to read it.
     pub const CALLERS: Self = Self(13);
-    /// A store machine's log can be compacted up to its synced state, without a local snapshot.
+    /// If a plugin keeps its state in the key-value store, its log can be compacted up to the state that was
+    /// flushed to disk, without a local snapshot.
     pub const SYNCED_STATE: Self = Self(14);
     /// The catalog has node labels, placement preferences, and the placement driver's settings and decisions.
     pub const PLACEMENT: Self = Self(15);
     /// Groups can be sharded, commands carry routing keys, and plugins can use `range` and `resharding`.
     pub const RANGES: Self = Self(16);
-    /// Every feature of release 0.4.0. Levels 9 to 16 belong to release 0.3.0, which finalizes directly to 16.
+    /// Every feature of release 0.4.0. Levels 9 to 16 all belong to release 0.3.0, in which
+    /// `quorate cluster finalize` raises the level directly to 16.
     pub const RELEASE_0_4: Self = Self(17);
     /// The highest level that this release supports.
     pub const SUPPORTED_MAX: Self = Self::RELEASE_0_4;

@@ -127,9 +127,9 @@ two_part_name!(
     PluginName
 );
 
-/// Precedes the ID in the name of a detached group.
+/// Precedes the ID in the name of a detached group: one that is deleted or still being imported.
 const DETACHED_SEPARATOR: char = '~';
-/// Precedes the ID in the name of a range.
+/// Precedes the ID in the name of a range (one shard of a sharded group).
 const RANGE_SEPARATOR: char = ':';
 
 /// Splits off the ID after `separator`, if it is written canonically.
@@ -142,14 +142,14 @@ fn split_id(text: &str, separator: char) -> (&str, Option<GroupId>) {
 }
 
 impl GroupName {
-    /// Returns the name of range `id` of this sharded group.
+    /// Returns the name of the range (shard) `id` of this sharded group.
     #[must_use]
     pub fn range(&self, id: GroupId) -> Self {
         let Self { tenant, name } = self.logical();
         Self { tenant, name: format!("{name}{RANGE_SEPARATOR}{id}").into() }
     }
 
-    /// Returns the group ID, if this is the name of a range.
+    /// Returns the group ID, if this is the name of a range (one shard of a sharded group).
     #[must_use]
     pub fn range_id(&self) -> Option<GroupId> {
         split_id(split_id(&self.name, DETACHED_SEPARATOR).0, RANGE_SEPARATOR).1
@@ -165,20 +165,22 @@ impl GroupName {
         }
     }
 
-    /// Returns the name that group `id` has while it is detached from this name.
+    /// Returns `tenant/name~ID`, the name that group `id` has while it is deleted or still being imported.
     #[must_use]
     pub fn detached(&self, id: GroupId) -> Self {
         let Self { tenant, name } = self.base();
         Self { tenant, name: format!("{name}{DETACHED_SEPARATOR}{id}").into() }
     }
 
-    /// Returns the group ID, if this is the name of a detached group.
+    /// Returns the group ID, if this name has the `~ID` suffix of a group that is deleted or still being
+    /// imported.
     #[must_use]
     pub fn detached_id(&self) -> Option<GroupId> {
         self.name.split_once(DETACHED_SEPARATOR)?.1.parse().ok().map(GroupId)
     }
 
-    /// Returns the name without the `~ID` suffix of a detached group.
+    /// Returns the name without the `~ID` suffix that a group has while it is deleted or still being
+    /// imported.
     #[must_use]
     pub fn base(&self) -> Self {
         match self.name.split_once(DETACHED_SEPARATOR) {

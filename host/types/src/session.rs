@@ -3,7 +3,8 @@
 use std::{fmt, str::FromStr};
 
 /// Identifies a client's session in a group, which deduplicates the client's retried commands. An ID is never
-/// reused within a group, even if a recovery has lost the entry that opened the session.
+/// reused within a group, even if a forced recovery from quorum loss has discarded the entry that opened the
+/// session.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId {
     /// The term of the entry that opened the session. The `scope` of the `OpenSession` command is added to

@@ -69,5 +69,5 @@ pub struct TenantShare {
 /// The usage of each tenant on one node.
 pub type UsageByTenant = BTreeMap<TenantName, TenantUsage>;
 
-/// The share of each tenant, as sent to one node.
+/// Each tenant's cluster-wide usage and local rate limits, as the catalog leader sends them to one node.
 pub type TenantShares = BTreeMap<TenantName, TenantShare>;

@@ -14,7 +14,7 @@ const HISTORY_TIMER: u64 = 0;
 
 const CONTENT_TYPES: [&str; 7] = ["text", "json", "xml", "yaml", "html", "properties", "toml"];
 
-/// The conditions under which a command may change a configuration or gray release.
+/// The conditions under which a command may change a configuration or one of its gray (canary) releases.
 pub(crate) struct Precondition {
     pub(crate) cas_md5: Option<String>,
     pub(crate) expect: Option<Expected>,
@@ -61,8 +61,8 @@ impl<'call> Configs<'call> {
         }
     }
 
-    /// Makes the history timer fire no later than `at_ms`. An earlier timer is kept, because a busy group
-    /// would otherwise postpone it forever.
+    /// Makes the history timer fire no later than `at_ms`. A timer that is already set for an earlier time is
+    /// kept, because a busy group would otherwise postpone it forever by setting it again.
     pub(crate) fn schedule_history_expiry(&mut self, at_ms: u64) {
         if self.globals.timer_ms.is_none_or(|set_ms| set_ms > at_ms) {
             self.context.set_timer(HISTORY_TIMER, at_ms);

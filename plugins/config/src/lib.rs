@@ -19,7 +19,8 @@ use configs::Configs;
 use nacos_rules::config::{Command, Query};
 use quorate_guest::{Context, Host, Rejection, Reply, Store, StoreMachine, StoreTimers, StoreView};
 
-/// The `config` store machine. The `keys` module describes the layout of its state.
+/// The state machine of the `config` plugin. All its state is in the key-value store, laid out as the `keys`
+/// module describes.
 #[derive(Debug, Default)]
 pub struct Config;
 

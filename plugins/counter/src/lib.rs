@@ -1,4 +1,5 @@
-//! An atomic counter, implemented as a minimal memory machine.
+//! An atomic counter, implemented as a minimal memory machine (a plugin that keeps its state in its own
+//! memory).
 //!
 //! Commands and queries are text. The README lists them.
 
@@ -14,7 +15,7 @@ use quorate_guest::{
 use state::{LeaderChange, State};
 use std::io;
 
-/// The `counter` memory machine.
+/// The state machine of the `counter` plugin, which keeps its state in its own memory.
 #[derive(Debug, Default)]
 pub struct Counter {
     state: State,
@@ -80,7 +81,8 @@ impl Counter {
 }
 
 impl Lifecycle for Counter {
-    /// Proposes a command that records the new term, because only this replica receives the callback.
+    /// Proposes a command that records the new term on all replicas, because only the new leader receives
+    /// this callback.
     fn leader_start(&self, callback: &Callback<Self>, term: u64) {
         callback.info(format_args!("became leader in term {term}"));
         callback.propose(format!("note-leader {term}"));

@@ -13,8 +13,8 @@ const USAGE: &str = "`put KEY VALUE`, `create KEY VALUE`, `cas KEY OLD NEW`, `sw
 /// A parsed command.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Command<'text> {
-    /// Changes that are applied atomically. A local batch skips the changes whose keys belong to other
-    /// ranges.
+    /// Changes that are applied atomically. If `is_local` is set, changes whose keys belong to other shards
+    /// are skipped.
     Batch {
         changes: Vec<Change<'text>>,
         is_local: bool,
@@ -128,7 +128,7 @@ impl<'text> Change<'text> {
         Ok(change)
     }
 
-    /// The routing key.
+    /// The key that determines which shard handles this change.
     pub(crate) fn key(&self) -> &[u8] {
         match self {
             Self::Put { key, .. }

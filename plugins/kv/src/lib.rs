@@ -1,4 +1,5 @@
-//! An ordered key-value store, implemented as a store machine.
+//! An ordered key-value store, implemented as a store machine (a plugin that keeps its state on the node's
+//! disk).
 //!
 //! Commands and queries are human-readable text; the README lists them.
 

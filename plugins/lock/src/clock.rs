@@ -2,7 +2,8 @@
 
 use crate::keys;
 
-/// Tokens reserved for each millisecond. They stay below 2^53, and so exact in JavaScript, until the year 2255.
+/// The number of fencing tokens reserved for each millisecond. Tokens stay below 2^53, and thus exact in
+/// JavaScript, until the year 2255.
 const TOKENS_PER_MS: u64 = 1_000;
 
 /// The state that all locks share. It is encoded as `expiry_cursor`, then `timer_ms` and `token` as
@@ -36,8 +37,9 @@ impl Clock {
         [&self.expiry_cursor[..], &timer_ms.to_be_bytes(), &self.token.to_be_bytes()].concat()
     }
 
-    /// Issues a fencing token. A recovery or a re-created group loses the counter, but time still advances, so the token
-    /// exceeds those of the lost history too.
+    /// Issues a fencing token, based on the time and a counter. A forced recovery from quorum loss or a
+    /// re-created group can lose the counter, but time still advances, so the token also exceeds those issued
+    /// before the loss.
     pub(crate) fn next_token(&mut self, now_ms: u64) -> u64 {
         self.token = (self.token + 1).max(now_ms.saturating_mul(TOKENS_PER_MS));
         self.token

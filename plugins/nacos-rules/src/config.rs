@@ -84,7 +84,7 @@ pub struct By {
     pub ip: String,
 }
 
-/// The token that made a change. Unlike [`By`], it is verified by the cluster.
+/// The authentication token with which a change was made. Unlike [`By`], it is verified by the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Author {
     /// The token's tenant. Absent for a token of the whole cluster.
@@ -96,7 +96,8 @@ pub struct Author {
     pub role: String,
 }
 
-/// The state that a command requires. Unlike `cas_md5`, it also detects removals and changes of metadata.
+/// The state that a configuration must be in for a command to succeed. Unlike `cas_md5`, this check also
+/// detects removals and changes of metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Expected {
@@ -126,7 +127,8 @@ pub enum Command {
         /// The state that the configuration must be in.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         expect: Option<Expected>,
-        /// Publishes a gray release, to which the conditions then apply.
+        /// If set, publishes a gray (canary) release for the clients that this rule selects. `cas_md5` and
+        /// `expect` then apply to that release.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         gray: Option<Rule>,
         /// The configuration's metadata.
@@ -146,14 +148,15 @@ pub enum Command {
         /// The state that the configuration must be in.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         expect: Option<Expected>,
-        /// Removes only this gray release, to which the conditions then apply.
+        /// If set, removes only this gray (canary) release. `cas_md5` and `expect` then apply to that
+        /// release.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         gray: Option<GrayName>,
         /// The user who removes the configuration, according to the client.
         #[serde(default)]
         by: By,
     },
-    /// Publishes a gray release's content and type to all clients, and removes the release.
+    /// Publishes the content and type of a gray (canary) release to all clients, and removes the release.
     Promote {
         /// The configuration that the gray release belongs to.
         config: ConfigName,
@@ -162,14 +165,15 @@ pub enum Command {
         /// The required state of the configuration.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         expect: Option<Expected>,
-        /// The required state of the release.
+        /// The required state of the gray (canary) release.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         expect_gray: Option<Expected>,
         /// The publisher, according to the client.
         #[serde(default)]
         by: By,
     },
-    /// Updates a gateway's summaries of listeners and subscribers.
+    /// Updates a gateway's summaries of which of its clients listen to each configuration or subscribe to
+    /// each service.
     ReportListeners(Report),
     /// Sets the display name and description of a namespace.
     DescribeNamespace {
@@ -273,7 +277,8 @@ pub enum Query {
     Get {
         /// The configuration to read.
         config: ConfigName,
-        /// Returns the gray release that selects this client, if there is one.
+        /// The client's labels. If a gray (canary) release selects this client, that release is returned
+        /// instead.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         client: Option<Labels>,
     },
@@ -289,7 +294,7 @@ pub enum Query {
         /// The configuration whose gray releases are listed.
         config: ConfigName,
     },
-    /// Returns the clients that gateways have reported for a subject, as
+    /// Returns the clients that follow a configuration or service, as gateways have reported them, in a
     /// [`Listeners`](crate::listeners::Listeners).
     Listeners(Subject),
     /// Returns a list with the MD5 hash of each configuration's content, or an empty string for a missing
@@ -297,7 +302,8 @@ pub enum Query {
     Md5s {
         /// The configurations whose hashes are returned.
         configs: Vec<ConfigName>,
-        /// Uses the gray releases that select this client.
+        /// The client's labels. If a gray (canary) release selects this client, that release's hash is
+        /// returned instead.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         client: Option<Labels>,
     },
@@ -353,7 +359,7 @@ pub struct Head {
     /// The metadata that the publisher attached.
     #[serde(default)]
     pub about: About,
-    /// The rule, if this is a gray release.
+    /// If this is a gray (canary) release, the rule that selects the clients that receive it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gray: Option<Rule>,
 }

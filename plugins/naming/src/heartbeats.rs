@@ -59,8 +59,8 @@ impl Heartbeat {
     }
 
     /// Computes the instance's health. `gateways` maps gateway IDs to the times of their last keep-alives.
-    /// Silence counts only up to the last keep-alive of the instance's gateway, which may have received
-    /// heartbeats since.
+    /// The time without a heartbeat is measured only up to the last keep-alive of the instance's gateway,
+    /// because the gateway may have received heartbeats since then that it has not reported yet.
     fn health(&self, gateways: &BTreeMap<u32, u32>) -> Health {
         let Some(reported_s) = gateways.get(&self.gateway_id) else { return Health::Expired };
         let silent_s = reported_s.saturating_sub(self.last_heartbeat_s);

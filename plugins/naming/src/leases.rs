@@ -16,7 +16,7 @@ const LEASE_MS: u64 = 60_000;
 /// Gateways send a keep-alive every 5 seconds. A gap longer than this between keep-alives from any gateway is
 /// an outage, and does not count against leases.
 const KEEP_ALIVE_GAP_MS_MAX: u64 = 10_000;
-/// The number of an expired owner's records that are read in one scan.
+/// The number of records that one scan reads while cleaning up after an expired gateway or closed connection.
 const ENTRIES_PER_SCAN: usize = 64;
 /// The maximum number of heartbeat IDs in one keep-alive.
 const HEARTBEAT_IDS_MAX: u64 = 100_000;
@@ -144,7 +144,8 @@ impl Registry<'_> {
         }
     }
 
-    /// Removes expired owners, instances, services and overrides, as far as the budget of one call allows.
+    /// Removes expired gateways and closed connections with their instances, and expired services and
+    /// overrides, as far as the work budget of one call allows.
     pub(crate) fn expire_due(&mut self) {
         self.clean_up_expired_owners();
         self.record_heartbeats(0, &BTreeSet::new());

@@ -19,8 +19,8 @@ use quorate_types::{GroupId, ReplicaId};
 use rocksdb::{ReadOptions, WriteBatch};
 use std::{fmt, path::PathBuf, sync::Arc};
 
-/// The spacing between the incarnation numbers of states received at consecutive log indexes. It leaves
-/// numbers free for other loads in between.
+/// The spacing between the incarnation (generation) numbers of snapshots received at consecutive log indexes.
+/// The numbers in between stay free for other loads that replace the state.
 const INCARNATIONS_PER_INDEX: u64 = 1 << 16;
 
 /// The key-value store of one replica of a store machine.
@@ -64,19 +64,21 @@ impl GroupState {
         self.handle.write_buffered()
     }
 
-    /// Syncs all commits that have left the buffer, which includes every commit visible to a `view`. Returns
-    /// the last durable applied point, up to which the log may be compacted.
+    /// Syncs to disk all commits that have left the memory buffer, which includes every commit visible to a
+    /// `view`. Returns the last applied log position that is durable, up to which the log may be compacted.
     ///
     /// # Errors
     /// Fails if the database fails.
     pub fn flush(&self) -> Result<Option<AppliedPoint>, StorageError> {
-        // Read the point before syncing, so that it is covered by the sync even if more commits arrive.
+        // Read the applied log position before syncing, so that the sync covers it even if more commits
+        // arrive.
         let point = self.applied_point()?;
         self.database().sync_commits(self.group())?;
         Ok(point)
     }
 
-    /// Returns the applied point with its session rows, which are written atomically with it.
+    /// Returns the applied point (the last applied log position and its metadata), including the client
+    /// session rows that are written atomically with it.
     fn applied_with_sessions(&self) -> Result<Option<AppliedPoint>, StorageError> {
         self.handle.write_buffered()?;
         let Some(mut point) = self.applied_point()? else { return Ok(None) };
@@ -126,16 +128,16 @@ impl GroupState {
         &self.handle.database
     }
 
-    /// Chooses the incarnation number for a state that is being received at `index`. The current incarnation
-    /// is unaffected.
+    /// Chooses the incarnation (generation) number for a snapshot that is being received at log index
+    /// `index`. The current state is unaffected.
     pub(crate) fn incarnation_for(&self, index: u64) -> Result<u64, StorageError> {
         let current = self.handle.require_alive(*self.handle.lock())?;
         let spaced = index.saturating_mul(INCARNATIONS_PER_INDEX);
         Ok(current.next_number(self.handle.group)?.max(spaced).min(u64::MAX - 1))
     }
 
-    /// Registers table files that hold the complete state at `point`, keyed under `incarnation`, for later
-    /// ingestion.
+    /// Registers table files that hold the complete state at `point`, for later ingestion. Their keys are
+    /// prefixed with the generation number `incarnation`.
     pub(crate) fn set_prepared(&self, point: AppliedPoint, incarnation: u64, tables: Vec<PathBuf>) {
         *self.handle.prepared() = Some(Prepared { point, incarnation, tables });
     }
@@ -163,8 +165,8 @@ impl GroupState {
         let next = current.begin_with_number(prepared.incarnation, database, *group, *replica, true)?;
         *incarnation = Some(next);
         self.handle.buffered().clear();
-        // Sync the incarnation record first. If a crash lost it but kept the tables, the next load would
-        // reuse the number and inherit their keys.
+        // Sync the record of the new incarnation (generation) number first. If a crash lost it but kept the
+        // tables, the next state to be loaded would reuse the number and inherit their keys.
         database.sync()?;
         tables.ingest_into(database)?;
         let complete = Incarnation { loading: false, ..next };
@@ -184,7 +186,8 @@ impl GroupState {
         &self,
         create_view: impl FnOnce(Incarnation, DataKeys) -> View,
     ) -> Result<View, StorageError> {
-        // Hold the lock, so that this incarnation's keys are not deleted before the view exists.
+        // Hold the lock, so that the keys of the current generation of the state are not deleted before the
+        // view exists.
         let incarnation = self.handle.lock();
         let current = self.handle.require_alive(*incarnation)?;
         Ok(create_view(current, DataKeys::new(self.handle.group, current.number)))

@@ -1,4 +1,4 @@
-//! Reads and writes the record that identifies the current incarnation of a group's state.
+//! Reads and writes the record that identifies the current incarnation (generation) of a group's state.
 
 use super::{database::OpenDatabase, keys};
 use crate::{
@@ -11,7 +11,8 @@ use quorate_proto::storage::v1::StateRecord;
 use quorate_types::{GroupId, ReplicaId};
 use rocksdb::WriteBatch;
 
-/// One generation of a group's state. The number is part of every key, and each load starts a new generation.
+/// One generation of a group's state. The number is part of every key, and each load of a snapshot starts a
+/// new generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Incarnation {
     pub(super) number: u64,

@@ -84,8 +84,8 @@ impl Loader {
                 }
             }
             StagedPairs::InTables(tables) => {
-                // Sync the incarnation record first. If a crash lost it but kept the tables, the next load
-                // would reuse the number and inherit their keys.
+                // Sync the record of the new incarnation (generation) number first. If a crash lost it but
+                // kept the tables, the next state to be loaded would reuse the number and inherit their keys.
                 database.sync()?;
                 tables.ingest_into(database)?;
             }

@@ -1,8 +1,8 @@
 //! A map from keys to their latest values, stored in one contiguous buffer.
 //!
-//! Setting a key again overwrites its value in place. Allocating each value and freeing the previous one
-//! would cost a busy group more than its plugin does, because the earlier allocation has left the CPU caches
-//! by then.
+//! Setting a key again overwrites its value in place. In a busy group, allocating each value and freeing the
+//! previous one would take more time than running the plugin, because the earlier allocation has left the CPU
+//! caches by then.
 
 use hashbrown::HashTable;
 use std::{

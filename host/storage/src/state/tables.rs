@@ -1,4 +1,4 @@
-//! Stages the table files of a large load, and ingests them into the state database.
+//! Stages the table files of a large snapshot that is being loaded, and ingests them into the state database.
 
 use super::{
     database::{OpenDatabase, ingest},
@@ -15,8 +15,8 @@ use std::{
     sync::Arc,
 };
 
-/// The table files of one load. They are written outside the database and then ingested unchanged, so no pair
-/// passes through the WAL, a memtable or a compaction.
+/// The table files of one snapshot that is being loaded. They are written outside the database and then
+/// ingested unchanged, so no pair passes through the WAL, a memtable or a compaction.
 pub(super) struct StagedTables {
     directory: PathBuf,
     writer: Option<TableWriter<()>>,

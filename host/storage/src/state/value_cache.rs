@@ -2,9 +2,10 @@
 //!
 //! A RocksDB lookup costs more than the plugin code that requests it, even if its block is in memory.
 //!
-//! The cache holds only the latest value of a key, but views can be older. A logical clock orders views and writes: a
-//! view uses or adds an entry only if the key has not been written since the view was taken. A range deletion
-//! does not search the cache. Later views carry it, and ignore the older entries within it.
+//! The cache holds only the latest value of a key, but views can be older. A logical clock orders views and
+//! writes: a view uses or adds an entry only if the key has not been written since the view was taken. A
+//! range deletion does not search the cache. Instead, later views remember the deleted range, and ignore
+//! cache entries in it that predate the deletion.
 
 use super::pair_buffer::Pair;
 use bytes::Bytes;
@@ -64,10 +65,11 @@ impl Deletions {
         last.map_or(0, |(_, time)| *time)
     }
 
-    /// Adds a deleted range, and merges it with adjacent and overlapping ranges, so that all slices of a
-    /// split count as a single deletion. Returns `false` if there are now too many ranges.
+    /// Adds a deleted range, and merges it with adjacent and overlapping ranges, so that the piecewise
+    /// deletions of a shard split count as a single one. Returns `false` if there are now too many ranges.
     fn add(&mut self, range: &KeyRange, time: u64) -> bool {
-        // Copied, because the bounds share their memory with a whole entry.
+        // Copy the bounds, so that they do not keep alive a larger buffer that they share with other data of
+        // their log entry.
         let mut joined = KeyRange {
             start: Bytes::copy_from_slice(&range.start),
             end: range.end.as_deref().map(Bytes::copy_from_slice),
@@ -297,7 +299,7 @@ mod tests {
         let group = cache.new_namespace();
         let old = &cache.version(group);
         let Ok(_) = cache.get(old, b"a", || {
-            // The write overtakes a read that has already missed.
+            // The key is written while a read that has missed the cache is still in progress.
             cache.update(group, [(&b"a"[..], Some(&b"new"[..]))].into_iter());
             Ok::<_, Infallible>(None)
         });

@@ -1,4 +1,5 @@
-//! Runs the task that connects a lane to a peer, and reconnects it with backoff.
+//! Runs the task that connects a lane (a connection for Raft messages) to a peer, and reconnects it with
+//! backoff.
 
 use super::{
     addresses::PeerAddresses,
@@ -25,9 +26,9 @@ use tonic::Streaming;
 /// the peer.
 const LOGGED_ERRORS_MAX: usize = 8;
 
-/// Keeps one lane connected until the peer is removed.
+/// The task that keeps one lane (a connection for Raft messages) connected until the peer is removed.
 pub(crate) struct LaneTask {
-    /// Receives the peer addresses that this lane learns.
+    /// The transport's shared state, in which this task records the peer addresses that it learns.
     inner: Weak<PeersInner>,
     identity: PeerIdentity,
     config: Arc<PeersConfig>,
@@ -141,8 +142,8 @@ impl LaneTask {
         }
     }
 
-    /// Logs a warning once per error, and only on the control lane, because all lanes to a peer hit the same
-    /// errors.
+    /// Logs a warning once per error. Only the control lane (the connection for votes and heartbeats) logs,
+    /// because all connections to a peer hit the same errors.
     fn log_error(&mut self, error: CallError) {
         let Self { node, lane, number, .. } = self;
         if *lane != Lane::Control || self.logged_errors.contains(&error) {
@@ -189,8 +190,8 @@ impl LaneTask {
         error
     }
 
-    /// Connects and completes the handshake. Returns the reply stream, and the highest level that the peer
-    /// supports.
+    /// Connects and completes the handshake. Returns the reply stream, and the highest cluster protocol
+    /// version that the peer supports.
     async fn connect(
         &self,
         target: &Target,

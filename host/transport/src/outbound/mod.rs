@@ -1,5 +1,5 @@
-//! The client side of the transport: maintains the lanes to every known peer, and the state that other calls
-//! share.
+//! The client side of the transport: maintains the lanes (connections for Raft messages) to every known peer,
+//! and the state that other calls to peers share.
 
 mod addresses;
 mod backlog;

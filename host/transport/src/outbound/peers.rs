@@ -1,4 +1,4 @@
-//! Maintains the set of known peers, and queues Raft messages on their lanes.
+//! Maintains the set of known peers, and queues Raft messages on the lanes (connections) to them.
 
 use super::{
     addresses::PeerAddresses,
@@ -82,13 +82,14 @@ pub(crate) struct PeersInner {
     pub(crate) losses: Arc<LossReporter>,
     pub(crate) inbound: Arc<dyn PeerInbound>,
     pub(crate) snapshot_sends: ConcurrencyLimit,
-    /// The template for the per-peer throttles, which all follow its rate.
+    /// The template for the per-peer snapshot rate limiters. Each has its own budget, but uses the rate that
+    /// is set here.
     pub(crate) snapshot_peer_throttle: Throttle,
     pub(crate) snapshot_throttle: Throttle,
     pub(crate) shutdown: CancellationToken,
     pub(crate) tasks: TaskTracker,
-    /// The connection of the last quota exchange. It is cached because an exchange happens every second while
-    /// any tenant is active.
+    /// The cached connection for reporting tenant usage to the catalog leader, which happens every second
+    /// while any tenant is active.
     pub(crate) quota_client: Mutex<Option<(Target, Client)>>,
 }
 

@@ -5,7 +5,7 @@ use crate::Lane;
 use quorate_types::{Admission, Level, NodeId};
 use std::time::SystemTime;
 
-/// The state of a lane to a node.
+/// The state of one lane (a connection for Raft messages) to a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LaneStatus {
     pub lane: Lane,
@@ -40,11 +40,12 @@ impl LaneStatus {
 pub struct PeerStatus {
     pub node: NodeId,
     pub address: String,
-    /// The control lane first, then the append lanes.
+    /// The Raft connections: first the control lane (votes and heartbeats), then the append lanes (log
+    /// entries).
     pub lanes: Vec<LaneStatus>,
     /// Why the peer was refused at the last handshake, if its identity or version prevents communication.
     pub refusal: Option<Admission>,
-    /// The highest level that the peer supports, according to its last handshake.
+    /// The highest cluster protocol version that the peer supports, according to its last handshake.
     pub max_level: Level,
     /// When an established connection of any lane last ended. Failed attempts to reconnect do not count.
     pub disconnected_at: Option<SystemTime>,

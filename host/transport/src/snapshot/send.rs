@@ -111,8 +111,8 @@ impl SendTask {
             attempts += 1;
             if matches!(error, SnapshotSendError::Refused(SnapshotRefusal::Damaged(_))) {
                 damaged += 1;
-                // The receiver has discarded its data. Reaching the same offset again does not count as
-                // progress.
+                // The receiver has discarded the damaged snapshot. Resending it up to an offset that was
+                // already acknowledged does not count as progress.
             }
             if !is_retryable(&error)
                 || attempts >= config.snapshot_attempts_max
@@ -204,7 +204,8 @@ impl SendTask {
         }
     }
 
-    /// Reads the chunk at `offset`. A chunk is empty only at the end of an open-ended snapshot.
+    /// Reads the chunk at `offset`. A chunk is empty only at the end of a snapshot whose size is not known in
+    /// advance.
     async fn read_chunk(&mut self, offset: u64, bytes_max: usize) -> io::Result<SnapshotChunk> {
         let source = std::mem::replace(&mut self.transfer.source, Box::new(PlaceholderSource));
         let read = tokio::task::spawn_blocking(move || {

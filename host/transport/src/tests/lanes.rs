@@ -1,4 +1,5 @@
-//! Tests of lanes: ordering, backpressure, reconnection and shutdown.
+//! Tests of lanes (the connections that carry Raft messages): ordering, backpressure, reconnection and
+//! shutdown.
 
 use super::support::{
     InboundCall, NODE_1, NODE_2, Proxy, Recorder, ScriptedPeer, TestServer, config, large_message, message,

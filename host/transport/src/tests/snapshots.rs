@@ -94,8 +94,8 @@ async fn assert_transfer_resumes(is_open_ended: bool) {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let proxy = Proxy::start(&server.address).await;
-    // Use a small window, so that the chunks in flight at one disconnection cannot reach the offset of the
-    // next.
+    // Limit the chunks in flight, so that those in flight at the first disconnection cannot reach the offset
+    // that triggers the second.
     let config = PeersConfig { snapshot_chunks_in_flight_max: 4, ..config() };
     let in_flight = 2 * config.snapshot_chunks_in_flight_max;
     let (peers, _one) = start_peers(config, proxy.address());

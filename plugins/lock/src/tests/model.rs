@@ -206,7 +206,8 @@ proptest! {
             .collect();
         prop_assert!(tokens.is_sorted_by(|earlier, later| earlier < later));
         prop_assert_eq!(tokens, model.tokens);
-        // After enough time, everything has expired and at most the clock remains in the store.
+        // After enough time, everything has expired, and at most the `Clock` record (token counter and timer)
+        // remains in the store.
         for _ in 0..20 {
             lock.advance_ms(1_000);
             let _ = lock.fire_timers();

@@ -1,4 +1,5 @@
-//! Tests of the applied point, and of reopening, replacing and destroying a state.
+//! Tests of the applied point (the last applied log position and its metadata), and of reopening, replacing
+//! and destroying a state.
 
 use super::*;
 use crate::{StorageError, state::keys};
