@@ -4,7 +4,7 @@
 //! A file can have its full length although some pages were never written, and read as zeros. RocksDB treats
 //! the last record as incomplete only if the file ends inside it. It treats other torn records as corruption,
 //! and does not notice zeros that start at a record boundary. Zeros after the last record are not evidence of
-//! a torn write: format 2 deliberately appended them to the Raft log's file.
+//! a torn write: version 2 of the data directory's format deliberately appended them to the Raft log's file.
 
 use crate::{
     StorageError,
@@ -20,7 +20,8 @@ use std::{
 
 /// The file that contains the name of the current manifest.
 const CURRENT: &str = "CURRENT";
-/// A name that sorts before every write-ahead file of RocksDB, which deletes this one as obsolete.
+/// The name of a placeholder write-ahead file. It sorts before every real one, so RocksDB deletes the
+/// placeholder as obsolete.
 const FIRST_LOG: &str = "000001.log";
 
 /// Truncates a torn last write in the WAL of a database that syncs each write before the next one starts. In
@@ -36,11 +37,11 @@ pub(crate) fn truncate_torn_wal(database: &Path) -> Result<(), StorageError> {
         if let Some(broken) = log.broken {
             let is_harmless = match later_sequence {
                 _ if broken.has_intact_successor => false,
-                // No sequence number is missing: these are preallocated zeros, or an earlier start skipped
-                // the record and continued in a new file.
+                // No sequence number is missing, so the broken record is either preallocated zeros, or was
+                // skipped after an earlier restart, which continued in a new file.
                 Some(first) if log.next_sequence.is_none_or(|next| next == first) => true,
-                // Either records were lost, or the files in between were deleted before this one. RocksDB can
-                // tell which.
+                // Either records were lost, or the WAL files between this one and the next existing one were
+                // already deleted. RocksDB can tell which.
                 Some(_) if broken.bytes == 0 => mark_hole(&path, broken.offset).map(|()| true)?,
                 Some(_) => false,
                 None => truncate_if_torn(&path, &broken)?,

@@ -25,7 +25,8 @@ pub(crate) struct TlsConfigs {
     pub(crate) peer_server: Arc<ServerConfig>,
     /// The server configuration for clients, which uses the node's certificate.
     client_server: Arc<ServerConfig>,
-    /// The server configuration for clients that connect to a name of the public certificate.
+    /// The server configuration for clients whose requested server name (SNI) matches the separate
+    /// client-facing certificate.
     public_server: Option<Arc<ServerConfig>>,
     /// The client configuration for connections to peers.
     pub(crate) peer_client: Arc<ClientConfig>,

@@ -1,4 +1,4 @@
-//! Forwards catalog changes to the catalog leader.
+//! Forwards changes of the catalog (the Raft group that holds the cluster's metadata) to its leader.
 
 use crate::{CallError, CatalogResponse, PeersHandle, connection::Target};
 use bytes::Bytes;
@@ -10,7 +10,8 @@ use quorate_types::NodeId;
 use std::time::Duration;
 
 impl PeersHandle {
-    /// Asks `node` to make a catalog change, without retrying. See [`CallError::outcome_unknown`].
+    /// Asks `node` to change the catalog (the cluster's metadata), without retrying. After an error,
+    /// [`CallError::outcome_unknown`] tells whether the change may have been applied.
     ///
     /// # Errors
     /// If the command is too large, or the node is unreachable or does not reply within `timeout`.

@@ -1,5 +1,5 @@
-//! Opens connections to peers. Each lane and each transfer has its own connection, because streams on one
-//! connection share its flow control and would block each other.
+//! Opens connections to peers. Each lane (stream of Raft messages) and each snapshot or plugin transfer has
+//! its own connection, because streams on one connection share its flow control and would block each other.
 
 use crate::{AddressError, CallError, HandshakeRefusal, InlineTask, PeersConfig, handshake::decode_refusal};
 use hyper::rt::Executor;
@@ -80,8 +80,8 @@ impl Target {
             .max_encoding_message_size(frame_bytes_max))
     }
 
-    /// Converts a connection failure into an error. With TLS, the certificate reveals that a different node
-    /// is at the address, before that node could refuse the call.
+    /// Converts a connection failure into an error. With TLS, an unexpected node at the address is detected
+    /// here from its certificate, instead of later when it refuses the call.
     fn connect_error(&self, error: &(dyn Error + 'static)) -> CallError {
         match UnexpectedNode::from_error(error) {
             Some(UnexpectedNode(node)) => CallError::Refused {

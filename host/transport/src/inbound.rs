@@ -68,24 +68,24 @@ pub enum CatalogResponse {
 /// The callbacks through which the transport calls the local node.
 #[tonic::async_trait]
 pub trait PeerInbound: Send + Sync + 'static {
-    /// Delivers Raft messages from a peer, in the order of their lane. Runs on a network thread, and must not
-    /// block. Messages that do not fit into the Raft worker's inbox are dropped, because Raft retransmits
-    /// them.
+    /// Delivers Raft messages from a peer, in the order in which they were sent on their lane (connection).
+    /// Runs on a network thread, and must not block. Messages that do not fit into the Raft worker's inbox
+    /// are dropped, because Raft retransmits them.
     fn receive(&self, from: NodeId, lane: Lane, messages: Vec<RaftMessage>);
 
     /// Reports that messages to `node` were lost. Runs on a network thread, and must not block.
     fn unreachable(&self, node: NodeId);
 
     /// Decides whether to communicate with the peer that sent `handshake`. Called before anything is
-    /// exchanged with the peer, and again for every envelope, because the decision can change. Runs on a
-    /// network thread, and must not block.
+    /// exchanged with the peer, and again for every batch of Raft messages, because the decision can change.
+    /// Runs on a network thread, and must not block.
     fn check_admission(&self, handshake: &Handshake) -> Admission {
         let _ = handshake;
         Admission::Accepted
     }
 
-    /// Reports that an admitted peer has closed its control lane. Runs on a network thread, and must not
-    /// block.
+    /// Reports that an admitted peer has closed its control lane (the connection for votes and heartbeats).
+    /// Runs on a network thread, and must not block.
     fn peer_disconnected(&self, handshake: &Handshake) {
         let _ = handshake;
     }
@@ -138,14 +138,16 @@ pub trait PeerInbound: Send + Sync + 'static {
         let _ = (from, problems);
     }
 
-    /// Records the tenants' usage on node `from`, if given, and returns their quota shares for that node.
-    /// Returns `None` if this node is not the catalog leader. Must not block.
+    /// Records the tenants' usage on node `from`, if given, and returns the part of each tenant's
+    /// cluster-wide rate limits that this peer may use. Returns `None` if this node is not the catalog
+    /// leader. Must not block.
     fn share_quotas(&self, from: NodeId, usage: Option<UsageByTenant>) -> Option<TenantShares> {
         let _ = (from, usage);
         None
     }
 
-    /// Serves a call to the leader of a range. Returns `None` while the node is starting or shutting down.
+    /// Serves a peer's request to the leader of a range (one shard of a sharded group). Returns `None` while
+    /// the node is starting or shutting down.
     async fn call_range(&self, request: RangeRequest) -> Option<RangeReply> {
         let _ = request;
         None
@@ -158,7 +160,8 @@ pub trait PeerInbound: Send + Sync + 'static {
         None
     }
 
-    /// Serves the events and consumers of a range. Returns `None` while the node is starting or shutting down.
+    /// Serves a peer's requests for the events of a range (one shard of a sharded group), and for its
+    /// consumers (named event cursors). Returns `None` while the node is starting or shutting down.
     fn events(&self, requests: EventsRequests) -> Option<EventsReplies> {
         drop(requests);
         None

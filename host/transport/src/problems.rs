@@ -62,7 +62,7 @@ impl NodeProblems {
             let (kind, cause) = match failure {
                 NodeFailure::DiskFull(cause) => (Kind::DiskFull, cause),
                 NodeFailure::DiskFailed(cause) => (Kind::DiskFailed, cause),
-                // The text is for older nodes, which do not know this kind.
+                // The message is for nodes of older releases, which do not know `Kind::DiskStalled`.
                 NodeFailure::DiskStalled => (Kind::DiskStalled, "disk writes are stalled".to_owned()),
             };
             v1::NodeFailure { kind: kind.into(), why: cause }

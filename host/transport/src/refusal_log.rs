@@ -48,7 +48,8 @@ impl RefusalLog {
 /// Returns the cause of a refusal and its remedy, or `None` if no warning is needed.
 fn explain_refusal(admission: Admission) -> Option<&'static str> {
     Some(match admission {
-        // Another incarnation usually means that the peer has just restarted.
+        // `OtherIncarnation` (a new process with a known node ID) usually means that the peer has just
+        // restarted.
         Admission::Accepted | Admission::OtherIncarnation => return None,
         Admission::Unknown => {
             "its node ID is unknown, and it does not claim to belong to this cluster; a new node must join with \

@@ -1,4 +1,4 @@
-//! Defines the kinds of state machines, and the checkpoint modes of memory machines.
+//! Defines the kinds of state machines, and the checkpoint modes of those that keep their state in memory.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -23,15 +23,17 @@ impl fmt::Display for MachineKind {
     }
 }
 
-/// How a memory machine takes checkpoints. It does not apply to store machines, whose snapshots never block
+/// How a plugin that keeps its state in memory takes checkpoints, in which it saves its state and a fresh
+/// instance loads it. It does not apply to plugins that use the key-value store, whose snapshots never block
 /// commands.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum CheckpointMode {
-    /// Commands wait while the machine saves and loads.
+    /// Commands wait while the plugin saves its state and a fresh instance loads it.
     #[default]
     Inline,
-    /// A second instance saves and loads while commands continue, and then takes over. This uses more memory.
+    /// A second instance saves and loads the state while commands continue, and then replaces the instance
+    /// that runs commands. This uses more memory.
     Background,
 }
 

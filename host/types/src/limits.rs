@@ -192,7 +192,7 @@ impl GroupLimits {
     /// The default of `timer_retry_ms_max` for a plugin that requests timer retries.
     pub const REQUESTED_TIMER_RETRY_MS: u64 = 60_000;
 
-    /// Returns the level that a node needs to understand the limit `name`.
+    /// Returns the protocol version that a node must support to understand the limit `name`.
     #[must_use]
     pub fn required_level(name: &str) -> Level {
         match name {
@@ -206,7 +206,8 @@ impl GroupLimits {
         }
     }
 
-    /// Returns the level that a node needs to understand every limit that differs from its default.
+    /// Returns the protocol version that a node must support to understand every limit that differs from its
+    /// default.
     #[must_use]
     pub fn level(&self) -> Level {
         let defaults = Self::default();

@@ -20,7 +20,7 @@ pub enum SecurityStep {
 pub struct SecurityStepError;
 
 impl SecurityStep {
-    /// All steps, in the order in which a cluster is secured.
+    /// All policies, in the order in which an operator steps through them to secure a cluster.
     pub const ALL: [Self; 3] = [Self::Open, Self::Listed, Self::Required];
 
     /// Returns the name by which the step is displayed and parsed.
@@ -52,7 +52,7 @@ impl fmt::Display for SecurityStep {
 /// newer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SecurityState {
-    /// The number of times that the step has been changed.
+    /// The number of times that the policy for unauthenticated clients has been changed.
     pub version: u64,
     pub step: SecurityStep,
 }

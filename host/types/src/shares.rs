@@ -7,13 +7,14 @@ pub const WEIGHT_DEFAULT: u32 = 100;
 /// The fixed-point scale of virtual time, which keeps the division of a cost by a weight precise.
 const VIRTUAL_TIME_SCALE: u128 = 1 << 20;
 
-/// How far, in virtual time, a tenant may run ahead of a queued tenant that is not eligible: 50 ms at the
-/// default weight. The slack keeps a light tenant from being delayed because one of its turns was long.
+/// How far a tenant's virtual time (its total cost divided by its weight) may exceed that of a tenant that
+/// has queued items but cannot run now: 50 ms at the default weight. The slack keeps a tenant with little
+/// load from being delayed because one of its items ran long.
 const LEAD_MAX: u128 = 50_000_000 * VIRTUAL_TIME_SCALE / WEIGHT_DEFAULT as u128;
 
-/// A weighted fair queue. The next turn goes to the tenant with the lowest *virtual time*: its total cost
-/// divided by its weight. A turn's cost is known only afterward, and is charged then. With one active tenant,
-/// this is a FIFO queue.
+/// A weighted fair queue. The next turn (the processing of one item) goes to the tenant with the lowest
+/// *virtual time*: its total cost divided by its weight. A turn's cost is known only afterward, and is
+/// charged then. With one active tenant, this is a FIFO queue.
 #[derive(Debug)]
 pub struct FairQueue<T> {
     tenants: Vec<Tenant<T>>,
@@ -21,8 +22,8 @@ pub struct FairQueue<T> {
     free_indexes: Vec<usize>,
     /// The tenants with queued items, as (virtual time, index).
     active: BTreeSet<(u128, usize)>,
-    /// The queue's virtual time, which follows the lowest one of the active tenants. A tenant that becomes
-    /// active starts here, so it cannot save up turns while it is idle.
+    /// The queue's virtual time, which follows the lowest one of the tenants with queued items. A tenant that
+    /// becomes active starts at this time, so it cannot accumulate credit while it is idle.
     virtual_now: u128,
     /// How far below `virtual_now` a tenant that becomes active may start.
     credit: u128,
@@ -52,9 +53,9 @@ impl<T> Default for FairQueue<T> {
 }
 
 impl<T> FairQueue<T> {
-    /// Creates a queue for concurrent turns that are charged in nanoseconds. A busy tenant's queue can be
-    /// briefly empty because all its items are running, so a tenant that becomes active may start up to
-    /// `LEAD_MAX` behind the queue's virtual time.
+    /// Creates a queue whose items run concurrently, and whose costs are in nanoseconds. A busy tenant's
+    /// queue can be briefly empty because all its items are running, so a tenant that becomes active may
+    /// start up to `LEAD_MAX` behind the queue's virtual time.
     #[must_use]
     pub fn with_credit() -> Self {
         Self { credit: LEAD_MAX, ..Self::default() }
@@ -122,12 +123,13 @@ impl<T> FairQueue<T> {
         self.tenants[index].items.front()
     }
 
-    /// Charges a tenant for a turn. A long turn is charged in installments while it runs.
+    /// Charges a tenant the cost of running an item. A long-running item is charged in installments while it
+    /// runs.
     pub fn charge(&mut self, tenant: usize, cost: u64) {
         let (index, tenant) = (tenant, &mut self.tenants[tenant]);
         let before = tenant.virtual_time;
-        // Advance the queue's virtual time, so that a long uncontended turn gives later arrivals no head
-        // start.
+        // Advance the queue's virtual time, so that an item that runs long without contention gives no head
+        // start to tenants that become active later.
         let lowest = self.active.first().map_or(before, |(lowest, _)| before.min(*lowest));
         self.virtual_now = self.virtual_now.max(lowest);
         tenant.virtual_time = before.saturating_add(u128::from(cost) * VIRTUAL_TIME_SCALE / tenant.weight);
@@ -252,8 +254,8 @@ mod tests {
         }
     }
 
-    /// Runs permanently busy tenants, each with a weight and a cost per turn, until their costs reach
-    /// `total`. Returns the cost of each tenant.
+    /// Simulates tenants that always have queued items, each with a weight and a cost per item, until their
+    /// costs reach `total`. Returns the cost of each tenant.
     fn run_busy_tenants(weights_and_costs: &[(u32, u64)], total: u64) -> Vec<u64> {
         let mut queue = FairQueue::default();
         for (weight, _) in weights_and_costs {

@@ -1,13 +1,14 @@
-//! Maintains an index, in a plugin's store, of the names that have changed since a given revision.
+//! Maintains an index, in a plugin's store, of the names of the items (such as configurations or services)
+//! that have changed since a given revision.
 //!
 //! A watcher may miss events. To catch up, it remembers the last revision that it has seen completely, and
 //! queries the names that changed after it.
 //!
 //! Each key consists of `r`, an 8-byte revision and the name's own key, and its value is the name. Each name
-//! has one row, which moves with every change.
+//! has one row, which is rewritten under the new revision with every change.
 //!
-//! Revisions are consecutive, except that the first change after a restore skips those of the discarded
-//! history.
+//! Revisions are consecutive, except that the first change after a restore from backup skips the revisions of
+//! the changes that the restore discarded.
 
 use nacos_rules::changes::{ChangeEvent, Changes, TOPIC};
 use quorate_guest::{Context, Store, StoreView};
@@ -21,8 +22,8 @@ const NAMES_PER_REPLY: usize = 1000;
 
 const PREFIX: &[u8] = b"r";
 
-/// The lowest log index that indicates a restore. A restored group's log starts at the time of the restore,
-/// in microseconds, which no other group's log reaches.
+/// The lowest log index that indicates a restore from backup. A restored group's first log index is the time
+/// of the restore in microseconds, a value that the log of a group that was never restored does not reach.
 const RESTORED_INDEX_MIN: u64 = 1_000_000_000_000_000;
 /// The smallest jump of the log index between two changes that counts as a restore. A group that is restored
 /// into another cluster can get the same ID again, but a restore takes over a second, so the index jumps at
@@ -39,8 +40,8 @@ pub struct Revisions {
     /// Changes up to this revision may be missing from the index.
     #[serde(default)]
     pub floor: u64,
-    /// The log position of the latest change. `None` until the group is restored, so that other groups store
-    /// the same bytes as earlier plugin versions.
+    /// The log position of the latest change. `None` unless the group has been restored from backup, so that
+    /// all other groups store the same bytes as with earlier plugin versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     changed_at: Option<LogPosition>,
 }

@@ -57,7 +57,8 @@ pub(crate) fn after(table: &[u8], config: &ConfigName) -> Vec<u8> {
     [table, &name(config), &[0xff]].concat()
 }
 
-/// Returns CONFIG, followed by the name of the gray release if `head` is the metadata of a gray release.
+/// Returns the key of a configuration without a table prefix (CONFIG), followed by the name of the gray
+/// (canary) release if `head` is the metadata of one.
 pub(crate) fn version(head: &Head) -> Vec<u8> {
     let gray = head.gray.as_ref().map(|rule| rule.name().to_string()).unwrap_or_default();
     [name(&head.config), gray.into_bytes()].concat()
@@ -67,7 +68,7 @@ pub(crate) fn content(head: &Head) -> Vec<u8> {
     [b"v", &version(head)[..]].concat()
 }
 
-/// Returns the prefix of a configuration's gray releases.
+/// Returns the key prefix of a configuration's gray (canary) releases.
 pub(crate) fn grays(config: &ConfigName) -> Vec<u8> {
     [GRAYS, &name(config)].concat()
 }
@@ -80,7 +81,8 @@ pub(crate) fn lease(gateway: &str) -> Vec<u8> {
     [LEASES, gateway.as_bytes()].concat()
 }
 
-/// Returns the prefix of a gateway's listener summaries.
+/// Returns the key prefix of the summaries in which a gateway reports its clients that listen to each
+/// configuration or service.
 pub(crate) fn summaries(gateway: &str) -> Vec<u8> {
     [b"l", gateway.as_bytes(), &[0]].concat()
 }

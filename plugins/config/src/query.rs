@@ -34,7 +34,8 @@ pub(crate) fn answer(store: &StoreView, query: Query) -> Vec<u8> {
         Query::Changes { since } => {
             let globals: Globals = read(store, keys::GLOBALS).unwrap_or_default();
             let mut changes = globals.revisions.changes_since::<ConfigName>(store, since);
-            // Remove duplicates, because each gray release has its own row in the index.
+            // Remove duplicates, because each gray (canary) release of a configuration has its own row in the
+            // change index.
             let mut seen = BTreeSet::new();
             changes.names.retain(|name| seen.insert(name.clone()));
             json_line(&changes).into_bytes()

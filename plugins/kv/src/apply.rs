@@ -6,14 +6,15 @@ use crate::{expiry, keys, leaders};
 use quorate_guest::{Context, Reply, Store};
 use std::slice;
 
-/// The number of expired keys that a command may delete for each deadline that it sets.
+/// The number of expired keys that a command may delete for each key expiry time that it sets.
 const SWEPT_PER_DEADLINE: usize = 2;
 
 /// The reason why a change was not applied.
 enum ChangeError {
-    /// Another range owns the key.
+    /// The key belongs to another range (shard) of the sharded group.
     OutsideRange,
-    /// A message that starts with an error code. In a batch it gets no prefix, so that the code stays first.
+    /// A message that starts with an error code. In a batch it is not prefixed with
+    /// `command N of the batch:`, so that the code stays first.
     Coded(String),
     Other(String),
 }
@@ -151,7 +152,8 @@ impl Change<'_> {
     }
 }
 
-/// Deletes expired keys faster than commands set deadlines, which the timer alone could not do under load.
+/// Deletes some expired keys for each expiry time that `changes` set, so that keys are removed faster than
+/// expiring ones are added. The timer alone could not keep up under load.
 fn sweep_expired(context: &Context, store: &mut Store, changes: &[Change<'_>]) {
     let deadlines = changes.iter().filter(|change| change.sets_deadline()).count();
     if deadlines > 0 {
@@ -160,8 +162,8 @@ fn sweep_expired(context: &Context, store: &mut Store, changes: &[Change<'_>]) {
     }
 }
 
-/// Deletes this range's part of an interval. Returns the border at which the interval continues in another
-/// range, if it does.
+/// Deletes the keys of an interval that belong to this shard. If the interval continues in another shard,
+/// returns the boundary between the two.
 fn delete_range(
     context: &Context,
     store: &mut Store,

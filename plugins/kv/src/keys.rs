@@ -1,14 +1,16 @@
-//! Defines the store's key layout. Numbers are big-endian `u64`s.
+//! Defines the store's key layout. Numbers are big-endian `u64`s. A *slot* is the stored form of a user's key
+//! or sequence name: the key itself, or in a hash-sharded group, normally its hash followed by the key (see
+//! `layout`).
 //!
 //! | key | value |
 //! | --- | --- |
-//! | `k` and the slot of a key (see `layout`) | the value |
+//! | `k` and the slot of a key | the value |
 //! | `s` and the slot of a sequence | the last allocated number |
 //! | `l` and a term | the index of the log entry that recorded the term's leader change |
-//! | `d` and the slot of a key | the key's deadline in log time |
+//! | `d` and the slot of a key | the key's expiry deadline in log time |
 //! | `e`, a deadline and a slot | empty; these keys index the deadlines by time |
 //! | `t` | a lower bound on all deadlines; present while the index has entries |
-//! | `h` | empty; indicates that the slots of this hashed range are positions |
+//! | `h` | empty; indicates that the slots in this shard start with the key's hash |
 
 use quorate_guest::Pair;
 
@@ -39,17 +41,18 @@ pub(crate) fn deadline(slot: &[u8]) -> Vec<u8> {
     [&[DEADLINE], slot].concat()
 }
 
-/// Returns the store key of a deadline's index entry.
+/// Returns the store key of the entry for `slot` in the index of expiry deadlines.
 pub(crate) fn deadline_index(at_ms: u64, slot: &[u8]) -> Vec<u8> {
     [&[DEADLINE_INDEX], &at_ms.to_be_bytes()[..], slot].concat()
 }
 
-/// Returns the store key of the index entry for `pair`, or `None` if `pair` is not a deadline.
+/// If `pair` stores a key's expiry deadline, returns the store key of its entry in the deadline index.
 pub(crate) fn deadline_index_for(pair: &Pair) -> Option<Vec<u8>> {
     pair.key.strip_prefix(&[DEADLINE]).map(|slot| deadline_index(decode_u64(&pair.value), slot))
 }
 
-/// Parses the store key of an index entry into its deadline and slot.
+/// Parses the store key of a deadline index entry into the deadline and the slot (the stored form of the
+/// user's key).
 pub(crate) fn parse_deadline_index(key: &[u8]) -> Option<(u64, &[u8])> {
     let (at_ms, slot) = key.strip_prefix(&[DEADLINE_INDEX])?.split_first_chunk()?;
     Some((u64::from_be_bytes(*at_ms), slot))
@@ -60,7 +63,8 @@ pub(crate) fn sequence(name: &[u8]) -> Vec<u8> {
     [&[SEQUENCE], name].concat()
 }
 
-/// Strips the `ENTRY` prefix from a store key, which leaves the slot.
+/// Strips the `ENTRY` prefix from a store key, which leaves the slot: the user's key, possibly preceded by
+/// its hash.
 pub(crate) fn entry_slot(store_key: &[u8]) -> &[u8] {
     store_key.get(1..).unwrap_or_default()
 }

@@ -155,7 +155,8 @@ impl<'call> Locks<'call> {
             return;
         }
         self.clock.timer_ms = None;
-        // End the scan at the current time, because the store must step over the tombstones of deleted keys.
+        // End the scan at the current time, because scanning further would make the store step over more
+        // tombstones of deleted keys.
         let scan_end = keys::expiry(now_ms.saturating_add(1), &[]);
         let due =
             self.store.range(self.clock.expiry_scan_start(), Some(&scan_end)).take(EXPIRATIONS_PER_CALL_MAX);
@@ -163,8 +164,8 @@ impl<'call> Locks<'call> {
         for key in due {
             let Some((at_ms, record_key, name)) = keys::parse_expiry(&key) else { continue };
             match self.store.get(record_key).as_deref().and_then(Waiter::decode) {
-                // The index entry is stale: its waiter timed out before the lock left this range, and a
-                // waiter from an adopted slice now has the same key.
+                // The index entry is stale: its waiter timed out before the lock moved to another shard, and
+                // a waiter that has since moved into this shard has the same key.
                 Some(waiter) if keys::is_waiter(record_key) && waiter.until_ms != at_ms => {
                     self.store.delete(&key)
                 }
@@ -182,8 +183,9 @@ impl<'call> Locks<'call> {
         self.wake_at_next_expiry();
     }
 
-    /// Updates the clock and the timer after adopting a slice. `token` is the source range's last fencing
-    /// token, and `earliest_ms` is the slice's earliest deadline.
+    /// Updates the shared `Clock` state and the timer after this shard has received locks from another one in
+    /// a split or merge. `token` is the source shard's last fencing token, and `earliest_ms` is the earliest
+    /// deadline in the received data.
     pub(crate) fn on_slice_adopted(&mut self, token: u64, earliest_ms: u64) {
         self.clock.token = self.clock.token.max(token);
         self.clock.expiry_cursor = keys::expiry(earliest_ms, &[]).min(self.clock.expiry_cursor.clone());

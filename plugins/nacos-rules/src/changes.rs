@@ -24,8 +24,8 @@ pub struct Changes<Name> {
     pub revision: u64,
     /// The names of the changed items, without duplicates.
     pub names: Vec<Name>,
-    /// Whether anything may have changed, because the requested revision is older than the retained history
-    /// or newer than the latest revision.
+    /// Whether the reader must assume that everything has changed, because the requested revision is older
+    /// than the retained history or newer than the latest revision.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub all: bool,
     /// Whether there are further changes after `revision`.

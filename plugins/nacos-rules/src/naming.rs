@@ -271,7 +271,8 @@ pub enum Operation {
         /// The service's initial settings.
         #[serde(default)]
         settings: Settings,
-        /// Whether the service's instances expire with their publishers, instead of being persistent.
+        /// Whether the service's instances are removed when the clients that registered them disconnect or
+        /// stop sending heartbeats, instead of being persistent.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         ephemeral: bool,
     },

@@ -37,7 +37,8 @@ impl Registry<'_> {
     }
 
     /// Runs `change` on the registrations of an address. Marks the service as changed if the newest
-    /// registration now has different values, and handles the address's first or last registration.
+    /// registration now has different values, and updates the service's records if the address gained its
+    /// first registration or lost its last.
     fn update_address(&mut self, service: &ServiceName, address: &Address, change: impl FnOnce(&mut Self)) {
         let before = self.newest_registration(service, address);
         change(self);
@@ -134,7 +135,8 @@ impl Registry<'_> {
         Ok(())
     }
 
-    /// Removes the instances of a closed connection. Addresses that exceed the budget remain in `owned`.
+    /// Removes the instances of a closed connection. If this call's cleanup work budget runs out, the
+    /// remaining addresses stay in `owned`.
     pub(crate) fn remove_connection_instances(&mut self, owned: &mut OwnedAddresses) {
         let owner = Owner::Connection { gateway: &owned.gateway, connection: owned.connection };
         while !self.defers_cleanup()
@@ -230,7 +232,8 @@ impl Registry<'_> {
         else {
             return;
         };
-        // Call `update_address` even if the health is unchanged, so that the record is charged to the budget.
+        // Call `update_address` even if the health is unchanged, so that reading the record counts against
+        // this call's work budget.
         self.update_address(service, address, |registry| {
             if published.instance.healthy != healthy {
                 registry.put_registration(service, owner, Instance { healthy, ..published.instance });

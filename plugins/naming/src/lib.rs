@@ -58,7 +58,8 @@ impl StoreMachine for Naming {
 }
 
 impl StoreTimers for Naming {
-    /// Processes due expirations, and resumes cleanup that exceeded the budget of an earlier call.
+    /// Processes due expirations, and resumes cleanup that an earlier call left unfinished when its work
+    /// budget ran out.
     fn fired(&self, context: &Context, store: &mut Store, _id: u64) -> Result<(), Rejection> {
         let mut registry = Registry::new(context, store);
         registry.on_timer_fired();

@@ -17,7 +17,8 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-/// The space reserved in a write batch for the applied point. It suffices unless the group has many timers.
+/// The space reserved in a write batch for the applied point (the last applied log position and its
+/// metadata). It suffices unless the group has many timers.
 const POINT_BYTES: usize = 1 << 10;
 
 /// The data shared by a group's `GroupState` values, loaders and writer views.
@@ -25,17 +26,18 @@ pub(super) struct Handle {
     pub(super) database: Arc<OpenDatabase>,
     pub(super) group: GroupId,
     pub(super) replica: ReplicaId,
-    /// The current incarnation, or `None` once the state is destroyed. Locked during every write.
+    /// The current generation of the state, or `None` once the state is destroyed. Locked during every write.
     incarnation: Mutex<Option<Incarnation>>,
-    /// The buffered commits of the current incarnation. Lock order: after `incarnation`.
+    /// The commits that are buffered in memory for the current generation of the state. Lock order: after
+    /// `incarnation`.
     buffered: Mutex<CommitBuffer>,
-    /// The value cache namespace of an incarnation, with its range deletions. Used only while `incarnation`
-    /// is locked.
+    /// The value cache namespace of one generation of the state, with its range deletions. Used only while
+    /// `incarnation` is locked.
     cached: Mutex<Option<(Incarnation, Namespace, Deletions)>>,
     prepared: Mutex<Option<Prepared>>,
 }
 
-/// A streamed state that is complete in table files, ready for ingestion.
+/// A received snapshot that is completely written to table files, which the database can ingest.
 pub(super) struct Prepared {
     pub(super) point: AppliedPoint,
     pub(super) incarnation: u64,
@@ -151,10 +153,10 @@ impl Handle {
         self.cached.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the value cache version for a view of the locked incarnation, or `None` if the view must not
-    /// use the cache.
+    /// Returns the value cache version for a view of `incarnation`, whose lock the caller holds, or `None` if
+    /// the view must not use the cache.
     pub(super) fn cache_version(&self, incarnation: Incarnation) -> Option<Version> {
-        // A loader's writes bypass the cache.
+        // The writes that load a snapshot bypass the cache.
         if incarnation.loading {
             return None;
         }
@@ -165,8 +167,8 @@ impl Handle {
         Some(values.version(*namespace).with_deletions(deletions))
     }
 
-    /// Builds a batch of the buffered commits, without their applied point. Reserves `more_bytes` of extra
-    /// capacity, because a growing batch is copied each time it doubles.
+    /// Builds a batch of the buffered commits, without their applied log position. Reserves `more_bytes` of
+    /// extra capacity, because a growing batch is copied each time it doubles.
     fn build_batch(
         &self,
         buffered: &CommitBuffer,
@@ -198,7 +200,7 @@ impl Handle {
         }
     }
 
-    /// Adds the encoded applied point to the batch.
+    /// Adds the encoded applied point (the last applied log position and its metadata) to the batch.
     pub(super) fn put_point(&self, writes: &mut WriteBatch, incarnation: Incarnation, point: &[u8]) {
         let key = keys::point(self.group, incarnation.number);
         let record = seal(&key, &[point]);

@@ -1,11 +1,13 @@
 //! Defines the key layout of the state database.
 //!
-//! A group's keys are prefixed with its current incarnation. A load starts a new incarnation, so that the old
-//! state can be deleted as one range, and an abandoned loader cannot corrupt the new one.
+//! A group's keys are prefixed with its current incarnation (generation) number. Loading a snapshot starts a
+//! new incarnation, so that the old state can be deleted as one range, and an abandoned loader cannot corrupt
+//! the new one.
 
 use quorate_types::GroupId;
 
-/// The key prefix of the per-group record that names the current incarnation.
+/// The key prefix of the per-group record that holds the current incarnation (generation) number of the
+/// group's state.
 pub(super) const GROUP: u8 = b'G';
 const STATE: u8 = b'S';
 const POINT: u8 = 0;
@@ -27,28 +29,28 @@ pub(super) fn parse_group(key: &[u8]) -> Option<GroupId> {
     key.strip_prefix(&[GROUP])?.try_into().ok().map(u64::from_be_bytes).map(GroupId)
 }
 
-/// Returns the half-open key range of all of a group's incarnations before `incarnation`.
+/// Returns the half-open key range of all generations of a group's state before the generation `incarnation`.
 pub(super) fn incarnations_before(group: GroupId, incarnation: u64) -> (Vec<u8>, Vec<u8>) {
     (state(group, 0, &[]), state(group, incarnation, &[]))
 }
 
-/// Returns the half-open key range of all of a group's incarnations.
+/// Returns the half-open key range of all incarnations (generations) of a group's state.
 pub(super) fn incarnations(group: GroupId) -> (Vec<u8>, Vec<u8>) {
     incarnations_before(group, u64::MAX)
 }
 
-/// Returns the key of an incarnation's applied point.
+/// Returns the key that stores the last applied log position of one generation of a group's state.
 pub(super) fn point(group: GroupId, incarnation: u64) -> Vec<u8> {
     state(group, incarnation, &[POINT])
 }
 
-/// Returns the key of an incarnation's recorded size.
+/// Returns the key that stores the size of one generation of a group's state.
 pub(super) fn size(group: GroupId, incarnation: u64) -> Vec<u8> {
     state(group, incarnation, &[SIZE])
 }
 
-/// Returns the half-open key range of an incarnation's session rows. The start is also the prefix of each
-/// row's key.
+/// Returns the half-open key range of the client session rows in one generation of a group's state. The start
+/// is also the prefix of each row's key.
 pub(super) fn sessions(group: GroupId, incarnation: u64) -> (Vec<u8>, Vec<u8>) {
     (state(group, incarnation, &[SESSIONS]), state(group, incarnation, &[SESSIONS_END]))
 }

@@ -1,5 +1,6 @@
-//! The database that holds the states of store machines. Commits are not synced automatically, because the
-//! Raft log can replay them. Callers must flush a state before they compact its log.
+//! The database that holds the states of store machines (plugins that keep their state in the node's
+//! key-value store). Commits are not synced to disk automatically, because the Raft log can replay them.
+//! Callers must flush a state before they compact its log.
 
 mod commit_buffer;
 mod database;

@@ -49,7 +49,8 @@ pub(crate) struct TableWriter<M> {
 
 impl<M: Send + 'static> TableWriter<M> {
     /// Starts writing into `directory`, which already contains `existing_tables` tables. Calls `on_written`
-    /// for each table that has reached the disk, with the marker of its last page.
+    /// for each table that has reached the disk, with the marker that the caller passed to `put` with the
+    /// table's last page.
     pub(crate) fn begin(
         database: &Arc<OpenDatabase>,
         directory: PathBuf,
@@ -126,7 +127,8 @@ fn write_all<M>(
 }
 
 /// Writes one table file, starting with the page `first`. Syncs incrementally, because RocksDB's writer would
-/// sync the whole file at the end. Returns the marker of the last page, and the raw size of the pairs.
+/// sync the whole file at the end. Returns the caller's marker (`M`) for the last page, and the uncompressed
+/// size of the pairs.
 fn write_table<M>(
     options: &Options,
     path: &Path,

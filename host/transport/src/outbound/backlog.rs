@@ -1,4 +1,4 @@
-//! Shares a congested lane fairly between groups.
+//! Shares a congested lane (Raft connection to a peer) fairly between groups.
 
 use quorate_proto::peer::v1::RaftMessage;
 use quorate_types::shares::FairQueue;

@@ -9,8 +9,8 @@ use std::{
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-/// Collects the peers to which messages were lost. A separate task reports them, so that a sending Raft
-/// worker is never called back, and repeated losses to one peer are coalesced.
+/// Collects the peers to which messages were lost. A separate task reports them, so that the loss callback
+/// never runs on the Raft thread that is sending, and repeated losses to one peer are coalesced.
 #[derive(Debug, Default)]
 pub(crate) struct LossReporter {
     nodes: Mutex<BTreeSet<NodeId>>,

@@ -19,7 +19,8 @@ use std::sync::{Arc, Mutex};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// A peer's addresses, lanes and cached connections. Dropping it closes the lanes.
+/// A peer's addresses, lanes (connections for Raft messages) and cached connections for other calls. Dropping
+/// it closes the lanes.
 #[derive(Debug)]
 pub(crate) struct Peer {
     _cancel_on_drop: DropGuard,
@@ -31,9 +32,11 @@ pub(crate) struct Peer {
     pub(crate) snapshot_sends: Arc<Semaphore>,
     pub(crate) snapshot_throttle: Throttle,
     pub(crate) events_connection: EventsConnection,
-    /// The connection for calls to ranges.
+    /// The cached connection for requests to the leaders of ranges (the shards of a sharded group) on this
+    /// peer.
     pub(crate) range_client: Mutex<Option<(Target, Client)>>,
-    /// The idle connection for placement surveys.
+    /// The cached connection for the placement driver's requests for this peer's node report. It is taken out
+    /// while a request uses it.
     pub(crate) survey_client: Mutex<Option<(Target, Client)>>,
 }
 

@@ -1,4 +1,5 @@
-//! Queues the outgoing messages of a lane, and batches them into envelopes.
+//! Queues the outgoing Raft messages of a lane (one connection to a peer), and batches them into frames
+//! called envelopes.
 
 use super::backlog::FairBacklog;
 use crate::{INLINE_BYTES_MAX, PeersConfig, run_woken};
@@ -35,7 +36,8 @@ struct Limits {
 
 #[derive(Debug)]
 struct State {
-    /// The messages to send next, in FIFO order, with their encoded sizes. At most one envelope's worth.
+    /// The messages to send next, in FIFO order, with their encoded sizes. Holds at most as many as fit into
+    /// one frame (envelope).
     messages: VecDeque<(RaftMessage, usize)>,
     /// The messages that are queued after those in `messages`.
     backlog: FairBacklog,
@@ -52,7 +54,7 @@ struct State {
     loss_reported: bool,
     /// Why the peer was refused at the last handshake, if it was. Cleared when the lane connects.
     refusal: Option<Admission>,
-    /// The highest level that the peer supports, according to its last handshake.
+    /// The highest cluster protocol version that the peer supports, according to its last handshake.
     max_level: Level,
     sent: u64,
     dropped: u64,
@@ -173,7 +175,8 @@ impl LaneQueue {
         EnvelopeStream { queue: self.clone(), connection_id: state.connection_id }
     }
 
-    /// Records a successful handshake with a peer that supports levels up to `max_level`, and starts sending.
+    /// Records a successful handshake with a peer that supports cluster protocol versions up to `max_level`,
+    /// and starts sending.
     pub(crate) fn mark_connected(&self, max_level: Level) {
         let mut state = self.state();
         state.phase = LanePhase::Connected;
@@ -277,7 +280,7 @@ impl State {
     }
 }
 
-/// The stream of envelopes for one connection.
+/// The stream of envelopes (batches of Raft messages) for one connection.
 #[derive(Debug)]
 pub(crate) struct EnvelopeStream {
     queue: Arc<LaneQueue>,

@@ -1,4 +1,5 @@
-//! Tests of unary calls to peers: catalog changes, attestations and problem reports.
+//! Tests of unary calls to peers: catalog changes, attestations (reports of replicas' state digests) and
+//! problem reports.
 
 use super::support::{
     NODE_1, NODE_2, Proxy, Recorder, ScriptedPeer, TEST_TIMEOUT, TestServer, config, start_peers,

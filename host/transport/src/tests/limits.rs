@@ -1,4 +1,4 @@
-//! Tests of the size limits of messages, envelopes and frames.
+//! Tests of the size limits of Raft messages, their batches (envelopes) and gRPC frames.
 
 use super::support::{
     InboundCall, NODE_1, NODE_2, Recorder, TestServer, config, large_message, message, start_peers,
@@ -73,7 +73,7 @@ async fn small_messages_are_batched_within_envelope_limits() {
     let config = PeersConfig { envelope_messages_max: 10, envelope_bytes_max: 500, ..config() };
     let (peers, _one) = start_peers(config, &server.address);
     for index in 0..200 {
-        // Every tenth message exceeds the envelope size, and is sent alone.
+        // Every tenth message exceeds the size limit of a batch (envelope), and is sent alone.
         let bytes = if index % 10 == 0 { 600 } else { 40 };
         peers.send(NODE_2, Lane::Control, large_message(1, index, bytes));
     }

@@ -212,7 +212,8 @@ fn destroyed_state_of_any_size_leaves_no_keys() {
         let keys: Vec<_> = (0..count).map(|number| number.to_string()).collect();
         let keys: Vec<_> = keys.iter().map(String::as_str).collect();
         directory.state(G, R).unwrap().commit(puts(&keys), &point(2)).unwrap();
-        // Without the tombstones of earlier rounds, the number of keys decides how they are deleted.
+        // Compact away the tombstones of earlier iterations, so that only the number of keys determines how
+        // `destroy` deletes them.
         directory.state(G, R).unwrap().database().db.compact_range(None::<&[u8]>, None::<&[u8]>);
         directory.destroy(G).unwrap();
         let successor = directory.state(G, R).unwrap();

@@ -214,7 +214,7 @@ fn session_command_scan_cost_does_not_grow_over_time() {
 #[test]
 fn expired_leases_are_not_scanned_again() {
     let (at_start, at_end) = count_skipped_keys(leases, without_session);
-    // The first count may be zero, because scans start at the lease that expired last.
+    // `at_start` may be zero, because each scan starts at the most recently expired lease.
     assert!(
         at_end <= at_start.max(ENTRIES),
         "100 commands skipped {at_start} keys at the start, and {at_end} at the end"
@@ -223,7 +223,8 @@ fn expired_leases_are_not_scanned_again() {
 
 #[test]
 fn scans_trigger_compaction_of_tombstones() {
-    /// Half of the deleted entries. Each key counts twice: its old value and its tombstone.
+    /// Half of the database entries that the deleted keys leave behind. Each key leaves two: its old value
+    /// and its tombstone.
     const SKIPPED_MAX: u64 = 50_000;
     let disk = Disk::new();
     let state = state(&disk);
@@ -336,7 +337,7 @@ fn range_tombstones_do_not_accumulate_in_the_memtable() {
         let range = range(&format!("{index}a"), Some(&format!("{index}b")));
         state.commit(removes(&[range]), &point(index)).unwrap();
     }
-    // Each commit has written a tombstone and its applied point.
+    // Each commit has written two entries: a tombstone and the applied log position.
     let entries = state.database().db.property_int_value(properties::NUM_ENTRIES_ACTIVE_MEM_TABLE).unwrap();
     assert!(entries <= Some(2 * MEMTABLE_RANGE_TOMBSTONES_MAX), "{entries:?}");
 }

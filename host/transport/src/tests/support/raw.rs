@@ -26,14 +26,14 @@ type RequestStreamSender<T> = oneshot::Sender<Streaming<T>>;
 /// A fake peer that passes each incoming stream to the test, and sends the replies that the test provides.
 #[derive(Default)]
 pub(in crate::tests) struct ScriptedPeer {
-    /// Passes lanes to the test as they connect.
+    /// Passes each incoming lane (stream of Raft messages) to the test when it connects.
     pub(in crate::tests) lanes: Mutex<Option<mpsc::UnboundedSender<ScriptedLane>>>,
     pub(in crate::tests) snapshots:
         Mutex<Vec<(RequestStreamSender<SnapshotFrame>, ScriptedReplies<SnapshotReply>)>>,
     pub(in crate::tests) plugin: Mutex<Vec<PluginFrame>>,
 }
 
-/// A lane that has connected to a `ScriptedPeer`.
+/// A lane (stream of Raft messages) that a node has opened to a `ScriptedPeer`.
 pub(in crate::tests) struct ScriptedLane {
     pub(in crate::tests) frames: Streaming<LaneFrame>,
     pub(in crate::tests) _reply_sender: mpsc::Sender<Result<LaneWelcome, Status>>,
