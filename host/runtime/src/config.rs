@@ -44,7 +44,8 @@ macro_rules! has_flag {
     };
 }
 
-/// The default of a row of `node_config!`. For a key whose values are words, `"auto"` is the default of its type.
+/// Expands to the default value of a row of `node_config!`. For a key whose values are keywords, `"auto"`
+/// expands to the `Default` of the field's type.
 macro_rules! default_value {
     ("auto") => {
         Default::default()
@@ -56,8 +57,9 @@ macro_rules! default_value {
 
 /// Generates `NodeConfig` from rows of the form
 /// `key = default in range, or other value => field: type, flag;`, each below a one-line doc comment. With
-/// the flag `auto` the key accepts `"auto"`, which `start/resources.rs` resolves. With `reloadable` its
-/// readers must use [`LiveConfig`], or `reload.rs` must pass it on.
+/// the flag `auto` the key accepts `"auto"`, which `start/resources.rs` resolves. With `reloadable`, code
+/// must read the key through [`LiveConfig`], or `reload.rs` must pass each new value to the component that
+/// uses it.
 macro_rules! node_config {
     ($(
         [$section:ident]
@@ -74,8 +76,9 @@ macro_rules! node_config {
             pub cluster: String,
             /// This node's ID.
             pub node: NodeId,
-            /// Whether `node` is derived from the ordinal of a Kubernetes pod. The node then uses a later ID
-            /// of the same pod if its data directory has one, or if peers refuse the current ID.
+            /// Whether `node` is derived from the ordinal of a Kubernetes pod. Each pod has a sequence of
+            /// node IDs, and the node switches to a later one if its data directory already has that ID, or
+            /// if peers refuse the current ID.
             pub is_ordinal: bool,
             /// The directory that holds all of the node's data.
             pub data_directory: PathBuf,
@@ -107,7 +110,8 @@ macro_rules! node_config {
             pub labels: Labels,
             /// The placement driver's mode in a new cluster.
             pub initial_placement_mode: PlacementMode,
-            /// The space that placement may assume for the data directory; `None` for the whole file system.
+            /// The disk capacity that replica placement assumes for the data directory; `None` for the size
+            /// of the whole file system.
             pub disk_capacity_bytes: Option<u64>,
             /// The version and commit of the binary.
             pub release: &'static str,
@@ -201,7 +205,7 @@ node_config! {
     request_max_ms = 300_000 in 100..=3_600_000 => request_timeout_max: Duration, reloadable;
     /// How long a node keeps accepting tokens while it cannot reach the catalog.
     rights_kept_ms = 86_400_000 in 1_000..=INTERVAL_MS_MAX => rights_kept: Duration;
-    /// How long the node stays ready without a catalog leader; 0: indefinitely.
+    /// How long the node still reports that it is ready while it reaches no catalog leader; 0: forever.
     ready_without_leader_ms = 5_000 in 100..=3_600_000, or 0 => ready_without_leader: Option<Duration>, reloadable;
     /// How long a stopping node keeps serving while it reports that it is not ready.
     shutdown_delay_ms = 0 in 0..=600_000 => shutdown_delay: Duration;
@@ -215,7 +219,7 @@ node_config! {
     apply_threads = 2 in 1..=256 => apply_threads: usize, auto;
     /// Commit latency that a busy tenant may add for lightly loaded tenants. 0 disables throttling.
     neighbour_delay_ms = 1 in 1..=10_000, or 0 => neighbour_delay_max: Option<Duration>;
-    /// Share of time for tenants' management calls while another tenant is active.
+    /// Share of time for a tenant's calls that manage groups, plugins or tokens while others are active.
     management_time_percent = 5 in 1..=100 => management_time_percent: u32, reloadable;
     /// Threads that answer queries and run lifecycle callbacks.
     observer_threads = 2 in 1..=256 => observer_threads: usize, auto;
@@ -229,9 +233,9 @@ node_config! {
     plugin_instances_max = 2_000 in 16..=30_000 => plugin_instances_max: u32, auto;
     /// Total memory of plugin instances above which no new instance starts; 0: no limit.
     plugin_memory_bytes_max = 0 in 64 * MIB..=MIB * MIB, or 0 => plugin_memory_bytes_max: Option<u64>, auto;
-    /// Whether instances of store machines are rewound and reused. Affects only speed.
+    /// Whether instances of store machines are reset to their initial state and reused. Affects only speed.
     plugin_rewind = true => plugin_rewind: bool;
-    /// Whether rewinding uses the page scan of Linux 6.7, where available.
+    /// Whether resetting an instance finds changed pages with the page scan of Linux 6.7, where available.
     plugin_page_scan = true => plugin_page_scan: bool;
     /// Rate limit on plugin log lines, per group.
     plugin_log_lines_per_second_max = 100 in 0..=100_000 => plugin_log_lines_per_second_max: u32, reloadable;
@@ -245,13 +249,13 @@ node_config! {
     uploads_max = 4 in 1..=64 => uploads_max: usize, reloadable;
     /// Maximum concurrent watches. Beyond it, only tenants below their fair share can open more.
     watchers_max = 1_024 in 1..=100_000 => watchers_max: usize, reloadable;
-    /// Maximum groups with their own series in `/metrics`, lowest IDs first. Also limits tenants.
+    /// Maximum groups (lowest IDs first), and maximum tenants, that get their own series in `/metrics`.
     metrics_groups_max = 1_000 in 0..=100_000 => metrics_groups_max: usize, reloadable;
     /// Whether commands and queries are counted and timed for `/metrics`.
     metrics_of_requests = true => metrics_of_requests: bool;
 
     [snapshots]
-    /// Take a snapshot, or sync a state that has no local snapshots, after this many log entries.
+    /// Log entries between snapshots. A replica without local snapshots flushes its state to disk instead.
     entries = 10_000 in 10..=100_000_000 => snapshot_entries: u64, reloadable;
     /// Also take a snapshot at this interval. 0 disables periodic snapshots.
     interval_ms = 3_600_000 in 1_000..=INTERVAL_MS_MAX, or 0 => snapshot_interval: Option<Duration>, reloadable;
@@ -261,7 +265,7 @@ node_config! {
     log_margin_entries = 1_000 in 0..=100_000_000 => log_margin_entries: u64, reloadable;
     /// Whether store machines keep snapshots on this node's disk: "auto", "always" or "never".
     local = "auto" => local_snapshots: LocalSnapshots, reloadable;
-    /// With "auto", a larger store with at least three data voters keeps no local snapshots.
+    /// With "auto", a store above this size keeps no local snapshots if three or more voters hold its data.
     local_bytes_max = 268_435_456 in 0..=MIB * MIB => local_snapshot_bytes_max: u64, reloadable;
     /// Number of snapshots retained per replica.
     kept = 2 in SNAPSHOTS_KEPT_MIN as u64..=100 => snapshots_kept: usize, reloadable;
@@ -284,16 +288,16 @@ node_config! {
     rebuild = true => rebuild_replicas: bool, reloadable;
 
     [resharding]
-    /// Approximate size of the slices in which a split or merge moves keys. Keys pause while they move.
+    /// Approximate bytes that a split or merge moves per step. Keys are unavailable while they move.
     slice_bytes = 1_048_576 in 256..=4 * MIB => resharding_slice_bytes: u64, reloadable;
-    /// Share of the time in which a split or merge moves keys. It waits at most 1 s between slices.
+    /// Share of the time that a split or merge spends moving keys. It waits at most 1 s between steps.
     time_percent = 50 in 1..=100 => resharding_time_percent: u64, reloadable;
 
     [backups]
     /// Rate limit on exports, and separately on log archiving. Must exceed the write rate; 0: no limit.
     export_bytes_per_second_max = 33_554_432 in 65_536..=MIB * MIB, or 0
         => export_bytes_per_second_max: u64, reloadable;
-    /// Maximum total size of the log entries retained only for backups. The largest hold ends first.
+    /// Maximum total size of log entries kept only for backups. Beyond it, the largest backlog is dropped.
     log_hold_bytes_max = 1_073_741_824 in 0..=MIB * MIB => log_hold_bytes_max: u64, reloadable;
 }
 

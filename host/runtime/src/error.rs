@@ -95,7 +95,7 @@ pub enum RequestError {
     /// The group refuses commands because too many in a row have trapped.
     #[error("group {name} is frozen: it reached its limit of consecutive traps")]
     GroupFrozen { name: GroupName },
-    /// The session refused the request, which had no effect.
+    /// The group's client session checks refused the request, which had no effect.
     #[error("group {group}: {refusal}")]
     SessionRefused { group: GroupId, refusal: SessionRefusal },
     /// A request that involves retained events, a consumer or an idempotency key had no effect.
@@ -105,13 +105,13 @@ pub enum RequestError {
         name: String,
         refusal: RetentionRefusal,
     },
-    /// A range did not pass the request to its plugin.
+    /// A range (one shard of a sharded group) refused the request without running its plugin.
     #[error("range {name}: {:.200}", .refusal.to_string())]
     RangeRefused { name: GroupName, refusal: RangeRefusal },
     /// A request to a sharded group has no routing key.
     #[error("group {name} is sharded, so the request needs a routing key or the name of a range")]
     KeyRequired { name: GroupName },
-    /// The request applies to one range, but names a sharded group.
+    /// The request must address a single range (shard), but names a whole sharded group.
     #[error("group {name} is sharded, so the request must name one of its ranges")]
     RangeRequired { name: GroupName },
     /// The request applies only to sharded groups.
@@ -120,7 +120,7 @@ pub enum RequestError {
     /// A split or merge cannot start.
     #[error("cannot reshard group {name}: {detail}")]
     ReshardingRefused { name: GroupName, detail: String },
-    /// An error from a range that this node contacted on the client's behalf.
+    /// An error from a range (shard) that this node contacted on the client's behalf.
     #[error("{message}")]
     Relayed {
         /// The error's row in the error table.
@@ -133,10 +133,10 @@ pub enum RequestError {
     /// A reconfiguration would overlap with another upgrade or reconfiguration.
     #[error("another upgrade or reconfiguration of group {name} is in progress")]
     ChangeInProgress { name: GroupName },
-    /// A feature needs a finalized upgrade.
+    /// A feature is unavailable until the cluster's rolling upgrade has been finalized.
     #[error("{feature} is not available until the cluster's upgrade is finalized")]
     NotFinalized { feature: &'static str },
-    /// Nodes prevent the finalization of an upgrade.
+    /// Some nodes prevent the cluster's rolling upgrade from being finalized.
     #[error("the upgrade cannot be finalized: {detail}")]
     FinalizationBlocked {
         /// The blocking nodes, each with its cause.
@@ -154,7 +154,7 @@ pub enum RequestError {
     /// The uploaded state of an import could not be written to disk.
     #[error("node {node} failed to store the imported state: {detail}")]
     ImportNotStored { node: NodeId, detail: String },
-    /// The plugin cannot take over the group's state.
+    /// The plugin version that an upgrade would switch to cannot run with the group's existing state.
     #[error("group {name} cannot run {reference}: {detail}")]
     UpgradeRefused { name: GroupName, reference: String, detail: String },
     /// A plugin version could not be tested on a copy of the group.
@@ -166,7 +166,7 @@ pub enum RequestError {
         /// The queue's name, for the message.
         queue: &'static str,
     },
-    /// A range is far above its split threshold.
+    /// A range (shard) is far above the size at which it is split, so its writers are throttled.
     #[error("range {group} is growing faster than it can be split, so its writers are throttled")]
     RangeThrottled { group: GroupId },
     /// A majority of the group did not respond in time. The request definitely had no effect.
@@ -282,7 +282,7 @@ pub enum RequestError {
     /// The node's release cannot read the cluster's data formats.
     #[error("node {node} runs a release that cannot read this cluster's data formats")]
     NodeOutdated { node: NodeId },
-    /// The observer that ran the query had a host fault.
+    /// The node itself, rather than the plugin, failed while it ran the query, for example with a disk error.
     #[error("the query failed on this node: {detail}")]
     QueryFailed { detail: String },
     /// A requested snapshot could not be taken.

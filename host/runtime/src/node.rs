@@ -34,13 +34,13 @@ pub struct Node {
     pub requests: Arc<Requests>,
     /// Resolves names and routing keys.
     pub routing: Routing,
-    /// Watches of groups' events.
+    /// Serves watches, which stream a group's events to clients.
     pub watches: Watches,
     /// Creates, looks up, describes and deletes groups.
     pub groups: Arc<Groups>,
-    /// The ranges of sharded groups.
+    /// Serves the calls about ranges, the shards of sharded groups.
     pub ranges: Ranges,
-    /// Restores and forks.
+    /// Creates groups by restoring a backup or by forking (copying) another group.
     pub imports: Imports,
     /// Exports of groups, logs and plugins.
     pub backups: Backups,

@@ -120,9 +120,10 @@ impl PeerReceiver {
         }
     }
 
-    /// Handles a peer's rejection of this node: the peer knows it with another data directory, knows it as
-    /// removed, or is connected to another process with the same identity. This node's earlier votes and
-    /// acknowledgments are then lost or invalid, so it must not vote or acknowledge again.
+    /// Handles a peer's rejection of this node: the peer has a different data directory on record for this
+    /// node, has it on record as removed, or is connected to another process with the same identity. This
+    /// node's earlier votes and acknowledgments are then lost or invalid, so it must not vote or acknowledge
+    /// again.
     pub(crate) fn handle_rejection(&self, peer: NodeId, admission: Admission) {
         let node = self.cluster.node();
         let error = match admission {
@@ -153,14 +154,16 @@ impl PeerReceiver {
         let catalog = self.registry.get(GroupId::CATALOG);
         let has_caught_up = catalog.is_some_and(|catalog| catalog.shared.is_within_staleness(Duration::MAX));
         let description = self.cluster.discovery_response(handshake);
-        // A pod treats an unknown ID as free, but a catalog that is still being replayed may lack it.
+        // A Kubernetes pod that is told that its node ID is unknown assumes that the ID is unused. But the
+        // local catalog may lack the ID only because it is still being replayed.
         let may_mislead = self.cluster.config.is_ordinal
             && description.is_member
             && description.caller_status == RegistrationStatus::Unknown;
         (has_caught_up || !may_mislead).then_some(description)
     }
 
-    /// Delivers the digest attestations of another node's replicas to the local leaders of their groups.
+    /// Delivers the digests that another node's replicas reported (attestations) to the local leaders of
+    /// their groups, which compare them to detect divergence.
     fn deliver_attestations(&self, attestations: Vec<Attestation>) {
         for attestation in attestations {
             if let Some(replica) = self.registry.get(attestation.group)

@@ -14,7 +14,7 @@ pub(crate) struct StoredSource {
 }
 
 impl StoredSource {
-    /// Opens the snapshot at this index. Blocks.
+    /// Opens the snapshot at this index. Blocks the calling thread.
     pub(crate) fn open(snapshots: &SnapshotStore, index: u64) -> Result<Self, StorageError> {
         Ok(Self { file: snapshots.send(index)? })
     }
@@ -26,7 +26,7 @@ pub(crate) struct StateSource {
 }
 
 impl StateSource {
-    /// Reads the beginning of the state. Blocks.
+    /// Opens the state for sending, and reads its first part. Blocks the calling thread.
     pub(crate) fn open(snapshots: &SnapshotStore, stream: StoreStream) -> Result<Self, StorageError> {
         Ok(Self { stream: snapshots.send_stream(stream)? })
     }
@@ -66,7 +66,7 @@ pub(crate) struct StoredReceiver {
 }
 
 impl StoredReceiver {
-    /// Starts or resumes receiving a snapshot. Blocks.
+    /// Starts or resumes receiving a snapshot. Blocks the calling thread.
     pub(crate) fn begin(
         snapshots: &SnapshotStore,
         offer: &SnapshotOffer,
@@ -96,7 +96,7 @@ pub(crate) struct StateReceiver {
 }
 
 impl StateReceiver {
-    /// Starts or resumes receiving a snapshot. Blocks.
+    /// Starts or resumes receiving a snapshot. Blocks the calling thread.
     pub(crate) fn begin(
         snapshots: &SnapshotStore,
         state: &Arc<GroupState>,

@@ -77,8 +77,8 @@ pub(crate) fn use_short_slices() {
 }
 
 /// Like `use_short_slices`, for a thread that may be [deprioritized](lower_priority) at any time.
-/// `uses_short_slices` stays false, so the thread does not run work inline that would make other threads wait
-/// for its locks.
+/// `uses_short_slices` stays false, so the thread never runs another thread's work inline, which could leave
+/// other threads waiting for locks that a low-priority thread holds.
 pub(crate) fn use_short_slices_until_lowered() {
     time_slice::set(None, time_slice::SHORT_NS);
 }

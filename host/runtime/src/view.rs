@@ -37,8 +37,8 @@ pub struct CreateGroup {
     pub name: GroupName,
     /// The plugin version that the group runs.
     pub plugin: PluginReference,
-    /// The number of data replicas. `None` means three minus the witnesses, or fewer if the cluster has fewer
-    /// nodes.
+    /// The number of data replicas. `None` means three minus the number of witnesses, or fewer if the cluster
+    /// has fewer nodes.
     pub replicas: Option<usize>,
     /// The nodes for the data replicas. If empty, the cluster chooses them.
     pub nodes: Vec<NodeId>,
@@ -46,7 +46,8 @@ pub struct CreateGroup {
     pub witnesses: usize,
     /// The nodes for the witnesses. If empty, the cluster chooses them.
     pub witness_nodes: Vec<NodeId>,
-    /// The group's placement preferences. Naming any node also pins the group.
+    /// The group's placement preferences. If the request names any node, the group is also pinned: its
+    /// replicas are not moved for balancing.
     pub placement: GroupPlacement,
     /// The resource limits of the group's plugin.
     pub limits: GroupLimits,
@@ -64,8 +65,8 @@ pub struct CreateGroup {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sharding {
     pub partitioning: Partitioning,
-    /// The positions in the key space at which the second and later ranges start. They ascend, and none is
-    /// empty.
+    /// The positions in the key space at which the second and later ranges start. They are in ascending
+    /// order, and none is an empty byte string.
     pub boundaries: Vec<Bytes>,
     pub policy: RangePolicy,
 }
@@ -88,11 +89,13 @@ pub struct GroupView {
     pub plugin: PluginReference,
     /// The hash of the plugin's file.
     pub digest: PluginDigest,
-    /// Whether the plugin is a store machine or a memory machine.
+    /// Whether the plugin keeps its state in the on-disk store (a store machine) or in its own memory (a
+    /// memory machine).
     pub kind: MachineKind,
     /// The version of the execution rules, such as fuel costs, under which the plugin runs.
     pub execution: ExecutionVersion,
-    /// The engine fingerprint that a node needs to hold a data replica, or `None` if any node can.
+    /// The fingerprint of the WebAssembly engine and settings that a node must have to hold a data replica,
+    /// or `None` if any node can hold one.
     pub required_engine: Option<String>,
     /// The resource limits of the group's plugin.
     pub limits: GroupLimits,
@@ -200,7 +203,7 @@ pub struct ReplicaView {
     /// The directories with diagnostic data of this group's faulty replicas. Set only when a single group is
     /// described.
     pub evidence_paths: Vec<PathBuf>,
-    /// The index of the newest snapshot or synced state, or 0 if there is none.
+    /// The index of the newest snapshot or of the state last flushed to disk, or 0 if there is neither.
     pub snapshot_index: u64,
     /// The state's size at its last snapshot or measurement, in bytes.
     pub snapshot_bytes: u64,

@@ -30,8 +30,8 @@ impl Cluster {
 
     /// Builds the response to a possibly unknown peer that asks which cluster this node belongs to.
     pub(crate) fn discovery_response(&self, handshake: &Handshake) -> DiscoveryReply {
-        // Read the join state before the identity. The identity is set first, so a member of a cluster with
-        // an ID never answers without it.
+        // Read the join state before the cluster's identity. Joining sets the identity first, so a response
+        // that reports membership always includes the cluster's ID, if it has one.
         let is_member = !matches!(*self.join_state.borrow(), JoinState::NotJoined(_));
         let cluster = self.identity.get().cloned();
         let (node, directory) = (handshake.node, handshake.directory);

@@ -48,7 +48,8 @@ pub(crate) struct Cluster {
     pub(crate) peer_problems: PeerProblems,
     /// The client addresses that other nodes have advertised.
     pub(crate) client_addresses: ClientAddresses,
-    /// The accepted incarnation of each peer, used to detect processes that run on a copied data directory.
+    /// For each peer, the one process (incarnation) that this node accepts under the peer's ID. Used to
+    /// detect processes that run on a copied data directory.
     pub(crate) incarnations: Mutex<Incarnations>,
     /// The state of this node's exchange of reports with the placement driver.
     pub(crate) reporter: Mutex<Reporter>,
@@ -124,7 +125,8 @@ impl Cluster {
         connected.filter(|node| self.peer_problems.failure_of(*node).is_none()).chain([self.node()]).collect()
     }
 
-    /// Returns the highest `Level` that each connected node can read, including this node.
+    /// Returns the highest cluster protocol version (`Level`) whose formats each connected node can read,
+    /// including this node.
     pub(crate) fn readable_levels(&self) -> BTreeMap<NodeId, Level> {
         let peers = self.peers.status();
         let connected =

@@ -1,4 +1,4 @@
-//! Executes the controller's effects in tasks, which report the results back to it.
+//! Executes the actions (effects) that the controller requests, in tasks that report the results back to it.
 
 use super::{
     notices,

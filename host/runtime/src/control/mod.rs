@@ -1,4 +1,5 @@
-//! Runs the node's controller, which reconciles the node with the catalog, and executes its effects.
+//! Runs the node's controller, which decides how to bring the node's replicas and plugins in line with the
+//! catalog, and executes the actions (effects) that the controller requests.
 
 mod effects;
 mod notices;

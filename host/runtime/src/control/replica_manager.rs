@@ -64,7 +64,8 @@ impl ReplicaManager {
         Self { directory, opener, plugins, registry, control, inbox, stopping, open_permits }
     }
 
-    /// Creates replicas with one synced write. A refused replica does not affect the others.
+    /// Creates replicas with one durable disk write. If storage refuses one replica, the others are still
+    /// created.
     pub(super) async fn create(&self, replicas: Vec<(Group, ReplicaId)>) {
         let mut batch = RaftBatch::new();
         for (group, replica) in &replicas {
@@ -105,7 +106,8 @@ impl ReplicaManager {
             }
         };
         match &opened {
-            // `PluginMissing` is not a failure: the controller passes the missing plugin with the next attempt.
+            // `PluginMissing` is not a failure: the controller names the missing plugin in its next request
+            // to open the replica.
             Ok(()) | Err(ReplicaOpenError::PluginMissing(_)) => {}
             Err(error) => {
                 tracing::warn!(group = %name, %replica, %error, "failed to start replica");

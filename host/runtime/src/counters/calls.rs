@@ -51,8 +51,8 @@ pub(crate) struct CallTally {
 }
 
 impl CallTally {
-    /// Counts the calls that reached the plugin. Skips duplicates, and calls refused by a frozen group, a
-    /// session or a range.
+    /// Counts the calls that reached the plugin. Skips duplicates, and calls refused beforehand because the
+    /// group is frozen, or by the checks for client sessions or key ranges.
     pub(crate) fn from_calls<'a>(calls: impl IntoIterator<Item = &'a Call>) -> Self {
         let mut tally = Self::default();
         for call in calls.into_iter().filter(|call| call.duplicate_of.is_none()) {
@@ -142,7 +142,8 @@ pub(crate) struct GroupCounters {
     pub(crate) traps: Counter,
     pub(crate) fuel: Counter,
     pub(crate) command_latency: DurationHistogram,
-    /// Includes the queries that the replica served as a follower.
+    /// The latency of queries. Unlike the other fields, it also covers those that the replica served as a
+    /// follower.
     pub(crate) query_latency: DurationHistogram,
 }
 

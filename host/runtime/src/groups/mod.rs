@@ -104,7 +104,8 @@ impl Groups {
         found.await?.ok_or_else(|| plugin_not_found(plugin))
     }
 
-    /// Chooses the nodes and the remaining settings of a new group. Keep the reservation until the catalog has it.
+    /// Chooses the nodes and the remaining settings of a new group. The caller must keep the returned
+    /// reservation of those nodes until the catalog has recorded the group.
     pub(crate) async fn place(
         &self,
         create: CreateGroup,
@@ -227,10 +228,11 @@ impl Groups {
         }
     }
 
-    /// Sets the checkpoint mode of a group that runs a memory machine.
+    /// Sets the checkpoint mode of a group that runs a memory machine (a plugin that keeps its state in its
+    /// own memory).
     ///
     /// # Errors
-    /// If the group does not run a memory machine, or the outcome is unknown.
+    /// If the group does not run a memory machine, or it is unknown whether the change was applied.
     pub async fn set_checkpoints(
         &self,
         name: &GroupName,
@@ -265,11 +267,11 @@ impl Groups {
         Ok(GroupView { local, ..self.catalog.group_view(&group) })
     }
 
-    /// Proposes a control entry to a group, and returns once it is applied. Must be called on the group's
-    /// leader.
+    /// Proposes an administrative operation (an `Order`) as an entry of a group's log, and returns once it is
+    /// applied. Must be called on the group's leader.
     ///
     /// # Errors
-    /// If this node does not lead the group, or the outcome is unknown.
+    /// If this node does not lead the group, or it is unknown whether the entry was applied.
     pub async fn propose_order(
         &self,
         name: &GroupName,
@@ -290,7 +292,7 @@ impl Groups {
     }
 
     /// Returns the groups of `tenant`, or of all tenants. A node that has just started first catches up with
-    /// the catalog, if it has a quorum.
+    /// the catalog, if the catalog has a quorum.
     ///
     /// # Errors
     /// If the node belongs to no cluster.
@@ -307,8 +309,8 @@ impl Groups {
         Ok(self.catalog.group_views(groups))
     }
 
-    /// Catches up with the catalog once after startup, if it has a quorum. Until then, listings could be
-    /// incomplete.
+    /// Catches up with the catalog once after startup, if the catalog has a quorum. Until then, listings
+    /// could be incomplete.
     ///
     /// # Errors
     /// If the node belongs to no cluster.

@@ -71,9 +71,9 @@ impl<T> WakeableMutex<T> {
         }
     }
 
-    /// If the consumer is asleep, runs its work on the calling thread or wakes it. Only threads with short
-    /// scheduler time slices run the work inline: although it is brief, other threads could be preempted in
-    /// the middle of it.
+    /// If the consumer is asleep, runs its work on the calling thread or wakes it. Only threads that have
+    /// asked the OS scheduler for short time slices run the work inline. Any other thread could be preempted
+    /// in the middle of the work, although it is brief.
     pub(super) fn wake_or_run_inline<'a>(&'a self, mut locked: MutexGuard<'a, WakeState<T>>) {
         locked.has_new_work = true;
         // The thread that is already running checks for new work before it stops.

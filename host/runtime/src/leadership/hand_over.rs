@@ -13,7 +13,8 @@ use std::{
 const HAND_OVER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl Leadership {
-    /// Lets the placement driver send leaders to this node again after a [`hand_over`](Self::hand_over).
+    /// Lets the placement driver transfer group leaderships to this node again after a
+    /// [`hand_over`](Self::hand_over).
     pub fn resume(&self) {
         self.is_yielding.store(false, Ordering::Relaxed);
     }

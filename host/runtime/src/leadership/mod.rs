@@ -21,8 +21,8 @@ use quorate_types::{GroupId, GroupName, LeaderTransfer, Member, MemberRole, Node
 use std::sync::{Arc, atomic::AtomicBool};
 use tokio::{sync::oneshot, time::timeout};
 
-/// The time limit for a transfer, in election timeouts. Raft abandons a transfer after one, and the request
-/// may first wait in the Raft inbox.
+/// The time limit for a leadership transfer, in election timeouts. Raft abandons a transfer after one
+/// election timeout, and the request may first wait in the Raft inbox.
 const TRANSFER_ELECTION_TIMEOUTS: u32 = 2;
 
 /// Handles API requests for leadership transfers and leader priorities.
@@ -36,7 +36,8 @@ pub struct Leadership {
     pub(crate) registry: Arc<Registry>,
     pub(crate) inbox: Arc<RaftInbox>,
     pub(crate) waiters: Arc<Waiters>,
-    /// Whether the placement driver must keep leaders away from this node.
+    /// Whether this node is giving up its leaderships, so that the placement driver must not transfer any to
+    /// it.
     pub(crate) is_yielding: Arc<AtomicBool>,
 }
 

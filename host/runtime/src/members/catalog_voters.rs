@@ -20,8 +20,8 @@ impl Members {
     ) -> Result<GroupView, RequestError> {
         // The local catalog may be stale.
         self.requests.barrier(GroupId::CATALOG, deadline).await?;
-        // Read the Raft configuration before the catalog state. Otherwise a change that completes in between
-        // would cause this one to be refused as outdated.
+        // Read the Raft configuration before the catalog state. Otherwise a voter change that completes
+        // between the two reads would cause the requested change to be refused as outdated.
         let current = self.catalog.raft_configuration();
         let state = self.cluster.catalog_state();
         let before: BTreeSet<NodeId> = state

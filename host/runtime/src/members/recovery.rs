@@ -9,7 +9,7 @@ use quorate_types::{GroupId, GroupName, NodeId, ReplicaId};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// How long a recovery waits for the catalog, before it starts and after it has ended.
+/// How long a recovery waits for the catalog, both before the recovery starts and after it has ended.
 const CATALOG_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Members {
@@ -66,8 +66,9 @@ impl Members {
         Ok(RecoveryResult { epoch: configuration.epoch, members: configuration.members })
     }
 
-    /// Whether the group is a range. A survivor that missed the sharding of its group may also have an
-    /// outdated catalog, so the catalog is refreshed if it has a quorum.
+    /// Whether the group is a range (one shard of a sharded group). A surviving replica that missed the
+    /// sharding of its group may be on a node whose copy of the catalog is outdated too, so that copy is
+    /// refreshed if the catalog has a quorum.
     async fn is_range(&self, group: GroupId, deadline: Deadline) -> bool {
         let range = |state: &CatalogState| state.group(group)?.range.as_ref().map(drop);
         let deadline = deadline.at_most(CATALOG_TIMEOUT.min(deadline.remaining() / 4));

@@ -184,8 +184,9 @@ fn raft_worker_families(RaftStats { work, lags, .. }: &RaftStats, without_quorum
     ]
 }
 
-/// Returns the lags of all groups that are not detached. The indexes that a restore skipped are subtracted,
-/// so that a follower that has acknowledged nothing lags only by the group's real entries.
+/// Returns the replication lags of all groups except imports in progress and deleted groups. The log of a
+/// restored group starts at the backup's index, so that index is subtracted. A follower that has acknowledged
+/// nothing then lags only by the entries that really exist.
 fn reported_lags(catalog: &CatalogState, lags: &[ReplicaLag]) -> Vec<ReplicaLag> {
     let corrected = |lag: &ReplicaLag| {
         let skipped =

@@ -36,7 +36,7 @@ impl HealthReporter {
             StorageFailure::Full(message) => Some(NodeFailure::DiskFull(message)),
             StorageFailure::Failed(message) => Some(NodeFailure::DiskFailed(message)),
             StorageFailure::Stalled => Some(NodeFailure::DiskStalled),
-            // The peers detected this failure, and report it themselves.
+            // The peers that refused this node already know of this failure, and report it themselves.
             StorageFailure::RefusedByCluster(_) => None,
         });
         let leading = self.registry.filter(|replica| replica.shared.is_leader());
@@ -69,8 +69,8 @@ impl HealthReporter {
         }
     }
 
-    /// Closes all local replicas, so that their groups continue without this node, whichever component
-    /// detected the failure.
+    /// Closes all local replicas after a storage failure, so that their groups continue without this node,
+    /// regardless of which component detected the failure.
     fn leave_groups(&self) {
         let groups = self.registry.groups().into_iter();
         self.inbox.push_feedback(groups.map(|group| Input::Close { group }));

@@ -31,14 +31,14 @@ pub(crate) struct ClusterJoiner {
     pub(crate) opener: Arc<ReplicaOpener>,
     pub(crate) receiver: Arc<PeerReceiver>,
     pub(crate) health: Arc<StorageHealth>,
-    /// Cancelled once the data directory has a new node ID.
+    /// Canceled once a new node ID has been written to the data directory.
     pub(crate) renumbered: CancellationToken,
     pub(crate) stopping: CancellationToken,
 }
 
 impl ClusterJoiner {
-    /// Enters the cluster if that needs no peer: the node is already a member, or is the only initial node.
-    /// Blocks.
+    /// Makes this node an active cluster member if that requires contacting no peer: the node has joined
+    /// before, or is the only initial node. Blocks the calling thread.
     pub(crate) fn enter_without_peers(&self) -> Result<(), OpenError> {
         let cluster = self.opener.directory.cluster();
         if cluster.is_some() || self.opener.directory.raft().replica(GroupId::CATALOG)?.is_some() {
@@ -54,10 +54,11 @@ impl ClusterJoiner {
     }
 
     /// Makes this node a member of `cluster`, and opens its catalog replica. `None` stands for a cluster that
-    /// has no ID yet. Blocks.
+    /// has no ID yet. Blocks the calling thread.
     fn enter(&self, cluster: Option<&ClusterIdentity>) -> Result<(), OpenError> {
-        // Publish the membership before acting for the cluster, so that no peer bootstraps a second cluster
-        // with this node. Set the ID first, so that any reader that sees the membership also sees the ID.
+        // Make this node's membership visible to peers before acting as a member, so that no peer bootstraps
+        // a second cluster with this node. Set the cluster ID first, so that any reader that sees the
+        // membership also sees the ID.
         if let Some(cluster) = cluster {
             let _ = self.cluster.identity.set(cluster.clone());
         }
@@ -151,8 +152,9 @@ impl ClusterJoiner {
         join_all(queries).await.into_iter().flatten().collect()
     }
 
-    /// Queries one initial node. If it was replaced, the replacement's response is returned in addition to
-    /// the failure, so it never counts towards bootstrapping.
+    /// Asks one initial node which cluster it belongs to. If another node has replaced it at its address,
+    /// returns both a failure for the initial node and the replacement's response, so that the replacement
+    /// never counts as that initial node for bootstrapping.
     async fn query_peer(
         &self,
         node: NodeId,
@@ -169,8 +171,8 @@ impl ClusterJoiner {
     }
 
     /// Polls the peers for the ID of a cluster that had none when this node joined. The cluster may get its
-    /// ID before it has registered this node, and then treats the node as an unknown peer until it presents
-    /// that ID.
+    /// ID before it has registered this node, and then treats this node as an unknown peer until this node
+    /// presents the cluster ID in its handshake.
     pub(crate) async fn learn_cluster_id(&self) {
         // A node that has received the catalog learns the ID from there.
         let needs_cluster_id =

@@ -27,7 +27,8 @@ impl Nodes {
             return Err(RequestError::NodeInUse { node, group });
         }
         if state.level() < Level::CLUSTER_ID {
-            // The cluster does not wait for a draining node to report its level, so the removal works even if
+            // Node removal needs a higher cluster protocol version. Raising the version does not wait for
+            // draining nodes to report that they support it, so draining first lets the removal work even if
             // the node is down.
             if record.status != NodeStatus::Draining {
                 self.set_status(node, NodeStatus::Draining, deadline).await?;

@@ -19,7 +19,8 @@ pub trait PluginLoader: Send + Sync {
     /// A description of why the plugin cannot run on this node.
     fn load(&self, bytes: &[u8], execution: ExecutionVersion) -> Result<Arc<dyn Plugin>, String>;
 
-    /// Returns the newest execution version for which this plugin can be loaded.
+    /// Returns the newest version of the deterministic execution rules (such as fuel costs) under which this
+    /// plugin can be loaded.
     fn newest_execution(&self, _bytes: &[u8]) -> ExecutionVersion {
         ExecutionVersion::V1
     }
@@ -48,7 +49,8 @@ impl PluginLoader for Engine {
 /// The settings that a plugin prefers for a new group.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PluginPreferences {
-    /// The newest execution version that can run the plugin.
+    /// The newest version of the deterministic execution rules (such as fuel costs) under which the plugin
+    /// can run.
     pub(crate) execution: ExecutionVersion,
     pub(crate) retries_timers: bool,
 }
@@ -78,7 +80,8 @@ pub(crate) struct PluginCache {
     loader: Arc<dyn PluginLoader>,
     store: Arc<RaftStore>,
     loaded: Mutex<HashMap<CodeId, CacheCell>>,
-    /// Avoids reading a large plugin again for each new group.
+    /// Each plugin's preferred group settings, cached to avoid reading a large plugin again for each new
+    /// group.
     cached_preferences: Mutex<HashMap<PluginDigest, PluginPreferences>>,
 }
 
@@ -118,7 +121,7 @@ impl PluginCache {
         Ok(preferences)
     }
 
-    /// Whether a plugin is compiled for any execution version.
+    /// Whether a compiled form of the plugin is in memory, for any version of the execution rules.
     pub(crate) fn is_in_use(&self, plugin: PluginDigest) -> bool {
         ExecutionVersion::ALL
             .into_iter()

@@ -69,7 +69,8 @@ impl PublishedPlugins {
         // A plugin that is already published is not validated again, because the rules may have become
         // stricter.
         if let Some(published) = published(digest) {
-            // The cluster may have lost the bytes. The other nodes fetch them from here.
+            // Store the bytes again, because the cluster may have lost them. The other nodes then fetch them
+            // from this node.
             self.exchange.put(digest, bytes).await?;
             return Ok(published);
         }
@@ -146,8 +147,8 @@ impl PublishedPlugins {
         self.cluster.catalog_state().plugins().cloned().collect()
     }
 
-    /// Pushes a plugin to the other nodes, and returns the holders once they are a majority. The remaining
-    /// pushes continue in the background.
+    /// Pushes a plugin to the other nodes, and returns the nodes that store it once they are a majority. The
+    /// remaining pushes continue in the background.
     async fn replicate(
         &self,
         reference: &PluginReference,
@@ -185,8 +186,8 @@ impl PublishedPlugins {
                 }
             }
         }
-        // The catalog can list only registered nodes as holders. Nodes that are about to register still have
-        // the bytes.
+        // Return only registered nodes, because the catalog cannot list others as storing the plugin. Nodes
+        // that are about to register are omitted, but keep the bytes.
         Ok(registered(&held_by))
     }
 }

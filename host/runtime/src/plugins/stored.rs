@@ -44,7 +44,8 @@ impl StoredPlugins {
 
     /// Stores a plugin, unless it is already stored.
     pub(super) fn put(&self, digest: PluginDigest, bytes: &Bytes) -> Result<(), StorageError> {
-        // Record the use before the existence check, so that the plugin cannot be removed after it.
+        // Record the use before `put_plugin` checks whether the plugin is already stored, so that it cannot
+        // be removed after that check.
         self.record_use(digest);
         self.store.put_plugin(digest, bytes)
     }

@@ -28,7 +28,8 @@ pub fn validate(engine: &Engine, bytes: &[u8], commands: &[Bytes]) -> Result<Val
 }
 
 /// Like [`validate`], but passes the plugin's output and log lines to `on_log` even if it fails, as
-/// [`check_determinism_and_log`] does. The trial uses no newer execution version than `newest`.
+/// [`check_determinism_and_log`] does. The trial run uses at most version `newest` of the deterministic
+/// execution rules.
 ///
 /// # Errors
 /// The same as [`validate`].

@@ -18,15 +18,18 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A turn that runs for this long counts as long-running, and the pool starts a spare thread for it.
+/// A turn (one time slice of a mailbox) that runs for this long counts as long-running, and the pool starts a
+/// spare thread to compensate.
 const LONG_TURN_THRESHOLD: Duration = Duration::from_millis(10);
-/// The CPU time that a turn may use, once it counts as long, before its thread's priority is lowered. Wall
-/// time does not count, because a lower priority would only prolong a turn that waits for a core or the disk.
+/// The CPU time that a turn (one time slice of a mailbox) may use after it is found to be long-running,
+/// before its thread's priority is lowered. Wall time does not count, because a lower priority would only
+/// prolong a turn that waits for a core or the disk.
 const LONG_TURN_CPU_MAX: Duration = Duration::from_millis(10);
-/// The interval between checks while the pool is idle: no turn is long, no mailbox waits, and a thread is
-/// free.
+/// The interval between checks while the pool is idle: no time slice has overrun, no mailbox waits, and a
+/// thread is free.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// How long the monitor keeps checking frequently after a long turn, because more are likely to follow.
+/// How long the monitor keeps checking frequently after a time slice has overrun, because more overruns are
+/// likely to follow.
 const FREQUENT_CHECK_PERIOD: Duration = Duration::from_secs(2);
 /// The maximum number of threads in addition to the pool's permanent threads.
 const SPARE_THREADS_MAX: usize = 62;
@@ -35,7 +38,7 @@ const SPARE_THREADS_MAX: usize = 62;
 #[derive(Default)]
 pub(super) struct ThreadSlots {
     threads: Vec<Option<ThreadSlot>>,
-    /// The number of long turns in progress.
+    /// The number of threads whose current turn (time slice) is long-running.
     long_turn_count: usize,
 }
 
@@ -59,8 +62,8 @@ impl ThreadSlot {
         }
     }
 
-    /// Records the CPU time of a long turn, and lowers the thread's priority if that time is high or the
-    /// tenant is throttled.
+    /// Records the CPU time of a long-running turn (time slice), and lowers the thread's priority if that
+    /// time is high or the tenant is throttled.
     fn check_long_turn(&mut self) {
         let Some((id, clock)) = self.id else { return };
         let cpu_time = clock.read();
@@ -86,15 +89,16 @@ struct CurrentTurn {
     tenant: usize,
     load: Arc<Load>,
     started: Instant,
-    /// The time up to which the tenant has been charged for this turn.
+    /// The time up to which the tenant has been charged for this turn (time slice).
     charged_until: Instant,
     is_long: bool,
-    /// The thread's CPU time when the turn was first found to be long.
+    /// The thread's CPU time when this turn (time slice) was first found to be long-running.
     cpu_time_when_long: Option<Duration>,
 }
 
 impl CurrentTurn {
-    /// Returns the wall time since the last charge, in nanoseconds, and marks it as charged.
+    /// Returns the wall time for which the tenant has not been charged yet, in nanoseconds, and marks it as
+    /// charged.
     fn take_charge(&mut self) -> u64 {
         let before = std::mem::replace(&mut self.charged_until, Instant::now());
         u64::try_from((self.charged_until - before).as_nanos()).unwrap_or(u64::MAX)
@@ -130,7 +134,7 @@ impl ThreadSlots {
         self.long_turn_count
     }
 
-    /// Returns the number of turns that a tenant has in progress.
+    /// Returns the number of threads that are currently running a turn (time slice) for a tenant.
     pub(super) fn active_turns(&self, tenant: usize) -> usize {
         let turns = self.threads.iter().flatten().filter_map(|thread| thread.turn.as_ref());
         turns.filter(|turn| turn.tenant == tenant).count()
@@ -149,8 +153,9 @@ impl ThreadSlots {
         }
     }
 
-    /// Ends the turn of a thread whose total CPU time is `cpu_time`. Returns the time still to be charged to
-    /// the tenant, in nanoseconds, and the thread's priority, which it cannot raise again.
+    /// Ends the turn (time slice) of a thread whose total CPU time is `cpu_time`. Returns the time still to
+    /// be charged to the tenant, in nanoseconds, and the thread's priority, which the thread cannot raise
+    /// again once it was lowered.
     pub(super) fn end_turn(&mut self, slot: usize, cpu_time: Duration) -> (u64, Priority) {
         let Some(thread) = &mut self.threads[slot] else { return (0, Priority::Normal) };
         thread.record_cpu_time(cpu_time);
@@ -159,7 +164,8 @@ impl ThreadSlots {
         (turn.take_charge(), thread.priority)
     }
 
-    /// Detects long turns, and charges their tenants. Returns whether any turn is long.
+    /// Detects long-running turns (time slices), and charges the elapsed time to their tenants. Returns
+    /// whether any turn is long-running.
     fn check_long_turns(&mut self, mut charge: impl FnMut(usize, u64)) -> bool {
         for thread in self.threads.iter_mut().flatten() {
             let Some(turn) = &mut thread.turn else { continue };
@@ -177,7 +183,8 @@ impl ThreadSlots {
     }
 }
 
-/// Lets the monitor thread sleep longer while a thread is free, no mailbox waits, and no turn is long.
+/// Lets the monitor thread sleep longer while a thread is free, no mailbox waits, and no time slice has
+/// overrun.
 #[derive(Default)]
 pub(super) struct MonitorSignal {
     asleep: AtomicBool,
@@ -205,8 +212,9 @@ impl MonitorSignal {
     }
 }
 
-/// Starts a spare thread for each long turn, and charges its tenant. Runs until all threads have exited, so
-/// that a long turn does not delay other tenants' remaining work during shutdown either.
+/// Starts a spare thread for each long-running turn (time slice), and charges the turn's time to its tenant.
+/// Runs until all threads have exited, so that such a turn does not delay other tenants' remaining work
+/// during shutdown either.
 pub(super) fn run_monitor(shared: &Arc<PoolShared>) {
     let (mut has_warned, mut last_long_turn) = (false, None::<Instant>);
     loop {
@@ -218,7 +226,8 @@ pub(super) fn run_monitor(shared: &Arc<PoolShared>) {
         if slots.check_long_turns(|tenant, cost| mailboxes.charge(tenant, cost)) {
             last_long_turn = Some(Instant::now());
         }
-        // After these charges, a tenant that was held back may be eligible to run.
+        // Now that the running tenants have been charged for their time, the fair queue may let a waiting
+        // tenant run.
         let sleeper = state.take_sleeper(shared.tenant_turns_max);
         let is_drained = state.stopped && state.mailboxes.is_empty();
         let needs_thread = !is_drained

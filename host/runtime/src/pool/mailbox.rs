@@ -79,7 +79,7 @@ impl<W: Worker> PendingWork<W> {
 
 /// A queue of work that one worker processes in order.
 pub(crate) struct Mailbox<W: Worker> {
-    /// The load of the mailbox's tenant.
+    /// The recent CPU usage and the throttling state of the mailbox's tenant.
     load: Arc<Load>,
     account: Option<CpuAccount>,
     normal: TenantQueue,
@@ -157,14 +157,15 @@ impl<W: Worker> Mailbox<W> {
         if work.is_some() {
             return work;
         }
-        // End the turn before unscheduling, or another thread could pick up the mailbox and block on the
-        // worker's lock.
+        // Let the worker release its resources before the mailbox is marked as unscheduled, or another thread
+        // could pick up the mailbox and block on the worker's lock.
         worker.end_turn();
         let mut waiting = lock(&self.waiting);
         let work = waiting.pop();
         if work.is_none() {
             waiting.scheduled = false;
-            // Each replica has several mailboxes, and most are idle for long periods.
+            // Free the queue's memory, because each replica has several mailboxes, and most are idle for long
+            // periods.
             waiting.queue.shrink_to_fit();
         }
         work
@@ -205,8 +206,8 @@ impl<W: Worker> Runnable for Mailbox<W> {
     }
 
     fn run_turn(self: Arc<Self>, started: Instant, priority: Priority) -> Option<Arc<dyn Runnable>> {
-        // The tenant's throttling state may have changed since the mailbox was queued, and one turn can take
-        // minutes.
+        // The tenant's throttling state may have changed since the mailbox was queued, and a slow plugin call
+        // can keep the mailbox on this thread for minutes.
         if self.try_switch_pool(priority) {
             return None;
         }

@@ -39,7 +39,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 trait Runnable: Send + Sync {
-    /// Returns the tenant's load, which is charged with the CPU time.
+    /// Returns the tracker of the tenant's recent CPU usage, to which the mailbox's CPU time is added.
     fn load(&self) -> Arc<Load>;
 
     /// Returns the CPU account of the replica that the mailbox works for, if any.
@@ -80,8 +80,9 @@ impl PoolState {
         index
     }
 
-    /// Returns a sleeping thread to wake, if a queued mailbox belongs to a tenant below its turn limit. Picks
-    /// the most recently active thread, whose stack and free memory are still in the CPU caches.
+    /// Returns a sleeping thread to wake, if a queued mailbox belongs to a tenant that occupies fewer than
+    /// `tenant_turns_max` threads. Picks the most recently active thread, whose stack and free memory are
+    /// still in the CPU caches.
     fn take_sleeper(&mut self, tenant_turns_max: usize) -> Option<Arc<Condvar>> {
         let slots = &self.slots;
         let is_wanted = !self.sleeping.is_empty()
@@ -102,9 +103,9 @@ impl PoolState {
 
 struct PoolShared {
     name: String,
-    /// The maximum number of concurrent turns per tenant.
+    /// The maximum number of threads that may run one tenant's mailboxes at the same time.
     tenant_turns_max: usize,
-    /// The priority of the pool's threads, except during a long turn.
+    /// The priority of the pool's threads. It is lowered for a thread whose time slice overruns.
     priority: Priority,
     state: Mutex<PoolState>,
     /// Notified when a thread exits.
@@ -119,7 +120,7 @@ struct TenantQueue {
 }
 
 impl TenantQueue {
-    /// Queues a mailbox for a turn, or returns it if the pool has stopped.
+    /// Queues a mailbox to run for a time slice, or returns it if the pool has stopped.
     fn schedule(&self, mailbox: Arc<dyn Runnable>) -> Result<(), Arc<dyn Runnable>> {
         let shared = &self.shared;
         let mut state = lock(&shared.state);
@@ -141,7 +142,7 @@ impl TenantQueue {
 }
 
 impl PoolShared {
-    /// Returns the number of threads while no turn is long.
+    /// Returns the number of threads, excluding the spare ones that are started when time slices overrun.
     fn base_thread_count(&self) -> usize {
         self.tenant_turns_max + 1
     }
@@ -180,7 +181,8 @@ impl PoolShared {
             let started = Instant::now();
             slots.begin_turn(slot, tenant, mailbox.load(), started);
             let wakes_monitor = !state.has_free_thread() && self.monitor_signal.is_asleep();
-            // No thread was woken for mailboxes that arrived while their tenant was at its turn limit.
+            // Wake another thread if needed, because none was woken for mailboxes that arrived while their
+            // tenant already occupied its maximum number of threads.
             let sleeper = state.take_sleeper(self.tenant_turns_max);
             drop(state);
             if let Some(sleeper) = sleeper {
@@ -220,15 +222,16 @@ impl PoolShared {
     }
 }
 
-/// A set of threads with the same priority, and the monitor of their long turns.
+/// A set of threads with the same priority, and the monitor thread that detects their overrunning time
+/// slices.
 struct Pool {
     shared: Arc<PoolShared>,
     monitor: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl Pool {
-    /// Starts a pool whose threads are called `name`, and that allows each tenant `tenant_turns_max`
-    /// concurrent turns.
+    /// Starts a pool whose threads are called `name`, and in which each tenant may occupy `tenant_turns_max`
+    /// threads at a time.
     fn start(name: &str, tenant_turns_max: usize, priority: Priority) -> io::Result<Self> {
         let shared = Arc::new(PoolShared {
             name: name.to_owned(),

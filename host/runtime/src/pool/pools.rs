@@ -13,8 +13,8 @@ pub(crate) struct Pools {
 }
 
 impl Pools {
-    /// Starts both pools, with `name` as the prefix of their thread names. Each tenant may have
-    /// `tenant_turns_max` concurrent turns, at `priority` unless it is throttled.
+    /// Starts both pools, with `name` as the prefix of their thread names. Each tenant may occupy
+    /// `tenant_turns_max` threads at a time, which run at `priority` unless the tenant is throttled.
     pub(crate) fn start(name: &str, tenant_turns_max: usize, priority: Priority) -> io::Result<Self> {
         Ok(Self {
             normal: Pool::start(name, tenant_turns_max, priority)?,
@@ -31,7 +31,7 @@ impl Pools {
         Mailbox::new(load.clone(), self.normal.queue(tenant), self.throttled.queue(tenant), worker)
     }
 
-    /// Runs a one-off job in one of the tenant's turns.
+    /// Runs a one-off job on a pool thread, scheduled like the tenant's other work.
     pub(crate) fn spawn(&self, tenant: &str, load: &Arc<Load>, job: impl FnOnce() + Send + 'static) {
         self.mailbox(tenant, load, JobRunner).push(Box::new(job));
     }

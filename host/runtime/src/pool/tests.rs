@@ -1,4 +1,4 @@
-//! Tests of the thread pools: ordering, fairness, panics, long turns and throttling.
+//! Tests of the thread pools: ordering, fairness, panics, overrunning time slices and throttling.
 
 use super::{
     mailbox::{JobRunner, TIME_SLICE},
@@ -61,7 +61,7 @@ fn most_recently_active_thread_is_woken_first() {
         pool.spawn("acme", move || sender.send(thread::current().id()).expect("the receiver is alive"));
         receiver.recv().expect("the job ran")
     };
-    // The long-turn monitor occasionally wakes a second thread.
+    // The pool's monitor thread occasionally wakes a second thread.
     let is_one_thread = (0..100).map(|_| [(); 5].map(worker)).any(|threads| threads == [threads[0]; 5]);
     pool.stop();
     assert!(is_one_thread);
@@ -201,7 +201,8 @@ fn turn_ends_after_time_slice_and_when_mailbox_is_empty() {
     pool.stop();
     drop(mailbox);
     let mut seen: Vec<_> = seen.iter().collect();
-    // A mailbox that used up its time slice is scheduled again, and may end a second turn without any work.
+    // A mailbox that used up its time slice is scheduled again, and may then call `end_turn` a second time
+    // without having done any work.
     seen.dedup();
     assert_eq!(seen, [Some(1), None, Some(2), None]);
 }
@@ -228,7 +229,7 @@ fn full_mailbox_returns_the_work() {
     assert_eq!(refused, Err(3), "at least one item is queued, and the limit is one");
 }
 
-/// A worker whose turns block until the test drops the sender, and finish immediately after that.
+/// A worker that blocks until the test drops the sender, and finishes all work immediately after that.
 struct BlockingWorker {
     started: mpsc::Sender<()>,
     released: Arc<Mutex<mpsc::Receiver<()>>>,
@@ -374,7 +375,8 @@ fn long_turn_is_charged_and_throttled_while_running() {
     while !is_lowest.load(Ordering::Relaxed) && started.elapsed() < TIMEOUT {
         thread::sleep(TIME_SLICE);
         quiet.record_request();
-        // With zero elapsed time the load does not decay, however slowly the turn runs.
+        // Passing zero elapsed time keeps the tenant's recorded CPU usage from decaying, however slowly the
+        // test runs.
         update_throttling(&[(&busy, 1), (&quiet, 1)], Duration::ZERO);
     }
     pools.stop();

@@ -88,8 +88,9 @@ impl TenantQuotas {
         }
     }
 
-    /// Counts the memory of memory machines that are marked as full, even while they have no instance. A
-    /// refused command discards the instance, and the drop in usage would otherwise clear the mark.
+    /// Counts the memory of plugins with in-memory state whose groups are marked as full (over quota), even
+    /// while they have no instance. A refused command discards the instance, and the drop in usage would
+    /// otherwise make the group count as no longer full.
     fn add_full_memory(&self, state: &CatalogState, usage: &mut UsageByTenant) {
         if state.access().tenants().all(|tenant| tenant.quotas.per_node_max.memory_bytes.is_none()) {
             return;
@@ -163,7 +164,8 @@ fn usage(
 
 fn stored_bytes(replica: &LocalReplica) -> StoredBytes {
     let progress = replica.shared.progress();
-    // Snapshots include retained events and keys, but those can change by far more than the size of the commands.
+    // The measured size includes retained events and idempotency keys, but their size can change by far more
+    // than the size of the commands applied since the measurement, so they are also counted separately.
     let retained = progress.applied.tables.retained_bytes();
     StoredBytes {
         measured: progress.remaining_bytes().max(retained),
@@ -171,7 +173,8 @@ fn stored_bytes(replica: &LocalReplica) -> StoredBytes {
     }
 }
 
-/// Whether a timer entry would free storage. Only log entries expire events and keys, and an idle group has none.
+/// Whether appending a timer entry to the log would free storage. Retained events and idempotency keys expire
+/// only when an entry is applied, and an idle group gets no new entries.
 fn needs_expiry(state: &CatalogState, replica: &LocalReplica) -> bool {
     state.group(replica.shared.group).is_some_and(|group| {
         let may_fire_timers = !state.is_paused(&group.name) && !state.is_detached(group.id);
@@ -196,8 +199,9 @@ fn apply_limits(
     }
 }
 
-/// Marks groups as full while their tenant exceeds its quota on stored bytes or, for memory machines, on plugin memory.
-/// Returns the deleted groups that must be purged to free storage.
+/// Marks groups as full, so that they refuse commands that grow their state, while their tenant exceeds its
+/// quota on stored bytes or, for plugins with in-memory state, on plugin memory. Returns the deleted groups
+/// that must be purged to free storage.
 fn update_full_groups(
     state: &CatalogState,
     enforcement: &mut EnforcementState,
@@ -216,10 +220,11 @@ fn update_full_groups(
         let storage = storage_fullness.check(share.stored, record.quotas.stored_bytes_max);
         let in_memory = StoredBytes { measured: share.peak_resources.memory_bytes, since_measured: 0 };
         let memory = memory_fullness.check(in_memory, record.quotas.per_node_max.memory_bytes);
-        // Full groups stay full until the tenant is somewhat below its quota.
+        // A group that is marked as full keeps that mark until the tenant's usage is somewhat below its
+        // quota.
         let has_full_group = groups.iter().any(|group| {
-            // Freeing storage does not help a memory machine that is marked as full because of the memory
-            // quota.
+            // Freeing disk storage does not help a plugin with in-memory state whose group is marked as full
+            // because of the memory quota.
             let may_be_for_storage = group.shared.kind == MachineKind::Store || memory.is_full == Some(false);
             may_be_for_storage && group.shared.progress().applied.full.is_some()
         });

@@ -33,10 +33,11 @@ const LEADER_CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The number of watches per tenant that get their events immediately, regardless of the node's load.
 const UNBUFFERED_WATCHES_MAX: usize = 64;
-/// Further watches buffer their events for this long, so that their cost under load depends on time instead
-/// of the event rate.
+/// A tenant's watches beyond `UNBUFFERED_WATCHES_MAX` buffer their events for this long, so that their cost
+/// under load depends on time instead of the event rate.
 const EVENT_BUFFER_DELAY: Duration = Duration::from_millis(40);
-/// Buffering is extended by up to this many steps, so that the watches of one group do not all wake together.
+/// A watch's buffering delay is extended by fewer than this many steps of `EVENT_BUFFER_JITTER_STEP`, so that
+/// the watches of one group do not all wake together.
 const EVENT_BUFFER_JITTER_STEPS: usize = 21;
 const EVENT_BUFFER_JITTER_STEP: Duration = Duration::from_millis(1);
 
@@ -178,10 +179,11 @@ impl TenantQuotas {
         })
     }
 
-    /// Checks whether a tenant may create another group of a memory machine.
+    /// Checks whether a tenant may create another group whose plugin keeps its state in memory (a memory
+    /// machine).
     ///
     /// # Errors
-    /// If the tenant's instances have reached the memory quota on any node.
+    /// If the tenant's plugin instances have reached the memory quota on any node.
     pub(crate) async fn admit_memory_machine(
         &self,
         tenant: &str,

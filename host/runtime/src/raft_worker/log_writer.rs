@@ -112,8 +112,8 @@ impl LogWriterThread {
         }
     }
 
-    /// Returns a group's tenant and its weight. Witnesses write little, so they all count under the empty
-    /// tenant name.
+    /// Returns a group's tenant and the tenant's scheduling weight. Witnesses (voters that store no data)
+    /// write little, so they all count under the empty tenant name.
     fn tenant_and_weight(&self, group: GroupId) -> (String, u32) {
         let replica = self.registry.get(group);
         let tenant = replica.map(|replica| replica.shared.info.name.tenant().to_owned()).unwrap_or_default();

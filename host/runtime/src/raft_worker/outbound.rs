@@ -124,8 +124,8 @@ async fn open_stored_snapshot(
     Ok((Box::new(source), message))
 }
 
-/// Opens the current state of a store machine, which is at or after the index in `message`, and updates the
-/// message to match.
+/// Opens the current on-disk state of a store machine as the snapshot to send. That state is at or after the
+/// index in `message`, so the message is updated to match.
 async fn open_current_state(replica: &LocalReplica, message: RaftMessage) -> Result<OpenedSnapshot, String> {
     let (reply, state) = oneshot::channel();
     replica.apply(ApplyInput::StateRequested(Caller::State(reply)));

@@ -85,7 +85,7 @@ impl RaftThread {
         let weak_worker = Arc::downgrade(&raft_worker);
         inbox.queue(index).set_inline_step(move || {
             let Some(raft_worker) = weak_worker.upgrade() else { return false };
-            // The worker's own thread holds the lock, having woken for a tick.
+            // If the lock is taken, the worker's own thread holds it, having woken for a tick.
             let Ok(mut raft_worker) = raft_worker.try_lock() else { return false };
             // Leave ticks to the worker's own thread, because they touch all groups, of which there may be
             // thousands.
@@ -162,8 +162,8 @@ impl RaftThread {
             Effect::LeaderEstablished { group, term } => {
                 self.apply(group, ApplyInput::LeaderEstablished { term });
             }
-            // Run the divergence check now. At its scheduled time it would wake the group, which would then
-            // need a full idle period to hibernate again.
+            // Compare the replicas' digests for divergence now. At its scheduled time, that check would wake
+            // the group, which would then need a full idle period to hibernate again.
             Effect::HibernationImminent { group } if self.config.borrow().check_interval.is_some() => {
                 self.apply(group, ApplyInput::ComparisonDue);
             }
@@ -184,8 +184,8 @@ impl RaftThread {
         }
     }
 
-    /// Wakes all appliers after a system suspend. The clock that they sleep on stopped during it, so their
-    /// timers would otherwise fire late.
+    /// Wakes the apply workers of all replicas after a system suspend. The clock that they sleep on stopped
+    /// during the suspend, so their timers would otherwise fire late.
     fn resume_after_suspend(&self, suspended: Duration) {
         tracing::warn!(?suspended, "system resumed from suspend");
         for replica in self.registry.all() {
@@ -255,7 +255,8 @@ impl StepState {
         let now = clock::now();
         if now.monotonic >= self.next_tick {
             self.next_tick = now.monotonic + thread.tick;
-            // Releases the memory of a burst. Doing so in every step would reallocate constantly under load.
+            // Release the memory that a burst of inputs allocated. Doing so in every step would reallocate
+            // constantly under load.
             inputs.shrink_to(BUFFER_CAPACITY);
             effects.shrink_to(BUFFER_CAPACITY);
             let before = std::mem::replace(&mut self.suspended, clock::suspended());
@@ -276,15 +277,15 @@ impl StepState {
         {
             thread.metrics.commit_latency.record(latency);
         }
-        // Submit writes first, because sending takes a while, and a leader applies nothing before its own
-        // disk has it.
+        // Submit log writes first, because sending messages takes a while, and a leader applies no entry
+        // before it is on its own disk.
         let is_write = |effect: &mut Effect| matches!(effect, Effect::Persist(_) | Effect::CompactLog { .. });
         let mut reads = ConfirmedReads::default();
         let mut writes = Vec::new();
         for write in effects.extract_if(.., is_write) {
             thread.execute(write, &mut writes, &mut reads);
         }
-        // Submit them together, or the log writer would start a sync for the first write alone.
+        // Submit the writes together, or the log writer would start an fsync for the first write alone.
         if !writes.is_empty() {
             thread.write(std::mem::take(&mut writes));
         }

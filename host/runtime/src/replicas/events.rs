@@ -33,7 +33,8 @@ const ABSENCE_MAX: Duration = Duration::from_secs(60);
 /// The estimated CPU time to deliver one event to one watcher, on threads that all tenants share.
 pub(crate) const EVENT_DELIVERY_COST: Duration = Duration::from_micros(4);
 
-/// Signals that the newest retained event has changed, and closes when watches must end.
+/// Signals that the newest of the events that the group retains in its state has changed, and closes when
+/// watches must end.
 pub(crate) type StreamChanges = watch::Receiver<Option<Cursor>>;
 
 /// The event channel of a group. It exists only while the group is watched, and briefly afterwards, because
@@ -41,8 +42,8 @@ pub(crate) type StreamChanges = watch::Receiver<Option<Cursor>>;
 #[derive(Default)]
 pub(crate) struct Events {
     channel: Mutex<Option<EventChannel>>,
-    /// Wakes the watchers of retained events, which read the replica's state instead of a copy. Locked after
-    /// `channel`.
+    /// Wakes the watchers that read retained events directly from the replica's state, instead of receiving
+    /// copies through `channel`. If both are locked, `channel` is locked first.
     stream: Mutex<Option<watch::Sender<Option<Cursor>>>>,
     /// Whether replication to this replica has stalled. Accessed only while `channel` is locked.
     is_stalled: AtomicBool,
@@ -64,7 +65,7 @@ struct EventChannel {
     /// The number of events since `flush` was last notified.
     unflushed: usize,
     recent: RecentEvents,
-    /// When a publish first found no watcher left.
+    /// When `publish` first found that no watcher was left.
     unwatched_since: Option<Instant>,
 }
 
@@ -163,12 +164,14 @@ impl Events {
     /// Subscribes to changes of the retained events. Returns `None` while replication has stalled.
     pub(crate) fn stream_changes(&self) -> Option<StreamChanges> {
         let _channel = self.channel();
-        // The initial value matches no state, so the first recorded state counts as a change.
+        // The initial cursor differs from that of any real event stream, so the first notification always
+        // counts as a change.
         let new = || watch::Sender::new(Some(Cursor::default()));
         (!self.is_stalled.load(Ordering::Relaxed)).then(|| self.stream().get_or_insert_with(new).subscribe())
     }
 
-    /// Wakes the watchers of retained events if `stream`, which they can already read, has grown or ended.
+    /// Wakes the watchers of retained events if `stream` has grown or ended. The new state of `stream` must
+    /// already be visible to them.
     pub(crate) fn notify_stream_changed(&self, stream: Option<&EventStream>) {
         let mut changes = self.stream();
         changes.take_if(|changes| changes.is_closed());
@@ -229,7 +232,8 @@ impl Events {
         self.stream().take_if(|_| is_stalled);
     }
 
-    /// Reports a gap to the current watchers, and to those that resume from before it.
+    /// Tells the current watchers that they may have missed events, and also any watcher that later resumes
+    /// from an earlier position.
     pub(crate) fn report_gap(&self) {
         if let Some(channel) = &mut *self.channel() {
             channel.recent.clear();

@@ -43,24 +43,28 @@ pub(crate) struct ReplicaProgress {
     pub(crate) keys_crowded_until_ms: u64,
     pub(crate) applied: Arc<AppliedPoint>,
     pub(crate) timer_traps: TimerTraps,
-    /// The last snapshot that was saved. A store machine may have deleted it since.
+    /// The last snapshot that was saved. A replica that keeps its state on disk (a store machine) may have
+    /// deleted it since.
     pub(crate) snapshot: Option<SnapshotInfo>,
-    /// The last entry that a snapshot or a sync of the state is known to cover.
+    /// The index of the last entry that is known to be covered by a snapshot, or by a flush of the state to
+    /// disk.
     pub(crate) durable_index: u64,
-    /// Whether the last measurement of the state's size failed. A successful sync then does not clear
-    /// `snapshot_failure`.
+    /// Whether the last measurement of the state's size failed. If so, successfully flushing the state to
+    /// disk does not clear `snapshot_failure`.
     pub(crate) is_unreadable: bool,
     /// The state's size at its last snapshot or measurement.
     pub(crate) state_bytes: Option<u64>,
-    /// The index of the measured state, and the size of the host's tables in it, if known.
+    /// The applied index at which the state's size was measured. The next field is the part of that size that
+    /// the host's own tables (such as sessions and retained events) take, if known.
     pub(crate) measured_index: u64,
     pub(crate) measured_table_bytes: Option<u64>,
-    /// The latest resharding at the time of the measurement, and the bytes that it had moved away.
+    /// The ID of the latest split or merge when the state's size was measured, and the bytes that it had
+    /// moved out of this range (shard) by then.
     pub(crate) moved_at_measurement: (u64, u64),
     /// The total size of the commands applied since the measurement.
     pub(crate) bytes_since_measurement: u64,
-    /// The bytes by which retained events and keys may have grown or shrunk since the measurement, and the
-    /// index of the last change.
+    /// The bytes by which retained events and idempotency keys may have grown or shrunk since the state's
+    /// size was measured. The next field is the log index of the last such change.
     pub(crate) retained_change: u64,
     pub(crate) retained_changed_at: u64,
     /// The failure of the last snapshot. Cleared when a snapshot succeeds.
@@ -69,21 +73,22 @@ pub(crate) struct ReplicaProgress {
 }
 
 impl ReplicaProgress {
-    /// Returns the size of the host's tables within a `size` that was measured before a restart, or `None` if
-    /// a new measurement is needed.
+    /// Returns the part of `size`, which was measured before a restart, that the host's own tables (such as
+    /// sessions and retained events) take, or `None` if a new measurement is needed.
     pub(crate) fn table_bytes(size: Option<StateSize>, point: &AppliedPoint) -> Option<u64> {
         let Some(size) = size else { return Some(0) };
         size.table_bytes
             .or_else(|| (point.tables.retained_bytes() == 0).then(|| point.tables.sessions.reply_bytes()))
     }
 
-    /// Returns the latest resharding with this range as its source, and the bytes that it has moved.
+    /// Returns the ID of the latest split or merge that moves data out of this range (shard), and the bytes
+    /// that it has moved.
     pub(crate) fn moved_bytes(point: &AppliedPoint) -> (u64, u64) {
         point.range.as_ref().map_or((0, 0), |range| (range.progress.resharding, range.progress.bytes))
     }
 
-    /// Returns the last measured size, minus the slices that have moved away since. Those count in their new
-    /// range.
+    /// Returns the state's last measured size, minus the data that a split or merge has moved out since. That
+    /// data counts towards the range (shard) that received it.
     pub(crate) fn remaining_bytes(&self) -> u64 {
         let ((resharding, moved), (measured_in, moved_before)) =
             (Self::moved_bytes(&self.applied), self.moved_at_measurement);
@@ -103,7 +108,8 @@ impl ReplicaProgress {
         self.state_bytes = Some(size.bytes);
         self.moved_at_measurement = Self::moved_bytes(&self.applied);
         (self.measured_index, self.measured_table_bytes) = (size.index, size.table_bytes);
-        // A change while the state was read must still cause another measurement.
+        // If retained events or idempotency keys changed during the measurement, keep this nonzero, so that
+        // the size is measured again.
         self.retained_change = u64::from(self.retained_changed_at > size.index);
         if std::mem::take(&mut self.is_unreadable) {
             self.snapshot_failure = None;
@@ -121,7 +127,7 @@ impl ReplicaProgress {
 /// The stores of a replica on this node's disk.
 #[derive(Clone)]
 pub(crate) struct ReplicaStores {
-    /// The state of a store machine.
+    /// The on-disk key-value state, for a plugin that keeps its state there (a store machine).
     pub(crate) state: Arc<GroupState>,
     pub(crate) snapshots: Arc<SnapshotStore>,
     /// The committed part of the log.
@@ -140,7 +146,8 @@ pub(crate) struct ReplicaShared {
     checkpoint_mode: Mutex<CheckpointMode>,
     /// Whether the group's timers are paused, as last sent to the apply worker.
     is_paused: AtomicBool,
-    /// The number of entries with work for the state machine between two divergence checks.
+    /// How many log entries lie between two comparisons of the replicas' digests. Only entries with work for
+    /// the state machine count.
     pub(crate) divergence_check_entries: u64,
     node: NodeId,
     pub(crate) snapshots: Arc<SnapshotStore>,
@@ -233,7 +240,8 @@ impl ReplicaShared {
         self.throttle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether this replica leads a range that must shrink before it takes more commands.
+    /// Whether this replica leads a range (shard) that is so large that it refuses commands until a split has
+    /// shrunk it.
     pub(crate) fn is_throttled(&self) -> bool {
         let writes = self.throttle().check(clock::monotonic, || {
             let progress = self.progress();

@@ -157,7 +157,8 @@ impl PluginLog {
 
 impl LogSink for PluginLog {
     fn write(&self, index: u64, lines: &[LogLine]) {
-        // Saving and loading are not part of a request, so there is no trace.
+        // These lines come from saving or loading the plugin's state, which is not part of a request, so
+        // there is no trace.
         self.write_lines(index, lines, None);
     }
 }

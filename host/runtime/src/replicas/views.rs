@@ -91,8 +91,9 @@ impl ReplicaViews {
         Some(ReplicaView { log_bytes, evidence_paths, ..view })
     }
 
-    /// Returns the size of a group's log, and the directories to which its replicas' snapshots were moved as
-    /// evidence. Omits unreadable information, because disk failures are reported elsewhere.
+    /// Returns the size of a group's log, and the directories in which the snapshots of its faulty replicas
+    /// were preserved for diagnosis. Omits unreadable information, because disk failures are reported
+    /// elsewhere.
     async fn read_disk_info(&self, group: GroupId) -> (Option<u64>, Vec<PathBuf>) {
         let directory = self.directory.clone();
         let read = move || {

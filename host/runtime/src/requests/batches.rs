@@ -89,7 +89,8 @@ impl Batches {
         if let Err(error) = refuse_catalog(group) {
             return refuse_all(&commands, &error);
         }
-        // This precedes any redirect, because a leader of an earlier release would ignore an idempotency key.
+        // Refuse commands that not all nodes support yet before redirecting them to the leader, because a
+        // leader that runs an earlier release would ignore an idempotency key.
         let unavailable = commands.extract_if(.., |batched| !self.requests.is_available(&batched.command));
         let mut refused: Vec<_> = unavailable
             .map(|BatchedCommand { sequence, command, .. }| {
@@ -105,7 +106,8 @@ impl Batches {
         refused
     }
 
-    /// Submits commands to the range that was selected for them, or refuses them with the error of that selection.
+    /// Submits commands to `group`, the range (shard) that routing selected for them. If routing failed,
+    /// refuses them all with its error.
     pub fn submit_run(
         &mut self,
         group: Result<GroupId, RequestError>,

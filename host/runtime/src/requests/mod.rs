@@ -35,7 +35,7 @@ const READ_RETRY_DELAY: Duration = Duration::from_millis(25);
 /// The timeout of one read attempt, in election timeouts. The read is then retried, since its messages may
 /// have been lost.
 const READ_ATTEMPT_ELECTIONS: u32 = 2;
-/// The timeout of a session that requests none, unless its group's limit is lower.
+/// The timeout of a session whose client specifies none, unless its group's limit is lower.
 const SESSION_TIMEOUT_MS_DEFAULT: u64 = 60_000;
 
 /// Passes requests to the replicas on this node, and waits for their outcomes.
@@ -80,11 +80,11 @@ impl Requests {
     /// group's leader.
     ///
     /// The command is queued before the first `await`, so futures that are polled in order keep their order,
-    /// unless the command is not [available](Self::is_available) yet.
+    /// unless this node does not know yet that [all nodes support](Self::is_available) this kind of command.
     ///
     /// # Errors
     /// If the command was not applied, or [`RequestError::OutcomeUnknown`] if that is uncertain. A command
-    /// with a ticket or an idempotency key may then be submitted again.
+    /// with a ticket (a session ID and sequence number) or an idempotency key may then be submitted again.
     pub async fn submit(
         &self,
         group: GroupId,
@@ -151,8 +151,8 @@ impl Requests {
         await_answer(deadline, answer).await
     }
 
-    /// Takes a snapshot of the local replica, which must be the leader. A store machine takes it immediately,
-    /// and a memory machine at a checkpoint that the leader proposes.
+    /// Takes a snapshot of the local replica, which must be the leader. A plugin with on-disk state is
+    /// snapshotted immediately, and one with in-memory state at a checkpoint entry that the leader proposes.
     ///
     /// # Errors
     /// If this node does not lead the group, or the snapshot fails.

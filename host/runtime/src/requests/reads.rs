@@ -43,7 +43,8 @@ impl Requests {
         self.routed_query(group, request, None, caller, consistency, deadline).await
     }
 
-    /// Like [`query`](Self::query), but fails unless the group owns the route.
+    /// Like [`query`](Self::query), but fails unless the group is the range (shard) that owns the routing key
+    /// in `route`.
     pub(crate) async fn routed_query(
         &self,
         group: GroupId,
@@ -60,7 +61,7 @@ impl Requests {
     }
 
     /// Answers the first request as [`query`](Self::query) does, and as many of the following requests as
-    /// finish quickly. The caller must resubmit the rest. `routes` has the route of each request.
+    /// finish quickly. The caller must resubmit the rest. `routes` has the routing key of each request.
     ///
     /// # Errors
     /// Those of `query`. [`RequestError::RequestTooLarge`] applies only to the first request, and any other
@@ -109,8 +110,8 @@ impl Requests {
 
     /// Waits until this node has applied every command that any node acknowledged before the call.
     pub(crate) async fn barrier(&self, group: GroupId, deadline: Deadline) -> Result<(), RequestError> {
-        // Boxed, because otherwise the future of every API call would reserve space for a barrier, which few
-        // calls need.
+        // Boxed, because otherwise the future of every API call would reserve space for this read's future,
+        // although few calls need it.
         Box::pin(self.read(group, &[], &[], None, Consistency::Linearizable, deadline)).await.map(|_| ())
     }
 

@@ -121,7 +121,8 @@ impl Router {
         RequestError::RetentionRefused { name, refusal }
     }
 
-    /// The error for a request that a range did not pass to its plugin.
+    /// Returns the error for a request that a range (one shard of a sharded group) refused without running
+    /// its plugin.
     pub(super) fn range_error(&self, group: GroupId, refusal: RangeRefusal) -> RequestError {
         match self.cluster.catalog_state().group(group) {
             // The catalog may not know yet that the group has been sharded.

@@ -6,8 +6,8 @@ use quorate_storage::{DataDirectory, NodeIdentity, StorageError, StorageOptions}
 use quorate_types::{GroupId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Opens the data directory. Each database keeps at most `table_files_max` table files open. A pod adopts the
-/// node ID that it finds there.
+/// Opens the data directory. Each database keeps at most `table_files_max` table files open. A node in a
+/// Kubernetes pod adopts the node ID that is stored in the directory, if it is one of that pod's IDs.
 pub(super) fn open_directory(
     config: &mut NodeConfig,
     table_files_max: u16,

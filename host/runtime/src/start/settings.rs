@@ -15,7 +15,8 @@ use std::{
 
 /// A generous allowance for the framing around the largest command in a peer message.
 const MESSAGE_FRAME_BYTES: usize = 1024 * 1024;
-/// By default, a lease is shorter than the election timeout by that timeout divided by this.
+/// By default, a leader lease is shorter than the election timeout by
+/// `election_timeout / LEASE_MARGIN_DIVISOR`.
 const LEASE_MARGIN_DIVISOR: u32 = 10;
 
 /// Returns the size of the largest command that any group may accept.
@@ -74,8 +75,8 @@ pub(super) fn peers_config(config: &NodeConfig, certificates: Option<Arc<Certifi
         snapshot_receives_max: config.snapshot_receives_max,
         certificates,
         append_lanes,
-        // Additional lanes share the same total memory, provided that each can still hold the largest
-        // message.
+        // If there are more lanes (connections that carry log entries to a peer) than by default, their send
+        // queues share the same total memory, provided that each can still hold the largest message.
         lane_bytes_max: (defaults.lane_bytes_max * defaults.append_lanes / append_lanes)
             .max(message_bytes_max),
         ..defaults

@@ -27,7 +27,8 @@ use std::sync::Arc;
 use tokio::{runtime::Handle, sync::watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-/// The handles from which the parts are built. Only `start` sees all of them: each part gets those that it uses.
+/// The handles from which the node's components are built. Only the `start` module sees all of them: each
+/// component gets those that it uses.
 pub(super) struct SharedHandles {
     pub(super) config: Arc<NodeConfig>,
     pub(super) directory: Arc<DataDirectory>,

@@ -154,15 +154,15 @@ impl Cluster {
         registry.get(group).expect("the replica exists").apply(ApplyInput::Hibernated);
     }
 
-    /// Stops a node's replica, as a host fault would.
+    /// Stops a node's replica, as a node-side failure such as a disk error would.
     pub(super) fn stop_replica(&self, node_number: usize, group: GroupId) {
         let registry = self.registry(node_number);
         let stop = ApplyInput::Failed("stopped by the test".to_owned());
         registry.get(group).expect("the replica exists").apply(stop);
     }
 
-    /// Whether a memory machine's latest snapshot on a node was saved in the background. Such a snapshot has
-    /// a tail of log entries.
+    /// Whether a memory machine's latest snapshot on a node was saved in the background. Such a snapshot is
+    /// recognized by the log entries that it includes after the saved state.
     pub(super) fn was_saved_in_background(&self, node_number: usize, group: GroupId) -> bool {
         let registry = self.registry(node_number);
         let snapshots = registry.get(group).expect("the replica exists").shared.snapshots.clone();
@@ -319,7 +319,7 @@ impl Cluster {
         status.replicas.into_iter().find(|replica| replica.group == group)
     }
 
-    /// Waits until node 1 is registered, and lists all running nodes.
+    /// Waits until node 1 is registered and its node list contains all running nodes.
     pub(super) async fn wait_until_registered(&self) {
         wait_until("all nodes are registered", || async {
             let nodes = &self.node(1).nodes;

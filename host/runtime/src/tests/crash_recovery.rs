@@ -326,7 +326,8 @@ fn snapshot_fails_unless_state_is_durable() {
     let (first, again) = (snapshot(), snapshot());
     let state = recovered.stores.state.clone();
     assert_eq!(write_durably(first, &state, |_| {}).map(|info| info.header.point.index), Ok(3));
-    // Opening the state for another replica makes further syncs of this one fail.
+    // Opening the group's state under another replica ID makes further flushes of the original replica's
+    // state fail.
     directory.state(GROUP, ReplicaId(99)).expect("another replica's state opens");
     write_durably(again, &state, |_| {}).expect_err("the log must not be compacted");
     assert!(recovered.stores.snapshots.newest().expect("no fault").is_some());

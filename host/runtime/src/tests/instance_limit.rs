@@ -13,7 +13,8 @@ use quorate_types::{GroupId, PerNodeResources};
 use std::time::Duration;
 
 const INSTANCES_MAX: u32 = 16;
-/// Each group needs an apply instance and an observer, so together they far exceed `INSTANCES_MAX`.
+/// Each group needs one plugin instance for commands and one for queries, so together the groups far exceed
+/// `INSTANCES_MAX`.
 const GROUPS: usize = 10;
 
 async fn wait_for_no_instances(cluster: &Cluster) {
@@ -97,7 +98,8 @@ async fn waking_machine_waits_for_a_free_instance() {
         replica.shared.meter.exceeds_memory().then_some(())
     })
     .await;
-    // The quota also causes checkpoints, which wake the machine. An attempt counts only if no entry interrupts it.
+    // The memory quota also causes checkpoint entries, which make the group start a plugin instance again. So
+    // retry until an attempt completes without any entry being applied.
     let applied =
         || cluster.registry(1).get(hibernating).expect("the replica exists").shared.progress().applied.index;
     wait_until("an attempt is not interrupted", || async {

@@ -46,7 +46,8 @@ async fn leader_accepts_commands_and_followers_redirect() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn follower_applies_entries_without_a_query() {
-    // Disable hibernation, which would also cause the entry to be applied.
+    // Disable hibernation, because a group that starts to hibernate would also make its followers apply the
+    // entry.
     let mut cluster = Cluster::start_with(3, |config| config.hibernate_after = None).await;
     let group = cluster.create_group("acme/counter", counter()).await.id;
     cluster.converge(group).await;
@@ -380,7 +381,8 @@ async fn wiped_node_is_excluded_under_its_old_id() {
         .await;
     }
     drop(wiped);
-    // The wiped node's vote would now form a quorum with node 1, so it must not count.
+    // Once node 2 is stopped, only the wiped node could form a quorum with node 1, and its vote must not
+    // count.
     cluster.stop(2).await;
     let short = Deadline::after(Duration::from_secs(2));
     let submitted =

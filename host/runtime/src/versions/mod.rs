@@ -30,9 +30,9 @@ pub struct Versions {
     pub(crate) plugin_bytes: Arc<PluginExchange>,
     pub(crate) plugins: Arc<PluginCache>,
     pub(crate) checkpoints: CheckpointPolicy,
-    /// Schedules verifications, which replay a group's log with a candidate version.
+    /// Schedules verifications, which test a candidate plugin version by replaying a group's log with it.
     pub(crate) verifications: Arc<VerificationQueue>,
-    /// Runs the verifications at a low priority.
+    /// Runs the test replays of candidate plugin versions at a low priority.
     pub(crate) background: Arc<Background>,
     pub(crate) stopping: CancellationToken,
     pub(crate) tasks: TaskTracker,
@@ -54,12 +54,12 @@ impl Versions {
         self.catalog.change_group(Change::UpgradeGroup { name: name.clone(), plugin }, deadline).await
     }
 
-    /// Requests other settings for a group. Returns once the catalog has recorded the request; the group's leader
-    /// carries it out like an upgrade.
+    /// Requests a change of a group's settings. Returns once the catalog has recorded the request; the
+    /// group's leader carries it out like an upgrade.
     ///
     /// # Errors
-    /// When the cluster is not finalized, a limit is out of range or above the tenant's quota, or another upgrade or
-    /// reconfiguration of the group is in progress.
+    /// If the cluster's rolling upgrade is not finalized, a limit is out of range or above the tenant's
+    /// quota, or another upgrade or reconfiguration of the group is in progress.
     pub async fn reconfigure(
         &self,
         name: &GroupName,

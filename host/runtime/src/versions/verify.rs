@@ -34,8 +34,8 @@ const SHADOW_RUN_MAX: Duration = Duration::from_secs(20);
 /// The time limit of a replay while another tenant is waiting. With the default deadline, that tenant waits
 /// for at most 5 seconds.
 const CONTENDED_REPLAY_MAX: Duration = Duration::from_secs(2);
-/// Waiting in the queue and replaying may each take the remaining deadline divided by this, which leaves time
-/// for the response.
+/// Waiting in the queue and replaying may each take `1 / SHADOW_DEADLINE_DIVISOR` of the time left until the
+/// deadline, which leaves time for the response.
 const SHADOW_DEADLINE_DIVISOR: u32 = 2;
 /// The polling interval for a plugin that is being fetched.
 const FETCH_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -45,8 +45,9 @@ const FETCH_POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub struct Verification {
     /// The comparison of the replayed outcomes.
     pub report: ShadowReport,
-    /// The replies of the current and the candidate version to the probe, on an empty state. A reply is absent if the
-    /// plugin rejected the query or trapped, and for memory machines, which are not asked.
+    /// The replies of the current and the candidate plugin version to the caller's `probe` query, run on an
+    /// empty state. A reply is absent if the plugin rejected the query or trapped. Plugins with in-memory
+    /// state are not queried, so their replies are absent too.
     pub probe_replies: [Option<Bytes>; 2],
 }
 
@@ -57,7 +58,8 @@ fn probe_reply(
     limits: &GroupLimits,
     probe: &Bytes,
 ) -> Result<Option<Bytes>, ReplicaFault> {
-    // The group's limits may be too low for a query that its clients never send.
+    // If the query traps, retry with the default limits, because the group's own limits may be too low for a
+    // query that its clients never send.
     for limits in [limits.clone(), GroupLimits::default()] {
         let call = InMemoryReplica::open(plugin.clone(), digest, limits)?.query(probe)?;
         match call.outcome {
@@ -90,7 +92,8 @@ impl Versions {
             detail,
         };
         self.catalog.find_record(name, deadline).await?;
-        // A rollout starts with the first range.
+        // For a sharded group, verify on the first range (shard), because that is the one that an upgrade
+        // starts with.
         let first_range = self
             .cluster
             .catalog_state()

@@ -49,7 +49,7 @@ pub(crate) struct Arguments {
     /// Log format.
     #[arg(long, global = true, value_enum, default_value_t, value_name = "FORMAT")]
     pub(crate) log_format: LogFormat,
-    /// Options that have no effect on this command line.
+    /// Warnings about options that were given but have no effect on this command.
     #[arg(skip)]
     pub(crate) warnings: Vec<String>,
 }

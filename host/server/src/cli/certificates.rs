@@ -115,8 +115,9 @@ fn create(arguments: &CertificatesCreateArguments) -> Result<CertificatesReport,
             }
             continue;
         }
-        // Keep the previous names, because clients may use any of them. Node names are excluded, so that a
-        // misplaced file cannot pass on another node's identity.
+        // Keep the previous certificate's names, because clients may use any of them. Names that identify a
+        // node are not kept, so that a misplaced certificate file cannot give this node another node's
+        // identity.
         let is_node_name =
             |name: &str| name.starts_with("node-") && name.ends_with(&format!(".{cluster}.quorate"));
         names.extend(previous_names.into_iter().filter(|name| !is_node_name(name)));
@@ -143,8 +144,8 @@ fn create(arguments: &CertificatesCreateArguments) -> Result<CertificatesReport,
     })
 }
 
-/// Returns the time until the CA expires. A trial certificate determines which of the trusted CAs is the
-/// issuer, if any.
+/// Returns the time until the CA expires. Issues and verifies a throwaway certificate to find out which of
+/// the trusted CAs, if any, corresponds to `authority`.
 fn remaining_validity(
     authority: &CertificateAuthority,
     trusted: &[u8],
@@ -245,7 +246,7 @@ struct CertificatesReport {
     files: Vec<PathBuf>,
     /// The earliest expiry of the usable node certificates and their CA, in milliseconds since the Unix epoch.
     expires_ms: Option<u64>,
-    /// Differences between the request and the files.
+    /// Warnings about how the certificate files differ from what was requested, such as missing names.
     warnings: Vec<String>,
 }
 

@@ -29,7 +29,8 @@ use tokio::time::{Instant, sleep};
 
 /// The minimum interval between two polls of a drain.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(200);
-/// The poll interval per remaining move, because the driver plans all remaining moves for each poll.
+/// How much each remaining replica move contributes to the poll interval, because each poll makes the
+/// placement driver plan all remaining moves.
 const POLL_INTERVAL_PER_MOVE: Duration = Duration::from_millis(1);
 const NO_TARGET_REMEDY: &str = "add, start or activate another node; if disks are too full, free space or raise the \
     limits with `quorate placement set --disk-fill-percent N --disk-evict-percent M`; a started drain then continues \
@@ -150,7 +151,7 @@ impl Drain<'_> {
         Ok(progress.reports())
     }
 
-    /// Executes one move in a cluster without a driver.
+    /// Moves one replica to another node, in a cluster that has no placement driver.
     async fn execute(&self, planned: &DrainMove) -> MoveReport {
         let mut report = MoveReport::from(planned);
         if report.error.is_none() {
