@@ -12,8 +12,8 @@ pub enum Finding {
     Inconclusive,
     /// All voters have reported, and all reported digests match.
     Agreed,
-    /// A majority reported the same digest and another replica did not, so the leader proposes a verdict.
-    /// Returned once per index.
+    /// A majority reported the same digest and another replica did not. The leader proposes a verdict: a log
+    /// entry with the majority's digest, which stops every replica that differs. Returned once per index.
     Verdict {
         /// The index, and the majority's digest.
         attested: Attested,
@@ -32,8 +32,9 @@ pub enum Finding {
 
 /// Collects the replicas' digests for the newest log index at which they were requested.
 ///
-/// A majority of the voters that hold data decides. The leader counts as one of them: if the leader has
-/// diverged, it proposes the verdict against itself, and stops when it applies that verdict.
+/// The correct digest is that of a majority of the voters that hold data. The leader counts as one of them:
+/// if the leader has diverged, it still proposes the entry with the majority's digest, and stops when it
+/// applies that entry.
 #[derive(Clone, Debug, Default)]
 pub struct Attestations {
     index: u64,

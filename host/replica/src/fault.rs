@@ -1,4 +1,4 @@
-//! The faults that stop a replica or fail an observer's call.
+//! The faults that stop a replica, or fail a query or a callback.
 
 use crate::ports::{CallFailure, HostFault};
 use quorate_types::CodeId;
@@ -31,7 +31,7 @@ pub enum ReplicaFault {
         plugin's results depend on something that is not in the log"
     )]
     Diverged {
-        /// The index of the base from which both executions started.
+        /// The log index of the state from which both executions started.
         base: u64,
         /// The executions differ at or before this index.
         index: u64,
@@ -80,11 +80,11 @@ pub enum ReplicaFault {
     /// operation is retried after the compilation.
     #[error("it needs the plugin {code}, which is not compiled on this node yet")]
     PluginMissing { code: CodeId },
-    /// An observer can no longer reach the requested read point, because the replica has moved past it. Retry
-    /// with a newer read point.
+    /// The state that a query or callback was to read can no longer be reproduced, because the replica has
+    /// moved past it. Retry with a newer `ReadPoint`.
     #[error("the observer can no longer reach entry {index}: use a newer read point")]
     StaleReadPoint {
-        /// The index of the requested read point.
+        /// The log index of the state that was to be read.
         index: u64,
     },
     /// An earlier fault has stopped the replica.

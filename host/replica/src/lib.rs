@@ -34,7 +34,8 @@ mod snapshot_source;
 mod store_snapshot;
 pub mod tables;
 mod tail;
-// A dev-dependency would link a second copy of this crate, whose types differ from those under test.
+// The test support crate is included as a module, because a dev-dependency on it would link a second copy of
+// this crate, whose types differ from those under test.
 #[cfg(test)]
 #[path = "../../../tests/support/replica-testing/src/lib.rs"]
 pub mod testing;

@@ -26,7 +26,8 @@ impl Consistency {
     pub fn read_mode(self, is_within: impl FnOnce(Duration) -> bool) -> Option<ReadMode> {
         match self {
             Self::Local => None,
-            // One quorum round serves all bounded-staleness queries until it is itself too old.
+            // One quorum-confirmed read index serves all bounded-staleness queries, until that confirmation
+            // is older than their bound.
             Self::Bounded { max_staleness } if is_within(max_staleness) => None,
             Self::Linearizable | Self::Bounded { .. } => Some(ReadMode::Linearizable),
             Self::Lease => Some(ReadMode::Lease),

@@ -15,7 +15,7 @@ const GROUP: GroupId = GroupId(u64::MAX);
 const GROUP_NAME: &str = "check/trial";
 const TERM: u64 = 1;
 
-/// The result of applying an entry, and the replica's applied point afterwards.
+/// The result of applying an entry, and the replica's applied index, digest and other metadata afterwards.
 pub(super) struct EntryRecord {
     pub(super) result: EntryResult,
     pub(super) applied: AppliedPoint,

@@ -73,8 +73,8 @@ fn disturb(replica: &mut CheckedReplica, entry_offset: usize, command: &Bytes) -
 }
 
 impl<'a> FirstRun<'a> {
-    /// Applies the commands until they or the check's fuel run out. `next` is a plugin to upgrade to halfway
-    /// through.
+    /// Applies the commands, until all have run or the check's fuel is exhausted. `next` is a plugin to
+    /// upgrade to halfway through.
     ///
     /// `on_logs` receives the plugin's log lines. With a `next` plugin, it receives only those of the
     /// upgrade, because another run has already reported the lines of the same commands.
@@ -128,7 +128,7 @@ impl<'a> FirstRun<'a> {
         self.commands.len()
     }
 
-    /// Returns the result of the upgrade to the next plugin, or `None` if the run did not reach it.
+    /// Returns the result of the upgrade to the next plugin, or `None` if the run ended before the upgrade.
     pub(super) fn migration(&self) -> Option<Result<(), String>> {
         let record = self.records.iter().find_map(|record| record.result.activation.as_ref())?;
         Some(record.failure.clone().map_or(Ok(()), Err))
@@ -154,7 +154,8 @@ impl<'a> FirstRun<'a> {
             .flat_map(|(_, record)| &record.result.commands)
     }
 
-    /// Runs the same log on a replica that is disturbed before every entry, and compares the results.
+    /// Runs the same log on a replica that is disturbed (queried or restarted, for example) before every
+    /// entry, and compares the results.
     pub(super) fn compare_with_disturbed(&self) -> Result<(), DeterminismFailure> {
         let conditions = Conditions::Disturbed;
         let mut replica = CheckedReplica::open(self.subject)?;
@@ -232,8 +233,8 @@ impl<'a> FirstRun<'a> {
         Ok(())
     }
 
-    /// Runs the same commands in entries of `size` commands each, and compares the results. The plugin sees
-    /// the positions of the first run.
+    /// Runs the same commands in entries of `size` commands each, and compares the results. The plugin is
+    /// shown the log positions that the commands had in the first run.
     pub(super) fn compare_with_repacked(&self, size: usize) -> Result<(), DeterminismFailure> {
         let conditions = Conditions::Repacked;
         let log = log::log(self.commands, Packing::Equal(size), None);

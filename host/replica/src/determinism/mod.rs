@@ -116,7 +116,8 @@ pub fn check_determinism_and_log(
         fuel_per_snapshot: FUEL_PER_SNAPSHOT,
         fuel_per_query: FUEL_PER_DISTURBANCE,
         fuel_per_callback: FUEL_PER_DISTURBANCE,
-        // More than the commands of one entry can output here, so that batching cannot affect the results.
+        // The limit exceeds what one entry's commands can output in this check, so that batching cannot
+        // affect the results.
         entry_output_bytes_max: ENTRY_OUTPUT_BYTES_MAX,
         ..GroupLimits::default()
     };
@@ -160,7 +161,8 @@ fn check_commands(
                 report.trapped += 1;
                 report.first_trap.get_or_insert_with(|| trap.to_string());
             }
-            // The check's group is never frozen or full, and has no sessions.
+            // These outcomes cannot occur: the check's group is never frozen by traps or at its storage
+            // quota, and has no sessions.
             Outcome::Frozen
             | Outcome::Full
             | Outcome::Session(_)

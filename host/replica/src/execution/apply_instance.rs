@@ -31,7 +31,7 @@ pub(crate) trait LogCalls {
     /// See [`Instance::set_range`].
     fn set_range(&mut self, range: &Arc<RangeState>);
 
-    /// Releases a slice. See [`Instance::release`].
+    /// Removes a slice of the state, to be moved to another key range. See [`Instance::release`].
     fn release(
         &mut self,
         position: Position,
@@ -41,7 +41,7 @@ pub(crate) trait LogCalls {
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault>;
 
-    /// Adopts a slice. See [`Instance::adopt`].
+    /// Adds a slice of state that a key range has released. See [`Instance::adopt`].
     fn adopt(
         &mut self,
         position: Position,
@@ -50,7 +50,8 @@ pub(crate) trait LogCalls {
     ) -> Result<(Call, Overlay), HostFault>;
 }
 
-/// An observer's instance also replays the log.
+/// Implemented for plain instances too, because an observer (which runs queries and callbacks) replays the
+/// log on its own instance.
 impl LogCalls for Box<dyn Instance> {
     fn apply(
         &mut self,
@@ -101,7 +102,8 @@ impl LogCalls for Box<dyn Instance> {
 /// Each log position must be passed to it at most once, and in order. Anything else is a host fault.
 pub(crate) struct ApplyInstance {
     instance: Box<dyn Instance>,
-    /// Receives the log lines of saves, loads and migrations, whose results do not carry them.
+    /// Receives the lines that the plugin logs while saving, loading or migrating its state. The results of
+    /// those calls do not include them.
     log_sink: Arc<dyn LogSink>,
     /// The position of the last call, or of the state that was loaded.
     last_position: Position,
@@ -136,7 +138,8 @@ impl ApplyInstance {
         loaded
     }
 
-    /// Loads a state that another state version saved. See [`Instance::migrate_memory`].
+    /// Loads a state that was saved in another version of the plugin's state format. See
+    /// [`Instance::migrate_memory`].
     pub(crate) fn migrate_memory(
         &mut self,
         at: Position,
@@ -182,7 +185,8 @@ impl ApplyInstance {
         }
     }
 
-    /// Converts this into an observer's instance. There is no conversion back.
+    /// Converts this into a plain instance, on which an observer can run queries and callbacks. There is no
+    /// conversion back.
     pub(crate) fn into_observer(self) -> Box<dyn Instance> {
         self.instance
     }

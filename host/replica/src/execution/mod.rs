@@ -28,9 +28,10 @@ use quorate_types::Position;
 enum Admission {
     /// Call the plugin.
     Call,
-    /// The host has answered the task without the plugin. The task consumes an ordinal.
+    /// The host has answered the task without calling the plugin. The task still consumes an ordinal (a
+    /// sequence number within the entry).
     Answered,
-    /// The task is refused, and consumes no ordinal.
+    /// The task is refused, and consumes no ordinal (a sequence number within the entry).
     Refused,
     /// Skip this task and all later tasks of the entry.
     End,
@@ -38,7 +39,8 @@ enum Admission {
 
 /// One execution of an entry: either the first or a replay.
 trait Execution {
-    /// Decides how to handle a task. `position` is the position that the task gets if it consumes an ordinal.
+    /// Decides how to handle a task. `position` is the log position that the task gets unless it is refused
+    /// or skipped.
     fn admit(&mut self, task: &Task, position: Position) -> Admission;
 
     /// Calls the plugin for an admitted task.

@@ -16,7 +16,8 @@ pub(crate) struct SkippedCalls {
     calls: BTreeSet<(u64, u32)>,
     /// For each entry that was cut short, by index: the first ordinal that was not executed.
     end_ordinals: BTreeMap<u64, u32>,
-    /// Each `RangeOrder` that changed the bounds, by index. A replay skips all others.
+    /// The resharding entries (`RangeOrder`) that changed the bounds of the group's key range, by log index.
+    /// A replay skips all other resharding entries.
     range_changes: BTreeMap<u64, Arc<RangeChange>>,
 }
 

@@ -35,7 +35,8 @@ fn name() -> GroupName {
     "acme/seven".parse().expect("a valid name")
 }
 
-/// A replica whose log, state and snapshots are in memory, together with an observer.
+/// A replica whose log, state and snapshots are in memory, together with the `Observer` that runs its queries
+/// and callbacks.
 pub struct InMemoryReplica {
     /// The parameters that the replica is opened with.
     pub start: ReplicaStart,
@@ -139,7 +140,8 @@ impl InMemoryReplica {
         self.query_routed(request, caller, None)
     }
 
-    /// Like [`query_as`](Self::query_as), but a range first checks that it serves `route`.
+    /// Like [`query_as`](Self::query_as), but a replica of a sharded group first checks that its key range
+    /// serves `route`.
     ///
     /// # Errors
     /// If the host fails.

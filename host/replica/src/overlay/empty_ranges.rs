@@ -5,8 +5,8 @@ use crate::ports::KeyRange;
 use bytes::Bytes;
 use std::mem;
 
-/// The size at which the recent ranges become the old generation. Old ranges that no scan uses are evicted at
-/// the next rotation.
+/// The size at which the recently added ranges become the cache's old generation. The previous old generation
+/// is then evicted, except for ranges that a scan has used.
 const RECENT_BYTES_MAX: u64 = if cfg!(test) { 100 } else { 128 << 10 };
 
 /// Key ranges that scans found empty, which later scans skip.
@@ -19,7 +19,7 @@ const RECENT_BYTES_MAX: u64 = if cfg!(test) { 100 } else { 128 << 10 };
 pub(crate) struct EmptyRangeCache {
     /// Recently added ranges that are empty, counting the changes of committed commands only.
     entry: RangeSet,
-    /// The total size of the keys added to `entry` since the last rotation.
+    /// The total size of the keys added to `entry` since its contents were last moved to `old`.
     entry_bytes: u64,
     /// The previous generation of `entry`. A range that a scan uses is promoted back to `entry`.
     old: RangeSet,
@@ -28,8 +28,8 @@ pub(crate) struct EmptyRangeCache {
 }
 
 impl EmptyRangeCache {
-    /// Records that a range is empty. `has_command_changes` is whether the current command has changed
-    /// anything, on which that may depend.
+    /// Records that a range is empty. If `has_command_changes` is set, the current command has uncommitted
+    /// changes, so the range may be empty only because of those.
     pub(super) fn add(&mut self, range: KeyRange, has_command_changes: bool) {
         if has_command_changes {
             self.command.insert(range);
@@ -69,8 +69,8 @@ impl EmptyRangeCache {
         self.command = RangeSet::default();
     }
 
-    /// Shrinks `rest` past any known empty ranges at the end where the scan starts. Returns whether any were
-    /// skipped.
+    /// Trims known empty ranges off `rest`, on the side from which the scan starts. Returns whether any were
+    /// trimmed.
     pub(super) fn skip_empty(&mut self, rest: &mut KeyRange, reverse: bool) -> bool {
         let mut has_skipped = false;
         while !rest.is_empty() {

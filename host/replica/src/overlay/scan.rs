@@ -12,7 +12,8 @@ use std::{collections::VecDeque, iter::Peekable, ops::Bound};
 /// The maximum number of pairs read from the view in one page.
 const PAGE_PAIRS_MAX: usize = 1024;
 
-/// A scan caches a gap as empty if it skipped at least this many deleted keys in it.
+/// The gap between two results of a scan is cached as an empty range if the scan skipped at least this many
+/// deleted keys in it.
 const EMPTY_KEYS_MIN: usize = if cfg!(test) { 1 } else { 16 };
 
 /// Scans the view with two layers of changes on top. The result depends only on the merged content, not on
@@ -53,8 +54,8 @@ pub(super) fn scan(
                 Some((key, _)) => empty_ranges::before(key, &rest, range.reverse),
                 None => rest.clone(),
             };
-            // Always cache the first gap: it may have been expensive in the view too, if the store still has
-            // tombstones there.
+            // Always cache the empty range before the first result: the underlying store may have been slow
+            // to scan it, if it still has tombstones there.
             if pairs.is_empty() || merge.skipped >= EMPTY_KEYS_MIN {
                 empty_cache.add(gap, has_command_changes);
             }
@@ -85,7 +86,7 @@ struct Merge<'a> {
     base: BaseCursor<'a>,
     entry: Peekable<ChangedKeys<'a>>,
     command: Peekable<ChangedKeys<'a>>,
-    /// The layer whose deleted ranges hide keys of the entry's layer.
+    /// The current command's changes. Its deleted ranges hide keys that the entry's earlier commands wrote.
     command_layer: &'a Layer,
     reverse: bool,
     /// The number of deleted keys that the last [`Merge::next`] skipped.

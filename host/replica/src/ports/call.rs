@@ -14,7 +14,8 @@ pub struct Call {
     pub fuel: u64,
     /// The events that the call emitted. Empty unless the outcome is a reply.
     pub events: Vec<Event>,
-    /// The routing key that the plugin named for these events. A command's own routing key takes precedence.
+    /// The routing key that the plugin specified for the call's events. If the command has a routing key of
+    /// its own, that one is used instead.
     pub event_key: Option<Bytes>,
     /// The call's changes to the group's timers. Empty unless the outcome is a reply.
     pub timers: TimerChanges,
@@ -45,12 +46,13 @@ pub enum Outcome {
     Trapped(Trap),
     /// The plugin was not called, because the group is frozen after too many traps.
     Frozen,
-    /// The plugin replied, but its changes were rolled back: the group is full, and the command would have
-    /// grown it.
+    /// The plugin replied, but its changes were rolled back: the tenant has reached its quota, and the
+    /// command would have grown the group's state.
     Full,
     /// The plugin was not called: the command was a session operation, or its session refused it.
     Session(SessionAnswer),
-    /// The host changed a consumer, or refused the command because of its events or its idempotency key.
+    /// The host's own answer: it changed an event consumer, or refused the command because of the events that
+    /// it emits or its idempotency key.
     Retention(RetentionAnswer),
     /// The plugin was not called, because this range does not serve the routing key.
     Range(RangeRefusal),

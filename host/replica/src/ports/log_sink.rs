@@ -9,7 +9,8 @@ pub trait LogSink: Send + Sync {
     fn write(&self, index: u64, lines: &[LogLine]);
 }
 
-/// Discards all lines. Used for trial replicas, and for work that is repeated and was logged the first time.
+/// Discards all lines. Used for temporary replicas that only test a plugin, and for repeated work whose lines
+/// were logged the first time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NoLogSink;
 

@@ -50,8 +50,7 @@ pub struct AppliedPoint {
     pub activation: Option<Arc<ActivationRecord>>,
     /// The policy that freezes the group after repeated traps, and its current state.
     pub poison: Poison,
-    /// Set while the group is full because its tenant has reached a quota. It limits the state's further
-    /// growth.
+    /// Set while the group's tenant is at its quota. It limits the state's further growth.
     pub full: Option<QuotaFull>,
     /// The digest that was recorded at the last entry that requested a comparison of the replicas.
     pub attested: Option<Attested>,
@@ -118,8 +117,9 @@ impl AppliedPoint {
         Position { index: self.index, ordinal: u32::MAX, time_ms: self.time_ms }
     }
 
-    /// Returns whether due timers stay pending, because the group is frozen, is a fenced range (see
-    /// `is_fenced`), or has no space for their changes or events.
+    /// Returns whether due timers stay pending instead of firing: the group is frozen after too many traps,
+    /// is a key range that serves nothing after a recovery (see `is_fenced`), or has no space for the timers'
+    /// changes or events.
     #[must_use]
     pub fn holds_timers(&self, limits: &GroupLimits) -> bool {
         self.poison.is_frozen()

@@ -109,7 +109,7 @@ impl StoreChanges {
     }
 }
 
-/// The size that a snapshot of a state has, or would have.
+/// The size of a state, measured as the size of its snapshot, whether or not one was written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StateSize {
     /// The applied index at which the state was measured.
@@ -159,9 +159,9 @@ pub trait StateStore: Send + Sync {
     /// Stores the state's size, so that a restart need not measure it again. Durable after the next sync.
     fn record_size(&self, size: StateSize) -> Result<(), HostFault>;
 
-    /// Durably replaces the state with the one that was prepared while the snapshot at `point` was received
-    /// from a peer. This is equivalent to loading that snapshot, but avoids reading it. Returns `false`, and
-    /// changes nothing, if no such state was prepared.
+    /// Durably replaces the state with a copy that was already built while the snapshot at `point` was being
+    /// received from a peer. This is equivalent to loading that snapshot, but avoids reading it. Returns
+    /// `false`, and changes nothing, if no such copy was built.
     fn ingest_prepared(&self, _point: &AppliedPoint) -> Result<bool, HostFault> {
         Ok(false)
     }

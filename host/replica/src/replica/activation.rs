@@ -16,7 +16,7 @@ use quorate_proto::entry::{Activation, EntryBody, Order};
 use quorate_types::{CodeId, PluginDigest, SettingsEdit};
 use std::sync::Arc;
 
-/// The length to which the reason for a failed activation is truncated.
+/// The length to which the error message of a failed upgrade or reconfiguration is truncated.
 const FAILURE_BYTES_MAX: usize = 512;
 
 /// How the state is carried over in an upgrade or a reconfiguration.
@@ -90,8 +90,8 @@ impl Replica {
             (Order::ActivateWhole(activation), EntryBody::Order { time_ms, .. }) => {
                 EntryBody::Order { time_ms: *time_ms, order: Order::Activate(*activation) }.encode()
             }
-            // The digest covers the result of a `RangeOrder` instead of its encoding, which avoids hashing a
-            // slice twice.
+            // For a resharding entry (`RangeOrder`), the digest covers the result instead of the entry's
+            // bytes, which avoids hashing the moved data twice.
             (Order::Range(_), _) => Bytes::new(),
             (_, body) => body.encode(),
         };
@@ -173,8 +173,8 @@ impl Replica {
             (AppliedPoint { digest: digest.finish(), activation, ..point.clone() }, record)
         };
         if let Some(last) = point.activation.as_ref().filter(|last| last.number >= number) {
-            // The entry is a duplicate, or a later activation has superseded it. Report a failure, but keep
-            // the record of the last activation in the replicated state.
+            // The entry is a duplicate, or a later upgrade or reconfiguration has superseded it. Report a
+            // failure, but leave the record of the latest one in the replicated state.
             let record = ActivationRecord {
                 failure: Some(format!("upgrade {} of the group was activated before", last.number)),
                 ..point_and_record(None).1.as_ref().clone()
@@ -198,7 +198,8 @@ impl Replica {
                 }
                 let outgoing = point.range.as_ref().and_then(|range| range.outgoing.as_ref());
                 if outgoing.is_some_and(|slice| slice.state_version != next.state_version()) {
-                    // A migration would miss the outgoing slice, so this range could never re-adopt it.
+                    // A migration would not convert the data that is on its way to another key range. If the
+                    // target refused that data, this range could never take it back.
                     Err("the state version cannot change while a slice is moving to another range".to_owned())
                 } else {
                     plan_migration(self.start.plugin.as_ref(), next.as_ref(), must_read_all)

@@ -9,7 +9,7 @@ use crate::{CheckpointPolicy, ReplicaFault, checkpoint_policy::LogGrowth};
 impl Replica {
     /// Returns the work of the background checkpoint in progress, at most once per checkpoint. The caller
     /// runs it on any thread, and passes the result to [`Replica::checkpoint_prepared`]. If the result has
-    /// not arrived by the `TakeOver` entry, the replica does the work itself.
+    /// not arrived by the entry that completes the checkpoint (`TakeOver`), the replica does the work itself.
     pub fn background_checkpoint(&mut self) -> Option<BackgroundCheckpoint> {
         let start = self.start.clone();
         self.pending_checkpoint()?.dispatch(&start)
@@ -33,8 +33,9 @@ impl Replica {
         self.stop_on_fault(result)
     }
 
-    /// Returns the index of the background checkpoint in progress, and whether its successor is ready. Once
-    /// it is, the leader proposes the `TakeOver` entry.
+    /// Returns the index of the background checkpoint in progress, and whether the instance that loads it is
+    /// ready. Once it is, the leader proposes the `TakeOver` entry, at which that instance replaces the apply
+    /// instance.
     #[must_use]
     pub fn checkpoint_in_progress(&self) -> Option<(u64, bool)> {
         let Machine::Memory(MemoryMachine { pending_checkpoint: Some(pending), .. }) = &self.machine else {
@@ -50,7 +51,8 @@ impl Replica {
         }
     }
 
-    /// Changes when checkpoints are due. The policy is local to this node and decides no outcome.
+    /// Changes when checkpoints are due. The policy is local to this node, and does not affect any command's
+    /// outcome.
     pub fn set_checkpoint_policy(&mut self, policy: CheckpointPolicy) {
         self.checkpoint_policy = policy;
     }
@@ -63,8 +65,8 @@ impl Replica {
         // Treat a state of unknown size as small, so that the thresholds are not scaled up.
         let recorded_bytes = self.recorded_size.map_or(0, |size| size.bytes);
         let state_bytes = || match self.machine {
-            // A snapshot would compete with the moving slices and be outdated immediately, so raise the
-            // thresholds to their maximum.
+            // During a split or merge, a snapshot would compete with the transfer of data and be outdated
+            // immediately, so raise the thresholds to their maximum.
             Machine::Store(_) if self.growth.is_resharding(self.applied.time_ms) => u64::MAX,
             _ => self.start.snapshots.newest_bytes().ok().flatten().unwrap_or(recorded_bytes),
         };

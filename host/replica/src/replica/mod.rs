@@ -36,13 +36,13 @@ use std::sync::Arc;
 
 /// The state machine of one replica. It applies the committed entries of one group in log order.
 ///
-/// A single worker owns it, and it shares state only through the ports. After a [`ReplicaFault`], it applies
-/// no further entries.
+/// A single worker owns it, and it shares state only through the traits in `ports`. After a [`ReplicaFault`],
+/// it applies no further entries.
 pub struct Replica {
     start: Arc<ReplicaStart>,
     applied: Arc<AppliedPoint>,
     machine: Machine,
-    /// The store view that a store machine's read points share.
+    /// A cached view of a store machine's store, which all reads at the same applied index share.
     view: SharedView,
     /// The growth of the log since the last checkpoint, snapshot or size measurement.
     growth: LogGrowth,
@@ -115,7 +115,7 @@ impl Replica {
         })
     }
 
-    /// Returns the point of the last applied entry.
+    /// Returns the replica's index, digest and other metadata as of the last applied entry.
     #[must_use]
     pub fn applied(&self) -> &AppliedPoint {
         &self.applied
@@ -127,7 +127,8 @@ impl Replica {
         self.applied.clone()
     }
 
-    /// Returns the timer traps since the replica was opened or restored from a snapshot.
+    /// Returns the traps that occurred in timer handlers since the replica was opened or restored from a
+    /// snapshot.
     #[must_use]
     pub fn timer_traps(&self) -> &TimerTraps {
         &self.timer_traps
@@ -160,7 +161,8 @@ impl Replica {
         self.start.plugin_digest
     }
 
-    /// Returns the running plugin and execution version.
+    /// Returns the ID of the running code: the plugin's digest, and the version of the execution rules that
+    /// it runs under.
     #[must_use]
     pub fn code(&self) -> CodeId {
         self.start.code()
@@ -189,8 +191,8 @@ impl Replica {
         Ok(self.missing_code(self.start.code_at(&header.point)))
     }
 
-    /// Whether the entry must wait because it needs a memory machine's released instance, and the node has no
-    /// capacity to rebuild that.
+    /// Whether the entry must wait because it needs a memory machine's instance that has been dropped, and
+    /// the node has no capacity to rebuild the instance.
     #[must_use]
     pub fn lacks_capacity_for(&self, body: &EntryBody) -> bool {
         let needs_instance = match body {
@@ -229,7 +231,7 @@ impl Replica {
         }
     }
 
-    /// Captures the current state, so that observers can run queries against it.
+    /// Captures the current state, so that queries can run against it.
     pub fn read_point(&self) -> Result<ReadPoint, ReplicaFault> {
         let applied = self.applied.clone();
         Ok(match &self.machine {

@@ -11,7 +11,7 @@ use quorate_proto::entry::Configuration;
 use quorate_types::{CodeId, GroupSettings, PluginDigest, RangeState};
 use std::sync::Arc;
 
-/// The group identity, plugin, settings and ports with which a replica is opened and runs.
+/// The group identity, plugin, settings and storage interfaces with which a replica is opened and runs.
 #[derive(Clone)]
 pub struct ReplicaStart {
     pub group: GroupInfo,
@@ -68,7 +68,8 @@ impl ReplicaStart {
         Ok(instance)
     }
 
-    /// Returns the running plugin and execution version.
+    /// Returns the ID of the running code: the plugin's digest, and the version of the execution rules that
+    /// it runs under.
     pub(crate) fn code(&self) -> CodeId {
         CodeId { plugin: self.plugin_digest, execution: self.plugin.execution() }
     }
@@ -78,7 +79,7 @@ impl ReplicaStart {
         point.settings.as_ref().unwrap_or(&self.initial_settings)
     }
 
-    /// Returns the code for the entries after `point`.
+    /// Returns the ID of the plugin code that runs the entries after `point`.
     pub(crate) fn code_at(&self, point: &AppliedPoint) -> CodeId {
         CodeId { plugin: point.plugin(self.initial_plugin), execution: self.settings_at(point).execution }
     }
@@ -133,13 +134,13 @@ pub struct EntryResult {
     pub activation: Option<Arc<ActivationRecord>>,
     /// The new membership, if the entry changed it. It is passed to the `configuration-committed` callback.
     pub configuration: Option<Configuration>,
-    /// The state of the range, if the entry was a `RangeOrder`.
+    /// The state of the group's key range, if the entry was a resharding step (`RangeOrder`).
     pub range: Option<Arc<RangeState>>,
 }
 
 /// The result of a checkpoint. It is the same on every replica, except for the size on disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(clippy::large_enum_variant)] // An entry has at most one, and it is consumed immediately.
+#[allow(clippy::large_enum_variant)] // An entry yields at most one `CheckpointResult`, which is consumed immediately, so its size does not matter.
 pub enum CheckpointResult {
     /// A background checkpoint is in progress. It started at this entry or an earlier one.
     InProgress {

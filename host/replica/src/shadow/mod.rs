@@ -19,7 +19,8 @@ use quorate_types::PluginDigest;
 use snapshots::ShadowSnapshots;
 use std::sync::Arc;
 
-/// The limits of a shadow run.
+/// The limits of a shadow run, which replays a group's log on two copies to compare a candidate plugin with
+/// the running one.
 #[derive(Clone, Copy, Debug)]
 pub struct ShadowLimits {
     /// The maximum number of entries to replay.
@@ -32,7 +33,8 @@ pub struct ShadowLimits {
     pub differences_max: usize,
 }
 
-/// The result of a shadow run.
+/// The result of a shadow run: how a candidate plugin's outcomes differ from the running plugin's on the same
+/// log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ShadowReport {
     /// The index of the state that the copies started from.
@@ -47,7 +49,7 @@ pub struct ShadowReport {
     pub differing: u64,
     /// The first differences, up to `differences_max`.
     pub differences: Vec<ShadowDifference>,
-    /// The reason why the candidate plugin could not take over the state. If set, nothing was replayed.
+    /// The reason why the candidate plugin could not load or migrate the state. If set, nothing was replayed.
     pub activation_failure: Option<String>,
     /// The reason why the replay stopped before the last entry, if it did.
     pub stop_reason: Option<&'static str>,
@@ -68,9 +70,11 @@ pub struct ShadowDifference {
     pub after: Option<Outcome>,
 }
 
-/// The inputs of a shadow run.
+/// The inputs of a shadow run, which replays a group's log on two copies to compare a candidate plugin with
+/// the running one.
 pub struct ShadowRun {
-    /// The replica's plugin and ports. The run reads its log and snapshots, but does not access its state.
+    /// The real replica's plugin and storage interfaces. The run reads its log and snapshots, but does not
+    /// access its state.
     pub start: ReplicaStart,
     /// The snapshot that the copies start from, or `None` to start from the group's initial state.
     pub base: Option<SnapshotInfo>,
@@ -82,7 +86,7 @@ pub struct ShadowRun {
     pub failed_activations: Vec<u64>,
 }
 
-/// The reason why a shadow run produced no report.
+/// Why the comparison of a candidate plugin with the running one produced no report.
 #[derive(Debug, thiserror::Error)]
 pub enum ShadowFailure {
     /// An entry to be replayed changed the group's plugin or settings.

@@ -95,8 +95,8 @@ fn shadow_copies_deduplicate_session_commands() {
         append(&mut group, vec![ticketed(later, 1), ticketed(session, 2)]);
         let report = group.shadow(NativePlugin::new(kind), LIMITS).expect("the shadow run succeeds");
         assert_eq!((report.commands, report.differing), (4, 0), "{report:?}");
-        // The candidate's migration multiplies the state by ten. Only the retry of the command that the
-        // snapshot has cached gets the same reply.
+        // The candidate's migration multiplies the stored numbers by ten, so all replies differ except one:
+        // that to the retried command, whose reply is cached in the snapshot.
         let report =
             group.shadow(NativePlugin::with_state_version(kind, 1), LIMITS).expect("the shadow run succeeds");
         let first =

@@ -120,13 +120,14 @@ fn upgrade_fails_if_state_is_left_unread() {
     assert_eq!(host.get("a"), "1");
     assert_reproducible(&mut host);
 
-    // Older logs contain `Activate`, which predates this check. Replaying such a log must give the original
-    // result.
+    // Older logs contain `Activate`, which does not require the new plugin to read the whole state. Replaying
+    // such a log must give the original result.
     let mut old = self::host(MachineKind::Memory, &[0]);
     old.apply(&["add a 1", "half-load"]);
     assert_eq!(record(&old.append(activation(false))).failure, None);
 
-    // If the plugin reads the whole state, both variants give the same digest, so old and new nodes agree.
+    // If the plugin reads the whole state, `Activate` and `ActivateWhole` give the same digest, so old and
+    // new nodes agree.
     let digest_after = |must_read_all| {
         let mut host = self::host(MachineKind::Memory, &[0]);
         host.apply(&["add a 1"]);
@@ -315,8 +316,8 @@ fn upgrade_during_background_checkpoint() {
     }
 }
 
-/// An instance that is rebuilt from a snapshot with a tail must not run the commands that a frozen group
-/// refused.
+/// An instance that replays the log entries stored in a snapshot (its tail) must not run the commands that
+/// were refused while the group was frozen.
 #[test]
 fn snapshot_tail_skips_commands_refused_while_frozen() {
     let mut host = host(MachineKind::Memory, &[0]);

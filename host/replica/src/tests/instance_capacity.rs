@@ -113,8 +113,8 @@ fn entry_retried_after_capacity_fault_gives_same_result() {
         let (mut unlimited, starts) = host(kind, 0);
         let results: Vec<_> = log(kind).into_iter().map(|body| unlimited.append(body)).collect();
         let is_taken = |result: &&EntryResult| matches!(result.checkpoint, Some(CheckpointResult::Taken(_)));
-        // Three checkpoints succeed: an in-place one, a background one, and that of the upgrade. A fourth
-        // fails to load.
+        // Three checkpoints succeed: a synchronous one, a background one, and the one that the plugin upgrade
+        // takes. A fourth fails to load.
         let checkpoints = if kind == MachineKind::Memory { 3 } else { 0 };
         assert_eq!(results.iter().filter(is_taken).count(), checkpoints);
         let expected = unlimited.replica.applied().clone();

@@ -202,7 +202,8 @@ fn observer_is_rebuilt_when_out_of_memory() {
     let mut host = Host::new(MachineKind::Memory);
     host.apply(&["add a 1"]);
     reply_text(&host.query(&format!("take {}", MEMORY_BYTES - 10)));
-    // The apply instance has enough free memory for this command, but the observer does not.
+    // The instance that applies commands has enough free memory for this command, but the instance that runs
+    // queries does not.
     reply_text(&host.apply_one("take 100"));
     assert_eq!(host.get("a"), "1");
 }

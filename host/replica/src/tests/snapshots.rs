@@ -218,8 +218,8 @@ fn log_growth_since_newest_snapshot_survives_restart() {
 
 #[test]
 fn a_large_state_is_saved_less_often() {
-    // The base threshold is two entries, for a state of one byte. A saved state is larger than three bytes,
-    // so the threshold grows by the maximum factor of three.
+    // Unscaled, a checkpoint is due after two entries, and the thresholds scale with each byte of state. A
+    // saved state is larger than three bytes, so they grow by the maximum factor of three.
     let policy = CheckpointPolicy {
         entries_max: 2,
         bytes_max: 1,

@@ -1,4 +1,5 @@
-//! The apply worker, which owns one replica's applier and executes its effects.
+//! The apply worker, which owns one replica's `Applier` (its I/O-free apply logic) and executes the effects
+//! that it requests.
 
 mod effects;
 mod load;
@@ -60,14 +61,14 @@ struct ApplyWorker {
     handles: Arc<ApplyHandles>,
     shared: Arc<ReplicaShared>,
     config: watch::Receiver<Arc<NodeConfig>>,
-    /// The policy that the applier was last given.
+    /// The policy for writing snapshots to the local disk, as last passed to the applier.
     local_snapshots: LocalSnapshotPolicy,
     observers: Observers,
     applier: Applier<Caller>,
     /// A reusable buffer for the applier's effects, which avoids an allocation per entry.
     effects: Vec<ApplyEffect<Caller>>,
-    /// When the latest committed entries arrived, as the start of their apply spans. Updated only while
-    /// requests are traced.
+    /// When the latest committed entries arrived, used as the start time of their tracing spans. Updated only
+    /// while requests are traced.
     trace_start: SystemTime,
     /// The pending timer task for each reason to wake the applier.
     wake_timers: BTreeMap<Wake, AbortHandle>,
@@ -109,7 +110,8 @@ impl ApplyWorker {
         }
     }
 
-    /// Passes a reloaded configuration, and the finalization of an upgrade, to the applier.
+    /// Passes changed settings to the applier: a reloaded node configuration, or a higher protocol level
+    /// after a cluster upgrade is finalized.
     fn refresh_settings(&mut self) {
         let mut policy =
             LocalSnapshotPolicy { level: self.handles.directory.level(), ..self.local_snapshots };
@@ -146,7 +148,7 @@ impl ApplyWorker {
 
     fn flush_writes(&mut self) {
         if let Err(error) = self.shared.state.stop_buffering() {
-            // The next entry hits the same error, which stops the replica.
+            // Logging is enough: the next entry hits the same error, which stops the replica.
             tracing::debug!(group = %self.shared.info.name, %error, "failed to flush buffered state changes");
         }
     }

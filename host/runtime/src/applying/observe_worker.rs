@@ -25,13 +25,14 @@ use std::{
 /// finished ones are answered and other work can run.
 const QUERY_BATCH_TIME_MAX: Duration = Duration::from_millis(1);
 
-/// A task for an observer worker.
+/// A task for a worker that runs a replica's queries and lifecycle callbacks.
 pub(crate) enum ObserveWork {
     /// Run queries against the state at `point`.
     Query { point: ReadPoint, ticket: PendingRead },
     /// Notify the plugin of a lifecycle event of its replica.
     Callback { point: ReadPoint, event: LifecycleEvent },
-    /// Run the callbacks whose original state was no longer available, against this newer state.
+    /// Retry, against this newer state, the callbacks that could not run because the state that they were to
+    /// read was gone.
     RetryCallbacks(ReadPoint),
     /// Replace an observer that had a host fault.
     Replace(Observer),
@@ -41,7 +42,7 @@ pub(crate) enum ObserveWork {
     Close(Arc<CloseSignal>),
 }
 
-/// Owns one of a replica's observers, and runs its tasks.
+/// Owns one of a replica's observers, which run queries and lifecycle callbacks, and executes its tasks.
 pub(crate) struct ObserveWorker {
     observer_index: usize,
     shared: Arc<ReplicaShared>,
@@ -234,7 +235,8 @@ impl Worker for ObserveWorker {
     }
 
     fn end_turn(&mut self) {
-        // A retained instance occupies a pool slot that other replicas may be waiting for.
+        // Drop the instance that was kept for further queries, because it occupies a pool slot that other
+        // replicas may be waiting for.
         if let Some(driver) = &mut self.driver {
             driver.end_sharing();
         }

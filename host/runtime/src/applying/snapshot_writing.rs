@@ -66,7 +66,7 @@ pub(super) fn measure_state(workers: &Arc<Workers>, shared: &Arc<ReplicaShared>,
 }
 
 /// Flushes a state to disk, and reports the outcome to the applier. Runs on tokio's blocking pool, because on
-/// the write pool it would wait behind long scans.
+/// the snapshot-writing pool it would wait behind long scans.
 pub(super) fn sync_state(runtime: &Handle, shared: &Arc<ReplicaShared>, sync: StateSync) {
     let shared = shared.clone();
     drop(spawn_blocking_on(runtime, move || {
@@ -113,8 +113,9 @@ fn throttle_callback(workers: &Workers, shared: &ReplicaShared) -> impl FnMut(u6
     }
 }
 
-/// Writes a snapshot, and flushes the live state up to at least the snapshot's index. The log is compacted
-/// after a snapshot, so state changes lost in a power failure could not be applied again.
+/// Writes a snapshot, and flushes the live state up to at least the snapshot's index. The flush is needed
+/// because the log is compacted after a snapshot, so state changes lost in a power failure could not be
+/// applied again.
 pub(crate) fn write_durably(
     snapshot: StoreSnapshot,
     state: &GroupState,

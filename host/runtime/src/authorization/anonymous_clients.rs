@@ -24,7 +24,7 @@ pub struct AnonymousClient {
 
 #[derive(Default)]
 struct ClientList {
-    /// When listing was enabled, in milliseconds since the Unix epoch.
+    /// When the recording of clients without a token was enabled, in milliseconds since the Unix epoch.
     since_ms: Option<u64>,
     clients: BTreeMap<IpAddr, AnonymousClient>,
 }
@@ -38,7 +38,7 @@ impl AnonymousClients {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Enables or disables listing. Disabling it clears the list.
+    /// Enables or disables the recording of clients without a token. Disabling it clears the list.
     pub(super) fn set_enabled(&self, is_enabled: bool, now_ms: u64) {
         let mut list = self.lock();
         if is_enabled != list.since_ms.is_some() {
@@ -65,7 +65,7 @@ impl AnonymousClients {
         (client.action, client.last_seen_ms, client.calls) = (action, now_ms, client.calls + calls);
     }
 
-    /// Returns when listing was enabled, and the clients, least recently seen first.
+    /// Returns when recording was enabled, and the recorded clients, least recently seen first.
     pub(super) fn list(&self) -> (Option<u64>, Vec<AnonymousClient>) {
         let list = self.lock();
         let mut clients: Vec<AnonymousClient> = list.clients.values().cloned().collect();

@@ -12,8 +12,8 @@ use tokio_util::sync::CancellationToken;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Authorizer {
-    /// Confirms the local copy of the catalog, and persists the cluster's authentication mode, until the node
-    /// stops.
+    /// Keeps confirming with a quorum that the local copy of the catalog is current, and persists the
+    /// cluster's authentication mode, until the node stops.
     pub(crate) async fn run_refresh(self: Arc<Self>, stopping: CancellationToken) {
         let refresh = async {
             let mut has_logged = false;
@@ -30,7 +30,8 @@ impl Authorizer {
         stopping.run_until_cancelled(refresh).await;
     }
 
-    /// Records in the catalog that this node has persisted the fact that tokens may become required.
+    /// Records in the catalog that this node has stored on its disk that the cluster may start to require
+    /// tokens.
     async fn acknowledge_security(&self) {
         let (state, node) = (self.state(), self.cluster.node());
         let should_acknowledge = self.persisted_security().is_some_and(|persisted| persisted.version > 0)
@@ -39,7 +40,7 @@ impl Authorizer {
             && !state.access().is_security_persisted_by(node);
         if should_acknowledge {
             let change = Change::Access(AccessChange::RecordSecurityPersisted { node });
-            // A failure, such as a missing quorum, is retried in the next round.
+            // A failure, such as a missing quorum, is retried in the next iteration of the refresh loop.
             let _ = self.catalog.change(change, Deadline::after(CONFIRM_TIMEOUT)).await;
         }
     }

@@ -160,9 +160,9 @@ impl Authorizer {
             return Ok(());
         }
         if never_required_tokens {
-            // The cluster may have begun to require tokens while this node was down. Without a quorum the
-            // node continues as before, which is safe because tokens are required only after every node has
-            // acknowledged that they may be.
+            // The cluster may have begun to require tokens while this node was down. Without a quorum, the
+            // node keeps its stored mode. That is safe because the cluster starts to require tokens only
+            // after every node has acknowledged that this may happen.
             return self.freshness.wait_for_first_attempt(deadline).await;
         }
         self.freshness.confirm(deadline).await
@@ -273,7 +273,8 @@ impl Authorizer {
             let refreshed = match caller.principal {
                 Principal::Token(_) => self.freshness.refresh(Deadline::after(CONFIRM_TIMEOUT)).await,
                 Principal::Anonymous => {
-                    // Keep the client listed, because requiring tokens would cut off its stream too.
+                    // Keep the client on the list of clients without a token, because requiring tokens would
+                    // cut off its stream too.
                     self.record_anonymous_call(caller.address, action, 0);
                     Ok(())
                 }

@@ -33,7 +33,8 @@ impl Catalog {
         deadline: Deadline,
     ) -> Result<CatalogReply, RequestError> {
         self.requests.router.wait_for_membership(deadline).await?;
-        // Older nodes cannot parse the name of a range or a detached group, and would reach a different outcome.
+        // Older nodes cannot parse the name of a key range or of a detached group (one that is deleted but
+        // retained, or still being imported), and would apply the change with a different outcome.
         let is_detached = self
             .cluster
             .catalog_state()
@@ -47,7 +48,7 @@ impl Catalog {
         }
         let command = self.command_for(change).encode();
         let mut hinted_leader = None;
-        // Connected peers include the replacements of configured nodes.
+        // Try the connected peers too, because nodes in the configuration may have been replaced by others.
         let connected = || self.cluster.reachable().into_iter().filter(|node| *node != self.cluster.node());
         let known_peers = || self.cluster.configured_nodes().into_iter().chain(connected());
         let mut fallback_nodes = std::iter::repeat_with(known_peers).flatten();

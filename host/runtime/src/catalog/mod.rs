@@ -85,7 +85,8 @@ impl Catalog {
         }
         self.requests.barrier(GroupId::CATALOG, deadline).await?;
         let state = self.cluster.catalog_state();
-        // The caller was authorized by an older state. Its tenant may have been deleted and re-created since.
+        // Check the caller again: it was authorized against an older catalog state, and its tenant may have
+        // been deleted and re-created since.
         if let Some(caller @ Caller { principal: Principal::Token(_), .. }) = current_caller() {
             state.grant(&caller, &AuthContext::default())?;
         }
@@ -104,12 +105,12 @@ impl Catalog {
         }
     }
 
-    /// Returns the view of a group, including its leader as far as this node knows.
+    /// Returns a group's catalog record with its status, including its leader as far as this node knows.
     pub(crate) fn group_view(&self, group: &Group) -> GroupView {
         self.build_group_view(group, &self.cluster.reachable())
     }
 
-    /// Returns the views of several groups.
+    /// Returns the catalog record and status of each of several groups.
     pub(crate) fn group_views<'a>(&self, groups: impl Iterator<Item = &'a Group>) -> Vec<GroupView> {
         // Computed once, because it locks every connection (lane) to the other nodes.
         let reachable = self.cluster.reachable();

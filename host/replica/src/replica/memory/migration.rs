@@ -18,8 +18,8 @@ use crate::{
 impl MemoryMachine {
     /// Carries the state over to the plugin of `next`. The old plugin saves the state, and the new plugin
     /// loads it. If the state version changes, the new plugin instead migrates the state and saves it again,
-    /// so that the snapshot on disk is in its own format. `point` is that of the entry from which the new
-    /// plugin runs.
+    /// so that the snapshot on disk is in its own format. `point` belongs to the entry at which the new
+    /// plugin takes effect.
     pub(in crate::replica) fn migrate(
         &mut self,
         start: &ReplicaStart,
@@ -38,8 +38,8 @@ impl MemoryMachine {
                 self.load_if_saved(saved, next, point)?
             }
             StateMigration::Reconfigure => {
-                // Saving under the new limits proves that they allow checkpoints, and rescues a state that has outgrown
-                // the old ones.
+                // Saving under the new limits proves that they allow checkpoints, and also works for a state
+                // that is too large to save under the old limits.
                 instance.set_limits(&next.limits);
                 let saved = save(next, instance, point)?;
                 self.load_if_saved(saved, next, point)?
@@ -50,8 +50,8 @@ impl MemoryMachine {
             }
         };
         if migrated.is_err() {
-            // Saving may have changed the instance, and the snapshot does not belong to the old plugin, which
-            // keeps running.
+            // The old plugin keeps running. Drop its instance, which saving may have changed, and discard the
+            // snapshot, which was written for the failed change.
             self.instance = None;
             discard(start, point.index)?;
         }
@@ -114,8 +114,8 @@ fn save_migrated(
     instance: ApplyInstance,
     point: &AppliedPoint,
 ) -> Result<Result<SnapshotInfo, CallFailure>, ReplicaFault> {
-    // This intermediate snapshot names the old plugin, while its point names the new one. After a crash, the
-    // mismatch marks the migration as incomplete.
+    // This intermediate snapshot's header names the old plugin, while the `AppliedPoint` in it names the new
+    // one. After a crash, the mismatch marks the migration as incomplete.
     if let Err(failure) = save(start, instance, point)? {
         return Ok(Err(failure));
     }

@@ -41,8 +41,8 @@ struct Table {
     session_count: u64,
     /// The total size of the cached replies of all sessions.
     reply_bytes: u64,
-    /// A lower bound on the earliest expiry time of any session. It is recomputed only during expiry, so
-    /// replicas may differ in it.
+    /// A lower bound on the earliest expiry time of any session. It is recomputed only when expired sessions
+    /// are removed, so its value may differ between replicas.
     earliest_expiry_ms: u64,
 }
 
@@ -156,7 +156,8 @@ impl Sessions {
         Self { opened, table: None }
     }
 
-    /// Returns only the part that an encoded applied point contains: the counter, without the sessions.
+    /// Returns a copy with only the count of opened sessions, and not the sessions themselves. This is the
+    /// part that is encoded in an `AppliedPoint`.
     #[must_use]
     pub fn without_rows(&self) -> Self {
         Self::empty(self.opened)
@@ -274,8 +275,8 @@ impl Sessions {
         rows: &mut TableRows,
     ) -> SessionDecision {
         let Ticket { session: id, sequence, answered_below } = *ticket;
-        // A client cannot have received the reply to the command that it is sending, so cap its
-        // acknowledgment.
+        // A client cannot have received the reply to the command that it is sending, so accept its
+        // acknowledgment only for earlier sequence numbers.
         if !self.touch(id, answered_below.min(sequence), time_ms, rows) {
             return SessionDecision::Refused(SessionRefusal::Unknown { session: id });
         }

@@ -42,7 +42,9 @@ pub(crate) enum CachedOutcome {
     Reply(Bytes),
     Rejection(Bytes),
     Trapped(TrapKind),
-    /// The client may have sent the command to another range since, so this range must never apply it.
+    /// The command was refused because this key range does not serve its routing key. The refusal is cached
+    /// because the client may have sent the command to another range since, so this range must never apply
+    /// it.
     WrongRange,
 }
 
@@ -98,7 +100,8 @@ impl CachedReply {
         Some(Self { position, fingerprint, outcome, owner: None })
     }
 
-    /// Restricts the outcome to a caller. The role is left out, so that a retry survives a change of role.
+    /// Makes the cached outcome available only to `owner`. The caller's role is not recorded, so that a retry
+    /// still succeeds after the role has changed.
     pub(crate) fn owned_by(self, owner: Option<&Caller>) -> Self {
         Self { owner: owner.map(Caller::to_string), ..self }
     }
