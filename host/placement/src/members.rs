@@ -21,7 +21,7 @@ pub struct MemberFacts {
     pub is_caught_up: bool,
     /// Whether the member's state machine is too far behind the leader's to serve requests.
     pub is_apply_lagging: bool,
-    /// Whether the member is eligible to lead: its priority is not 0.
+    /// Whether the member is eligible to lead: its leader election priority is not 0.
     pub may_lead: bool,
 }
 

@@ -1,12 +1,13 @@
-//! Decides when a checkpoint, a snapshot or a sync of the state is due.
+//! Decides when a checkpoint, a snapshot or a flush of the state to disk is due.
 
 use crate::CommittedEntry;
 use quorate_proto::entry::EntryBody;
 
-/// Retained events and idempotency keys scale `entries_max` and `commands_max` by their size divided by this
-/// value, because every snapshot rewrites them.
+/// `entries_max` and `commands_max` are multiplied by the size of the retained events and idempotency keys
+/// divided by this value, because every snapshot rewrites that data.
 const RETAINED_BYTES_PER_SCALE_STEP: u64 = 2 << 20;
-/// A resharding that has moved no slice for this long no longer defers snapshots.
+/// Snapshots are deferred during a resharding (a split or merge of key ranges), unless it has moved no data
+/// for this long.
 const RESHARDING_IDLE_MS: u64 = 10_000;
 
 /// Decides when a leader proposes a checkpoint (memory machine) or a node takes a snapshot (store machine):
@@ -62,11 +63,13 @@ pub(crate) struct LogGrowth {
     /// The part of `entries` (and below, of `bytes`) whose changes have been synced to disk.
     pub(crate) synced_entries: u64,
     pub(crate) synced_bytes: u64,
-    /// The total size of the slices that were adopted in a resharding.
+    /// The total size of the data (slices) received from other key ranges in a split or merge.
     pub(crate) adopted_bytes: u64,
-    /// Whether a resharding has ended, which outdates the state's known size.
+    /// Whether a split or merge of key ranges has ended, so that the last known size of the state is
+    /// outdated.
     pub(crate) is_resized: bool,
-    /// The log time at which a slice was last released or adopted, or `None` if no resharding is in progress.
+    /// The log time at which data was last moved to or from another key range, or `None` if no split or merge
+    /// is in progress.
     pub(crate) last_slice_ms: Option<u64>,
 }
 
@@ -124,8 +127,8 @@ impl CheckpointPolicy {
         u64::try_from(scale).unwrap_or(u64::MAX).clamp(1, self.scale_max.max(1))
     }
 
-    /// Returns whether a sync of the state is due. Its cost does not depend on the state's size, so the
-    /// thresholds are not scaled.
+    /// Returns whether the state is due to be flushed to disk. The cost of that does not depend on the
+    /// state's size, so the thresholds are not scaled.
     pub(crate) fn is_sync_due(&self, growth: &LogGrowth) -> bool {
         let entries = growth.entries.saturating_sub(growth.synced_entries);
         let bytes = growth.bytes.saturating_sub(growth.synced_bytes);

@@ -56,8 +56,8 @@ impl EntryDigest {
 
     pub(crate) fn add_call(&mut self, ordinal: u32, call: &Call, execution: ExecutionVersion) {
         match &call.outcome {
-            // The engine decides which of several causes of a trap it reports, so the kind is not hashed.
-            // Only `EntryFull` is the replica's own decision.
+            // If a trap has several causes, the WebAssembly engine chooses which to report, so the trap's
+            // kind is not hashed. The exception is `EntryFull`, which the replica itself determines.
             Outcome::Trapped(trap) if !execution.depends_on_engine() && trap.kind != TrapKind::EntryFull => {
                 self.0.update(&ordinal.to_le_bytes());
                 self.0.update(&[tag::ANY_TRAP]);
@@ -86,8 +86,9 @@ impl EntryDigest {
     pub(crate) fn add_rows(&mut self, rows: &TableRows, execution: ExecutionVersion) {
         for (key, value) in rows.iter() {
             match value {
-                // Hash only the key. The slice's data is large, may contain engine-dependent trap kinds, and
-                // is covered by the digests of its release and adoption.
+                // Hash only the key. The value, a slice of state that is moving between key ranges, is large
+                // and may contain engine-dependent trap kinds. It is already hashed when the source range
+                // releases it and when the target adopts it.
                 Some(_) if TableRows::is_slice(key) => add_bytes(&mut self.0, tag::SLICE_ROW, key),
                 // Hash only the key, because the row may contain an engine-dependent trap kind. The rest of
                 // the row follows from the log and the call's outcome.
@@ -115,8 +116,8 @@ impl EntryDigest {
         add_bytes(&mut self.0, tag::ORDER, encoded);
     }
 
-    /// Adds the state of a range after a control entry, except for the failure messages, which depend on the
-    /// engine.
+    /// Hashes a key range's bounds and resharding progress after a control entry. Failure messages are left
+    /// out, because they depend on the WebAssembly engine.
     pub(crate) fn add_range(&mut self, range: &RangeState) {
         add_bytes(&mut self.0, tag::RANGE, &range.bounds.start);
         add_bytes(&mut self.0, tag::RANGE, range.bounds.end.as_deref().unwrap_or_default());
@@ -129,7 +130,8 @@ impl EntryDigest {
         }
     }
 
-    /// Adds the state that a plugin released. A checksum detects a divergence at a fraction of the hash's cost.
+    /// Adds the state that a plugin gave up for another key range. Only its checksum is hashed, which detects
+    /// a divergence far more cheaply than hashing all of it.
     pub(crate) fn add_released(&mut self, state: &[u8]) {
         add_bytes(&mut self.0, tag::RELEASED, &crc32c::crc32c(state).to_le_bytes());
     }

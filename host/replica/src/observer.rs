@@ -24,18 +24,20 @@ pub struct ReadPoint {
     pub(crate) start: Arc<ReplicaStart>,
     pub(crate) applied: Arc<AppliedPoint>,
     pub(crate) view: Arc<dyn StoreView>,
-    /// For a memory machine, the base and the skipped calls from which an observer reproduces this state.
+    /// For a memory machine, what is needed to reproduce this state on another instance: the snapshot to
+    /// start from, and the calls that the replay must skip.
     pub(crate) memory: Option<MemoryPoint>,
 }
 
 impl ReadPoint {
-    /// Returns the replica's applied point in this view.
+    /// Returns the replica's applied index and other metadata, as of this view.
     #[must_use]
     pub fn applied(&self) -> &AppliedPoint {
         &self.applied
     }
 
-    /// Returns the generation of the range's bounds, or `None` if the group is not sharded.
+    /// Returns the version number of the key range's bounds, which increases whenever they change, or `None`
+    /// if the group is not sharded.
     fn generation(&self) -> Option<u64> {
         self.applied.range.as_ref().map(|range| range.generation)
     }
@@ -55,14 +57,14 @@ pub struct Observer {
 
 /// A store machine's instance, reused while more queries are waiting.
 struct SharedInstance {
-    /// The parameters that the instance was started with. After an upgrade they differ from the read point's,
-    /// and the instance is not reused.
+    /// The parameters that the instance was started with. After a plugin upgrade they differ from those of
+    /// new queries, and the instance is not reused.
     start: Arc<ReplicaStart>,
     instance: Box<dyn Instance>,
     /// The number of queries that the instance has answered.
     query_count: u32,
-    /// The generation of the range's bounds when the instance was started. A plugin may cache the bounds for
-    /// the life of the instance.
+    /// The version number of the key range's bounds when the instance was started. A plugin may cache the
+    /// bounds for the life of the instance.
     generation: Option<u64>,
 }
 
@@ -79,14 +81,15 @@ impl SharedInstance {
     }
 }
 
-/// A memory machine's observer instance, with its position in the log.
+/// The instance that runs a memory machine's queries and callbacks, with the log position up to which it has
+/// replayed.
 struct ObserverInstance {
     plugin: PluginDigest,
     instance: Box<dyn Instance>,
     position: Position,
-    /// The timers that are pending at that position.
+    /// The timers that are pending at the instance's log position.
     timers: PendingTimers,
-    /// The generation of the range's bounds at that position.
+    /// The version number of the key range's bounds at the instance's log position.
     generation: Option<u64>,
 }
 
@@ -101,8 +104,8 @@ impl Observer {
         self.end_sharing();
     }
 
-    /// Drops the instance that [`Observer::query_sharing`] retained. Call it when no further query is
-    /// waiting, or when other groups may need its capacity before the next query runs.
+    /// Drops the instance that [`Observer::query_sharing`] kept for reuse. Call it when no further query is
+    /// waiting, or when other groups may need the instance's slot before the next query runs.
     pub fn end_sharing(&mut self) {
         self.shared = None;
     }
@@ -139,10 +142,11 @@ impl Observer {
     }
 
     /// Answers one query of a batch. Creating and dropping a store machine's instance costs more than most
-    /// queries, so the instance is reused until [`Observer::end_sharing`]. Each query still sees its own read
-    /// point.
+    /// queries, so the instance is reused until [`Observer::end_sharing`]. Each query still reads the state
+    /// of its own `ReadPoint`.
     ///
-    /// A range checks `route` against the bounds of the state that the query reads.
+    /// In a sharded group, `route` is checked against the key range's bounds in the state that the query
+    /// reads.
     pub fn query_sharing(
         &mut self,
         at: &ReadPoint,
@@ -158,8 +162,8 @@ impl Observer {
         if let Some(refusal) = RangeGate::refuse_query(&at.applied, route) {
             return Ok(Call::from_outcome(Outcome::Range(refusal)));
         }
-        // An instance that is ahead of the read point may already have released the routing key to another
-        // range.
+        // An instance that has replayed past the requested state may already have handed the query's routing
+        // key over to another key range.
         if self.retained.as_ref().is_some_and(|retained| retained.generation > at.generation()) {
             return Err(ReplicaFault::StaleReadPoint { index: at.applied.index });
         }
@@ -250,7 +254,7 @@ impl Observer {
         Ok(value)
     }
 
-    /// Returns an instance that is at or past the applied point.
+    /// Returns an instance that has replayed the log at least up to the requested applied index.
     fn catch_up(
         &mut self,
         applied: &AppliedPoint,
@@ -273,8 +277,8 @@ impl Observer {
         applied: &AppliedPoint,
         memory: &MemoryPoint,
     ) -> Result<ObserverInstance, ReplicaFault> {
-        // An instance from before the base is unusable: the log up to the base may be compacted, and its
-        // skipped calls are no longer recorded.
+        // An instance that is older than the base snapshot cannot catch up: the log before that snapshot may
+        // be compacted, and the calls to skip in it are no longer recorded.
         let plugin = self.start.plugin_digest;
         let previous = self.retained.take();
         let previous = previous
@@ -284,10 +288,11 @@ impl Observer {
         {
             return Ok(retained);
         }
-        // Earlier queries may have used up the old instance's memory, so start a fresh instance from the
-        // base.
+        // Earlier queries may have used up the old instance's memory, so start a fresh instance from the base
+        // snapshot.
         let base = &memory.base;
-        // The apply instance has loaded the same base, and has already logged these lines.
+        // Discard the lines that the plugin logs while loading. The instance that applies commands has loaded
+        // the same snapshot, and has already logged them.
         let silent = ReplicaStart { log_sink: Arc::new(NoLogSink), ..ReplicaStart::clone(&self.start) };
         let loaded = execution::load_base(&silent, base)?;
         let instance = loaded.map_err(|failure| ReplicaFault::Snapshot { index: base.index, failure })?;

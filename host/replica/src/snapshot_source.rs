@@ -13,7 +13,7 @@ pub(crate) fn open_snapshot(start: &ReplicaStart, index: u64) -> Result<OpenedSn
     check_header(start, index, start.snapshots.open(index))
 }
 
-/// Like [`open_snapshot`], for a caller that needs only the plugin's state.
+/// Like [`open_snapshot`], for a caller that needs only the plugin's state, and not the host's tables.
 pub(crate) fn open_state(start: &ReplicaStart, index: u64) -> Result<OpenedSnapshot, ReplicaFault> {
     check_header(start, index, start.snapshots.open_state(index))
 }

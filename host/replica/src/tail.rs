@@ -38,7 +38,7 @@ struct TailEntry {
     /// frozen or the entry's output limit was reached.
     #[prost(uint32, optional, tag = "4")]
     end_ordinal: Option<u32>,
-    /// The effect of a `RangeOrder` entry. Written since cluster level 16.
+    /// The effect of a resharding entry (`RangeOrder`). Written since protocol level 16.
     #[prost(message, optional, tag = "5")]
     range_change: Option<TailRangeChange>,
 }
@@ -52,11 +52,13 @@ struct TailRangeChange {
     /// Absent if the plugin was not called.
     #[prost(bytes = "bytes", optional, tag = "3")]
     reply: Option<Bytes>,
-    /// The requested size of a release. Absent for an adoption.
+    /// How many bytes of state the plugin was asked to release to another key range. Absent if the plugin
+    /// adopted state instead.
     #[prost(uint32, optional, tag = "4")]
     release_bytes: Option<u32>,
-    /// The length of the call's input: the floor of a release (the lowest position that may be released), or
-    /// the adopted state. The input is stored after the message, because it can exceed `ENTRY_BYTES_MAX`.
+    /// The length of the call's input: the lowest key position that may be released to another range, or the
+    /// state that is adopted from one. The input is stored after the message, because it can exceed
+    /// `ENTRY_BYTES_MAX`.
     #[prost(uint64, tag = "5")]
     input_bytes: u64,
 }
@@ -107,8 +109,8 @@ pub(crate) fn write(
     Ok(())
 }
 
-/// Brings a fresh instance to the snapshot's index, by loading the plugin's saved state and replaying the
-/// tail.
+/// Brings a fresh instance to the snapshot's index, by loading the plugin's saved state and replaying the log
+/// entries that follow it in the snapshot.
 pub(crate) fn load(
     start: &ReplicaStart,
     mut instance: ApplyInstance,

@@ -6,18 +6,19 @@ use std::{collections::BTreeMap, time::Duration};
 use tokio::sync::mpsc;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-/// The capacity of the attestation queue. Excess attestations are dropped, and the next digest comparison
-/// detects the same divergence.
+/// The capacity of the queue of attestations (reports of state digests). Excess ones are dropped, and the
+/// next digest comparison detects the same divergence.
 pub(crate) const ATTESTATIONS_QUEUED_MAX: usize = 4_096;
-/// How long attestations are batched before they are sent.
+/// How long attestations (reports of state digests) are collected into a batch before they are sent.
 const BATCH_DELAY: Duration = Duration::from_millis(50);
 /// The timeout for sending one batch to a peer.
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The channel on which apply workers queue attestations, each with its destination node.
+/// The channel on which apply workers queue attestations (reports of state digests), each with its
+/// destination node.
 pub(crate) type AttestationSender = mpsc::Sender<(NodeId, Attestation)>;
 
-/// Sends queued attestations until the node stops.
+/// Sends the queued attestations (reports of state digests) to the groups' leaders, until the node stops.
 pub(crate) async fn send_attestations(
     peers: PeersHandle,
     tasks: TaskTracker,

@@ -10,7 +10,8 @@ const QUOTED_BYTES_MAX: usize = 60;
 /// The conditions under which a plugin behaved differently than in the undisturbed reference run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Conditions {
-    /// Between entries, the replica was restarted, queried, sent lifecycle events and moved in memory.
+    /// Between entries, the replica was restarted, queried and sent lifecycle events, and its instances were
+    /// placed at different memory addresses.
     Disturbed,
     /// The replica started from another replica's snapshot.
     FromSnapshot,

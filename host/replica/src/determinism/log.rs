@@ -24,8 +24,8 @@ const FIRST_INDEX: u64 = 2;
 pub(super) struct Entry {
     pub(super) index: u64,
     pub(super) body: EntryBody,
-    /// The offset of the entry's first command among all commands. For an entry without commands, that of the
-    /// last command before it.
+    /// The offset of the entry's first command in the list of all commands. For an entry without commands,
+    /// the offset of the last command before it.
     pub(super) command_offset: usize,
 }
 
@@ -38,8 +38,8 @@ pub(super) enum Packing {
     Equal(usize),
 }
 
-/// Builds a log of the commands. `next` is a plugin to activate after the entry that reaches the middle
-/// command.
+/// Builds a log of the commands. If `next` is given, an upgrade to that plugin follows the entry that reaches
+/// the midpoint of the commands.
 pub(super) fn log(commands: &[Bytes], packing: Packing, mut next: Option<PluginDigest>) -> Vec<Entry> {
     let middle = commands.len() / 2;
     let mut entries = Vec::new();

@@ -32,8 +32,8 @@ pub(crate) trait EntryMachine {
     }
 }
 
-/// Executes an entry for the first time, applying session deduplication, the freeze policy and the limit on
-/// an entry's output.
+/// Executes an entry for the first time, as opposed to replaying it. Deduplicates session commands, freezes
+/// the group after too many traps, and limits the entry's output.
 pub(crate) struct EntryExecutor<'a, M> {
     start: &'a ReplicaStart,
     machine: &'a mut M,
@@ -45,8 +45,8 @@ pub(crate) struct EntryExecutor<'a, M> {
 }
 
 impl<'a, M: EntryMachine> EntryExecutor<'a, M> {
-    /// Executes an entry's tasks and updates `point`, the entry's applied point. Returns the results in
-    /// order.
+    /// Executes an entry's tasks and updates `point`, the replica's metadata as of this entry. Returns the
+    /// results in order.
     pub(crate) fn run(
         start: &'a ReplicaStart,
         tasks: &EntryTasks,
@@ -61,8 +61,8 @@ impl<'a, M: EntryMachine> EntryExecutor<'a, M> {
         Ok(executor.calls)
     }
 
-    /// Returns the result for all remaining commands if the group is frozen or the entry's output limit is
-    /// reached.
+    /// Returns the result that all remaining commands get, if the group is frozen after too many traps or the
+    /// entry's output limit is reached.
     fn refusal(&self) -> Option<Call> {
         if self.poison.is_frozen() {
             Some(Call::from_outcome(Outcome::Frozen))
@@ -74,8 +74,8 @@ impl<'a, M: EntryMachine> EntryExecutor<'a, M> {
 
 impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
     fn admit(&mut self, task: &Task, position: Position) -> Admission {
-        // The host's tables are checked first, so that a cached result is returned even if the group is now
-        // frozen.
+        // The host's tables, such as sessions, are checked first, so that a duplicate gets its cached result
+        // even if the group now refuses new commands.
         if let Some(result) = self.entry_tables.answer(self.tables, &self.start.limits, task, position) {
             // Host tasks need not be recorded as skipped, because a replay always skips them.
             if !matches!(task, Task::Host(_)) {
@@ -115,7 +115,7 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
             }
             None => self.machine.call(task, position, timers, self.entry_tables.may_emit())?,
         };
-        // The position that the client receives must be the one that its session caches.
+        // The client must receive the same log position for the command as its session caches for retries.
         assert_eq!(
             u32::try_from(self.calls.len()),
             Ok(position.ordinal),

@@ -31,7 +31,7 @@ pub(crate) struct ReplayBase {
 }
 
 impl ReplayBase {
-    /// Returns the base for the snapshot at `point`.
+    /// Returns a `ReplayBase` that starts the replay from the snapshot at `point`.
     pub(crate) fn from_snapshot(point: &AppliedPoint) -> Self {
         Self {
             index: point.index,
@@ -42,7 +42,7 @@ impl ReplayBase {
     }
 }
 
-/// Starts a fresh instance and loads the base into it.
+/// Starts a fresh instance, and loads the snapshot of `base` into it, if there is one.
 pub(crate) fn load_base(
     start: &ReplicaStart,
     base: &ReplayBase,
@@ -123,8 +123,8 @@ impl Replay<'_> {
         Ok(if entry_replay.has_trapped { Err(UnexpectedTrap) } else { Ok(()) })
     }
 
-    /// Replays a `RangeOrder`. A call that fails, or that returns a different border than it did originally,
-    /// counts as a trap.
+    /// Replays a resharding entry (`RangeOrder`). A plugin call that fails, or that returns a different
+    /// boundary between the key ranges than it did originally, counts as a trap.
     fn replay_range_change(
         &mut self,
         entry: &CommittedEntry,
@@ -176,7 +176,8 @@ impl Execution for EntryReplay<'_> {
         timers: &mut PendingTimers,
     ) -> Result<(), ReplicaFault> {
         if matches!(task, Task::Host(_)) || self.skipped.contains(position) {
-            // A timer is skipped only because it trapped, and later entries must find its retry.
+            // A skipped timer always trapped when it first fired. Schedule its retry again, because later
+            // entries depend on it.
             task.finish(self.start, timers, position.time_ms, true);
             return Ok(());
         }
@@ -203,7 +204,8 @@ pub(crate) fn rebuild(
     last: u64,
 ) -> Result<ApplyInstance, ReplicaFault> {
     let diverged = || ReplicaFault::Diverged { base: base.index, index: last };
-    // This base has been loaded successfully before, so a failure now is a divergence.
+    // This base state has been loaded successfully before, so a failure now means that the replica has
+    // diverged.
     let mut instance = load_base(start, base)?.map_err(|_| diverged())?;
     let mut actual = ReplayDigest::default();
     let mut replay = Replay {

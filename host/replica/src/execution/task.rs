@@ -18,7 +18,7 @@ pub(crate) enum Task<'a> {
     SessionCommand(&'a Ticket, &'a Bytes, Option<&'a Caller>, &'a Routing),
     /// A client's command with an idempotency key.
     Keyed(&'a KeyedCommand),
-    /// An operation on a session or a consumer, which never reaches the plugin.
+    /// An operation on a session or on an event consumer. The host handles it without calling the plugin.
     Host(&'a Command),
     /// The firing of the timer with this ID, unless an earlier call in the same entry cancels or reschedules
     /// it.
@@ -88,7 +88,8 @@ impl<'a> Task<'a> {
         }
     }
 
-    /// Returns the routing of a command for the plugin, or `None` for any other task.
+    /// If the task is a command for the plugin, returns its `Routing`, which determines the key range that
+    /// may apply it. Returns `None` for any other task.
     pub(super) fn routing(&self) -> Option<&'a Routing> {
         match *self {
             Self::Command(.., routing) | Self::SessionCommand(.., routing) => Some(routing),

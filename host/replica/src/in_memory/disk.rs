@@ -11,7 +11,8 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-/// A set of compiled plugins, keyed by digest and execution version. Clones share the set.
+/// A set of compiled plugins, keyed by file digest and by the version of the execution rules that they were
+/// compiled for. Clones share the set.
 #[derive(Clone, Default)]
 pub struct CompiledPlugins(Arc<Mutex<BTreeMap<CodeId, Arc<dyn Plugin>>>>);
 

@@ -24,13 +24,15 @@ pub struct MemoryStore {
 #[derive(Clone, Debug, Default)]
 struct State {
     pairs: Arc<Pairs>,
-    /// The applied point without the rows of the host's tables, which are in `table_rows`.
+    /// The replica's metadata as of the last commit, without the rows of the host's tables (such as
+    /// sessions), which are in `table_rows`.
     applied: Option<AppliedPoint>,
     table_rows: Arc<Pairs>,
     size: Option<StateSize>,
 }
 
-/// Returns the point as it is stored: without the rows of the host's tables.
+/// Returns `point` in the form in which it is stored: without the rows of the host's tables, such as
+/// sessions.
 fn without_table_rows(point: &AppliedPoint) -> AppliedPoint {
     AppliedPoint { tables: point.tables.without_rows(), ..point.clone() }
 }

@@ -6,7 +6,7 @@ use crate::ports::{HostFault, SCAN_BYTES_MAX, ScanRange, StoreGrowth};
 use bytes::Bytes;
 
 /// The maximum number of pairs counted for each range that a command deletes. Further pairs are deleted too,
-/// but not credited.
+/// but do not count as freed space.
 const REMOVED_PAIRS_MAX: usize = 1_000;
 
 fn to_i64_saturating(bytes: u64) -> i64 {

@@ -26,8 +26,8 @@ pub struct ActivationRecord {
     pub index: u64,
     /// The log time of the control entry, in milliseconds since the Unix epoch.
     pub time_ms: u64,
-    /// Why the activation failed and left the group unchanged, or `None` if it succeeded. The text is stored
-    /// in the applied point, so rewording it changes replicated bytes.
+    /// Why the upgrade or reconfiguration failed and left the group unchanged, or `None` if it succeeded. The
+    /// text is part of the replicated state, so rewording a message changes that state's bytes.
     pub failure: Option<String>,
 }
 

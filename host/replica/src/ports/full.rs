@@ -3,22 +3,23 @@
 /// The bytes by which a command may grow the store for each pair that it writes: enough to add a timestamp, a
 /// number or a name to an existing value.
 const GROWTH_PER_PAIR_MAX: i64 = 64;
-/// The reserve for all such growth is `1 / RESERVE_DIVISOR` of the state's size, but at least
-/// `RESERVE_BYTES_MIN`.
+/// Once a group's tenant is at its quota, small updates may still grow the state by a reserve:
+/// `1 / RESERVE_DIVISOR` of its size, but at least `RESERVE_BYTES_MIN`.
 const RESERVE_DIVISOR: i64 = 4;
 const RESERVE_BYTES_MIN: i64 = 1 << 20;
 
-/// The state of a full group, which accepts only commands that do not grow it. Like all of [`AppliedPoint`],
-/// it is replicated.
+/// The state of a full group: one whose tenant has reached its quota, and which accepts only commands that do
+/// not grow it. Like all of [`AppliedPoint`], it is replicated.
 ///
-/// Draining a queue takes commands that first record who has claimed a message. Small updates that add no
-/// pairs are therefore accepted too, until a reserve is used up.
+/// Freeing space can require small writes first: to drain a queue, a command records who has claimed a
+/// message. Small updates that add no pairs are therefore accepted too, until a reserve is used up.
 ///
 /// [`AppliedPoint`]: super::AppliedPoint
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuotaFull {
-    /// The size of the state when the group became full, as the leader measured it. For a memory machine, the
-    /// size of its linear memory before the first call since then, and 0 until that call.
+    /// The size of the state when the tenant reached its quota, as the leader measured it. For a memory
+    /// machine, this is 0 until the next call, and is then set to the size of the linear memory before that
+    /// call.
     pub bytes: u64,
     /// An upper bound on the state's growth since the group became full, in bytes. Negative if it has shrunk.
     pub growth_bytes: i64,
@@ -42,8 +43,8 @@ impl QuotaFull {
         Self { bytes, growth_bytes: 0 }
     }
 
-    /// Returns whether the reserve is used up. Commands then cannot grow the state at all, and timers stay
-    /// pending.
+    /// Returns whether the reserve for growth beyond the quota is used up. Commands then cannot grow the
+    /// state at all, and timers stay pending.
     #[must_use]
     pub fn is_exhausted(&self) -> bool {
         let reserve = i64::try_from(self.bytes).unwrap_or(i64::MAX) / RESERVE_DIVISOR;
@@ -67,7 +68,7 @@ impl QuotaFull {
     /// bytes.
     ///
     /// The host cannot see inside the heap, so a command may use any memory that the machine has, or had when
-    /// the group became full. Timers may also use the reserve.
+    /// the tenant reached its quota. Timers may also use the reserve for growth beyond the quota.
     pub(crate) fn admit_memory(&mut self, before: u64, after: u64, is_timer: bool) -> bool {
         if self.bytes == 0 {
             self.bytes = before;

@@ -16,7 +16,8 @@ pub trait Plugin: Send + Sync {
     /// Returns whether the plugin keeps its state in the store or in its own memory.
     fn kind(&self) -> MachineKind;
 
-    /// Returns the execution version that this code implements.
+    /// Returns the version of the deterministic execution rules, such as fuel costs, that this code
+    /// implements.
     fn execution(&self) -> ExecutionVersion {
         ExecutionVersion::V1
     }
@@ -29,8 +30,8 @@ pub trait Plugin: Send + Sync {
         false
     }
 
-    /// Returns whether the plugin can see its caller. Its cached outcomes are then returned only to the same
-    /// caller.
+    /// Returns whether the plugin can read the identity of the client that calls it. If so, a cached outcome
+    /// is returned only to the original caller.
     fn imports_caller(&self) -> bool {
         false
     }
@@ -45,7 +46,8 @@ pub trait Plugin: Send + Sync {
         false
     }
 
-    /// Returns whether the plugin can release and adopt slices.
+    /// Returns whether the plugin supports splitting and merging key ranges, by handing over and taking in
+    /// parts of its state.
     fn reshards(&self) -> bool {
         false
     }
@@ -83,14 +85,14 @@ pub trait Instance: Send {
     /// Replaces the limits for all later calls. Used only to save the state when a group is reconfigured.
     fn set_limits(&mut self, _limits: &GroupLimits) {}
 
-    /// Sets the caller of the next call, which must be a command or a query. Later calls have none.
+    /// Sets the caller's identity for the next call only, which must be a command or a query.
     fn set_caller(&mut self, _caller: Option<&Caller>) {}
 
-    /// Sets the route of the next call, which must be a command or a query. Later calls have none.
+    /// Sets the routing key for the next call only, which must be a command or a query.
     fn set_route(&mut self, _route: &Route) {}
 
-    /// Sets the range for all later calls. The plugin may see only the range's partitioning and bounds. By
-    /// default, an instance sees ordered partitioning and owns all positions.
+    /// Sets the group's key range for all later calls. Only the range's partitioning scheme and bounds may be
+    /// exposed to the plugin. By default, an instance sees ordered partitioning and owns the whole key space.
     fn set_range(&mut self, _range: &Arc<RangeState>) {}
 
     /// Applies one committed command. `store` holds the changes of the entry's earlier commands, and receives
@@ -110,9 +112,9 @@ pub trait Instance: Send {
         Err(HostFault::from_message(format!("timer {id} fired for a plugin that has no timers")))
     }
 
-    /// Removes about `bytes` of state at the highest key positions, not below `floor`, and writes it to
-    /// `sink`, which is dropped before this returns. The reply is the new end of the range, and a rejection
-    /// is the plugin's error text.
+    /// Removes a slice of the state for another key range: about `bytes` of data at the highest key
+    /// positions, not below `floor`. Writes it to `sink`, which is dropped before this returns. The reply is
+    /// the new end of the range, and a rejection is the plugin's error text.
     ///
     /// Follows the rules of [`Instance::apply`], but its fuel budget is `fuel_per_migration`, and it must not
     /// emit events. The range's bounds still include the slice. Called only if the plugin
@@ -128,8 +130,8 @@ pub trait Instance: Send {
         Err(HostFault::from_message("a plugin without `resharding` cannot release a slice"))
     }
 
-    /// Adds the state that [`Instance::release`] wrote, under the same rules. The reply is empty, and the range's
-    /// bounds already include the slice.
+    /// Adds the slice of state that [`Instance::release`] wrote, under the same rules as that call. The reply
+    /// is empty, and the key range's bounds already include the slice's keys.
     fn adopt(
         &mut self,
         _position: Position,

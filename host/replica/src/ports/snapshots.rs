@@ -16,12 +16,13 @@ pub struct SnapshotHeader {
     pub plugin: PluginDigest,
     /// The version of the state's format, as declared by the plugin.
     pub state_version: u32,
-    /// Describes the log entries that follow the saved state, if a memory machine was saved before `point`.
+    /// If a memory machine saved its state before `point`, describes the log entries in between, which the
+    /// snapshot also contains.
     pub tail: Option<Box<SnapshotTail>>,
 }
 
 /// Describes a snapshot's tail: the log entries between the state that the plugin saved and the snapshot's
-/// own point. Every load replays them, skipping the commands that trapped.
+/// own index. Every load replays them, skipping the commands that trapped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotTail {
     /// The applied point at which the plugin saved its state.
@@ -48,7 +49,8 @@ pub trait Snapshots: Send + Sync {
     /// Starts writing a snapshot. Once finished, it replaces any existing snapshot at the same index.
     fn begin(&self, header: &SnapshotHeader) -> Result<Box<dyn SnapshotWriter>, HostFault>;
 
-    /// Returns the snapshot with the highest index. Its header may omit the tables.
+    /// Returns the snapshot with the highest index. Its header may omit the host's tables, such as sessions
+    /// and retained events.
     fn newest(&self) -> Result<Option<SnapshotInfo>, HostFault>;
 
     /// Returns the size of the newest snapshot. Called frequently, so it should be cheap.

@@ -85,7 +85,7 @@ impl PendingTimers {
         Arc::make_mut(&mut self.traps).insert(id, earlier_traps.saturating_add(1));
     }
 
-    /// Makes every retry due by `time_ms`.
+    /// Brings the retry of every trapped timer forward to `time_ms`, unless it is already due earlier.
     pub(crate) fn expedite_retries(&mut self, time_ms: u64) {
         for id in self.traps.keys() {
             Arc::make_mut(&mut self.due_ms).entry(*id).and_modify(|at_ms| *at_ms = time_ms.min(*at_ms));
@@ -111,8 +111,8 @@ impl PendingTimers {
         count
     }
 
-    /// Applies the timer changes of a call that replied at `time_ms`. No timer becomes due sooner than
-    /// `timer_delay_ms_min` later.
+    /// Applies the timer changes of a call that replied at `time_ms`. No timer is set to be due before
+    /// `time_ms + timer_delay_ms_min`.
     pub(crate) fn apply_changes(&mut self, changes: &TimerChanges, time_ms: u64, limits: &GroupLimits) {
         if changes.is_empty() {
             return;

@@ -18,14 +18,15 @@ use crate::{
 };
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// A successor that lags by at most this many entries counts as caught up. It applies the rest before it
-/// takes over.
+/// The instance that loaded the checkpoint (the successor) counts as caught up if it lags by at most this
+/// many entries. It applies the rest before it replaces the apply instance.
 const LAG_ENTRIES_MAX: u64 = 16;
-/// The maximum number of catch-up rounds while a successor is being prepared. Under load, it may never get
-/// close to the apply instance.
+/// The maximum number of times that the successor (the instance that loaded the checkpoint) replays newly
+/// applied entries in the background. Under load, it may never catch up with the apply instance.
 const CATCH_UP_ROUNDS_MAX: u32 = 8;
 
-/// The progress of the apply instance, shared with the thread that prepares the successor.
+/// The progress of the instance that applies commands, shared with the background thread that prepares its
+/// replacement.
 #[derive(Clone)]
 struct ApplyProgress {
     applied: u64,
@@ -65,15 +66,17 @@ pub struct PreparedCheckpoint {
 }
 
 enum PrepareOutcome {
-    /// The successor, or the plugin failure that prevented it from being built.
+    /// The instance that will replace the apply instance, or the plugin failure that prevented it from being
+    /// built.
     Done(Box<Result<Successor, CallFailure>>),
-    /// The entries that the successor needs have been removed from the log. The log now starts at a snapshot
-    /// from a peer, which is about to replace this replica's state. Only the background work still needed
-    /// those entries.
+    /// The entries that the checkpoint's instance must replay have been removed from the log. The log now
+    /// starts at a snapshot from a peer, which is about to replace this replica's state. Only the background
+    /// work still needed those entries.
     Superseded(ReplicaFault),
 }
 
-/// The instance that will replace the apply instance, and the unfinished snapshot that will become its base.
+/// The instance that will replace the apply instance, and the unfinished snapshot from which it can later be
+/// rebuilt.
 struct Successor {
     instance: ApplyInstance,
     timers: PendingTimers,
@@ -83,7 +86,7 @@ struct Successor {
     tail: SnapshotTail,
 }
 
-/// The new apply instance, and the snapshot that is its base.
+/// The new apply instance, and the snapshot from which it can be rebuilt.
 type PromotedSuccessor = (ApplyInstance, SnapshotInfo);
 
 /// Turns a host fault into `Superseded` if the entries after `base_index`, which the work needed, are no
@@ -123,7 +126,8 @@ impl PendingCheckpoint {
         self.point.index
     }
 
-    /// Whether the background work has finished, so that only the `TakeOver` entry is missing.
+    /// Whether the background work has finished, so that the checkpoint only awaits the `TakeOver` entry, at
+    /// which the new instance replaces the apply instance.
     pub(super) fn is_prepared(&self) -> bool {
         self.prepared.is_some()
     }
@@ -143,8 +147,8 @@ impl PendingCheckpoint {
         }
     }
 
-    /// Stores the result of the background work, after catching the successor up with the apply instance. The
-    /// inner error is the reason why the checkpoint is superseded and must be dropped.
+    /// Stores the result of the background work, after replaying on the new instance the entries that were
+    /// applied meanwhile. The inner error is the reason why the checkpoint is superseded and must be dropped.
     pub(super) fn prepared(
         &mut self,
         start: &ReplicaStart,
@@ -168,8 +172,8 @@ impl PendingCheckpoint {
         Ok(Ok(()))
     }
 
-    /// Records that the apply instance has executed `entry`, and applies the entry to the successor if that
-    /// is ready.
+    /// Records that the apply instance has executed `entry`, and also applies the entry to the instance that
+    /// will replace it, if that one is ready.
     pub(super) fn on_entry_applied(
         &mut self,
         start: &ReplicaStart,
@@ -195,8 +199,8 @@ impl PendingCheckpoint {
         Ok(())
     }
 
-    /// Returns the prepared successor and its finished snapshot. `point` must be that of the entry directly
-    /// after the successor's last one.
+    /// Returns the instance that replaces the apply instance, and its finished snapshot. `point` must belong
+    /// to the entry directly after the last one that the new instance has applied.
     pub(super) fn take_over(
         self,
         start: &ReplicaStart,
@@ -218,8 +222,8 @@ impl BackgroundCheckpoint {
         self.point.index
     }
 
-    /// Saves the state, loads it into a successor, and replays the log until the successor has nearly caught
-    /// up with the apply instance.
+    /// Saves the state, loads it into a fresh instance, and replays the log until that instance has nearly
+    /// caught up with the apply instance.
     pub fn run(self) -> Result<PreparedCheckpoint, ReplicaFault> {
         let outcome = check_superseded(&self.start, self.base.index, self.prepare())?;
         Ok(PreparedCheckpoint { index: self.point.index, outcome })
@@ -319,8 +323,8 @@ impl Successor {
             on_call: &mut |_, _| {},
         };
         if replay.replay_entry(entry, None)?.is_err() {
-            // This is not a host fault. The successor needs more memory or fuel than the apply instance did,
-            // and the same happens on every replica.
+            // This is not a host fault. The instance that loaded the checkpoint needs more memory or fuel
+            // than the apply instance did, and the same happens on every replica.
             let reason =
                 format!("a command of entry {} trapped when replayed on the saved state", entry.index);
             return Ok(Err(CallFailure::Refused(reason)));

@@ -1,4 +1,4 @@
-//! Shares one view of a store machine's state among all read points at the same applied index.
+//! Shares one view of a store machine's state among all reads at the same applied index.
 
 use crate::ports::{AppliedPoint, HostFault, StoreView};
 use std::{
@@ -11,13 +11,13 @@ use std::{
 /// forever.
 pub(crate) const READ_POINTS_PER_VIEW_MAX: u32 = 64;
 
-/// Caches the most recent view, for as long as a read point holds it.
+/// Caches the most recent view of the store, for as long as a `ReadPoint` holds it.
 #[derive(Default)]
 pub(super) struct SharedView(Mutex<Option<CachedView>>);
 
 struct CachedView {
-    /// The applied point of the view. Each applied entry allocates a new point, so pointer equality shows
-    /// that the view is current.
+    /// The `AppliedPoint` at which the view was created. Each applied entry allocates a new one, so pointer
+    /// equality shows that the view is current.
     applied: Weak<AppliedPoint>,
     view: Weak<dyn StoreView>,
     read_points: u32,

@@ -166,8 +166,8 @@ impl EntryMachine for StoreEntry<'_> {
             if let Outcome::Trapped(trap) = &call.outcome {
                 (self.instance, self.is_used) = (None, false);
                 // Retry on a fresh instance: a command's outcome must not depend on what other commands of
-                // the entry did to the instance. From execution version 2 on, the kind of a trap is not
-                // replicated, and so cannot decide whether to retry.
+                // the entry did to the instance. From version 2 of the execution rules on, replicas may
+                // report different trap kinds, so the retry must not depend on the kind.
                 let ignores_kind = !self.start.plugin.execution().depends_on_engine();
                 if !was_fresh && (ignores_kind || trap.kind.depends_on_history()) {
                     continue;
@@ -194,7 +194,8 @@ pub(super) fn migrate(
     point: &AppliedPoint,
 ) -> Result<Result<StoreChanges, CallFailure>, ReplicaFault> {
     // Check that the plugin can start. Otherwise the entry would succeed, and every command after it would
-    // trap. Upgrades on execution version 1 have always skipped this check, and their replay must not change.
+    // trap. Upgrades under version 1 of the execution rules have always skipped this check, and their replay
+    // must not change.
     let checks_start =
         migration == StateMigration::Reconfigure || !next.plugin.execution().depends_on_engine();
     if checks_start && let Some(trap) = next.start_instance(None)?.start_trap() {

@@ -1,4 +1,5 @@
-//! Gives a shadow copy read-only access to one of the group's snapshots.
+//! Gives a shadow copy (an in-memory copy of a group, for testing a plugin) read-only access to one of the
+//! real group's snapshots.
 
 use crate::{
     in_memory::MemorySnapshots,
@@ -16,8 +17,8 @@ pub(super) struct ShadowSnapshots {
 
 impl ShadowSnapshots {
     fn storage_for(&self, index: u64) -> &dyn Snapshots {
-        // The copy's own snapshot takes precedence, because a migration saves the state again at the index of
-        // the base.
+        // The copy's own snapshot takes precedence, because a migration saves the state again at the same
+        // index as the real group's snapshot.
         let is_own = self.own.content(index).is_some();
         match &self.base {
             Some(base) if base.header.point.index == index && !is_own => self.group.as_ref(),

@@ -83,9 +83,10 @@ fn restart_before_takeover_uses_previous_checkpoint() {
     );
 }
 
-/// Applies `before`, starts a background checkpoint, applies the entries in `between`, takes over, and
-/// applies `last`. Checks that the results, including fuel, are the same whether or not the successor is
-/// prepared in time, and whether or not the replica restarts after the takeover.
+/// Applies `before`, starts a background checkpoint, applies the entries in `between`, switches to the
+/// instance that loaded the checkpoint, and applies `last`. Checks that the results, including fuel, are the
+/// same whether or not that instance is prepared in time, and whether or not the replica restarts after the
+/// switch.
 fn call_after_takeover(before: &[&str], between: &[&[&str]], last: &str) -> (Option<CheckpointResult>, Call) {
     let run = |prepares: bool, restarts: bool| {
         let mut host = host();
@@ -159,7 +160,7 @@ fn successor_that_traps_does_not_take_over() {
             start_checkpoint(&mut host);
             trap_kind(&host.apply_one(burns)).is_none()
         });
-        // Take the most expensive command that fits.
+        // Take the most expensive command that fits the fuel budget.
         let burns = fits.by_ref().last()?;
         match call_after_takeover(&before, &[&[&burns]], "add b 1") {
             (Some(CheckpointResult::Failed(failure)), call) => Some((failure.to_string(), reply_text(&call))),
@@ -267,7 +268,7 @@ fn missing_log_entry_fails_the_checkpoint() {
     let CheckpointResult::Taken(_) = host.checkpoint() else { panic!("the checkpoint failed") };
     start_checkpoint(&mut host);
     let work = host.replica.background_checkpoint().expect("a checkpoint is in progress");
-    // The entry is lost rather than compacted.
+    // The entry is missing because of data loss, not log compaction, so the checkpoint must fail.
     host.disk.history.lose_entry(host.replica.applied().index);
     assert!(work.run().is_err());
 }

@@ -249,7 +249,8 @@ fn each_policy_threshold_makes_a_checkpoint_due() {
     assert_eq!(due_after(CheckpointPolicy { bytes_max: 15, ..never }, &["add a 1"]), Some(3));
     let repeated = CheckpointPolicy { repeated_commands_max: 3, ..never };
     assert_eq!(due_after(repeated, &["add a 1"]), None, "nothing is repeated without a trap");
-    // The rebuilds after the traps replay one command in the second entry, and two in the third.
+    // After each trap, rebuilding the instance replays commands: one for the second entry and two for the
+    // third, which reaches the threshold of three.
     assert_eq!(due_after(repeated, &["add a 1", "trap"]), Some(3));
 }
 

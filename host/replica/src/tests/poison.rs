@@ -53,8 +53,8 @@ fn timers_wait_while_a_group_is_frozen() {
         assert_eq!(host.fire_timers(1_000), []);
         assert_eq!(host.replica.applied().timers.len(), 2);
         apply_order(&mut host, Order::Unfreeze);
-        // Rebuilding a memory machine's instance must not fire the timers at the entry that was applied while
-        // frozen.
+        // This command makes a memory machine rebuild its instance. The replay must not fire timers for the
+        // timer entry that was applied while the group was frozen.
         host.apply(&["add a 1"]);
         assert_eq!(host.fire_timers(1_000).len(), 2);
         assert_eq!(host.get("fired-20"), "1");

@@ -1,4 +1,5 @@
-//! Executes the effects of a replica's applier. Slow effects run on other threads.
+//! Executes the effects that a replica's `Applier`, its I/O-free apply logic, requests. Slow effects run on
+//! other threads.
 
 use super::{
     ApplyHandles, ApplyWorker, ObserveWork, notices,
@@ -86,8 +87,8 @@ impl ApplyWorker {
             ApplyEffect::FlushWrites => self.flush_writes(),
             ApplyEffect::WakeAfter { wake, after } => self.wake_after(wake, after),
             ApplyEffect::SendAttestation { to, attestation } => {
-                // Drop the attestation if the channel is full. The next digest comparison detects the same
-                // divergence.
+                // Drop this report of the state digest if the channel is full. The next digest comparison
+                // detects the same divergence.
                 let _ = handles.attestations.try_send((to, attestation));
             }
             ApplyEffect::Discard { replica, fault } => {
@@ -157,8 +158,8 @@ impl ApplyWorker {
         let became_range = previous.range.is_none() && progress.applied.range.is_some();
         drop(progress);
         if became_range {
-            // The group has become a range. End its watches, which would miss the events of the ranges that
-            // split off later. Clients resume them on the sharded group.
+            // The group has become one key range of a sharded group. End its watches, which would miss the
+            // events of the ranges that split off later. Clients resume them on the sharded group.
             self.shared.events.end();
         }
         if has_advanced && self.shared.is_leader() {

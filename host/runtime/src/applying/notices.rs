@@ -1,4 +1,4 @@
-//! Writes an applier's notices, and the failures of plugin calls, to the node's log.
+//! Writes noteworthy events from applying entries, and the failures of plugin calls, to the node's log.
 
 use crate::replicas::ReplicaShared;
 use quorate_node::applying::Notice;

@@ -190,7 +190,8 @@ impl ReplicaOpener {
 
     fn create_observers(&self, shared: &Arc<ReplicaShared>, replica: &Replica) -> Observers {
         let count = match shared.kind {
-            // An observer of the catalog would publish the old states that it replays.
+            // The catalog gets no observers (separate instances for queries). They replay the log, and so
+            // would publish old catalog states.
             _ if shared.group == GroupId::CATALOG => 0,
             MachineKind::Memory => 1,
             MachineKind::Store => self.config.observer_threads.max(1),
@@ -214,7 +215,7 @@ impl ReplicaOpener {
         Observers::new(mailboxes, self.live_config.clone())
     }
 
-    /// Opens a witness, which needs no state machine or workers.
+    /// Opens a witness: a replica that only votes, and so needs no state machine or workers.
     pub(crate) fn open_witness(&self, group: &Group) -> Result<(), OpenError> {
         let stored = self.directory.raft().load_replica(group.id)?;
         tracing::debug!(group = %group.name, replica = %stored.replica, last = stored.last.index, "witness opened");

@@ -53,7 +53,8 @@ pub struct PendingAuditRecord {
 }
 
 impl PendingAuditRecord {
-    /// Marks the action as one that a catalog entry records, so that it is logged here only if it fails.
+    /// Marks the action as one whose success is already recorded by an entry in the catalog's log, so that it
+    /// is logged here only if it fails.
     #[must_use]
     pub fn only_on_failure(mut self) -> Self {
         self.is_in_catalog = true;
@@ -116,7 +117,8 @@ impl AuditLog {
         target: ResourceScope<'_>,
         denied: &Denied,
     ) {
-        // A caller that finds a group paused does have the permission, so this is not a denial.
+        // A request that is refused because its group is paused is not audited as a denial, since the caller
+        // does have the permission.
         if matches!(denied, Denied::Paused { .. }) {
             return;
         }

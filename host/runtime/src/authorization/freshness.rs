@@ -8,9 +8,11 @@ use std::{
     time::Duration,
 };
 
-/// The timeout of a background confirmation, for which no client waits.
+/// The timeout of a background quorum read that confirms that the local catalog is current. No client waits
+/// for it.
 pub(super) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
-/// The interval between checks for the result of the first confirmation attempt.
+/// The polling interval while waiting for the first attempt to confirm with a quorum that the local catalog
+/// is current.
 const FIRST_ATTEMPT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Tracks the age of the local copy of the catalog, and refreshes it with quorum reads.
@@ -39,7 +41,7 @@ impl CatalogFreshness {
         self.age.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether a quorum has confirmed the catalog since the node started.
+    /// Whether a quorum read has confirmed, since the node started, that the local catalog is current.
     pub(super) fn is_confirmed(&self) -> bool {
         self.age().is_confirmed()
     }
@@ -55,7 +57,7 @@ impl CatalogFreshness {
         if self.applied_index() < index { self.confirm(deadline).await } else { Ok(()) }
     }
 
-    /// Confirms the local copy with a linearizable read of the catalog.
+    /// Confirms that the local copy of the catalog is current, with a linearizable read.
     pub(super) async fn confirm(&self, deadline: Deadline) -> Result<(), RequestError> {
         let requested_at = clock::monotonic();
         self.requests.barrier(GroupId::CATALOG, deadline).await?;
@@ -63,8 +65,9 @@ impl CatalogFreshness {
         Ok(())
     }
 
-    /// Ensures that the catalog is recent enough to authenticate tokens. It nearly always is, because
-    /// [`confirm_if_due`](Self::confirm_if_due) confirms it in time. Otherwise the first caller confirms it.
+    /// Ensures that the local catalog is recent enough to authenticate tokens. It nearly always is, because
+    /// [`confirm_if_due`](Self::confirm_if_due) refreshes it in time. Otherwise the first caller performs a
+    /// quorum read.
     pub(super) async fn refresh(&self, deadline: Deadline) -> Result<(), RequestError> {
         if self.age().is_valid(clock::monotonic()) {
             return Ok(());
@@ -77,8 +80,8 @@ impl CatalogFreshness {
         if self.age().is_valid(clock::monotonic()) { Ok(()) } else { Err(outdated()) }
     }
 
-    /// Confirms the catalog if that is due. Records a failure to reach a quorum, so that the confirmation is
-    /// retried.
+    /// Confirms with a quorum read that the local catalog is current, if such a read is due. Records a
+    /// failure to reach a quorum, so that the read is retried.
     pub(super) async fn confirm_if_due(&self) {
         let has_tokens = self.cluster.catalog_state().access().tokens().next().is_some();
         if !self.age().is_refresh_due(clock::monotonic(), has_tokens) {
@@ -94,7 +97,8 @@ impl CatalogFreshness {
         }
     }
 
-    /// Waits until the first confirmation attempt since startup has either succeeded or failed.
+    /// Waits until the first attempt since startup to confirm the local catalog with a quorum has either
+    /// succeeded or failed.
     pub(super) async fn wait_for_first_attempt(&self, deadline: Deadline) -> Result<(), RequestError> {
         while !self.age().has_attempted() {
             if deadline.remaining() <= FIRST_ATTEMPT_POLL_INTERVAL {

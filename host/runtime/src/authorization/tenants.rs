@@ -9,7 +9,7 @@ use std::{sync::Arc, time::Duration};
 
 /// How long to wait for all nodes to acknowledge that tokens may become required.
 const ACKNOWLEDGMENT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The interval between checks for those acknowledgments.
+/// The polling interval while waiting for all nodes to acknowledge that tokens may become required.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The parameters of a token to create.
@@ -119,9 +119,9 @@ impl Tenants {
         }
     }
 
-    /// Sets how nodes treat clients without a token. Tokens are required only after every node, except those
-    /// in `without`, has persisted that they may be. Any other node would serve such clients whenever it
-    /// starts without reaching its peers.
+    /// Sets how nodes treat clients without a token. Before tokens become required, every node except those
+    /// in `without` must have stored on its disk that this may happen. A node that has not would serve
+    /// clients without a token whenever it starts and cannot reach its peers.
     ///
     /// # Errors
     /// If a node does not acknowledge in time, `without` contains an unknown node ID, or the catalog cannot
@@ -150,7 +150,8 @@ impl Tenants {
     ) -> Result<(), RequestError> {
         let wait_deadline = deadline.at_most(ACKNOWLEDGMENT_TIMEOUT);
         let mut state = self.state(deadline).await?;
-        // Nodes of older releases never acknowledge, so wait for acknowledgments only from this level on.
+        // Nodes of older releases never acknowledge, so wait for acknowledgments only if the cluster has
+        // reached this protocol level.
         while state.level() >= Level::ROLE_CHANGES {
             let has_acknowledged = |node: &NodeId| state.access().is_security_persisted_by(*node);
             let nodes = state.nodes().map(|node| node.id);
@@ -162,7 +163,8 @@ impl Tenants {
                 break;
             }
             if state.access().security().step == SecurityStep::Open {
-                // Nodes have nothing to acknowledge until the cluster has left the `Open` step.
+                // In the `Open` authentication mode, nodes have nothing to acknowledge, so switch to `Listed`
+                // first.
                 self.change(AccessChange::SetSecurity { step: SecurityStep::Listed }, deadline).await?;
             } else if wait_deadline.remaining() <= POLL_INTERVAL {
                 let detail = format!(

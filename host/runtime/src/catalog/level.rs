@@ -5,11 +5,12 @@ use crate::{Deadline, RequestError};
 use quorate_types::{Level, NodeId};
 use std::time::Duration;
 
-/// The longest wait for the catalog to reach a required level.
+/// The longest wait for the catalog to record a required protocol level.
 const LEVEL_WAIT_MAX: Duration = Duration::from_secs(10);
 
 impl Catalog {
-    /// Refuses a `feature` unless the cluster is finalized at this level.
+    /// Refuses `feature` unless a finalized upgrade has raised the cluster's protocol level to at least
+    /// `level`.
     pub(crate) async fn require_finalized(
         &self,
         level: Level,
@@ -19,7 +20,8 @@ impl Catalog {
         self.requests.require_finalized(level, feature, deadline).await
     }
 
-    /// Refuses sharded groups unless the cluster is finalized. A new cluster gets time to reach its level.
+    /// Fails unless the cluster's finalized protocol level supports sharded groups. A new cluster is given
+    /// time to reach its initial level.
     pub(crate) async fn require_ranges(&self, deadline: Deadline) -> Result<(), RequestError> {
         self.cluster.newest_execution(deadline).await;
         self.require_finalized(Level::RANGES, "sharding groups", deadline).await

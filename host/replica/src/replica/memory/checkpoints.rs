@@ -65,8 +65,8 @@ impl MemoryMachine {
         pending.index()
     }
 
-    /// Replaces the apply instance with the successor of `checkpoint`, as of the entry at `point`. Returns
-    /// `None` if that checkpoint is not in progress.
+    /// Replaces the apply instance with the instance that was loaded from the background checkpoint at index
+    /// `checkpoint`, as of the entry at `point`. Returns `None` if that checkpoint is not in progress.
     fn take_over(
         &mut self,
         start: &Arc<ReplicaStart>,
@@ -80,7 +80,8 @@ impl MemoryMachine {
         // node has no capacity for another instance.
         pending.prepare(start)?;
         let Some(pending) = self.pending_checkpoint.take() else { return Ok(None) };
-        // If the takeover fails, the apply instance is unchanged.
+        // If the switch to the checkpoint's instance fails, the current apply instance stays in use,
+        // unchanged.
         Ok(Some(pending.take_over(start, point)?.map(|(instance, info)| {
             *self = Self::new(ReplayBase::from_snapshot(point), instance);
             info

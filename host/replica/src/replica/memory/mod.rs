@@ -42,7 +42,8 @@ pub(super) struct UndoState {
     replay_digest: ReplayDigest,
 }
 
-/// The information that an observer needs to reproduce the apply instance's state.
+/// The information that is needed to reproduce the apply instance's state on the separate instance that runs
+/// queries.
 #[derive(Clone)]
 pub(crate) struct MemoryPoint {
     pub(crate) base: ReplayBase,
@@ -102,7 +103,7 @@ impl MemoryMachine {
         Self { instance: Some(instance), base, skipped, replay_digest, pending_checkpoint: None }
     }
 
-    /// Drops the instance. Nothing is lost, because it can be rebuilt from its base and the log.
+    /// Drops the instance. Nothing is lost, because it can be rebuilt from the last checkpoint and the log.
     pub(super) fn release_instance(&mut self) {
         self.instance = None;
     }
@@ -154,12 +155,14 @@ impl MemoryMachine {
         Ok(calls)
     }
 
-    /// Records the call that a `RangeOrder` made, which a rebuild must reproduce.
+    /// Records the plugin call that a resharding entry (`RangeOrder`) made, which a rebuild of the instance
+    /// must reproduce.
     pub(super) fn record_call(&mut self, position: Position, call: &Call) {
         self.replay_digest.add(position, call);
     }
 
-    /// Gives the instance its new bounds, and records the change for rebuilds.
+    /// Passes the new bounds of the group's key range to the instance, and records the change so that a
+    /// rebuild can repeat it.
     pub(super) fn on_range_changed(&mut self, index: u64, change: RangeChange) {
         if let Some(instance) = &mut self.instance {
             instance.set_range(&change.range);
@@ -180,8 +183,8 @@ impl MemoryMachine {
     }
 
     /// Returns the instance as it is just before `position`. If the instance was dropped after a trap or for
-    /// hibernation, rebuilds it from its base and the later entries. `entry` is the entry being applied,
-    /// which may not be readable from the log yet.
+    /// hibernation, rebuilds it from the last checkpoint and the later entries. `entry` is the entry being
+    /// applied, which may not be readable from the log yet.
     pub(super) fn instance_before(
         &mut self,
         start: &ReplicaStart,
@@ -192,7 +195,8 @@ impl MemoryMachine {
         if self.instance.is_none() {
             let base = self.base.clone();
             let diverged = || ReplicaFault::Diverged { base: base.index, index: position.index };
-            // The base has loaded before, so a failure to load it now is a divergence.
+            // This base state has been loaded successfully before, so a failure now means that the replica
+            // has diverged.
             let mut instance = execution::load_base(start, &base)?.map_err(|_| diverged())?;
             let mut replay_digest = ReplayDigest::default();
             let mut replay = Replay {

@@ -39,7 +39,8 @@ struct ReplyRow {
     fingerprint: u32,
     #[prost(oneof = "OutcomeRow", tags = "5, 6, 7, 9")]
     outcome: Option<OutcomeRow>,
-    /// The only caller that may receive the outcome again. Written since cluster level 13.
+    /// The only caller to which the cached outcome may be returned on a retry. Written since protocol level
+    /// 13.
     #[prost(string, optional, tag = "8")]
     owner: Option<String>,
 }
@@ -52,7 +53,8 @@ enum OutcomeRow {
     Rejection(Bytes),
     #[prost(uint32, tag = "7")]
     Trapped(u32),
-    /// Written since cluster level 16.
+    /// The command was refused because this key range does not serve its routing key. Written since protocol
+    /// level 16.
     #[prost(message, tag = "9")]
     WrongRange(()),
 }
