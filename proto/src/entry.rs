@@ -201,8 +201,8 @@ impl EntryBody {
         }
     }
 
-    /// Returns whether the entry is internal to the host: no caller waits for it, and the leader proposes it
-    /// again if it is lost.
+    /// Returns whether the leader generates this kind of entry itself: no client waits for it, and the leader
+    /// proposes it again if it is lost.
     #[must_use]
     pub fn is_own(&self) -> bool {
         matches!(

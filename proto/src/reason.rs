@@ -28,12 +28,13 @@ pub mod metadata {
     /// With [`WRONG_RANGE`](super::WRONG_RANGE) and [`RANGE_MOVING`](super::RANGE_MOVING): the name of the range that
     /// refused the request.
     pub const RANGE: &str = "range";
-    /// With [`WRONG_RANGE`](super::WRONG_RANGE): the range's lowest position, in hexadecimal. A gRPC status
-    /// omits the bounds and their generation if they exceed 3 KiB.
+    /// With [`WRONG_RANGE`](super::WRONG_RANGE): the lowest key position that the range owns, in hexadecimal.
+    /// A gRPC status omits both bounds and `RANGE_GENERATION` if the bounds exceed 3 KiB.
     pub const RANGE_START: &str = "range_start";
     /// With [`WRONG_RANGE`](super::WRONG_RANGE): the range's exclusive upper bound in hexadecimal, if it has one.
     pub const RANGE_END: &str = "range_end";
-    /// With [`WRONG_RANGE`](super::WRONG_RANGE): the generation of those bounds.
+    /// With [`WRONG_RANGE`](super::WRONG_RANGE): the generation (version number) of the bounds in
+    /// `RANGE_START` and `RANGE_END`.
     pub const RANGE_GENERATION: &str = "range_generation";
     /// With [`WRONG_RANGE`](super::WRONG_RANGE): the name of the range to try next, if one is known.
     pub const NEIGHBOR: &str = "neighbor";

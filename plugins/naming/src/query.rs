@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 /// No further service is added to an answer once it has reached this size.
 const ANSWER_BYTES_MAX: usize = 1024 * 1024;
-/// The maximum number of services that one `persistent` query scans.
+/// The maximum number of services that one `Query::Persistent`, which lists the persistent services, scans.
 const SERVICES_PER_SCAN_MAX: usize = 1000;
 
 pub(crate) fn answer(store: &StoreView, query: Query) -> String {
@@ -60,8 +60,8 @@ pub(crate) fn estimated_size(view: &ServiceView) -> usize {
     OVERHEAD_BYTES + view.instances.iter().map(|instance| OVERHEAD_BYTES + metadata(instance)).sum::<usize>()
 }
 
-/// Returns the store key and record of each address's newest registration, keyed by the store key of the
-/// address's override.
+/// Returns the store key and record of the newest registration of each instance address. The map is keyed by
+/// the store key of the address's `Override` (the values that replace the registered ones).
 pub(crate) fn newest_registrations(
     store: &StoreView,
     name: &ServiceName,
@@ -77,7 +77,8 @@ pub(crate) fn newest_registrations(
     newest
 }
 
-/// Returns a service with the newest registration of each address, and with overrides applied.
+/// Returns a service and its instances: the newest registration of each address, with any overridden weight,
+/// enabled flag and metadata applied.
 pub(crate) fn view(store: &StoreView, clock: &Clock, name: ServiceName) -> ServiceView {
     let service: Option<Service> = read(store, &keys::service(&name));
     let mut newest = BTreeMap::new();
@@ -127,7 +128,8 @@ fn namespaces(store: &StoreView) -> Vec<String> {
     while let Some(first) =
         store.range(start, Some(&end)).page(1).find_map(|pair| parse_service_name(&pair.key))
     {
-        // A zero byte ends the namespace in a key, so this skips its remaining services.
+        // A zero byte terminates the namespace in a key, so continuing at the byte 1 skips the namespace's
+        // remaining services.
         start = [keys::SERVICES, first.namespace.as_bytes(), &[1]].concat();
         namespaces.push(first.namespace);
     }

@@ -11,17 +11,19 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Clock {
-    /// The total time in which some gateway was serving clients. Leases and heartbeats are measured in this
-    /// time.
+    /// The total time during which at least one gateway was serving clients. Gateway leases and instance
+    /// heartbeats time out by this clock, so they do not expire while all gateways are down.
     pub(crate) served_ms: u64,
     /// The log time of the last keep-alive from any gateway.
     pub(crate) reported_ms: u64,
     pub(crate) revisions: Revisions,
     /// The highest `changed_ms` of any service, including removed ones.
     pub(crate) changed_ms: u64,
-    /// The number of registrations written so far, which gives each its `order`.
+    /// The number of instance registrations written so far, from which each gets its sequence number
+    /// (`PublishedInstance::order`).
     pub(crate) published: u64,
-    /// The last heartbeat ID assigned to an instance.
+    /// The last heartbeat ID assigned. A heartbeat ID is the number by which gateways report an instance's
+    /// heartbeats.
     pub(crate) last_number: u64,
     /// The last ID assigned to a gateway.
     pub(crate) last_gateway: u32,
@@ -47,8 +49,8 @@ pub(crate) struct Service {
 pub(crate) struct PublishedInstance {
     /// The registration's sequence number. Among the registrations of one address, the highest wins.
     pub(crate) order: u64,
-    /// The gateway that holds the publisher's connection. `None` for an instance that was registered by its
-    /// address.
+    /// The gateway to which the registering client is connected. `None` for an instance that was registered
+    /// by its address alone, and is not tied to a connection.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) gateway: Option<String>,
     pub(crate) instance: Instance,
@@ -69,7 +71,8 @@ pub(crate) struct Override {
 }
 
 impl Override {
-    /// Replaces the instance's published values with the overridden ones.
+    /// Replaces the instance's registered weight, enabled flag and metadata entries with those that this
+    /// override sets.
     pub(crate) fn apply_to(self, instance: &mut Instance) {
         instance.weight = self.weight.unwrap_or(instance.weight);
         instance.enabled = self.enabled.unwrap_or(instance.enabled);
@@ -85,7 +88,7 @@ pub(crate) struct Lease {
     pub(crate) served_ms: u64,
 }
 
-/// The addresses that one connection publishes for a service.
+/// The instance addresses that one client connection has registered for a service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OwnedAddresses {
     pub(crate) service: ServiceName,
@@ -101,7 +104,8 @@ pub(crate) struct HeartbeatTarget {
     pub(crate) address: Address,
 }
 
-/// A scheduled expiration of an unused service or, if `address` is set, of an instance's override.
+/// The scheduled deletion of an unused service or, if `address` is set, of the `Override` record of a removed
+/// instance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Expiration {
     pub(crate) service: ServiceName,

@@ -12,7 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const TIMER: u64 = 0;
 /// The delay after which the timer resumes cleanup that did not fit into one call.
 const CLEANUP_DELAY_MS: u64 = 10;
-/// A timer that is overdue by this much is assumed to have trapped, and must be set again.
+/// If the timer is overdue by this much, its handler is assumed to have trapped, and the timer must be set
+/// again.
 const TIMER_OVERDUE_MS: u64 = 60_000;
 
 /// Provides access to all services during one command or timer call.
@@ -67,8 +68,8 @@ impl<'call> Registry<'call> {
         &mut self.services.entry(name.clone()).or_insert_with(load).current
     }
 
-    /// Makes the timer fire no later than `at_ms`. A timer that is already early enough is not set again,
-    /// because a busy group would postpone it forever.
+    /// Makes the timer fire no later than `at_ms`. A timer that is already early enough is not set again:
+    /// setting it imposes a minimum delay, so frequent commands would postpone it forever.
     pub(crate) fn wake_at(&mut self, at_ms: u64) {
         if self.clock.timer_ms.is_none_or(|set_ms| set_ms > at_ms) {
             self.context.set_timer(TIMER, at_ms);
@@ -81,7 +82,8 @@ impl<'call> Registry<'call> {
         self.clock.timer_ms = None;
     }
 
-    /// Returns whether the remaining cleanup must wait for the next timer, and schedules it if so.
+    /// Returns whether this call has used up its work budget, in which case the remaining cleanup is
+    /// scheduled for the next timer call.
     pub(crate) fn defers_cleanup(&mut self) -> bool {
         self.has_pending_cleanup |= self.budget.is_spent();
         self.budget.is_spent()

@@ -6,8 +6,8 @@ use crate::registry::Registry;
 use nacos_rules::naming::{Address, Refusal, Refused, ServiceName, Settings, check_metadata};
 use quorate_guest::{Pair, Range};
 
-/// How long a service without instances and settings is retained. The override of a removed instance is
-/// retained equally long.
+/// How long a service that has neither instances nor settings is kept. A removed instance's overridden values
+/// (its `Override`) are kept equally long.
 pub(crate) const UNUSED_RETENTION_MS: u64 = 60_000;
 /// The maximum number of expirations that one call processes.
 const EXPIRATIONS_PER_CALL_MAX: usize = 500;
@@ -101,8 +101,8 @@ impl Registry<'_> {
         Some(found)
     }
 
-    /// Handles the removal of an address's last registration. Schedules the expiry of its override, and of
-    /// the service if it is now empty.
+    /// Handles the removal of an address's last registration. Schedules the deletion of the address's
+    /// overridden values (its `Override`), and of the service if it is now empty.
     pub(crate) fn on_address_removed(&mut self, name: &ServiceName, address: &Address) {
         let now_ms = self.now_ms();
         let key = keys::instance_override(name, address);
@@ -136,7 +136,8 @@ impl Registry<'_> {
         self.store.range(keys::expiration(self.clock.ended_ms, &[]), Some(&end))
     }
 
-    /// Deletes the services and overrides whose retention has expired, unless they are in use again.
+    /// Deletes the empty services, and the overridden values of removed instances, whose retention period has
+    /// ended, unless they are in use again.
     pub(crate) fn expire_unused(&mut self) {
         let now_ms = self.now_ms();
         let is_due = |pair: &Pair| keys::read_number(&pair.key) <= now_ms;

@@ -59,8 +59,8 @@ fn ports(naming: &mut Harness, name: &str) -> String {
     ports.join(" ")
 }
 
-/// Advances time and fires timers. Every 5 seconds, each gateway sends a keep-alive that reports
-/// `heartbeat_ids`.
+/// Advances time and fires timers. Every 5 seconds, each gateway sends a keep-alive that reports heartbeats
+/// from the instances in `heartbeat_ids`.
 fn advance_time(naming: &mut Harness, milliseconds: u64, gateways: &[&str], heartbeat_ids: &str) {
     for _ in 0..milliseconds / 5000 {
         naming.advance_ms(5000);

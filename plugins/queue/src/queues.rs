@@ -48,8 +48,9 @@ impl<'call> Queues<'call> {
         self.context.time_ms().saturating_add(milliseconds)
     }
 
-    /// Returns the lowest message ID or receipt that may be issued now. A recovery or a re-created group
-    /// loses counters, but time still advances, so numbers from the lost history are not issued again.
+    /// Returns the lowest message ID or delivery receipt that may be issued now, derived from the time.
+    /// Counters can go back when a group is recovered from quorum loss or re-created, but time does not, so
+    /// no number is issued twice.
     fn id_floor(&self) -> u64 {
         self.context.time_ms().saturating_mul(IDS_PER_MS)
     }
@@ -101,8 +102,8 @@ impl<'call> Queues<'call> {
         Some((id, receipt, message))
     }
 
-    /// Returns the receipt of a hidden message, which identifies its current delivery. Earlier versions
-    /// stored none, and used the delivery count as the receipt.
+    /// Returns the receipt of an in-flight message: the number that identifies its current delivery. Earlier
+    /// versions of the plugin stored no receipt, and used the delivery count instead.
     fn receipt(&self, name: &[u8], id: u64, message: &Message) -> u64 {
         let stored = self.store.get(keys::deadline(message.visible_at_ms, name, id));
         stored.filter(|bytes| !bytes.is_empty()).map_or(message.deliveries, |bytes| keys::decode_u64(&bytes))
@@ -134,7 +135,8 @@ impl<'call> Queues<'call> {
         Ok(())
     }
 
-    /// Extends a delivery until `visibility_ms` from now, and returns the new deadline.
+    /// Extends a delivered message's visibility timeout to `visibility_ms` from now, and returns the new
+    /// deadline.
     pub(crate) fn extend(
         &mut self,
         name: &[u8],
@@ -202,8 +204,8 @@ impl<'call> Queues<'call> {
         self.wake_at_next_deadline();
     }
 
-    /// Rewinds the deadline cursor and resets the timer after resharding has added messages whose earliest
-    /// deadline is `earliest_ms`.
+    /// Handles messages that a split or merge has moved here from another shard: moves the scan cursor of the
+    /// deadline index back, and resets the timer, for their earliest deadline `earliest_ms`.
     pub(crate) fn on_slice_adopted(&mut self, earliest_ms: u64) {
         self.clock.deadline_cursor =
             keys::deadline_prefix(earliest_ms).min(self.clock.deadline_cursor.clone());
@@ -221,7 +223,8 @@ impl<'call> Queues<'call> {
     }
 
     /// Makes the timer fire no later than `at_ms`. A timer that is already early enough is not set again: a
-    /// timer set to a past time fires after a short delay, so a busy group would postpone it forever.
+    /// timer set to a past time fires only after a short delay, so setting it in every command could postpone
+    /// it forever.
     fn wake_at(&mut self, at_ms: u64) {
         if self.clock.timer_ms.is_none_or(|set_ms| set_ms > at_ms) {
             self.context.set_timer(TIMER, at_ms);

@@ -209,8 +209,9 @@ fn invalid_requests_are_rejected_with_reason() {
 #[test]
 fn ids_and_receipts_from_a_lost_history_are_refused() {
     let dequeue = |queue: &mut Harness| queue.apply("dequeue jobs").reply_text().replace(" x", "");
-    // Simulate a history that a recovery lost, and the one that replaced it. Both share the first message,
-    // and then enqueue a second one and deliver both, at different times.
+    // Simulate two histories of one queue: one that was lost in a recovery from quorum loss, and the one that
+    // replaced it. They share the first message. Each then enqueues a second one and delivers both, at a
+    // different time.
     let [(_, lost), (mut recovered, current)] = [1, 2].map(|elapsed_ms| {
         let mut queue = queue();
         let _ = queue.apply("enqueue jobs x");

@@ -74,8 +74,8 @@ fn parse_unquoted(text: &[u8]) -> Result<(Word<'_>, &[u8]), String> {
 /// and each byte check and loop iteration costs fuel, so this checks 32 bytes per iteration, and then 8.
 fn ordinary_prefix_len(text: &[u8]) -> usize {
     const ONE_PER_BYTE: u64 = u64::from_ne_bytes([1; 8]);
-    // The result is nonzero if any byte is at most the double quote: the subtraction then sets a high bit
-    // that was clear.
+    // The result is nonzero if any byte's value is at most that of `"` (0x22), which includes whitespace: the
+    // subtraction then sets a high bit that was clear.
     let low_bytes = |chunk: &[u8; 8]| {
         let bytes = u64::from_le_bytes(*chunk);
         bytes.wrapping_sub(ONE_PER_BYTE * u64::from(b'"' + 1)) & !bytes & (ONE_PER_BYTE << 7)

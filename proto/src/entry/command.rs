@@ -15,7 +15,7 @@ pub enum Command {
         /// Deduplicates retries: a command with a ticket is applied once, however often it appears in the
         /// log.
         ticket: Option<Ticket>,
-        /// The token that submitted the command.
+        /// The identity of the access token with which the command was submitted.
         caller: Option<Caller>,
         /// The routing key, if any.
         routing: Routing,
@@ -29,7 +29,7 @@ pub enum Command {
         /// The session's idle timeout, in milliseconds of log time.
         timeout_ms: u64,
         /// Distinguishes the session ID from those of other groups: see [`SessionId::term`]. Always 0 before
-        /// level 10.
+        /// cluster protocol level 10.
         scope: u32,
     },
     /// A keep-alive, which resets a session's idle timeout without calling the state machine.
@@ -58,8 +58,8 @@ pub struct Ticket {
     pub answered_below: u64,
 }
 
-/// The maximum protobuf overhead of a command in an entry that uses the session encoding: the outer and inner
-/// framing, the session ID, `sequence` and `answered_below`.
+/// The maximum protobuf overhead of a command in a `SessionCommands` entry: the outer and inner framing, the
+/// session ID, `sequence` and `answered_below`.
 pub(super) const SESSION_FRAME_BYTES_MAX: usize = 80;
 
 impl Command {
@@ -81,7 +81,8 @@ impl Command {
         Self::Apply { bytes: bytes.into(), ticket, caller: None, routing: Routing::Unrouted }
     }
 
-    /// Creates a command that is applied at most once while the group retains `key`.
+    /// Creates a command with the idempotency key `key`. Duplicates are not applied for as long as the group
+    /// remembers the key.
     #[must_use]
     pub fn keyed(bytes: impl Into<Bytes>, key: IdempotencyKey) -> Self {
         Self::ApplyKeyed(Box::new(KeyedCommand {
@@ -92,7 +93,7 @@ impl Command {
         }))
     }
 
-    /// The token that submitted the command, if the leader recorded one.
+    /// The identity of the access token with which the command was submitted, if the leader recorded one.
     #[must_use]
     pub fn caller(&self) -> Option<&Caller> {
         match self {
@@ -102,10 +103,10 @@ impl Command {
         }
     }
 
-    /// Replaces the caller. Has no effect on session and consumer operations, which never reach the plugin
-    /// and have no caller.
+    /// Replaces the recorded identity of the command's submitter. Has no effect on session and consumer
+    /// operations, which never reach the plugin and record none.
     ///
-    /// A caller must not enter the log before [`Level::CALLERS`].
+    /// A command with this identity must not enter the log before the cluster has reached [`Level::CALLERS`].
     pub fn set_caller(&mut self, new: Option<Caller>) {
         match self {
             Self::Apply { caller, .. } => *caller = new,
@@ -121,8 +122,8 @@ impl Command {
         self
     }
 
-    /// Returns the command's routing, which determines the range that may apply it. Operations on sessions
-    /// and consumers are unrouted.
+    /// Returns the command's routing, which determines the range of a sharded group that may apply it.
+    /// Operations on sessions and event consumers have no routing key.
     #[must_use]
     pub fn routing(&self) -> &Routing {
         static UNROUTED: Routing = Routing::Unrouted;
@@ -148,9 +149,10 @@ impl Command {
         }
     }
 
-    /// Makes the group store the routing key, if there is one, with the command's retained events.
+    /// Makes the group store the command's routing key, if there is one, with the events that the command
+    /// emits.
     ///
-    /// Such a command must not enter the log before [`Level::RELEASE_0_4`].
+    /// Such a command must not enter the log before the cluster has reached [`Level::RELEASE_0_4`].
     pub fn retain_key(&mut self) {
         if let Routing::Key(route) = self.routing() {
             self.set_routing(Routing::RetainedKey(route.clone()));
@@ -164,7 +166,7 @@ impl Command {
         self
     }
 
-    /// The level that the cluster must have reached before this kind of command is proposed.
+    /// The protocol level that the cluster must have reached before this kind of command is proposed.
     #[must_use]
     pub fn level(&self) -> Level {
         match self {
@@ -175,8 +177,8 @@ impl Command {
         }
     }
 
-    /// The size of all variable-length fields, in bytes: the payload, keys and names. A caller counts in full,
-    /// although commands of one entry may share it.
+    /// The size of all variable-length fields, in bytes: the payload, keys and names. The caller's identity
+    /// is counted in full, although an entry stores it only once for all commands that share it.
     #[must_use]
     pub fn stored_size(&self) -> usize {
         let content_bytes = match self {
@@ -215,8 +217,9 @@ impl Command {
         matches!(self, Self::KeepSession { .. } | Self::CloseSession { .. })
     }
 
-    /// Whether the command involves a session, an idempotency key or a consumer. Its entry then needs the larger
-    /// encoding, and even a frozen group may be able to answer it.
+    /// Whether the command involves a session, an idempotency key or an event consumer. Its entry then needs
+    /// the larger `SessionCommands` encoding, and even a group that is frozen after repeated traps may be
+    /// able to answer it.
     #[must_use]
     pub fn has_session(&self) -> bool {
         !matches!(self, Self::Apply { ticket: None, .. })

@@ -23,8 +23,9 @@ const KIND_SESSION_COMMANDS: u8 = 11;
 const HEADER_BYTES: usize = 2;
 /// The protobuf tag of the timestamp: field 1, with wire type varint.
 const TIME_TAG: u8 = 1 << 3;
-/// The maximum protobuf overhead of a command: a tag, a length of at most four bytes, and one byte each if
-/// only other commands in the entry have a caller or a routing key.
+/// The maximum protobuf overhead of a command: a tag, a length of at most four bytes, and two one-byte
+/// placeholders for a missing caller and a missing routing key, which are needed if other commands in the
+/// entry have them.
 const COMMAND_FRAME_BYTES_MAX: usize = 7;
 /// The maximum fixed overhead of a `Commands` entry: the header, and the timestamp with its tag.
 const COMMANDS_FRAME_BYTES_MAX: usize = HEADER_BYTES + 11;

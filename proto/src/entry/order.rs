@@ -28,14 +28,15 @@ pub enum Order {
     },
     /// Lifts the restriction set by `Full`, because the tenant has free capacity again.
     Room,
-    /// Changes the execution version or the limits. The group keeps its plugin.
+    /// Changes the group's limits, or its version of the deterministic execution rules. The group keeps its
+    /// plugin.
     Reconfigure {
         /// The sequence number of the change, from the same sequence as [`Activation::number`].
         number: u64,
         /// The settings that change.
         edit: SettingsEdit,
     },
-    /// Changes the bounds of a range.
+    /// Changes the key bounds of a range (a shard), as a step of a split, a merge or a recovery.
     Range(Box<RangeOrder>),
 }
 
@@ -69,7 +70,8 @@ impl Order {
         }
     }
 
-    /// Returns the part of a slice that this entry delivers, if any.
+    /// Returns the chunk of state that this entry delivers from another range during a split or merge, if
+    /// any.
     #[must_use]
     pub fn slice_part(&self) -> Option<&SlicePart> {
         let Self::Range(order) = self else { return None };

@@ -18,7 +18,7 @@ errors! {
             below 1024",
         remedy: "listen on a local address, such as 0.0.0.0:7300 for all interfaces, and on a port above 1023",
     }
-    /// More than one history in the archive matches the request.
+    /// More than one backed-up group history in the archive matches the request.
     ARCHIVE_AMBIGUOUS {
         cause: "several clusters share the archive, or the group was re-created or recovered and reused \
             indexes",
@@ -42,7 +42,7 @@ errors! {
         cause: "a newer release of Quorate wrote it",
         remedy: "use the release that wrote the archive, or a newer one",
     }
-    /// The archive key is missing or malformed.
+    /// The archive's encryption key is missing or malformed.
     ARCHIVE_KEY_INVALID {
         cause: "archives are encrypted by default, with a key from `quorate backup key`",
         remedy: "pass the key file with `--key-file FILE`; for a new archive, create one with `quorate backup key \
@@ -225,7 +225,7 @@ errors! {
         cause: "the node could not export, replay or import the state",
         remedy: "correct the cause in the message, or copy the group with `quorate group fork`",
     }
-    /// The node knows no fork with this operation, request and token.
+    /// The node knows no fork (copy of a group) that matches this operation ID, request and token.
     FORK_NOT_FOUND {
         code: NOT_FOUND,
         cause: "the request differs from the one that started the fork, or the fork's node has restarted",
@@ -265,13 +265,13 @@ errors! {
             plugin imports `caller`",
         remedy: "use a new key for each new command",
     }
-    /// A node refused the state of a restore or fork. No existing group was changed.
+    /// A node refused the state that a restore or fork uploaded. No existing group was changed.
     IMPORT_INVALID {
         code: INVALID_ARGUMENT,
         cause: "the state is malformed, exceeds the new group's limits, or cannot be loaded by the plugin",
         remedy: "raise the limit that the message names with `--limit`, or restore another index",
     }
-    /// A node could not write the state of a restore or fork. No existing group was changed.
+    /// A node could not write the state that a restore or fork uploaded. No existing group was changed.
     IMPORT_NOT_STORED {
         code: FAILED_PRECONDITION,
         cause: "the node's disk is full or failing, or the import was aborted during the upload",
@@ -382,7 +382,7 @@ errors! {
         cause: "each replica needs a separate node that runs the group's engine",
         remedy: "start more nodes, or request fewer replicas (`--replicas`)",
     }
-    /// The feature needs a finalized upgrade. Nothing was changed.
+    /// The feature is unavailable until the cluster's rolling upgrade is finalized. Nothing was changed.
     NOT_FINALIZED {
         code: FAILED_PRECONDITION,
         cause: "the cluster writes no new formats while it can still be rolled back to the previous release",
@@ -516,7 +516,7 @@ errors! {
         cause: "this plugin version was never uploaded, or was removed",
         remedy: "list the plugins with `quorate plugin list`, or upload it with `quorate plugin upload`",
     }
-    /// The command needs a typed plugin.
+    /// The command works only with a typed plugin: one that describes its methods with JSON Schemas.
     PLUGIN_NOT_TYPED {
         cause: "the plugin did not answer the query `$describe` with a description",
         remedy: "use `quorate submit` and `quorate query`, or create a typed plugin with `quorate plugin new --typed`",
@@ -553,7 +553,8 @@ errors! {
         remedy: "export a state machine with the SDK for your language: in Go, call `store.Export` in an init \
             function",
     }
-    /// A host fault occurred during a query. The group's state is unchanged.
+    /// A query failed because of a fault of the node rather than of the plugin. The group's state is
+    /// unchanged.
     QUERY_FAILED {
         code: INTERNAL,
         cause: "the node had a disk or memory failure, or the query ran for too long",
@@ -579,7 +580,7 @@ errors! {
         cause: "each range has its own log, members, leader and sessions",
         remedy: "use a range name from `quorate group ranges GROUP`",
     }
-    /// A group keeps its previous settings. The message names the cause.
+    /// A reconfiguration failed, so the group keeps its previous settings. The message names the cause.
     RECONFIGURATION_FAILED {
         cause: "the plugin does not start, or cannot save and load its state, under the new settings",
         remedy: "choose higher limits, or keep the group on its execution version",
@@ -603,7 +604,8 @@ errors! {
             space",
         remedy: "fix the reported problem, and repeat the command",
     }
-    /// The replica on this node stopped after a host fault. The group remains available while it has a quorum.
+    /// The replica on this node stopped after a fault of the node, such as a disk error. The group remains
+    /// available while it has a quorum.
     REPLICA_FAILED {
         code: FAILED_PRECONDITION,
         cause: "the node had a disk or memory failure, its data is corrupt, or the plugin ran for too long",
@@ -633,7 +635,7 @@ errors! {
         remedy: "check the borders and the changes in progress with `quorate group ranges GROUP`, and the nodes with \
             `quorate node list`",
     }
-    /// A reload was refused, and nothing was applied.
+    /// A reload of the node's configuration was refused, and nothing was applied.
     RESTART_REQUIRED {
         code: FAILED_PRECONDITION,
         cause: "a changed key takes effect only when the node starts",
@@ -804,7 +806,7 @@ errors! {
             it",
         remedy: "fix the plugin, upload it as a new version, and upgrade again",
     }
-    /// The group cannot run this version.
+    /// The group cannot run this plugin version.
     UPGRADE_REFUSED {
         code: FAILED_PRECONDITION,
         cause: "an upgrade cannot change a memory machine into a store machine, or the reverse",

@@ -56,7 +56,8 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 impl Model {
-    /// Replaces the generated numbers of a step, which count from 1, with the IDs and receipts that were issued.
+    /// A randomly generated step refers to the nth message and its nth delivery, counting from 1. Replaces
+    /// these numbers with the message ID and receipt that were actually issued.
     fn resolve(&self, step: &mut Step) {
         let nth = |issued: &[u64], number: u64| {
             issued.get(usize::try_from(number - 1).unwrap()).copied().unwrap_or(number)

@@ -7,7 +7,8 @@ use std::{collections::BTreeSet, iter};
 /// The name of the list of released commands and arguments.
 const LIST: &str = "commands";
 
-/// The facts collected from the command tree.
+/// The descriptions of commands and arguments that are collected from the clap command tree, for comparison
+/// with the released ones.
 #[derive(Default)]
 struct CommandFacts {
     facts: BTreeSet<String>,

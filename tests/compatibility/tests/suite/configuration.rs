@@ -34,7 +34,7 @@ fn section<'a>(file: &'a mut Table, name: &str) -> &'a mut Table {
     file.get_mut(name).and_then(Value::as_table_mut).expect("the section is in the list")
 }
 
-/// Returns a valid string value for a key that differs from the value in the list.
+/// Returns a valid string value for `key` that differs from its value in `released/configuration.toml`.
 fn alternative_value(key: &str) -> &'static str {
     match key {
         "advertise" => "other.example:7300",
@@ -57,7 +57,7 @@ fn every_released_key_is_read() {
     for (name, key) in keys(&complete) {
         let mut changed = complete.clone();
         match section(&mut changed, &name).get_mut(&key) {
-            // Small values other than 0 are invalid.
+            // These keys reject small nonzero values, so adding 1 to their default would be invalid.
             Some(Value::Integer(number))
                 if ["plugin_memory_bytes_max", "disk_capacity_bytes"].contains(&&*key) =>
             {
