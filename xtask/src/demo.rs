@@ -22,33 +22,33 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
 }
 
 /// Runs the tests in which published Nacos client libraries use the gateway, including during node failures,
-/// with their output.
+/// and shows the tests' output.
 fn nacos() -> Result<()> {
     let package = ["--locked", "--package", "quorate-nacos-clients", "--test", "suite"];
     let test = [&package[..], &["programs_with", "--", "--nocapture"]].concat();
     cargo::run(cargo::cargo("test", &test)?.env("QUORATE_BINARY", paths::binary()?))
 }
 
-/// Runs the test of a rolling upgrade from the previous release, with its output.
+/// Runs the test of a rolling upgrade from the previous release, and shows its output.
 fn upgrade() -> Result<()> {
     let mut test = test_command("quorate-compatibility", "rolling_upgrade::demo::")?;
     released::provide(released::PREVIOUS, &mut test)?;
     cargo::run(&mut test)
 }
 
-/// Runs the end-to-end test of a disaster recovery, with its output.
+/// Runs the end-to-end test of a disaster recovery, and shows its output.
 fn restore() -> Result<()> {
     let mut test = test_command(END_TO_END, "backups::demo::")?;
     seaweedfs::provide_or_skip(&mut test);
     cargo::run(&mut test)
 }
 
-/// Runs the end-to-end test in which a cluster repairs and balances itself, with its output.
+/// Runs the end-to-end test in which a cluster repairs and balances itself, and shows its output.
 fn heal() -> Result<()> {
     cargo::run(&mut test_command(END_TO_END, "placement::demo::")?)
 }
 
-/// Runs the end-to-end test in which a sharded group grows and shrinks, with its output.
+/// Runs the end-to-end test in which a sharded group grows and shrinks, and shows its output.
 fn ranges() -> Result<()> {
     cargo::run(&mut test_command(END_TO_END, "typed_kv::demo::")?)
 }

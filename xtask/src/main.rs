@@ -95,7 +95,8 @@ enum Command {
     },
     /// Run the endurance tests, which are too long for `test`
     Endurance {
-        /// One of them and its arguments: tests [NAME], power --cuts N, life --rounds N; by default all
+        /// The endurance test to run, with its arguments: tests [NAME], power --cuts N, life --rounds N; by
+        /// default all
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
@@ -109,7 +110,7 @@ enum Command {
     Package(package::Arguments),
     /// Rebuild the built-in plugins whose sources have changed
     Components {
-        /// Only fail if one is stale, as `check` does
+        /// Rebuild nothing, and fail if a built-in plugin is out of date, as `check` does
         #[arg(long)]
         check: bool,
     },

@@ -54,7 +54,7 @@ pub(crate) fn release_benchmarks() -> Result<PathBuf> {
     Ok(target()?.join("release/examples/benchmarks"))
 }
 
-/// Returns the path of the `peers` harness.
+/// Returns the path of the `peers` harness, which compares Quorate with other systems.
 pub(crate) fn peers() -> Result<PathBuf> {
     Ok(secondary_target()?.join("release/examples/peers"))
 }

@@ -103,8 +103,8 @@ pub(crate) fn build() -> Result<PathBuf> {
     Ok(directory)
 }
 
-/// Returns the directory that `QUORATE_PLUGINS` names. A benchmark needs it if its baseline cannot load the
-/// current plugins.
+/// Returns the directory of prebuilt plugins that `QUORATE_PLUGINS` names. A benchmark needs it if the older
+/// server that it compares against cannot load the current plugins.
 pub(crate) fn prebuilt() -> Option<PathBuf> {
     let directory = PathBuf::from(env::var_os("QUORATE_PLUGINS")?);
     print_progress(&format!("using the plugins in {}, set by QUORATE_PLUGINS", directory.display()));

@@ -60,7 +60,8 @@ fn build_probes(directory: &Path) -> Result<()> {
 fn build_server(commit: &str, directory: &Path) -> Result<()> {
     let hash = resolve(commit)?;
     let target = directory.join("target");
-    // Copy before unpacking, so that the sources are newer than every copied file.
+    // Copy the compiled dependencies before unpacking the sources, so that the sources are newer than every
+    // copied file.
     create_atomically(&target, copy_dependencies)?;
     let source = unpack(commit, directory)?;
     print_progress(&format!("building the server at {commit} (once, 3 to 15 minutes on 2 cores)"));
@@ -76,7 +77,7 @@ fn build_server(commit: &str, directory: &Path) -> Result<()> {
         .with_context(|| format!("cannot install the binary in {}", directory.display()))
 }
 
-/// Copies the compiled dependencies of this checkout, most of which a release shares.
+/// Copies the compiled dependencies of this checkout, most of which an earlier release also uses.
 ///
 /// Building in the same target directory would be wrong: Cargo distinguishes the local crates of two
 /// checkouts only by their versions and modification times.

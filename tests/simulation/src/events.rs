@@ -36,7 +36,7 @@ pub(crate) enum Event {
     },
     /// A replica's applier processes its next queued input.
     Apply { node: NodeId, incarnation: u64, group: GroupId },
-    /// A replica's observer processes its next queued work item.
+    /// A replica's observer, which runs queries and callbacks, processes its next queued work item.
     Observe { node: NodeId, incarnation: u64, group: GroupId },
     /// The write of a store machine's snapshot completes.
     SnapshotWritten { node: NodeId, incarnation: u64, group: GroupId },
@@ -44,7 +44,8 @@ pub(crate) enum Event {
     StateSynced { node: NodeId, incarnation: u64, group: GroupId },
     /// The scan that measures the size of a store machine's state ends.
     StateMeasured { node: NodeId, incarnation: u64, group: GroupId },
-    /// A background checkpoint is prepared, so that its replica can switch to it.
+    /// A background thread finishes preparing a checkpoint, so that the replica can switch to the plugin
+    /// instance that has loaded it.
     CheckpointPrepared { node: NodeId, incarnation: u64, group: GroupId },
     /// The compilation of a plugin ends.
     PluginCompiled { node: NodeId, incarnation: u64, plugin: CodeId },
@@ -56,7 +57,8 @@ pub(crate) enum Event {
     DamageStates { node: NodeId },
     /// A node runs its periodic reconciliation pass.
     Reconcile { node: NodeId, incarnation: u64 },
-    /// A replica's applier is notified that its observer has failed.
+    /// A replica's applier is notified that the observer, which runs the replica's queries and callbacks, has
+    /// failed.
     ObserverFailed { node: NodeId, incarnation: u64, group: GroupId },
     /// A replica is created on disk, or an existing replica is opened.
     RunReplicaOperation {
@@ -77,7 +79,8 @@ pub(crate) enum Event {
     Resume { node: NodeId, incarnation: u64, since: Duration },
     /// A node has capacity for plugin instances again.
     CapacityRestored { node: NodeId, incarnation: u64 },
-    /// A replica's attestation of its state digest arrives at its leader.
+    /// A replica's report of its state digest arrives at its leader, which compares the digests to detect
+    /// divergence.
     DeliverAttestation { from: NodeId, to: NodeId, attestation: Attestation },
     /// An applier's timer fires, unless the applier has rescheduled it.
     ApplierTimer { node: NodeId, incarnation: u64, group: GroupId, wake: Wake, generation: u64 },
@@ -87,13 +90,15 @@ pub(crate) enum Event {
     ReadTimer { node: NodeId, read: RequestId, generation: u32 },
     /// The operator checks a group that has lost a majority of its voters.
     PollRecovery,
-    /// Every backup and restore client takes a step.
+    /// Every backup client and restore client performs its next step.
     BackupRound,
-    /// A timer, a survey or a result of the placement driver.
+    /// An event of the placement driver: its timer fires, its request for a node's report arrives, or it
+    /// receives the result of a request.
     Driver { node: NodeId, event: Box<DriverEvent> },
     /// The next action of the placement scenario.
     RunPlacementAction,
-    /// A timer or a message of the ranges scenario.
+    /// A timer fires or a message arrives in the scenario that splits and merges the ranges of a sharded
+    /// group.
     Ranges(Box<RangeEvent>),
     /// A random client or operator action is performed.
     RunAction,

@@ -45,7 +45,7 @@ fault_kinds! {
     Disk = "disk";
     /// Disks complete no writes for a while.
     Stall = "stall";
-    /// Disks, appliers and observers are slow.
+    /// Disks, the application of entries, queries and callbacks are slow.
     Slow = "slow";
     /// Clocks run at different speeds.
     Drift = "drift";
@@ -79,7 +79,7 @@ fault_kinds! {
     Versions = "versions";
     /// Extra snapshots and checkpoints are requested.
     Snapshots = "snapshots";
-    /// Observers fail and are replaced.
+    /// Observers, the plugin instances that run queries and callbacks, fail and are replaced.
     Observers = "observers";
     /// Groups are backed up, restored, forked and undeleted.
     Backups = "backups";
@@ -95,7 +95,8 @@ fault_kinds! {
     Drain = "drain";
     /// Other programs fill disks.
     DiskUsage = "disk-usage";
-    /// The placement driver is paused, or only advises.
+    /// The placement driver is paused, or switched to advise mode, in which it only plans moves and drains
+    /// nodes.
     Pause = "pause";
     /// Labels and placement preferences change.
     Labels = "labels";
@@ -148,7 +149,8 @@ impl Faults {
             drift_ppm_max: random.below(30_000),
             disk_errors_per_mille: random.below(3),
         };
-        // Some clusters get accurate clocks, so that a correct wall clock stays correct.
+        // Some clusters get clocks with almost no drift, so that a wall clock that shows the right time keeps
+        // doing so.
         if Random::new(mix(&[seed, 80]), RandomStream::Plan).chance(300) {
             faults.drift_ppm_max /= 100;
         }

@@ -1,4 +1,5 @@
-//! Runs simulations: many seeds, one seed with its trace, or planted bugs. `cargo xtask sim` starts it.
+//! Runs simulations: many seeds, one seed with its trace, or searches for deliberately planted bugs.
+//! `cargo xtask sim` starts it.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool prints its results")]
 
 use clap::Parser;
@@ -36,7 +37,7 @@ struct Arguments {
     /// How many steps each run takes before the faults stop
     #[arg(long, default_value_t = 10_000)]
     steps: u64,
-    /// Also fail if a coverage counter is not reached by any seed
+    /// Also fail if a coverage counter stays at zero in all seeds
     #[arg(long, conflicts_with_all = ["seed", "planted"])]
     everywhere: bool,
     /// Run this one seed, and print the end of its trace
@@ -77,7 +78,8 @@ impl Arguments {
 }
 
 fn main() -> ExitCode {
-    // Silence the hook: a panic is reported with its seed, and Raft's panics are caught where they happen.
+    // Silence the panic hook: a panic is reported with its seed, and Raft's panics are caught where they
+    // happen.
     std::panic::set_hook(Box::new(|_| {}));
     let arguments = Arguments::parse();
     let passed = match (arguments.planted, arguments.seed) {

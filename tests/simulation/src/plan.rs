@@ -15,20 +15,23 @@ pub(crate) const FUEL: u64 = 10_000;
 /// The memory limit of an instance. It is the lowest limit that a group may have.
 pub(crate) const MEMORY_BYTES: u64 = 64 << 10;
 
-/// The share of runs with backups, among those that start finalized and whose members the catalog controls.
+/// The share of runs that make backups, among those that start on the current release and change group
+/// members through the catalog.
 const BACKUPS_PER_MILLE: u64 = 500;
-/// The share of runs with retained events, consumers and idempotency keys.
+/// The share of runs in which groups store their events, and clients use event consumers and idempotency
+/// keys.
 const RETENTION_PER_MILLE: u64 = 350;
 
 /// The settings of a run with backups.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BackupPlan {
-    /// The time between bases, scaled by the archive's `TIME_SCALE`.
+    /// The time between full backups (bases), scaled by the archive's `TIME_SCALE`.
     pub(crate) interval_ms: u64,
     /// The archive's retention period, scaled by `TIME_SCALE`.
     pub(crate) retention_ms: u64,
     pub(crate) delete_retention_ms: u64,
-    /// The byte limit for log holds. Every held log counts as at least 1 MiB.
+    /// The maximum total size of the logs that are kept from compaction for backups. Every such log counts as
+    /// at least 1 MiB.
     pub(crate) log_hold_bytes_max: u64,
 }
 
@@ -67,13 +70,14 @@ pub(crate) struct Plan {
     /// Whether membership changes go through the catalog. Otherwise, they are requested directly from Raft.
     pub(crate) catalog_manages_members: bool,
     pub(crate) checkpoints: CheckpointPolicy,
-    /// The number of entries that call the plugin between two digest comparisons.
+    /// The number of log entries with plugin calls between two comparisons of the replicas' state digests.
     pub(crate) entries_between_comparisons: u64,
     /// The policy of every node's controller.
     pub(crate) control: ControlPolicy,
     /// The number of snapshots that each replica retains.
     pub(crate) snapshots_retained: usize,
-    /// The share of apply steps after which a state becomes durable by itself. That can hide a missing sync.
+    /// The share of apply steps after which the state is flushed to disk without being asked to. Such flushes
+    /// can hide a missing sync.
     pub(crate) state_flushes_per_mille: u64,
     pub(crate) backups: Option<BackupPlan>,
     /// Whether groups retain events, and clients use consumers and idempotency keys.
@@ -144,9 +148,10 @@ impl Plan {
                 retry_delay: Duration::from_millis(control.between(50, 1_000)),
                 catch_up_lag_entries_max: control.between(1, 30),
                 unreachable_node_timeout: Duration::from_millis(control.below(5_000)),
-                // One run corrupts more replicas than real disks do in years.
+                // Set no limit, because one run corrupts more replicas than real disks do in years.
                 replacements_per_group_max: u32::MAX,
-                // A new cluster finalizes automatically, because it has no release to roll back to.
+                // A new cluster enables the newest formats automatically, because it has no older release to
+                // roll back to.
                 finalizes_upgrades: !starts_on_old_release,
                 ..ControlPolicy::default()
             },
@@ -169,8 +174,8 @@ impl Plan {
         Partition::new(1 + (mix(&[self.seed, 90, node.0, incarnation]) % 4) as usize)
     }
 
-    /// Returns the size of a log write. In half of the runs, it is so small that fair queuing between tenants
-    /// often takes effect.
+    /// Returns the size limit of one log write. In half of the runs, it is so small that fair queuing between
+    /// tenants often takes effect.
     pub(crate) fn log_write_bytes(&self) -> usize {
         if mix(&[self.seed, 91]).is_multiple_of(2) { 1 << 10 } else { 1 << 20 }
     }

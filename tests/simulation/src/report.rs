@@ -95,13 +95,13 @@ coverage! {
     messages_partitioned = "messages dropped by partitions";
     /// Wall clock jumps.
     clock_jumps = "clock jumps";
-    /// Nodes that started with a newer version.
+    /// Nodes that restarted with a newer release.
     nodes_upgraded = "nodes upgraded";
     /// Nodes that were rolled back to the previous release.
     nodes_rolled_back = "nodes rolled back";
-    /// Upgrades that an operator finalized.
+    /// Upgrades that an operator finalized, which rules out a rollback.
     finalizations = "finalizations";
-    /// Proposals to raise the cluster's level to one that all nodes support.
+    /// Proposals to raise the cluster's protocol version (level) to one that all nodes support.
     levels_raised = "levels raised";
     /// Node removals, counted once at each node that learned of the removal.
     nodes_removed = "nodes removed";
@@ -138,15 +138,16 @@ coverage! {
     reads_within_staleness = "reads within the staleness bound";
     /// Reads that a leader served under its lease.
     lease_reads = "lease reads";
-    /// Plugin queries that ran on an observer instance.
+    /// Plugin queries that ran on an observer, the instance for queries and callbacks.
     queries = "queries";
     /// Lifecycle callbacks that ran.
     callbacks = "callbacks";
     /// Timers of plugins that fired.
     timers_fired = "timers fired";
-    /// Queries that an observer could not run, because the replica had advanced past their read point.
+    /// Queries that could not run, because the replica had already advanced past the state that they were to
+    /// read.
     read_points_missed = "observers that missed a state";
-    /// Observer instances that had to be re-created after a fault.
+    /// Plugin instances for queries and callbacks that had to be re-created after a fault.
     observers_recreated = "observers re-created";
     /// Log entries that were applied.
     entries_applied = "entries applied";
@@ -162,23 +163,25 @@ coverage! {
     checkpoints_failed = "checkpoints failed";
     /// Snapshots of store machines.
     store_snapshots = "store snapshots";
-    /// Commits that were written when buffering ended.
+    /// Buffered commits of a state database that were written out when buffering ended.
     buffered_commits_written = "buffered commits written";
     /// Commits that were in a write buffer at a crash.
     buffered_commits_lost = "buffered commits lost";
-    /// Syncs of states that have no local snapshots.
+    /// Times that a state was flushed to disk on a replica that keeps no local snapshots.
     state_syncs = "states synced";
-    /// State syncs without a snapshot, in clusters that started on the previous release.
+    /// Times that a state was flushed to disk instead of being saved as a snapshot, in clusters that started
+    /// on the previous release.
     syncs_after_finalization = "states synced after finalization";
-    /// Syncs that the disk failed.
+    /// Flushes of a state to disk that failed with a disk error.
     syncs_failed = "state syncs failed";
     /// Scans that measured the size of a state, in place of a snapshot.
     states_measured = "states measured";
-    /// Compactions that no snapshot covered.
+    /// Log compactions that relied on the state on disk, because no snapshot covered the removed entries.
     compactions_without_snapshot = "logs compacted without a snapshot";
-    /// Restarts at which only the state held the compacted entries.
+    /// Restarts at which no snapshot covered the compacted entries, so that only the state on disk had their
+    /// effects.
     opened_without_snapshot = "replicas opened without a snapshot";
-    /// Damaged states that the local snapshots and log covered.
+    /// Damaged states that could be rebuilt from the local snapshots and log.
     states_rebuilt = "damaged states rebuilt locally";
     /// Replicas that were removed after losing their only copy of the state.
     states_replaced = "damaged states replaced";
@@ -186,7 +189,7 @@ coverage! {
     snapshots_sent = "snapshots sent";
     /// Snapshot transfers that were lost.
     snapshots_lost = "snapshots lost";
-    /// Transfers that their senders cancelled.
+    /// Snapshot transfers that their senders cancelled.
     transfers_cancelled = "snapshot transfers cancelled";
     /// Snapshot transfers that a newer transfer displaced at the receiver.
     transfers_displaced = "snapshot transfers displaced";
@@ -194,11 +197,11 @@ coverage! {
     watches_resumed = "watches resumed";
     /// Watches that ended because replication had stalled.
     watches_stalled = "watches ended by a stall";
-    /// Gaps that open watches were notified of.
+    /// Notifications to open watches that they may have missed events.
     gaps_reported = "gaps reported to watchers";
-    /// Retained events that watchers received.
+    /// Events that watchers received from a group's stored events.
     retained_events_read = "retained events read";
-    /// Watches of retained events that resumed from a cursor.
+    /// Watches of a group's stored events that resumed from a cursor.
     cursors_resumed = "watches resumed from a cursor";
     /// Watches that had to wait for a lagging replica.
     watches_delayed = "watches delayed by a lagging replica";
@@ -218,7 +221,7 @@ coverage! {
     keys_full = "idempotency keys over the limit";
     /// Session tickets of deleted groups that a new group of the same name refused.
     old_tickets_refused = "tickets of deleted groups refused";
-    /// Reads of the audit log by a tenant whose name was used before.
+    /// Reads of the audit log by a tenant that has the same name as a deleted tenant.
     recreated_tenants_audited = "audit logs of re-created tenants";
     /// Snapshots that were installed in place of a replica's state.
     snapshots_installed = "snapshots installed";
@@ -236,7 +239,7 @@ coverage! {
     leader_transfers_done = "leadership transfers completed";
     /// Membership changes that were requested.
     member_changes = "membership changes requested";
-    /// Proposed membership steps toward the members that the catalog specifies.
+    /// Individual Raft membership changes that were proposed to reach the members that the catalog specifies.
     member_steps = "membership change steps";
     /// Membership changes that completed.
     member_changes_completed = "membership changes completed";
@@ -252,7 +255,8 @@ coverage! {
     recoveries = "recoveries completed";
     /// Committed entries that only the lost replicas had.
     entries_lost = "entries lost with majorities";
-    /// Lost replicas that returned after a recovery, and were notified that they had been superseded.
+    /// Lost replicas that returned after their group was recovered without them, and were told that they are
+    /// no longer members.
     replicas_superseded = "lost replicas superseded";
     /// Groups whose healthy replicas were no longer a majority, because the others were corrupted or damaged.
     majorities_corrupted = "majorities lost to corruption";
@@ -264,7 +268,7 @@ coverage! {
     digest_agreements = "digest comparisons in agreement";
     /// Digest comparisons that identified a diverged replica.
     divergence_verdicts = "divergences identified";
-    /// Diverged replicas that a verdict stopped.
+    /// Diverged replicas that stopped because a digest comparison identified them.
     replicas_outvoted = "diverged replicas stopped";
     /// Digest comparisons in which replicas differed, but the leader could not determine which one had
     /// diverged.
@@ -279,15 +283,16 @@ coverage! {
     replacements_requested = "replacements requested";
     /// Replacements of broken replicas that were not members yet.
     joining_replicas_replaced = "joining replicas replaced";
-    /// Membership changes that were reverted to replace a broken member that they depended on.
+    /// Membership changes that were reverted, so that a broken member that they depended on could be
+    /// replaced.
     member_changes_reverted = "membership changes reverted";
     /// Groups that were created.
     groups_created = "groups created";
     /// Requests to change a group's plugin version.
     versions_requested = "plugin versions requested";
-    /// Reconfigurations that were applied, on any replica.
+    /// Changes of a group's settings that were applied, on any replica.
     reconfigurations = "reconfigurations";
-    /// Reconfigurations that failed, so that the group kept its settings.
+    /// Changes of a group's settings that failed, so that the group kept its old settings.
     reconfigurations_failed = "reconfigurations failed";
     /// Activations of a plugin version that were applied, on any replica.
     activations = "activations";
@@ -301,27 +306,27 @@ coverage! {
     groups_full = "groups full";
     /// Groups that were deleted.
     groups_deleted = "groups deleted";
-    /// Base manifests that were written to the archive.
+    /// Manifests of full backups (bases) that were written to the archive.
     bases_archived = "bases archived";
     /// Log objects that were written to the archive.
     logs_archived = "log objects archived";
-    /// Fetches for which no replica had the next entry.
+    /// Log fetches by a backup client for which no replica had the next entry.
     archive_gaps = "gaps in archived logs";
     /// Object store requests that failed or whose response was lost.
     store_failures = "store requests failed";
     /// Backup processes that were killed with work in flight.
     backups_killed = "backup processes killed";
-    /// Bases that retention deleted.
+    /// Full backups (bases) that were deleted because their retention period had ended.
     bases_pruned = "bases pruned";
     /// Unreferenced chunks that were deleted.
     chunks_collected = "chunks collected";
     /// Archived entries that were replayed and compared with the model.
     entries_replayed = "archived entries replayed";
-    /// Logs that only a backup hold kept from being compacted, counted at every check.
+    /// Logs that were kept from compaction only because a backup needed them, counted at every check.
     compactions_delayed = "compactions delayed by holds";
-    /// Backup holds that timed out.
+    /// Requests by backups to keep a log from compaction that timed out.
     holds_expired = "holds expired";
-    /// Backup holds that exceeded the byte limit.
+    /// Requests by backups to keep a log from compaction that were revoked for exceeding the byte limit.
     holds_revoked = "holds revoked";
     /// Imports from the archive that were requested.
     restores = "restores started";
@@ -329,7 +334,7 @@ coverage! {
     forks = "forks started";
     /// Clients that were killed during an import.
     imports_killed = "import clients killed";
-    /// Unfinished imports that were purged.
+    /// Unfinished imports whose data was removed from the nodes.
     imports_aborted = "imports aborted";
     /// Imports that finished, so that their groups received their names.
     imports_finished = "imports finished";
@@ -367,45 +372,48 @@ coverage! {
     driver_stalls = "placement: driver stalls";
     /// Rolling restarts of a balanced cluster.
     rolling_restarts = "placement: rolling restarts";
-    /// Accepted moves off dead nodes.
+    /// Replica moves off dead nodes that the catalog accepted.
     repair_moves = "placement: repair moves";
-    /// Accepted moves off draining nodes.
+    /// Replica moves off draining nodes that the catalog accepted.
     drain_moves = "placement: drain moves";
-    /// Accepted moves off full disks.
+    /// Replica moves off full disks that the catalog accepted.
     disk_moves = "placement: disk moves";
-    /// Accepted moves to another zone or rack.
+    /// Replica moves to another zone or rack that the catalog accepted.
     spread_moves = "placement: spread moves";
-    /// Accepted moves that balance bytes, counts or load.
+    /// Accepted replica moves that balance stored bytes, replica counts or load between nodes.
     balancing_moves = "placement: balancing moves";
-    /// Accepted transfers that balance leaders or queries.
+    /// Accepted leadership transfers that balance leaders or queries between nodes.
     balancing_transfers = "placement: balancing transfers";
-    /// Accepted moves and transfers for a leader preference.
+    /// Accepted replica moves and leadership transfers that put a leader on a preferred node.
     preference_decisions = "placement: leader preference decisions";
     /// Accepted changes of the catalog's voters.
     catalog_voter_decisions = "placement: catalog voter decisions";
-    /// Moves that the driver cancelled.
+    /// Replica moves that the placement driver cancelled.
     moves_cancelled = "placement: moves cancelled";
-    /// Decisions that the catalog rejected.
+    /// Decisions of the placement driver that the catalog rejected.
     decisions_rejected = "placement: decisions rejected";
-    /// Slices that their targets adopted.
+    /// Slices (portions of state that move between ranges) that their target ranges accepted.
     slices_adopted = "ranges: slices adopted";
-    /// Refused slices that their sources took back.
+    /// Slices (portions of state that move between ranges) that the target range refused, and the source
+    /// range took back.
     slices_returned = "ranges: slices returned";
-    /// Parts of slices that a target range kept until the rest of the slice arrived.
+    /// Parts of a slice of moving state that a target range kept until the rest of the slice arrived.
     slice_parts = "ranges: slice parts";
-    /// Emptied ranges that were deleted.
+    /// Ranges that were deleted after they had given away all their keys.
     ranges_deleted = "ranges: ranges deleted";
-    /// Recovered ranges whose bounds were confirmed.
+    /// Ranges that took their key bounds from the catalog after a recovery from quorum loss.
     ranges_refitted = "ranges: ranges refitted";
-    /// Routed commands and queries that were answered.
+    /// Commands and queries that were routed to a range by their key, and answered.
     routed_requests = "ranges: routed requests";
-    /// Requests for a key of another range.
+    /// Requests that were redirected because another range owns their key.
     requests_redirected = "ranges: requests redirected";
-    /// Requests that were refused because their key was in a slice in flight, or their range was fenced.
+    /// Requests that were refused because their key was moving to another range, or their range had been
+    /// recovered and had not confirmed its key bounds yet.
     requests_paused = "ranges: requests paused";
     /// Events that a watcher of the sharded group received.
     events_merged = "ranges: events merged";
-    /// Restores that had to leave out entries, because the archived logs disagreed about a slice.
+    /// Restores that had to leave out entries, because the archived logs of two ranges disagreed about a move
+    /// of keys between them.
     restores_truncated = "ranges: restores truncated";
     /// Client histories that were checked for linearizability.
     histories = "histories checked";
@@ -433,6 +441,6 @@ pub struct Outcome {
     pub trace_hash: u64,
     /// The human-readable trace, which is empty unless `keeps_trace` was set.
     pub trace: Vec<String>,
-    /// The states that the run reached.
+    /// How often the run reached each state of interest.
     pub coverage: Coverage,
 }

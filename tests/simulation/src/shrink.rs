@@ -15,8 +15,8 @@ pub fn shrink(settings: &Settings, violation: &Violation) -> (Settings, Violatio
     for kind in FaultKind::ALL {
         let mut candidate = search.best.0.clone();
         if candidate.disabled_faults.insert(*kind) {
-            // Disabling this kind changes the course of the run, so all the original steps may be needed
-            // again.
+            // Disabling this fault kind changes the course of the run, so all the original steps may be
+            // needed again.
             candidate.steps = candidate.steps.max(settings.steps);
             if !search.try_candidate(candidate) {
                 let mut candidate = search.best.0.clone();

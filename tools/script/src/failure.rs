@@ -48,7 +48,7 @@ pub enum CaseFailure {
          checkpoints: `save` omits part of the state, or `load` does not restore it"
     )]
     AfterCheckpoints(Box<CaseFailure>),
-    /// The case passes in one range, but not while ranges split and merge.
+    /// The case passes in a single range, but fails while the ranges of a sharded group split and merge.
     #[error("case {case:?}, {stage}, in {partitioning} ranges: {reason}")]
     Resharding {
         case: String,

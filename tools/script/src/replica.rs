@@ -111,7 +111,8 @@ impl ScriptReplica {
         self.route = key.map(Route::to);
     }
 
-    /// Returns the state of the range. An unsharded group owns all positions.
+    /// Returns the replica's sharding state, including the part of the key space that it owns. An unsharded
+    /// group owns all keys.
     pub(crate) fn range(&self) -> Arc<RangeState> {
         self.replica().applied().range.clone().unwrap_or_default()
     }

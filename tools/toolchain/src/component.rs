@@ -42,8 +42,8 @@ impl ModuleSummary {
                         } else if !import.module.starts_with(INTERFACE_PREFIX)
                             && !import.module.starts_with('[')
                         {
-                            // Module names in brackets were excluded above, because they belong to the
-                            // component model itself.
+                            // Module names in square brackets do not count as unsupported imports, because
+                            // they belong to the component model itself.
                             summary.foreign_imports.push(format!("{}::{}", import.module, import.name));
                         }
                     }

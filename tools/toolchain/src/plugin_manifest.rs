@@ -83,7 +83,7 @@ pub(crate) struct PluginManifest {
     pub(crate) imports: BTreeSet<Import>,
     /// The optional exports, including those that [`Kind::Typed`] implies.
     pub(crate) exports: BTreeSet<Export>,
-    /// Whether the plugin requests retries of trapped timers.
+    /// Whether the plugin asks the host to retry a timer whose handler trapped.
     pub(crate) retry_timers: bool,
     /// The canonical path of the plugin's directory.
     pub(crate) directory: PathBuf,

@@ -24,8 +24,8 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// Derives the world from a plugin's manifest. If the manifest has no kind, the interfaces for state are
-    /// omitted.
+    /// Derives the world from a plugin's manifest. If the manifest specifies no kind of state machine, the
+    /// interfaces for storing and saving state are omitted.
     pub(crate) fn from_manifest(plugin: &PluginManifest) -> Self {
         let (state_import, state_export) = match plugin.kind {
             Some(Kind::Store | Kind::Typed) => (Some("store"), None),

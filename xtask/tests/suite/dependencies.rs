@@ -16,7 +16,8 @@ const ALLOWED_UNUSED: [(&str, &str); 6] = [
     ("quorate-nacos", "tonic-prost"),
     ("quorate-proto", "tonic"),
     ("quorate-proto", "tonic-prost"),
-    // The server's manifest explains these.
+    // The server lists these only to enable the features that tests need in other dependencies, which avoids
+    // recompiling those.
     ("quorate-server", "anyhow"),
     ("quorate-server", "regex-syntax"),
 ];

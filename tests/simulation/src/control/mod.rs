@@ -1,5 +1,5 @@
-//! Runs each node's controller: gives it the node's view of the cluster, and executes its effects in place of
-//! the runtime.
+//! Runs each node's controller, which reconciles the node's replicas with the catalog. The simulator gives it
+//! the node's view of the cluster, and executes its effects in place of the runtime.
 
 mod convergence;
 mod decisions;
@@ -25,7 +25,7 @@ use std::{
     time::Duration,
 };
 
-/// The engine fingerprint of every simulated node.
+/// The fingerprint that identifies the plugin engine on every simulated node.
 pub(crate) const ENGINE: &str = "native";
 
 impl Simulation {
@@ -151,7 +151,7 @@ impl Simulation {
             ControlEffect::RemovePlugins(plugins) => {
                 self.node(id).plugins.retain(|plugin| !plugins.contains(plugin));
             }
-            // The simulator does not inspect evidence, so there is nothing to store.
+            // The simulator never inspects a broken replica's data, so it keeps no copy for diagnosis.
             ControlEffect::PreserveEvidence { group, .. } => {
                 self.notify_controller(id, ControlInput::EvidencePreserved(group));
             }
@@ -212,8 +212,8 @@ impl Simulation {
     }
 }
 
-/// Returns `applied` with the members that the catalog expects. In runs that change members directly through
-/// Raft, this keeps the controller from reverting those changes.
+/// Returns `applied` with its members replaced by those that the catalog expects. In runs that change members
+/// directly through Raft, this keeps the controller from reverting those changes.
 fn with_catalog_members(
     catalog: &CatalogState,
     group: GroupId,

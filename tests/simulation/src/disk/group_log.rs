@@ -123,7 +123,8 @@ impl GroupLog {
         entries
     }
 
-    /// Returns the state from which Raft starts. `applied` is the index that the state on disk has reached.
+    /// Returns the Raft state with which a replica starts. `applied` is the last index that the state machine
+    /// on disk has applied.
     pub(crate) fn load(&mut self, group: GroupId, applied: u64, bug: Option<Bug>) -> RaftState {
         if bug == Some(Bug::TruncatePastCommit) {
             let commit = self.hard_state.commit.max(applied);

@@ -56,7 +56,8 @@ impl LogQueue {
     pub(crate) fn begin(&mut self, items_max: usize) -> bool {
         while self.in_flight.is_empty() && !(self.queued.is_empty() && self.scheduler.is_empty()) {
             let items = items_max.min(self.queued.len());
-            // Giving each group its own tenant causes the most reordering.
+            // The scheduler queues writes fairly between tenants, so giving each group its own tenant
+            // reorders the writes the most.
             let work = self
                 .scheduler
                 .next_batch(self.queued.drain(..items).collect(), |group| (group.to_string(), 1));
@@ -145,8 +146,8 @@ impl LogQueue {
         }
     }
 
-    /// Fails the write on a node that has replicas of `groups`. Returns the resulting inputs for the node's
-    /// Raft workers.
+    /// Fails the write in flight on a node that has replicas of `groups`. Returns the resulting inputs for
+    /// the node's Raft workers.
     pub(crate) fn fail(&mut self, groups: impl IntoIterator<Item = GroupId>) -> Vec<Input> {
         self.in_flight.clear();
         self.writer.on_failed(groups)

@@ -187,12 +187,14 @@ impl Disk {
         })
     }
 
-    /// Returns whether the snapshots and the log hold everything that the state holds.
+    /// Returns whether the replica's state could be rebuilt completely from the snapshots and the log on this
+    /// disk.
     pub(crate) fn can_rebuild_state(&self, group: GroupId) -> bool {
         self.log_start(group) <= Some(RaftState::BOOTSTRAP.index) || self.usable_snapshot(group).is_some()
     }
 
-    /// Empties a state while its node is down, as quarantining a damaged database does.
+    /// Empties a replica's state while its node is down, as happens when a real node quarantines a damaged
+    /// database.
     pub(crate) fn damage_state(&mut self, group: GroupId) {
         let is_lost = !self.can_rebuild_state(group);
         if let Some(directory) = self.directories.get_mut(&group) {
@@ -231,8 +233,9 @@ impl Disk {
         self.directories.retain(|group, _| logs.contains_key(group));
     }
 
-    /// Simulates a power failure. States lose all unflushed commits or, with a `tear_seed`, a random suffix
-    /// of them. Returns the number of states that end at a torn commit.
+    /// Simulates a power failure. Each state database loses all unflushed commits or, with a `tear_seed`,
+    /// those from a randomly chosen torn commit onward. Returns the number of databases that lost intact
+    /// commits after a torn one.
     pub(crate) fn crash(&mut self, tear_seed: Option<u64>) -> u64 {
         let mut random = tear_seed.map(|seed| Random::new(seed, RandomStream::TornWrites));
         let mut torn = 0;

@@ -27,8 +27,8 @@ pub(crate) struct WrittenSnapshot {
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotStore {
     stored: Arc<Mutex<BTreeMap<u64, WrittenSnapshot>>>,
-    /// For each received snapshot that is not installed yet: the number of deliveries that await Raft's
-    /// decision.
+    /// For each received snapshot that is not installed yet: how many times it was received without Raft
+    /// having accepted or rejected it so far.
     deliveries: Arc<Mutex<BTreeMap<u64, u32>>>,
     /// Snapshots whose deletion a power failure can undo.
     discarded: Arc<Mutex<BTreeMap<u64, WrittenSnapshot>>>,
@@ -102,8 +102,8 @@ impl SnapshotStore {
         }
     }
 
-    /// Releases one delivery of the snapshot at `index` that Raft does not need. Returns whether this removed
-    /// the snapshot.
+    /// Records that Raft does not need one received copy of the snapshot at `index`, and removes the snapshot
+    /// if no other copy awaits Raft's decision. Returns whether it was removed.
     pub(crate) fn remove_unused(&self, index: u64) -> bool {
         let mut deliveries = lock(&self.deliveries);
         let Some(waiting) = deliveries.get_mut(&index) else { return false };
@@ -123,7 +123,7 @@ impl SnapshotStore {
         }
     }
 
-    /// Returns the header as it is stored. Planted bugs drop parts of it.
+    /// Returns the header as it is stored. Some deliberately injected bugs drop parts of it.
     pub(crate) fn stored_header(&self, header: &SnapshotHeader) -> SnapshotHeader {
         let mut header = header.clone();
         let AppliedPoint { configuration, tables, .. } = &mut header.point;
@@ -138,8 +138,8 @@ impl SnapshotStore {
         header
     }
 
-    /// Removes the snapshots that do not belong to the log, when the replica is opened. Returns their
-    /// indexes.
+    /// Removes the snapshots whose last entry does not match the replica's log, when the replica is opened.
+    /// Returns their indexes.
     pub(crate) fn remove_foreign(&self, belongs: impl Fn(LogPoint) -> bool) -> Vec<u64> {
         lock(&self.deliveries).clear();
         let is_foreign = |_: &u64, stored: &mut WrittenSnapshot| {

@@ -17,7 +17,8 @@ use std::{
     },
 };
 
-/// The number of recent applied points to which `Bug::ApplyTwice` can fall back.
+/// The number of recent `AppliedPoint`s (records of the last applied entry) to which `Bug::ApplyTwice` can
+/// revert after a crash.
 const RECENT_POINTS_MAX: usize = 4;
 
 /// The state database of one replica.
@@ -29,10 +30,10 @@ pub(crate) struct StateDatabase {
     unflushed: Arc<Mutex<Vec<(StoreChanges, AppliedPoint)>>>,
     /// While writes are buffered: how many of the last commits are only in memory. Every crash loses them.
     buffered: Arc<Mutex<Option<usize>>>,
-    /// The applied index that any crash preserves.
+    /// The highest applied index that is durable, and so survives any crash.
     durable_index: Arc<AtomicU64>,
-    /// For `Bug::ApplyTwice`: the recent applied points, and the outdated point that replaces the newest
-    /// after a crash.
+    /// For `Bug::ApplyTwice`: the recent records of the last applied entry, and the outdated record that
+    /// replaces the newest after a crash.
     recent_points: Arc<Mutex<(VecDeque<AppliedPoint>, Option<AppliedPoint>)>>,
     /// Whether all commits fail until the node restarts.
     is_failing: Arc<AtomicBool>,
@@ -51,7 +52,8 @@ impl StateDatabase {
         }
     }
 
-    /// Starts or stops buffering. Either way, the commits so far are written.
+    /// Starts or stops buffering commits in memory. Either way, the commits so far are written out of the
+    /// buffer.
     pub(crate) fn set_buffering(&self, buffers: bool) {
         *lock(&self.buffered) = buffers.then_some(0);
     }
@@ -123,7 +125,7 @@ impl StateDatabase {
         self.is_failing.store(false, Ordering::Relaxed);
         let buffered = lock(&self.buffered).take().unwrap_or(0);
         if self.bug == Some(Bug::ApplyTwice) {
-            // The changes were written, but their applied point was not.
+            // Simulate that the changes reached the disk, but the record of the last applied entry did not.
             self.flush();
             let mut points = lock(&self.recent_points);
             points.1 = points.0.pop_front();
@@ -218,7 +220,7 @@ impl StateStore for StateDatabase {
     }
 }
 
-/// Records that a finished load is durable.
+/// Loads a snapshot into the state database, and marks the loaded state as durable when it finishes.
 struct Loader {
     inner: Box<dyn StateLoader>,
     durable_index: Arc<AtomicU64>,

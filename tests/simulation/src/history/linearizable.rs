@@ -97,7 +97,8 @@ fn earliest_return(operations: &[&Operation], linearized: &[u64]) -> Option<u64>
     remaining.filter_map(|(_, operation)| operation.returned).min()
 }
 
-/// Returns an operation that can be linearized next, and that matches no later state.
+/// Returns an operation that must be linearized next, because its result matches the current sum and cannot
+/// match any later sum.
 fn forced_next(operations: &[&Operation], linearized: &[u64], sum: i64) -> Option<usize> {
     let earliest_return = earliest_return(operations, linearized)?;
     let remaining =
@@ -114,7 +115,8 @@ fn forced_next(operations: &[&Operation], linearized: &[u64], sum: i64) -> Optio
     next
 }
 
-/// Returns the upper bound for the sum: the lowest value that an operation with a result has yet to observe.
+/// Returns the upper bound for the current sum: the lowest sum that any operation with a result, among those
+/// not linearized yet, must have seen.
 fn sum_limit(operations: &[&Operation], linearized: &[u64]) -> i64 {
     let remaining = operations.iter().enumerate().filter(|(index, _)| !is_bit_set(linearized, *index));
     let seen = remaining.filter_map(|(_, operation)| {

@@ -21,10 +21,10 @@ pub(crate) struct PendingOperation {
     index: Option<usize>,
     pub(crate) is_read: bool,
     pub(crate) command: Bytes,
-    /// The highest index that completed operations had observed when the request was sent.
+    /// The highest log index that completed operations had observed when the request was sent.
     pub(crate) floor_index: u64,
-    /// Whether the group has been recovered since the request was sent, so that its result belongs to a
-    /// different history.
+    /// Whether the group has been recovered from a quorum loss since the request was sent, so that its result
+    /// belongs to a different history.
     predates_recovery: bool,
 }
 
@@ -49,7 +49,7 @@ pub(crate) struct History {
     logical_time: u64,
     operations: BTreeMap<(GroupId, u64), Vec<Option<Operation>>>,
     pending: BTreeMap<RequestId, PendingOperation>,
-    /// The number of completed operations of each group, since the healing phase began.
+    /// The number of operations of each group that have completed since fault injection ended.
     completed: BTreeMap<GroupId, usize>,
 }
 
@@ -159,8 +159,8 @@ impl History {
         Some(pending)
     }
 
-    /// Marks the pending requests of a group that is being recovered, because the entries that clients have
-    /// observed may be lost.
+    /// Marks a group's pending requests as predating its recovery from a quorum loss, which may lose entries
+    /// that clients have observed.
     pub(crate) fn on_recovery(&mut self, group: GroupId) {
         for pending in self.pending.values_mut().filter(|pending| pending.group == group) {
             (pending.predates_recovery, pending.floor_index) = (true, 0);

@@ -32,19 +32,19 @@ use std::{
 
 type SharedInstance = Arc<Mutex<Box<dyn Instance>>>;
 
-/// One replica's plugin. It keeps a handle to the apply instance, so that planted bugs and injected
-/// corruption can call that instance.
+/// One replica's plugin. It keeps a handle to the instance that applies commands, so that injected bugs and
+/// injected corruption can call that instance.
 #[derive(Clone)]
 pub(crate) struct SimulatedPlugin {
     plugin: NativePlugin,
-    /// Replaces `plugin` in the ranges scenario.
+    /// The plugin that runs instead of `plugin` in the scenario that splits and merges ranges.
     counters: Option<CounterPlugin>,
     version: u32,
-    /// The execution version that determines the cost of calls.
+    /// The version of the deterministic execution rules that determines the fuel cost of calls.
     cost_version: ExecutionVersion,
     /// Whether the node has no capacity for more instances.
     is_at_capacity: Arc<AtomicBool>,
-    /// Whether instances that start now belong to an observer.
+    /// Whether instances that start now are for running queries and callbacks, not for applying commands.
     is_observing: Arc<AtomicBool>,
     /// Whether starting an instance fails.
     fails_to_start: Arc<AtomicBool>,
@@ -67,7 +67,8 @@ impl SimulatedPlugin {
         }
     }
 
-    /// Runs `work`, and treats every instance that it starts as an observer's instance.
+    /// Runs `work`, and treats every instance that it starts as an observer, which runs only queries and
+    /// callbacks.
     pub(crate) fn as_observer<T>(&self, work: impl FnOnce() -> T) -> T {
         self.is_observing.store(true, Ordering::Relaxed);
         let value = work();
@@ -83,7 +84,7 @@ impl SimulatedPlugin {
         value
     }
 
-    /// Returns the apply instance. In a correct host, only the applier calls it.
+    /// Returns the instance that applies commands. In a correct host, only the applier calls it.
     pub(crate) fn apply_instance(&self) -> Option<SharedInstance> {
         lock(&self.apply_instance).clone()
     }
@@ -159,7 +160,7 @@ struct SimulatedInstance {
     cost_version: ExecutionVersion,
 }
 
-/// The extra fuel that a call costs per version number.
+/// The extra fuel cost of a call, which is multiplied by the plugin's version number.
 const VERSION_FUEL: u64 = 3;
 
 /// Migrations trap or are refused while a counter with one of these names exists.

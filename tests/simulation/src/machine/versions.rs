@@ -15,8 +15,8 @@ pub(crate) const VERSIONS: u32 = 3;
 /// The plugins that a node has compiled since it started.
 pub(crate) type CompiledPlugins = Arc<Mutex<BTreeSet<CodeId>>>;
 
-/// Returns the state version of a plugin version. The first two versions share a state format, and the third
-/// needs a migration.
+/// Returns the version of the state format that a plugin version uses. The first two plugin versions share a
+/// format, and the third needs a migration.
 pub(crate) fn state_version(version: u32) -> u32 {
     if version < VERSIONS { 1 } else { version }
 }
@@ -47,9 +47,11 @@ pub(crate) struct PluginVersions {
     pub(super) apply_instance: Arc<Mutex<Option<SharedInstance>>>,
     /// The version that runs regardless of the requested version. Set only by a planted bug.
     pub(super) forced_version: Option<u32>,
-    /// The execution version under which all code runs. Set only by a planted bug.
+    /// Overrides the version of the deterministic execution rules, such as fuel costs, for all code. Set only
+    /// by a planted bug.
     pub(super) forced_execution: Option<ExecutionVersion>,
-    /// Whether these are versions of the ranges scenario's plugin.
+    /// Whether these are versions of the counter plugin, which runs in the scenario that splits and merges
+    /// ranges.
     pub(crate) uses_counter_plugin: bool,
 }
 

@@ -85,8 +85,8 @@ impl Simulation {
         }
     }
 
-    /// Advances the commit index of the replica's history, and applies the planted bugs that alter committed
-    /// entries before they are applied.
+    /// Advances the commit index of the replica's log reader, and applies the planted bugs that alter
+    /// committed entries before they are applied.
     fn prepare_entries(
         &mut self,
         id: NodeId,
@@ -328,7 +328,7 @@ impl Simulation {
         for entry in entries {
             let Ok(EntryBody::Commands { commands, .. }) = EntryBody::decode(&entry.data) else { continue };
             for (ordinal, command) in (0..).zip(&commands) {
-                // The amount is the request ID.
+                // Clients use the request ID as the amount to add, so the ID can be parsed from the command.
                 let text = String::from_utf8_lossy(command.bytes().map_or(&[], |bytes| bytes.as_ref()));
                 let Some(request) =
                     text.strip_prefix("add k").and_then(|rest| rest.split(' ').nth(1)?.parse().ok())
@@ -367,15 +367,15 @@ impl Simulation {
         }
     }
 
-    /// Triggers a digest comparison in all replicas on this node. Only leaders with something to compare act
-    /// on it.
+    /// Asks all replicas on this node to start a comparison of their group's state digests. Only leaders with
+    /// something to compare do so.
     pub(crate) fn trigger_digest_comparisons(&mut self, id: NodeId) {
         let Some(running) = self.running(id) else { return };
         let groups: Vec<GroupId> = running.replicas.keys().copied().collect();
         groups.into_iter().for_each(|group| self.enqueue_apply(id, group, ApplyInput::ComparisonDue));
     }
 
-    /// Sends a replica's attestation of its state digest to the leader.
+    /// Sends a replica's state digest to the leader, which compares the digests to detect divergence.
     fn send_attestation(&mut self, from: NodeId, to: NodeId, mut attestation: Attestation) {
         if self.settings.bug == Some(Bug::NodeDependentDigest)
             && let Some(first) = attestation.digest.first_mut()

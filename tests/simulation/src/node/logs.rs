@@ -15,7 +15,8 @@ use std::time::Duration;
 
 /// How often a write to a stalled disk checks whether the stall has ended.
 const STALL_POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The time after a leader sets its group's log time by which all connected members know that time.
+/// How long it takes until all connected members know the log time (the clock that timestamps entries) that
+/// their leader has set.
 const TIME_PROPAGATION_DELAY: Duration = Duration::from_secs(1);
 
 impl Simulation {
@@ -46,8 +47,8 @@ impl Simulation {
         let Some(local) = self.local_replica(id, persist.group).filter(|local| local.is_leader()) else {
             return;
         };
-        // By then, the leader has made any correction to the log time, and has sent the time to its
-        // followers.
+        // After `TIME_PROPAGATION_DELAY`, the leader has made any correction to the log time, and has sent
+        // the time to its followers.
         let (_, set_at) = local.log_time;
         let is_time_synced =
             local.is_established && monotonic > set_at + TIME_PROPAGATION_DELAY && self.is_stable();

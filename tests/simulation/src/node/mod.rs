@@ -67,9 +67,9 @@ pub(crate) struct Node {
     pub(crate) stalled_until: Duration,
     /// The cluster ID that is stored on the node's disk.
     pub(crate) cluster: Option<ClusterId>,
-    /// The highest level that the node's release supports.
+    /// The highest cluster protocol version (level) that the node's release supports.
     pub(crate) supported_level: Level,
-    /// The level that a release must support to open the node's data directory.
+    /// The cluster protocol version (level) that a release must support to open the node's data directory.
     pub(crate) stored_level: Level,
     /// The node's configuration for local snapshots. Its `level` is unused, because `snapshot_policy` takes
     /// that from `stored_level`.
@@ -128,7 +128,7 @@ pub(crate) type ApplyInput = quorate_node::applying::ApplyInput<Waiter>;
 pub(crate) enum Waiter {
     /// A client's read, or the node's own read of the catalog.
     Client(RequestId),
-    /// A query or a barrier of the ranges scenario.
+    /// A query or a read barrier in the scenario that splits and merges ranges.
     Range(RequestId),
     /// A snapshot transfer that needs the state for another replica.
     Transfer { transfer: u64, message: Box<RaftMessage> },
@@ -149,7 +149,8 @@ pub(crate) struct LocalReplica {
     pub(crate) observe_queue: VecDeque<ObserveWork>,
     /// The lifecycle events that the plugin must receive, in order.
     pub(crate) expected_callbacks: VecDeque<LifecycleEvent>,
-    /// The generation of each applier timer. Only the newest generation fires.
+    /// The generation of each applier timer, which increases whenever the timer is set again. Timer events of
+    /// older generations are ignored.
     pub(crate) timer_generations: BTreeMap<Wake, u64>,
     /// The role that Raft last reported.
     pub(crate) role: Role,
@@ -157,7 +158,8 @@ pub(crate) struct LocalReplica {
     pub(crate) is_established: bool,
     /// Tracks how recently the state was confirmed to be current, for bounded-staleness reads.
     pub(crate) freshness: Freshness,
-    /// On a leader: the group's log time in milliseconds, and the monotonic time at which it was set.
+    /// On a leader: the clock that timestamps the group's entries, in milliseconds, and the monotonic time at
+    /// which it was set.
     pub(crate) log_time: (u64, Duration),
     pub(crate) pending_snapshot: Option<StoreSnapshot>,
     pub(crate) pending_sync: Option<StateSync>,

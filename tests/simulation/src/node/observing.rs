@@ -121,7 +121,8 @@ impl Simulation {
                     return self.history.record_refused(request);
                 }
                 if let (Some(request), Outcome::Reply(reply)) = (request, call.outcome) {
-                    // A fenced replica may still answer bounded-staleness reads.
+                    // A replica that a recovery has excluded from its group may still answer
+                    // bounded-staleness reads.
                     if !self.history.pending(request).is_some_and(PendingOperation::allows_stale) {
                         self.check_fenced(id, group, Role::Leader);
                     }
@@ -145,12 +146,13 @@ impl Simulation {
         }
     }
 
-    /// Makes an observer fail. The applier replaces it once it learns of the failure, which takes a while if
-    /// it is busy.
+    /// Makes a replica's observer, which runs queries and callbacks, fail. The applier replaces the observer
+    /// once it learns of the failure, which takes a while if the applier is busy.
     pub(crate) fn fail_observer(&mut self, id: NodeId, group: GroupId) {
         let Some(local) = self.local_replica(id, group) else { return };
         let (Some(plugin), Ok(point)) = (local.plugin.clone(), local.replica().read_point()) else { return };
-        // Otherwise, the observer would reuse its instance instead of starting a new instance.
+        // Drop the observer's plugin instance, so that the next query must start a new one, which is made to
+        // fail.
         local.observer.release();
         let outcome = plugin
             .with_start_failure(|| local.observer.query(&point, &Bytes::from_static(b"sum"), None, None));

@@ -24,7 +24,7 @@ use std::{
 
 /// The number of bytes of a state that are read at a time.
 const CHUNK_BYTES_MAX: usize = 1 << 16;
-/// The share of transfers that may outlast several elections.
+/// The share of snapshot transfers that are so slow that they may outlast several elections.
 const SLOW_TRANSFERS_PER_MILLE: u64 = 200;
 const SLOW_TRANSFER_MS_MAX: u64 = 6_000;
 

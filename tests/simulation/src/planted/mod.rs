@@ -47,7 +47,8 @@ bugs! {
     UseTornWrite = "use-torn-write";
     /// After a power failure, a state skips the torn commit and keeps the commits that follow it.
     SkipTornCommit = "skip-torn-commit";
-    /// The applied point is written after its changes, so a crash in between makes entries apply twice.
+    /// The record of the last applied entry is written after that entry's changes, so a crash in between
+    /// makes entries apply twice.
     ApplyTwice = "apply-twice";
     /// A new leader answers reads before it has committed an entry of its term.
     ReadBeforeFirstCommit = "read-before-first-commit";
@@ -57,17 +58,19 @@ bugs! {
     SnapshotWithoutSessions = "snapshot-without-sessions";
     /// Session commands are not deduplicated.
     SkipSessionTable = "skip-session-table";
-    /// Snapshots do not include the retained events and their consumers.
+    /// Snapshots do not include the events that the group stores, or the cursors of their consumers.
     SnapshotWithoutEvents = "snapshot-without-events";
     /// Snapshots do not include the idempotency keys.
     SnapshotWithoutKeys = "snapshot-without-keys";
     /// Commands with an idempotency key are not deduplicated.
     SkipKeyTable = "skip-key-table";
-    /// A consumer does not protect the unacknowledged events from before its creation.
+    /// A new consumer that asks for the oldest stored event starts after the newest, so events that it has
+    /// not acknowledged can be deleted.
     TrimPastConsumer = "trim-past-consumer";
-    /// A lagging replica refuses the starting point of a watch instead of catching up.
+    /// A lagging replica refuses a watch that starts beyond its last applied entry, instead of waiting until
+    /// it has caught up.
     RefuseWatchWhileLagging = "refuse-while-behind";
-    /// A watch from a log index repeats the events of that entry.
+    /// A watch that should start after a log index repeats the events of the entry at that index.
     WatchRepeatsEntry = "watch-repeats-entry";
     /// An imported group starts without the retained events of its source.
     ImportWithoutEvents = "import-without-events";
@@ -75,13 +78,15 @@ bugs! {
     TruncatePastCommit = "truncate-past-commit";
     /// The loss of a snapshot is not reported to Raft.
     IgnoreLostSnapshot = "ignore-lost-snapshot";
-    /// Snapshot transfers are not canceled, and a late report is mistaken for that of the current transfer.
+    /// Snapshot transfers are not canceled, and the late result of an earlier transfer is mistaken for that
+    /// of the current transfer.
     StaleTransferReport = "stale-transfer-report";
     /// Watches stay open on a replica that replication no longer reaches.
     IsolatedWatch = "isolated-watch";
-    /// Watchers are not notified when a snapshot replaces entries.
+    /// Watchers are not told that they missed events when their replica skips entries by installing a
+    /// snapshot.
     GapUnreported = "gap-unreported";
-    /// A tenant sees all audit records that have its name.
+    /// A tenant sees all audit records with its name, including those of a deleted tenant of the same name.
     AuditByName = "audit-by-name";
     /// Session IDs do not depend on the group.
     UnscopedSession = "unscoped-session";
@@ -94,7 +99,7 @@ bugs! {
     SuspensionUndetected = "suspension-unseen";
     /// A node never detects that its disk has stalled.
     StallUndetected = "stall-unseen";
-    /// Raft messages omit the group's log time.
+    /// Raft messages omit the group's log time, the clock that timestamps its entries.
     OmitLogTime = "time-unsaid";
     /// The monotonic clock jumps forward whenever the wall clock does.
     MonotonicClockJumps = "monotonic-is-set";
@@ -102,9 +107,9 @@ bugs! {
     OmitWallClock = "clock-unsaid";
     /// A restarted node treats a joint configuration as if it were already the target configuration.
     IgnoreOutgoingVoters = "joint-by-half";
-    /// Queries run on the apply instance.
+    /// Queries run on the plugin instance that is reserved for applying commands.
     QueryOnApplyInstance = "query-on-apply-instance";
-    /// Lifecycle callbacks run on the apply instance.
+    /// Lifecycle callbacks run on the plugin instance that is reserved for applying commands.
     CallbackOnApplyInstance = "callback-on-apply-instance";
     /// A memory machine is saved at an entry that is not a checkpoint, and later restarts from that snapshot.
     SnapshotOutsideCheckpoint = "snapshot-outside-checkpoint";
@@ -121,11 +126,13 @@ bugs! {
     WokenTwice = "woken-twice";
     /// The digest that a replica reports to its leader depends on its node's ID.
     NodeDependentDigest = "own-digest";
-    /// The verdict of a digest comparison is never proposed, so a diverged replica keeps running.
+    /// The entry that names a diverged replica after a digest comparison is never proposed, so that replica
+    /// keeps running.
     DropVerdict = "verdict-unheard";
     /// A restarted replica runs the plugin version in the catalog, not the version that its state belongs to.
     VersionFromCatalog = "version-of-catalog";
-    /// A replica that restarts replays its log under the execution version in the catalog, not the one in its state.
+    /// A restarted replica replays its log under the version of the execution rules, such as fuel costs, that
+    /// the catalog specifies, not the one in its state.
     ExecutionFromCatalog = "execution-of-catalog";
     /// A replica that regains the leadership never fires a timer whose entry was in flight when it lost the
     /// leadership.
@@ -152,7 +159,7 @@ bugs! {
     RefuseAppendedCommand = "appended-is-refused";
     /// A state counts as fresh for bounded-staleness reads before the confirmed read index has been applied.
     FreshBeforeApplied = "stale-index";
-    /// The cluster's level is raised although some nodes do not support the new level.
+    /// The cluster's protocol version (level) is raised although some nodes do not support the new version.
     RaiseLevelEarly = "raise-early";
     /// Connections from a removed node are still accepted.
     AcceptRemovedNode = "hear-removed";
@@ -168,27 +175,31 @@ bugs! {
     DuplicateReportedAsNew = "repeat-is-new";
     /// During a graceful shutdown, the leadership is transferred to a member that is not allowed to lead.
     IneligibleSuccessor = "any-successor";
-    /// An upgrade is finalized as soon as all nodes run the new release, without the operator.
+    /// An upgrade is finalized, which rules out a rollback, as soon as all nodes run the new release, without
+    /// the operator's request.
     FinalizeWithoutOperator = "finalize-unasked";
     /// A backup client receives entries that are not committed yet.
     ArchiveUncommitted = "archive-uncommitted";
-    /// A backup client's cursor continues across a recovery, with the entries of a different history.
+    /// A backup client keeps following a group's log across a recovery from quorum loss, and so receives the
+    /// entries of a different history.
     FollowAcrossRecovery = "follow-across-recovery";
-    /// A manifest is written before its chunks.
+    /// A backup's manifest is written before the chunks that it lists.
     ManifestBeforeChunks = "manifest-before-chunks";
-    /// Retention also deletes the newest base from before its window.
+    /// Pruning the archive also deletes the newest full backup from before the retention window, which
+    /// restores within the window need.
     PruneNeededBase = "prune-needed-base";
-    /// Log holds do not reach the Raft worker.
+    /// A backup's requests to keep log entries from compaction do not reach the Raft worker.
     IgnoreLogHold = "ignore-hold";
-    /// Log holds neither expire nor respect the byte limit.
+    /// A backup's requests to keep log entries from compaction neither expire nor respect the byte limit.
     UnboundedLogHold = "endless-hold";
-    /// The first replica of an import starts like that of a new, empty group.
+    /// The first replica of an imported group starts empty, like that of a new group.
     ImportStartsEmpty = "import-founds-empty";
-    /// An imported group gets its name while it has only its first replica.
+    /// An imported group gets its final name while it has only its first replica.
     NameBeforeMembers = "name-before-members";
     /// An imported group continues the indexes and terms of its source.
     KeepSourceIndex = "keep-source-index";
-    /// A snapshot is imported with its tail, whose commands then run under the new identity.
+    /// A snapshot is imported together with the entries since the plugin last saved its state, so their
+    /// commands run again under the new group's ID and name.
     ImportWithTail = "import-with-tail";
     /// Nodes destroy the replicas of a deleted group during its retention period.
     RemoveDeletedEarly = "remove-deleted-early";
@@ -200,48 +211,58 @@ bugs! {
     DiscardBeforeSync = "discard-before-sync";
     /// A sync of the state leaves out the commits in the write buffer.
     SyncSkipsBuffer = "sync-skips-buffer";
-    /// Local snapshots are dropped before the upgrade is finalized.
+    /// Nodes stop keeping local snapshots before the upgrade is finalized, while a rollback must still be
+    /// possible.
     SyncBeforeFinalized = "sync-before-finalized";
     /// The only data replica of a group keeps no local snapshots.
     SoleReplicaWithoutSnapshots = "sole-replica-unsaved";
     /// The placement driver plans on an outdated catalog.
     StaleDriver = "stale-driver";
-    /// The placement driver plans as if no move were in flight.
+    /// The placement driver plans as if no replica move were in progress.
     IgnoreMovesInFlight = "forget-moves-under-way";
-    /// The time during which the placement driver did not run counts as a node's silence.
+    /// The time during which the placement driver itself did not run counts as time during which a node did
+    /// not answer.
     CountDriverStall = "count-own-stall";
     /// A node that the placement driver cannot reach is declared dead, although other nodes are in contact
     /// with it.
     IgnorePeerContact = "trust-own-view";
-    /// Balancing has neither a tolerance nor a cooldown.
+    /// The placement driver reacts to any imbalance, however small, and without a cooldown.
     NoBalancingTolerance = "no-margin";
     /// Leaders are transferred to voters with a lower priority.
     IgnorePriorities = "ignore-priorities";
-    /// A slice is sent to its target before its release is committed.
+    /// A slice (the state that moves between two ranges) is sent to the target range before the source range
+    /// has committed its removal.
     AdoptUncommitted = "adopt-uncommitted";
-    /// The source range takes a slice back when the target range does not answer.
+    /// The source range takes back a slice (the state that it is moving to another range) when the target
+    /// range does not answer.
     ReclaimSliceOnTimeout = "return-on-timeout";
-    /// A recovered range keeps the bounds that its surviving log has.
+    /// A range that is recovered from a quorum loss keeps the key bounds in its surviving log, instead of
+    /// taking them from the catalog.
     RecoveredKeepsBounds = "recovered-keeps-bounds";
     /// A range whose surviving log predates its sharding is recovered like an unsharded group.
     RecoverAsUnsharded = "recover-as-unsharded";
-    /// A command's key is checked when it is proposed, and not when it is applied.
+    /// Whether the range owns a command's key is checked when the command is proposed, and not when it is
+    /// applied.
     BoundsAtProposalOnly = "bounds-at-proposal-only";
-    /// A query's key is checked before it waits for its read index.
+    /// Whether the range owns a query's key is checked before the query waits for its read index, instead of
+    /// afterward.
     BoundsBeforeReadIndex = "bounds-before-read-index";
-    /// A slice is adopted again together with the next one.
+    /// A target range receives the previous slice of moved state again, together with the next slice.
     AdoptTwice = "adopt-twice";
-    /// Snapshots do not include the data of the outgoing slice.
+    /// Snapshots do not include the state that the range is moving to another range.
     SnapshotWithoutOutgoing = "snapshot-without-outgoing";
-    /// A late release takes effect after its resharding was closed.
+    /// A late request to give keys to another range takes effect although its split or merge has already
+    /// ended.
     ReleaseAfterClose = "release-after-close";
-    /// A retry is redirected although its session has the outcome.
+    /// A retried command is redirected to another range, although its session in this range has already
+    /// stored its outcome.
     BoundsBeforeSession = "bounds-before-session";
     /// A redirect is not stored in the session as the outcome of its command.
     RedirectNotStored = "forget-wrong-range";
-    /// An emptied range is deleted while it has sessions.
+    /// A range that has given away all its keys is deleted while it still has client sessions.
     DeleteRangeWithSessions = "delete-with-sessions";
-    /// Adopting a slice does not advance the target range's log time past the time of the slice's release.
+    /// A range that receives keys from another range does not advance its log time past the time at which
+    /// that range gave them up.
     AdoptWithoutAdvancingTime = "adopt-before-stamp";
     /// A watch of a sharded group delivers an event without waiting for earlier events from the key's
     /// previous range.

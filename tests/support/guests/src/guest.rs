@@ -113,8 +113,9 @@ impl Guest {
         self
     }
 
-    /// Exports `resharding`, and imports the stream and `range` as `$key`, `$position` and `$bounds`. `release` has the
-    /// parameters `$time $ptr $len $bytes`, and `adopt` has `$time`. Both return the address of the answer.
+    /// Exports `resharding`, with these bodies for `release` and `adopt`. Imports the `stream` interface, and
+    /// the functions of `range` as `$key`, `$position` and `$bounds`. `release` has the parameters
+    /// `$time $ptr $len $bytes`, and `adopt` has `$time`. Both return the address of their answer.
     pub fn resharding(self, release: &str, adopt: &str) -> Self {
         Self { resharding: Some((release.into(), adopt.into())), ..self }
     }

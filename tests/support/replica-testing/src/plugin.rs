@@ -55,20 +55,21 @@ impl NativePlugin {
         (1 + u64::try_from(numbers).unwrap_or_default()) << 16
     }
 
-    /// Creates a plugin of this kind, with state version 0.
+    /// Creates a plugin of this kind, whose state format has version 0.
     #[must_use]
     pub fn new(kind: MachineKind) -> Self {
         Self::with_state_version(kind, 0)
     }
 
-    /// Creates a plugin with this state version. It migrates any state by multiplying all numbers by ten.
-    /// After the command `break-migrate` or `refuse-migrate`, the migration fails.
+    /// Creates a plugin whose state format has this version. It migrates any state by multiplying all numbers
+    /// by ten. After the command `break-migrate` or `refuse-migrate`, the migration fails.
     #[must_use]
     pub fn with_state_version(kind: MachineKind, state_version: u32) -> Self {
         Self { kind, state_version, execution: ExecutionVersion::V1 }
     }
 
-    /// Returns the same plugin with another execution version.
+    /// Returns the same plugin under another version of the deterministic execution rules, such as fuel
+    /// costs.
     #[must_use]
     pub fn with_execution(self, execution: ExecutionVersion) -> Self {
         Self { execution, ..self }
@@ -130,7 +131,7 @@ struct Heap {
 }
 
 impl Heap {
-    /// Mixes a call's input into the layout, which changes the fuel of later calls.
+    /// Mixes a call's input into the simulated heap layout, which changes the fuel cost of later calls.
     fn touch(&mut self, input: &[u8]) {
         for byte in input {
             self.layout = self.layout.wrapping_mul(31).wrapping_add(u64::from(*byte) + 1);
@@ -143,7 +144,8 @@ struct NativeInstance {
     limits: GroupLimits,
     numbers: BTreeMap<String, i64>,
     heap: Heap,
-    /// The log lines of the last save, load or migration, whose results cannot carry them.
+    /// The log lines of the last save, load or migration. They are kept here because those calls do not
+    /// return their log lines.
     logs: Vec<LogLine>,
     /// The caller of the next command or query.
     caller: Option<Caller>,

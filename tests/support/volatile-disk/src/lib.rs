@@ -118,8 +118,9 @@ impl VolatileDisk {
         self.disk().sync_fault.is_some()
     }
 
-    /// Makes only one file durable, the last by name with this extension, as a kernel that reorders writes
-    /// may do. This also works after a power cut. `directory` is relative to [`Self::path`].
+    /// Makes only one file durable: of the files with this extension, the one whose name sorts last. A kernel
+    /// that reorders writes may do the same. This also works after a power cut. `directory` is relative to
+    /// [`Self::path`].
     ///
     /// # Errors
     /// If there is no such file.

@@ -52,7 +52,7 @@ pub(crate) struct Disk {
     pub(crate) ignores_syncs: bool,
     /// A fault to inject into the next sync of one of these files.
     pub(crate) sync_fault: Option<(FileSelector, SyncFault)>,
-    /// The entries of each open directory as of its opening, by handle.
+    /// The entries that each open directory had when it was opened, by handle.
     open_directories: BTreeMap<u64, Vec<(OsString, u64)>>,
     last_directory_handle: u64,
     /// The user ID and group ID that own every file.

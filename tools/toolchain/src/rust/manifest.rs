@@ -13,7 +13,7 @@ pub(crate) struct Manifest {
     pub(crate) directory: PathBuf,
     /// The path of the Cargo.toml.
     pub(crate) path: PathBuf,
-    /// Whether the plugin requests retries of trapped timers.
+    /// Whether the plugin asks the host to retry a timer whose handler trapped.
     pub(crate) retry_timers: bool,
 }
 

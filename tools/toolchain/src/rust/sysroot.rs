@@ -109,7 +109,8 @@ fn build(
         .args(["--features", "panic-unwind,compiler-builtins-mem", "--message-format=json"])
         .arg("--manifest-path")
         .arg(library.join("sysroot/Cargo.toml"))
-        // The standard library uses unstable features, which is safe with its own compiler.
+        // Enable the unstable features that the standard library uses. This is safe, because it is built by
+        // the compiler of its own release.
         .env("RUSTC_BOOTSTRAP", "1")
         .env("RUSTC", inputs.rustc)
         .env("CARGO_TARGET_DIR", &target)

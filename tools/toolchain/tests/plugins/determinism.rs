@@ -9,7 +9,7 @@ use std::path::Path;
 fn copy_in_another_directory_builds_identical_bytes() {
     let greeter = plugin("examples/plugins/greeter");
     let elsewhere = tempfile::tempdir().unwrap();
-    // The space checks that compiler flags with paths are passed intact.
+    // The space in the directory name checks that compiler flags with paths are passed intact.
     let directory = elsewhere.path().join("my plugin");
     copy_plugin(&repository().join("examples/plugins/greeter"), &directory);
     let out = elsewhere.path().join("greeter.wasm");

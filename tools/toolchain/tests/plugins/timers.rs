@@ -75,7 +75,7 @@ fn largest_batch_of_lease_expiries_fits_default_limits() {
         assert!(calls.iter().all(|call| matches!(call.outcome, Outcome::Reply(_))));
         granted_or_timed_out += events(&calls);
     }
-    // First let the short waits time out. Some already did during the commands above.
+    // First let the lock requests with a short timeout expire. Some already did during the commands above.
     while granted_or_timed_out < 220 {
         granted_or_timed_out += events(&lock.advance_time(150));
     }

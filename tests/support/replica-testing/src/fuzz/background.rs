@@ -10,8 +10,8 @@ pub(super) struct Background {
 }
 
 impl Background {
-    /// Advances the checkpoint by one step: fetches it, prepares it, or returns it to the replica. Returns
-    /// the name of the action.
+    /// Advances the checkpoint by one step: takes the pending work from the replica, prepares the checkpoint,
+    /// or hands the result to the replica. Returns the name of the action.
     pub(super) fn step(&mut self, replica: &mut Replica) -> Result<&'static str, ReplicaFault> {
         if let Some(prepared) = self.prepared.take() {
             replica.checkpoint_prepared(prepared)?;

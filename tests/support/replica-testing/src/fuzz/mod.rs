@@ -33,9 +33,10 @@ pub struct Fuzz {
     pub entries: u64,
     /// Generates a random command.
     pub command: fn(&mut Random) -> Bytes,
-    /// Generates a random query for an observer. It may trap or exhaust its fuel.
+    /// Generates a random query for an observer, the instance that runs queries and callbacks. The query may
+    /// trap or exhaust its fuel.
     pub query: fn(&mut Random) -> Bytes,
-    /// Generates a random query that is harmless unless it runs on the apply instance.
+    /// Generates a random query that is harmless unless it runs on the instance that applies commands.
     pub harmless_query: fn(&mut Random) -> Bytes,
     /// The queries that compare the replicas' states at the end.
     pub final_queries: Vec<Bytes>,

@@ -21,7 +21,7 @@ pub(super) fn configuration(replicas: u64) -> Configuration {
 pub(super) struct FuzzedReplica {
     pub(super) memory: InMemoryReplica,
     pub(super) background: Background,
-    /// The query to inject into the apply instance.
+    /// The query that is deliberately run on the instance that applies commands, to cause a divergence.
     pub(super) misplaced: MisplacedQueries,
 }
 

@@ -160,7 +160,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Checks that all replicas have the same applied point, the same store, and the same replies to the
+    /// Checks that all replicas have the same `AppliedPoint`, the same store, and the same replies to the
     /// final queries.
     fn compare_states(&mut self) -> Result<(), String> {
         let mut states = Vec::new();
@@ -203,8 +203,8 @@ fn random_body(fuzz: &Fuzz, random: &mut Random, time_ms: u64, last_checkpoint: 
     match random.below(17) {
         0 => EntryBody::Checkpoint { time_ms },
         14 => EntryBody::BackgroundCheckpoint { time_ms },
-        // Some `TakeOver` entries are duplicates, or refer to a checkpoint that a later one has made
-        // obsolete.
+        // A `TakeOver` entry switches the replicas to a background checkpoint. Some are duplicates, or refer
+        // to a checkpoint that a later one has made obsolete.
         15 | 16 => EntryBody::TakeOver { time_ms, checkpoint: last_checkpoint },
         1 if random.below(2) == 0 => EntryBody::ComputeDigest { time_ms },
         1 => EntryBody::Empty,
