@@ -11,8 +11,8 @@ use tokio::task::JoinSet;
 const COMMAND_DEADLINE: Duration = Duration::from_secs(60);
 /// The number of sessions that clients use concurrently.
 const CONCURRENT_SESSIONS: usize = 128;
-/// The number of rounds whose commands are pipelined together. A batch is sent in phases, because later
-/// commands need the lock tokens or message receipts from earlier replies.
+/// The number of workload iterations (rounds) whose commands are pipelined together. A batch is sent in
+/// phases, because later commands need the lock tokens or message receipts from earlier replies.
 const ROUNDS_PER_BATCH: usize = 500;
 /// One in this many sessions is abandoned without being closed.
 const ABANDONED_ONE_IN: u64 = 10;

@@ -64,7 +64,7 @@ pub fn flip_middle_byte(path: &Path) {
     fs::write(path, content).expect("the file is writable");
 }
 
-/// Truncates a file by its trailing zeros and `bytes` more bytes.
+/// Removes a file's trailing zero bytes, and then `bytes` more bytes from its end.
 ///
 /// # Panics
 /// If the file is too short.

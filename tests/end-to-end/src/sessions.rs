@@ -7,13 +7,14 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-/// The idle sessions of each group, each stored as the ticket for its next command. Sessions are reused, so
-/// that a loop of many commands opens only one.
+/// The idle sessions of each group, each stored as the ticket (session ID and sequence number) for its next
+/// command. Sessions are reused, so that a loop of many commands opens only one.
 #[derive(Debug, Default)]
 pub(crate) struct IdleSessions(Mutex<BTreeMap<String, Vec<Ticket>>>);
 
 impl IdleSessions {
-    /// Takes an idle session of `group` from the pool, and returns its next ticket.
+    /// Takes an idle session of `group` from the pool, and returns the session ID and sequence number for its
+    /// next command.
     pub(crate) fn take(&self, group: &str) -> Option<Ticket> {
         let mut idle = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         idle.get_mut(group).and_then(Vec::pop)

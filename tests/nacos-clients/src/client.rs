@@ -17,7 +17,7 @@ use tonic::transport::{Channel, Endpoint};
 pub struct Client {
     requests: RequestClient<Channel>,
     pushes: mpsc::UnboundedReceiver<(String, Value)>,
-    /// The ability table that the server advertised.
+    /// The features that the server advertised in its Nacos `abilityTable`.
     pub abilities: Value,
     /// The access token to send with each request. If empty, none is sent.
     pub token: String,

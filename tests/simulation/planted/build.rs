@@ -1,4 +1,4 @@
-//! Enables the planted bugs for this package only.
+//! Enables, for this package only, the deliberately planted bugs that the simulation must be able to detect.
 
 fn main() {
     println!("cargo::rustc-cfg=planted");

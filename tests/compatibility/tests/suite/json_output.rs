@@ -1,6 +1,6 @@
 //! Checks the fields of the commands' JSON output, which programs depend on. Each command runs as a process,
 //! against a released cluster's data directories or a new cluster. Each field's path, and the type of its
-//! value, is a fact in a list under `released/`.
+//! value, is recorded as a line (a "fact") in a list under `released/`, and must not disappear.
 
 use crate::data::{ADDRESSES, Expected, Release, ReleasedCluster};
 use quorate_compatibility::assert_still_offered;
@@ -235,8 +235,8 @@ pub(crate) fn add_fields(path: &str, value: &Value, facts: &mut BTreeSet<String>
     facts.insert(format!("{path} is {kind}"));
 }
 
-/// Adds the fields of a command's output, which has one JSON value per line. The facts are named after the
-/// words that precede the command's first argument.
+/// Adds to `facts` the fields of a command's output, which has one JSON value per line. Each field's path is
+/// prefixed with the command's name, that is, the words before its first argument.
 fn add_output_fields(command: &str, output: &str, facts: &mut BTreeSet<String>) {
     let is_name = |word: &&str| word.bytes().all(|byte| byte.is_ascii_lowercase());
     let name = command.split(' ').take_while(is_name).collect::<Vec<_>>().join(" ");
@@ -328,7 +328,8 @@ async fn commands_added_in_0_2_keep_their_fields() {
     assert_still_offered("json-output-of-tenants", &facts);
 }
 
-/// Whether a fact depends on whether the placement driver has received its first measurements.
+/// Whether a recorded output field (`fact`) varies with whether the placement driver has received its first
+/// measurements.
 fn depends_on_timing(fact: &str) -> bool {
     let is_driver_output =
         ["placement plan:", "placement explain:"].iter().any(|name| fact.starts_with(name));

@@ -1,7 +1,7 @@
 //! Runs random histories (sequences of actions on three replicas of one log) on real components. The replicas
 //! restart, lose commits, are evicted, install snapshots, take foreground and background checkpoints, and
 //! receive queries and lifecycle callbacks. They must agree on all outcomes, fuel and state. One replica of a
-//! store machine runs without rewinding.
+//! store machine always creates new plugin instances, instead of resetting (rewinding) used ones.
 
 use crate::components::{component, config, engine, load, subject};
 use bytes::Bytes;
@@ -15,8 +15,8 @@ use quorate_replica_testing::{Random, fuzz::Fuzz};
 use quorate_script::PluginUnderTest;
 use std::collections::BTreeMap;
 
-/// The number of seeds, and of entries per seed, for compiled languages. `INTERPRETED_RUNS` has those for the
-/// other languages.
+/// The number of seeds, and of log entries per seed, for compiled languages. `INTERPRETED_RUNS` has those for
+/// the other languages.
 const COMPILED_RUNS: (u64, u64) = (6, 120);
 const INTERPRETED_RUNS: (u64, u64) = (1, 40);
 const SEEDS: u64 = 4;
@@ -294,8 +294,8 @@ fn faulty_store_machine_agrees_in_all_histories() {
     );
 }
 
-/// Checks that the histories can detect divergence, by deliberately running some queries on the apply
-/// instance.
+/// Checks that the random histories can detect divergence, by deliberately running some queries on the plugin
+/// instance that applies commands.
 #[test]
 fn query_on_apply_instance_is_detected() {
     let rust = |name| subject("rust", name).expect("Rust is never skipped");

@@ -17,8 +17,8 @@ use std::{
 };
 use tokio::task::JoinSet;
 
-/// Compacts logs so often that the power also fails during compaction. Rebuilds are disabled, because
-/// replacing a replica would hide its data loss.
+/// Makes nodes compact their logs so often that some power cuts hit a compaction. Automatic rebuilds of
+/// broken replicas are disabled, because replacing a replica would hide its data loss.
 const CONFIGURATION: &str = "[timeouts]\nelection_ms = 300\nheartbeat_ms = 50\n[replicas]\nrebuild = false\n\
      [snapshots]\nentries = 50\nlog_margin_entries = 10\n";
 /// The group that runs a store machine. `COUNT_GROUP` runs a memory machine.
@@ -31,16 +31,18 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(3600);
 const ATTEMPT_DEADLINE: Duration = Duration::from_secs(5);
 /// A client's maximum backoff before it retries a node that is restarting.
 const BACKOFF_MAX: Duration = Duration::from_millis(50);
-/// The number of steps that are recorded under one key.
+/// The number of a client's numbered commands (steps) that are recorded under one key.
 const STEPS_PER_KEY: u64 = 100;
 const KEYS_PER_QUERY: usize = 200;
-/// The maximum time that a node has had to start, when the power is cut during startup.
+/// The longest delay between starting the nodes and a power cut that is meant to interrupt their startup.
 const STARTUP_CUT_DELAY_MS_MAX: u64 = 400;
-/// The maximum number of further commands per client before the power of running nodes is cut.
+/// The maximum number of further commands that each client gets acknowledged before the next power cut of
+/// fully started nodes.
 const STEPS_BETWEEN_CUTS_MAX: u64 = 30;
-/// Once in this many cuts, the state database first fills a memtable, so that it rotates and deletes files.
+/// Before one in this many power cuts, the test fills a memtable of the state database, so that the database
+/// rotates and deletes files.
 const CUTS_PER_CHURN: u64 = 15;
-/// Once in this many cuts, an additional cut interrupts a memtable flush.
+/// Once in this many power cuts, an additional power cut interrupts a memtable flush.
 const CUTS_PER_FLUSH_CUT: u64 = 6;
 const CHURN_BYTES_MIN: u64 = 8 << 20;
 
@@ -51,9 +53,11 @@ pub struct PowerCutReport {
     pub acknowledged: u64,
     /// The unsynced data that the disk discarded, summed over all cuts.
     pub lost: LostChanges,
-    /// Cuts that waited until a node had recent commands in neither its log nor a snapshot, only in its state database.
+    /// The number of power cuts that were delayed until a node had recent commands only in its state
+    /// database, and in neither its log nor a snapshot.
     pub after_state_sync: u64,
-    /// Additional cuts that interrupted a memtable flush, and reordered the write-ahead files.
+    /// The number of additional power cuts that interrupted a memtable flush, and in which the newest
+    /// write-ahead file reached the disk before older ones.
     pub during_flush: u64,
 }
 
@@ -232,8 +236,8 @@ impl PowerCutCluster {
         Ok(())
     }
 
-    /// Returns the last step recorded under these keys, or an error if an earlier step is missing or out of
-    /// order.
+    /// Returns the number of the writer's last command that is recorded under these keys, or an error if an
+    /// earlier command is missing or out of order.
     async fn last_step(&self, writer: &Writer, key_indexes: RangeInclusive<u64>) -> Result<u64, String> {
         // Steps are counted from 1.
         let mut last = (key_indexes.start() * STEPS_PER_KEY).saturating_sub(1);

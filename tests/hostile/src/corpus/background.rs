@@ -127,8 +127,8 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         contained(
             "memory allocated before and after a background checkpoint",
-            // The instance that takes over after the checkpoint does not inherit the memory that was
-            // allocated before it, but repeats the allocations of the commands since then.
+            // The plugin instance that replaces the running one after the checkpoint does not inherit the
+            // memory allocated before the checkpoint, but repeats the allocations of the commands since then.
             &counter().apply(&format!("{grow} {increment}")),
             vec![
                 command("x", replies_number(1)),

@@ -30,7 +30,7 @@ pub(super) fn cases() -> Vec<Case> {
         contained(
             "a load that restores a different state than was saved",
             &counter().load(&format!("(i64.store (i32.const 64) (i64.const 41)) {UNIT_OK}")),
-            // After the checkpoint, every replica has the same altered state.
+            // After the checkpoint, every replica has the same wrong state that `load` produced.
             vec![
                 command("", replies_number(1)),
                 Step::Checkpoint(Ok(())),

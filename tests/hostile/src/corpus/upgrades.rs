@@ -215,7 +215,7 @@ pub(super) fn cases() -> Vec<Case> {
     cases
 }
 
-/// Returns the cases about the state version that a plugin reports.
+/// Returns the cases that test the version number that a plugin reports for its state format.
 fn state_version_cases() -> Vec<Case> {
     vec![
         refused!(

@@ -12,13 +12,13 @@ use quorate_replica::{Overlay, ReplicaFault};
 use quorate_types::{GroupId, MachineKind, Member, MemberRole, NodeId, ReplicaId};
 use std::{collections::BTreeSet, time::Duration};
 
-/// The name of the counter that corruption changes. Clients occasionally add to it, which exposes the
+/// The name of the counter that injected corruption alters. Clients occasionally add to it, which exposes the
 /// corruption.
 pub(crate) const PROBE: &str = "probe";
 /// The amount that corruption adds to the `PROBE` counter.
 const CORRUPTION_DELTA: i64 = 1_000_003;
-/// The minimum number of data voters in a group whose replica is corrupted, so that the healthy voters form a
-/// majority.
+/// The minimum number of non-witness voters that a group needs before one of its replicas is corrupted, so
+/// that the healthy voters form a majority.
 pub(crate) const DATA_VOTERS_MIN: usize = 3;
 
 /// Returns whether the group stays available and loses no data without `replica`. Data would be lost if
@@ -148,7 +148,7 @@ impl Simulation {
     }
 
     /// Handles a replica fault. A deliberately corrupted replica is discarded. For any other replica, the
-    /// fault is a violation.
+    /// fault violates an invariant.
     pub(crate) fn on_replica_fault(&mut self, id: NodeId, group: GroupId, fault: &ReplicaFault) {
         let replica = self.local_replica(id, group).map(|local| local.replica_id);
         if replica.is_some_and(|replica| self.checks.is_corrupted(group, replica)) {
@@ -165,8 +165,8 @@ impl Simulation {
         self.checks.violate(invariant, format!("node {id}, group {group}: {fault}"));
     }
 
-    /// Returns whether this replica is fenced or corrupted, so that its state must not be compared with that
-    /// of other replicas.
+    /// Returns whether this replica is corrupted or was excluded from its group by a recovery, so that its
+    /// state must not be compared with that of other replicas.
     pub(crate) fn is_exempt_from_checks(&mut self, id: NodeId, group: GroupId) -> bool {
         let replica = self.local_replica(id, group).map(|local| local.replica_id);
         replica.is_some_and(|replica| {
@@ -189,7 +189,7 @@ impl Simulation {
             Some(running.replicas.get(&group)?.applied().index)
         };
         let others = members.iter().filter(|member| member.role == MemberRole::Voter && member.node != id);
-        // With an explicit target, even a node with a wrong clock can take over.
+        // If the transfer names its target, even a node with a wrong clock can become the leader.
         let to = others.max_by_key(|member| applied(member)).map(|member| member.replica);
         let request = self.register_request(id);
         self.notify_raft(id, [Input::request(group, request, Request::TransferLeader { to })]);

@@ -63,7 +63,7 @@ const REMOVALS_PER_MILLE: u64 = 60;
 /// The share of actions that also exercise watches.
 const WATCHES_PER_MILLE: u64 = 200;
 
-/// Returns the plugins that groups run: every version of both machine kinds.
+/// Returns the plugins that groups run: every version of the memory machine and of the store machine.
 pub(crate) fn plugins() -> impl Iterator<Item = PluginToPublish> {
     let versions = |kind| (1..=VERSIONS).map(move |version| (kind, version));
     let all = [MachineKind::Memory, MachineKind::Store].into_iter().flat_map(versions);
@@ -446,7 +446,7 @@ impl Simulation {
                 format!("acme/group-{}", self.groups_created).parse().expect("a valid name")
             });
         // In runs with backups, the first group uses background checkpoints, because only those produce
-        // snapshots with a tail.
+        // snapshots with a tail: log entries that follow the plugin's saved state.
         let has_background_checkpoints = self.groups_created.is_multiple_of(2) != self.plan.backups.is_some();
         let limits = self.new_group_limits();
         self.change_catalog(Change::CreateGroup(NewGroup {

@@ -35,9 +35,10 @@ struct ClientRead {
 enum AttemptState {
     /// The read waits for its retry delay to pass.
     BackingOff,
-    /// The read waits for Raft's read index. Holds the request ID and the node's time of the request.
+    /// The read waits for Raft's read index. Holds the request ID, and when the request was made on the
+    /// node's clock.
     Requested(RequestId, Duration),
-    /// The read index is known, and the read waits for the replica.
+    /// The read index is known, and the read waits for the replica to apply it and answer.
     Confirmed,
 }
 
@@ -156,7 +157,8 @@ impl Simulation {
         self.arm_read_timer(read, attempt, timeout);
     }
 
-    /// Sets the state of a read's attempt, and arms its timer to fire `after` this time on the node's clock.
+    /// Sets the state of a read's attempt, and arms its timer to fire once the duration `after` has passed on
+    /// the node's clock.
     fn arm_read_timer(&mut self, read: RequestId, attempt: AttemptState, after: Duration) {
         let Some(pending) = self.reads.pending.get_mut(&read) else { return };
         pending.generation += 1;

@@ -173,7 +173,7 @@ impl Simulation {
         let key = self.draw_key(group);
         let floor_index = self.checks.observed_index(group);
         self.session_commands += 1;
-        // The amount makes every command unique.
+        // Each command adds a different amount to its counter, which makes the command unique.
         let amount = i64::try_from(SESSION_AMOUNT_BASE + self.session_commands).unwrap_or(i64::MAX);
         let Some(session) = self.sessions.get(group, id) else { return };
         if session.next_sequence - session.answered_below() >= SEQUENCE_WINDOW {
@@ -307,5 +307,6 @@ impl Simulation {
     }
 }
 
-/// The lowest amount that a session command adds. It is higher than the amount of any other command.
+/// The lowest amount that a session command adds to a counter. It is higher than the amount of any other
+/// command.
 const SESSION_AMOUNT_BASE: u64 = 1 << 32;

@@ -1,4 +1,4 @@
-//! An operator changes the plugin version or the settings of a group.
+//! Changes the plugin version or the settings of a group, as an operator would.
 
 use crate::{
     cluster::Simulation,
@@ -26,7 +26,8 @@ impl Simulation {
         });
     }
 
-    /// Requests another execution version, another fuel limit, or both.
+    /// Requests a change of the group's fuel limit, of the version of its deterministic execution rules (such
+    /// as fuel costs), or of both.
     pub(super) fn request_settings_change(&mut self, group: GroupId) {
         let catalog = self.catalog();
         let Some(group) = catalog.group(group).filter(|_| catalog.level() >= Level::EXECUTION) else {

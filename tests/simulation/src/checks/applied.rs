@@ -25,15 +25,16 @@ pub(super) struct ExpectedResult {
 
 #[derive(Debug, Default)]
 pub(super) struct ReferenceHistory {
-    /// The starting point of an imported group.
+    /// The initial state of a group that was imported from existing data instead of starting empty.
     start: Option<ExpectedResult>,
     initial_model: Model,
     applied: Vec<ExpectedResult>,
-    /// Entries that a recovery discarded. An archive may still have them.
+    /// Entries that a recovery from quorum loss discarded. A backup archive may still have them.
     abandoned: Vec<ExpectedResult>,
     model: Model,
     snapshots: BTreeMap<u64, u64>,
-    /// The index of the last entry that adds to the `PROBE` counter, which corruption changes.
+    /// The index of the last entry that adds to the `PROBE` counter, which is the counter that injected
+    /// corruption alters.
     pub(super) last_probe_index: Option<u64>,
 }
 
@@ -48,7 +49,7 @@ impl ReferenceHistory {
         (self.initial_model, self.model) = (model.clone(), model);
     }
 
-    /// Returns the point at which the group was imported.
+    /// Returns the log position and metadata with which the group started, if it was imported.
     pub(super) fn start(&self) -> Option<&AppliedPoint> {
         self.start.as_ref().map(|start| &start.point)
     }
@@ -63,7 +64,8 @@ impl ReferenceHistory {
         self.first_index() + self.applied.len() as u64
     }
 
-    /// Returns every applied point that a client may have seen.
+    /// Returns the log position and metadata after every applied entry that a client may have seen, including
+    /// entries that a recovery discarded.
     pub(super) fn points(&self) -> impl Iterator<Item = &AppliedPoint> {
         self.start.iter().chain(&self.applied).chain(&self.abandoned).map(|applied| &applied.point)
     }
@@ -112,7 +114,8 @@ fn divergence(label: &str, expected: &AppliedPoint, found: &AppliedPoint) -> (In
 }
 
 impl Checks {
-    /// Checks an entry that a replica has applied. The first replica to apply it sets the reference.
+    /// Checks an entry that a replica has applied. The result on the first replica to apply it becomes the
+    /// expected result for the others.
     pub(crate) fn check_applied(
         &mut self,
         group: GroupId,
@@ -168,7 +171,8 @@ impl Checks {
             }
             let mut retention =
                 reference.at(index - 1).map(|previous| previous.retention.clone()).unwrap_or_default();
-            // A planted bug may have changed the body on its way to the replica.
+            // A deliberately planted bug may have changed the entry's body on its way to the replica, so
+            // prefer the committed body.
             let committed = checks.committed.body(index).unwrap_or(body);
             retention.apply(group, committed, &calls, point, limits).map_err(
                 |(invariant, description)| (invariant, format!("{label}: entry {index}: {description}")),
@@ -244,8 +248,8 @@ impl Checks {
                     format!("{label}: the snapshot at entry {index} differs from those of other replicas");
                 return Err((Invariant::SnapshotsEqual, description));
             }
-            // The plugin's saved state may be older than the snapshot. The entries since then follow it as
-            // the tail.
+            // The plugin's saved state may be older than the snapshot's index. The snapshot then also holds
+            // the log entries since that state (its `tail`).
             let tail = snapshot.info.header.tail.as_ref();
             let saved_at = tail.map_or(index, |tail| tail.saved.index);
             let saved_bytes = tail.map_or(u64::MAX, |tail| tail.saved_bytes);
@@ -274,7 +278,8 @@ impl Checks {
             .map(|(position, _)| position)
     }
 
-    /// Returns the applied points of a group's current history, in order.
+    /// Returns the log position and metadata after each applied entry of a group, in order, without the
+    /// entries that a recovery discarded.
     pub(crate) fn points(&self, group: GroupId) -> impl Iterator<Item = &AppliedPoint> {
         self.groups
             .get(&group)

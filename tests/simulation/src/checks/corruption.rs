@@ -50,8 +50,9 @@ impl Checks {
         self.corruption.current.remove(&(group, replica));
     }
 
-    /// Stops tracking a corrupted replica whose digest matches the reference after a later probe command.
-    /// This happens when a memory machine is rebuilt from its checkpoint, which undoes the corruption.
+    /// Stops tracking a corrupted replica whose digest has the expected value after a later command added to
+    /// the corrupted counter. This happens when a memory machine is rebuilt from its checkpoint, which undoes
+    /// the corruption.
     pub(crate) fn clear_if_healthy(&mut self, group: GroupId, replica: ReplicaId, point: &AppliedPoint) {
         let Some(since) = self.corruption.current.get(&(group, replica)) else { return };
         let reference = self.groups.get(&group).map(|checks| &checks.reference);

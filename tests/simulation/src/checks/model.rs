@@ -119,7 +119,8 @@ impl Model {
             if let Some(command) = command.bytes().filter(|_| !skips_plugin) {
                 let count_before = self.counters.len();
                 self.apply_command(command, time_ms, call)?;
-                // A memory machine may reuse the memory that it had when it became full.
+                // After its tenant reaches a quota, a memory machine may still add counters that fit in the
+                // memory that it had at that moment.
                 let memory_bytes = quorate_replica_testing::NativePlugin::memory_bytes(self.counters.len());
                 if point.full.is_some_and(|full| memory_bytes > full.bytes)
                     && self.counters.len() > count_before

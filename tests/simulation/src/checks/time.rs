@@ -1,14 +1,15 @@
-//! Checks that a group's log time advances with the elapsed time.
+//! Checks that a group's log time, the timestamps that leaders put on entries, advances with the elapsed
+//! time.
 
 use super::{Checks, Invariant};
 use quorate_types::GroupId;
 use std::time::Duration;
 
-/// How far the log time may fall behind. The next leader may have learned the time with this much delay, and
-/// the timestamped entry also takes time.
+/// How far log timestamps may fall behind the elapsed time. A new leader may have learned the group's log
+/// time with up to this much delay, and the timestamped entry adds a delay too.
 const LAG_MAX: Duration = Duration::from_secs(1);
-/// How far the log time may run ahead, because of rounding to milliseconds and the gradual adjustment toward
-/// wall clocks.
+/// How far log timestamps may run ahead of the elapsed time, because of rounding to milliseconds and their
+/// gradual adjustment toward wall clocks.
 const LEAD_MAX: Duration = Duration::from_millis(20);
 
 /// A timestamp that a leader assigned to an entry.
@@ -28,7 +29,7 @@ impl Checks {
     /// Checks a timestamp that a leader assigned, given that clocks drift by at most `drift_ppm_max`. As long
     /// as all replicas know the log time, it must advance by the elapsed time, even across leader changes.
     pub(crate) fn check_timestamp(&mut self, group: GroupId, timestamp: Timestamp, drift_ppm_max: u64) {
-        // Adopting a slice can advance a range's log time.
+        // In a sharded group, a range's log time can jump ahead when it receives keys from another range.
         if self.is_sharded && !group.is_catalog() {
             return;
         }

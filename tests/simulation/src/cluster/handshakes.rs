@@ -19,8 +19,8 @@ impl Simulation {
     /// Returns the decision of node `by` on a handshake from node `other`.
     pub(crate) fn handshake_result(&self, by: NodeId, other: NodeId) -> Admission {
         let node = &self.nodes[&by];
-        // The first release does not check its peers' levels. If the node is down, its messages were sent
-        // before it crashed.
+        // The first release does not check its peers' protocol versions. If the node is down, its messages
+        // were sent before it crashed.
         let Some(running) = node.running.as_ref().filter(|_| node.supported_level >= Level::CLUSTER_ID)
         else {
             return Admission::Accepted;
@@ -32,7 +32,8 @@ impl Simulation {
             directory: DirectoryId(other.0),
             cluster: nodes[&other].cluster,
             max_level: nodes[&other].supported_level,
-            // The simulator never copies a data directory, so incarnations need not be distinguished.
+            // The simulator never copies a data directory, so different processes of one node need not be
+            // distinguished.
             incarnation: 0,
         };
         admit_peer(&running.catalog.state(), local_cluster.as_ref(), &handshake)

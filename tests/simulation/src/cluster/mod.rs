@@ -65,11 +65,11 @@ pub(crate) struct Simulation {
     pub(crate) backups: Backups,
     pub(crate) placement: Placement,
     pub(crate) ranges: Ranges,
-    /// Watchers that will resume.
+    /// Disconnected watchers, which will resume their watches later.
     pub(crate) disconnected_watchers: Vec<Watcher>,
     pub(crate) retained_watchers: RetainedWatchers,
     pub(crate) transfers: Transfers,
-    /// The number of session commands so far, which gives each a unique amount.
+    /// The number of session commands so far, from which each derives a unique amount to add to a counter.
     pub(crate) session_commands: u64,
     pub(crate) trace: Trace,
     pub(crate) coverage: Coverage,
@@ -356,8 +356,8 @@ impl Simulation {
             Event::Ranges(event) => self.handle_range_event(*event),
             Event::RunAction => self.run_action(),
             Event::InjectFault => self.inject_fault(),
-            // The event belongs to an earlier incarnation of its node, or is a fault that came after the
-            // faults ended.
+            // The event was scheduled before its node last crashed or restarted, or is a fault that came
+            // after the faults ended.
             _ => {}
         }
     }

@@ -1,5 +1,6 @@
-//! One archive for each release: the data directories of a one-node cluster (`one`) and of a three-node cluster
-//! (`three`), and plugins that the release's toolchain built (`plugins`).
+//! Unpacks the archives of released test data. Each release has one, with the data directories of a one-node
+//! cluster (`one`) and of a three-node cluster (`three`), and plugins that the release's toolchain built
+//! (`plugins`).
 
 use lzma_rust2::LzmaReader;
 use std::{
@@ -25,7 +26,7 @@ pub(crate) enum Release {
 impl Release {
     pub(crate) const ALL: [Self; 3] = [Self::V0_1, Self::V0_2, Self::V0_3];
 
-    /// The commit, which names the release's files.
+    /// The release's Git commit, which is used in the names of the release's files.
     pub(crate) fn commit(self) -> &'static str {
         match self {
             Self::V0_1 => "b854ea1",

@@ -20,7 +20,8 @@ fn exports(source: &str) -> Vec<String> {
     found
 }
 
-/// Returns the parts that the SDK builds from a machine's definition, which the plugin's module may export.
+/// Returns the names of the interfaces, such as `machine` and `timers`, that the SDK builds from a state
+/// machine's definition for the plugin's module to export.
 fn parts(source: &str) -> Vec<String> {
     let (_, returned) =
         source.split_once("\n  return {\n").expect("the module returns the parts of a machine");

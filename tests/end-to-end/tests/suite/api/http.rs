@@ -282,7 +282,7 @@ async fn every_node_enforces_permissions_and_ignores_forged_headers() {
     assert_eq!(call(&cluster, 1, "Access/SetSecurity", &root, &required).await.0, 200);
     assert!(metrics().await.contains("\nquorate_tokens_required 1"));
     for node in 1..=3 {
-        // Each node learns of the new security step after a short delay.
+        // Each node learns only after a short delay that tokens are now required.
         wait::until("the node requires tokens", async || {
             let response = submit(&cluster, node, forged).await;
             if response.status == 401 { Ok(()) } else { Err(format!("{response:?}")) }

@@ -89,7 +89,7 @@ async fn stream_commands_are_applied_in_order() {
     let cluster = Cluster::start().await;
     cluster.upload("kv").await;
     cluster.create("pairs", "kv").await;
-    // Retry, because the leader may change while the stream is open.
+    // Retry, because the leader may change while the stream of commands is open.
     wait::until("one leader answers all commands", async || {
         let leader = cluster.leader("pairs").await;
         let commands = (0..COMMANDS).map(|sequence| SubmitStreamRequest {

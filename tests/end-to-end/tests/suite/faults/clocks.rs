@@ -1,11 +1,12 @@
-//! Tests of a node with a wrong wall clock: log time is unaffected, other nodes take over leadership, and
-//! every status view reports the alarm.
+//! Tests of a node with a wrong wall clock: log timestamps are unaffected, other nodes take over leadership,
+//! and every status view reports the alarm.
 
 use quorate_end_to_end::{Cluster, ShiftedClock, requests::reply, wait};
 use serde_json::Value;
 
 const HOUR_SECONDS: i64 = 3_600;
-/// An upper bound for elapsed log time: far longer than the test takes, and far less than the clock's error.
+/// An upper bound for how far the log's timestamps may advance: far longer than the test takes, and far less
+/// than the clock's error.
 const ELAPSED_MS_MAX: u64 = 1_800_000;
 
 /// Returns each node that has an alarm in `node list`, with its first alarm.

@@ -57,8 +57,8 @@ async fn sole_survivor_recovers_and_former_members_are_fenced() {
     }
     let output = quorate(cluster.node(1).address(), &["submit", "test/count", "add 1"], "");
     assert_eq!((output.code, output.stdout.trim()), (0, "5"), "{output:?}");
-    // A node that times out waiting for the catalog starts its groups anyway. Their replicas then learn that
-    // they were excluded too.
+    // A node that times out waiting for the catalog starts its groups anyway. Its replicas of those groups
+    // then learn that the recovery has excluded them too.
     wait::until("the excluded replica no longer serves queries", || async {
         let query = ["query", "test/count", "get", "--consistency", "local"];
         let output = quorate(cluster.node(2).address(), &query, "");
@@ -94,7 +94,8 @@ async fn excluded_replica_is_destroyed_when_its_node_returns() {
     wait::until("the excluded replica is destroyed", || async {
         let status = cluster.status(4).await?;
         let has_replica = status.replicas.iter().any(|replica| replica.group_name == "test/count");
-        // A replica that still exists but is no longer placed here has no group name, so check the count too.
+        // A replica that still exists, but that the catalog no longer assigns to this node, has no group
+        // name. So check the number of replicas too.
         if has_replica || status.replicas.len() != 1 { Err(format!("{status:?}")) } else { Ok(()) }
     })
     .await;

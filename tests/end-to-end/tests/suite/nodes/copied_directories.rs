@@ -36,8 +36,8 @@ async fn copied_data_directory_is_refused_and_reported() {
         alert: "QuorateNodeRunsTwice",
     };
     report.wait(&cluster, true).await;
-    // The first node to refuse the copy has notified both the copy and the other node, so only one log need
-    // contain its address.
+    // The first node to refuse the process that runs on the copied directory notifies both that process and
+    // the other node. So the process's address may be in only one node's log.
     let is_logged = [1, 2].iter().any(|node| cluster.node(*node).log().contains(copy.address()));
     assert!(is_logged, "a log contains the copy's address");
 

@@ -77,8 +77,8 @@ async fn plugin_receives_every_lifecycle_callback() {
     wait_for_callback(&cluster, follower, "configuration-committed").await;
     wait_for_callback(&cluster, leader, "configuration-committed").await;
 
-    // With a damaged snapshot, the replica cannot be rebuilt after a trap, so it stops. The observer
-    // instance, which has already caught up, delivers the error callback.
+    // With a damaged snapshot, the replica cannot be rebuilt after a trap, so it stops. The error callback
+    // runs on the separate plugin instance for queries and callbacks, which has already caught up.
     let output = cluster.quorate(&["group", "snapshot", "test/group"]);
     assert_eq!(output.code, 0, "{output:?}");
     cluster.assert_replicas_converge_on("group", &[1, 2, 3, 4]).await;

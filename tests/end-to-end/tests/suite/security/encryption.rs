@@ -241,7 +241,8 @@ async fn ca_is_rotated_on_running_cluster() {
     fs::write(certificates.file("authorities.pem"), &both).expect("the file is writable");
     await_reload(&proxies).await;
     for id in 1..=3 {
-        // A node that reloads between the two copies finds a mismatched pair, and ignores it.
+        // A node that reloads after the key is copied, but before the certificate is, finds a mismatched pair
+        // and ignores it.
         for kind in ["key", "pem"] {
             let name = format!("node-{id}.{kind}");
             fs::copy(other.file(&name), certificates.file(&name)).expect("the file is copied");
@@ -366,8 +367,8 @@ async fn peer_without_node_certificate_is_refused() {
         let refused = handshake(own_name, &names).expect("curl is installed").expect("an answer");
         assert!(refused.contains("KIND_UNPROVEN"), "{names:?}: {refused}");
     }
-    // The server name for peers requires a client certificate. Under any other name, no client is treated as
-    // a node.
+    // A connection to the TLS server name that is reserved for peers requires a client certificate. Under any
+    // other server name, no client is treated as a node.
     handshake(own_name, &[]).expect("curl is installed").expect_err("no client certificate is presented");
     for names in [[].as_slice(), &["node-2.end-to-end.quorate"]] {
         let refused = handshake("127.0.0.1", names).expect("curl is installed").expect("an answer");

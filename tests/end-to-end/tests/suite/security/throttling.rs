@@ -19,8 +19,8 @@ use std::{
 const BUSY_GROUPS: [&str; 3] = ["busy/a", "busy/b", "busy/c"];
 /// The fuel that each of the busy tenant's commands burns, which takes a few milliseconds.
 const FUEL: u64 = 10_000_000;
-/// The number of watches, which exceeds the threshold above which a throttled tenant's connections are
-/// throttled too.
+/// The number of watches to open. It is high enough that throttling the tenant also throttles its
+/// connections.
 const WATCHES: usize = 70;
 
 /// Submits commands that exhaust their fuel until `stop` is set. No command may be refused.

@@ -54,7 +54,7 @@ async fn corrupt_store(cluster: &mut Cluster) -> ReplicaStatus {
 }
 
 /// Submits `command` until the victim's diverged replica has been replaced by one that matches the others.
-/// Then checks the alarm and the retained evidence.
+/// Then checks the alarm, and that the diverged replica's files were kept as evidence.
 async fn assert_replaced(cluster: &Cluster, before: &ReplicaStatus, command: &str) {
     wait::until("the replica is stopped and replaced", || async {
         for _ in 0..10 {
@@ -164,14 +164,16 @@ async fn agreeing_replicas_raise_no_alarm_and_hibernate() {
     }
     let term = cluster.replica(1, "group").await.expect("a replica").term;
     let index = cluster.assert_replicas_converge("group").await;
-    // Once all new entries have been compared, the group appends no more entries and hibernates.
+    // Once the replicas have compared their digests for all new entries, the group appends no more entries
+    // and hibernates.
     let settled = wait::until("the group hibernates", || async {
         let leader = cluster.leader("group").await;
         let replica = cluster.replica(leader, "group").await?;
         if replica.asleep { Ok(replica) } else { Err(format!("{replica:?}")) }
     })
     .await;
-    // Each leader elected in the meantime appends an entry, which is compared as well.
+    // Each leader elected in the meantime appends an entry, for which the replicas compare their digests as
+    // well.
     let entries_max = 2 * (1 + settled.term.saturating_sub(term));
     assert!(settled.log_last >= index && settled.log_last <= index + entries_max, "{settled:?}");
     let described = cluster.quorate(&["group", "describe", "test/group", "--output", "json"]).json();

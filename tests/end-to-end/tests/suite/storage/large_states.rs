@@ -64,7 +64,8 @@ async fn large_snapshot_transfer_survives_receiver_crash() {
     assert_eq!(cluster.query_reply("pairs", "get later").await, "other");
     assert!(snapshot_files(&cluster, "data").is_empty(), "the snapshot was written only once");
 
-    // Remove the state database. The received snapshot must serve as the replica's own for the rebuild.
+    // Remove the state database. The replica must rebuild it from the snapshot that it received, as it would
+    // from one that it took itself.
     assert!(cluster.node_mut(NEW_NODE).terminate().success());
     fs::remove_dir_all(cluster.node(NEW_NODE).data_directory().join("state"))
         .expect("the state directory exists");
