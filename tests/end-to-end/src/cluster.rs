@@ -39,9 +39,9 @@ impl DerefMut for Cluster {
 }
 
 impl Cluster {
-    /// Gives all later clusters of this process the default consensus threads and disk capacity, as benchmarks need.
-    /// Otherwise nodes have four threads and [`DISK_CAPACITY`] on any machine. `QUORATE_DEFAULT_THREADS=1` has the same
-    /// effect, for testing an earlier release.
+    /// Gives all later clusters of this process the default number of consensus threads and the default disk
+    /// capacity, as benchmarks need. Otherwise nodes have four threads and [`DISK_CAPACITY`] on any machine.
+    /// `QUORATE_DEFAULT_THREADS=1` has the same effect, for testing an earlier release.
     pub fn use_default_threads() {
         USES_DEFAULT_THREADS.store(true, Ordering::Relaxed);
     }

@@ -30,7 +30,7 @@ const KEYS_PER_QUERY: usize = 200;
 pub struct Kill {
     /// The ID of the killed node.
     pub node: u64,
-    /// Whether the node led the measured group.
+    /// Whether the killed node led the group whose downtime is measured.
     pub was_leader: bool,
     /// The time from the kill to the first acknowledgment of a command that was sent after it.
     pub downtime: Duration,

@@ -241,8 +241,8 @@ impl Cluster {
         submitted
     }
 
-    /// Opens a session in a group, and returns the ticket for its first command. If a leader change loses the
-    /// response, the orphaned session expires by itself.
+    /// Opens a session in a group, and returns the ticket (session ID and sequence number) for its first
+    /// command. If a leader change loses the response, the orphaned session expires by itself.
     async fn open_session(&self, group: &str) -> Result<Ticket, String> {
         let request = OpenSessionRequest { group: format!("test/{group}"), timeout_ms: SESSION_TIMEOUT_MS };
         let mut reasons = String::new();

@@ -22,11 +22,11 @@ enum Instruction {
 #[derive(Debug)]
 pub struct Walkthrough {
     instructions: Vec<Instruction>,
-    /// The reader's current working directory.
+    /// The working directory of the simulated user who follows the pages.
     directory: PathBuf,
     home: PathBuf,
     servers: String,
-    /// The shell variables that the reader has set.
+    /// The shell variables that the pages' commands have set so far.
     variables: Vec<(String, String)>,
 }
 
@@ -127,8 +127,8 @@ impl Walkthrough {
         Some(output)
     }
 
-    /// Runs a command, and retries `quorate group recover` while it is refused, which its page says is
-    /// temporary.
+    /// Runs a command. `quorate group recover` is retried while it is refused, because the documentation says
+    /// that the refusal is temporary.
     fn shell_with_retry(&self, command: &str) -> Output {
         let started_at = Instant::now();
         loop {
@@ -151,14 +151,15 @@ impl Walkthrough {
             format!("{}:{path}", binary.parent().expect("the binary has a parent directory").display());
         let mut shell = Command::new("sh");
         shell.args(["-c", command]).current_dir(&self.directory).stdin(Stdio::null());
-        // A reader's shell does not have the variables that cargo sets for this test.
+        // The shell of a user who follows the pages does not have the variables that cargo sets for this
+        // test.
         for (name, _) in env::vars_os() {
             let name = name.to_string_lossy().into_owned();
             if name.starts_with("CARGO") || name.starts_with("RUSTC") || name.starts_with("RUSTFLAGS") {
                 shell.env_remove(name);
             }
         }
-        // The reader gets a separate home directory, but shares the real user's toolchains and caches.
+        // The pages' commands get a separate home directory, but share the real user's toolchains and caches.
         for (name, directory) in [
             ("CARGO_HOME", ".cargo"),
             ("RUSTUP_HOME", ".rustup"),

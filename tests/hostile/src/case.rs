@@ -40,13 +40,13 @@ pub enum Step {
     Timers(Vec<Expected>),
     /// Runs a query.
     Query(Bytes, Expected),
-    /// Calls a lifecycle callback, and expects this number of proposals or this trap.
+    /// Calls a lifecycle callback, and expects it to propose this number of commands, or to trap in this way.
     Callback(LifecycleEvent, Result<usize, TrapKind>),
     /// Takes a checkpoint. If it must fail, `Err` holds text that the failure's reason must contain.
     Checkpoint(Result<(), &'static str>),
-    /// Starts a background checkpoint, and applies an entry with these commands before the instance that
-    /// loaded the checkpoint takes over. If the checkpoint must fail, `Err` holds text that the failure's
-    /// reason must contain.
+    /// Starts a background checkpoint, and applies an entry with these commands before the plugin instance
+    /// that loaded the checkpoint replaces the running one. If the checkpoint must fail, `Err` holds text
+    /// that the failure's reason must contain.
     BackgroundCheckpoint(Vec<(Bytes, Expected)>, Result<(), &'static str>),
     /// Upgrades the group to this component. If the upgrade must fail and leave the previous plugin in place,
     /// `Err` holds text that the failure's reason must contain.
@@ -166,7 +166,7 @@ pub fn query(request: &'static str, expected: Expected) -> Step {
     Step::Query(Bytes::from(request), expected)
 }
 
-/// Returns a step that calls a lifecycle callback, which must make this number of proposals.
+/// Returns a step that calls a lifecycle callback, which must propose this number of commands.
 #[must_use]
 pub fn callback(event: LifecycleEvent, proposals: usize) -> Step {
     Step::Callback(event, Ok(proposals))

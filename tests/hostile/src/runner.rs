@@ -142,7 +142,8 @@ fn run_step(step: &Step, first: &mut Group, twin: &mut Group) -> Result<(), Stri
                     "one replica began a checkpoint at {checkpoint}, its twin at {twin_result}"
                 ));
             }
-            // The first replica prepares the checkpoint in advance. The twin does so only at the takeover.
+            // The first replica prepares the checkpoint in advance. The second (`twin`) does so only when it
+            // must switch to the plugin instance that loads the checkpoint.
             run_entry(commands, first, twin)?;
             first.prepare_checkpoint()?;
             let (result, twin_result) = (first.take_over(checkpoint)?, twin.take_over(checkpoint)?);

@@ -9,7 +9,7 @@ use std::{
     thread,
 };
 
-/// The coverage counters that few seeds reach, and that may therefore stay at zero.
+/// The coverage counters that few seeds increment, and that may therefore stay at zero.
 const RARE_COUNTERS: [&str; 18] = [
     "snapshot transfers displaced",
     "snapshots unused",
@@ -43,8 +43,8 @@ pub struct Campaign {
 }
 
 impl Campaign {
-    /// Returns the scenario's coverage counters that no seed reached, except for rare ones. The campaign
-    /// proves nothing about those situations.
+    /// Returns the scenario's coverage counters that stayed at zero for all seeds, except for those known to
+    /// be rare. These runs prove nothing about the situations that those counters count.
     #[must_use]
     pub fn unreached_counters(&self, scenario: Scenario) -> Vec<&'static str> {
         let counters =

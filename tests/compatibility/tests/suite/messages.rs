@@ -1,8 +1,9 @@
 //! Checks the protobuf formats on the wire and on disk, using the descriptors of all `.proto` files.
 //!
-//! Clients know the messages of `quorate.v1` by name, so those names are facts in a list under `released/`.
-//! The peer protocol and the disk formats do not depend on message names. Their facts are the paths from the
-//! message that is sent or stored to each field, so a nested message may be renamed or moved.
+//! Clients know the messages of `quorate.v1` by name, so those names are recorded in a list under
+//! `released/`. The peer protocol and the disk formats do not depend on message names. For them, the list
+//! records the path from the message that is sent or stored to each field, so a nested message may be renamed
+//! or moved.
 
 use prost::Message;
 use prost_types::{

@@ -8,8 +8,8 @@ use quorate_script::ScriptReplica;
 use quorate_types::PluginDigest;
 use std::sync::Arc;
 
-/// The `apply` body of a reference component, which replies with the first 512 random numbers of the
-/// command's position.
+/// The `apply` body of a reference component, which replies with the first 512 random numbers that the host
+/// generates for the command's position in the log.
 const REFERENCE_APPLY: &str = "(local.set $i (i32.const 0))
     (loop $l
         (i64.store (i32.add (i32.const 256) (i32.mul (local.get $i) (i32.const 8))) (call $random))

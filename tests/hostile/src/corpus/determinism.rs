@@ -108,7 +108,8 @@ pub(super) fn cases() -> Vec<Case> {
                         (call $deeper) (i64.store (i32.const 264) (i64.const 1)))",
                 )
                 .apply("(if (local.get $len) (then (call $deeper))) (call $ok (i32.const 256) (i32.const 8))"),
-            // The recorded depth is discarded with the trapped instance, so it never reaches a reply.
+            // The stack depth that the plugin recorded in its memory is discarded with the trapped instance,
+            // so it never reaches a reply.
             vec![entry([("x", traps(StackOverflow)), ("", replies_number(0))])],
         ),
         contained(

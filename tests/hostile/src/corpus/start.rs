@@ -20,7 +20,8 @@ fn start_function(body: &str) -> String {
 }
 
 pub(super) fn cases() -> Vec<Case> {
-    // The group ID lets a start function distinguish a real group from the check at upload.
+    // The group ID lets a start function tell whether it runs in a real group, or in the validation of an
+    // uploaded plugin.
     let only_in_group = |body: &str| {
         start_function(&format!(
             "(call $group (i32.const 64)) (if (i64.eq (i64.load (i32.const 64)) (i64.const 7)) (then {body}))"

@@ -113,8 +113,8 @@ async fn programs_with_nacos_clients_survive_node_and_gateway_failures() {
     deployment.cluster.node_mut(KILLED_NODES[0]).start();
     deployment.cluster.ready().await.unwrap_or_else(|error| panic!("{error}"));
     deployment.cluster.node_mut(KILLED_NODES[1]).kill();
-    // Restart the next gateway only after all clients have reconnected. The Python 3 client stops receiving
-    // notifications if it has to switch servers twice in quick succession.
+    // Restart the next gateway only after all clients have reconnected. Version 3 of the Python client stops
+    // receiving notifications if it has to switch servers twice in quick succession.
     for (gateway, content) in [(0, "still"), (1, "on")] {
         deployment.restart_gateway(gateway).await;
         for language in ["python", "go", "java"] {

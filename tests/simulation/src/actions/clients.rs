@@ -9,7 +9,7 @@ use quorate_types::{Caller, GroupId, Level, NodeId};
 /// short enough for the linearizability check.
 pub(super) const OPERATIONS_PER_KEY_SET: u64 = 60;
 const KEYS_PER_SET: u64 = 3;
-/// The number of callers, one of which is anonymous.
+/// The number of caller identities that commands are sent with, one of which is anonymous.
 const CALLERS: u64 = 3;
 /// The longest delay of a timer that a client sets.
 const TIMER_MS_MAX: u64 = 3_000;
@@ -46,7 +46,8 @@ impl Simulation {
         }
         // No other request ID was allocated in between, so the IDs of the batch are consecutive.
         let Some(&(first, _)) = batch.first() else { return };
-        // The plugin's fuel use depends on the caller, so a replica that drops the caller diverges.
+        // The plugin's fuel use depends on the caller's identity, so a replica that fails to pass the
+        // identity to the plugin diverges.
         let has_callers = self.catalog().level() >= Level::CALLERS;
         let caller = |request: RequestId| {
             let caller_id = request.0 % CALLERS;
@@ -100,8 +101,8 @@ impl Simulation {
         let (roll, amount) = (random.below(100), random.below(200));
         let may_trap = self.faults.is_enabled(FaultKind::Trap);
         let command = match roll {
-            // This is so close to the fuel limit that a trap depends on the last 100 units, which vary with
-            // the instance's call history.
+            // This burns nearly the whole fuel limit, so whether it traps depends on the last 100 units of
+            // fuel, whose use varies with the instance's earlier calls.
             0..30 if may_trap => format!("burn {}", 9_750 + amount),
             30..40 if may_trap => format!("take {}", amount * 100),
             40..50 if may_trap => "trap".to_owned(),

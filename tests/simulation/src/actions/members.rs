@@ -68,7 +68,7 @@ impl Simulation {
         running.catalog.state().group(group)?;
         if let Some(log) = node.disk.log(group) {
             let log = lock(log);
-            // A former member is about to be destroyed, so it cannot be reused.
+            // The replica of a former member is about to be destroyed, so it cannot be reused.
             let is_new = log.last().index == 0;
             return (is_new || current.member(log.replica).is_some())
                 .then_some((log.replica, log.is_witness));

@@ -21,7 +21,8 @@ impl Simulation {
         }
     }
 
-    /// Notifies the group's leader whether the group is full, if the cluster's level supports that.
+    /// Tells the group's leader whether the group is full (its tenant has reached the storage quota), if the
+    /// cluster's protocol version supports that.
     pub(crate) fn set_group_full(&mut self, group: GroupId, is_full: bool) {
         let Some(leader) = self.leader_of(group) else {
             return;

@@ -262,7 +262,8 @@ impl Simulation {
                 self.coverage.recoveries_refused += 1;
                 loss.refusals += 1;
                 if loss.refusals >= REFUSALS_MAX && loss.recovered_at.is_none() {
-                    // A witness has a longer log than every survivor that could lead.
+                    // The repeated refusals mean that a witness has a longer log than every survivor that
+                    // could lead, so leave the witnesses out.
                     let (witnesses, others): (Vec<Member>, Vec<Member>) =
                         loss.survivors.iter().partition(|survivor| survivor.role.is_witness());
                     loss.survivors = others;
@@ -272,8 +273,9 @@ impl Simulation {
         }
     }
 
-    /// Starts a new history if this replica has become the leader through a recovery. The committed entries
-    /// that it lacks are lost, and all replicas other than the survivors are fenced.
+    /// If this replica has become the leader through a recovery, makes its log the history that the checks
+    /// expect from now on. The committed entries that it lacks are lost, and all replicas other than the
+    /// survivors are marked as excluded.
     pub(crate) fn start_history_if_recovering(&mut self, id: NodeId, group: GroupId) {
         if !self.is_recovering_at(id, group) {
             return;
@@ -292,7 +294,7 @@ impl Simulation {
         *self.operation_counts.entry(group).or_default() += super::clients::OPERATIONS_PER_KEY_SET;
         let Some(loss) = &self.quorum_loss else { return };
         let survivors: Vec<ReplicaId> = loss.survivors.iter().map(|member| member.replica).collect();
-        // This includes lost replicas that have not been created yet.
+        // Mark all lost replicas as excluded, even those that their nodes have not created yet.
         for lost in &loss.lost {
             self.checks.fence(group, *lost);
         }

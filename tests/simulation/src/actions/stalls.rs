@@ -27,7 +27,7 @@ impl Simulation {
     }
 
     /// In some runs, stalls a leader's disk after the cluster has healed, and checks that other nodes take
-    /// over its groups. Returns whether a disk was stalled.
+    /// over the leadership of its groups. Returns whether a disk was stalled.
     pub(crate) fn run_final_disk_stall(&mut self) -> bool {
         if self.settings.disabled_faults.contains(&FaultKind::Stall)
             || !self.random.stalls.chance(FINAL_STALLS_PER_MILLE)
@@ -45,8 +45,9 @@ impl Simulation {
         let until = self.now + duration;
         groups.push(GroupId::CATALOG);
         while self.now < until && self.checks.violation().is_none() && self.run_next_event() {
-            // Exempt each group that lacked an eligible successor at any moment. A voter whose clock becomes
-            // trusted only near the end has had no time to take over.
+            // Skip the check for each group that, at any moment, had no other voter that could lead. A voter
+            // whose clock becomes trusted only near the end of the stall has had no time to become the
+            // leader.
             groups.retain(|group| self.others_could_lead(leader, *group));
         }
         for group in groups {

@@ -175,7 +175,7 @@ impl Checks {
         });
     }
 
-    /// Records and checks the entries that a replica in `term` passes to its applier.
+    /// Records and checks the committed entries that a replica in `term` hands over to be applied.
     pub(crate) fn check_committed(
         &mut self,
         group: GroupId,

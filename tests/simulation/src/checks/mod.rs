@@ -62,7 +62,8 @@ invariants! {
     Committed = "committed entries never change";
     /// The timestamps of committed entries never decrease.
     TimestampsMonotonic = "timestamps never decrease";
-    /// A group's log time advances with the elapsed time, regardless of leader changes and wall clocks.
+    /// The timestamps in a group's log advance with the elapsed time, regardless of leader changes and wall
+    /// clocks.
     LogTimeAccurate = "log time follows elapsed time";
     /// Every entry is applied exactly once, and in order.
     AppliedOnce = "applied in order and once";
@@ -86,10 +87,10 @@ invariants! {
     OneTransfer = "one snapshot transfer per follower";
     /// A watcher receives every event in order, or is notified of the gap.
     GapsReported = "gaps in watches are reported";
-    /// A watcher of retained events sees the model's events once and in order, or gets an error that the
-    /// model justifies.
+    /// In a group that stores its events, a watcher sees the events that the reference model predicts, once
+    /// and in order, or gets an error that the model allows.
     WatchedOnce = "watchers see every event once";
-    /// A group accepts and retains events until they reach its limit of time or size.
+    /// A group accepts and keeps events until they reach the group's age limit or size limit.
     EventsRetained = "events are retained up to the limits";
     /// No event is removed before every consumer has acknowledged it.
     Unacknowledged = "no unacknowledged event is removed";
@@ -99,19 +100,25 @@ invariants! {
     IsolatedWatchesEnd = "isolated nodes end their watches";
     /// A re-created group or tenant accepts no session of its predecessor, and shows none of its audit records.
     NothingInherited = "re-created objects inherit nothing";
-    /// The archive holds only committed entries, and never mixes the histories before and after a recovery.
+    /// The backup archive holds only committed entries, and never mixes a group's logs from before and after
+    /// a recovery from quorum loss.
     OneHistory = "only committed history is archived";
-    /// Every listed index restores to the model's state, and stays listed for the retention period.
+    /// Restoring to any index that the backup archive lists as restorable gives the reference model's state.
+    /// The index stays listed for the retention period.
     Restorable = "every listed index restores";
-    /// No entry is compacted while a backup holds the log, and log holds are bounded in time and in bytes.
+    /// No log entry is compacted while a backup has asked the node to keep it. Such requests (holds) are
+    /// bounded in time and in bytes.
     Holds = "holds are honored and bounded";
     /// A group's name refers either to no group, or to a group whose replicas all have the imported state.
     ImportComplete = "a name refers to a complete group";
-    /// Neither a restore nor an undelete makes the indexes or terms of a name decrease.
+    /// Neither a restore nor an undelete makes the log indexes or terms that are seen under one group name
+    /// decrease.
     IndexesMonotonic = "a name's indexes never decrease";
-    /// The replicas of an imported group agree with each other and with the source's state, also after traps.
+    /// The replicas of an imported group agree with each other and with the state that it was copied from,
+    /// even after plugin traps.
     ForksAgree = "replicas of a fork agree";
-    /// A deleted group keeps its record and its replicas until it expires or is purged.
+    /// A deleted group keeps its catalog record and its replicas until its retention period expires or it is
+    /// purged.
     Undelete = "undelete loses nothing";
     /// A witness only votes, and stores no commands or state.
     Witness = "witnesses only vote";
@@ -134,7 +141,7 @@ invariants! {
     MembershipDurable = "completed membership changes are durable";
     /// A vote request to a stopped replica gets a reply that says that the replica has stopped.
     StopReported = "stopped replicas are reported";
-    /// No entry is written in a format that a node cannot read.
+    /// No log entry is written in a format that some node cannot read.
     Readable = "nodes can read every entry";
     /// A removed node holds no replica and no catalog vote, and nodes that know of the removal reject its
     /// messages.
@@ -145,24 +152,27 @@ invariants! {
     RetryBackoff = "retries back off";
     /// A replica fails only because of an injected fault.
     ReplicasRun = "replicas do not fail";
-    /// A log is compacted only up to a snapshot or the synced state.
+    /// A log is compacted only up to a snapshot, or up to the state that has been flushed to disk.
     CompactedIsDurable = "compacted entries are durable";
     /// Every write to a log continues the existing log.
     DiskOrder = "logs are written in order";
     /// The placement driver's moves respect the concurrency limits, the operator's pauses and the disk
     /// limits.
     MovesBounded = "moves respect their limits";
-    /// Rolling restarts, a stalled driver, and short or one-way partitions move no replica.
+    /// Rolling restarts, a stalled placement driver, and short or one-way partitions cause no replica to
+    /// move.
     NoNeedlessMoves = "brief faults move no replica";
-    /// Without faults and under a steady load, repairs and drains finish, and the driver stops deciding.
+    /// Without faults and under a steady load, repairs and drains finish, and the placement driver stops
+    /// making changes.
     PlacementConverges = "placement converges";
-    /// At most one range serves a position. A position is unserved only while a resharding in flight holds it
-    /// in a slice.
+    /// In a sharded group, at most one range (Raft group) serves each part of the key space. A part is
+    /// unserved only while a split or merge is moving its state between two ranges.
     OneOwner = "each position has one owner";
-    /// A key's state continues where its previous range left it.
+    /// When a key of a sharded group moves to another range, the new range continues from the key's state in
+    /// the previous range.
     RangesEqualModel = "ranges equal an unsharded model";
-    /// The log time that a key sees never decreases, and increases when the key moves to another range. The
-    /// key's deadlines fire once, and not early.
+    /// The log timestamps of a key's commands never decrease, and increase when the key moves to another
+    /// range of its sharded group. The key's deadlines fire once, and not early.
     KeyTime = "a key's time and deadlines move with it";
     /// Once the faults end, the cluster heals and serves requests.
     Available = "a cluster without faults is available";
@@ -187,13 +197,13 @@ struct GroupChecks {
     leaders: Leaders,
     committed: CommittedLog,
     reference: ReferenceHistory,
-    /// The last timestamp that a leader assigned while all replicas knew the log time.
+    /// The last timestamp that a leader assigned while all replicas were in sync with the group's log clock.
     last_timestamp: Option<Timestamp>,
     /// The highest index that any completed client operation has observed.
     observed_index: u64,
     /// The term of every entry that was ever archived, by epoch and index.
     archived_terms: BTreeMap<(u64, u64), u64>,
-    /// The number of voters that the group's import requested.
+    /// The number of voters that was requested when the group was imported.
     requested_voters: usize,
 }
 

@@ -76,8 +76,9 @@ impl VersionModel {
         Err(format!("the settings are {:?}, but must be {:?}", point.settings, self.settings))
     }
 
-    /// Checks the outcome of an activation entry. Returns the previous state version if the state was
-    /// migrated. `has_counter` returns whether the state has a counter with the given name.
+    /// Checks the outcome of an entry that switches the group to another plugin version. Returns the previous
+    /// version of the state format if the state was migrated. `has_counter` returns whether the state has a
+    /// counter with the given name.
     pub(super) fn activate(
         &mut self,
         activation: Activation,

@@ -20,7 +20,7 @@ const HEAL_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a plugin timer may be overdue. Its entry takes time to commit, and a frozen group fires no
 /// timers.
 const TIMER_DELAY_MAX: Duration = Duration::from_secs(2);
-/// The largest drift at which wall clocks are assumed to keep their current accuracy.
+/// The largest clock drift, in parts per million, at which a correct wall clock is assumed to stay correct.
 const STEADY_DRIFT_PPM_MAX: u64 = 300;
 /// Wall clocks within `CLOCKS_AGREE_MS` of each other clearly agree. A clock that is off by more than
 /// `CLOCK_WRONG_MS` is clearly wrong.
@@ -32,9 +32,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The progress of one group during the healing phase.
 #[derive(Debug, Default)]
 struct HealProgress {
-    /// The number of polls that found the group healthy except for unanswered test requests.
+    /// The number of health checks that found the group healthy, except that it had not yet answered the
+    /// command and reads that test it.
     request_polls: u64,
-    /// The number of polls that found the group with a leader.
+    /// The number of health checks that found the group with a leader.
     polls: u64,
 }
 
@@ -130,8 +131,8 @@ impl Simulation {
         self.unfreeze(group);
         self.set_group_full(group, false);
         self.unblock_stream(leader, group);
-        // This comes first, because a node with a wrong clock stays the leader if no other voter is allowed
-        // to lead.
+        // Reset priorities of 0 before the other checks, because a node with a wrong clock stays the leader
+        // if no other voter is allowed to lead.
         if progress.polls.is_multiple_of(16) {
             self.reset_zero_priorities(group, leader);
         }
@@ -141,8 +142,8 @@ impl Simulation {
             return Some(reason);
         }
         if !group.is_catalog() && progress.polls.is_multiple_of(16) {
-            // Repeat the command in case it is lost. While the plugin cannot save its state, no new replica
-            // can join.
+            // The `mend` command undoes injected failures of the plugin's `save` and `load`. Repeat it in
+            // case it is lost, because no new replica can join while the plugin cannot save its state.
             let request = self.register_request(leader);
             self.notify_raft(leader, [Input::command(group, request, Command::new("mend"))]);
         }

@@ -1,4 +1,5 @@
-//! Executes a controller's effects that create, open and remove replicas, and that fetch and compile plugins.
+//! Carries out the requests of a node's controller to create, open and remove replicas, and to fetch and
+//! compile plugins.
 
 use crate::{
     checks::Invariant, cluster::Simulation, disk::lock, events::Event, network::delay, node::ApplyInput,

@@ -131,7 +131,7 @@ async fn assert_replicas_running(released: &ReleasedCluster, snapshots: &Snapsho
 }
 
 /// Asserts that every node gives the recorded replies, that the group list and histories match, and that the
-/// frozen group is still frozen.
+/// group that was frozen after repeated traps is still frozen.
 async fn assert_answers(released: &ReleasedCluster, expected: &Expected) {
     for query in &expected.queries {
         for address in released.addresses() {
@@ -202,7 +202,8 @@ async fn assert_gets_cluster_id(released: &ReleasedCluster, cluster: &str) {
     .await;
 }
 
-/// Asserts that idempotency keys, ranges, consumers and the backup archive give the recorded results.
+/// Runs the recorded `quorate` commands, and asserts that they give the recorded results. They cover
+/// idempotency keys, sharded groups, event consumers and the backup archive.
 fn assert_calls(released: &ReleasedCluster, cluster: &str, expected: &Expected) {
     for Call { arguments, output } in &expected.calls {
         let found =
@@ -212,7 +213,8 @@ fn assert_calls(released: &ReleasedCluster, cluster: &str, expected: &Expected) 
     }
 }
 
-/// Asserts that one finalization takes a cluster from any earlier release to the newest level and format.
+/// Asserts that one `cluster finalize` takes a cluster from any earlier release to the newest protocol
+/// version (level) and data format.
 async fn assert_finalizes(released: &ReleasedCluster) {
     assert_eq!(released.quorate(&["--output=json", "cluster", "version"]).json()["finalized"], false);
     let version = wait::until("the upgrade is finalized", async || {

@@ -198,7 +198,7 @@ async fn retry_is_deduplicated_after_failover_snapshot_and_full_crash() {
         let leader = cluster.leader(group).await;
         cluster.node_mut(leader).kill();
         assert_deduplicated(&cluster).await;
-        // After this snapshot, no log contains the entry.
+        // After this snapshot, no replica's log contains the command's entry.
         wait::until("a snapshot is taken", || async {
             let leader = cluster.leader(group).await;
             let mut groups = GroupsClient::new(cluster.channel(leader).await);

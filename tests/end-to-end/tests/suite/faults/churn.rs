@@ -5,8 +5,8 @@ use quorate_end_to_end::{
     wait,
 };
 
-/// The number of rounds before the first disk measurement. The test runs `ROUNDS_FACTOR` times as many in
-/// total, and `cargo xtask endurance life` runs a million.
+/// The number of create-and-remove cycles before the first measurement of disk usage. The test runs
+/// `ROUNDS_FACTOR` times as many in total, and `cargo xtask endurance life` runs a million.
 const ROUNDS: u64 = 1_000;
 const ROUNDS_FACTOR: u64 = 6;
 /// Compacts logs early enough that they have the same length at both measurements, even if an entry has many

@@ -48,7 +48,7 @@ async fn increment(addresses: Vec<String>, counts: Arc<OutcomeCounts>, stop: Arc
                     }
                 }
                 Err(status) => {
-                    // Only an error with a Quorate reason shows that the command had no effect. After a
+                    // Only an error with a Quorate reason code shows that the command had no effect. After a
                     // broken connection, the outcome is unknown.
                     let reason = reason_of(&status);
                     if reason.is_empty() || reason == reason::OUTCOME_UNKNOWN {
@@ -137,7 +137,8 @@ async fn paused_or_suspended_leader_serves_no_stale_lease_read() {
     assert_eq!((output.code, output.stdout.trim()), (0, "2"), "{output:?}");
     cluster.assert_replicas_converge("count").await;
 
-    // During a suspension, only `CLOCK_BOOTTIME` advances, so leases must be measured with that clock.
+    // While the machine is suspended, only `CLOCK_BOOTTIME` advances, so leases must be measured with that
+    // clock.
     let suspended = cluster.leader("count").await;
     let others: Vec<&Node> = cluster.nodes().iter().filter(|node| node.id() != suspended).collect();
     for other in &others {

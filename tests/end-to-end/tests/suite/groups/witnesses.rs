@@ -175,7 +175,8 @@ async fn witness_is_added_and_removed() {
     assert_eq!(cluster.submit_reply("group", "add 1").await, "4");
     cluster.node_mut(1).start();
     cluster.ready().await;
-    // A single change adds a witness on node 4, and a data voter on the former witness's node.
+    // A single membership change adds a witness on node 4, and a voter that stores data on the former
+    // witness's node.
     members(&cluster, &["remove", "test/group", "--node", "3"]);
     let report = members(&cluster, &["set", "test/group", "--voters", "1,2,3", "--witnesses", "4"]);
     assert_eq!(

@@ -51,7 +51,7 @@ async fn node_with_lost_directory_is_shown_as_unavailable() {
         !output.stdout.contains("running") && !output.stdout.contains("not in the catalog"),
         "{output:?}"
     );
-    // The other nodes notice when they next try to reach the node.
+    // The other nodes notice that this node has lost its data directory when they next try to reach it.
     wait::until("the node is listed as unavailable", async || {
         let list = cluster.quorate(&["node", "list"]);
         let is_listed = list.stdout.contains("node 3 is unavailable (FOLDER_LOST)");

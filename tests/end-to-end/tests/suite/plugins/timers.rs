@@ -35,8 +35,8 @@ async fn lease_expires_after_granting_leader_dies() {
     assert_eq!(cluster.submit_reply("locks", "acquire backup ada 2000 600000").await, "waiting 1");
     assert_eq!(cluster.submit_reply("locks", "acquire backup ben 600000 600000").await, "waiting 2");
     let leader = cluster.leader("locks").await;
-    // The release starts ada's short lease. Starting it only now ensures that it cannot expire before ben is
-    // queued.
+    // Releasing the lock grants it to ada, with a short lease. Starting that lease only now ensures that it
+    // cannot expire before ben is queued.
     assert_eq!(cluster.submit_reply("locks", &format!("release backup {token}")).await, "ok");
     cluster.node_mut(leader).kill();
     wait_for_lock_list(&cluster, "backup ben ").await;
@@ -88,7 +88,7 @@ async fn trapped_timer_raises_alarm_and_is_retried_if_configured() {
         0
     );
 
-    // A timer of this plugin emits an event, which exceeds the limit.
+    // A timer of this plugin emits an event, which exceeds the group's limit of zero events per command.
     cluster.submit_reply("memory", "set-timer 1 10").await;
     wait_for_description("alarm   timer 1 trapped and was dropped", true).await;
     run("group set test/memory --limit timer_retry_ms_max=60000");

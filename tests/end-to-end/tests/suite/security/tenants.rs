@@ -260,8 +260,8 @@ async fn authentication_is_enabled_under_load_and_survives_restarts() {
     let root = Client::connect_with_token(cluster.addresses(), config, &token_secret(&cluster, "root")).await;
     let root = root.expect("a node is reachable");
 
-    // A node that is down would serve unauthenticated clients when it returns. The change therefore waits for
-    // it, unless the caller excludes it.
+    // A node that is down would serve unauthenticated clients when it returns. Enabling authentication
+    // therefore waits for that node, unless the caller excludes it.
     cluster.node_mut(3).kill();
     let refused = root.with_deadline(Duration::from_secs(3)).set_security(SecurityStep::Required).await;
     refused.expect_err("node 3 has not applied the change");
@@ -475,7 +475,8 @@ async fn rate_limited_tenant_gets_retry_delay_and_keeps_sessions_and_timers() {
     assert_eq!(info.metadata[reason::metadata::QUOTA_MAX], "1");
     assert!(info.metadata[reason::metadata::RETRY_AFTER_MS].parse::<u64>().is_ok_and(|ms| ms > 0));
 
-    // Spend the tenant's rate on a lock, whose lease is ended by a timer, and on a session.
+    // Acquire a lock and open a session. While the tenant exceeds its rate limit, the timer that ends the
+    // lock's lease must still fire, and the session's keep-alives must still be accepted.
     assert!(cluster.submit_reply("locks", "acquire backup ada 1000").await.starts_with("held "));
     let group = || "test/group".to_owned();
     let (leader, client, mut last_keep_alive, session) = wait::until("a session is open", || async {
@@ -615,7 +616,8 @@ async fn queue_above_storage_quota_drains_and_resumes_when_quota_is_raised() {
     .await;
 }
 
-/// Makes the memory machine `test/memory` grow until a quota refuses that, and returns the quota.
+/// Makes the memory machine `test/memory` grow until a quota prevents further growth, and returns the name of
+/// that quota.
 async fn quota_that_stops_growth(cluster: &Cluster) -> String {
     wait::until("the memory machine may not grow", || async {
         // A checkpoint releases the memory of the previous attempt.

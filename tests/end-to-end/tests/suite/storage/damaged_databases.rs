@@ -66,7 +66,8 @@ async fn cluster_with_pairs_and_config(configuration: &str) -> Cluster {
     cluster
 }
 
-/// Like `cluster_with_pairs`, but stops the victim after its states have been flushed to table files.
+/// Like `cluster_with_pairs`, but stops the victim node after its state database has been flushed to table
+/// files.
 async fn cluster_with_table_files() -> Cluster {
     let mut cluster = cluster_with_pairs().await;
     assert!(cluster.node_mut(VICTIM).terminate().success());

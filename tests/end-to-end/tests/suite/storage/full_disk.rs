@@ -80,7 +80,8 @@ async fn full_disk_is_reported_and_node_recovers_when_space_frees() {
         return report_skipped("a full disk", "no file system can be mounted here");
     };
     let installed = cluster.directory().join("quorate-installed");
-    // Copied by another process: a file that this one has open for writing during a fork cannot be executed.
+    // Copy the binary with `cp`, because a file that this process has open for writing while it forks cannot
+    // be executed.
     assert!(Command::new("cp").arg(binary()).arg(&installed).status().expect("cp runs").success());
     cluster.node_mut(VICTIM).set_binary(&installed);
     for node in [1, 2, 3] {
@@ -151,7 +152,8 @@ async fn full_disk_is_reported_and_node_recovers_when_space_frees() {
     cluster.node_mut(VICTIM).start();
     cluster.wait_for_log(VICTIM, "free up space on that disk; retrying").await;
 
-    // The node restarts with its running binary, even if that file was replaced.
+    // The node restarts itself with the binary that it is already running, even if the file on disk has been
+    // replaced.
     fs::remove_file(&installed).expect("it exists");
     fs::write(&installed, "another release").expect("a file");
 
