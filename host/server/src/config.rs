@@ -71,8 +71,9 @@ impl Config {
         ConfigSource::from_process(Some(path.to_owned()))?.load()
     }
 
-    /// Parses the text of a configuration file, ignoring the environment and which keys are explicit. `path`
-    /// appears in errors, and relative paths are resolved against its directory.
+    /// Parses the text of a configuration file. Unlike [`load`](Self::load), this ignores the environment,
+    /// and does not record whether `plugin_instances_max` was set explicitly. `path` appears in errors, and
+    /// relative paths are resolved against its directory.
     ///
     /// # Errors
     /// Same as [`load`](Self::load).

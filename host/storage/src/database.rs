@@ -11,12 +11,13 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
 };
 
-/// The memtable sizes of the state and of all other column families. A memtable fills up before it is
-/// flushed, so every active node uses this much memory.
+/// The memtable size of the column family for state machine data and, in the next constant, of all other
+/// column families. A memtable fills up before it is flushed, so every active node uses this much memory.
 pub(crate) const STATE_MEMTABLE_BYTES: usize = 8 << 20;
 const OTHER_MEMTABLE_BYTES: usize = 4 << 20;
-/// The state's memtable grows with its table files, to about this fraction of them and at most this size. Larger
-/// memtables make compactions rarer, so that the same data is rewritten less often.
+/// The state database's memtable grows to about the total size of its table files divided by this number, up
+/// to `STATE_MEMTABLE_BYTES_MAX`. Larger memtables make compactions rarer, so that the same data is rewritten
+/// less often.
 const STATE_MEMTABLE_DIVISOR: usize = 4;
 const STATE_MEMTABLE_BYTES_MAX: usize = 32 << 20;
 /// The total size of a column family's memtables at which writes stall until a flush finishes.
@@ -34,8 +35,8 @@ const WAL_BYTES_MAX: u64 = STATE_MEMTABLE_BYTES as u64;
 const INFO_LOG_FILES_MAX: usize = 3;
 const INFO_LOG_FILE_BYTES_MAX: usize = 2 << 20;
 const DATABASE_MANIFEST_BYTES_MAX: usize = 16 << 20;
-/// A scan that skips this many deleted keys triggers a memtable flush. Only compaction drops tombstones, and
-/// it sees only table files.
+/// A scan that skips this many deleted keys triggers a memtable flush. The flush is needed because only
+/// compaction drops tombstones, and compaction does not process memtables.
 const SCANNED_TOMBSTONES_MAX: &str = "10000";
 /// A memtable is flushed when it has this many range tombstones. After each new one, the next read of any group sorts
 /// all of them again.
@@ -46,9 +47,11 @@ const BYTES_PER_SYNC: u64 = 1 << 20;
 const BLOCK_BYTES: usize = 16 << 10;
 /// A Bloom filter with 10 bits per key has a false positive rate of about 1%.
 const FILTER_BITS_PER_KEY: f64 = 10.0;
-/// The share of a memtable's size for its Bloom filter, with which most lookups skip the memtable.
+/// The size of a memtable's Bloom filter, as a fraction of the memtable's size. The filter lets most lookups
+/// skip the memtable.
 const MEMTABLE_FILTER_RATIO: f64 = 0.02;
-/// A lookup decodes up to this many keys of a block one by one, each with a CPU cache miss.
+/// RocksDB's block restart interval. A lookup decodes up to this many keys of a block one by one, each with a
+/// CPU cache miss.
 const KEYS_PER_RESTART: i32 = 4;
 /// Values of at least this size are stored in blob files, so that compactions do not copy them.
 const BLOB_BYTES_MIN: u64 = 64 << 10;
@@ -157,7 +160,7 @@ pub(crate) fn flush_on_tombstone_scans(db: &DB, path: &Path) -> Result<(), Stora
 /// Sizes the memtables of a state database for the data that it holds. `current` tracks their size in bytes.
 pub(crate) fn resize_memtables(db: &DB, current: &AtomicUsize) -> Result<(), rocksdb::Error> {
     let bytes = memtable_bytes(db.property_int_value(properties::LIVE_SST_FILES_SIZE)?.unwrap_or_default());
-    // Each change writes an options file.
+    // Skip an unchanged size, because RocksDB writes an options file each time that options are set.
     if current.swap(bytes, Ordering::Relaxed) == bytes {
         return Ok(());
     }

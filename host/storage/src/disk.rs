@@ -99,8 +99,8 @@ fn create_and_sync(directory: &Path) -> Result<(), StorageError> {
     let Some(parent) = directory.parent() else { return Ok(()) };
     // An empty parent is the current directory.
     match sync_directory(if parent.as_os_str().is_empty() { Path::new(".") } else { parent }) {
-        // The directory was created externally: this node may not read its parent, or the parent's file
-        // system does not support syncing.
+        // Ignore these errors for a directory that already existed: this node may lack permission to read its
+        // parent, or the parent's file system may not support syncing.
         Err(StorageError::Io { source, .. })
             if existed && matches!(source.kind(), ErrorKind::PermissionDenied | ErrorKind::InvalidInput) =>
         {

@@ -57,7 +57,8 @@ pub(crate) enum GroupCommand {
     Ranges(ranges::RangesCommand),
     /// Copy a running or deleted group into a new group.
     Fork(Box<fork::ForkArguments>),
-    /// Change the execution version or limits of groups.
+    /// Change the limits of groups, or their execution version (the rules for running plugins, such as fuel
+    /// costs).
     Set(settings::GroupSetArguments),
     /// Retain a group's events, so that watches and consumers can resume without gaps.
     KeepEvents(retention::KeepEventsArguments),
@@ -137,7 +138,7 @@ pub(crate) struct GroupCreateArguments {
     /// Override a default limit, such as command_bytes_max=65536; may be repeated.
     #[arg(long = "limit", value_name = "NAME=NUMBER", value_parser = limits::parse)]
     pub(crate) limits: Vec<(String, u64)>,
-    /// Checkpoint mode, for a memory machine.
+    /// How a plugin with in-memory state saves it: inline or in the background.
     #[arg(long, value_name = "MODE", value_enum, default_value = "inline")]
     pub(crate) checkpoints: snapshots::CheckpointModeArgument,
     #[command(flatten)]
@@ -218,7 +219,8 @@ async fn list(arguments: GroupListArguments, output: Output) -> Result<(), Failu
     output.print(&GroupList { groups: groups.into_iter().map(GroupRow::from).collect(), open_nodes })
 }
 
-/// Fills in the leaders that the listing node does not know because it holds no replica of those groups.
+/// Fills in the leaders that are missing from `groups`. The node that returned the list does not know the
+/// leader of a group of which it holds no replica.
 async fn resolve_leaders(client: &Client, groups: &mut [Group], nodes: &[Node], tenant: Option<&str>) {
     let leaderless = groups.iter().filter(|group| group.leader_node == 0);
     let member_nodes: HashSet<u64> =

@@ -53,8 +53,8 @@ pub(super) const BUILD_LOG_TARGET: &str = "build";
 /// The maximum size of a component file.
 pub(crate) const COMPONENT_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// The maximum number of concurrent instances during a plugin's trial run: the instances that are compared,
-/// and those that run alongside to expose nondeterminism.
+/// The maximum number of concurrent instances while a plugin is tested for determinism: the instances whose
+/// results are compared, and those that run alongside them to expose nondeterminism.
 const TRIAL_INSTANCES: u32 = 16;
 /// The maximum size of the user's cache of compiled code. A Python plugin takes 60 MiB.
 pub(super) const CODE_CACHE_BYTES_MAX: u64 = 512 << 20;

@@ -27,10 +27,12 @@ pub(crate) struct PluginTestArguments {
     /// The test script: a TOML file of test cases, with steps and expected results.
     #[arg(default_value = "tests.toml", value_name = "SCRIPT")]
     pub(crate) script: PathBuf,
-    /// Also run each case while ranges split and merge, and compare the results with those of one range.
+    /// Also run each case in a sharded group whose key ranges split and merge, and compare the results with
+    /// those of a single range.
     #[arg(long)]
     pub(crate) resharding: bool,
-    /// With --resharding: skip hashed groups, for a plugin that does not support them.
+    /// With --resharding: do not test groups that are sharded by key hash, for a plugin that does not support
+    /// them.
     #[arg(long, requires = "resharding")]
     pub(crate) ordered_only: bool,
 }

@@ -18,8 +18,8 @@ pub(super) fn restart_process() -> io::Error {
     Command::new(executable()).arg0(name).args(arguments).env(RESTARTED_VARIABLE, "1").exec()
 }
 
-/// Returns whether this process was started by [`restart_process`]. If so, it must not repeat destructive
-/// options.
+/// Returns whether this process was started by [`restart_process`]. If so, it must not act on destructive
+/// command-line options, such as `--reset`, a second time.
 pub(super) fn has_restarted() -> bool {
     env::var_os(RESTARTED_VARIABLE).is_some()
 }

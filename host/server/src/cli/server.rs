@@ -68,7 +68,7 @@ fn token(file: Option<&Path>, variable: Option<String>) -> Result<Option<String>
     };
     let token = unquoted(text.trim());
     // A node ignores a credential that is not a Quorate token, and would treat the caller as unauthenticated.
-    // The message omits the text, which may be some other secret.
+    // The error message does not quote the credential, which may be some other secret.
     if !TokenText::has_token_prefix(token) {
         return Err(Failure::new(reason::INVALID_ARGUMENT, format!("{source} does not contain a token"))
             .cause("a token must start with `quorate_`")

@@ -73,7 +73,8 @@ pub(super) async fn run(
     reporter.summary.set_elapsed(started.elapsed());
     output.print(&reporter.summary)?;
     match reporter.stopped_by {
-        // The summary determines the exit status, because it may contain a more severe outcome.
+        // Take the exit status from the summary, because a command may have had a more severe outcome than
+        // `failure`.
         Some(failure) => Err(failure.exit(reporter.summary.exit().or_failed())),
         None => Ok(reporter.summary.exit()),
     }

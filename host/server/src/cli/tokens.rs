@@ -159,7 +159,7 @@ async fn run_interruptible(
     creation: impl Future<Output = Result<(), Failure>>,
 ) -> Result<(), Failure> {
     tokio::select! {
-        // Install the signal handler before the file is created.
+        // Poll `interrupted` first, so that its signal handler is installed before the token file is created.
         biased;
         Ok(()) = interrupted => {
             Err(Failure::new(reason::OUTCOME_UNKNOWN, "interrupted before the node responded")

@@ -70,7 +70,8 @@ impl Source<'_> {
     fn check_timeouts(&self, section: &Section, node: &NodeConfig) -> Result<(), ConfigError> {
         let refuse = |keys: &[&str], reason: String| {
             let spans = keys.iter().filter_map(|key| section.get(*key)).map(Spanned::span);
-            // A variable overrides the file, so it is the likelier cause.
+            // Prefer to report a key that an environment variable sets: it overrides the file, so it is the
+            // likelier cause.
             Err(self.error(spans.min_by_key(|span| !self.is_from_variable(span)).unwrap_or(0..0), reason))
         };
         let election = node.election_timeout;

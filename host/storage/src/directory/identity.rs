@@ -11,14 +11,16 @@ use std::{
     path::Path,
 };
 
-/// The newest format of the data directory that this release reads. A directory gets it when the cluster is finalized.
+/// The newest format of the data directory that this release reads. A directory switches to it when the
+/// cluster's upgrade to this release is finalized.
 pub const DIRECTORY_FORMAT: u32 = format_at(Level::SUPPORTED_MAX);
 
-/// The format before the first finalization. Format 2 differs only in having no log segments.
+/// The directory format of a cluster in which no rolling upgrade has been finalized yet. Format 2 differs
+/// only in having no log segments.
 const FORMAT_UNFINALIZED: u32 = 3;
 
-/// Returns the directory format for a level. Each level that needs finalization increments the format, so
-/// that every older release refuses the directory.
+/// Returns the directory format for a cluster protocol version (level). Each level that an operator must
+/// enable by finalizing an upgrade increments the format, so that every older release refuses the directory.
 pub(super) const fn format_at(level: Level) -> u32 {
     FORMAT_UNFINALIZED + level.0.saturating_sub(Level::AUTOMATIC_MAX.0)
 }
@@ -63,7 +65,8 @@ pub(super) struct StoredIdentity {
     pub(super) id: DirectoryId,
     /// The cluster that the directory has joined, or `None` if it has no cluster ID yet.
     pub(super) cluster: Option<ClusterIdentity>,
-    /// The level that the cluster is finalized at, or [`Level::AUTOMATIC_MAX`] before the first finalization.
+    /// The cluster protocol version of the last finalized upgrade, or [`Level::AUTOMATIC_MAX`] if none has
+    /// been finalized.
     pub(super) level: Level,
 }
 

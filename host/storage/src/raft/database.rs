@@ -11,7 +11,8 @@ use std::{
     sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
 };
 
-/// Readers must check the [overlay](Self::overlay) first. Data is dropped from it only after the database has
+/// The RocksDB database of Raft logs. Readers must first check the [overlay](Self::overlay), the in-memory
+/// index of newer changes in segment files. Data is dropped from the overlay only after the database has
 /// stored it.
 pub(super) struct RaftDatabase {
     pub(super) db: DB,

@@ -16,7 +16,8 @@ const TOMBSTONE_TAG: u8 = b'T';
 /// The tag of a plugin record's key.
 pub(super) const PLUGIN_TAG: u8 = b'P';
 
-/// The key under which the number of the last purged segment is stored.
+/// The key that stores the number of the last log segment that was purged (freed after its live data moved
+/// into the database).
 pub(super) const LAST_PURGED_SEGMENT: &[u8] = b"S";
 
 const ENTRY_KEY_BYTES: usize = 16;

@@ -19,8 +19,9 @@ use std::{
     thread::{self, JoinHandle},
 };
 
-/// Beyond this many sealed segments, the oldest is purged regardless of its contents. A group with a small
-/// state needs up to half as many, because its log reaches back to its second newest snapshot.
+/// Beyond this many sealed segments, the oldest is purged regardless of its contents. The log of a group with
+/// a small state can span up to half this many segments, because it keeps the entries since the group's
+/// second newest snapshot.
 pub(super) const SEGMENTS_MAX: usize = 32;
 /// At this many sealed segments, writes block until one is purged.
 const SEGMENTS_STALL_THRESHOLD: usize = SEGMENTS_MAX + 8;
@@ -29,8 +30,8 @@ const SEGMENTS_STALL_THRESHOLD: usize = SEGMENTS_MAX + 8;
 const ENTRIES_MAX: usize = 128 << 10;
 /// The oldest segment is purged immediately if its live entries have at most this size.
 const EAGER_PURGE_BYTES_MAX: u64 = 1 << 20;
-/// The maximum number of purged files that are retained for reuse. This is more than one log compaction
-/// frees.
+/// The maximum number of purged segment files that are retained for reuse. It exceeds the number of files
+/// that a single log compaction frees.
 const SPARE_FILES_MAX: usize = 12;
 /// Entries are written to the database in batches of about this size.
 const BATCH_BYTES: usize = 256 << 10;
@@ -185,8 +186,8 @@ impl Shared {
     ) -> Result<(), StorageError> {
         let RaftDatabase { db, path, .. } = &*self.database;
         if !entries.is_empty() {
-            // Skip the WAL, which would be a third copy: the segment holds the entries until they are
-            // flushed.
+            // Skip the WAL, which would be a third copy besides the segment and the table file. The segment
+            // keeps the entries durable until the database has flushed them.
             let mut options = WriteOptions::default();
             options.disable_wal(true);
             let write =

@@ -49,7 +49,8 @@ impl SegmentedLog {
                 create_directory(&directory)?;
                 SegmentWriter::begin(Arc::new(Segment::in_directory(&directory, 1)))?;
                 sync_directory(&directory)?;
-                // From now on, a missing segment counts as lost.
+                // Record that the first segment exists. From now on, a missing segment is an error, and is
+                // not recreated.
                 let mut writes = WriteBatch::default();
                 writes.put(keys::LAST_PURGED_SEGMENT, seal_purged_segment(0));
                 database.write_synced(writes).map(|()| 0)?
@@ -95,7 +96,7 @@ impl SegmentedLog {
             let cause = io::Error::new(kind, format!("an earlier write has failed ({kind})"));
             return Err(StorageError::io("write", &self.directory)(cause));
         }
-        // Set in advance, in case the write panics.
+        // Record a failure in advance, so that later writes are refused if this one panics.
         self.failure = Some(ErrorKind::Other);
         let written = self.write_next(updates);
         let kind = |error: &StorageError| {

@@ -42,8 +42,8 @@ impl ReplicaSlot {
 }
 
 pub(super) fn read_slots(database: &RaftDatabase) -> Result<BTreeMap<GroupId, ReplicaSlot>, StorageError> {
-    // Hold the lock throughout, so that a purge cannot drop data that it moves into the database after the
-    // read below.
+    // Hold the overlay's lock throughout. Otherwise a segment purge could move data from the overlay into the
+    // database after the database is read below, and the data would be missed in both.
     let overlay = database.overlay();
     let mut records = BTreeMap::new();
     for record in database.records(keys::REPLICA_TAG) {

@@ -136,8 +136,8 @@ impl GroupDirectory {
         Ok(foreign.iter().map(|finished| finished.manifest.index()).collect())
     }
 
-    /// Counts another delivery of a snapshot that is already here. Returns `None` if it has been removed, or
-    /// its header differs.
+    /// Records that a peer has sent an already stored snapshot again. Returns `None` if the stored snapshot
+    /// has been removed, or its header differs.
     pub(super) fn record_redelivery(&self, index: u64, header: &SnapshotHeader) -> Option<SnapshotInfo> {
         let mut snapshots = self.lock();
         let finished = snapshots.finished.get_mut(&index)?;
@@ -151,8 +151,8 @@ impl GroupDirectory {
         Some(finished.manifest.info.clone())
     }
 
-    /// Releases one delivery of the received snapshot at `index`, and removes the snapshot once Raft has
-    /// declined them all.
+    /// Records that Raft has declined the received snapshot at `index`. A peer may have sent it several
+    /// times, so it is removed only once Raft has declined every delivery.
     pub(super) fn release_delivery(&self, index: u64) -> Result<(), StorageError> {
         let mut snapshots = self.lock();
         let Some(FinishedSnapshot { dir, origin: Origin::Received { deliveries }, .. }) =
@@ -169,8 +169,8 @@ impl GroupDirectory {
         self.remove(&mut snapshots, &directory)
     }
 
-    /// Marks the snapshot at `index` as the replica's own, because it is being loaded as its state. Removes
-    /// the snapshots that this makes obsolete.
+    /// Marks the snapshot at `index` as the replica's own rather than merely received, because the replica is
+    /// loading its state from it. Removes the snapshots that this makes obsolete.
     pub(super) fn adopt(&self, index: u64) -> Result<FinishedSnapshot, StorageError> {
         let mut snapshots = self.lock();
         let Some(finished) = snapshots.finished.get_mut(&index) else {

@@ -25,9 +25,9 @@ use std::{
     sync::Arc,
 };
 
-/// The checksum key of the progress record.
+/// The key that is mixed into the checksum of the record of a transfer's progress.
 const PROGRESS_KEY: &[u8] = b"quorate received tables";
-/// The checksum key of the sessions file.
+/// The key that is mixed into the checksum of the sessions file.
 const SESSIONS_KEY: &[u8] = b"quorate received sessions";
 
 /// A store machine's state that is being received from a peer as a stream. It is written only once, into
@@ -48,13 +48,14 @@ struct Transfer {
     directory: PathBuf,
     decoder: StreamDecoder,
     writer: TableWriter<StreamPosition>,
-    /// The table files completed by earlier transfers, and the state incarnation that all the files belong
-    /// to.
+    /// The table files completed by earlier transfers, and the generation number (incarnation) of the state,
+    /// which prefixes the keys in all the files.
     tables: TableFiles,
     sessions: IncomingSessions,
 }
 
-/// The host's tables, such as sessions, which precede the stream and are stored in a separate file.
+/// The replicated data that the host keeps for the group, such as client sessions. It precedes the streamed
+/// state, and is stored in a separate file.
 struct IncomingSessions {
     bytes: BytesMut,
     /// The expected size in bytes.
@@ -299,7 +300,8 @@ fn remove_unfinished(directory: &Path, tables: usize) -> Result<(), StorageError
 impl Drop for IncomingTables {
     fn drop(&mut self) {
         if let Some(transfer) = self.transfer.take() {
-            // This waits for the table being written, so that the next transfer can resume after it.
+            // Dropping the transfer waits until the current table file is written, so that the next transfer
+            // can resume after that file.
             drop(transfer);
             self.store.lock().is_receiving = false;
         }

@@ -12,8 +12,9 @@
 //! A new snapshot is made durable under its temporary name and then renamed, after which its parent directory
 //! is synced.
 //!
-//! A snapshot's *session data* is the encoding of all the host's tables: sessions, retained events,
-//! idempotency keys and resharding slices. These tables are unrelated to RocksDB's *table files*.
+//! A snapshot's *session data* encodes all the tables that the host, rather than the plugin, keeps for a
+//! group: sessions, retained events, idempotency keys and resharding slices (state in transit between
+//! shards). These tables are unrelated to RocksDB's *table files*.
 
 mod directories;
 #[cfg(any(test, fuzzing))]

@@ -6,7 +6,8 @@ pub(super) const MANIFEST_FILE: &str = "manifest";
 pub(super) const DATA_FILE: &str = "data";
 /// The file that records the progress of an incoming transfer.
 pub(super) const PROGRESS_FILE: &str = "progress";
-/// The file that holds the host's tables, such as sessions, next to a snapshot's table files.
+/// The file, next to a snapshot's RocksDB table files, with the replicated data that the host keeps for the
+/// group, such as client sessions.
 pub(super) const SESSIONS_FILE: &str = "sessions";
 
 /// The kind of a snapshot directory, as encoded in its name.

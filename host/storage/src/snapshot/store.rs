@@ -120,9 +120,9 @@ impl SnapshotStore {
         self.directory.remove_at(index)
     }
 
-    /// Removes a received snapshot that Raft declined, unless it has become this replica's own, or another
-    /// delivery of it is still pending. Call this once for each [received](Self::receive) snapshot that Raft
-    /// did not accept.
+    /// Removes a received snapshot that Raft declined, unless the replica has taken or loaded the same
+    /// snapshot, or Raft has yet to decide on another transfer of it. Call this once for each
+    /// [received](Self::receive) snapshot that Raft did not accept.
     ///
     /// # Errors
     /// If the snapshot cannot be removed.

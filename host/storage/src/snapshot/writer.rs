@@ -64,7 +64,8 @@ impl Writer {
 
     fn complete(mut self) -> Result<SnapshotInfo, StorageError> {
         let data = self.directory.join(DATA_FILE);
-        // The sessions are written last, because the snapshot's log position is not known until now.
+        // The session data is written last, because the log index that the snapshot covers is not known until
+        // now.
         let sessions = self.header.point.tables.encode();
         self.header.point.tables = self.header.point.tables.without_rows();
         self.write_all(&sessions).map_err(StorageError::io("write", &data))?;

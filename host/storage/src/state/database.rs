@@ -121,10 +121,11 @@ impl OpenDatabase {
         self.db.write(writes).map_err(|error| self.convert_error("be written", error))
     }
 
-    /// Writes a batch together with the deletion of a range of a group's keys, which must have no concurrent writer.
+    /// Writes a batch together with the deletion of a range of a group's keys, which must have no concurrent
+    /// writer.
     ///
-    /// Few keys are deleted singly: after every new range tombstone, the next read of any group sorts all those in the
-    /// memtable again.
+    /// If the range has only a few keys, they are deleted one by one to avoid a range tombstone: after every
+    /// new one, the next read of any group sorts all range tombstones in the memtable again.
     pub(super) fn write_and_delete(
         &self,
         mut writes: WriteBatch,
@@ -189,13 +190,14 @@ impl OpenDatabase {
         } else {
             self.sync()?;
         }
-        // Tune the database here, because a growing database is synced regularly, and by threads that may
-        // block.
+        // Tune the database here, because this function is called regularly while the database grows, and on
+        // threads that are allowed to block.
         self.tune();
         Ok(())
     }
 
-    /// Adapts the memtables and compactions to the table files. A failure affects only performance and disk usage.
+    /// Adapts the memtable size and the compaction settings to the current table files. A failure affects
+    /// only performance and disk usage.
     fn tune(&self) {
         let resized = database::resize_memtables(&self.db, &self.memtable_bytes);
         if let Err(error) = resized.and_then(|()| self.tombstones.maintain(&self.db)) {
@@ -285,7 +287,7 @@ impl StateDatabase {
         database::flush_on_tombstone_scans(&db, path)?;
         let database = OpenDatabase::new(db, path, &budget.cache, lock);
         database.tune();
-        // Loads that a crash interrupted start over.
+        // Discard the files of snapshot loads that a crash interrupted. Those loads start over.
         remove_directory(&database.loading_directory())?;
         let database = Arc::new(database);
         Ok(Self { database, handles: Mutex::default() })

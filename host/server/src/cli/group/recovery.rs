@@ -25,7 +25,7 @@ pub(crate) struct RecoverArguments {
     /// The groups: tenant/name. Use quorate/catalog for the catalog.
     #[arg(value_name = "GROUP", required_unless_present = "all", conflicts_with = "all")]
     pub(crate) names: Vec<GroupName>,
-    /// Recover every group that has a replica, but no quorum, on the survivors. The catalog is not
+    /// Recover every group that has a replica, but no quorum, on the surviving nodes. The catalog is not
     /// included: recover it by name first.
     #[arg(long)]
     pub(crate) all: bool,
@@ -184,7 +184,8 @@ fn is_refused(refusals: &[(u64, ClientError)]) -> bool {
 }
 
 /// Returns the named groups or, if `names` is empty, the groups that have a replica but no quorum on the
-/// survivors. A known leader is ignored, because hibernating replicas keep reporting a leader that is lost.
+/// surviving nodes. Whether a group reports a leader does not matter, because hibernating (idle) replicas
+/// keep reporting a leader that is lost.
 fn lost_groups(groups: &[Group], names: &[GroupName], survivors: &[u64]) -> Vec<LostGroup> {
     let lost = |group: &Group| {
         let nodes = group.members.iter().map(|member| member.node);
@@ -198,8 +199,8 @@ fn lost_groups(groups: &[Group], names: &[GroupName], survivors: &[u64]) -> Vec<
     let names: BTreeSet<String> = names.iter().map(ToString::to_string).collect();
     let named = names.into_iter().map(|name| match groups.iter().find(|group| group.name == name) {
         Some(group) => lost(group),
-        // This is the catalog, which is never listed, or an unknown group, which the survivors will report as
-        // an error.
+        // The name is missing from the group list. It is either the catalog, which is never listed, or an
+        // unknown group, for which the surviving nodes will return an error.
         None => LostGroup { name, survivors: survivors.to_vec() },
     });
     named.collect()
@@ -243,9 +244,9 @@ async fn recover_all(
     Ok(results)
 }
 
-/// Requests the recovery from the survivor with the longest log, and tries the next survivor if it refuses:
-/// across terms, the longest log is not necessarily the most up to date. Choosing the wrong survivor is safe,
-/// because the others do not elect it.
+/// Asks the surviving node with the longest log to recover the group, and tries the next one if it refuses:
+/// across Raft terms, the longest log is not necessarily the most up to date. Choosing the wrong node is
+/// safe, because the others do not elect it.
 async fn recover(client: &Client, group: &LostGroup, survivors: &[Survivor]) -> RecoveryResult {
     let last_index =
         |survivor: &Survivor| survivor.last_indexes.get(&group.name).copied().unwrap_or_default();

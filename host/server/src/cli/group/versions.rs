@@ -213,7 +213,8 @@ fn obstacle(replicas: &[ReplicaStatus]) -> Option<String> {
     replicas.iter().map(|replica| &replica.upgrade_waits_for).find(|waits_for| !waits_for.is_empty()).cloned()
 }
 
-/// Returns the first range that blocks the rollout of a sharded group, and the reason.
+/// Returns what a sharded group's upgrade is waiting for, and in which range (shard). Only the first blocked
+/// range is reported.
 async fn rollout_obstacle(client: &Client, name: &str) -> Result<Option<String>, Failure> {
     let listed = client.list_ranges(name, false).await?;
     for range in &listed.ranges {

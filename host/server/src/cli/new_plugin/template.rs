@@ -4,12 +4,13 @@ use super::{PluginKindArgument as Kind, PluginLanguageArgument as Language, Plug
 
 /// The templates and SDKs by their paths in `guest-sdk`, as the build script found them.
 const EMBEDDED: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/templates.rs"));
-/// The dependencies of a raw plugin in Rust, at the versions that the greeter is tested with.
+/// The Cargo.lock for a new raw (untyped) Rust plugin. It is that of the `greeter` example, whose dependency
+/// versions are tested.
 const LOCK: &str = include_str!("../../../../../examples/plugins/greeter/Cargo.lock");
 
 /// The placeholder for the plugin's name.
 pub(super) const NAME: &str = "NAME";
-/// The placeholder for a command that a raw plugin accepts.
+/// The placeholder for an example command that a raw (untyped) plugin accepts.
 pub(super) const EXAMPLE: &str = "EXAMPLE";
 /// The placeholder for the path of the Rust SDK, as a TOML string.
 const SDK: &str = "\"SDK\"";
@@ -47,7 +48,8 @@ pub(super) fn files(arguments: &PluginNewArguments, sdk_path: &str) -> Files {
     let PluginNewArguments { name, lang, kind, .. } = arguments;
     let template = if arguments.is_typed() { typed(*lang) } else { raw(*lang, *kind) };
     let sdk_path = toml::Value::from(sdk_path).to_string();
-    // The SDK's path and sources may contain the word NAME, so both are added after it is replaced.
+    // Replace the `NAME` placeholder before adding the SDK's path and sources, because they may contain the
+    // word NAME.
     let filled = template.into_iter().map(|(path, text)| {
         (destination(&path).to_owned(), text.replace(NAME, name).replace(SDK, &sdk_path))
     });
@@ -74,7 +76,7 @@ fn raw(language: Language, kind: Kind) -> Files {
         Kind::Store => ("store", "tea"),
         Kind::Memory => ("memory", "5"),
     };
-    // The files at the top of a directory are common to both kinds.
+    // Files directly in a template directory are common to both plugin kinds (store and memory).
     let files_for_kind = |directory: &str| {
         let common = embedded_files(directory).into_iter().filter(|(path, _)| !path.contains('/'));
         common.chain(embedded_files(&format!("{directory}/{kind_name}"))).collect::<Files>()
@@ -94,7 +96,7 @@ fn raw(language: Language, kind: Kind) -> Files {
     files
 }
 
-/// Generates the quorate.toml of a raw plugin.
+/// Generates the quorate.toml of a raw (untyped) plugin.
 fn plugin_manifest(language: Language, kind: &str) -> String {
     let name = if language == Language::Js { "javascript" } else { language.directory() };
     let mut text = format!("[plugin]\nname = \"{NAME}\"\nlanguage = \"{name}\"\n");

@@ -19,7 +19,7 @@ pub(crate) struct Answer {
     /// The command's position within its log entry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ordinal: Option<u32>,
-    /// The log time that the leader assigned to the command.
+    /// The timestamp that the leader assigned to the command's log entry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) time_ms: Option<u64>,
     /// The fuel that the call consumed.

@@ -17,7 +17,7 @@ pub(crate) enum EventReport {
         index: u64,
         /// The command's position within its log entry.
         ordinal: u32,
-        /// The log time that the leader assigned to the command.
+        /// The timestamp that the leader assigned to the command's log entry.
         time_ms: u64,
         topic: String,
         payload: Payload,

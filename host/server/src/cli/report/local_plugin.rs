@@ -57,7 +57,8 @@ pub(crate) struct TestReport {
     pub(crate) steps: usize,
     /// The total fuel that commands and timers consumed.
     pub(crate) fuel: u64,
-    /// With `--resharding`: the number of slices that moved between ranges.
+    /// With `--resharding`: the number of slices (portions of state) that splits and merges moved between key
+    /// ranges.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) slices: Option<usize>,
     /// The plugin's log lines. Used only for JSON output, because text output prints them during the test.
@@ -68,7 +69,7 @@ pub(crate) struct TestReport {
 #[derive(Debug, Serialize)]
 pub(crate) struct StepLines {
     pub(crate) case: String,
-    /// The step number, starting at 1. `None` for the restart that ends each case.
+    /// The step number, starting at 1. `None` for the restart of the plugin at the end of each test case.
     pub(crate) step: Option<usize>,
     #[serde(flatten)]
     pub(crate) lines: PluginLines,
@@ -151,18 +152,19 @@ pub(crate) struct CheckReport {
     pub(crate) size_bytes: u64,
     /// The SHA-256 hash of the component.
     pub(crate) digest: String,
-    /// The results of the determinism trial.
+    /// The results of running sample commands to check that the plugin is deterministic.
     pub(crate) trial: TrialSummary,
-    /// The plugin's log lines from the trial. Text output prints them before the report.
+    /// The plugin's log lines from the determinism check. Text output prints them before the report.
     pub(crate) logs: PluginLines,
     /// The fingerprint of the engine that checked and compiled the plugin.
     pub(crate) engine: String,
-    /// The newest execution version that can run the plugin.
+    /// The newest version of the deterministic execution rules (such as fuel costs) under which the plugin
+    /// can run.
     pub(crate) execution: u32,
 }
 
-/// The determinism trial of `plugin check`. The results were the same under all conditions, or the plugin
-/// would have been refused.
+/// A summary of the commands that `plugin check` ran to test for determinism. Their results were the same
+/// under all conditions, or the plugin would have been refused.
 #[derive(Debug, Serialize)]
 pub(crate) struct TrialSummary {
     /// The number of commands that ran.

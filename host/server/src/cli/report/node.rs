@@ -27,8 +27,9 @@ pub(crate) struct NodeRow {
     drain_requested: bool,
     labels: NodeLabels,
     replicas: u64,
-    /// The engine fingerprint for execution version 1. Its text is fixed because groups store it, so it may
-    /// not show the Wasmtime version that the binary actually uses.
+    /// The fingerprint of the node's WebAssembly engine, which must match on all replicas of a group that
+    /// uses version 1 of the execution rules. Its text never changes, because groups store it, so it may not
+    /// show the Wasmtime version that the binary actually uses.
     engine: String,
     /// The version of the node's binary, if the node responded.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -109,7 +110,8 @@ fn convert_failure(failure: v1::Failure) -> Failure {
 fn unavailable_text(id: u64, failure: &Failure) -> String {
     let Failure { reason, message, cure: remedy, .. } = failure;
     let remedy = remedy.as_deref().map_or_else(String::new, |remedy| format!("\n  remedy: {remedy}"));
-    // Many messages already start with such a prefix, so strip it to avoid repeating it.
+    // Many messages already start by saying that the node is unavailable. Strip that prefix to avoid
+    // repeating it.
     let prefixes = [format!("node {id} is unavailable: "), format!("node {id} takes no part: ")];
     let cause = prefixes.iter().find_map(|prefix| message.strip_prefix(prefix.as_str())).unwrap_or(message);
     format!("node {id} is unavailable ({reason}): {cause}{remedy}")

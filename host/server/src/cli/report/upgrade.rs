@@ -16,7 +16,8 @@ pub(crate) struct UpgradeRow {
     to: String,
     digest: String,
     rollback: bool,
-    /// For a reconfiguration: the new values of `execution` and of the limits that change.
+    /// For a reconfiguration: the new value of each setting that changes, which is a limit or `execution`
+    /// (the version of the deterministic execution rules).
     #[serde(skip_serializing_if = "Option::is_none")]
     settings: Option<BTreeMap<&'static str, u64>>,
     actor: String,
@@ -24,7 +25,7 @@ pub(crate) struct UpgradeRow {
     prepared_nodes: Vec<u64>,
     /// One of `under way`, `done` and `failed`.
     outcome: &'static str,
-    /// The index of the activation entry in the group's log.
+    /// The index of the entry in the group's log at which the change takes effect.
     index: Option<u64>,
     time_ms: Option<u64>,
     failure: Option<String>,

@@ -94,8 +94,9 @@ fn parse_write(segment: &Segment, file: &[u8], offset: usize) -> Result<Option<P
     Ok(Some(ParsedWrite { write, entries_offset, bytes: bytes.next_multiple_of(BLOCK_BYTES) }))
 }
 
-/// Checksums do not prove that lengths are consistent. Replay advances by `content_bytes`, and readers allocate by
-/// the lengths of the entries.
+/// Checks that the lengths declared in a write are consistent, which checksums do not prove. This matters
+/// because replay advances by `content_bytes`, and readers allocate buffers according to the entries'
+/// lengths.
 fn check_bounds(write: &SegmentWrite, before_entries: usize, content_bytes: u32) -> Result<(), String> {
     let mut declared = before_entries as u64;
     for (_, update) in each_update(write) {

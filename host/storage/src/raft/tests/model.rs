@@ -106,7 +106,8 @@ fn random_histories_match_the_model() {
                     drop(raft);
                     raft = disk.open().raft();
                 }
-                // The oldest segment is purged concurrently, together with updates from later segments.
+                // After a rotation, a background thread purges the oldest segment, and also writes updates
+                // from later segments to the database.
                 2..=6 if round >= FORMAT_1_ROUNDS => rotate_segment(&raft),
                 7 if round >= FORMAT_1_ROUNDS => purge_all(&raft),
                 _ => {}
