@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-/// Most memory is freed on a different thread than it was allocated on, which takes a shared lock in glibc's
-/// allocator.
+/// Uses mimalloc, because most memory is freed on a different thread than it was allocated on, which would
+/// take a shared lock in glibc's allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -228,8 +228,9 @@ impl Scanner {
     }
 }
 
-/// Whether an invalid fragment is truncated. If the available bytes match the checksum, with any number of
-/// their trailing zeros, only the length field is corrupt.
+/// Whether an invalid fragment is truncated, meaning shorter than its length field says. It does not count as
+/// truncated if the available bytes match the checksum after dropping zero or more trailing zeros: then only
+/// the length field is corrupt.
 fn is_truncated_fragment(bytes: &[u8]) -> bool {
     let Some((&[a, b, c, d, low, high, kind], content)) = bytes.split_first_chunk::<HEADER_BYTES>() else {
         return true;

@@ -107,7 +107,8 @@ fn invalid_data(cause: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, cause)
 }
 
-/// Whether a file starts like UTF-16 text. Commands may be binary, so NUL bytes alone prove nothing.
+/// Whether the first bytes of a file look like UTF-16 text. NUL bytes alone are not sufficient evidence,
+/// because commands may be binary.
 pub(super) fn is_utf_16(start: &[u8]) -> bool {
     let sample = &start[..start.len().min(SAMPLE_BYTES)];
     if has_utf_16_bom(sample) {

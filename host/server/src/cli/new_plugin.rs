@@ -29,8 +29,8 @@ pub(crate) struct PluginNewArguments {
     /// Where the plugin keeps its state.
     #[arg(long, value_enum, default_value_t, value_name = "KIND")]
     pub(crate) kind: PluginKindArgument,
-    /// Rust only: path to the SDK, which is `guest-sdk/rust` in a clone of Quorate. [default: that of the clone
-    /// around the current directory, or else a copy in the plugin's directory]
+    /// Rust only: path to the SDK, which is `guest-sdk/rust` in a clone of Quorate. [default: the SDK of the
+    /// clone that contains the current directory, or else a copy in the plugin's directory]
     #[arg(long, value_name = "FOLDER")]
     pub(crate) sdk: Option<PathBuf>,
 }

@@ -83,7 +83,8 @@ pub(super) async fn run(command: NodeCommand, output: Output) -> Result<Exit, Fa
 async fn list(arguments: &NodeListArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let nodes = NodeList::from(client.list_nodes().await?);
-    // Nodes before 0.3.0 lack this method, and the list is useful without the versions.
+    // Ignore a failure: releases before 0.3.0 lack this RPC, and the node list is useful even without each
+    // node's version.
     let summaries =
         client.monitor().nodes(quorate_proto::v1::MonitorNodesRequest {}).await.unwrap_or_default();
     output.print(&nodes.with_versions(summaries.nodes.into_iter().filter_map(|node| node.status)))

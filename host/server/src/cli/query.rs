@@ -27,8 +27,8 @@ pub(crate) struct QueryArguments {
     pub(crate) input: QueryInput,
     #[command(flatten)]
     pub(crate) key: KeyArguments,
-    /// Query the range that owns the keys directly below the routing key, as a reverse scan requires. With an empty
-    /// key, query the last range.
+    /// In a sharded group, query the range that owns the keys immediately before the routing key, as a
+    /// reverse scan requires. With an empty key, query the last range.
     #[arg(long, requires = "routing_key")]
     pub(crate) before: bool,
     /// The read consistency level.

@@ -25,8 +25,8 @@ pub(crate) enum ClusterCommand {
     Problems(ClusterArguments),
     /// Show each node's authentication mode, and the unauthenticated clients that it has served.
     Security(ClusterArguments),
-    /// Enable authentication. Clients without a token are first listed and still served; once none remain,
-    /// tokens are required.
+    /// Enable authentication. At first, clients without a token are still served, and nodes record them; once
+    /// none remain, tokens are required.
     Secure(ClusterSecureArguments),
     /// Disable authentication, so that clients are served with or without a token.
     Open(ClusterArguments),
@@ -54,7 +54,7 @@ pub(crate) struct ClusterSecureArguments {
     /// reach the other nodes.
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     pub(crate) without: Vec<u64>,
-    /// Perform the next step if possible, and exit without waiting.
+    /// Advance to the next authentication mode if possible, and exit without waiting.
     #[arg(long)]
     pub(crate) no_wait: bool,
     #[command(flatten)]
@@ -131,7 +131,7 @@ fn token_missing() -> Failure {
         )
 }
 
-/// Waits until every responding node has reached `step` and persisted it.
+/// Waits until every responding node has switched to the authentication mode `step` and persisted it.
 async fn wait_for_step(client: &Client, step: SecurityStep) -> Result<SecurityReport, Failure> {
     loop {
         let report = fetch_report(client).await?;
@@ -185,7 +185,7 @@ struct ClientRow {
 struct NodeSecurity {
     id: u64,
     step: Option<&'static str>,
-    /// Whether the node has persisted `step`, so that it survives a restart.
+    /// Whether the node has persisted its authentication mode (`step`), so that the mode survives a restart.
     is_kept: bool,
     listed_since_ms: Option<u64>,
     clients: Vec<ClientRow>,
@@ -263,7 +263,7 @@ impl NodeSecurity {
 #[derive(Debug, Serialize)]
 struct SecurityReport {
     nodes: Vec<NodeSecurity>,
-    /// The conditions that block the next step.
+    /// The conditions that block the switch to the next authentication mode.
     waits_for: Vec<String>,
 }
 

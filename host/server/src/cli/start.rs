@@ -27,8 +27,8 @@ const COMPILED_VARIABLE: &str = "QUORATE_COMPILED";
 #[derive(Args, Debug)]
 #[command(after_long_help = serve_help())]
 pub(crate) struct ServeArguments {
-    /// The configuration file, in TOML (`--help` shows every key). QUORATE_CONFIG_ variables override
-    /// it, or replace it.
+    /// The configuration file, in TOML (`--help` shows every key). QUORATE_CONFIG_ environment variables
+    /// override its keys, or can be used instead of a file.
     #[arg(long, short, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     /// A label of this node, such as zone=a. Repeatable. It overrides the same key in `placement.labels`.

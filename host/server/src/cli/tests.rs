@@ -94,7 +94,7 @@ fn usage_lists_positional_arguments_in_order() {
 
 #[test]
 fn no_argument_accepts_a_token_secret() {
-    // Every user of a machine can see the arguments of its processes.
+    // Tokens must be passed in files, because every user of a machine can see the arguments of its processes.
     fn check(command: &clap::Command) {
         let is_token_option = |argument: &&clap::Arg| {
             argument.get_id().as_str().contains("token") && argument.get_action().takes_values()

@@ -43,7 +43,7 @@ pub(crate) struct WatchArguments {
     /// Show only the events with this routing key, and events without a known key.
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
-    /// The same key in hexadecimal.
+    /// Like --key, with the routing key in hexadecimal.
     #[arg(long, value_name = "HEX", value_parser = decode_hex, conflicts_with = "key")]
     key_hex: Option<Bytes>,
     #[command(flatten)]
@@ -70,7 +70,8 @@ struct StartArguments {
     /// Start after the event with this cursor, which --output json shows.
     #[arg(long, value_name = "CURSOR")]
     after: Option<String>,
-    /// Start after this log index, such as the index of a query's answer. Requires retention.
+    /// Start after this log index, such as the index of a query's answer. Requires that the group retains its
+    /// events.
     #[arg(long, value_name = "INDEX")]
     after_index: Option<u64>,
     /// Start with the oldest retained event.

@@ -21,7 +21,7 @@ pub enum ConfigError {
     /// A command-line flag is invalid.
     #[error("{name}: {reason}")]
     Flag { name: &'static str, reason: String },
-    /// There is no file, and the variables do not replace one.
+    /// There is no configuration file, and the environment variables do not supply all required keys.
     #[error("the configuration is incomplete: {reason}")]
     Incomplete { reason: String },
 }

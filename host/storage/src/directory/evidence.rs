@@ -10,13 +10,16 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The subdirectory of the data directory that holds the evidence.
+/// The subdirectory of the data directory that holds the evidence: snapshots of faulty replicas, kept for
+/// diagnosis.
 const EVIDENCE_DIRECTORY: &str = "evidence";
 /// The file that describes the replica's fault.
 const REASON_FILE: &str = "why.txt";
-/// The subdirectory for a replica's second set of evidence, if the replica is quarantined again.
+/// The subdirectory for a faulty replica's second set of preserved snapshots, if the replica is quarantined
+/// again.
 const REPEAT_DIRECTORY: &str = "again";
-/// The maximum number of replicas with evidence on a node, across all groups. The oldest are deleted first.
+/// The maximum number of faulty replicas whose snapshots a node keeps for diagnosis, across all groups. The
+/// oldest are deleted first.
 pub const EVIDENCE_REPLICAS_MAX: usize = 8;
 
 /// Parses a directory name of the form `GROUP-REPLICA`. The result sorts by age, because replica IDs
@@ -26,9 +29,9 @@ fn parse_name(name: &str) -> Option<(ReplicaId, GroupId)> {
     Some((ReplicaId(replica.parse().ok()?), GroupId(group.parse().ok()?)))
 }
 
-/// Moves a replica's snapshot directory into the evidence directory, and deletes the oldest evidence beyond
-/// the limit. If the node stops before the catalog learns of the fault, the replica is quarantined again
-/// after the restart. The original evidence is then preserved.
+/// Moves a faulty replica's snapshot directory into the evidence directory for diagnosis, and deletes the
+/// oldest evidence beyond the limit. If the node stops before the catalog learns of the fault, this is called
+/// again after the restart. The second call does not overwrite the evidence from the first.
 pub(super) fn preserve(
     data_directory: &Path,
     (group, replica): (GroupId, ReplicaId),
@@ -62,7 +65,7 @@ pub(super) fn preserve(
     Ok(replica_directory)
 }
 
-/// Lists the evidence directories of a group's replicas.
+/// Lists the directories with the preserved snapshots of a group's faulty replicas.
 pub(super) fn list(data_directory: &Path, group: GroupId) -> Vec<PathBuf> {
     let root = data_directory.join(EVIDENCE_DIRECTORY);
     let names = if root.is_dir() { list_names(&root).unwrap_or_default() } else { Vec::new() };

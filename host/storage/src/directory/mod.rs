@@ -40,10 +40,10 @@ const STATE_DIRECTORY: &str = "state";
 const SNAPSHOTS_DIRECTORY: &str = "snapshots";
 const COMPILED_DIRECTORY: &str = "compiled";
 
-/// The minimum number of snapshots to retain per replica. A memory machine that loses its instance to a trap
-/// or a failed checkpoint is rebuilt from the snapshot that it was loaded from. A checkpoint is written
-/// before it is known to load, so with a limit of one it would evict that snapshot, and might then be
-/// discarded itself.
+/// The minimum number of snapshots to retain per replica. If an in-memory state machine loses its WebAssembly
+/// instance to a trap or a failed checkpoint, it is rebuilt from the snapshot that it was loaded from. A
+/// checkpoint writes a new snapshot before verifying that it can be loaded. With a limit of one, the new
+/// snapshot would evict the old one, and might then be discarded itself.
 pub const SNAPSHOTS_KEPT_MIN: usize = 2;
 
 /// The storage settings that an operator can configure.
@@ -78,8 +78,8 @@ pub struct DataDirectory {
     id: DirectoryId,
     /// The cluster recorded in the identity file.
     cluster: Mutex<Option<ClusterIdentity>>,
-    /// The level that corresponds to the directory's format. Written under the lock of `cluster`, and atomic
-    /// so that readers do not wait for the disk.
+    /// The cluster protocol version (level) that corresponds to the directory's format. Written under the
+    /// lock of `cluster`, and atomic so that readers do not wait for the disk.
     level: AtomicU32,
     raft: Arc<RaftStore>,
     states: Arc<StateDatabase>,
@@ -138,7 +138,8 @@ impl DataDirectory {
         }
         create_directory(&snapshots)?;
         if !complete {
-            // From now on, a missing database counts as lost, and is not recreated.
+            // Mark the initialization as complete. From now on, a missing database is an error, and is not
+            // recreated.
             identity.write(path, id, true, cluster.as_ref(), level)?;
         }
         Ok(Self {
@@ -202,7 +203,8 @@ impl DataDirectory {
         self.raft.enable_segments()
     }
 
-    /// The level that the cluster is finalized at, or [`Level::AUTOMATIC_MAX`] before the first finalization.
+    /// The cluster protocol version of the last finalized upgrade, or [`Level::AUTOMATIC_MAX`] if none has
+    /// been finalized.
     #[must_use]
     pub fn level(&self) -> Level {
         Level(self.level.load(Ordering::Relaxed))
@@ -214,8 +216,9 @@ impl DataDirectory {
         self.cluster().map_or(identity::FORMAT_WITHOUT_CLUSTER, |_| identity::format_at(self.level()))
     }
 
-    /// Records that the cluster is finalized at this level. Releases that do not support it then refuse the directory.
-    /// Does nothing if the directory has this level already, or belongs to no cluster yet.
+    /// Records that the cluster has finalized its upgrade to this protocol version (level). Releases that do
+    /// not support it then refuse the directory. Does nothing if the directory has this level already, or
+    /// belongs to no cluster yet.
     ///
     /// # Errors
     /// When the file `identity` cannot be written.
@@ -329,8 +332,8 @@ impl fmt::Debug for DataDirectory {
 
 /// Returns the name of the first entry that an uninitialized data directory should not contain.
 fn find_foreign_entry(path: &Path) -> Result<Option<String>, StorageError> {
-    // A file system mounted at the path has `lost+found`. A crash early in initialization can leave the other
-    // two.
+    // A file system mounted at the path has `lost+found`. A crash early in initialization can leave the lock
+    // file and the temporary identity file.
     let allowed = ["lost+found", lock::LOCK_FILE, identity::TEMPORARY_FILE];
     Ok(list_names(path)?.into_iter().find(|name| !allowed.contains(&name.as_str())))
 }

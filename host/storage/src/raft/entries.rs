@@ -61,8 +61,8 @@ impl RaftStore {
         Ok(entries)
     }
 
-    /// Refines the error of a read from `first`, because the log may have been compacted or removed
-    /// concurrently.
+    /// Returns a more specific error for a failed read from index `first`, if the log was compacted or
+    /// removed during the read.
     fn refine_read_error(&self, group: GroupId, first: u64, error: StorageError) -> StorageError {
         match self.intact_replica(group).map(|replica| replica.metadata.truncated.index) {
             Ok(truncated) if first <= truncated => StorageError::Compacted { group, index: first, truncated },

@@ -49,8 +49,8 @@ struct LogOverlay {
 pub(super) struct LiveData {
     /// The segment's entries that are still part of a log.
     pub(super) entries: Vec<(GroupId, u64, EntryLocation)>,
-    /// The current records of each group, and the index from which the database's entries are obsolete once
-    /// it has `entries`.
+    /// Each group's current metadata records, and the index from which its entries in the database are
+    /// obsolete after `entries` are written there.
     pub(super) updates: Updates<'static>,
 }
 
@@ -64,7 +64,7 @@ impl LogOverlay {
         usize::try_from(index.saturating_sub(self.first)).unwrap_or(usize::MAX).min(self.locations.len())
     }
 
-    /// Returns the locations in `segment`, which must be the oldest.
+    /// Returns the locations of the entries in `segment`, which must be the oldest segment.
     fn locations_in_oldest(&self, segment: u64) -> impl ExactSizeIterator<Item = &EntryLocation> {
         self.locations.range(..self.locations.partition_point(|location| location.segment.number <= segment))
     }

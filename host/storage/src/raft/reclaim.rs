@@ -1,7 +1,7 @@
 //! Immediately reclaims the database space of a large log that is compacted or removed.
 //!
-//! A purge would do the same, but an idle node may never purge, and an operator who removes a large log
-//! expects the space back.
+//! Purging the oldest log segment would also reclaim it, but an idle node may never purge a segment, and an
+//! operator who removes a large log expects the space back.
 
 use super::{
     database::RaftDatabase,
@@ -12,7 +12,8 @@ use super::{
 use crate::StorageError;
 use rocksdb::{FlushOptions, Range, WriteBatch};
 
-/// Smaller ranges wait for the next purge, because each reclamation costs a flush.
+/// The minimum size of obsolete entries that are reclaimed immediately, because each reclamation costs a
+/// flush. Smaller ranges wait until the next log segment is purged.
 const RECLAIM_BYTES_MIN: u64 = SEGMENT_BYTES;
 
 /// Deletes large ranges of entries that `updates` made obsolete. The updates must already be in a segment,

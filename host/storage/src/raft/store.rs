@@ -91,8 +91,8 @@ impl RaftStore {
         Ok(())
     }
 
-    /// Like [`write`](Self::write), but an invalid change fails only its own group, of which only removals
-    /// are written. Returns the error of each failed group.
+    /// Like [`write`](Self::write), but an invalid change fails only its own group. A failed group's changes
+    /// are skipped, except for replica removals. Returns the error of each failed group.
     ///
     /// # Errors
     /// If the database fails. The node should then stop, because the contents on disk are unknown.
@@ -128,8 +128,8 @@ impl RaftStore {
             Some(segments) => Some(segments.write(&updates)?),
             None => self.database.write_synced(updates.to_write_batch(&self.database)).map(|()| None)?,
         };
-        // Update the overlay under this lock, so that a reader that misses a compacted entry also sees the
-        // compaction.
+        // Update the overlay under the `replicas` lock, so that a reader that fails to find a compacted entry
+        // also sees the new compaction point in `replicas`.
         let mut replicas = self.replicas.write().unwrap_or_else(PoisonError::into_inner);
         if let Some((segment, entries_offset)) = written {
             self.database.overlay_mut().add_write(segment, &updates.write, entries_offset);
@@ -144,7 +144,7 @@ impl RaftStore {
         if let Some(segments) = &*segments {
             segments.trigger_purge(&updates);
             if let Err(error) = reclaim_space(&self.database, &updates) {
-                // The batch itself was written successfully.
+                // Only log this error, because the batch itself was written successfully.
                 tracing::warn!(%error, "failed to free log space; it will be freed by the next purge");
             }
         }

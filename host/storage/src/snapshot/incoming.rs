@@ -22,7 +22,7 @@ use std::{
     sync::Arc,
 };
 
-/// The checksum key of the progress record.
+/// The key that is mixed into the checksum of the record of a transfer's progress.
 const PROGRESS_KEY: &[u8] = b"quorate received bytes";
 /// The number of bytes between saves of a transfer's progress. At most this much is resent after a crash.
 const PROGRESS_INTERVAL_BYTES: u64 = 64 << 20;
@@ -74,7 +74,8 @@ impl IncomingSnapshot {
             return Ok(Self { store, manifest, transfer: None });
         }
         store.begin_receiving()?;
-        // From here on, every failure or drop must release the claim, so that another transfer can start.
+        // From here on, every failure or drop must release the exclusive right to receive a snapshot, so that
+        // another transfer can start.
         let mut incoming = Self { store, manifest, transfer: None };
         let opened = incoming.open();
         match opened {

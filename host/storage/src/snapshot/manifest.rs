@@ -16,7 +16,7 @@ pub const MANIFEST_BYTES_MAX: usize = 5 << 20;
 const CHUNK_BYTES_MAX: u32 = 16 << 20;
 /// The maximum size of the session data, which is more than any group's limits allow.
 const SESSIONS_BYTES_MAX: u64 = 2 << 30;
-/// The checksum key of a manifest's envelope.
+/// The key that is mixed into the checksum of a stored manifest.
 pub(super) const MANIFEST_KEY: &[u8] = b"quorate snapshot manifest";
 
 /// A validated manifest, together with its encoded bytes.
@@ -26,8 +26,9 @@ pub(super) struct Manifest {
     pub(super) info: SnapshotInfo,
     pub(super) chunk_bytes: u32,
     pub(super) chunk_crc32c: Vec<u32>,
-    /// The size of the host's tables, such as sessions. Depending on the form, they are at the end of the
-    /// data, at the start of the stream, or in a file next to the table files.
+    /// The size of the replicated data that the host keeps for the group, such as client sessions. Depending
+    /// on the [`DataForm`], it is at the end of the data file, at the start of the stream, or in a file next
+    /// to the table files.
     pub(super) sessions_bytes: u64,
     pub(super) form: DataForm,
     pub(super) encoded: Bytes,
@@ -44,7 +45,8 @@ pub(super) enum DataForm {
 }
 
 impl DataForm {
-    /// The size of the host's tables within the data. The other forms keep them separately.
+    /// Returns how many bytes of the snapshot's data are session data: all `sessions_bytes` for a single
+    /// file, and 0 for the other forms, which keep the session data separately.
     fn table_bytes(&self, sessions_bytes: u64) -> u64 {
         if *self == Self::File { sessions_bytes } else { 0 }
     }
@@ -53,7 +55,8 @@ impl DataForm {
 /// The RocksDB table files that hold a state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct TableFiles {
-    /// The state incarnation that the keys in these files belong to.
+    /// The generation number of the group's state, which prefixes the keys in these files. Each load of a
+    /// snapshot starts a new generation.
     pub(super) incarnation: u64,
     /// The size of each table file in bytes, in order.
     pub(super) sizes: Vec<u64>,

@@ -17,9 +17,9 @@ use std::{
     sync::Arc,
 };
 
-/// Reads a snapshot's data sequentially, without the trailing session data, which is loaded into its header.
-/// Each chunk is verified before any of its bytes are returned, and the file's length before the end is
-/// reported.
+/// Reads a snapshot's data sequentially. The trailing session data is not returned, but loaded into the
+/// snapshot's header. Each chunk is verified before any of its bytes are returned, and the file's length is
+/// verified before end of file is reported.
 ///
 /// Reading continues to work if the snapshot is removed.
 pub struct SnapshotReader {
@@ -53,7 +53,7 @@ impl SnapshotReader {
         Ok(reader)
     }
 
-    /// Opens the snapshot without loading the host's tables, such as sessions, into its header.
+    /// Opens the snapshot to read only the state, without loading the session data into its header.
     pub(super) fn open_state(
         store: &GroupDirectory,
         finished: FinishedSnapshot,

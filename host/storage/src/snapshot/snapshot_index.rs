@@ -9,7 +9,7 @@ pub(super) struct SnapshotIndex {
     /// The complete snapshots, by the index of their last entry.
     pub(super) finished: BTreeMap<u64, FinishedSnapshot>,
     /// The directories of finished snapshots with an invalid manifest or size. They are retained for
-    /// diagnosis until the next snapshot is installed or the state is synced.
+    /// diagnosis until the next snapshot is installed or the group's state is flushed to disk.
     pub(super) damaged: Vec<PathBuf>,
     /// The highest number used in a directory name so far.
     pub(super) last_number: u64,
@@ -31,10 +31,11 @@ pub(super) struct FinishedSnapshot {
 /// Where a finished snapshot came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// The replica's own: taken here, already loaded, or found at startup.
+    /// The replica's own snapshot: one that it took itself, received and already loaded, or found on disk at
+    /// startup.
     Own,
-    /// Received from a peer, with `deliveries` that Raft has not accepted or declined yet. It makes no other
-    /// snapshot obsolete until it is loaded.
+    /// Received from a peer. `deliveries` counts the transfers of this snapshot that Raft has not accepted or
+    /// declined yet. It makes no other snapshot obsolete until it is loaded.
     Received { deliveries: usize },
 }
 
@@ -44,7 +45,7 @@ impl SnapshotIndex {
         self.last_number
     }
 
-    /// Returns the newest of the replica's own snapshots.
+    /// Returns the newest snapshot, ignoring those that were received from a peer but not loaded yet.
     pub(super) fn latest(&self) -> Option<&FinishedSnapshot> {
         self.finished.values().rfind(|finished| finished.origin == Origin::Own)
     }
@@ -75,8 +76,8 @@ impl SnapshotIndex {
             .collect()
     }
 
-    /// Determines the origin of a snapshot that replaces one at the same index. Replacing the replica's own
-    /// snapshot preserves that status, and pending deliveries add up.
+    /// Determines the origin of a snapshot that replaces one at the same index. If the old one is `Own`, so
+    /// is the new one. If both are `Received`, their counts of pending deliveries are added.
     pub(super) fn merged_origin(&self, index: u64, origin: Origin) -> Origin {
         let previous = self.finished.get(&index).map(|finished| finished.origin);
         match (previous, origin) {

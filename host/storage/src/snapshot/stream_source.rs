@@ -9,13 +9,14 @@ use bytes::Bytes;
 use quorate_replica::{StoreStream, ports::HostFault};
 use std::fmt;
 
-/// A store machine's state that is read from a view while it is sent to a peer.
+/// A state machine's key-value store, which is read from a point-in-time view while it is sent to a peer.
 ///
-/// A state that fits into one chunk is sent, and stored by the receiver, as a file-based snapshot. Table
-/// files would have no benefit at that size.
+/// A state that fits into one chunk is sent, and stored by the receiver, as a file-based snapshot. RocksDB
+/// table files would have no benefit at that size.
 pub struct StreamSource {
     manifest: Bytes,
-    /// The encoded host tables, such as sessions, which precede a stream.
+    /// The encoded data that the host keeps for the group, such as client sessions. It is sent before the
+    /// streamed state.
     sessions: Bytes,
     content: Content,
 }

@@ -1,7 +1,8 @@
 //! Buffers the commits of a busy group in memory before they are written to the database.
 //!
-//! A key that many entries set is written only once, as is the applied point. The whole buffer goes into one
-//! atomic write, so the database never contains a partial entry.
+//! A key that many log entries set is written only once, and so is the applied point (the last applied index
+//! and its metadata). The whole buffer goes into one atomic write, so the database never contains only part
+//! of an entry's changes.
 
 use super::pair_buffer::{Pair, PairBuffer};
 use bytes::Bytes;
@@ -19,7 +20,8 @@ pub(super) struct CommitBuffer {
     keys: PairBuffer,
     sessions: BTreeMap<Bytes, Option<Bytes>>,
     sessions_bytes: usize,
-    /// The encoded applied point of the last buffered commit, or `None` if the buffer is empty.
+    /// The encoded applied point (log index and metadata) of the last buffered commit, or `None` if the
+    /// buffer is empty.
     point: Option<Vec<u8>>,
 }
 
@@ -67,7 +69,7 @@ impl CommitBuffer {
         self.sessions.iter().map(|(row, value)| pair((row, value.as_ref())))
     }
 
-    /// Returns the encoded applied point of the last buffered commit, if any.
+    /// Returns the encoded applied point (log index and metadata) of the last buffered commit, if any.
     pub(super) fn point(&self) -> Option<&[u8]> {
         self.point.as_deref()
     }

@@ -83,9 +83,10 @@ pub(crate) struct PriorityArguments {
     /// ID of the node that hosts the replica.
     #[arg(long, value_name = "NODE")]
     pub(crate) node: u64,
-    /// The priority, initially 100. The live voter with the highest priority becomes the leader. A voter
-    /// with priority 0 leads only if no other voter wins an election, and hands over once a voter with a higher
-    /// priority has caught up. Leadership cannot be transferred to it.
+    /// The election priority, initially 100. The live voter with the highest priority becomes the leader. A
+    /// voter with priority 0 leads only if no other voter wins an election, and gives up leadership once a
+    /// voter with a higher priority has caught up. Leadership cannot be transferred to a voter with priority
+    /// 0.
     #[arg(long, value_name = "PRIORITY")]
     pub(crate) priority: u32,
     #[command(flatten)]

@@ -67,12 +67,12 @@ pub(crate) struct CheckpointsArguments {
     pub(crate) server: ServerArguments,
 }
 
-/// The checkpoint mode of a memory machine.
+/// How a plugin with in-memory state saves that state (takes a checkpoint).
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum CheckpointModeArgument {
     /// Commands wait until the checkpoint completes.
     Inline,
-    /// A second instance takes the checkpoint while commands continue. Uses more memory.
+    /// A second instance of the plugin takes the checkpoint while commands continue. Uses more memory.
     Background,
 }
 

@@ -33,7 +33,7 @@ pub(crate) struct MoveReport {
 }
 
 impl From<&DrainMove> for MoveReport {
-    /// Returns the outcome that the plan predicts.
+    /// Converts a planned replica move into a report of its predicted outcome.
     fn from(planned: &DrainMove) -> Self {
         let reason = match planned.state() {
             DrainState::NoTarget => Some(reason::NOT_ENOUGH_NODES),

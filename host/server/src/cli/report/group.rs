@@ -55,7 +55,7 @@ const NO_SNAPSHOT: &str = "no_snapshot";
 /// An alarm about a replica.
 #[derive(Debug, Serialize)]
 struct AlarmRow {
-    /// The kind of alarm, or `None` for a broken replica.
+    /// The kind of alarm, or `None` if the replica has diverged from the others or its data is corrupt.
     #[serde(skip_serializing_if = "Option::is_none")]
     kind: Option<&'static str>,
     node: u64,
@@ -103,7 +103,8 @@ impl From<v1::Group> for GroupRow {
             .collect();
         Self {
             kind: kind_name(group.kind()),
-            // Nodes that predate execution versions send 0.
+            // The version of the deterministic execution rules starts at 1. Nodes that predate this field
+            // send 0.
             execution: group.execution.max(1),
             checkpoints: checkpoints(&group),
             detached: Detached::from_group(&group),
@@ -128,7 +129,8 @@ impl From<v1::Group> for GroupRow {
     }
 }
 
-/// Returns the checkpoint mode of a memory machine, or `None` for other kinds.
+/// Returns how a plugin with in-memory state takes checkpoints (inline or in the background), or `None` for
+/// other plugins.
 fn checkpoints(group: &v1::Group) -> Option<&'static str> {
     match (group.kind(), group.checkpoints()) {
         (v1::MachineKind::Memory, v1::CheckpointMode::Background) => Some("background"),
@@ -142,8 +144,8 @@ impl GroupRow {
         &self.name
     }
 
-    /// Returns the ALARM column: the nodes with an open replica alarm or a node alarm. It also shows whether
-    /// the group is paused, so that operators do not look for another reason why it refuses requests.
+    /// Returns the ALARM column: the nodes with an unresolved replica alarm or a node alarm. It also shows
+    /// whether the group is paused, so that operators do not look for another reason why it refuses requests.
     fn alarm_text(&self) -> String {
         let open = self.alarms.iter().filter(|alarm| alarm.ended_ms.is_none()).map(|alarm| alarm.node);
         let nodes: BTreeSet<u64> = open.chain(self.node_alarms.iter().map(|alarm| alarm.node)).collect();

@@ -29,7 +29,8 @@ struct MemberRow {
     lag: Option<u64>,
     awaits_snapshot: Option<bool>,
     priority: Option<u32>,
-    /// The pending change to this member, such as `leaves`, or `None` if there is no change.
+    /// The pending change to this member, such as the text `leaves` or `becomes voter`, or `None` if there is
+    /// no change.
     change: Option<String>,
 }
 

@@ -148,8 +148,9 @@ impl ReplicaReport {
         Some(format!("{} pending, the first due {next}", replica.timers_pending))
     }
 
-    /// Returns one alarm for each trapped timer. A replica may lose this information when it restarts, so the
-    /// alarms come from the most advanced replica that reports any.
+    /// Returns one alarm for each timer on which the plugin trapped. A replica may lose this information when
+    /// it restarts, so the alarms come from the replica with the highest applied index among those that
+    /// report any.
     #[must_use]
     pub(crate) fn timer_alarms(replicas: &[Self]) -> Vec<String> {
         let reporting = replicas.iter().filter(|replica| !replica.trapped_timers.is_empty());
@@ -166,14 +167,16 @@ impl ReplicaReport {
         (replica.sessions > 0).then(|| format!("{} open, {reply_size} of replies retained", replica.sessions))
     }
 
-    /// Returns the retained events and idempotency keys of the most advanced data replica.
+    /// Returns the status of the group's retained events and idempotency keys, according to the most
+    /// up-to-date replica that is not a witness.
     pub(super) fn retained(replicas: &[Self]) -> Option<&Retained> {
         let with_data = replicas.iter().filter(|replica| replica.role != "witness");
         Some(&with_data.max_by_key(|replica| replica.applied)?.retained)
     }
 
-    /// Describes whether the group is frozen, or after how many consecutive traps it will be, according to
-    /// the most advanced replica. Returns `None` if freezing is disabled.
+    /// Describes whether the group is frozen (refuses commands after repeated traps), or after how many
+    /// consecutive traps it will be, according to the most up-to-date replica. Returns `None` if freezing is
+    /// disabled.
     #[must_use]
     pub(crate) fn freeze_summary(replicas: &[Self]) -> Option<String> {
         let replica = replicas.iter().max_by_key(|replica| replica.applied)?;

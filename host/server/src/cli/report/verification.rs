@@ -32,10 +32,11 @@ pub(crate) struct VerificationReport {
     activation_failure: Option<String>,
     /// Why the replay stopped before the last entry.
     stopped: Option<String>,
-    /// `None` if the descriptions of the two versions were not compared.
+    /// The breaking changes in a typed plugin's schema, or `None` if the schemas of the two versions were not
+    /// compared.
     #[serde(skip_serializing_if = "Option::is_none")]
     breaking_changes: Option<Vec<ChangeRow>>,
-    /// Why the descriptions could not be compared.
+    /// Why the schemas of the two plugin versions could not be compared.
     #[serde(skip_serializing_if = "Option::is_none")]
     comparison_failure: Option<String>,
 }
@@ -136,7 +137,7 @@ impl VerificationReport {
         }
     }
 
-    /// Adds the comparison of the two versions' descriptions.
+    /// Adds the result of comparing the schemas of the two plugin versions.
     pub(crate) fn with_compatibility(mut self, compatibility: &Compatibility) -> Self {
         match compatibility {
             Compatibility::Untyped => {}

@@ -66,8 +66,8 @@ impl Segment {
         StorageError::DamagedDatabase { path: self.path.clone(), message }
     }
 
-    /// The checksum key of the first two records of the write at `offset`, so that they cannot be mistaken
-    /// for another write's.
+    /// Returns the key that is mixed into the checksums of the first two records of the write at `offset`, so
+    /// that they cannot be mistaken for another write's.
     fn key(&self, offset: u64) -> [u8; 16] {
         (u128::from(self.number) << 64 | u128::from(offset)).to_be_bytes()
     }
@@ -77,7 +77,7 @@ impl Segment {
 #[derive(Clone, Debug)]
 pub(super) struct EntryLocation {
     pub(super) segment: Arc<Segment>,
-    /// The offset in the segment's content, which excludes the sector stamps.
+    /// The offset in the segment's content, not counting the header (stamp) at the start of each sector.
     pub(super) offset: u32,
     pub(super) bytes: u32,
 }

@@ -15,8 +15,8 @@ const CONTENT_BYTES: usize = SECTOR_BYTES - STAMP_BYTES;
 /// A larger buffer is freed rather than reused for the next write.
 const REUSED_BUFFER_BYTES_MAX: usize = 1 << 20;
 
-/// Builds a stamp: a 32-bit word and its complement, so that corruption does not turn it into another
-/// segment's stamp.
+/// Builds the stamp that starts each sector and identifies its segment: a 32-bit word and its complement, so
+/// that corruption does not turn it into another segment's stamp.
 fn stamp(segment: u64, begins_write: bool) -> [u8; STAMP_BYTES] {
     let word = (segment << 1 | u64::from(begins_write)) & u64::from(u32::MAX);
     (!word << 32 | word).to_le_bytes()
@@ -54,7 +54,8 @@ pub(super) fn span(content: &Range<usize>) -> Range<usize> {
     start..if content.is_empty() { start } else { offset(content.end - 1) + 1 }
 }
 
-/// Removes the stamps from the bytes of a [`span`] that starts at file offset `offset`.
+/// Removes the header (stamp) of each sector from the bytes of a [`span`] that starts at file offset
+/// `offset`.
 pub(super) fn strip_stamps(mut bytes: Vec<u8>, offset: usize) -> Vec<u8> {
     let mut length = bytes.len().min(SECTOR_BYTES - offset % SECTOR_BYTES);
     for start in (length + STAMP_BYTES..bytes.len()).step_by(SECTOR_BYTES) {

@@ -35,7 +35,7 @@ fn last_write(disk: &Disk, bytes: usize) -> (Arc<RaftStore>, u64, u64) {
     let before = intact_records_bytes(&newest_wal(disk));
     append(&raft, G, vec![large_entry(10, bytes)]).unwrap();
     let after = intact_records_bytes(&newest_wal(disk));
-    // Pad the file with zeros, as format 2 did.
+    // Pad the WAL file with zeros, as in a data directory of format 2.
     File::options().write(true).open(newest_wal(disk)).unwrap().set_len(after + 2 * BLOCK).unwrap();
     (raft, before, after)
 }
