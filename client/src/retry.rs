@@ -370,7 +370,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_retry_in_time_reserved_for_response() {
+    fn no_quorum_error_near_end_of_attempt_timeout_is_not_retried() {
         let error_with =
             |reason: &str| ClientError { reason: reason.to_owned(), ..ClientError::unexpected("") };
         let timed_out = |reason, left_ms| {

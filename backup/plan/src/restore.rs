@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_come_from_newest_record_up_to_restored_time() {
+    fn restored_settings_come_from_newer_of_catalog_snapshot_and_base_backup_preceding_restore_time() {
         // The snapshot is from time 20.
         for (taken_ms, time_ms, expected) in
             [(10, u64::MAX, true), (30, u64::MAX, false), (30, 25, true), (10, 15, false), (30, 15, false)]
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn rollback_targets_stop_at_unusable_version() {
+    fn rollback_targets_include_only_plugin_versions_newer_than_last_unusable_one() {
         let [digest, other] = [0xab, 1].map(|byte| PluginDigest::from([byte; 32]));
         let published = [("a/kv@1", digest), ("a/kv@2", other), ("a/kv@3", digest), ("b/kv@1", digest)];
         let published = published.map(|(name, digest)| (name.to_owned(), digest)).into();
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn voter_counts_match_source_unless_overridden() {
+    fn restored_group_keeps_original_voter_counts_unless_overridden_or_nodes_are_too_few() {
         for (source, replicas, witnesses, nodes, expected) in [
             ((5, 0), None, None, 7, (5, 0)),
             ((5, 0), None, None, 3, (3, 0)),
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn plugin_keeps_name_unless_digest_or_tenant_differs() {
+    fn restored_plugin_keeps_its_name_unless_digest_or_tenant_differs() {
         let [digest, other] = [0xab, 1].map(|byte| PluginDigest::from([byte; 32]));
         let published = [("a/kv@1", digest), ("a/kv@2", other), ("shared/kv@3", digest)];
         let published = published.map(|(name, digest)| (name.to_owned(), digest)).into();

@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn backups_keep_their_ranges_until_unsharded_group_reuses_name() {
+    fn each_sharded_backup_lists_its_own_ranges_until_unsharded_group_reuses_the_name() {
         let mut inventory = Inventory::default();
         for (id, time_ms, marked_ms) in [(1, 10, 20), (2, 12, 20), (2, 30, 40), (3, 45, 40)] {
             back_up(&mut inventory, id, true, time_ms, marked_ms);
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn lagging_range_is_not_treated_as_deleted() {
+    fn key_range_whose_backup_lags_is_not_treated_as_deleted() {
         let mut inventory = Inventory::default();
         let marks = [(1, 30), (2, 20)]
             .map(|(id, time_ms)| (back_up(&mut inventory, id, true, 10, 10), Mark { index: 10, time_ms }));
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn stopped_service_record_does_not_block_later_instants() {
+    fn progress_record_of_stopped_backup_service_does_not_block_later_restore_points() {
         let mut inventory = Inventory::default();
         let [kept, removed] = [1, 2].map(|id| back_up(&mut inventory, id, true, 10, 10));
         let mark = |time_ms| Mark { index: 10, time_ms };
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn local_backup_restores_without_making_stale_range_current() {
+    fn backup_of_possibly_stale_local_replicas_is_restorable_but_not_treated_as_current() {
         let mut inventory = Inventory::default();
         for (id, index) in [(1, 10), (2, 30)] {
             let history = back_up(&mut inventory, id, true, index, index);
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn range_without_base_is_reported() {
+    fn key_range_that_existed_at_restore_time_without_base_backup_is_reported() {
         let mut inventory = Inventory::default();
         let cluster = back_up(&mut inventory, 1, true, 10, 50).cluster;
         let (sharded, group) = (GroupId(1), GroupId(2));
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_local_mark_expires_with_its_base() {
+    fn end_marker_of_local_replica_backup_expires_with_its_base_backup() {
         let mut inventory = Inventory::default();
         let id = back_up(&mut inventory, 1, true, 10, 10);
         let mark = HistoryPart::LocalMark(Mark { index: 10, time_ms: 20 });
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn unsharded_history_expires_once_range_predates_retention_window() {
+    fn backups_from_before_sharding_expire_once_first_sharded_backup_is_older_than_retention_window() {
         let mut inventory = Inventory::default();
         let unsharded = back_up(&mut inventory, 1, false, 10, 10);
         let range = back_up(&mut inventory, 1, true, 30, 30);

@@ -62,7 +62,7 @@ fn sample() -> Vec<HistoryPart> {
 }
 
 #[test]
-fn names_round_trip_and_foreign_files_are_ignored() {
+fn archive_object_names_round_trip_and_unrecognized_files_are_ignored() {
     let id = id(1, 7, 2);
     let parts = [
         HistoryPart::Chunk(ChunkName { taken_ms: 1, id: u64::MAX }),
@@ -85,7 +85,7 @@ fn names_round_trip_and_foreign_files_are_ignored() {
 }
 
 #[test]
-fn ranges_join_overlapping_logs_and_end_at_gaps() {
+fn restorable_ranges_span_overlapping_log_files_and_end_at_gaps() {
     let history = history(&sample());
     let spans: Vec<_> =
         history.ranges().iter().map(|range| (range.first, range.last, range.until_ms)).collect();
@@ -107,7 +107,7 @@ fn interrupted_backup_is_not_reported_as_data_loss() {
 }
 
 #[test]
-fn a_lost_object_is_reported_instead_of_an_older_state() {
+fn lost_archive_object_causes_error_instead_of_restore_of_older_state() {
     for lost in [exported_log(21, 22), base(20, 22), log(23, 25)] {
         let parts: Vec<_> = sample().into_iter().filter(|part| *part != lost).collect();
         let inventory = inventory(&[(id(1, 1, 0), &parts)]);
@@ -122,7 +122,7 @@ fn a_lost_object_is_reported_instead_of_an_older_state() {
 }
 
 #[test]
-fn targets_resolve_across_groups_epochs_and_clusters() {
+fn restore_target_selects_matching_backup_among_several_groups_recovery_epochs_and_clusters() {
     let mut inventory = inventory(&[
         (id(1, 1, 0), &[base(1, 1), log(2, 9)]),
         (id(1, 1, 1), &[base(7, 7), log(8, 12)]),
@@ -184,14 +184,14 @@ fn pruning_keeps_entries_of_running_backup() {
 }
 
 #[test]
-fn epoch_expires_once_successor_predates_retention_window() {
+fn backups_of_old_epoch_expire_once_next_epoch_began_before_retention_window() {
     let inventory = inventory(&[(id(1, 1, 0), &[base(1, 1)]), (id(1, 1, 1), &[base(5, 5)])]);
     let expired = |cutoff| inventory.plan_expiry(&history(&[base(1, 1)]), true, cutoff, 100).concat();
     assert_eq!((expired(49), expired(50)), (vec![], vec![base(1, 1)]));
 }
 
 #[test]
-fn the_longest_overlapping_retention_applies() {
+fn longest_retention_period_applies_when_several_backup_scopes_cover_a_group() {
     let (id, mut inventory) = (id(1, 1, 0), Inventory::default());
     inventory.add(ObjectName::Run(id.cluster, Scope::Tenant(id.tenant()), Some(30)), 1);
     inventory.add(ObjectName::Run(id.cluster, Scope::Group("acme/kept".parse().unwrap()), None), 1);
@@ -200,7 +200,7 @@ fn the_longest_overlapping_retention_applies() {
 }
 
 #[test]
-fn stale_base_does_not_make_pruned_entries_appear_lost() {
+fn base_backup_of_stale_state_does_not_make_pruned_entries_appear_lost() {
     let stale =
         HistoryPart::Base(BaseName { index: 37, time_ms: 370, end: 37, taken_ms: 500, state_bytes: 1 });
     assert_eq!(history(&[stale, base(42, 42), log(42, 43)]).missing_spans(), []);
@@ -208,7 +208,7 @@ fn stale_base_does_not_make_pruned_entries_appear_lost() {
 }
 
 #[test]
-fn before_target_selects_newest_earlier_backup_unless_lost() {
+fn restore_before_given_time_selects_newest_earlier_backup_and_fails_if_it_is_lost() {
     let inventory = inventory(&[(id(1, 1, 0), &[base(1, 1), base(5, 5), mark(7), base(9, 9)])]);
     let before = |time| {
         let selector = Selector::new(id(1, 1, 0).name, Target::Before(time));
@@ -220,7 +220,7 @@ fn before_target_selects_newest_earlier_backup_unless_lost() {
 }
 
 #[test]
-fn summary_preserves_restorable_ranges_with_fewer_names() {
+fn summarized_inventory_lists_fewer_log_files_but_has_same_restorable_ranges() {
     let shuffled = (0..1_000).map(|number| 26 + number * 7 % 1_000).map(|index| log(index, index));
     let parts: Vec<_> = sample().into_iter().chain(shuffled).chain([log(30, 40)]).collect();
     let (full, mut inventory) = (history(&parts), Inventory::default());
@@ -232,7 +232,7 @@ fn summary_preserves_restorable_ranges_with_fewer_names() {
 }
 
 #[test]
-fn deleted_group_does_not_match_its_former_name() {
+fn reused_group_name_does_not_resolve_to_backups_of_deleted_group() {
     // Group 1 is replaced at time 50, but elections extend its log. Group 2 has a gap from 60 to 80.
     let inventory = inventory(&[
         (id(1, 1, 0), &[base(1, 1), log(2, 20)]),
@@ -248,7 +248,7 @@ fn deleted_group_does_not_match_its_former_name() {
 }
 
 #[test]
-fn epoch_selector_does_not_match_previous_name_owner() {
+fn selecting_by_epoch_does_not_find_earlier_group_with_same_name() {
     let inventory = inventory(&[(id(1, 1, 1), &[base(1, 1)]), (id(1, 2, 0), &[base(5, 5)])]);
     let selector = Selector { epoch: Some(1), ..Selector::new(id(1, 1, 0).name, Target::Latest) };
     assert!(matches!(inventory.resolve(None, &selector), Err(ResolveError::NotFound(_, Some(1)))));
@@ -261,7 +261,7 @@ fn range(group: u64) -> HistoryId {
 }
 
 #[test]
-fn deleted_sharded_group_does_not_match_its_former_name() {
+fn reused_group_name_does_not_resolve_to_backups_of_deleted_sharded_group() {
     let inventory =
         inventory(&[(range(1), &[base(1, 1), log(2, 20), mark(20)]), (id(1, 2, 0), &[base(5, 5)])]);
     for target in [Target::Latest, Target::Before(999), Target::Time(70)] {
@@ -271,7 +271,7 @@ fn deleted_sharded_group_does_not_match_its_former_name() {
 }
 
 #[test]
-fn range_index_does_not_select_log_from_before_sharding() {
+fn log_index_found_both_in_key_range_and_before_sharding_is_reported_as_ambiguous() {
     let inventory = inventory(&[
         (id(1, 1, 0), &[base(1, 1), log(2, 50)]),
         (range(1), &[base(45, 45), log(46, 60)]),
@@ -283,7 +283,7 @@ fn range_index_does_not_select_log_from_before_sharding() {
 }
 
 #[test]
-fn name_changes_owner_at_group_creation_not_first_base() {
+fn reused_name_refers_to_new_group_from_its_creation_not_its_first_backup() {
     let mut inventory = inventory(&[(id(1, 1, 0), &[base(1, 1), log(2, 20)]), (id(1, 2, 0), &[base(9, 9)])]);
     assert_eq!(inventory.successors(), [&inventory.histories[&id(1, 2, 0)]]);
     inventory.created_ms.insert((id(1, 2, 0).cluster, GroupId(2)), 50);
@@ -297,7 +297,7 @@ fn name_changes_owner_at_group_creation_not_first_base() {
 }
 
 #[test]
-fn fallback_base_stays_within_restorable_range() {
+fn damaged_base_backup_falls_back_to_previous_one_only_if_log_connects_them() {
     let history = history(&sample());
     let fallback = |base: &BaseName| history.fallback_base(*base).map(HistoryPart::Base);
     assert_eq!(
@@ -307,7 +307,7 @@ fn fallback_base_stays_within_restorable_range() {
 }
 
 #[test]
-fn epoch_with_entries_discarded_by_recovery_is_found() {
+fn earlier_epoch_is_reported_if_recovery_discarded_some_of_its_archived_entries() {
     for (recovered_at, expected) in [(7, Some((0, 9))), (10, None)] {
         let inventory = inventory(&[
             (id(1, 1, 0), &[base(1, 1), log(2, 9)]),
@@ -318,7 +318,7 @@ fn epoch_with_entries_discarded_by_recovery_is_found() {
 }
 
 #[test]
-fn settings_lookup_uses_group_and_tenant_snapshots() {
+fn group_settings_are_looked_up_in_both_group_and_tenant_catalog_snapshots() {
     let (id, mut inventory) = (id(1, 1, 0), Inventory::default());
     let (group, tenant) = (Scope::Group(id.name.clone()), Scope::Tenant(id.tenant()));
     for (scope, time) in [(&tenant, 10), (&tenant, 20), (&group, 30), (&tenant, 40), (&tenant, 50)] {

@@ -90,7 +90,7 @@ async fn count(archive: &Archive, directory: &str) -> usize {
 }
 
 #[tokio::test]
-async fn an_insertion_uploads_only_nearby_chunks() {
+async fn backup_after_inserting_bytes_into_state_uploads_only_chunks_near_the_insertion() {
     let (archive, mut bytes) = (archive(), Vec::new());
     while bytes.len() < 26 * MIB {
         bytes.extend_from_slice(&envelope::sha256(&[&(bytes.len() as u64).to_le_bytes()]));
@@ -104,7 +104,7 @@ async fn an_insertion_uploads_only_nearby_chunks() {
 }
 
 #[tokio::test]
-async fn a_new_base_does_not_reuse_a_lost_chunk() {
+async fn new_base_backup_does_not_reuse_chunk_missing_from_archive() {
     let archive = archive();
     let first = back_up(&archive, 1, b"state").await;
     let (chunk, _) = archive.list_parts(&id(), "chunks").await.unwrap().pop_first().unwrap();
@@ -123,7 +123,7 @@ async fn an_incomplete_export_is_not_listed() {
 }
 
 #[tokio::test]
-async fn overlapping_logs_are_read_once_and_resolve_times_exactly() {
+async fn overlapping_log_files_yield_each_entry_once_and_map_times_to_exact_indexes() {
     let archive = archive();
     let mut writer = archive.begin_base(description(1), 50, true).await.unwrap();
     writer.write_entries(entries(2, 5)).await.unwrap();
@@ -143,7 +143,7 @@ async fn overlapping_logs_are_read_once_and_resolve_times_exactly() {
 }
 
 #[tokio::test]
-async fn restarted_service_keeps_coverage_and_replaces_retention_period() {
+async fn restarted_backup_service_keeps_latest_restorable_time_and_replaces_retention_period() {
     let archive = archive();
     back_up(&archive, 1, b"state").await;
     let marks = vec![(id(), Mark { index: 1, time_ms: 500 })];
@@ -204,7 +204,7 @@ async fn deleted_group_is_kept_for_retention_period() {
 }
 
 #[tokio::test]
-async fn tenant_reads_only_own_groups_at_requested_time() {
+async fn tenant_key_reads_only_that_tenants_groups_from_catalog_at_requested_time() {
     let root = archive();
     for (time, own) in [(100, orders()), (200, group("acme/orders", 3, 150))] {
         let mut catalog = catalog(time, &[own, group("other/orders", 2, 0)]);
@@ -230,7 +230,7 @@ async fn tenant_reads_only_own_groups_at_requested_time() {
 }
 
 #[tokio::test]
-async fn a_summarized_log_is_resolved_resumed_and_pruned() {
+async fn inventory_with_merged_log_file_names_supports_time_lookup_resuming_and_pruning() {
     let archive = archive();
     back_up(&archive, 1, b"state").await;
     for index in 2..=9 {
@@ -246,7 +246,7 @@ async fn a_summarized_log_is_resolved_resumed_and_pruned() {
 }
 
 #[tokio::test]
-async fn name_belongs_to_successor_from_its_creation() {
+async fn reused_name_refers_to_new_group_from_its_creation_time() {
     let archive = archive();
     back_up(&archive, 1, b"666").await;
     archive.write_log(&id(), &position(1), entries(2, 20), Bytes::new()).await.unwrap();
@@ -258,7 +258,7 @@ async fn name_belongs_to_successor_from_its_creation() {
 }
 
 #[tokio::test]
-async fn immediate_pruning_writes_nothing_and_can_override_service_retention() {
+async fn immediate_pruning_deletes_without_writing_markers_and_can_override_backup_services_retention_period() {
     let archive = archive();
     back_up(&archive, 1, b"expired").await;
     let mut running = archive.begin_base(description(3), 30, true).await.unwrap();
@@ -289,7 +289,7 @@ async fn immediate_pruning_writes_nothing_and_can_override_service_retention() {
 }
 
 #[tokio::test]
-async fn base_with_lost_chunk_or_manifest_is_not_restorable() {
+async fn base_backup_with_lost_chunk_or_manifest_is_not_restorable() {
     let archive = archive();
     back_up(&archive, 1, b"state").await;
     assert!(archive.is_restorable(&id(), 1).await.unwrap());
@@ -315,7 +315,7 @@ async fn corrupt_catalog_snapshot_is_skipped() {
 }
 
 #[tokio::test]
-async fn group_snapshot_contains_only_own_records() {
+async fn catalog_snapshot_for_one_group_contains_only_that_groups_records() {
     let (archive, scope) = (archive(), Scope::Group(id().name));
     let mut catalog = catalog(100, &[orders(), group("acme/other", 2, 0)]);
     catalog.versions = [1, 2].map(|group| v1::GroupVersions { group, plugins: Vec::new() }).into();

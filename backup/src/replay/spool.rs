@@ -96,7 +96,7 @@ mod tests {
     use bytes::Bytes;
 
     #[test]
-    fn entries_are_read_in_bounded_pages_until_reset() {
+    fn spooled_entries_are_read_in_size_limited_pages_and_discarded_on_reset() {
         let entry = |index| CommittedEntry {
             index,
             term: 2,

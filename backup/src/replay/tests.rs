@@ -127,7 +127,7 @@ async fn assert_damaged_base_and_bad_digest_are_skipped(options: &ReplayOptions)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_consistent_history_is_verified_and_restored() {
+async fn verification_and_restore_fail_if_replay_diverges_from_archived_digests_or_state() {
     let [scratch, cache] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let code_cache =
         CodeCacheConfig { directory: cache.path().join("code"), owner: None, bytes_max: u64::MAX };

@@ -198,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn curves_have_legend_entries_markers_and_gaps() {
+    fn curves_are_drawn_with_optional_legend_and_markers_and_gaps_at_nan() {
         let points = vec![(1.0, 1.0), (2.0, 10.0), (3.0, f64::NAN), (4.0, 100.0), (5.0, 1_000.0)];
         let curve = |name: &str| Curve {
             name: name.to_owned(),

@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn single_caller_hint_requires_one_answer_and_no_other_waiter() {
+    fn stream_appears_to_have_single_caller_only_after_one_answer_with_none_pending() {
         let had_single_caller = |sent: &[u64], answered: &[u64]| {
             let in_flight = InFlight::default();
             assert!(in_flight.register(

@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_batch_is_delivered_before_first_caller_sends_again() {
+    fn all_answers_in_batch_are_delivered_before_first_callers_next_request_is_sent() {
         let (send_queue, in_flight) = (Arc::default(), Arc::<InFlight>::default());
         let (requests, mut messages) =
             (RequestSender::new(&send_queue), Box::pin(messages(send_queue, in_flight.clone())));
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn group_numbers_are_unambiguous_and_bounded() {
+    fn numeric_aliases_for_group_names_are_unambiguous_and_bounded() {
         let (mut builder, mut known) = (MessageBuilder::default(), FxHashMap::default());
         for round in 0..4 {
             let groups = round * GROUPS_MAX..(round + 1) * GROUPS_MAX;

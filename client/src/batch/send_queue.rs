@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn request_racing_stream_end_is_failed_or_returned() {
+    fn request_queued_as_stream_ends_fails_as_unsent_or_is_returned_to_caller() {
         let send_queue = Arc::default();
         let (requests, (early, mut receiver)) =
             (RequestSender::new(&send_queue), QueuedRequest::for_group(0));

@@ -47,7 +47,7 @@ async fn concurrent_requests_share_a_batch_and_get_own_responses() {
 }
 
 #[tokio::test]
-async fn broken_stream_retries_only_session_commands() {
+async fn after_stream_breaks_only_commands_in_a_session_are_retried() {
     const CALLERS: usize = 5;
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
     let (call_tx, mut calls) = mpsc::unbounded_channel();

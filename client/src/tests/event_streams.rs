@@ -26,7 +26,7 @@ fn event(index: u64, cursor: &str) -> Event {
 }
 
 #[tokio::test]
-async fn a_node_that_ignores_the_starting_point_is_refused() {
+async fn watch_fails_if_node_ignores_requested_start_position() {
     let node = FakeNode::start().await;
     node.watch.respond_with(|_| Ok(watch_stream(vec![Ok(started(NO_CURSOR))])));
     let opened = client([&node]).group(GROUP).watch(WatchOptions::default().start(WatchStart::Oldest)).await;
@@ -34,7 +34,7 @@ async fn a_node_that_ignores_the_starting_point_is_refused() {
 }
 
 #[tokio::test]
-async fn a_watch_moves_between_releases_and_reports_every_possible_gap() {
+async fn watch_resumes_across_nodes_with_and_without_cursor_support_and_reports_possible_gaps() {
     let node = FakeNode::start().await;
     let (sender, requests) = mpsc::channel();
     let mut calls = [(1, NO_CURSOR), (2, "two"), (3, NO_CURSOR), (4, NO_CURSOR)].into_iter();

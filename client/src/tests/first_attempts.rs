@@ -51,7 +51,7 @@ async fn slow_command_is_sent_once_and_answered() {
 }
 
 #[tokio::test]
-async fn cached_leader_redirect_is_followed() {
+async fn redirect_from_cached_leader_is_followed() {
     let (client, leader, other) = client_with_cached_leader().await;
     let address = other.address.clone();
     leader.submit.respond_with(move |_| Err(not_leader(Some(&address))));
@@ -75,7 +75,7 @@ async fn unanswered_command_times_out_with_unknown_outcome() {
 }
 
 #[tokio::test]
-async fn commands_blocked_by_frozen_leader_time_out() {
+async fn commands_blocked_by_unresponsive_leader_time_out() {
     let (client, leader, _other) = client_with_cached_leader().await;
     leader.freeze();
     let short_deadline_client = client.with_deadline(Duration::from_millis(100));
@@ -90,7 +90,7 @@ async fn commands_blocked_by_frozen_leader_time_out() {
 }
 
 #[tokio::test]
-async fn batch_response_updates_last_contact() {
+async fn batch_response_marks_connection_as_recently_active() {
     let (client, leader, _other) = client_with_cached_leader().await;
     let before = Instant::now();
     wait_for("applied", client.submit(GROUP, "x")).await.expect("applied");

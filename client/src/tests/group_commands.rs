@@ -26,7 +26,7 @@ async fn node() -> FakeNode {
 }
 
 #[tokio::test]
-async fn all_handles_share_one_session_and_renew_it_once() {
+async fn all_group_handles_share_one_session_and_reopen_it_once_when_it_expires() {
     let node = node().await;
     node.submit.respond_with(|(request, _)| match request.ticket.and_then(|ticket| ticket.session) {
         Some(SessionId { number: 2, .. }) => Ok(applied(1, "")),
@@ -41,7 +41,7 @@ async fn all_handles_share_one_session_and_renew_it_once() {
 }
 
 #[tokio::test]
-async fn command_blocking_full_session_is_renumbered_unless_possibly_applied() {
+async fn oldest_command_refused_by_full_session_gets_new_sequence_number_unless_possibly_applied() {
     for (first, expected) in [(reason::OVERLOADED, [1, 1, 1, 1, 2]), (reason::OUTCOME_UNKNOWN, [1; 5])] {
         let node = node().await;
         let tickets = record_tickets(&node, move |call| match call {
@@ -57,7 +57,7 @@ async fn command_blocking_full_session_is_renumbered_unless_possibly_applied() {
 }
 
 #[tokio::test]
-async fn an_empty_key_and_a_malformed_token_are_not_sent() {
+async fn command_with_empty_idempotency_key_or_malformed_token_is_not_sent() {
     let node = node().await;
     let client = client([&node]);
     let error = client.group(GROUP).submit_with_key("", "x").await.expect_err("no key");

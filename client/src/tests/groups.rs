@@ -35,7 +35,7 @@ async fn create_group_passes_request_fields() {
 }
 
 #[tokio::test]
-async fn preferences_are_not_sent_to_a_node_that_would_ignore_them() {
+async fn placement_preferences_are_not_sent_to_node_that_would_ignore_them() {
     let node = FakeNode::start().await;
     node.list_nodes.respond_with(|_| Ok(ListNodesResponse::default()));
     let request = CreateGroupRequest { lead: "zone=a".to_owned(), ..CreateGroupRequest::default() };
@@ -175,7 +175,7 @@ async fn set_priority_goes_to_leader() {
 }
 
 #[tokio::test]
-async fn any_node_accepts_set_node_use() {
+async fn request_to_drain_a_node_can_be_sent_to_any_node() {
     let one = FakeNode::start().await;
     one.set_use.respond_with(|request| {
         assert_eq!((request.node, request.r#use()), (3, NodeUse::Draining));
@@ -186,7 +186,7 @@ async fn any_node_accepts_set_node_use() {
 }
 
 #[tokio::test]
-async fn list_nodes_prefers_participating_node() {
+async fn list_nodes_prefers_answer_from_node_that_reports_no_failure_of_its_own() {
     let (excluded, healthy) = (FakeNode::start().await, FakeNode::start().await);
     let list_handler =
         |node: v1::Node| move |_| Ok(ListNodesResponse { nodes: vec![node.clone()], ..Default::default() });
@@ -204,7 +204,7 @@ async fn list_nodes_prefers_participating_node() {
 }
 
 #[tokio::test]
-async fn call_at_address_never_fails_over() {
+async fn call_to_explicit_address_never_fails_over_to_another_node() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
     for (id, node) in [(1, &one), (2, &two)] {
         node.status.respond_with(move |_| Ok(NodeStatusResponse { id, ..NodeStatusResponse::default() }));
@@ -241,7 +241,7 @@ async fn list_nodes_skips_unreachable_node() {
 }
 
 #[tokio::test]
-async fn recovery_is_sent_once_to_one_node() {
+async fn group_recovery_request_goes_only_to_given_node_and_is_never_retried() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
     two.recover.respond_with(|request| {
         assert_eq!(

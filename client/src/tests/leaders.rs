@@ -69,7 +69,7 @@ async fn client_follows_leader_change() {
 }
 
 #[tokio::test]
-async fn unreachable_leader_is_rediscovered() {
+async fn client_tries_other_nodes_when_redirected_to_unreachable_leader() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
     let dead_address = unreachable_address().await;
     let mut first = true;
@@ -180,7 +180,7 @@ async fn unreachable_nodes_are_skipped() {
 }
 
 #[tokio::test]
-async fn unreachable_cluster_fails_with_known_outcome() {
+async fn command_to_unreachable_cluster_fails_as_definitely_not_applied() {
     let addresses = [unreachable_address().await, unreachable_address().await];
     let client =
         Client::lazy(&addresses, config()).expect("addresses").with_deadline(Duration::from_millis(200));

@@ -37,7 +37,7 @@ async fn slow_node(renewal_delay: Duration, expired: Option<u64>) -> FakeNode {
 }
 
 #[tokio::test]
-async fn a_slow_grant_gets_a_whole_lease() {
+async fn lock_granted_after_long_delay_is_still_held_for_full_lease_period() {
     let node = slow_node(Duration::ZERO, None).await;
     let mut lock = Lock::new(&client([&node]).group(RANGE), "job", LEASE).without_renewal();
     let started = Instant::now();
@@ -47,14 +47,14 @@ async fn a_slow_grant_gets_a_whole_lease() {
 }
 
 #[tokio::test]
-async fn an_expired_grant_is_requested_again() {
+async fn lock_that_expired_before_its_grant_arrived_is_requested_again() {
     let node = slow_node(Duration::ZERO, Some(1)).await;
     let mut lock = Lock::new(&client([&node]).group(RANGE), "job", LEASE);
     assert!(lock.acquire(TEST_TIMEOUT).await.expect("a reply").expect("a guard").token() > 1);
 }
 
 #[tokio::test]
-async fn lock_is_not_acquired_if_renewal_is_also_slow() {
+async fn lock_is_not_acquired_if_grant_and_renewal_each_take_full_lease_period() {
     let node = slow_node(LEASE, None).await;
     let mut lock = Lock::new(&client([&node]).group(RANGE), "job", LEASE);
     assert!(lock.try_acquire().await.expect("a reply").is_none());

@@ -72,7 +72,7 @@ async fn command_is_not_retried_after_outcome_unknown() {
 }
 
 #[tokio::test]
-async fn status_without_reason_leaves_outcome_unknown() {
+async fn grpc_error_without_reason_code_leaves_command_outcome_unknown() {
     for status in [
         Status::unavailable("a proxy says so"),
         Status::internal("?"),
@@ -111,7 +111,7 @@ async fn timeout_leaves_outcome_unknown_only_for_commands() {
 }
 
 #[tokio::test]
-async fn grpc_level_refusal_has_known_outcome() {
+async fn grpc_unimplemented_or_auth_error_means_command_was_definitely_not_applied() {
     for code in [Code::Unimplemented, Code::Unauthenticated, Code::PermissionDenied] {
         let node = FakeNode::start().await;
         node.lacks_batches.store(true, Ordering::SeqCst);
@@ -166,7 +166,7 @@ async fn failed_connect_is_distinguished_from_broken_connection() {
 }
 
 #[tokio::test]
-async fn reason_from_foreign_domain_is_ignored() {
+async fn error_reason_from_another_grpc_error_domain_is_ignored() {
     use tonic_types::{ErrorDetails, StatusExt};
     let details = ErrorDetails::with_error_info(
         reason::NOT_LEADER,

@@ -60,7 +60,7 @@ async fn commands_in_flight_are_limited() {
 }
 
 #[tokio::test]
-async fn response_burst_releases_all_capacity_even_at_stream_end() {
+async fn burst_of_responses_frees_all_pipeline_capacity_even_if_stream_then_closes() {
     for closes_stream in [false, true] {
         let node = FakeNode::start().await;
         let mut streams = node.accept_streams();
@@ -81,7 +81,7 @@ async fn response_burst_releases_all_capacity_even_at_stream_end() {
 }
 
 #[tokio::test]
-async fn bytes_in_flight_are_limited_and_oversized_command_goes_alone() {
+async fn bytes_in_flight_are_limited_and_oversized_command_is_sent_alone() {
     let node = FakeNode::start().await;
     let mut streams = node.accept_streams();
     let limited = ClientConfig { pipeline_bytes_max: 100, ..config() };

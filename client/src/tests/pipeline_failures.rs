@@ -132,7 +132,7 @@ async fn broken_stream_clears_cached_leader() {
 }
 
 #[tokio::test]
-async fn status_without_reason_leaves_outcomes_unknown() {
+async fn grpc_error_without_reason_code_leaves_in_flight_outcomes_unknown() {
     let node = FakeNode::start().await;
     let (pipeline, submissions, stream) = pipeline_with_in_flight(&node, 2).await;
     stream.responses.send(Err(Status::unavailable("a proxy says so"))).expect("open");

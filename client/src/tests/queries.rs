@@ -52,7 +52,7 @@ async fn query_follows_redirect_to_replica() {
 }
 
 #[tokio::test]
-async fn later_timeouts_do_not_hide_no_quorum() {
+async fn query_reports_earlier_no_quorum_error_instead_of_later_timeouts() {
     let node = FakeNode::start().await;
     let mut first = true;
     node.query.respond_with(move |_| {
@@ -68,7 +68,7 @@ async fn later_timeouts_do_not_hide_no_quorum() {
 }
 
 #[tokio::test]
-async fn query_failure_tries_each_node_once() {
+async fn failing_query_is_tried_once_on_each_node() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
     one.query.respond_with(|_| Err(node_error(Code::Internal, reason::QUERY_FAILED, &[])));
     two.query.respond_with(|_| Ok(query_response(1, "")));
@@ -83,7 +83,7 @@ async fn query_failure_tries_each_node_once() {
 }
 
 #[tokio::test]
-async fn query_skips_non_participating_node() {
+async fn query_fails_over_when_node_is_removed_or_has_storage_failure() {
     for reason in [
         reason::STORAGE_FAILED,
         reason::STORAGE_FULL,

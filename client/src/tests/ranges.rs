@@ -52,7 +52,7 @@ impl ReceivedCommands {
 }
 
 #[tokio::test]
-async fn moving_key_keeps_order_without_blocking_other_keys() {
+async fn commands_for_key_moving_between_ranges_stay_ordered_without_blocking_other_keys() {
     let node = FakeNode::start().await;
     let (mut received, mut pipeline) = (ReceivedCommands::intercept(&node), client([&node]).pipeline(GROUP));
     let first = pipeline.submit_for_key("x", "x1").await.expect("enqueued");
@@ -75,7 +75,7 @@ async fn moving_key_keeps_order_without_blocking_other_keys() {
 }
 
 #[tokio::test]
-async fn keyed_pipeline_ends_on_unknown_outcome_but_not_invalid_key() {
+async fn pipeline_with_routing_keys_ends_on_unknown_outcome_but_not_on_invalid_key() {
     let node = FakeNode::start().await;
     let (mut received, mut pipeline) = (ReceivedCommands::intercept(&node), client([&node]).pipeline(GROUP));
     let invalid = pipeline.submit_for_key(vec![0; 1 << 20], "too long").await.expect("enqueued");

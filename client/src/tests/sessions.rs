@@ -45,7 +45,7 @@ pub(super) fn record_tickets(
 }
 
 #[tokio::test]
-async fn tickets_carry_sequence_and_answered_watermark() {
+async fn session_commands_carry_own_sequence_number_and_lowest_unanswered_one() {
     let node = FakeNode::start().await;
     accept_sessions(&node, 8);
     let tickets = record_tickets(&node, |_| Ok(applied(1, "")));
@@ -60,7 +60,7 @@ async fn tickets_carry_sequence_and_answered_watermark() {
 }
 
 #[tokio::test]
-async fn lost_response_is_retried_with_same_ticket() {
+async fn command_with_lost_response_is_retried_with_same_session_and_sequence_number() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
     accept_sessions(&one, 8);
     let (call_tx, mut calls) = mpsc::unbounded_channel();
@@ -82,7 +82,7 @@ async fn lost_response_is_retried_with_same_ticket() {
 }
 
 #[tokio::test]
-async fn session_command_leaves_unresponsive_node_before_deadline() {
+async fn session_command_fails_over_from_unresponsive_node_before_deadline() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
     for node in [&one, &two] {
         accept_sessions(node, 8);
@@ -116,7 +116,7 @@ async fn refusal_after_lost_response_leaves_outcome_unknown() {
 }
 
 #[tokio::test]
-async fn refusal_after_dropped_attempt_leaves_outcome_unknown() {
+async fn refused_retry_after_canceled_attempt_leaves_command_outcome_unknown() {
     let node = FakeNode::start().await;
     accept_sessions(&node, 8);
     let (call, mut calls) = mpsc::unbounded_channel();
@@ -139,7 +139,7 @@ async fn refusal_after_dropped_attempt_leaves_outcome_unknown() {
 }
 
 #[tokio::test]
-async fn dropping_a_command_advances_the_window() {
+async fn dropping_unfinished_command_frees_its_slot_in_session_window() {
     let node = FakeNode::start().await;
     accept_sessions(&node, 2);
     let tickets = record_tickets(&node, |call| match call {
@@ -161,7 +161,7 @@ async fn dropping_a_command_advances_the_window() {
 }
 
 #[tokio::test]
-async fn session_window_full_is_retried() {
+async fn command_is_retried_after_session_window_full_error() {
     let node = FakeNode::start().await;
     accept_sessions(&node, 8);
     let tickets = record_tickets(&node, |call| match call {

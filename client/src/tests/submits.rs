@@ -11,7 +11,7 @@ use std::time::Duration;
 use tonic::Code;
 
 #[tokio::test]
-async fn submit_returns_reply_position_and_fuel() {
+async fn submit_returns_reply_and_log_position_and_fuel_used() {
     let node = FakeNode::start().await;
     node.submit.respond_with(|(request, _)| {
         assert_eq!(request.group, GROUP);
@@ -98,7 +98,7 @@ async fn command_fails_over_when_node_is_not_ready() {
 }
 
 #[tokio::test]
-async fn replica_failure_tries_each_node_once() {
+async fn command_is_tried_once_on_each_node_after_replica_failed_error() {
     let (one, two) = (FakeNode::start().await, FakeNode::start().await);
     for node in [&one, &two] {
         node.submit.respond_with(|_| Err(node_error(Code::Internal, reason::REPLICA_FAILED, &[])));
@@ -134,7 +134,7 @@ async fn expired_deadline_returns_last_error() {
 }
 
 #[tokio::test]
-async fn final_timeout_does_not_hide_no_quorum() {
+async fn command_reports_earlier_no_quorum_error_instead_of_final_timeout() {
     let node = FakeNode::start().await;
     let mut first = true;
     node.submit.respond_with(move |_| {

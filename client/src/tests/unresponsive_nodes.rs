@@ -52,7 +52,7 @@ async fn idempotent_call_fails_over_from_frozen_node() {
 }
 
 #[tokio::test]
-async fn hung_command_times_out_and_next_uses_another_node() {
+async fn hung_command_times_out_and_next_command_goes_to_another_node() {
     let (hanging, node) = (FakeNode::start().await, FakeNode::start().await);
     hanging.submit.hang();
     node.submit.respond_with(|_| Ok(applied(1, "")));

@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refused_connection_counts_immediately_and_other_results_after_three() {
+    fn health_changes_after_one_refused_connection_or_three_consecutive_other_results() {
         let mut streak = Streak::default();
         assert_eq!(streak.record(CheckResult::Unreachable, true), None);
         assert_eq!(streak.record(CheckResult::Unreachable, true), None);

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn namespaces_map_to_the_groups_in_the_shared_vectors() {
+    fn namespace_to_group_mapping_matches_shared_test_vectors() {
         let vectors: Vec<(String, u32, String)> =
             serde_json::from_str(include_str!("../namespace-vectors.json")).unwrap();
         for (namespace, count, expected) in vectors {

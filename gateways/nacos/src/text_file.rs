@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn other_encodings_are_reported() {
+    fn text_that_is_not_utf8_is_refused_and_utf16_is_named_in_error() {
         let encode = |to_bytes: fn(u16) -> [u8; 2]| -> Vec<u8> {
             "\u{feff}a b".encode_utf16().flat_map(to_bytes).collect()
         };

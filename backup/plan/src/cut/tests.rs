@@ -113,7 +113,7 @@ impl ShardedGroupModel {
 }
 
 #[test]
-fn cut_loses_nothing_before_instant_shared_by_all_logs() {
+fn consistent_cut_keeps_all_entries_up_to_time_that_every_log_has_reached() {
     let (mut shortened, mut returned) = (0, 0);
     for seed in 0..SEEDS {
         let mut model = ShardedGroupModel::new(seed);
@@ -131,7 +131,7 @@ fn cut_loses_nothing_before_instant_shared_by_all_logs() {
 }
 
 #[test]
-fn cut_excludes_key_moves_through_range_with_lagging_log() {
+fn consistent_cut_omits_key_transfer_that_passed_through_range_whose_log_lags() {
     let ownership = |bounds, generation| KeyOwnership { bounds, outgoing: None, generation, slice: None };
     let timeline = |initial, next: Option<KeyOwnership>| Timeline {
         initial,
@@ -153,7 +153,7 @@ fn cut_excludes_key_moves_through_range_with_lagging_log() {
 }
 
 #[test]
-fn unaligned_logs_yield_exact_cover_or_no_cut() {
+fn logs_ending_at_different_times_restore_each_key_once_or_have_no_consistent_cut() {
     let mut found = 0;
     for seed in 0..SEEDS {
         let mut model = ShardedGroupModel::new(seed);

@@ -51,7 +51,7 @@ fn follower_with_base(is_continuous: bool) -> HistoryFollower {
 }
 
 #[test]
-fn follower_replicas_are_preferred_unless_lagging() {
+fn follower_replicas_are_preferred_as_backup_sources_unless_they_lag() {
     let isolated = PositionReport { is_current: false, ..report(4, 8_999) };
     let recovered = PositionReport { epoch: 1, ..report(5, 9_500) };
     let poll = poll(&[report(1, 9_000), report(2, 100), report(3, 8_900), isolated, recovered]);
@@ -61,7 +61,7 @@ fn follower_replicas_are_preferred_unless_lagging() {
 }
 
 #[test]
-fn idle_group_base_is_checked_instead_of_reexported() {
+fn existing_base_backup_of_idle_group_is_checked_instead_of_exported_again() {
     for mut follower in [follower_with_base(false), follower_with_base(true)] {
         assert_eq!(follower.on_poll(&leader_at(10), 900, 800), [Action::Check { index: 10 }]);
         assert_eq!(follower.on_poll(&leader_at(10), 910, 800), []);
@@ -72,7 +72,7 @@ fn idle_group_base_is_checked_instead_of_reexported() {
 }
 
 #[test]
-fn backup_is_incomplete_until_lost_base_is_replaced() {
+fn backup_is_incomplete_until_lost_base_snapshot_is_exported_again() {
     for is_continuous in [false, true] {
         let (mut schedule, mut follower) = (Schedule::new(100, 900), follower_with_base(is_continuous));
         follower.on_poll(&leader_at(10), 900, 900);
@@ -92,7 +92,7 @@ fn backup_is_incomplete_until_lost_base_is_replaced() {
 }
 
 #[test]
-fn entries_that_continue_a_lost_base_are_not_restorable() {
+fn log_entries_after_lost_base_backup_are_not_restorable() {
     let mut follower = follower_with_base(true);
     follower.request_check();
     assert_eq!(follower.on_poll(&leader_at(20), 200, 100), [fetch(10), Action::Check { index: 10 }]);
@@ -103,7 +103,7 @@ fn entries_that_continue_a_lost_base_are_not_restorable() {
 }
 
 #[test]
-fn only_current_leader_extends_restorable_time() {
+fn report_from_deposed_leader_does_not_advance_latest_restorable_time() {
     let mut follower = follower_with_base(true);
     let deposed = PositionReport { is_current: false, ..report(1, 10) };
     follower.on_poll(&poll(&[deposed, report(2, 10)]), 900, 0);
@@ -111,7 +111,7 @@ fn only_current_leader_extends_restorable_time() {
 }
 
 #[test]
-fn changes_wait_for_schedule_without_log_archiving() {
+fn without_log_archiving_changed_group_is_exported_only_at_next_scheduled_backup() {
     let mut follower = follower_with_base(false);
     assert_eq!(follower.on_poll(&leader_at(20), 200, 100), []);
     assert_eq!((follower.cursor(), follower.restorable()), (None, mark(10, 100)));
@@ -119,7 +119,7 @@ fn changes_wait_for_schedule_without_log_archiving() {
 }
 
 #[test]
-fn cursor_advances_only_over_durable_entries() {
+fn log_cursor_advances_only_past_entries_that_were_archived() {
     let mut follower = follower_with_base(true);
     assert_eq!(follower.on_poll(&leader_at(30), 200, 0), [fetch(10)]);
     assert_eq!(follower.on_poll(&leader_at(30), 250, 0), []);
@@ -132,7 +132,7 @@ fn cursor_advances_only_over_durable_entries() {
 }
 
 #[test]
-fn a_scheduled_base_neither_delays_the_log_nor_leaves_a_gap() {
+fn scheduled_base_backup_neither_delays_log_archiving_nor_leaves_a_gap() {
     let mut follower = follower_with_base(true);
     assert_eq!(follower.on_poll(&leader_at(20), 200, 200), [fetch(10), export(false)]);
     follower.on_export_started(position(25));
@@ -146,7 +146,7 @@ fn a_scheduled_base_neither_delays_the_log_nor_leaves_a_gap() {
 }
 
 #[test]
-fn entries_after_gap_are_retained_until_new_base_is_durable() {
+fn entries_after_log_gap_are_kept_but_not_fetched_until_new_base_backup_finishes() {
     let mut follower = follower_with_base(true);
     let mut compacted = Poll::new(0);
     compacted.add_gap(NodeId(1));
@@ -174,7 +174,7 @@ fn failed_exports_back_off() {
 }
 
 #[test]
-fn bases_are_written_before_catalog_and_pruning() {
+fn base_backups_are_written_first_then_catalog_then_archive_is_pruned() {
     let (mut schedule, healthy, mut new) =
         (Schedule::new(100, 150), follower_with_base(false), HistoryFollower::new(false));
     new.on_poll(&leader_at(5), 150, 100);
@@ -197,7 +197,7 @@ fn bases_are_written_before_catalog_and_pruning() {
 }
 
 #[test]
-fn future_entry_timestamp_does_not_hide_lag() {
+fn entry_timestamp_in_the_future_does_not_advance_latest_restorable_time() {
     let (mut follower, ahead) =
         (follower_with_base(true), |index| Position { time_ms: 3_600_000, ..position(index) });
     follower.on_poll(&leader_at(30), 200, 0);

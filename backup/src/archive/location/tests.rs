@@ -38,7 +38,7 @@ fn a_bucket_without_credentials_is_refused() {
 }
 
 #[test]
-fn invalid_urls_are_refused_without_being_quoted() {
+fn invalid_urls_are_refused_without_revealing_secrets_in_the_error() {
     for url in
         ["", "s3://", "s3://id:SECRET@bucket", "az://bucket/a?sig=SECRET", "ftp://SECRET", "s3://a/../b"]
     {
@@ -48,7 +48,7 @@ fn invalid_urls_are_refused_without_being_quoted() {
 }
 
 #[test]
-fn invalid_credentials_are_refused_without_being_quoted() {
+fn invalid_credentials_are_refused_without_revealing_secrets_in_the_error() {
     assert!(from_file("az://b", "account = 'a'", None, &[]).is_err());
     let with = |line| format!("{TOML}{line}");
     for (text, profile, expected) in [
@@ -108,7 +108,7 @@ fn a_virtual_hosted_url_names_the_bucket_in_its_host() {
 }
 
 #[test]
-fn a_workload_identity_is_used_only_on_request() {
+fn workload_identity_variables_are_used_only_if_instance_credentials_are_selected() {
     let mut variables = vec![("AWS_REGION", "eu-west-1"), ("AWS_ACCESS_KEY_ID", "ambient")];
     variables.extend(S3_IDENTITY_VARIABLES.map(|(name, _)| (name, name)));
     let (instance, file) = (

@@ -58,7 +58,7 @@ fn authorization(request: &Request<Incoming>) -> &str {
 }
 
 #[tokio::test]
-async fn a_bucket_with_object_lock_gets_a_checksum() {
+async fn upload_includes_checksum_required_by_bucket_with_object_lock() {
     let url = serve(|request| match request.headers().get(CHECKSUM) {
         Some(digest) if digest == "7XACtDnprIRfIjV9giusFERzD722AW0+yUMil7nsn3M=" => (200, ""),
         _ => (400, "<Error><Code>InvalidRequest</Code></Error>"),
@@ -67,7 +67,7 @@ async fn a_bucket_with_object_lock_gets_a_checksum() {
 }
 
 #[tokio::test]
-async fn checksums_are_disabled_after_first_refusal() {
+async fn upload_checksums_are_disabled_after_object_store_first_refuses_one() {
     static REFUSALS: AtomicU32 = AtomicU32::new(0);
     let url = serve(|request| {
         let has_checksum = request.headers().contains_key(CHECKSUM);
@@ -82,7 +82,7 @@ async fn checksums_are_disabled_after_first_refusal() {
 
 #[tokio::test]
 #[ignore = "endurance"]
-async fn a_store_that_fails_slowly_is_retried() {
+async fn request_is_retried_even_if_object_store_takes_long_to_fail() {
     static REQUESTS: AtomicU32 = AtomicU32::new(0);
     let url = serve(|_| {
         if REQUESTS.fetch_add(1, Ordering::Relaxed) > 0 {

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn check_passes_only_within_time_and_size_limits() {
+    fn soak_check_passes_only_if_cpu_time_and_disk_growth_are_within_limits() {
         assert!(check_limits("a", &measurements([10, 12], [10, 20])));
         assert!(check_limits("small", &measurements([10, 10], [1, 16])));
         assert!(!check_limits("grown", &measurements([10, 10], [1, 17])));

@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_dimension_scales_only_its_parameters_tenfold() {
+    fn each_step_of_growth_dimension_multiplies_only_its_own_parameters_by_ten() {
         let sizes = |setting: &Setting| {
             [
                 setting.callers as f64,

@@ -49,7 +49,7 @@ mod tests {
     use crate::growth::dimension;
 
     #[test]
-    fn every_setting_is_plotted_in_both_rows() {
+    fn every_benchmark_setting_is_plotted_in_both_throughput_and_memory_charts() {
         let figures = |number: usize| SettingResults {
             warm_up_per_second: 10.0,
             per_second: vec![30.0, 20_000.0 / (number + 1) as f64, 1e6],

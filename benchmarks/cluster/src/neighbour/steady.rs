@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn seconds_are_excluded_by_cpu_steal_not_by_latency() {
+    fn one_second_samples_are_excluded_for_high_cpu_steal_not_for_high_latency() {
         let milliseconds = Duration::from_millis;
         let round = |count| {
             let seconds = [(300, 90), (0, 40), (20, 2), (10, 3)].map(|(stolen, time)| SecondSample {

@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fewest_moves_stop_at_tolerance_boundary() {
+    fn minimum_move_count_balances_nodes_only_to_within_tolerance() {
         assert_eq!(fewest_moves(&[500, 500, 500, 500, 500, 500, 0]), 386);
         assert_eq!(fewest_moves(&[130, 90, 90, 90]), 20);
         assert_eq!(fewest_moves(&[110, 90]), 0);

@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn systems_alternate_and_all_resume_afterwards() {
+    async fn compared_systems_are_suspended_alternately_and_all_resume_afterwards() {
         let children = [(); 4].map(|()| spawn_process());
         let all = children.each_ref().map(|(_, pid)| *pid);
         let observe = async {
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn exited_process_fails_alternation_and_resumes_the_rest() {
+    async fn time_slicing_fails_if_a_process_has_exited_and_resumes_the_other_processes() {
         let children = [(); 2].map(|()| spawn_process());
         let [first, second] = children.each_ref().map(|(_, pid)| *pid);
         // Above Linux's maximum PID.

@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn warm_up_ends_when_throughput_is_flat_and_compilers_idle() {
+    fn warm_up_ends_when_throughput_stops_rising_and_jit_compilers_are_idle() {
         assert_eq!(warm_up_length(|_| (100.0, 0.0)), Some(WINDOWS_MIN));
         assert_eq!(warm_up_length(|number| (100.0, if number < 30.0 { 0.2 } else { 0.01 })), Some(32));
         // In the end, each window gains only 1%.
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn compiler_share_includes_c1_and_c2_threads() {
+    fn jit_compiler_cpu_share_includes_jvm_c1_and_c2_threads() {
         let threads = |time| -> Threads {
             let names = ["C1 CompilerThre", "C2 CompilerThre", "JRaft-FSMCaller", "GC Thread#0"];
             names.map(|name| (name.into(), (name.to_owned(), time))).into()

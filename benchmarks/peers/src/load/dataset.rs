@@ -74,7 +74,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn random_values_differ_and_cover_all_unquoted_bytes() {
+    fn random_values_differ_and_use_every_byte_from_hash_sign_upwards() {
         fastrand::seed(1);
         let dataset = Dataset { random_keys: Some(10), ranges: None, value_bytes: 10_000 };
         let command = dataset.put_command(7);

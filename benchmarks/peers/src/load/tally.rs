@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_only_operations_that_end_within_period() {
+    fn tally_counts_only_operations_that_end_within_measurement_period() {
         let period = Period::after_lead_in(2);
         let mut tally = Tally::new(period);
         let millisecond = Duration::from_millis(1);

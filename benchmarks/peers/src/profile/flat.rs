@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_may_contain_spaces_and_parentheses() {
+    fn thread_and_symbol_names_in_profile_sample_may_contain_spaces_and_parentheses() {
         let sample = Sample::parse("  a pool-2   41/43     55d0 <fn (u8) as B>::c (/usr/bin/quorate)");
         let symbol = "<fn (u8) as B>::c";
         assert_eq!(sample, Some(Sample { thread: "a pool", process: 41, symbol, object: "quorate" }));

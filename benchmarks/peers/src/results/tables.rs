@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn throughput_uses_paired_runs_and_latency_uses_solo_runs() {
+    fn throughput_comes_from_time_sliced_runs_and_latency_from_uninterrupted_runs() {
         let (paired, alone) = (Some(["300 9 9 0", "100 9 9 1"]), Some(["7 1000 2000 0", "7 2000 8000 2"]));
         let cells = |round| {
             let entry = comparison("", "", vec![round]);
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn ratios_are_taken_within_a_round() {
+    fn throughput_ratios_compare_results_from_the_same_benchmark_round() {
         let rounds = [["100 0 0 0", "100 0 0 0"], ["200 0 0 0", "100 0 0 0"], ["300 0 0 0", "300 0 0 0"]];
         let entry = comparison("", "", rounds.map(|format_pair| round(Some(format_pair), None)).into());
         assert_eq!(RATIO.1(&entry), "1.00 (1.00 to 2.00)");

@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn disk_usage_includes_nested_files_but_not_holes() -> Result<()> {
+    fn disk_usage_includes_nested_files_but_not_holes_in_sparse_files() -> Result<()> {
         let (data, mut bytes) = (tempfile::tempdir()?, vec![0; 2_000_000]);
         fastrand::Rng::with_seed(1).fill(&mut bytes);
         fs::create_dir_all(data.path().join("state/nested"))?;

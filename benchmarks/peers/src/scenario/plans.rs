@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn peers_run_the_same_operations_as_quorate() {
+    fn compared_systems_run_the_same_operations_as_quorate() {
         for plan in all(&BenchConfig::default()).iter().filter(|plan| plan.section != Section::Typed) {
             let is_same =
                 |peer: &System| peer.supports(plan.load) && peer.nearest_supported(plan.load) == plan.load;

@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn busiest_raft_worker_has_largest_counter_increase() {
+    fn busiest_raft_worker_is_the_one_whose_busy_time_metric_grew_most() {
         let metrics =
             |a, b| format!("up 9\n{BUSY_METRIC}shard=\"0\"}} {a}\n{BUSY_METRIC}shard=\"1\"}} {b}\n");
         assert_eq!(busiest_raft_worker_seconds(&metrics(5.0, 1.0), &metrics(5.5, 3.0)), Some(2.0));
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn busiest_thread_of_a_kind_sets_the_limit() {
+    fn cpu_usage_per_thread_kind_reports_share_of_its_busiest_thread() {
         let node = |threads: &[(&str, u64)]| -> Threads {
             threads.iter().map(|&(name, time)| (name.into(), (name.to_owned(), time))).collect()
         };

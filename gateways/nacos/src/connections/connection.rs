@@ -286,7 +286,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn shared_connection_pushes_to_all_streams_and_closes_with_the_last() {
+    async fn shared_connection_pushes_to_all_streams_and_closes_when_last_stream_is_removed() {
         let connection = Connection::new(1, SocketAddr::from(([127, 0, 0, 1], 1)));
         let ((first, mut first_receiver), (second, mut second_receiver)) =
             (mpsc::channel(1), mpsc::channel(1));

@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn metadata_is_json_or_pairs() {
+    fn metadata_parameter_is_parsed_as_json_or_key_value_pairs() {
         for (text, expected) in [
             ("%7B%22v%22%3A%221%22%7D", json!({ "v": "1" })),
             ("a=1,b=2", json!({ "a": "1", "b": "2" })),

@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_round_trip_with_and_without_namespace() {
+    fn long_poll_config_keys_are_parsed_and_encoded_with_and_without_namespace() {
         let listened = parse_records("a\u{2}g\u{2}m\u{2}dev\u{1}b\u{2}g\u{2}\u{1}").expect("two records");
         assert_eq!((listened[0].namespace.as_deref(), listened[0].md5.as_str()), (Some("dev"), "m"));
         assert_eq!(

@@ -122,7 +122,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn credential_is_access_token_then_bearer_then_password() {
+    fn credential_lookup_prefers_access_token_then_bearer_header_then_password() {
         let credential = |headers: &[(&'static str, &'static str)], parameters: Value| {
             let headers = headers
                 .iter()

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn one_outdated_client_is_listed_among_many() {
+    fn truncated_client_list_still_includes_the_only_client_with_outdated_config() {
         let summary = summarize(subject(0), &[clients(999, "new"), clients(1, "old")].concat(), CLIENTS_MAX);
         assert_eq!((summary.counts.total, summary.counts.md5s["new"]), (1000, 999));
         assert_eq!(summary.clients.len(), CLIENTS_MAX);
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn only_changed_summaries_are_sent() {
+    fn only_changed_listener_summaries_are_reported() {
         let mut reported = ReportedSummaries::default();
         for (revision, count, expected) in [
             (Some(1), 1, Some(1)),
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_subjects_and_stored_bytes_are_bounded() {
+    fn listener_reports_are_limited_in_size_and_summary_count_and_total_stored_bytes() {
         let mut reported =
             ReportedSummaries { stored_bytes: STORED_BYTES_MAX - 1, ..ReportedSummaries::default() };
         let revisions = (0..=SUBJECTS_MAX).map(|number| (subject(number), 1)).collect();

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_consecutive_failures_make_the_gateway_unready() {
+    fn only_consecutive_lease_renewal_failures_make_the_gateway_unready() {
         let mut state = LeaseState::acquired("a".to_owned());
         let refusal = || RefusalKind::Internal.with_message("?");
         for _ in 0..2 {

@@ -312,7 +312,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn heartbeat_state_expires_when_unknown_or_silent() {
+    fn cached_heartbeat_expires_when_instance_is_unknown_to_registry_or_stops_sending_heartbeats() {
         let heartbeat = HeartbeatState::new(7, 0, 5_000);
         let is_current = |unknown_ids: &[u64], elapsed: Duration| {
             heartbeat.is_current(unknown_ids, heartbeat.last_heartbeat + elapsed)

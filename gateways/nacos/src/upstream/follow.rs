@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_next_complete_event_is_applied() {
+    fn change_event_is_applied_only_if_it_has_next_revision_and_lists_all_changes() {
         let event = |revision: u64, more: bool| {
             format!(r#"{{"revision":{revision},"names":["a"],"more":{more}}}"#).into_bytes()
         };
