@@ -56,7 +56,7 @@ mod tests {
     use tonic::codegen::http::HeaderValue;
 
     #[test]
-    fn only_entries_written_by_trusted_proxies_count() {
+    fn client_address_uses_only_forwarded_for_entries_added_by_trusted_proxies() {
         for (peer, lines, expected) in [
             ("192.0.2.9:5", "192.0.2.1", "192.0.2.9:5"),
             ("127.0.0.1:5", "192.0.2.1, 192.0.2.2", "192.0.2.2:0"),

@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_invalid_description_matters_only_if_the_current_version_is_typed() {
+    fn invalid_plugin_interface_description_is_an_error_only_if_current_version_is_typed() {
         let (typed, newer) = (r#"{"format":1}"#, r#"{"format":99}"#);
         let count = |current: &'static str, candidate: &'static str| {
             let changes = compare(Some(Bytes::from(current)), Some(Bytes::from(candidate)));

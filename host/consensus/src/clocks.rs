@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn change_is_reported_once_after_two_comparisons() {
+    fn clock_status_change_is_reported_once_after_two_consecutive_comparisons_show_it() {
         let mut monitor = ClockMonitor::default();
         let (right, wrong) = (clocks(&[9_000, 9_000, 9_000]), clocks(&[9_000, 9_000, 99_000]));
         let readings = [&right, &wrong, &right, &wrong, &wrong, &wrong, &right, &right];
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn clock_near_the_limit_does_not_flap() {
+    fn clock_near_the_skew_limit_does_not_flap_between_wrong_and_correct() {
         let skewed = ClockReport::from_readings(&clocks(&[9_000, 9_000, 9_501]), &ClockReport::default());
         assert!(skewed.is_wrong(NodeId(3)));
         let nearer = ClockReport::from_readings(&clocks(&[9_000, 9_000, 9_499]), &skewed);

@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn tail_start_respects_the_byte_limit() {
+    fn tail_start_finds_the_log_suffix_that_fits_a_byte_limit() {
         let entry = |index| LogEntry { index, term: 1, data: vec![0; MARKER_BYTES / 2].into() };
         let mut index = LogIndex::from_entries(&(2..=41).map(entry).collect::<Vec<_>>()).expect("an index");
         let begin = |index: &LogIndex, last, mebibytes| index.tail_start(last, mebibytes * MARKER_BYTES);

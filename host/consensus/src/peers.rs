@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn dead_node_gradually_wakes_only_the_groups_it_led() {
+    fn peer_failure_gradually_wakes_only_the_groups_that_the_peer_led() {
         let mut peers = hibernating_peers();
         peers.record_beat(NodeId(3), 30, ms(1_000));
         let mut woken = Vec::new();
@@ -337,14 +337,14 @@ mod tests {
     }
 
     #[test]
-    fn isolated_node_also_wakes_its_own_leaders() {
+    fn isolated_node_also_wakes_the_groups_that_it_leads() {
         let mut peers = hibernating_peers();
         let woken: BTreeSet<_> = (0..10).flat_map(|tick| peers.tick(ms(1_100 + tick * 100))).collect();
         assert_eq!(woken, (0..30).map(GroupId).collect());
     }
 
     #[test]
-    fn restarted_peer_wakes_groups_led_there_or_locally() {
+    fn peer_restart_wakes_groups_led_by_that_peer_or_this_node() {
         let mut peers = hibernating_peers();
         peers.record_beat(NodeId(3), 31, ms(200));
         let mut woken: Vec<u64> = (0..8).flat_map(|_| peers.tick(ms(200))).map(|group| group.0).collect();
@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn peer_wall_clock_follows_the_fastest_message() {
+    fn peer_wall_clock_estimate_uses_the_least_delayed_message() {
         let mut peers = peers();
         peers.record_wall_clock(NodeId(2), 50_000, ms(1_000));
         peers.record_wall_clock(NodeId(2), 50_100, ms(1_300));
@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn beats_are_due_for_hibernating_groups_and_the_catalog() {
+    fn node_heartbeats_go_to_peers_in_hibernating_groups_or_the_catalog_group() {
         let mut peers = peers();
         assert_eq!(peers.beat_targets().count(), 0);
         peers.hibernate(GroupId(1), group(1, &[]));

@@ -77,13 +77,13 @@ fn serde_representations_survive_a_round_trip() {
 }
 
 #[test]
-fn null_selects_the_default() {
+fn null_argument_gets_its_default_value() {
     assert_eq!(echo(&Value::Null).reply(), echo(&json!({})).reply());
     assert_eq!(echo(&json!({"steps": null, "pair": null})).reply(), echo(&json!({})).reply());
 }
 
 #[test]
-fn invalid_fields_are_named_in_every_representation() {
+fn rejection_gives_path_of_invalid_field_for_every_serde_representation() {
     for (args, path) in [
         (json!({"figure": {"kind": "Circle", "radius": 1, "text": "a"}}), "figure.text"),
         (json!({"figure": {"kind": "Circle", "radius": 1_u64 << 53}}), "figure.radius"),
@@ -106,7 +106,7 @@ fn invalid_fields_are_named_in_every_representation() {
 }
 
 #[test]
-fn a_result_without_a_json_form_traps() {
+fn method_traps_if_its_result_cannot_be_represented_in_json() {
     let (mut group, call) = (Harness::new(), Echo::call());
     assert_eq!(group.run(call.r#match(1, 1.0, 2.0)), Ok((2, Some(0.5))));
     assert!(group.outcome(call.r#match(1 << 52, 1.0, 2.0)).panic_message().contains("use the type Int64"));

@@ -16,7 +16,7 @@ fn table_names_are_unique() {
 
 #[test]
 #[should_panic = "must be a required string argument"]
-fn routing_key_must_be_required_string() {
+fn routing_key_must_be_a_non_optional_string_argument() {
     struct Bad;
     #[plugin]
     impl Bad {
@@ -41,7 +41,7 @@ fn sdk_rejection_codes_are_reserved() {
 
 #[test]
 #[should_panic = "\"a.b\" must match"]
-fn a_renamed_event_is_validated() {
+fn event_renamed_to_invalid_name_panics() {
     #[events]
     enum Event {
         #[serde(rename = "a.b")]
@@ -55,7 +55,7 @@ fn a_renamed_event_is_validated() {
 
 #[test]
 #[should_panic = "return type as `Result`"]
-fn aliased_result_type_panics() {
+fn method_returning_type_alias_of_result_panics() {
     type Attempt = Result<u8, String>;
     struct Bad;
     #[plugin]

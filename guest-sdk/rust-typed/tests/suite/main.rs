@@ -10,7 +10,7 @@ mod tables;
 mod template;
 
 #[test]
-fn the_template_locks_the_tested_dependencies() {
+fn template_lock_file_has_same_dependency_versions_as_tested_cargo_lock() {
     let packages = |lock: &'static str, plugin| -> Vec<_> {
         lock.split("\n\n").filter(|package| !package.contains(plugin)).collect()
     };

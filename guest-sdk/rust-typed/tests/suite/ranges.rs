@@ -28,7 +28,7 @@ fn upper_range() -> StoreHarness<Machine<Plain>> {
 }
 
 #[test]
-fn unrouted_plugin_accepts_any_routing_key() {
+fn plugin_that_declares_no_routing_keys_accepts_calls_with_any_routing_key() {
     let mut range = upper_range();
     range.set_routing_key(Some(b"zoe"));
     assert_eq!(range.apply(r#"{"method": "mark"}"#).reply_text(), "null");

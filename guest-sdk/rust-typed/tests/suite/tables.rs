@@ -66,7 +66,7 @@ impl New {
 }
 
 #[test]
-fn a_pending_call_survives_the_removal_of_an_argument() {
+fn scheduled_call_still_runs_after_upgrade_removes_one_of_its_arguments() {
     struct Before;
     #[plugin]
     impl Before {
@@ -108,7 +108,7 @@ fn two_shows(rows: [Value; 2]) -> Harness<Old> {
 }
 
 #[test]
-fn a_prefix_selects_whole_key_parts() {
+fn prefix_scan_matches_only_whole_components_of_tuple_key() {
     let mut group = Harness::new();
     for (floor, row, number) in [(0, "a", 9), (1, "a", 2), (1, "a", -1), (1, "ab", 0), (2, "a", 9)] {
         group.run(Old::call().put("x", (floor, row.into(), number), Value::Null)).unwrap();
@@ -137,7 +137,7 @@ fn a_stored_row_may_have_unknown_fields_but_not_lack_any() {
 }
 
 #[test]
-fn a_migration_moves_rows_within_their_routes() {
+fn migration_moves_rows_to_new_table_under_their_original_routing_keys() {
     let mut old = two_shows([json!({"price": 5}), json!({"price": 7})]);
     old.raw().put("untyped", "");
     let mut group = old.upgrade().unwrap();

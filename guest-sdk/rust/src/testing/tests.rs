@@ -118,7 +118,7 @@ fn query_that_writes_or_emits_traps() {
 }
 
 #[test]
-fn leader_proposals_are_applied_on_request() {
+fn commands_proposed_by_leader_callbacks_are_queued_until_test_applies_them() {
     let mut harness = StoreHarness::<ScriptedMachine>::new();
     harness.tell(&LifecycleEvent::LeaderStart { term: 3 });
     harness.tell(&LifecycleEvent::ConfigurationCommitted { index: 9, voters: vec![1, 2], learners: vec![3] });
@@ -237,7 +237,7 @@ fn memory_machine_state_is_restored_after_panic() {
 
 #[test]
 #[should_panic(expected = "rejected \"change and reject\" and still changed its state")]
-fn rejection_that_changes_state_fails_the_test() {
+fn harness_panics_if_rejected_command_changed_state() {
     let _ = MemoryHarness::<AppendMachine>::new().apply("change and reject");
 }
 
@@ -253,7 +253,7 @@ fn state_larger_than_a_chunk_survives_saving_and_loading() {
 
 #[test]
 #[should_panic(expected = "the snapshot changed after loading")]
-fn lossy_snapshot_load_fails_the_test() {
+fn harness_panics_if_saving_and_loading_snapshot_loses_state() {
     let mut bytes = MemoryHarness::<AppendMachine>::new();
     let _ = bytes.apply("lost!");
     bytes.save_and_load();

@@ -47,7 +47,7 @@ mod tests {
     use std::task::Waker;
 
     #[test]
-    fn only_small_consecutive_writes_yield_and_only_once() {
+    fn only_small_writes_in_quick_succession_yield_to_scheduler_and_each_only_once() {
         let (mut coalescer, start) = (WriteCoalescer::default(), Instant::now());
         let mut is_ready = |now: Instant, bytes| {
             coalescer.poll_ready(&Context::from_waker(Waker::noop()), now, bytes).is_ready()

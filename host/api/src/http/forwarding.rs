@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn only_safe_calls_are_retried_after_unknown_outcome() {
+    fn only_idempotent_or_deduplicated_calls_are_retried_after_unknown_outcome() {
         let group = GroupId(7);
         let leader = LeaderHint { node: NodeId(2), address: "two:7300".to_owned() };
         let not_leader = status(RequestError::NotLeader { group, leader: Some(leader) });

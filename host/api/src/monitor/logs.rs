@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn copies_from_other_replicas_are_dropped_but_repetitions_are_kept() {
+    fn merge_drops_duplicate_log_records_from_other_replicas_but_keeps_repeats_within_one_replica() {
         let record = |(node, index, time_ms)| v1::LogRecord { node, index, time_ms, ..Default::default() };
         let merged = merge([(1, 7, 90), (1, 7, 90), (2, 7, 10), (2, 7, 10), (2, 8, 11)].map(record));
         assert_eq!(merged, [(2, 7, 10), (2, 7, 10), (2, 8, 11)].map(record));

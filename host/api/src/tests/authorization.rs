@@ -244,7 +244,7 @@ async fn tenant_sees_only_its_own_objects_and_audit_records() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn catalog_refresh_during_lookup_detects_deleted_tenant() {
+async fn group_lookup_fails_with_invalid_token_if_tenant_was_deleted_after_authorization() {
     let cluster = TenantCluster::start(&[]).await;
     let (node, deadline) = (&cluster.server.node, Deadline::after(TEST_TIMEOUT));
     let token = cluster.create_token("acme", TokenRole::Read).await;
@@ -317,7 +317,7 @@ async fn failed_authorized_actions_are_audited() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn plugin_save_error_is_redacted_for_operators() {
+async fn plugin_output_in_snapshot_error_is_hidden_from_operator_role_but_not_admin() {
     const PLUGIN_OUTPUT: &str = "order 7 of ada";
     // Saving fails only after a 777-byte command, so that the plugin passes the trial run at upload.
     let saves = "(call $answer (i32.load (i32.const 256)) (i32.const 512) (i32.const 14))";
@@ -398,7 +398,7 @@ async fn lowered_connection_quota_refuses_only_new_connections() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn streams_honor_pause_and_end_when_token_loses_permission() {
+async fn open_streams_refuse_commands_for_paused_group_and_end_when_token_loses_permission() {
     // The node's copy of the permissions is always outdated, so every request refreshes it from the catalog.
     let configure = |config: &mut NodeConfig| config.rights_kept = Duration::from_millis(1);
     let cluster = TenantCluster::from_server(serve_with(&["acme/a"], configure).await).await;

@@ -139,7 +139,7 @@ async fn each_command_and_query_gets_its_own_answer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn group_number_refers_to_its_latest_definition() {
+async fn redefined_numeric_group_alias_refers_to_its_latest_group_name() {
     let server = serve(&["acme/one"]).await;
     let mut client = BatchClient::connect(&server).await;
     client.send(&[(7, "acme/nowhere")], [command(1, 7, "a")]);

@@ -240,7 +240,7 @@ async fn reflection_lists_public_services_but_not_peer_protocol() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn shutdown_ends_watches_with_a_reason_and_returns() {
+async fn shutdown_ends_watches_with_shutting_down_error_and_server_task_exits() {
     let server = serve(&["acme/there"]).await;
     let mut client = CommandsClient::new(server.channel.clone());
     let request = v1::WatchRequest {
@@ -281,7 +281,7 @@ async fn leadership_transfer_validates_its_target() {
 }
 
 #[tokio::test]
-async fn bind_distinguishes_used_port_from_foreign_address() {
+async fn bind_error_distinguishes_port_in_use_from_non_local_address() {
     let taken = bind("127.0.0.1:0").await.expect("a free port");
     let address = taken.local_addr().expect("bound").to_string();
     let error = bind(&address).await.expect_err("taken");

@@ -84,7 +84,7 @@ async fn commands_and_queries_use_raw_bodies() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn command_with_a_ticket_is_applied_once() {
+async fn command_repeated_with_same_session_and_sequence_number_is_applied_once() {
     let server = serve(&["acme/there"]).await;
     let opened =
         send_request(&server.address, "POST /v1/groups/acme/there/sessions?timeout_ms=5000", "", b"").await;

@@ -113,7 +113,7 @@ async fn reconnecting_watcher_resumes_or_is_notified_of_the_gap() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn event_source_gets_transient_error_as_ended_event() {
+async fn browser_event_source_receives_transient_error_as_event_named_ended() {
     let server = serve_with(&["acme/there"], |config| config.watchers_max = 1).await;
     let browser = "accept: text/event-stream\r\n";
     let response = send_request(&server.address, "GET /v1/groups/acme/nowhere/events", browser, b"").await;
@@ -157,7 +157,7 @@ async fn idle_stream_sends_keep_alive_comments() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn retained_watch_starts_at_url_position_unless_resuming() {
+async fn watch_of_stored_events_starts_at_position_in_url_unless_last_event_id_is_sent() {
     let server = serve(&[]).await;
     server.create_retaining_group("acme/there", 1 << 20).await;
     let mut browser = Watcher::with_headers(&server, EVENTS_PATH, "accept: text/event-stream\r\n").await;

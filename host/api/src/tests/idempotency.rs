@@ -36,7 +36,7 @@ fn with_metadata<T>(message: T) -> Request<T> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_key_deduplicates_across_all_paths() {
+async fn idempotency_key_deduplicates_across_unary_streaming_batch_and_http_requests() {
     let server = serve(&[GROUP]).await;
     let mut client = CommandsClient::new(server.channel.clone());
     let first = client.submit(add(KEY)).await.unwrap().into_inner();
@@ -70,7 +70,7 @@ async fn a_key_deduplicates_across_all_paths() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_key_that_cannot_take_effect_is_refused() {
+async fn idempotency_key_is_refused_if_malformed_conflicting_unsupported_or_over_limit() {
     let server = serve(&["acme/other"]).await;
     server
         .create_group_with_limits(

@@ -9,7 +9,7 @@ use quorate_proto::{
 use quorate_types::{MemberRole, NodeId};
 
 #[test]
-fn member_change_is_either_a_full_set_or_an_edit() {
+fn membership_request_must_give_either_complete_member_list_or_incremental_changes() {
     let set = || Some(MemberSet { voters: vec![1, 2], learners: vec![3], witnesses: vec![4] });
     let all = change_members(ChangeMembersRequest { set: set(), ..ChangeMembersRequest::default() });
     let expected = [

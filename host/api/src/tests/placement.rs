@@ -20,7 +20,7 @@ impl TenantCluster {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn settings_and_pauses_change_only_what_the_request_names() {
+async fn placement_settings_and_pause_requests_change_only_the_fields_they_specify() {
     let node = TenantCluster::start(&[]).await;
     let mut settings = json!({
         "mode": "PLACEMENT_MODE_ACT", "deadAfterMs": "70000", "settleMs": "0", "warmUpMs": "2", "cooldownMs": "3",
@@ -43,7 +43,7 @@ async fn settings_and_pauses_change_only_what_the_request_names() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_tenant_sets_preferences_of_its_own_groups_but_no_pin() {
+async fn tenant_can_set_placement_preferences_of_own_groups_but_cannot_change_node_pinning() {
     let node = TenantCluster::start(&["acme/users"]).await;
     let token = node.create_token("acme", TokenRole::Publish).await;
     node.require_tokens().await;

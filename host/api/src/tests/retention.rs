@@ -79,7 +79,7 @@ async fn billing(server: &TestServer, method: &str, mut request: Value) -> Value
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watch_catches_up_and_follows_until_retention_is_disabled() {
+async fn watch_delivers_stored_then_live_events_until_event_retention_is_disabled() {
     let server = serve(&[]).await;
     server.create_retaining_group(GROUP, 1 << 20).await;
     let mut early = Watcher::open(&server, None, false).await.unwrap();
@@ -118,7 +118,7 @@ async fn deleting_a_group_ends_its_watches_and_invalidates_its_cursors() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_retention_cursors_resume_or_report_a_gap_and_progress_is_opt_in() {
+async fn without_event_retention_watch_resumes_or_reports_gap_and_progress_messages_are_opt_in() {
     let server = serve(&[GROUP]).await;
     let mut plain = Watcher::open(&server, None, false).await.unwrap();
     assert!(!plain.started.retained);
@@ -135,7 +135,7 @@ async fn without_retention_cursors_resume_or_report_a_gap_and_progress_is_opt_in
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_consumer_holds_events_until_it_acknowledges_them() {
+async fn events_are_retained_until_consumer_acknowledges_them() {
     let server = serve(&[]).await;
     server.create_retaining_group(GROUP, 1_024).await;
     let consume = async || Watcher::open_at(&server, Start::Consumer("billing".into())).await;
@@ -171,7 +171,7 @@ async fn a_consumer_holds_events_until_it_acknowledges_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn consumers_work_in_a_frozen_and_paused_group() {
+async fn event_consumers_work_while_group_refuses_commands_after_traps_or_pause() {
     let server = serve(&[]).await;
     let trap = "(if (i32.eq (local.get $len) (i32.const 4)) (then unreachable))";
     let guest = Guest::store().apply(&format!("{trap} (call $ok (local.get $ptr) (local.get $len))"));
@@ -225,7 +225,7 @@ async fn retained_events_count_as_storage_before_the_first_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_tenant_at_its_quotas_can_acknowledge_and_its_idle_group_expires_events() {
+async fn tenant_at_quota_can_still_acknowledge_events_and_they_expire_in_idle_group() {
     let server = TenantCluster::start(&["other/there"]).await.server;
     server
         .create_group_with_limits(

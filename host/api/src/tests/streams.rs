@@ -234,7 +234,7 @@ async fn commands_after_a_refusal_are_not_submitted() {
 }
 
 #[tokio::test]
-async fn failure_answers_in_flight_commands_and_submits_no_more() {
+async fn after_one_command_fails_in_flight_commands_are_answered_and_no_more_are_submitted() {
     let mut client = Client::connect(2);
     for command in ["hold lost", "hold b", "c"] {
         client.send(command);
@@ -270,7 +270,7 @@ async fn unknown_group_ends_stream_with_not_found() {
 }
 
 #[tokio::test]
-async fn broken_stream_answers_submitted_commands_first() {
+async fn submitted_commands_are_answered_before_broken_request_stream_ends_with_error() {
     let mut client = Client::connect(10);
     client.send("hold a");
     client.wait_until_accepted(1).await;

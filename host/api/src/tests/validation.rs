@@ -74,14 +74,14 @@ fn pages_have_no_gaps_or_duplicates() {
 }
 
 #[test]
-fn tenant_is_validated_as_a_name_segment() {
+fn tenant_filter_must_be_empty_or_a_valid_name_without_slash() {
     assert_eq!(validate::tenant("").expect("an empty filter is valid"), None);
     assert_eq!(validate::tenant("acme").expect("a valid tenant"), Some("acme"));
     assert!(matches!(validate::tenant("a/b"), Err(ApiError::InvalidName { field: "tenant", .. })));
 }
 
 #[test]
-fn quota_below_the_minimum_limit_is_refused() {
+fn quota_that_caps_group_limit_below_its_minimum_value_is_refused() {
     let quotas = |max| v1::Quotas {
         limits_max: vec![v1::LimitMax { name: "memory_bytes_max".to_owned(), max }],
         ..v1::Quotas::default()

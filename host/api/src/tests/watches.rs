@@ -43,7 +43,7 @@ fn event(position: Position, topic: &str) -> GroupEvent {
 }
 
 #[tokio::test]
-async fn watcher_receives_its_topics_and_missed_count() {
+async fn watcher_receives_events_of_its_topics_and_count_of_missed_events() {
     let (events, receiver) = channel(4);
     let topics = watch::topics(vec!["wanted".to_owned()]).expect("a valid filter");
     let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().expect("a free permit");
@@ -95,7 +95,7 @@ async fn pending_events_are_batched_in_order() {
 }
 
 #[tokio::test]
-async fn unread_watch_ends_when_its_gate_closes() {
+async fn watch_that_client_does_not_read_still_ends_when_access_is_revoked() {
     const EVENTS: usize = 256;
     const TIMEOUT: Duration = Duration::from_secs(60);
     let (events, receiver) = channel(EVENTS);

@@ -200,7 +200,7 @@ fn token_can_change_role_but_not_tenant() {
 }
 
 #[test]
-fn newest_security_setting_decides_anonymous_access() {
+fn newer_of_catalog_and_locally_persisted_security_setting_decides_anonymous_access() {
     let mut state = with_tokens();
     let authorize = |state: &CatalogState, persisted_security| {
         let context = AuthContext { persisted_security, ..AuthContext::default() };
@@ -400,7 +400,7 @@ fn other_tenants_can_run_only_shared_plugins() {
 }
 
 #[test]
-fn only_unused_tenant_is_deleted_with_its_plugins_and_tokens() {
+fn tenant_can_be_deleted_only_when_unused_and_its_plugins_and_tokens_are_removed() {
     let mut state = with_tokens();
     let delete_tenant = || access_change(AccessChange::DeleteTenant { name: tenant("acme") });
     let in_use = |name: &str| CatalogError::TenantInUse { tenant: tenant("acme"), group: group(name) };

@@ -55,7 +55,7 @@ fn broken_replica_is_removed_then_replaced_with_new_id() {
 }
 
 #[test]
-fn alarm_without_replacement_lasts_until_operator_removes_replica() {
+fn alarm_for_broken_replica_that_is_not_replaced_lasts_until_operator_removes_it() {
     let mut state = with_three_replicas();
     apply_all(&mut state, [report_broken(3, 3, false), report_broken(3, 3, false)]);
     let alarmed = group(&state, "acme/a");
@@ -76,7 +76,7 @@ fn replacement_waits_for_pending_membership_change() {
 }
 
 #[test]
-fn replacement_survives_partial_but_not_full_membership_edit() {
+fn pending_replica_replacement_survives_incremental_membership_edit_but_not_new_full_member_list() {
     let mut state = with_three_replicas();
     apply_all(
         &mut state,
@@ -92,7 +92,7 @@ fn replacement_survives_partial_but_not_full_membership_edit() {
 }
 
 #[test]
-fn draining_node_gets_no_replacement() {
+fn broken_replica_on_draining_node_is_removed_without_replacement() {
     let mut state = with_three_replicas();
     apply_all(&mut state, [report_broken(3, 3, true), drain(3), complete_change(1, 1)]);
     let after = group(&state, "acme/a");
@@ -138,7 +138,7 @@ fn broken_replacement_is_replaced_again() {
 }
 
 #[test]
-fn change_is_reverted_if_joining_replica_is_not_replaced() {
+fn membership_change_is_reverted_if_joining_replica_breaks_and_is_not_replaced() {
     let mut state = with_three_replicas();
     apply_all(&mut state, [set_members("acme/a", voters(&[1, 2, 4])), report_broken(4, 4, false)]);
     assert_eq!(desired(&state), [voter(1, 1), voter(2, 2), voter(3, 3)]);

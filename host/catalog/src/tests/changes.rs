@@ -265,14 +265,14 @@ fn deleted_group_leaves_tombstone_and_frees_its_name() {
 }
 
 #[test]
-fn unassigned_id_and_catalog_do_not_count_as_deleted() {
+fn unassigned_group_id_and_catalog_group_do_not_count_as_deleted() {
     let state = sample_catalog();
     assert!(!state.was_deleted(GroupId(1)), "the ID is not assigned yet");
     assert!(!state.was_deleted(GroupId::CATALOG));
 }
 
 #[test]
-fn audit_log_records_actor_change_and_position() {
+fn audit_record_contains_actor_and_change_description_and_log_position() {
     let mut state = CatalogState::default();
     apply_all(&mut state, [register(1), register(2), publish("acme/kv@1", b"kv 1")]);
     expect_refused(&mut state, publish("acme/kv@1", b"other bytes"));

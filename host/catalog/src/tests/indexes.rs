@@ -30,7 +30,7 @@ fn check(state: &CatalogState, older: &CatalogState) {
 }
 
 #[test]
-fn indexes_and_diffs_match_scans_across_changes_and_snapshots() {
+fn group_indexes_and_diffs_agree_with_full_scans_after_changes_and_snapshot_restores() {
     let mut state = sample_catalog();
     apply_all(&mut state, [Change::Lifecycle(LifecycleChange::SetRetention { retention_ms: 1_000 })]);
     apply_all(

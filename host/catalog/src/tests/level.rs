@@ -16,7 +16,7 @@ fn two_nodes() -> CatalogState {
 }
 
 #[test]
-fn level_is_raised_and_first_cluster_id_is_kept() {
+fn raising_protocol_version_records_cluster_id_only_the_first_time() {
     let mut state = two_nodes();
     assert_eq!((state.level(), state.cluster_id()), (Level::FIRST, None));
     assert_eq!(try_apply(&mut state, raise_level(&[1, 2])), Ok(CatalogReply::Level(Level::SUPPORTED_MAX)));
@@ -40,7 +40,7 @@ fn level_is_raised_and_first_cluster_id_is_kept() {
 }
 
 #[test]
-fn newly_registered_node_blocks_level_raise() {
+fn protocol_version_is_not_raised_without_support_of_newly_registered_node() {
     let mut state = two_nodes();
     apply_all(&mut state, [register(3)]);
     let before = state.clone();
@@ -49,7 +49,7 @@ fn newly_registered_node_blocks_level_raise() {
 }
 
 #[test]
-fn nodes_can_swap_addresses_after_level_raise() {
+fn nodes_can_swap_addresses_only_after_protocol_version_is_raised() {
     let mut state = two_nodes();
     let swap = || [register_as(1, "10.0.0.2:7600", ENGINE), register_as(2, "10.0.0.1:7600", ENGINE)];
     for registration in swap() {
@@ -63,7 +63,7 @@ fn nodes_can_swap_addresses_after_level_raise() {
 }
 
 #[test]
-fn first_level_snapshot_omits_level_and_cluster_id() {
+fn snapshot_at_first_protocol_version_omits_version_and_cluster_id() {
     let encoded = v1::State::decode(&two_nodes().encode()[..]).expect("just written");
     assert_eq!((encoded.level, encoded.cluster_id.len()), (0, 0));
 }

@@ -114,7 +114,7 @@ fn restored_group_inherits_rollback_history() {
 }
 
 #[test]
-fn previous_plugins_are_ignored_until_finalization() {
+fn imported_groups_previous_plugin_versions_are_ignored_until_cluster_upgrade_is_finalized() {
     let mut state = sample_catalog();
     let raise = Change::RaiseLevel {
         level: Level(Level::RELEASE_0_4.0 - 1),
@@ -146,7 +146,7 @@ fn a_deleted_group_can_be_undeleted_for_a_day() {
 }
 
 #[test]
-fn deleted_group_holds_shared_plugin_until_purged() {
+fn plugin_used_by_other_tenants_soft_deleted_group_cannot_be_removed_until_purge() {
     let mut state = new_cluster();
     apply_all(&mut state, [delete_group("acme/a"), create_group("other/a", "acme/kv@1", &[1])]);
     apply_steps(&mut state, 0, [SoftDelete(name("other/a"))]);
@@ -158,7 +158,7 @@ fn deleted_group_holds_shared_plugin_until_purged() {
 }
 
 #[test]
-fn upgraded_cluster_does_not_retain_deleted_groups() {
+fn cluster_upgraded_from_older_release_purges_deleted_groups_immediately_by_default() {
     let mut state = sample_catalog();
     apply_all(&mut state, [raise_level(&[1, 2, 3, 4]), create_group("acme/a", "acme/kv@1", &[1])]);
     apply_steps(&mut state, 0, [SoftDelete(name("acme/a"))]);
@@ -185,7 +185,7 @@ fn undelete_needs_an_unused_name_and_the_same_plugin() {
 }
 
 #[test]
-fn deleted_groups_are_purged_for_quota_and_with_their_tenant() {
+fn soft_deleted_groups_are_purged_to_free_quota_or_when_tenant_is_deleted() {
     let mut state = new_cluster();
     apply_all(&mut state, [set_groups_quota(2), create_group("acme/b", "acme/kv@1", &[1])]);
     apply_steps(&mut state, 0, [SoftDelete(name("acme/b"))]);
@@ -199,7 +199,7 @@ fn deleted_groups_are_purged_for_quota_and_with_their_tenant() {
 }
 
 #[test]
-fn an_import_replaces_a_group_only_once_it_has_all_replicas() {
+fn imported_group_replaces_existing_one_only_after_all_its_replicas_have_joined() {
     let mut state = new_cluster();
     apply_all(&mut state, [set_groups_quota(1)]);
     assert!(matches!(
@@ -234,7 +234,7 @@ fn an_import_never_replaces_a_group_that_was_created_meanwhile() {
 }
 
 #[test]
-fn restore_always_raises_indexes_even_if_source_was_ahead() {
+fn restored_group_starts_at_higher_log_index_even_if_source_was_ahead_of_clock() {
     let mut state = new_cluster();
     let first_index = |state: &CatalogState| group(state, "acme/a").origin.expect("imported").index;
     let ahead = (NOW_MS + 60_000) * 1_000;
@@ -289,7 +289,7 @@ fn import_is_aborted_when_stalled_or_restarted() {
 }
 
 #[test]
-fn token_import_is_idempotent_and_never_revives_or_overwrites() {
+fn token_import_is_idempotent_and_never_restores_revoked_or_overwrites_existing_tokens() {
     let import = |secret: u8| {
         Change::Access(AccessChange::ImportTokens(vec![Token {
             id: TokenId(7),
@@ -310,7 +310,7 @@ fn token_import_is_idempotent_and_never_revives_or_overwrites() {
 }
 
 #[test]
-fn backup_record_is_monotonic_and_dropped_with_its_group() {
+fn recorded_backup_time_never_decreases_and_is_removed_with_its_group() {
     let mut state = new_cluster();
     let record = |archived_until_ms| {
         let scope = "acme/a".parse().expect("a scope");

@@ -64,7 +64,7 @@ fn readers_see_each_applied_change() {
 }
 
 #[test]
-fn refused_change_is_rejected_and_not_published() {
+fn invalid_change_is_rejected_and_readers_see_no_new_state() {
     let mut host = TestReplica::new();
     host.change(register(1)).expect("a valid change");
     let before = host.handle.state();
@@ -95,7 +95,7 @@ fn state_survives_checkpoint_and_restart() {
 }
 
 #[test]
-fn fresh_instance_publishes_nothing_until_loaded() {
+fn starting_new_instance_does_not_replace_catalog_state_visible_to_readers() {
     let mut host = TestReplica::new();
     host.change(register(1)).expect("a valid change");
     let plugin = CatalogPlugin::new(host.handle.clone());

@@ -78,7 +78,7 @@ fn readded_replica_keeps_its_id_if_not_yet_removed() {
 }
 
 #[test]
-fn reverted_change_must_still_be_completed_by_leader() {
+fn reverted_membership_change_stays_pending_until_leader_completes_the_revert() {
     let mut state = with_three_replicas();
     apply_all(
         &mut state,
@@ -94,7 +94,7 @@ fn reverted_change_must_still_be_completed_by_leader() {
 }
 
 #[test]
-fn requesting_the_desired_membership_is_a_no_op() {
+fn requesting_current_or_already_pending_membership_is_a_no_op() {
     let mut state = with_three_replicas();
     apply_all(
         &mut state,
@@ -171,7 +171,7 @@ fn draining_node_keeps_its_replicas() {
 }
 
 #[test]
-fn reconcile_creates_joining_and_removes_only_departed_replicas() {
+fn reconcile_creates_joining_replica_and_removes_leaving_one_only_after_change_completes() {
     let mut state = with_three_replicas();
     let inventory = |replicas: &[(u64, u64)]| NodeInventory {
         engine_fingerprint: super::fixtures::ENGINE.into(),
@@ -211,7 +211,7 @@ fn recovery_keeps_only_survivors_and_drops_pending_change() {
 }
 
 #[test]
-fn recovered_catalog_skips_possibly_lost_ids() {
+fn recovered_catalog_skips_group_and_replica_ids_that_lost_entries_may_have_assigned() {
     let mut state = with_three_replicas();
     apply_all(&mut state, [report_recovery(0, 1, &[voter(1, 1)])]);
     apply_all(&mut state, [report_recovery(0, 1, &[voter(1, 1)]), create_group("acme/b", "acme/kv@1", &[1])]);

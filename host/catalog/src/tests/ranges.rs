@@ -135,7 +135,7 @@ fn range_map_changes_when_resharding_ends() {
 }
 
 #[test]
-fn an_upgrade_starts_with_one_range_and_waits_for_reshardings() {
+fn plugin_upgrade_starts_with_one_range_and_waits_for_running_splits_and_merges() {
     let mut state = with_ranges(&["", "b", "c", "d", "e", "f", "g"]);
     apply_ok(&mut state, [begin_resharding(8, 1, ReshardingGoal::Bytes(1)), upgrade("acme/s", "acme/kv@2")]);
     assert_refused(&mut state, begin_resharding(4, 1, ReshardingGoal::Merge), "upgrade");
@@ -229,7 +229,7 @@ fn ranges_are_paused_deleted_and_undeleted_together() {
 }
 
 #[test]
-fn imported_ranges_expire_and_are_published_together() {
+fn ranges_of_sharded_import_all_expire_together_or_all_become_visible_together() {
     use LifecycleChange::{BeginImport, Expire, FinishImport, StateUploaded};
     let mut state = with_ranges(&[""]);
     let BeginImport(plain) = begin_import("acme/s", &[1], true, 7) else { unreachable!() };

@@ -92,7 +92,7 @@ fn former_member_is_removed_before_its_successor_is_created() {
 }
 
 #[test]
-fn stale_catalog_state_removes_nothing() {
+fn stale_catalog_state_causes_no_replica_removal() {
     let later = two_groups();
     let local = inventory(&[(1, 3), (2, 4)], &[b"kv 1", b"lock"]);
     assert_eq!(reconcile(&later, NodeId(3), &local), []);
@@ -108,7 +108,7 @@ fn stale_catalog_state_removes_nothing() {
 }
 
 #[test]
-fn engine_mismatch_stops_the_replica() {
+fn replica_is_stopped_if_nodes_wasm_engine_differs_from_groups_engine() {
     let state = two_groups();
     let mismatch = Instruction::EngineMismatch {
         group: GroupId(1),

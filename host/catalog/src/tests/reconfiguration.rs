@@ -54,7 +54,7 @@ fn request_and_complete(state: &mut CatalogState, request: Change) {
 }
 
 #[test]
-fn settings_change_once_the_group_has_applied_them() {
+fn catalog_shows_new_settings_only_after_group_has_applied_them() {
     let mut state = with_group();
     let request = reconfigure(Some(ExecutionVersion::V2), &[(FUEL, 20_000)]);
     apply_all(&mut state, [request.clone(), request.clone()]);
@@ -113,7 +113,7 @@ fn reconfigurations_and_upgrades_run_one_at_a_time() {
 }
 
 #[test]
-fn limits_must_be_in_range_and_may_only_move_towards_a_quota() {
+fn limit_must_be_in_valid_range_and_may_exceed_quota_only_when_being_lowered() {
     let mut state = with_group();
     assert!(expect_refused(&mut state, reconfigure(None, &[(FUEL, 1)])).to_string().contains(FUEL));
     let name = || "acme".parse().unwrap();
@@ -129,7 +129,7 @@ fn limits_must_be_in_range_and_may_only_move_towards_a_quota() {
 }
 
 #[test]
-fn version_1_needs_the_same_engine_on_all_replicas() {
+fn switching_to_execution_rules_v1_requires_same_wasm_engine_on_all_replicas() {
     let mut state = with_group();
     request_and_complete(&mut state, reconfigure(Some(ExecutionVersion::V2), &[]));
     apply_all(&mut state, [register_as(2, "10.0.0.2:7600", "wasmtime 60 aarch64")]);
@@ -139,7 +139,7 @@ fn version_1_needs_the_same_engine_on_all_replicas() {
 }
 
 #[test]
-fn reconfigurations_never_displace_the_rollback_target() {
+fn reconfigurations_never_evict_plugin_rollback_target_from_upgrade_history() {
     let mut state = with_group();
     apply_all(&mut state, [upgrade("acme/a", "acme/kv@2"), report_activation(1, 1, b"kv 2", None)]);
     for fuel in (20_000..).take(UPGRADES_MAX + 1) {
@@ -152,7 +152,7 @@ fn reconfigurations_never_displace_the_rollback_target() {
 
 /// Replicas of two releases compare their snapshots of the catalog during an upgrade.
 #[test]
-fn no_new_field_is_written_before_it_is_used() {
+fn snapshot_omits_reconfiguration_fields_for_group_that_was_never_reconfigured() {
     let mut state = with_group();
     apply_all(&mut state, [upgrade("acme/a", "acme/kv@2"), report_activation(1, 1, b"kv 2", None)]);
     let written = v1::State::decode(&state.encode()[..]).unwrap().groups.remove(0);
@@ -160,7 +160,7 @@ fn no_new_field_is_written_before_it_is_used() {
 }
 
 #[test]
-fn timer_retries_need_a_finalized_cluster() {
+fn timer_retry_setting_requires_newer_cluster_protocol_version() {
     const RETRY: &str = "timer_retry_ms_max";
     // An older node cannot decode the name, whatever the value is.
     assert_eq!(reconfigure(None, &[(RETRY, 0)]).level(), Level::SAFEGUARDS);
@@ -181,7 +181,7 @@ fn timer_retries_need_a_finalized_cluster() {
 }
 
 #[test]
-fn retention_needs_a_finalized_cluster_and_respects_the_size_quota() {
+fn event_retention_requires_newer_cluster_protocol_version_and_respects_size_quota() {
     const TIME: &str = "event_retention_ms";
     const SIZE: &str = "event_retention_bytes_max";
     let name = || "acme".parse().unwrap();

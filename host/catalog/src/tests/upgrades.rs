@@ -37,7 +37,7 @@ fn expect_refused(state: &mut CatalogState, invalid: Change) -> CatalogError {
 }
 
 #[test]
-fn upgrade_takes_effect_when_activation_is_reported() {
+fn upgrade_takes_effect_in_catalog_when_group_reports_running_new_plugin() {
     let mut state = three_versions();
     apply_all(
         &mut state,
@@ -202,7 +202,7 @@ fn current_pending_and_rollback_versions_cannot_be_removed() {
 }
 
 #[test]
-fn activation_restores_upgrade_that_catalog_lost() {
+fn report_that_group_runs_new_plugin_restores_upgrade_that_catalog_lost() {
     let mut state = three_versions();
     apply_all(&mut state, [report_activation(1, 4, b"kv 2", None)]);
     assert_eq!(current_plugin(&state).0, "acme/kv@2");
@@ -219,7 +219,7 @@ fn activation_restores_upgrade_that_catalog_lost() {
 }
 
 #[test]
-fn stale_activation_report_only_updates_history() {
+fn late_report_of_superseded_upgrade_updates_history_but_not_current_plugin() {
     let mut state = three_versions();
     // The cancellation comes too late: the upgrade is already in the group's log.
     apply_all(

@@ -183,7 +183,7 @@ fn unknown_formats_are_refused() {
 }
 
 #[test]
-fn invalid_command_bytes_are_malformed() {
+fn invalid_command_bytes_fail_to_decode() {
     for bytes in [&b""[..], b"nonsense", &[0xff; 40]] {
         let error = CatalogCommand::decode(&Bytes::copy_from_slice(bytes)).expect_err("nonsense");
         assert!(matches!(error, CatalogError::Malformed { .. }), "{error}");
@@ -210,7 +210,7 @@ fn invalid_command_bytes_are_malformed() {
 }
 
 #[test]
-fn invalid_outcome_is_malformed() {
+fn invalid_command_outcome_fails_to_decode_as_catalog_reply() {
     let trap = Trap { kind: TrapKind::LimitExceeded, message: "too large".into() };
     for outcome in [
         Outcome::Reply(Bytes::new()),

@@ -36,7 +36,7 @@ fn acme() -> TenantName {
 }
 
 #[test]
-fn group_lifecycle_is_reworded() {
+fn stored_group_lifecycle_audit_texts_are_reworded_for_display() {
     let mut state = new_cluster();
     assert_audited(
         &mut state,
@@ -61,7 +61,7 @@ fn group_lifecycle_is_reworded() {
 }
 
 #[test]
-fn membership_change_is_reworded() {
+fn stored_membership_change_audit_texts_are_reworded_for_display() {
     let mut state = with_group();
     assert_audited(
         &mut state,
@@ -78,7 +78,7 @@ fn membership_change_is_reworded() {
 }
 
 #[test]
-fn every_clause_of_a_replacement_is_reworded() {
+fn every_clause_of_stored_replica_replacement_texts_is_reworded_for_display() {
     let mut state = with_group();
     assert_audited(
         &mut state,
@@ -105,7 +105,7 @@ fn every_clause_of_a_replacement_is_reworded() {
 }
 
 #[test]
-fn upgrades_and_their_failures_are_reworded() {
+fn stored_upgrade_and_upgrade_failure_texts_are_reworded_for_display() {
     let mut state = with_group();
     assert_audited(
         &mut state,
@@ -144,7 +144,7 @@ fn upgrades_and_their_failures_are_reworded() {
 }
 
 #[test]
-fn tenant_changes_are_reworded() {
+fn stored_tenant_change_audit_texts_are_reworded_for_display() {
     let mut state = sample_catalog();
     let create = Change::Access(AccessChange::CreateTenant { name: acme() });
     assert_audited(&mut state, create, "tenant acme created", "tenant acme created");
@@ -163,7 +163,7 @@ fn tenant_changes_are_reworded() {
 }
 
 #[test]
-fn token_names_stay_verbatim() {
+fn rewording_audit_texts_for_display_leaves_token_names_unchanged() {
     for name in ["ada", "a) made: b", "a) changed to b, and was c", "a; node 1 made active", "{role} é"] {
         let mut state = new_cluster();
         let grant = |role| Grant::Tenant { tenant: acme(), role };
@@ -195,7 +195,7 @@ fn token_names_stay_verbatim() {
 }
 
 #[test]
-fn refusal_is_reworded() {
+fn stored_error_text_is_reworded_for_display() {
     let error = try_apply(&mut with_group(), set_members("acme/a", voters(&[1, 1]))).expect_err("a refusal");
     assert!(error.encode().ends_with(b"node 1 is named twice"));
     assert_eq!(wording::cause("node 1 is named twice"), "node 1 is listed twice");
@@ -203,19 +203,19 @@ fn refusal_is_reworded() {
 }
 
 #[test]
-fn unmatched_text_is_unchanged() {
+fn text_matching_no_template_is_displayed_unchanged() {
     for text in ["", "node 1 made active again", "group acme/a: cancel the move (drain: node 1 has failed)"] {
         assert_eq!(wording::description(text), text);
     }
 }
 
 #[test]
-fn released_anonymous_actor_is_reworded() {
+fn stored_name_for_caller_without_token_is_displayed_as_anonymous() {
     assert_eq!(["somebody without a token", "ada"].map(wording::actor), ["anonymous", "ada"]);
 }
 
 #[test]
-fn placeholders_have_known_kinds_and_values() {
+fn template_placeholders_have_known_kinds_and_display_templates_use_only_stored_placeholders() {
     for (stored, displayed) in TABLES.into_iter().flatten() {
         let mut names = Vec::new();
         for (placeholder, _) in parse(stored).1 {
@@ -250,7 +250,7 @@ fn without_names(text: &str) -> String {
 }
 
 #[test]
-fn stored_templates_occur_in_the_sources() {
+fn every_template_for_stored_text_still_occurs_in_the_source_code() {
     let sources = without_names(&read_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src")));
     for (stored, _) in TABLES.into_iter().flatten() {
         // The sources build each clause of a composite text separately.

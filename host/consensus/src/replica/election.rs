@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_resets_the_priority_threshold() {
+    fn resetting_the_election_timer_restores_the_priority_needed_to_campaign() {
         let mut election = ElectionTimer::new(1, 1, 10, 100);
         assert!(!(0..35).any(|_| election.may_campaign(50)));
         election.reset(100);
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_resets_the_timeout_range() {
+    fn resetting_the_election_timer_undoes_timeout_changes_from_failed_campaigns() {
         let mut election = ElectionTimer::new(7, 1, 1_000, 0);
         let first = election.timeout_ticks(1);
         (0..100).for_each(|_| election.record_campaign());
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn early_campaigns_stop_at_a_leader_or_attempt_limit() {
+    fn early_campaigns_stop_once_a_leader_is_known_or_attempts_run_out() {
         let early = |has_leader: bool| {
             let mut election = ElectionTimer::new(1, 1, 10, 0);
             election.schedule_early_campaign(1);

@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn learned_time_advances_with_the_monotonic_clock() {
+    fn log_time_learned_from_a_peer_advances_with_the_monotonic_clock() {
         let mut time = GroupTime::default();
         assert_eq!(time.time_ms(ms(500)), 0);
         time.adopt_voter_time(7_000, ms(1_000));
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn wall_clocks_step_a_provisional_time_then_only_slew_it() {
+    fn log_time_jumps_to_wall_clock_while_provisional_and_later_adjusts_only_gradually() {
         let mut time = initialized(50_000);
         time.adjust(ms(50_105), ms(1_100));
         assert_eq!(time.time_ms(ms(1_100)), 50_100, "a small deviation is ignored");
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn provisional_time_respects_timestamps_and_yields_to_a_voter() {
+    fn initial_log_time_never_precedes_last_timestamp_and_is_replaced_by_voters_time() {
         let mut time = GroupTime::default();
         time.record_timestamp(80_000, ms(400));
         time.initialize(ms(50_000), ms(1_000), ms(2_000));
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn time_is_reported_again_after_a_step_or_enough_slew() {
+    fn log_time_is_reported_again_after_a_jump_or_enough_gradual_adjustment() {
         let mut time = initialized(50_000);
         time.reported = ClockReading::new(ms(50_000), ms(1_000));
         assert!(!time.deviates_from_reported(ms(1_900)));

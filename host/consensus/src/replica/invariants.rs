@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_require_durable_state() {
+    fn sending_a_message_before_its_vote_or_entry_is_durable_panics() {
         let mut replica = leader();
         let message = |kind, index| {
             let mut message = Message { term: 2, index, ..Message::default() };

@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn lease_ends_with_the_majoritys_promise() {
+    fn lease_lasts_as_long_as_a_majority_has_promised_not_to_vote() {
         assert_eq!(lease_end(&[], 1), Some(Duration::MAX), "a sole voter's lease never expires");
         assert_eq!(lease_end(&[], 2), None);
         assert_eq!(lease_end(&[(2, 70)], 2), Some(ms(70)));

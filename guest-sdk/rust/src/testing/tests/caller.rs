@@ -28,7 +28,7 @@ impl StoreTimers for WhoAmI {
 }
 
 #[test]
-fn commands_and_queries_have_the_caller_but_timers_do_not() {
+fn caller_identity_is_available_to_commands_and_queries_but_not_timers() {
     let mut harness = StoreHarness::<WhoAmI>::new();
     assert_eq!(harness.apply("").reply_text(), "nobody");
     harness.set_caller(Some(Caller { tenant: None, name: "ada".into(), role: "admin".into() }));

@@ -22,7 +22,7 @@ impl StoreMachine for EventKeyMachine {
 }
 
 #[test]
-fn event_uses_last_set_key_unless_command_has_routing_key() {
+fn event_gets_commands_routing_key_or_else_key_last_set_by_plugin() {
     let mut harness = StoreHarness::<EventKeyMachine>::new();
     drop(harness.apply_entry(["ada bob", ""]));
     assert!(harness.apply("k".repeat(4097)).panic_message().contains("4096 bytes"));

@@ -50,7 +50,7 @@ fn populate(mut range: StoreHarness<PairsMachine>) -> StoreHarness<PairsMachine>
 }
 
 #[test]
-fn split_partitions_pairs_and_merge_restores_them() {
+fn range_split_divides_key_value_pairs_and_merge_reunites_them() {
     for key in KEYS {
         for mut lower in [StoreHarness::new(), StoreHarness::new().hashed()].map(populate) {
             let (all_pairs, border) = (lower.pairs(), lower.position_of(key));
@@ -68,7 +68,7 @@ fn split_partitions_pairs_and_merge_restores_them() {
 }
 
 #[test]
-fn smallest_slice_holds_one_whole_position() {
+fn smallest_resharding_step_moves_all_data_of_one_routing_key() {
     let mut range = populate(StoreHarness::new());
     for (remaining, key) in KEYS.into_iter().enumerate().rev() {
         assert_eq!(range.release("", 0).unwrap().bounds.start, key);
@@ -77,7 +77,7 @@ fn smallest_slice_holds_one_whole_position() {
 }
 
 #[test]
-fn malformed_slices_and_keys_change_nothing() {
+fn resharding_with_malformed_transfer_data_or_stored_key_fails_and_changes_nothing() {
     let mut range = populate(StoreHarness::new());
     let slice = range.release("", 1).unwrap();
     range.put(b"\xffa", "no terminator");
@@ -127,7 +127,7 @@ impl MemoryResharding for SinglePositionMachine {
 }
 
 #[test]
-fn memory_machine_is_restored_after_invalid_border() {
+fn in_memory_state_is_restored_after_plugin_chooses_invalid_split_point() {
     let mut lower = MemoryHarness::<SinglePositionMachine>::loaded("state").unwrap();
     assert!(lower.release("z", 1).unwrap_err().contains("below the floor"));
     assert_eq!(lower.split_off("m").unwrap().save(), b"state");

@@ -109,7 +109,7 @@ fn check_json(descriptor: &MessageDescriptor, body: &[u8]) -> bool {
 }
 
 #[test]
-fn seeds_are_accepted() {
+fn fuzz_seed_inputs_parse_as_valid_requests() {
     for seed in seeds() {
         assert!(run(&seed), "{}", seed.escape_ascii());
     }

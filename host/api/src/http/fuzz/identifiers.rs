@@ -117,7 +117,7 @@ fn check_headers(text: &str, answered_below: Option<&str>) -> Option<bool> {
 }
 
 #[test]
-fn seeds_are_accepted() {
+fn each_fuzz_seed_input_is_accepted_by_some_parser() {
     for seed in seeds() {
         assert!(run(&seed), "{}", seed.escape_ascii());
     }

@@ -34,7 +34,7 @@ async fn stalled_exports_stay_consistent_and_are_limited_in_number() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_memory_machine_exports_its_snapshot_and_log_without_a_checkpoint() {
+async fn export_of_in_memory_state_uses_existing_snapshot_and_log_without_taking_new_snapshot() {
     let (_server, client) = start(|_| {}).await;
     submit(&client, MEMORY, "first").await;
     let young = export(&client, MEMORY, "").await;

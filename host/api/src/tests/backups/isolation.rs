@@ -62,7 +62,7 @@ async fn a_tenant_reads_only_its_own_data() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn exports_are_audited_and_end_with_their_token() {
+async fn exports_are_audited_and_end_when_their_token_is_revoked() {
     let (server, admin) = start(|config| config.export_bytes_per_second_max = 65_536).await;
     let (client, token) = backup_client(&server, "acme").await;
     let cursor = export(&client, MEMORY, "").await.cursor();

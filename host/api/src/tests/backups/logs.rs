@@ -16,7 +16,7 @@ async fn wait_for_compaction(client: &Client, through: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_log_is_held_until_its_follower_advances_or_exceeds_the_byte_limit() {
+async fn log_compaction_waits_until_backup_client_advances_or_byte_limit_is_exceeded() {
     let (_server, client) = start(|config| config.log_hold_bytes_max = 2 << 20).await;
     let base = export(&client, STORE, "archiver").await;
     let last = submit(&client, STORE, "held").await;
@@ -37,7 +37,7 @@ async fn a_log_is_held_until_its_follower_advances_or_exceeds_the_byte_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn entries_name_the_plugins_that_they_activate() {
+async fn streamed_upgrade_entries_include_name_and_digest_of_new_plugin() {
     let (_server, client) = start(|_| {}).await;
     let base = export(&client, STORE, "archiver").await;
     let next = store_plugin().pages(33).bytes();
@@ -57,7 +57,7 @@ async fn entries_name_the_plugins_that_they_activate() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_largest_poll_wakes_no_group_and_invalid_polls_are_refused() {
+async fn log_poll_of_maximum_size_wakes_no_hibernating_group_and_invalid_polls_are_refused() {
     let (_server, client) = start(|config| config.hibernate_after = Some(Duration::from_secs(1))).await;
     let cursor = export(&client, STORE, "").await.cursor();
     let is_hibernating =
@@ -79,7 +79,7 @@ async fn the_largest_poll_wakes_no_group_and_invalid_polls_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn polls_without_entries_and_catalog_exports_bypass_entry_backlog() {
+async fn catalog_exports_and_position_only_polls_do_not_wait_behind_rate_limited_entries() {
     let (server, client) = start(|config| config.export_bytes_per_second_max = 1).await;
     let cursor = export(&client, STORE, "archiver").await.cursor();
     fill(&client, 6).await;

@@ -17,7 +17,7 @@ use quorate_types::{
 };
 
 #[test]
-fn move_is_recorded_until_complete_and_does_not_pin_group() {
+fn automatic_replica_move_is_recorded_until_complete_and_does_not_pin_group_to_nodes() {
     let mut catalog = TestCatalog::in_act_mode();
     assert!(catalog.accepts(1, Spread, move_replica(3, 4)));
     assert_eq!(catalog.desired_nodes(1), [1, 2, 4]);
@@ -62,7 +62,7 @@ fn outdated_and_impossible_decisions_do_not_affect_the_rest_of_a_batch() {
 }
 
 #[test]
-fn moves_are_limited_and_cancellation_frees_a_slot() {
+fn concurrent_replica_moves_are_limited_and_canceling_one_allows_another() {
     let mut catalog = TestCatalog::in_act_mode();
     catalog.apply_ok(settings(PlacementSettingsEdit {
         moves_max: Some(2),
@@ -87,7 +87,7 @@ fn moves_are_limited_and_cancellation_frees_a_slot() {
 }
 
 #[test]
-fn advise_mode_admits_only_requested_drains_and_cancellations() {
+fn advisory_placement_mode_accepts_only_requested_node_drains_and_move_cancellations() {
     let mut catalog = TestCatalog::in_act_mode();
     assert!(catalog.accepts(4, Spread, move_replica(1, 6)));
     catalog.apply_ok(settings(PlacementSettingsEdit {
@@ -126,7 +126,7 @@ fn pause_blocks_all_decisions_until_expiry_or_resume() {
 }
 
 #[test]
-fn repair_amends_a_manual_change_and_a_cancellation_restores_it() {
+fn repair_move_amends_pending_manual_membership_change_and_canceling_move_restores_the_original() {
     let mut catalog = TestCatalog::in_act_mode();
     catalog.apply_ok(edit_members("acme/1", &witnesses(&[4]), &[], &[]));
     let requested = catalog.group(1).desired_members().to_vec();
@@ -137,7 +137,7 @@ fn repair_amends_a_manual_change_and_a_cancellation_restores_it() {
 }
 
 #[test]
-fn repair_replaces_every_joining_replica_of_a_manual_change() {
+fn repair_can_replace_each_joining_replica_of_manual_membership_change() {
     let mut catalog = TestCatalog::in_act_mode();
     catalog.apply_ok(super::register(7));
     catalog.apply_ok(edit_members("acme/1", &witnesses(&[4, 5]), &[], &[]));
@@ -147,7 +147,7 @@ fn repair_replaces_every_joining_replica_of_a_manual_change() {
 }
 
 #[test]
-fn pinned_and_deleted_groups_are_repaired_but_not_balanced() {
+fn manually_placed_and_soft_deleted_groups_are_repaired_but_not_rebalanced() {
     let mut catalog = TestCatalog::in_act_mode();
     catalog.apply_ok(edit_members("acme/1", &voters(&[6]), &[1], &[]));
     catalog.apply_ok(complete_change(1, 1));
@@ -164,7 +164,7 @@ fn pinned_and_deleted_groups_are_repaired_but_not_balanced() {
 }
 
 #[test]
-fn move_survives_target_replacement_but_no_other_change() {
+fn replica_move_survives_replacement_of_its_new_replica_but_no_other_membership_change() {
     let mut catalog = TestCatalog::in_act_mode();
     assert!(catalog.accepts(1, Spread, move_replica(3, 4)));
     let target = catalog.group(1).replica_on(NodeId(4)).expect("the new replica").0;
@@ -185,7 +185,7 @@ fn move_survives_target_replacement_but_no_other_change() {
 }
 
 #[test]
-fn replacement_during_drain_neither_shrinks_nor_pins_group() {
+fn replacing_broken_replica_during_drain_keeps_replica_count_and_automatic_placement() {
     let mut catalog = TestCatalog::in_act_mode();
     for change in
         [request_drain(3, 1), report_broken(3, 3, true), complete_change(1, 1), complete_change(1, 2)]
@@ -197,7 +197,7 @@ fn replacement_during_drain_neither_shrinks_nor_pins_group() {
 }
 
 #[test]
-fn only_a_manual_change_pins_the_catalogs_voters() {
+fn only_manual_change_of_catalog_voters_stops_their_automatic_growth() {
     let mut catalog = TestCatalog::in_act_mode();
     let five = || SetCatalogVoters(node_ids(&[1, 2, 3, 4, 5]));
     catalog.apply_ok(Change::Placement(PlacementChange::GrowCatalogVoters {
@@ -216,7 +216,7 @@ fn only_a_manual_change_pins_the_catalogs_voters() {
 }
 
 #[test]
-fn a_recovered_catalog_grows_again_without_its_lost_nodes() {
+fn catalog_group_regains_voters_after_recovery_but_not_on_lost_nodes() {
     let mut catalog = TestCatalog::in_act_mode();
     let outdated = catalog.plan(0, CatalogVoters, SetCatalogVoters(node_ids(&[1, 7, 8])));
     for change in

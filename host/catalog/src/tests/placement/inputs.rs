@@ -39,7 +39,7 @@ fn assigned_labels_and_a_drain_survive_a_restart() {
 }
 
 #[test]
-fn placement_edits_are_partial_and_idempotent() {
+fn placement_edits_change_only_given_fields_and_are_idempotent() {
     let mut catalog = TestCatalog::in_act_mode();
     let expected =
         PlacementSettings { dead_after_ms: 1_000, settle_ms: 0, ..catalog.state.placement_settings() };
@@ -99,7 +99,7 @@ fn invalid_input_is_refused_with_its_cause() {
 }
 
 #[test]
-fn import_keeps_preferences_and_is_repaired_after_upload() {
+fn imported_group_keeps_placement_preferences_and_allows_replica_repair_only_after_state_upload() {
     let mut catalog = TestCatalog::in_act_mode();
     let Change::CreateGroup(mut group) = create_group("acme/5", "acme/kv@1", &[1, 2, 3]) else {
         unreachable!()

@@ -17,7 +17,7 @@ use quorate_types::{
 const LEVEL_14_DIGEST: &str = "466c3da5787e69d16b8c9db645c721f1d4d9a7c6b715a30990a82bba9e2edb51";
 
 #[test]
-fn output_below_placement_level_matches_earlier_builds() {
+fn replies_and_snapshots_match_earlier_builds_until_protocol_version_enables_placement() {
     let mut catalog = TestCatalog::unfinalized();
     let Change::CreateGroup(mut pinned) = create_group("acme/5", "acme/kv@1", &[1]) else { unreachable!() };
     pinned.placement.is_pinned = true;
@@ -43,7 +43,7 @@ fn output_below_placement_level_matches_earlier_builds() {
 }
 
 #[test]
-fn only_new_cluster_starts_in_act_mode() {
+fn only_new_cluster_starts_with_automatic_placement_enabled() {
     for (is_new, requested, expected) in [(true, Act, Act), (true, Advise, Advise), (false, Act, Advise)] {
         let mut catalog = TestCatalog::unfinalized();
         catalog.apply_ok(raise_level(Level::PLACEMENT, is_new, requested));
@@ -54,7 +54,7 @@ fn only_new_cluster_starts_in_act_mode() {
 }
 
 #[test]
-fn finalization_pins_voters_that_were_changed_before() {
+fn finalizing_cluster_upgrade_marks_previously_changed_catalog_voters_as_manually_placed() {
     let mut catalog = TestCatalog::unfinalized();
     catalog.apply_ok(Change::ChangeCatalogVoters { voters: node_ids(&[1, 2, 4]), changes: 0 });
     catalog.apply_ok(raise_level(Level::PLACEMENT, false, Advise));

@@ -40,7 +40,7 @@ fn requested_by(token: TokenId, change: Change) -> CatalogCommand {
 }
 
 #[test]
-fn tenant_can_only_configure_and_explain_its_own_groups() {
+fn tenant_can_configure_and_get_explanation_of_placement_only_for_own_groups() {
     let (catalog, context) = (with_tokens(), AuthContext::default());
     let is_allowed =
         |token, change| catalog.state.allow_change(&requested_by(token, change), &context).is_ok();
@@ -86,7 +86,7 @@ fn a_tenant_sees_the_decisions_about_its_own_groups() {
 }
 
 #[test]
-fn an_audit_reader_can_resume_after_any_record_of_an_entry() {
+fn audit_log_reader_can_resume_between_records_of_same_raft_entry() {
     let mut catalog = with_tokens();
     let transfers = [1, 2, 3].map(|id| catalog.plan(id, BalanceLeaders, transfer(1, 2)));
     let decide = command(Change::Placement(PlacementChange::Decide(transfers.into())));
