@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn a_longer_route_replaces_the_minimum_after_two_periods() {
+    fn longer_round_trip_time_replaces_the_minimum_after_two_measurement_periods() {
         let mut trips = RoundTrips::default();
         let seen = [(0, 1), (1, 30), (2, 30)].map(|(periods, ms)| {
             trips.record(NodeId(2), Duration::from_millis(ms), PERIOD * periods);

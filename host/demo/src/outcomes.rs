@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn only_acknowledged_commands_end_a_failover() {
+    fn failover_time_measurement_ends_only_when_a_command_is_acknowledged() {
         let outcomes = Outcomes::start();
         outcomes.record_leader_killed();
         outcomes.record_unknown();

@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_of_one_package_are_joined() {
+    fn versions_of_one_package_are_joined_with_commas() {
         let text =
             ["version = 4\n", &package("b", "2.0.0+x"), &package("a", "0.3.1"), &package("b", "1.0.0")];
         let packages = packages(&text.concat()).expect("a valid file");
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn built_in_packages_include_this_crate() {
+    fn packages_of_the_embedded_lock_file_include_this_crate() {
         let packages = built_in_packages();
         assert!(packages.len() > 50);
         assert_eq!(packages["quorate-demo"], env!("CARGO_PKG_VERSION"));

@@ -43,17 +43,17 @@ mod tests {
     }
 
     #[test]
-    fn gap_before_first_event_counts() {
+    fn longest_pause_can_be_the_gap_before_the_first_event() {
         assert_eq!(longest(&[1700, 1800]), Some(Duration::from_millis(700)));
     }
 
     #[test]
-    fn gap_between_later_events_counts() {
+    fn longest_pause_can_be_a_gap_between_two_events() {
         assert_eq!(longest(&[1001, 1002, 2502, 2503]), Some(Duration::from_millis(1500)));
     }
 
     #[test]
-    fn unfinished_gap_is_ignored() {
+    fn no_pause_is_reported_before_any_event_occurs() {
         assert_eq!(longest(&[]), None);
     }
 

@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_are_merged() {
+    fn pages_of_scan_results_are_merged() {
         let mut pairs = Packages::new();
         let next_query = parse_page("a 1\nb 2\n# more: scan \"\" 2 b", &mut pairs);
         assert_eq!(next_query, Ok(Some("scan \"\" 2 b".to_owned())));

@@ -153,7 +153,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn leader_of_current_term_must_be_recorded() {
+    fn leader_counts_as_recorded_only_if_plugin_recorded_the_current_term() {
         let recorded = |term| RecordedLeader { term, index: 9 };
         let state = |leaders| FinalState { replicas: vec![replica(1), replica(2)], leaders };
         assert!(state(vec![recorded(2), recorded(4)]).is_leader_recorded());

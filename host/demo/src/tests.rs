@@ -76,7 +76,7 @@ fn all_checks_pass_for_correct_run() {
 }
 
 #[test]
-fn detects_counter_outside_acknowledged_range() {
+fn detects_counter_total_inconsistent_with_the_number_of_acknowledged_commands() {
     for total in [96, 101] {
         let failed_checks = failed_checks(|observations| {
             observations.total = total;
@@ -159,7 +159,7 @@ fn detects_diverged_or_lagging_replicas() {
 }
 
 #[test]
-fn detects_differing_local_answers() {
+fn detects_nodes_that_answer_local_queries_differently() {
     let total = failed_checks(|observations| observations.local_answers[0].total = 90);
     assert_eq!(names(&total), ["same_answers_alone"]);
     assert!(total[0].detail.contains("node 1"), "{}", total[0].detail);
@@ -175,7 +175,7 @@ fn detects_differing_local_answers() {
 }
 
 #[test]
-fn detects_unrecorded_leader_changes() {
+fn detects_leader_changes_that_the_plugin_did_not_record() {
     let expected = ["plugin_saw_the_leaders"];
     let recorded = |term| RecordedLeader { term, index: 9 };
     for leaders in [

@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn next_waits_while_limit_is_reached() {
+    async fn next_blocks_at_the_command_limit_until_the_limit_is_removed() {
         let work = WorkQueue::new(numbers(3), 1);
         assert!(work.next().await.is_some());
         assert_eq!(work.next().now_or_never(), None);

@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn block_with_port_in_use_is_skipped() {
+    fn port_range_cannot_be_claimed_if_one_of_its_ports_is_in_use() {
         let ports = Ports::claim().expect("a free block");
         let (block, address) = ((ports.first - FIRST_PORT) / PORTS_PER_BLOCK, ports.address(9));
         drop(ports);

@@ -29,7 +29,7 @@ mod tests {
     const LINUX_DEFAULT: u64 = 65_530;
 
     #[test]
-    fn too_many_instances_exceed_map_limit() {
+    fn instance_count_needing_more_mappings_than_vm_max_map_count_is_refused() {
         assert!(check_against(14_000, LINUX_DEFAULT).is_ok());
         let error = check_against(15_000, LINUX_DEFAULT).expect_err("the instances alone need 60,000 maps");
         let message = error.to_string();

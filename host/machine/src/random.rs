@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn stream_depends_on_group_index_and_ordinal() {
+    fn random_stream_depends_on_group_id_log_index_and_command_position_in_entry() {
         let first = |group, index, ordinal, time_ms| {
             RandomStream::new(GroupId(group), Position { index, ordinal, time_ms }).next()
         };

@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn cluster_without_id_checks_only_the_data_directory() {
+    fn node_without_a_cluster_id_checks_only_the_peers_data_directory_id() {
         let catalog = catalog([register(1)]);
         let admit = |handshake| admit_peer(&catalog, None, &handshake);
         assert_eq!(admit(handshake(1, None)), Admission::Accepted);
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn outdated_level_takes_precedence_over_other_refusals() {
+    fn outdated_protocol_version_takes_precedence_over_other_reasons_to_refuse_a_peer() {
         let (level, cluster) = (Level::SUPPORTED_MAX, local_cluster().id);
         let raise = Change::RaiseLevel {
             is_new_cluster: false,
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn cluster_with_id_refuses_old_node_before_reading_catalog() {
+    fn node_with_a_cluster_id_refuses_outdated_peer_even_before_loading_the_catalog() {
         let (local_cluster, old) =
             (local_cluster(), Handshake { max_level: Level::FIRST, ..handshake(2, None) });
         let admit = |local_cluster| admit_peer(&CatalogState::default(), local_cluster, &old);

@@ -89,7 +89,7 @@ fn throttled_groups_append_round_robin_and_others_immediately() {
 }
 
 #[test]
-fn window_grows_with_timely_commits_and_halves_on_slow_ones() {
+fn in_flight_entry_limit_grows_with_fast_commits_and_halves_on_slow_ones() {
     let mut leader = TestLeader::new(1..=16, 1..=16);
     let mut appended = leader.submit(1..=16);
     let sizes = [FAST, FAST, FAST, FAST, FAST, SLOW, SLOW, FAST].map(|after| {
@@ -101,7 +101,7 @@ fn window_grows_with_timely_commits_and_halves_on_slow_ones() {
 }
 
 #[test]
-fn slow_commit_at_window_size_one_adds_pauses_that_decay() {
+fn slow_commit_at_in_flight_limit_of_one_adds_shrinking_pauses_between_appends() {
     let mut leader = TestLeader::new(1..=2, 1..=2);
     leader.submit([1]);
     leader.complete_writes(FAST);
@@ -119,13 +119,13 @@ fn slow_commit_at_window_size_one_adds_pauses_that_decay() {
 }
 
 #[test]
-fn window_scales_with_the_number_of_waiting_groups() {
+fn in_flight_entry_limit_scales_with_the_number_of_waiting_groups() {
     let mut leader = TestLeader::new(1..=160, 1..=160);
     assert_eq!(leader.submit(1..=160).len(), 10);
 }
 
 #[test]
-fn uncommitted_entry_blocks_others_for_at_most_two_ticks() {
+fn uncommitted_entry_blocks_other_throttled_groups_for_at_most_two_ticks() {
     let mut leader = TestLeader::new(1..=2, 1..=2);
     assert_eq!(leader.submit(1..=2), [1]);
     leader.lone.now.monotonic += 2 * config().heartbeat_interval;
@@ -133,7 +133,7 @@ fn uncommitted_entry_blocks_others_for_at_most_two_ticks() {
 }
 
 #[test]
-fn timers_are_throttled_but_keep_alives_are_not() {
+fn timer_entries_are_throttled_but_session_keep_alives_are_not() {
     let mut leader = TestLeader::new(1..=3, 1..=3);
     assert_eq!(leader.submit([1]), [1]);
     assert_eq!(leader.step(vec![Input::group(GroupId(2), GroupInput::ProposeTimers)]), [0; 0]);
@@ -153,7 +153,7 @@ fn queued_commands_proceed_when_throttling_ends() {
 }
 
 #[test]
-fn large_entries_set_no_minimum_latency_and_pause_in_proportion_to_size() {
+fn large_entries_set_no_latency_baseline_and_cause_pauses_proportional_to_their_size() {
     let pause = |bytes: usize| {
         let mut leader = TestLeader::new(1..=2, 1..=2);
         leader.propose(1..=2, &Command::new(vec![7; bytes]));
@@ -165,7 +165,7 @@ fn large_entries_set_no_minimum_latency_and_pause_in_proportion_to_size() {
 }
 
 #[test]
-fn pause_scales_with_the_tenants_raft_workers() {
+fn throttling_pause_scales_with_number_of_raft_workers_running_the_tenants_groups() {
     let pause = |raft_workers| {
         let partition = Partition::new(raft_workers);
         let mut admission = Admission::default();

@@ -47,7 +47,7 @@ fn queued_commands_are_appended_when_apply_catches_up() {
 }
 
 #[test]
-fn a_stalled_apply_holds_commands_only_until_the_next_tick() {
+fn stalled_apply_delays_appending_commands_only_until_the_next_tick() {
     let mut leader = backlogged_leader();
     leader.now.monotonic += super::lone::config().heartbeat_interval;
     assert_eq!(step(&mut leader, Input::Tick), [4]);
@@ -55,7 +55,7 @@ fn a_stalled_apply_holds_commands_only_until_the_next_tick() {
 }
 
 #[test]
-fn a_keep_alive_does_not_wait_for_apply() {
+fn session_keep_alive_is_appended_despite_an_apply_backlog() {
     let keep_alive = Command::KeepSession { session: SessionId { term: 1, number: 1 }, answered_below: 0 };
     assert_eq!(step(&mut backlogged_leader(), Input::command(GROUP, RequestId(20), keep_alive)), [5]);
 }

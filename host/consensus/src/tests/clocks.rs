@@ -16,7 +16,7 @@ fn last_clock_report(cluster: &Cluster, node: u64) -> ClockReport {
 }
 
 #[test]
-fn wrong_clock_is_reported_and_moves_leadership() {
+fn leader_with_wrong_clock_is_reported_and_replaced() {
     // Run once with an awake group, and once with a hibernating group.
     for idle_ms in [1_000, 15_000] {
         let mut cluster = Cluster::new(3, 1);
@@ -57,7 +57,7 @@ fn voter_with_wrong_clock_leads_if_no_other_can() {
 }
 
 #[test]
-fn skew_without_a_majority_is_reported_but_keeps_the_leader() {
+fn clock_skew_without_an_agreeing_majority_is_reported_but_leader_is_unchanged() {
     let mut cluster = Cluster::new(2, 3);
     cluster.records_effects = true;
     let leader = cluster.wait_for_leader();
@@ -71,7 +71,7 @@ fn skew_without_a_majority_is_reported_but_keeps_the_leader() {
 }
 
 #[test]
-fn hibernating_leader_with_stalled_disk_transfers_once_a_followers_clock_is_fixed() {
+fn hibernating_leader_with_stalled_disk_transfers_leadership_once_followers_wrong_clock_is_corrected() {
     let mut cluster = Cluster::new(3, 4);
     let leader = cluster.wait_for_leader();
     let (ineligible, wrong) = (1 + leader % 3, 1 + (leader + 1) % 3);

@@ -74,7 +74,7 @@ fn single_command_is_appended_immediately() {
 }
 
 #[test]
-fn entries_after_a_slice_adoption_are_timestamped_after_the_slice() {
+fn entries_after_importing_another_ranges_state_have_later_timestamps_than_that_state() {
     use quorate_proto::{entry::RangeOrder, log::v1 as wire};
     let released_ms = 1 << 50;
     let slice = Some(wire::Slice { time_ms: released_ms, ..Default::default() });
@@ -87,7 +87,7 @@ fn entries_after_a_slice_adoption_are_timestamped_after_the_slice() {
 }
 
 #[test]
-fn commands_of_one_step_share_an_entry() {
+fn commands_received_in_one_worker_step_share_a_log_entry() {
     let mut lone = leader(|_| {});
     let effects = lone.step((1..=100).map(|request| propose(request, 10)).collect());
     assert_eq!(commands_per_entry(&effects), [100]);
@@ -225,7 +225,7 @@ fn request_ids_match_their_commands() {
 }
 
 #[test]
-fn session_and_plain_commands_are_packed_in_order() {
+fn commands_with_and_without_sessions_share_an_entry_in_submission_order() {
     let mut lone = leader(|_| {});
     let effects = lone.step_and_persist(vec![propose(5, 1), propose_in_session(6, 2), propose(7, 3)]);
     let entry = effects.iter().find_map(|effect| match effect {
@@ -376,7 +376,7 @@ fn host_proposals() -> [(Input, EntryBody); 6] {
 }
 
 #[test]
-fn host_entries_are_not_duplicated_while_pending() {
+fn host_generated_entries_are_not_appended_again_while_in_flight() {
     for (input, entry) in host_proposals() {
         let mut lone = leader(|_| {});
         let effects = lone.step(vec![input.clone(), input.clone(), propose(1, 1), input.clone()]);
@@ -392,7 +392,7 @@ fn host_entries_are_not_duplicated_while_pending() {
 }
 
 #[test]
-fn follower_ignores_host_entry_proposals() {
+fn follower_ignores_proposals_of_host_generated_entries() {
     for (input, _) in host_proposals() {
         let mut lone = LoneReplica::new(3);
         assert!(lone.step(vec![input]).is_empty());
@@ -454,7 +454,7 @@ fn groups_of_one_raft_worker_keep_separate_logs() {
 }
 
 #[test]
-fn entries_grow_under_load() {
+fn many_commands_share_each_log_entry_under_load() {
     let mut cluster = Cluster::with_config(3, 8, |config| config.inflight_entries_max = 2);
     let leader = cluster.wait_for_leader();
     for _ in 0..1_000 {

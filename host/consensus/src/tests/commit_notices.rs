@@ -47,7 +47,7 @@ fn commit_notice_is_skipped_while_entries_are_in_flight() {
 }
 
 #[test]
-fn commit_notice_is_sent_once_per_tick_or_for_reads() {
+fn commit_index_is_sent_separately_at_most_once_per_tick_except_for_reads() {
     let mut lone = leader();
     let before = lone.status().last.index;
     propose(&mut lone, 1);

@@ -133,7 +133,7 @@ fn roles(effects: &[Effect]) -> Vec<(Role, u64, Option<ReplicaId>)> {
 }
 
 #[test]
-fn leadership_is_hidden_until_the_term_is_durable() {
+fn new_leader_reports_itself_as_candidate_until_its_term_is_durable() {
     // If the replica crashed now, future members could elect another leader in the term that it has
     // forgotten.
     let mut lone = LoneReplica::unopened(config());

@@ -108,7 +108,7 @@ fn rejoining_replica_does_not_depose_the_leader() {
 }
 
 #[test]
-fn leader_is_established_after_earlier_entries_are_dispatched_to_apply() {
+fn leader_established_is_emitted_only_after_earlier_entries_are_sent_for_applying() {
     let mut lone = LoneReplica::new(3);
     let effects = lone.become_leader();
     let position_of = |wanted: fn(&Effect) -> bool| effects.iter().position(wanted).expect("the effect");
@@ -121,7 +121,7 @@ fn leader_is_established_after_earlier_entries_are_dispatched_to_apply() {
 }
 
 #[test]
-fn role_change_names_the_leader() {
+fn role_change_notification_identifies_the_leader() {
     let mut lone = LoneReplica::new(3);
     let effects = lone.receive(message(RaftMessageType::Heartbeat, 3, 8));
     let reported = effects.iter().find_map(|effect| match effect {
@@ -152,7 +152,7 @@ fn delayed_raft_worker_does_not_suspect_its_leader() {
 }
 
 #[test]
-fn partial_ticks_accumulate_across_steps() {
+fn elapsed_time_shorter_than_a_tick_accumulates_across_worker_steps() {
     let mut lone = LoneReplica::new(3);
     // Step every 70 ms, with a tick of 100 ms.
     let steps = (1..100).find(|_| {

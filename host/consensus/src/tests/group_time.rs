@@ -73,7 +73,7 @@ fn restarted_leader_learns_log_time_from_its_voters() {
 }
 
 #[test]
-fn log_time_follows_most_clocks_after_a_full_outage() {
+fn log_time_follows_the_majority_of_wall_clocks_after_a_full_outage() {
     for (wrong, offset) in [(1, HOUR_MS), (2, HOUR_MS), (3, -HOUR_MS)] {
         let mut cluster = Cluster::new(3, 3);
         let before = sample_times(&mut cluster);
@@ -89,7 +89,7 @@ fn log_time_follows_most_clocks_after_a_full_outage() {
 }
 
 #[test]
-fn earlier_of_two_clocks_wins_after_a_full_outage() {
+fn log_time_follows_the_earlier_of_two_wall_clocks_after_a_full_outage() {
     let mut cluster = Cluster::new(3, 4);
     let before = sample_times(&mut cluster);
     (1..=3).for_each(|node| cluster.crash(NodeId(node)));
@@ -103,7 +103,7 @@ fn earlier_of_two_clocks_wins_after_a_full_outage() {
 }
 
 #[test]
-fn log_time_advances_with_an_earlier_release_node() {
+fn log_time_keeps_advancing_when_one_node_runs_an_older_release() {
     let mut cluster = Cluster::new(3, 6);
     cluster.nodes_without_log_time.insert(NodeId(2));
     let mut before = sample_times(&mut cluster);

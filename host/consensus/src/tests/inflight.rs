@@ -98,7 +98,7 @@ fn unsent_entries_of_a_slow_follower_stay_cached() {
 }
 
 #[test]
-fn follower_catches_up_through_a_small_window() {
+fn follower_catches_up_despite_a_small_inflight_byte_limit() {
     let mut cluster = Cluster::with_config(3, 5, |config| {
         config.entry_bytes_max = KIB;
         config.append_bytes_max = KIB;

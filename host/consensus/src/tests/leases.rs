@@ -51,7 +51,7 @@ fn majority_acknowledgment_grants_a_lease() {
 }
 
 #[test]
-fn lease_ends_one_margin_before_the_election_timeout() {
+fn lease_duration_is_the_election_timeout_minus_a_safety_margin() {
     let (mut lone, timestamp) = leader();
     acknowledge_heartbeat(&mut lone, 3, timestamp);
     lone.now.monotonic += ms(899);

@@ -119,7 +119,7 @@ fn applied_entry_stays_cached_until_all_followers_have_it() {
 }
 
 #[test]
-fn sends_waiting_for_the_same_entries_share_one_fetch() {
+fn followers_missing_the_same_entries_share_one_log_fetch() {
     let (mut lone, _) = restarted_replica();
     lone.step(vec![fetched(2, entries(2..=90))]);
     lone.become_leader();

@@ -106,7 +106,7 @@ fn all_replicas_can_be_replaced_together() {
 }
 
 #[test]
-fn new_leader_leaves_its_predecessors_joint_configuration() {
+fn new_leader_exits_the_joint_configuration_entered_by_its_predecessor() {
     let mut cluster = cluster_with_two_joiners(5);
     let leader = cluster.wait_for_leader();
     cluster.change_members(leader, voters([2, 3, 4]));
@@ -118,7 +118,7 @@ fn new_leader_leaves_its_predecessors_joint_configuration() {
 }
 
 #[test]
-fn leadership_loss_refuses_an_unfinished_change() {
+fn unfinished_membership_change_fails_on_leadership_loss() {
     let mut lone = LoneReplica::new(3);
     lone.become_leader();
     let members = voters([2, 3, 4]);
@@ -260,7 +260,7 @@ fn responsive_member_is_always_recently_active() {
 }
 
 #[test]
-fn voter_learns_a_membership_commit_from_a_stale_rejection() {
+fn voter_learns_that_membership_change_committed_from_pre_vote_rejection_of_older_term() {
     // See `Replica::learn_commit` for the livelock that would occur if the voter ignored the commit index in
     // a rejection from an earlier term.
     let mut lone = LoneReplica::new(2);

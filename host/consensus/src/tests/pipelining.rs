@@ -22,7 +22,7 @@ fn steady_load(cluster: &mut Cluster, leader: u64) -> (usize, usize) {
 }
 
 #[test]
-fn commands_wait_for_one_round_trip_to_a_distant_quorum() {
+fn commands_commit_in_about_one_round_trip_when_the_quorum_is_distant() {
     let mut cluster = Cluster::without_groups(3, 1);
     cluster.one_way_delay = Duration::from_millis(15);
     cluster.create(GROUP, &voters(1..=3));

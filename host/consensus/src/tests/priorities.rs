@@ -127,7 +127,7 @@ fn leader_set_to_priority_zero_transfers_leadership() {
 }
 
 #[test]
-fn priority_zero_voter_with_newest_log_catches_up_another_voter() {
+fn priority_zero_voter_with_newest_log_brings_another_voter_up_to_date() {
     let mut cluster = cluster(9, &[(3, 0)]);
     assert_eq!(cluster.wait_for_leader(), 1);
     cluster.isolate(&[2]);
@@ -140,7 +140,7 @@ fn priority_zero_voter_with_newest_log_catches_up_another_voter() {
 }
 
 #[test]
-fn priority_zero_voter_ignores_timeout_now() {
+fn priority_zero_voter_ignores_timeout_now_message() {
     let mut lone = LoneReplica::unopened(config());
     let mut start = RaftState::bootstrap(GROUP, ReplicaId(1), voters(1..=3));
     start.configuration.priorities = priorities(&[(1, 0)]);

@@ -63,7 +63,7 @@ fn replica_does_not_tick_until_snapshot_is_persisted() {
 }
 
 #[test]
-fn timeout_now_is_ignored_until_snapshot_is_persisted() {
+fn timeout_now_message_is_ignored_until_snapshot_is_persisted() {
     let (mut lone, _) = replica_restoring_snapshot();
     lone.receive(message(RaftMessageType::TimeoutNow, 2, 5));
     assert_eq!(lone.status().role, Role::Follower);

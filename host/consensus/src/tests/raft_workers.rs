@@ -56,7 +56,7 @@ fn hibernating_cluster(raft_workers: [usize; 3], seed: u64) -> Cluster {
 }
 
 #[test]
-fn strided_group_ids_spread_evenly_and_catalog_is_on_primary_worker() {
+fn evenly_spaced_group_ids_spread_evenly_over_workers_and_catalog_uses_primary_worker() {
     for raft_workers in 1..=8 {
         let partition = Partition::new(raft_workers);
         assert_eq!(partition.raft_worker_of(GroupId::CATALOG), Partition::PRIMARY);
@@ -138,7 +138,7 @@ fn stuck_worker_loses_leadership_while_others_keep_serving() {
 }
 
 #[test]
-fn disk_stall_seen_by_one_worker_moves_leaders_of_all_workers() {
+fn disk_stall_seen_by_one_worker_transfers_leadership_of_groups_on_all_workers() {
     let mut cluster = hibernating_cluster([4, 2, 1], 4);
     cluster.stuck_disks.insert(LEADER);
     cluster.propose_to(LEADER, groups_of(3).next().expect("a group"), b"write");
@@ -150,7 +150,7 @@ fn disk_stall_seen_by_one_worker_moves_leaders_of_all_workers() {
 }
 
 #[test]
-fn wrong_clock_is_reported_once_and_moves_leaders_of_all_workers() {
+fn wrong_clock_is_reported_once_and_transfers_leadership_of_groups_on_all_workers() {
     let mut cluster = hibernating_cluster([4, 2, 1], 5);
     cluster.wall_offset_ms.insert(LEADER, 3_600_000);
     cluster.run_until("new leaders", |cluster| groups().all(|group| has_moved(cluster, group)));

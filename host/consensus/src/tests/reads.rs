@@ -109,7 +109,7 @@ fn lost_read_index_request_is_retried() {
 }
 
 #[test]
-fn read_index_response_for_earlier_incarnation_is_ignored() {
+fn read_index_response_to_a_request_from_before_a_restart_is_ignored() {
     let mut lone = follower();
     let before = read_index_contexts(&lone.step(vec![read(1)]));
     let other = crate::RaftWorkerConfig::new(NodeId(1), 2);

@@ -73,7 +73,7 @@ fn survivors_resume_after_quorum_loss() {
 }
 
 #[test]
-fn range_recovery_repeats_the_shard_entry_before_the_new_epoch_and_delays_reads() {
+fn recovering_range_logs_shard_entry_before_new_membership_and_delays_reads_until_recovered() {
     let mut cluster = two_survivors_of_five(1);
     let request = cluster.new_request(NodeId(2), GROUP);
     let recover = Request::Recover { survivors: vec![ReplicaId(1), ReplicaId(2)], is_range: true };
@@ -287,7 +287,7 @@ fn failed_recovery_stops_no_replica() {
 }
 
 #[test]
-fn empty_joining_replica_ignores_superseded_message() {
+fn empty_joining_replica_ignores_message_that_it_was_superseded() {
     let mut cluster = two_survivors_of_five(14);
     let request = recover(&mut cluster, 2, &[1, 2]);
     assert!(matches!(cluster.wait_for_answer(request), Answer::Applied { .. }));

@@ -53,7 +53,7 @@ fn fail_transfer(lone: &mut LoneReplica, id: SnapshotTransferId) {
 }
 
 #[test]
-fn earlier_term_transfer_is_canceled_and_its_failure_ignored() {
+fn snapshot_transfer_from_an_earlier_term_is_canceled_and_its_failure_ignored() {
     let (mut lone, first) = leader_sending_snapshot();
     let deposed = Input::Message(message(RaftMessageType::Heartbeat, 2, first.term + 1));
     assert!(lone.step_and_persist(vec![deposed]).contains(&Effect::CancelSnapshot(first)));
@@ -67,7 +67,7 @@ fn earlier_term_transfer_is_canceled_and_its_failure_ignored() {
 }
 
 #[test]
-fn log_after_in_flight_snapshot_is_retained() {
+fn entries_after_a_snapshot_are_not_compacted_while_it_is_being_sent() {
     let (mut lone, id) = leader_sending_snapshot();
     let truncated_after_command = |lone: &mut LoneReplica, request| {
         let command = Command::new("x");

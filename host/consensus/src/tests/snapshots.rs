@@ -36,7 +36,7 @@ fn snapshot_taken(index: u64, term: u64) -> Input {
 }
 
 #[test]
-fn log_is_compacted_to_a_margin_before_the_snapshot() {
+fn compaction_keeps_a_margin_of_entries_before_the_snapshot() {
     let mut lone = replica_with_commands(30);
     let effects = lone.step(vec![snapshot_taken(90, 2)]);
     assert_eq!(compactions(&effects), [LogPoint { index: 60, term: 2 }]);
@@ -68,7 +68,7 @@ fn compaction_margin_is_also_limited_in_bytes() {
 }
 
 #[test]
-fn log_within_the_margin_is_not_compacted() {
+fn log_shorter_than_the_compaction_margin_is_not_compacted() {
     let mut lone = replica_with_commands(1_000);
     assert!(compactions(&lone.step(vec![snapshot_taken(90, 2)])).is_empty());
 }
@@ -115,7 +115,7 @@ fn follower_behind_the_compacted_log_receives_a_snapshot() {
 }
 
 #[test]
-fn follower_within_the_margin_receives_entries() {
+fn follower_lagging_less_than_the_compaction_margin_receives_entries_instead_of_a_snapshot() {
     let mut cluster = Cluster::with_config(3, 2, |config| config.log_margin_entries = 100);
     let leader = cluster.wait_for_leader();
     let slow = 1 + leader % 3;
@@ -214,7 +214,7 @@ fn joining_replica_can_receive_live_state_as_snapshot() {
 }
 
 #[test]
-fn streamable_snapshot_is_not_treated_as_durable() {
+fn snapshot_available_only_for_streaming_is_not_treated_as_durable() {
     let mut lone = replica_with_commands(0);
     let streamable =
         |index, term| Input::group(GROUP, GroupInput::SnapshotStreamable(LogPoint { index, term }));
@@ -394,7 +394,7 @@ fn hold(after: Option<u64>) -> Input {
 }
 
 #[test]
-fn log_hold_delays_compaction_until_it_advances_or_ends() {
+fn request_to_keep_log_entries_delays_compaction_until_it_advances_or_ends() {
     let mut lone = replica_with_commands(10);
     let point = |index| LogPoint { index, term: 2 };
     lone.step(vec![hold(Some(20))]);
@@ -407,7 +407,7 @@ fn log_hold_delays_compaction_until_it_advances_or_ends() {
 }
 
 #[test]
-fn log_hold_survives_opening_and_overrides_the_byte_margin() {
+fn request_to_keep_log_entries_made_before_opening_overrides_the_compaction_byte_limit() {
     let mut config = super::lone::config();
     config.log_margin_bytes_max = 4 << 20;
     let mut lone = LoneReplica::unopened(config);

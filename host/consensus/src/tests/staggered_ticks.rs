@@ -53,7 +53,7 @@ fn wake_and_pre_vote_counts(cluster: &Cluster) -> [u64; 2] {
 }
 
 #[test]
-fn heartbeat_rate_drops_with_more_groups_to_three_per_election_timeout() {
+fn heartbeat_rate_falls_with_more_groups_but_not_below_three_per_election_timeout() {
     for (replicas_per_tick, period) in [(12, 1), (6, 2), (4, 3), (1, 3)] {
         let mut cluster = cluster(replicas_per_tick, 1, |_| {});
         cluster.run(cluster.config.heartbeat_interval * 60);
@@ -96,7 +96,7 @@ fn leader_does_not_stagger_ticks_if_a_follower_has_a_shorter_timeout() {
 }
 
 #[test]
-fn leader_on_a_twice_delayed_worker_does_not_step_down() {
+fn leader_does_not_step_down_after_two_consecutive_delays_of_its_worker() {
     for ticks_before in 0..30 {
         let mut cluster = cluster(1, 5, |_| {});
         cluster.run(cluster.config.heartbeat_interval * ticks_before);
@@ -148,7 +148,7 @@ fn disk_stall_is_reported_once_with_staggered_ticks() {
 }
 
 #[test]
-fn new_groups_hibernate_early_only_once_when_ticks_are_staggered() {
+fn with_staggered_ticks_new_groups_hibernate_early_but_woken_groups_do_not() {
     let hibernating = |cluster: &Cluster| {
         groups()
             .filter_map(|group| cluster.status_of(LEADER, group))

@@ -22,7 +22,7 @@ fn stall_reports(lone: &mut LoneReplica, ticks: usize, leader_last: Option<u64>)
 }
 
 #[test]
-fn silence_or_missing_entries_are_reported_as_a_stall() {
+fn replica_reports_stalled_replication_if_leader_is_silent_or_entries_do_not_arrive() {
     for role in [MemberRole::Voter, MemberRole::Learner] {
         let mut members = voters(1..=3);
         members[0].role = role;

@@ -134,7 +134,7 @@ fn closing_refuses_a_pending_transfer() {
 }
 
 #[test]
-fn follower_that_reports_no_applied_index_is_not_apply_lagging() {
+fn follower_that_reports_no_applied_index_is_not_considered_behind_in_applying() {
     let mut lone = LoneReplica::new(3);
     lone.become_leader();
     for (applied, is_lagging) in [(Some(0), true), (None, false)] {

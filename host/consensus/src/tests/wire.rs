@@ -61,7 +61,7 @@ fn every_message_type_round_trips_through_raft_rs() {
 }
 
 #[test]
-fn appends_and_snapshots_use_the_append_lane() {
+fn appends_and_snapshots_are_sent_separately_from_control_messages() {
     for message in messages() {
         let expected = match message.r#type() {
             RaftMessageType::Append | RaftMessageType::AppendResponse | RaftMessageType::Snapshot => {

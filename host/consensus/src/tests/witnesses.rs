@@ -198,7 +198,7 @@ fn group_with_witness_survives_loss_of_one_of_three_data_voters() {
 }
 
 #[test]
-fn membership_change_commits_while_new_voter_is_empty() {
+fn membership_change_commits_while_new_voter_has_an_empty_log() {
     for seed in 0..10 {
         let mut cluster = cluster(seed);
         let leader = cluster.wait_for_leader();

@@ -19,7 +19,7 @@ fn patched_store_machine(from: &str, to: &str) -> Vec<u8> {
 }
 
 #[test]
-fn detects_store_and_memory_machines() {
+fn check_detects_whether_plugin_keeps_state_in_store_or_memory() {
     let bytes = Guest::store().bytes();
     let plugin = check(&bytes, &PluginLimits::default()).expect("a store machine");
     assert_eq!((plugin.kind, plugin.has_lifecycle), (MachineKind::Store, false));
@@ -117,7 +117,7 @@ fn nondeterministic_and_unsupported_features_are_refused() {
 }
 
 #[test]
-fn refusal_names_foreign_imports() {
+fn refusal_names_imports_that_the_host_does_not_provide() {
     let guest = Guest::store().component_items(r#"(import "acme:clock/now@1.0.0" (instance))"#);
     let message = refusal(&guest.bytes()).to_string();
     assert!(
@@ -250,7 +250,7 @@ fn unknown_exports_are_ignored() {
 }
 
 #[test]
-fn plugin_must_have_exactly_one_kind() {
+fn plugin_must_be_either_a_store_machine_or_a_memory_machine() {
     // This plugin both exports `snapshot`, like a memory machine, and imports `store`, like a store machine.
     let text = Guest::memory().text();
     let store = r#"(component (import "quorate:machine/store@0.1.0" (instance))"#;
@@ -395,7 +395,7 @@ fn exponentially_nested_type_is_truncated_in_refusal() {
 }
 
 #[test]
-fn contract_matches_wit_file() {
+fn expected_imports_and_exports_match_the_wit_file() {
     let wit = include_str!("../../../../wit/machine.wit");
     assert!(wit.contains(&format!("package quorate:machine@{};", crate::CONTRACT_VERSION)));
     for interface in super::IMPORTS.iter().chain(super::EXPORTS) {

@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn captures_back_off_until_an_instance_is_reused() {
+    fn initial_state_of_new_instances_is_saved_less_often_until_instances_are_reused() {
         let budget = CaptureBudget::new();
         let captures = |starts| (0..starts).filter(|_| budget.try_capture()).count();
         assert_eq!(captures(16), 16);

@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn scan_and_read_find_exactly_the_modified_pages() {
+    fn pagemap_scan_and_pagemap_read_both_find_exactly_the_modified_pages() {
         for may_scan in [false, true] {
             let map = PageMap::open(may_scan).expect("Linux has a page map");
             if may_scan && !map.uses_scan {
@@ -198,7 +198,7 @@ mod tests {
 
     #[test]
     #[allow(unsafe_code)]
-    fn scan_and_read_find_swapped_out_pages() {
+    fn pagemap_scan_and_pagemap_read_both_find_swapped_out_pages() {
         for may_scan in [false, true] {
             let map = PageMap::open(may_scan).expect("Linux has a page map");
             let (mut memory, modified) = partly_modified(map.page_bytes);

@@ -226,7 +226,7 @@ fn shared_cache_reuses_code_and_keeps_unrelated_files() {
 }
 
 #[test]
-fn shared_cache_size_limit_covers_all_programs() {
+fn shared_cache_size_limit_counts_the_files_of_all_engines() {
     let directory = directory();
     let shared = |bytes_max| {
         let code_cache = Some(cache_config(&directory, None, bytes_max));

@@ -24,7 +24,7 @@ fn store_and_memory_machines_reply_to_commands() {
 
 #[test]
 #[cfg(all(target_arch = "x86_64", target_os = "linux"))]
-fn fingerprint_matches_released_value() {
+fn engine_fingerprint_is_unchanged_from_the_released_version() {
     assert_eq!(engine().fingerprint().as_str(), "wasmtime-48.0.8/x86_64-unknown-linux-gnu/6f0cba947235a787");
 }
 

@@ -71,7 +71,7 @@ fn every_function_exit_releases_call_depth() {
 }
 
 #[test]
-fn fuel_overrun_after_last_check_traps_in_v2() {
+fn exceeding_fuel_after_the_last_fuel_check_traps_in_execution_rules_v2() {
     let straight = "(local.set $i (i32.add (local.get $i) (i32.const 1)))".repeat(5_000);
     let bytes = Guest::store().apply(&format!("(drop {OK}) {straight} (i32.const 16)")).bytes();
     let outcome = |version| {
@@ -111,7 +111,7 @@ fn native_stack_overflow_is_a_trap() {
 }
 
 #[test]
-fn inter_component_calls_require_v1() {
+fn calls_between_nested_components_require_execution_rules_v1() {
     let nested = r#"
         (component $Inner (core module $M (func (export "f"))) (core instance $m (instantiate $M))
             (func (export "f") (canon lift (core func $m "f"))))
@@ -126,7 +126,7 @@ fn inter_component_calls_require_v1() {
 }
 
 #[test]
-fn only_trapping_stub_components_are_allowed_in_v2() {
+fn execution_rules_v2_allow_calling_a_nested_component_only_if_it_just_traps() {
     let version = |body: &str, more: &str| {
         let nested = format!(
             r#"(component $Inner (core module $M (func (export "f") (result i32) {body})) (core instance $m (instantiate $M))

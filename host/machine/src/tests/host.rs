@@ -57,7 +57,7 @@ fn log_line_control_characters_are_escaped() {
 }
 
 #[test]
-fn trap_keeps_log_lines() {
+fn log_lines_written_before_a_trap_are_kept() {
     let guest = Guest::store()
         .module(&data_segment(512, "about to break"))
         .apply("(call $log (i32.const 4) (i32.const 512) (i32.const 14)) unreachable");
@@ -88,13 +88,13 @@ fn emitter() -> Guest {
 }
 
 #[test]
-fn reply_keeps_events() {
+fn events_are_kept_when_the_command_succeeds() {
     let call = apply(emitter().start().as_mut(), b"+payload");
     assert_eq!(call.events, [Event { topic: "topic".into(), payload: "+payload".into() }]);
 }
 
 #[test]
-fn rejection_and_trap_drop_events() {
+fn events_are_discarded_when_the_command_is_rejected_or_traps() {
     let call = apply(emitter().start().as_mut(), b"-payload");
     assert!(matches!(call.outcome, Outcome::Rejection(_)));
     assert_eq!(call.events, []);

@@ -53,7 +53,7 @@ fn pool_wait_timeout_is_a_host_fault() {
 }
 
 #[test]
-fn memory_machines_leave_capacity_for_short_lived_instances() {
+fn plugins_with_in_memory_state_leave_pool_slots_free_for_short_lived_instances() {
     let engine = engine(16, Duration::from_millis(20));
     let memory = engine.compile(&Guest::memory().bytes()).expect("compiles");
     let store = engine.compile(&Guest::store().bytes()).expect("compiles");

@@ -75,7 +75,7 @@ fn propose_on_non_leader_traps() {
 }
 
 #[test]
-fn proposal_over_limit_traps_and_discards_all() {
+fn callback_exceeding_a_proposal_limit_traps_and_all_its_proposals_are_discarded() {
     let limits = GroupLimits { proposals_per_callback_max: 3, ..GroupLimits::default() };
     let start = |limits: &GroupLimits, term| {
         let event = LifecycleEvent::LeaderStart { term };

@@ -75,7 +75,7 @@ fn memory_limit_covers_all_memories_of_instance() {
 }
 
 #[test]
-fn tenant_memory_counts_live_instances_but_not_trials() {
+fn tenant_memory_usage_counts_live_instances_except_those_of_trial_runs() {
     let group = GroupInfo { id: GroupId(8), name: "measured/one".parse().expect("a name") };
     let start = |engine: &Engine| {
         let plugin = engine.compile(&grower().bytes()).expect("compiles");

@@ -42,7 +42,7 @@ fn routing_key_is_visible_for_exactly_one_call() {
 }
 
 #[test]
-fn positions_and_bounds_follow_the_range_and_cost_fuel() {
+fn key_position_and_bounds_host_calls_reflect_the_current_range_and_cost_fuel() {
     let range =
         Arc::new(RangeState::new(Partitioning::Hashed, Bounds { start: "g".into(), end: Some("pq".into()) }));
     for (call, unsharded, sharded, extra_fuel) in [
@@ -59,7 +59,7 @@ fn positions_and_bounds_follow_the_range_and_cost_fuel() {
 }
 
 #[test]
-fn slice_is_streamed_and_can_set_timers() {
+fn state_moved_between_ranges_is_streamed_and_the_receiving_plugin_can_set_timers() {
     let release =
         "(call $write (local.get $ptr) (local.get $bytes)) (call $ok (local.get $ptr) (local.get $len))";
     let adopt = format!(
@@ -82,7 +82,7 @@ fn slice_is_streamed_and_can_set_timers() {
 }
 
 #[test]
-fn resharding_uses_migration_fuel_and_cannot_emit() {
+fn resharding_calls_use_the_migration_fuel_limit_and_cannot_emit_events() {
     let limits = GroupLimits { fuel_per_migration: 12_345, ..GroupLimits::default() };
     for call in release_and_adopt("(loop $again (br $again)) unreachable", &limits) {
         assert_eq!((expect_trap(&call).0, call.fuel), (TrapKind::OutOfFuel, 12_345));
@@ -99,7 +99,7 @@ fn resharding_uses_migration_fuel_and_cannot_emit() {
 }
 
 #[test]
-fn early_bounds_call_or_missing_adopt_is_refused() {
+fn plugin_that_reads_range_bounds_too_early_or_lacks_adopt_export_is_refused() {
     let early = guest(OK).upgrade("(call $bounds (i32.const 104)) (i32.const 1)", OK);
     let refusal = engine().compile(&early.bytes()).expect_err("the plugin should be refused");
     assert!(refusal.to_string().contains("the range is not known"), "{refusal}");

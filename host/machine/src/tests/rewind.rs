@@ -136,7 +136,7 @@ fn rewind_restores_globals_of_every_type() {
 }
 
 #[test]
-fn state_that_cannot_be_restored_prevents_reuse() {
+fn state_that_cannot_be_restored_prevents_instance_reuse() {
     let module = r#"(table $t 2 funcref) (elem (table $t) (i32.const 0) func $one $two)
         (func $one (result i64) i64.const 1) (func $two (result i64) i64.const 2)
         (elem $elements func $two) (data $bytes "x") (memory $empty 0)"#;
@@ -164,7 +164,7 @@ fn state_that_cannot_be_restored_prevents_reuse() {
 }
 
 #[test]
-fn a_change_of_resource_handles_prevents_reuse() {
+fn a_change_of_resource_handles_prevents_instance_reuse() {
     let opened = "(global $out (mut i32) (i32.const 0)) (func $begin (global.set $out (call $get-stdout))) (start $begin)";
     for (body, reused) in [
         ("(call $print (global.get $out) (i32.const 0) (i32.const 1) (i32.const 64))", 2),
@@ -184,7 +184,7 @@ fn a_change_of_resource_handles_prevents_reuse() {
 }
 
 #[test]
-fn cross_group_reuse_needs_same_tenant_and_group_independent_start() {
+fn groups_reuse_each_others_instances_only_within_tenant_and_if_initialization_ignores_group() {
     let groups = [
         named_group(1, "acme/a"),
         named_group(2, "acme/b"),
@@ -203,7 +203,7 @@ fn cross_group_reuse_needs_same_tenant_and_group_independent_start() {
 }
 
 #[test]
-fn query_allows_reuse_but_trap_or_new_limits_do_not() {
+fn instance_is_reused_after_a_query_but_not_after_trap_or_limit_change() {
     let fixture = Fixture::new(&Guest::store().pages(2).apply("unreachable").bytes(), &small_config());
     expect_reply(query(fixture.start(&group()).as_mut(), b"x"));
     let too_little = GroupLimits { memory_bytes_max: 1 << 16, ..GroupLimits::default() };
@@ -214,7 +214,7 @@ fn query_allows_reuse_but_trap_or_new_limits_do_not() {
 }
 
 #[test]
-fn memory_machines_and_execution_version_1_are_not_rewound() {
+fn instances_with_in_memory_state_or_execution_rules_v1_are_not_reused() {
     let fixture = Fixture::new(&Guest::memory().bytes(), &small_config());
     drop(fixture.start(&group()));
     let old = fixture.engine.load(&Guest::store().bytes(), ExecutionVersion::V1).expect("it compiles");
@@ -230,7 +230,7 @@ fn serve_tenants(fixture: &Fixture, tenants: u64) {
 }
 
 #[test]
-fn idle_instances_are_bounded_uncharged_and_expire() {
+fn idle_instances_are_limited_in_number_expire_and_are_not_charged_to_tenants() {
     let fixture = Fixture::new(&Guest::store().bytes(), &small_config());
     serve_tenants(&fixture, 80);
     assert_eq!((fixture.engine.instance_stats().idle, fixture.engine.instances()), (64, 0));
@@ -244,7 +244,7 @@ fn idle_instances_are_bounded_uncharged_and_expire() {
 }
 
 #[test]
-fn idle_instances_take_an_eighth_of_the_memory_limit() {
+fn idle_instances_use_at_most_an_eighth_of_the_memory_limit() {
     let body = "(memory.fill (i32.const 0) (i32.const 1) (i32.const 0x800000)) (call $ok_u64 (i64.const 0))";
     let config = EngineConfig { instances_memory_bytes_max: 512 << 20, ..small_config() };
     let fixture = Fixture::new(&Guest::store().pages(128).apply(body).bytes(), &config);
@@ -253,7 +253,7 @@ fn idle_instances_take_an_eighth_of_the_memory_limit() {
 }
 
 #[test]
-fn idle_instances_are_evicted_without_waiting() {
+fn full_pool_evicts_an_idle_instance_instead_of_waiting() {
     let config = EngineConfig { instances_max: 2, instance_wait: Duration::ZERO, ..small_config() };
     let fixture = Fixture::new(&Guest::store().bytes(), &config);
     serve_tenants(&fixture, 5);

@@ -144,7 +144,7 @@ fn trap_in_save_or_load_quotes_plugin_log() {
 }
 
 #[test]
-fn save_and_load_logs_are_taken_once() {
+fn take_logs_returns_log_lines_of_save_and_load_only_once() {
     let logs = "(call $log (i32.const 2) (i32.const 512) (i32.const 4))
         (call $answer (i32.const 0) (i32.const 0) (i32.const 0))";
     let guest = Guest::memory().module(&data_segment(512, "here")).save(logs).load(logs);
@@ -228,7 +228,7 @@ fn snapshot_io_errors_are_host_faults() {
 }
 
 #[test]
-fn snapshot_stream_traps_in_wrong_phase() {
+fn snapshot_write_outside_save_or_read_outside_load_traps() {
     let write = "(call $write (i32.const 0) (i32.const 1)) (call $ok (i32.const 0) (i32.const 0))";
     let read = "(call $read (i32.const 1) (i32.const 64)) (call $ok (i32.const 0) (i32.const 0))";
     let guest = Guest::memory().apply(write).query(read).save(read).load(write);
@@ -243,7 +243,7 @@ fn snapshot_stream_traps_in_wrong_phase() {
 }
 
 #[test]
-fn sink_is_dropped_before_save_returns() {
+fn snapshot_writer_is_dropped_before_save_returns() {
     let sink = SharedBuffer::default();
     let mut instance = Guest::memory().start();
     instance.save(position_at(20), Box::new(sink.clone())).expect("no fault").expect("saves nothing");

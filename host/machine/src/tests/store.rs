@@ -119,7 +119,7 @@ fn scan_stops_at_a_mebibyte() {
 }
 
 #[test]
-fn overlay_is_returned_after_rejection_or_trap() {
+fn write_overlay_is_returned_for_rollback_after_rejection_or_trap() {
     let guest = Guest::store().apply(
         "(call $put (local.get $ptr) (local.get $len) (local.get $ptr) (local.get $len))
         (if (i32.eq (local.get $len) (i32.const 1)) (then unreachable))

@@ -41,7 +41,7 @@ fn rejection_and_trap_discard_timer_changes() {
 }
 
 #[test]
-fn fired_timer_gets_position_and_can_have_effects() {
+fn timer_handler_receives_log_position_and_can_emit_write_and_change_timers() {
     let guest = Guest::store().timers(&format!(
         "(i64.store (i32.const 512) (local.get $index))
         (i32.store (i32.const 520) (local.get $ordinal))
@@ -115,7 +115,7 @@ fn too_many_timer_changes_trap() {
 }
 
 #[test]
-fn has_timers_reflects_export() {
+fn has_timers_is_true_only_if_plugin_exports_a_timer_handler() {
     let plugin = |guest: Guest| guest.compile().checked().has_timers;
     assert!(plugin(Guest::store().timers(OK)) && plugin(Guest::memory().timers(OK)));
     assert!(!plugin(Guest::store()));

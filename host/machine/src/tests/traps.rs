@@ -233,7 +233,7 @@ fn command_timeout_is_a_host_fault() {
 }
 
 #[test]
-fn watchdog_never_fires_without_ticks() {
+fn command_never_times_out_unless_the_engine_is_ticked() {
     let engine = Engine::new(&EngineConfig { apply_ticks_max: 1, ..small_config() }).expect("starts");
     let guest = Guest::store().apply("(loop $again (br $again)) unreachable");
     let plugin = engine.compile(&guest.bytes()).expect("compiles");

@@ -74,7 +74,7 @@ fn memory_migration_reads_saved_state() {
 }
 
 #[test]
-fn migration_logs_can_be_taken() {
+fn take_logs_returns_log_lines_written_during_migration() {
     let logs = format!("(call $log (i32.const 2) (i32.const 512) (i32.const 4)) {OK}");
     let migrating =
         |guest: Guest| guest.module(&data_segment(512, "here")).upgrade("(i32.const 7)", &logs).start();

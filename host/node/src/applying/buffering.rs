@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_busy_store_machine_buffers_commits() {
+    fn commits_are_buffered_only_for_a_busy_group_with_on_disk_state() {
         let store = &mut Buffering::new(MachineKind::Store);
         assert_eq!([0, 5_000, 5_010, 5_020].map(|ms| starts(store, ms)), [false, false, true, false]);
         assert!(flushes(store, &ApplyInput::Woken(Wake::FlushWrites)));

@@ -150,7 +150,7 @@ impl Host {
 }
 
 #[test]
-fn only_a_large_replaceable_state_needs_no_snapshot() {
+fn local_snapshot_is_skipped_only_for_large_state_that_other_replicas_can_restore() {
     for (roles, need) in [
         ("v", SnapshotNeed::Immediate),
         ("vll", SnapshotNeed::Immediate),
@@ -173,7 +173,7 @@ fn only_a_large_replaceable_state_needs_no_snapshot() {
 }
 
 #[test]
-fn snapshot_mode_overrides_size_and_members_but_not_the_level() {
+fn snapshot_mode_overrides_state_size_and_membership_but_old_protocol_version_forces_snapshots() {
     let [always, never] =
         [LocalSnapshots::Always, LocalSnapshots::Never].map(|mode| LocalSnapshotPolicy { mode, ..AUTO });
     assert_eq!(always.need(&members("vvv"), 1, false), SnapshotNeed::Immediate);
@@ -183,7 +183,7 @@ fn snapshot_mode_overrides_size_and_members_but_not_the_level() {
 }
 
 #[test]
-fn the_log_is_compacted_only_up_to_a_finished_sync() {
+fn log_is_compacted_only_as_far_as_state_is_flushed_to_disk() {
     let mut host = Host::large();
     let before = host.compacted;
     assert_eq!(host.write(ENTRIES + 3).compacted, before);
@@ -197,7 +197,7 @@ fn the_log_is_compacted_only_up_to_a_finished_sync() {
 }
 
 #[test]
-fn a_failed_sync_keeps_the_log_until_a_later_one_succeeds() {
+fn after_failed_state_flush_the_log_is_kept_until_a_flush_succeeds() {
     let mut host = Host::large();
     let before = host.compacted;
     host.write(ENTRIES).background.clear();
@@ -208,7 +208,7 @@ fn a_failed_sync_keeps_the_log_until_a_later_one_succeeds() {
 }
 
 #[test]
-fn an_idle_group_retries_a_failed_sync_after_the_interval() {
+fn idle_group_retries_a_failed_state_flush_after_the_snapshot_interval() {
     let mut host = Host::large();
     host.write(ENTRIES).background.clear();
     host.handle(ApplyInput::StateSynced(Err("disk error".to_owned())));
@@ -218,7 +218,7 @@ fn an_idle_group_retries_a_failed_sync_after_the_interval() {
 }
 
 #[test]
-fn full_group_reserve_follows_the_measured_size() {
+fn entry_marking_storage_quota_as_exhausted_carries_the_measured_state_size() {
     let (host, mut effects) = (Host::large(), Vec::<ApplyEffect<()>>::new());
     crate::applying::fullness::propose(true, host.replica(), true, &mut effects).expect("runs");
     let [ApplyEffect::NotifyRaft(GroupInput::ProposeEntry(body))] = &effects[..] else {
@@ -228,7 +228,7 @@ fn full_group_reserve_follows_the_measured_size() {
 }
 
 #[test]
-fn a_slow_measurement_does_not_delay_compaction() {
+fn slow_state_size_measurement_does_not_delay_compaction() {
     let mut host = Host::large();
     host.write(ENTRIES * STRETCH);
     assert!(matches!(host.background.pop_back(), Some(ApplyEffect::Measure(_))));
@@ -239,7 +239,7 @@ fn a_slow_measurement_does_not_delay_compaction() {
 }
 
 #[test]
-fn a_measurement_finds_the_size_of_a_snapshot_without_writing_one() {
+fn measuring_the_state_yields_the_snapshot_size_without_writing_a_snapshot() {
     let mut host = Host::large();
     host.write(3).handle(ApplyInput::MeasurementDue).finish();
     assert_eq!(host.saves, 1);
@@ -249,7 +249,7 @@ fn a_measurement_finds_the_size_of_a_snapshot_without_writing_one() {
 }
 
 #[test]
-fn requested_snapshot_is_kept_until_the_next_regular_sync() {
+fn requested_snapshot_is_kept_until_the_next_periodic_state_flush() {
     let mut host = Host::new();
     host.write(ENTRIES).finish_one();
     host.handle(ApplyInput::SnapshotRequested(())).finish();
@@ -259,7 +259,7 @@ fn requested_snapshot_is_kept_until_the_next_regular_sync() {
 }
 
 #[test]
-fn a_received_snapshot_is_deleted_although_the_group_is_idle() {
+fn received_snapshot_is_deleted_after_restoring_even_if_the_group_is_idle() {
     let (mut sender, mut host) = (Host::large(), Host::new());
     sender.handle(ApplyInput::SnapshotRequested(())).finish();
     let index = host.disk.snapshots.receive_newest(&sender.disk.snapshots).expect("a snapshot");
@@ -290,7 +290,7 @@ fn two_voters_save_a_snapshot_unless_a_third_is_joining() {
 }
 
 #[test]
-fn a_lost_state_is_reported_even_if_the_first_plugin_is_gone() {
+fn lost_state_is_reported_even_if_the_groups_initial_plugin_was_deleted() {
     let state = Arc::new(MemoryStore::default());
     let start = ReplicaStart { state, initial_plugin: PluginDigest::of(b"deleted"), ..Host::large().start };
     assert!(matches!(Replica::open(start), Err(ReplicaFault::StateBehindLog { .. })));
