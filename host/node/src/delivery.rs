@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn stopped_replica_answers_vote_requests_with_stopped() {
+    fn stopped_replica_answers_vote_requests_with_a_stopped_message() {
         for replica in [STOPPED, DAMAGED] {
             for kind in [RaftMessageType::RequestVote, RaftMessageType::RequestPreVote, RaftMessageType::Wake]
             {

@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn concurrent_incarnation_is_refused_as_copy() {
+    fn second_running_process_with_the_same_node_id_is_refused_as_duplicate() {
         use Admission::{Accepted, DuplicateProcess, OtherIncarnation};
         let mut incarnations = Incarnations::default();
         let contacts = [(1, 0), (2, 100), (1, 200), (2, 300), (1, 1_101), (2, 1_200), (1, 1_300)];
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn remembered_copies_are_bounded() {
+    fn number_of_remembered_duplicate_processes_per_node_is_bounded() {
         let mut incarnations = Incarnations::default();
         for copy in 2..100 {
             admissions(

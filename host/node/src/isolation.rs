@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_uninterrupted_period_without_a_leader_counts() {
+    fn node_counts_as_isolated_only_after_an_uninterrupted_period_without_a_leader() {
         let (mut isolation, seconds) = (Isolation::default(), Duration::from_secs);
         for (now, has_leader, expected) in [
             (0, false, false),

@@ -28,7 +28,7 @@ mod tests {
     use quorate_types::ReplicaId;
 
     #[test]
-    fn successor_is_a_reachable_voter_with_priority() {
+    fn next_leader_on_shutdown_is_a_reachable_voter_with_nonzero_priority() {
         let member = |(id, role)| Member { replica: ReplicaId(id), node: NodeId(id), role };
         let roles =
             [MemberRole::Voter, MemberRole::Voter, MemberRole::Learner, MemberRole::Voter, MemberRole::Voter];

@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_change_emits_stop_following_first() {
+    fn leader_change_emits_stop_following_before_start_following() {
         let mut tracker = LifecycleTracker::default();
         assert_eq!(
             tracker.on_role_changed(follower(Some(2), 3)),
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_starts_when_established_and_stops_when_deposed() {
+    fn leader_start_is_emitted_once_leadership_is_established_and_leader_stop_when_lost() {
         let mut tracker = LifecycleTracker::default();
         let elected = RoleChange { role: Role::Leader, term: 5, leader: Some(member(1)) };
         assert_eq!(tracker.on_role_changed(elected), []);
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn only_recent_leaders_are_retained() {
+    fn leader_history_keeps_only_the_most_recent_leaders() {
         let mut tracker = LifecycleTracker::default();
         for term in 1..=100 {
             tracker.on_role_changed(follower(Some(1 + term % 2), term));

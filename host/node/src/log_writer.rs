@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn last_persist_of_each_group_is_acknowledged() {
+    fn only_the_last_write_of_each_group_in_a_batch_is_acknowledged() {
         let mut writer = LogWriter::default();
         assert_eq!(writer.begin(vec![persist(ONE, 3), persist(OTHER, 1), persist(ONE, 4)]).len(), 3);
         let outcome = writer.on_written([]);
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn refusal_for_a_removed_replica_does_not_affect_its_successor() {
+    fn refused_write_of_removed_replica_does_not_affect_the_groups_next_replica() {
         let mut writer = LogWriter::default();
         writer.begin(vec![persist(ONE, 3), remove(ONE)]);
         assert_eq!(writer.on_written([inconsistent(ONE)]), WriteOutcome::default());

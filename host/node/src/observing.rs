@@ -164,7 +164,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn queries_share_an_instance_until_a_callback_or_end_of_sharing() {
+    fn queries_reuse_one_instance_until_a_callback_runs_or_end_sharing_is_called() {
         let plugin = Arc::new(NativePlugin::new(MachineKind::Store));
         let opened = InMemoryReplica::open(plugin, PluginDigest::of(b"a plugin"), GroupLimits::default());
         let replica = opened.expect("the replica opens").replica;

@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn initial_member_starts_with_members_and_trap_policy() {
+    fn initial_member_starts_with_the_member_list_and_the_limit_on_consecutive_traps() {
         let initial_members = vec![Member { replica: REPLICA, node: NodeId(1), role: MemberRole::Voter }];
         let start = initial_point(&RaftState::bootstrap(GROUP, REPLICA, initial_members.clone()), 3, None);
         assert_eq!((start.index, start.configuration.members), (AppliedPoint::FIRST, initial_members));
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_matches_a_log_that_contained_its_last_entry() {
+    fn snapshot_is_consistent_with_log_only_if_the_log_contained_its_last_entry() {
         let entry = |index, term| LogEntry { index, term, data: Default::default() };
         let log = LogIndex::from_entries(&[entry(6, 1), entry(7, 2)]).expect("no configuration");
         let log = RaftState { truncated: point(5, 1), log, ..RaftState::joining(GROUP, REPLICA) };

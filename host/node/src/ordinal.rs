@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_two_pods_share_an_id() {
+    fn no_two_kubernetes_pods_share_a_node_id() {
         assert_eq!([0, 998, 999].map(first_id), [Some(NodeId(1)), Some(NodeId(999)), None]);
         assert_eq!([1, u64::MAX].map(NodeId).map(next_id), [Some(NodeId(1_001)), None]);
         assert!(is_same_pod(NodeId(2), NodeId(3_002)) && !is_same_pod(NodeId(2), NodeId(1_001)));

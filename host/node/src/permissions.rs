@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn permissions_expire_without_confirmation() {
+    fn cached_permissions_expire_unless_a_quorum_confirms_them() {
         let mut age = PermissionsAge::new(hours(1), hours(24));
         assert!(age.is_refresh_due(hours(1), false) && !age.is_confirmed() && !age.has_attempted());
         assert!(age.is_valid(hours(24)) && !age.is_valid(hours(25)));
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn permissions_are_reconfirmed_while_tokens_exist() {
+    fn cached_permissions_are_periodically_reconfirmed_while_any_tokens_exist() {
         let mut age = PermissionsAge::new(Duration::ZERO, hours(24));
         age.confirm(Duration::ZERO);
         assert!(!age.is_refresh_due(hours(9), false), "a cluster without tokens needs no reconfirmation");
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn expired_permissions_are_refused_only_after_failed_confirmation() {
+    fn expired_cached_permissions_are_refused_only_after_an_attempt_to_reconfirm_them_fails() {
         let mut age = PermissionsAge::new(Duration::ZERO, hours(24));
         age.confirm(Duration::ZERO);
         assert!(

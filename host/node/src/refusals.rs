@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn distinct_refusals_are_bounded() {
+    fn number_of_distinct_buffered_refusals_is_bounded() {
         let mut refusals = RefusalBuffer::default();
         let accepted =
             (0..PENDING_MAX + 9).filter(|number| refusals.record(at(1), from(&number.to_string()))).count();

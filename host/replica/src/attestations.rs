@@ -128,13 +128,13 @@ mod tests {
     }
 
     #[test]
-    fn agreed_once_all_voters_report_same_digest() {
+    fn agreement_is_reached_once_all_voters_report_same_digest() {
         let findings = record(&mut Attestations::default(), &[(1, 5, 7), (2, 5, 7), (3, 5, 7)]);
         assert_eq!(findings, [Finding::Inconclusive, Finding::Inconclusive, Finding::Agreed]);
     }
 
     #[test]
-    fn majority_decides_regardless_of_report_order() {
+    fn majority_digest_wins_regardless_of_report_order() {
         let verdict = Finding::Verdict { attested: attested(9, 7), agreed: 5 };
         for diverged in 1..=3 {
             let mut attestations = Attestations::default();
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn late_diverged_learner_revokes_agreement() {
+    fn late_differing_digest_from_learner_revokes_agreement_at_that_index() {
         let mut attestations = Attestations::default();
         record(&mut attestations, &[(1, 5, 7), (2, 5, 7), (3, 5, 7)]);
         let findings = record(&mut attestations, &[(1, 9, 6), (2, 9, 6), (3, 9, 6), (4, 9, 8)]);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn undecided_when_no_majority_is_possible() {
+    fn digest_comparison_is_undecided_when_no_majority_is_possible() {
         let undecided = Finding::Undecided { index: 5, agreed: 0 };
         let findings = record(&mut Attestations::default(), &[(1, 5, 7), (2, 5, 8), (3, 5, 9), (3, 5, 9)]);
         assert_eq!(

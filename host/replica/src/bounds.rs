@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn oversized_response_traps_and_costs_whole_budget() {
+    fn oversized_response_traps_and_costs_whole_fuel_budget() {
         let call = enforce(reply(b"large"), &limits(), BUDGET);
         assert_eq!((kind(&call), call.fuel), (Some(TrapKind::LimitExceeded), BUDGET));
         let rejection = Call::from_outcome(Outcome::Rejection(Bytes::from_static(b"large")));

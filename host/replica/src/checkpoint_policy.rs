@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn retained_events_scale_count_thresholds_but_not_bytes() {
+    fn retained_events_raise_count_thresholds_but_not_byte_threshold() {
         let is_due = |entries, bytes, steps: u64| {
             POLICY.is_due(
                 &LogGrowth { entries, bytes, ..LogGrowth::default() },
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn replay_threshold_ignores_state_size() {
+    fn threshold_for_replayed_commands_does_not_scale_with_state_size() {
         assert!(is_due(LogGrowth { repeated_commands: 50, ..LogGrowth::default() }, u64::MAX));
     }
 

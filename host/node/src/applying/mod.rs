@@ -183,7 +183,7 @@ mod tests {
     use std::{sync::Arc, time::Duration};
 
     #[test]
-    fn observer_divergence_discards_the_whole_replica() {
+    fn divergence_in_a_query_instance_discards_the_whole_replica() {
         let effects_after = |fault: ReplicaFault| {
             let plugin = Arc::new(NativePlugin::new(MachineKind::Memory));
             let opened = InMemoryReplica::open(plugin, PluginDigest::of(b"a plugin"), GroupLimits::default());

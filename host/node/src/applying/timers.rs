@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn timers_due_shortly_after_a_firing_are_coalesced() {
+    fn timers_due_shortly_after_another_timer_fired_are_delayed_to_fire_together() {
         let mut timers = Timers::default();
         assert_eq!(timers.firing_time_ms(5_000, 10), 5_000);
         timers.on_fired(5_000);
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn sleeps_until_the_first_timer_and_proposes_once() {
+    fn sleeps_until_the_first_timer_is_due_then_proposes_firing_it_once() {
         let mut wake_up = WakeUp::default();
         assert_eq!(wake_up.next_step(None, 1_000), TimerStep::Nothing);
         assert_eq!(wake_up.next_step(Some(1_500), 1_000), sleep(500));
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn overdue_sleep_does_not_delay_the_proposal() {
+    fn due_timer_is_proposed_without_waiting_for_the_pending_sleep_to_end() {
         let mut wake_up = WakeUp::default();
         assert_eq!(wake_up.next_step(Some(5_000), 1_000), sleep(4_000));
         assert_eq!(wake_up.next_step(Some(5_000), 6_000), TimerStep::Propose, "the time was corrected");

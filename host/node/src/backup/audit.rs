@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn audit_limits_apply_per_token_and_period() {
+    fn backup_audit_records_are_rate_limited_per_token_and_period() {
         let mut limiter = AuditLimiter::default();
         for (now, token) in [(PERIOD, 1), (PERIOD, 2), (PERIOD * 2, 1)] {
             let token = Some(TokenId(token));

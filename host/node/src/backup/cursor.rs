@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn only_applied_entries_follow_a_cursor() {
+    fn continuing_from_a_cursor_returns_only_applied_entries() {
         assert_eq!(after(1, 10, 2), Continuation::Entries(11..=20));
         assert_eq!(after(1, 19, 3), Continuation::Entries(20..=20));
         assert_eq!(after(1, 20, 4), Continuation::Nothing);
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn histories_are_never_mixed() {
+    fn cursor_with_mismatched_epoch_or_term_yields_no_entries() {
         for (epoch, index, term) in [(0, 15, 3), (0, 30, 3), (1, 10, 1), (1, 15, 2), (1, 20, 3)] {
             assert_eq!(after(epoch, index, term), Continuation::Gap(Gap::HistoryChanged));
         }

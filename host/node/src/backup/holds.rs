@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn raft_worker_is_notified_only_when_the_lowest_hold_changes() {
+    fn raft_worker_is_notified_only_when_the_lowest_log_index_to_keep_changes() {
         let mut holds = LogHolds::default();
         assert_eq!(holds.hold(START, GROUP, follower("a"), 5), Some(input(Some(5))));
         assert_eq!(holds.hold(START, GROUP, follower("a"), 5), None);
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn unrenewed_follower_hold_expires_but_export_hold_does_not() {
+    fn unrenewed_log_retention_expires_for_polling_clients_but_not_for_exports() {
         let mut holds = LogHolds::default();
         let _ = holds.hold(START, GROUP, Holder::Export(1), 8);
         let _ = holds.hold(START, GROUP, follower("a"), 5);
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn the_byte_limit_ends_only_the_largest_hold() {
+    fn exceeding_the_byte_limit_ends_only_the_hold_that_keeps_the_most_log() {
         let (mut holds, other) = (LogHolds::default(), GroupId(3));
         for (group, name, after) in [(GROUP, "slow", 5), (GROUP, "fast", 90), (other, "slow", 5)] {
             let _ = holds.hold(START, group, follower(name), after);
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn excess_follower_evicts_the_least_recently_renewed() {
+    fn polling_client_over_the_limit_evicts_the_least_recently_renewed_log_hold() {
         let mut holds = LogHolds::default();
         for number in 0..=FOLLOWERS_PER_GROUP_MAX as u64 {
             let _ = holds.hold(START, GROUP, follower(&number.to_string()), number);

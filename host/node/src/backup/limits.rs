@@ -61,7 +61,7 @@ mod tests {
     use super::{TransferKind::*, *};
 
     #[test]
-    fn tenant_transfers_block_neither_cluster_callers_nor_other_kinds() {
+    fn tenants_at_transfer_limit_block_neither_cluster_level_callers_nor_other_transfer_kinds() {
         let [a, b, c] = ["a", "b", "c"].map(|name| name.parse::<TenantName>().expect("a name"));
         let mut transfers = Transfers::default();
         let owners = [Some(&a), Some(&a), Some(&b), Some(&c), None, None];

@@ -289,7 +289,7 @@ fn repeatedly_broken_replica_is_no_longer_replaced() {
 }
 
 #[test]
-fn evidence_is_preserved_before_a_broken_replica_is_reported() {
+fn broken_replicas_data_is_preserved_for_diagnosis_before_the_replica_is_reported() {
     let mut node = Node::new(3);
     let reason = "it is wrong".to_owned();
     let broken_replica =
@@ -349,7 +349,7 @@ fn learner_is_promoted_once_it_has_caught_up() {
 }
 
 #[test]
-fn member_removal_completes_once_a_majority_knows_the_commit() {
+fn member_removal_completes_once_a_majority_knows_that_it_is_committed() {
     let mut node = Node::new(1);
     let all = vec![(NodeId(1), MemberRole::Voter), (NodeId(2), MemberRole::Voter)];
     let edit = MembersEdit::Full(all);
@@ -366,7 +366,7 @@ fn member_removal_completes_once_a_majority_knows_the_commit() {
 }
 
 #[test]
-fn recovery_is_reported_before_any_membership_change() {
+fn quorum_loss_recovery_is_recorded_in_the_catalog_before_any_membership_change() {
     let mut node = Node::new(1);
     node.lead_group(&[(voter(1), 1_000)]);
     let recovered = Configuration { epoch: 1, ..Configuration::new(vec![voter(1)]) };
@@ -436,7 +436,7 @@ fn witness_counts_toward_the_majority_for_an_upgrade() {
 }
 
 #[test]
-fn a_recovered_range_repeats_an_upgrade_that_it_lost() {
+fn range_activates_a_plugin_upgrade_again_if_quorum_loss_recovery_lost_it() {
     let mut node = Node::new(1);
     let (name, next) = (node.catalog.group(GROUP).unwrap().name.clone(), plugin(2));
     node.change(crate::finalization::raise_level(
@@ -486,7 +486,7 @@ fn starting_node_opens_replicas_after_catalog_refresh_or_timeout() {
 }
 
 #[test]
-fn removing_a_replica_with_unknown_id_needs_a_fresh_catalog() {
+fn replica_with_unknown_id_is_removed_only_after_a_catalog_refresh() {
     let lost = HeldReplica { replica: None, damage: Some("its records are damaged".to_owned()) };
     let mut node = Node::with_replica(4, lost.clone(), "engine");
     node.decide(false);
@@ -610,7 +610,7 @@ fn refused_compilation_is_retried_with_backoff() {
 }
 
 #[test]
-fn unreferenced_plugins_are_removed_periodically_after_a_refresh() {
+fn unreferenced_plugins_are_removed_periodically_after_a_catalog_refresh() {
     let mut node = Node::new(3);
     node.decide(true);
     let newly_published = plugin(3);
@@ -655,7 +655,7 @@ impl Node {
 }
 
 #[test]
-fn level_is_raised_and_cluster_id_and_level_are_stored() {
+fn protocol_version_is_raised_once_all_nodes_support_it_and_stored_with_cluster_id() {
     let mut node = Node::new(1);
     assert_eq!(node.apply_cluster_change(), None, "the node does not lead the catalog");
     node.lead_catalog(&[1, 2, 3, 4]);
@@ -691,7 +691,7 @@ fn level_is_raised_and_cluster_id_and_level_are_stored() {
 }
 
 #[test]
-fn a_new_cluster_needs_no_finalization() {
+fn new_cluster_is_raised_to_the_newest_protocol_version_without_operator_action() {
     let mut node = Node::new(1);
     node.cluster = Some(ClusterId::derive("test", &BTreeMap::new()));
     node.lead_catalog(&[1, 2, 3, 4]);
@@ -715,7 +715,7 @@ fn configured_nodes_become_catalog_voters_once_all_are_reachable() {
 }
 
 #[test]
-fn running_replica_is_examined_only_after_changes_and_in_sweeps() {
+fn running_replica_is_reconciled_only_after_relevant_changes_and_in_periodic_full_passes() {
     fn is_examined(node: &mut Node) -> bool {
         node.controller.work_set(node.now, &node.catalog).contains(&GROUP)
     }
@@ -741,7 +741,7 @@ fn running_replica_is_examined_only_after_changes_and_in_sweeps() {
 }
 
 #[test]
-fn adding_nodes_to_the_configuration_does_not_pin_the_voters() {
+fn adding_configured_nodes_as_catalog_voters_does_not_mark_them_as_operator_chosen() {
     let mut node = Node::new(1);
     node.change(crate::finalization::raise_level(
         &node.catalog,
@@ -757,7 +757,7 @@ fn adding_nodes_to_the_configuration_does_not_pin_the_voters() {
 }
 
 #[test]
-fn labels_are_registered_after_finalization_and_on_change() {
+fn node_labels_are_registered_once_cluster_upgrade_is_finalized_and_whenever_they_change() {
     let mut node = Node::new(1);
     let zone: Labels = "zone=a".parse().expect("labels");
     node.controller.set_labels(zone.clone());

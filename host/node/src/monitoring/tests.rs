@@ -21,7 +21,7 @@ fn assess(reports: &[(u64, ReplicaReport)], down: &[u64]) -> (Option<u64>, Healt
 }
 
 #[test]
-fn leader_is_the_newest_unrefuted_claim() {
+fn leader_comes_from_highest_term_report_unless_that_leader_is_down_or_disagrees() {
     assert_eq!(assess(&[(1, led_by(1, 5)), (2, led_by(2, 4))], &[]), (Some(1), Health::Healthy, vec![]));
     assert_eq!(assess(&[(1, led_by(2, 5))], &[]), (Some(2), Health::Healthy, vec![]));
     let lost = vec![HealthIssue::Electing, HealthIssue::NodeDown(NodeId(2))];
@@ -32,7 +32,7 @@ fn leader_is_the_newest_unrefuted_claim() {
 }
 
 #[test]
-fn replicated_issues_come_from_the_newest_replica() {
+fn issues_in_replicated_state_come_from_the_replica_with_highest_applied_index() {
     let old = ReplicaReport { applied: 8, is_frozen: true, ..led_by(1, 1) };
     let new = ReplicaReport { applied: 9, pending_bytes: 80, ..led_by(1, 1) };
     assert_eq!(
@@ -88,7 +88,7 @@ fn recovery_is_advised_only_after_quorum_loss_with_a_survivor() {
 }
 
 #[test]
-fn remedies_for_a_range_act_on_its_whole_group() {
+fn remedies_for_a_range_suggest_commands_for_the_whole_sharded_group() {
     let name = "a/b:9".parse().unwrap();
     let remedy = |issue| Condition::Group(&name, issue).problem().unwrap().remedy;
     let keys = |max| HealthIssue::Limit(LimitUsage { limit: Limit::IdempotencyKeys, used: max, max });

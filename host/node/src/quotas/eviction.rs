@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn usage_is_measured_again_after_each_eviction() {
+    fn usage_is_measured_again_before_purging_each_further_deleted_group() {
         let mut eviction = Eviction::default();
         let mut evicts = |name: &str| eviction.measure(name.parse().ok()).is_some();
         assert_eq!(["a/b~1"; 4].map(&mut evicts), [false, false, false, true]);

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn full_after_repeated_checks_and_cleared_below_low_watermark() {
+    fn groups_become_full_after_repeated_checks_over_quota_until_usage_reaches_low_watermark() {
         let mut fullness = FullnessTracker::default();
         let mut check = |measured, since| fullness.check(stored(measured, since), Some(100));
         assert_eq!(check(50, 45), FullnessDecision { is_full: Some(false), should_measure: false });
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn either_quota_limits_a_memory_machine_after_finalization() {
+    fn storage_or_memory_quota_can_mark_memory_machine_full_after_upgrade_is_finalized() {
         assert!(!can_be_full(MachineKind::Memory, Level::EXECUTION));
         assert!(can_be_full(MachineKind::Memory, Level::SAFEGUARDS));
         let decision = |is_full| FullnessDecision { is_full, should_measure: false };

@@ -77,7 +77,7 @@ mod tests {
     use quorate_types::{RateUsage, TenantShare};
 
     #[test]
-    fn shares_are_requested_while_in_use_and_expire_to_equal_split() {
+    fn node_requests_quota_share_while_tenant_is_active_and_uses_equal_split_after_expiry() {
         let acme: TenantName = "acme".parse().expect("a valid name");
         let (at, max) = (Duration::from_secs, Rates { commands: Some(90), fuel: None });
         let idle = UsageByTenant::from([(acme.clone(), TenantUsage::default())]);

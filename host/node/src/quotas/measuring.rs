@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn large_groups_are_measured_less_often() {
+    fn state_size_of_large_groups_is_measured_less_often() {
         let (mut schedule, at) = (MeasurementSchedule::default(), Duration::from_secs);
         assert!(schedule.is_due(at(1), GroupId(1), 1) && schedule.is_due(at(1), GroupId(2), 1 << 30));
         assert!(!schedule.is_due(at(5), GroupId(1), 1) && schedule.is_due(at(6), GroupId(1), 1));

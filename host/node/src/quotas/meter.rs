@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_exceeded_only_above_quota() {
+    fn memory_quota_is_exceeded_only_when_usage_is_strictly_greater() {
         let bytes = Arc::new(AtomicU64::new(10));
         let meter = Meter::new(bytes.clone());
         let exceeds = |max| {
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn timers_and_keep_alives_are_charged_without_admission() {
+    fn timers_and_keep_alives_count_toward_command_rate_without_being_limited_by_it() {
         let meter = Meter::default();
         meter.set_rate_limits(
             Rates { commands: Some(10), fuel: None },

@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn busy_tenant_is_throttled_for_active_light_tenant() {
+    fn busy_tenant_is_throttled_to_protect_active_tenant_with_low_load() {
         assert_eq!(throttled([(100, ACTIVE, 100), (2, ACTIVE, 100)]), [true, false]);
         assert_eq!(
             throttled([(100, !ACTIVE, 100), (0, ACTIVE, 100)]),
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn no_throttling_when_alone_balanced_or_others_idle() {
+    fn tenant_is_not_throttled_if_alone_or_load_is_balanced_or_others_are_idle() {
         assert_eq!(throttled([(100, ACTIVE, 100)]), [false]);
         assert_eq!(throttled([(100, ACTIVE, 100), (1, !ACTIVE, 100)]), [false; 2]);
         assert_eq!(throttled([(100, ACTIVE, 100), (30, ACTIVE, 100)]), [false; 2]);
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn small_tenant_is_not_throttled_for_tiny_one() {
+    fn tenant_with_low_load_is_not_throttled_to_protect_one_with_even_less() {
         let uses = [(100, ACTIVE, 100), (60, ACTIVE, 100), (15, ACTIVE, 100), (0, ACTIVE, 100)];
         assert_eq!(throttled(uses), [true, true, false, false]);
     }

@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn state_is_as_fresh_as_last_applied_confirmed_read() {
+    fn staleness_is_measured_from_last_confirmed_read_once_its_index_is_applied() {
         let mut freshness = Freshness::default();
         assert!(!freshness.is_within(ms(1_000), ms(0), 9), "no read has been confirmed");
         freshness.confirm(ms(100), 7);
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn bounded_read_needs_quorum_only_when_too_stale() {
+    fn bounded_staleness_read_needs_quorum_only_when_local_state_is_too_stale() {
         let bounded = Consistency::Bounded { max_staleness: ms(5) };
         assert_eq!(bounded.read_mode(|staleness| staleness == ms(5)), None);
         assert_eq!(bounded.read_mode(|_| false), Some(ReadMode::Linearizable));

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn only_unconfirmed_read_is_retried_after_timeout() {
+    fn timed_out_read_is_retried_only_if_its_read_index_is_unconfirmed() {
         assert_eq!(
             next_step(1, ReadAttemptFailure::NoResponse { is_confirmed: false }),
             ReadStep::Retry(Duration::ZERO)

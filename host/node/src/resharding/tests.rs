@@ -216,7 +216,7 @@ fn stopping_a_resharding_at_any_step_keeps_every_key() {
 }
 
 #[test]
-fn an_unreachable_target_takes_no_key_out_of_service_and_does_not_block_a_stop() {
+fn unreachable_target_range_leaves_keys_available_and_resharding_can_be_stopped() {
     let mut world = World::resharding(false);
     world.unreachable = Some(UPPER);
     world.run(STEPS);
@@ -227,7 +227,7 @@ fn an_unreachable_target_takes_no_key_out_of_service_and_does_not_block_a_stop()
 }
 
 #[test]
-fn a_recovered_source_discards_the_keys_that_had_moved() {
+fn source_range_recovered_with_lost_entries_discards_keys_that_already_moved() {
     for lost_entries in 0..4 {
         for mut world in at_every_step() {
             // Keeps the commands, and the entry that made the group a range.
@@ -257,7 +257,7 @@ fn every_key_has_an_owner_again_after_a_range_has_lost_data() {
 }
 
 #[test]
-fn recovered_catalog_restores_lost_merge_from_ranges() {
+fn catalog_that_lost_a_merge_in_recovery_restores_it_from_range_states() {
     for steps in 0..STEPS {
         let mut world = World::new();
         world.begin(ReshardingGoal::At("t".into()));
@@ -285,7 +285,7 @@ fn an_emptied_range_is_deleted_once_its_sessions_have_expired() {
 }
 
 #[test]
-fn a_range_is_measured_when_it_may_have_crossed_a_threshold() {
+fn range_size_is_measured_when_it_may_have_crossed_a_threshold() {
     let (world, mut checks) = (World::new(), SizeChecks::default());
     let mut is_due = |seconds, written_mib: u64| {
         let size = RangeSize { measured: 800 << 20, written: written_mib << 20, is_outdated: false };

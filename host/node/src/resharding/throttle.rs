@@ -108,7 +108,7 @@ mod tests {
     const MIB: u64 = 1 << 20;
 
     #[test]
-    fn writes_trickle_while_keys_move_and_resume_if_split_stalls() {
+    fn writes_are_throttled_during_split_and_unthrottled_if_split_stalls() {
         let mut throttle = Throttle { limit_bytes: Some(80 * MIB), ..Throttle::default() };
         let mut check = |second, generation, measured, written| {
             let size = RangeSize { measured: measured * MIB, written: written * MIB, is_outdated: false };

@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn watch_resumes_only_after_buffered_event() {
+    fn watch_can_resume_only_from_an_event_that_is_still_buffered() {
         let recent = recent(&[2, 1, 1]);
         assert_eq!(indexes_after(&recent, "1.0.1"), Some(vec![1, 2, 3]));
         assert_eq!(indexes_after(&recent, "1.0.2.50"), Some(vec![2, 3]));
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_is_evicted_whole() {
+    fn all_events_of_a_command_are_evicted_together() {
         let recent = recent(&[3, RECENT_EVENTS_MAX - 3, 1]);
         assert_eq!(indexes_after(&recent, "1.0.1"), None);
         assert_eq!(indexes_after(&recent, "2.0.253"), Some(vec![3]));

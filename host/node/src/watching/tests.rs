@@ -55,7 +55,7 @@ fn read_topics(reader: &mut RetainedReader, point: &AppliedPoint) -> Vec<String>
 }
 
 #[test]
-fn lagging_replica_refuses_only_after_linearizable_read() {
+fn lagging_replica_refuses_unknown_cursor_only_after_linearizable_read() {
     let mut replica = replica(RETENTION_MS);
     let before_retention = replica.replica.applied_point();
     let (behind, current) = (emit(&mut replica, 1, &["a"]), emit(&mut replica, 2, &["b"]));
@@ -98,7 +98,7 @@ fn an_event_id_resumes_exactly_or_reports_a_gap() {
 }
 
 #[test]
-fn a_reader_continues_across_a_snapshot_and_fails_when_unread_events_expire() {
+fn reader_continues_across_snapshot_install_and_fails_when_unread_events_expire() {
     let (mut leader, mut follower) = (replica(RETENTION_MS), replica(RETENTION_MS));
     emit(&mut leader, 1, &["a"]);
     let (mut reader, _) = open(&spec(WatchStart::Now), &emit(&mut follower, 1, &["a"]));
@@ -114,7 +114,7 @@ fn a_reader_continues_across_a_snapshot_and_fails_when_unread_events_expire() {
 }
 
 #[test]
-fn backlog_is_rate_limited_only_under_load_and_never_grows() {
+fn backlog_reading_is_delayed_only_under_load_and_new_events_are_not_delayed() {
     let mut replica = replica(RETENTION_MS);
     let point = emit(&mut replica, 1, &["a"; 3 * PAGE]);
     let topics = Topics::from_iter(["other".to_owned()]);
@@ -131,7 +131,7 @@ fn backlog_is_rate_limited_only_under_load_and_never_grows() {
 }
 
 #[test]
-fn resuming_after_an_overflow_within_a_command_repeats_nothing() {
+fn resuming_after_overflow_amid_one_commands_events_repeats_no_event() {
     let event = |index| GroupEvent {
         id: WatchCursor::Live(EventId::default()),
         key: None,

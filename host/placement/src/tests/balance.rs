@@ -31,7 +31,7 @@ fn new_nodes_are_filled_with_near_minimal_moves() {
 }
 
 #[test]
-fn unequal_zones_are_balanced_internally() {
+fn replicas_are_balanced_within_each_zone_when_zone_sizes_differ() {
     let mut cluster = Cluster::new("abbccc");
     cluster.add_many(120, &[1, 2, 4], |_| ());
     cluster.settle();
@@ -44,7 +44,7 @@ fn unequal_zones_are_balanced_internally() {
 }
 
 #[test]
-fn large_or_busy_replicas_are_exchanged_for_others() {
+fn large_or_busy_replicas_are_swapped_with_small_idle_ones() {
     let edits: [fn(&mut GroupFacts); 2] = [|group| group.bytes = GIB, |group| group.command_load = 200_000];
     for edit in edits {
         let mut cluster = Cluster::new("--");
@@ -57,7 +57,7 @@ fn large_or_busy_replicas_are_exchanged_for_others() {
 }
 
 #[test]
-fn one_dominant_group_and_small_differences_move_nothing() {
+fn imbalance_that_is_small_or_due_to_one_huge_group_causes_no_moves() {
     for (bytes, load) in [(100 * GIB, 0), (0, 900_000), (20 * MIB, 20_000)] {
         let mut cluster = Cluster::new("--");
         (1..=2).for_each(|node| {

@@ -22,7 +22,7 @@ fn voter_count_follows_cluster_size() {
 }
 
 #[test]
-fn voters_are_spread_and_growth_gives_no_zone_a_majority() {
+fn catalog_voters_span_zones_and_adding_voters_gives_no_zone_a_majority() {
     assert_eq!(voters_after_settling("aabc", &[2, 1, 3], |_| ()), [2, 3, 4]);
     assert_eq!(voters_after_settling("abcaa", &[1, 2, 3], |_| ()), [1, 2, 3]);
     assert_eq!(voters_after_settling("aaabc", &[1, 2, 3], |_| ()), [1, 4, 5]);
@@ -31,7 +31,7 @@ fn voters_are_spread_and_growth_gives_no_zone_a_majority() {
 }
 
 #[test]
-fn a_dead_voter_is_replaced_but_never_dropped() {
+fn dead_voter_is_replaced_but_never_removed_without_replacement() {
     let kill = |cluster: &mut Cluster| cluster.node(3).health = NodeHealth::Dead;
     assert_eq!(voters_after_settling("----", &[1, 2, 3], kill), [1, 2, 4]);
     assert_eq!(voters_after_settling("-----", &[1, 2, 3, 4, 5], kill), [1, 2, 3, 4, 5]);
@@ -46,7 +46,7 @@ fn drain_keeps_at_least_three_catalog_voters() {
 }
 
 #[test]
-fn voter_change_is_awaited_unless_new_voter_is_dead() {
+fn planner_waits_for_pending_voter_change_unless_new_voter_is_dead() {
     let mut cluster = Cluster::new("---");
     cluster.facts.catalog =
         CatalogFacts { voters: ids(&[1]), wanted: Some(ids(&[1, 2, 3])), ..CatalogFacts::default() };

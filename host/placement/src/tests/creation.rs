@@ -40,7 +40,7 @@ fn initial_leaders_rotate_over_nodes() {
 }
 
 #[test]
-fn disk_space_outranks_spread_which_outranks_counts() {
+fn node_choice_considers_disk_space_then_zone_spread_then_replica_count() {
     let mut cluster = Cluster::new("-aabc");
     cluster.add_many(5, &[5], |_| ());
     assert_eq!(place_three(&cluster), ids(&[2, 4, 5]));
@@ -61,7 +61,7 @@ fn a_full_disk_is_the_last_resort_and_causes_a_warning() {
 }
 
 #[test]
-fn the_preferred_leader_comes_first() {
+fn node_matching_leader_preference_is_listed_first() {
     let mut cluster = Cluster::new("abcd");
     cluster.add_many(5, &[4], |_| ());
     assert_eq!(
@@ -71,7 +71,7 @@ fn the_preferred_leader_comes_first() {
 }
 
 #[test]
-fn a_witness_goes_to_another_zone_on_any_engine() {
+fn witness_is_placed_in_another_zone_regardless_of_node_engine_fingerprint() {
     let mut cluster = Cluster::new("abac");
     cluster.node(4).engine_fingerprint = "other".into();
     let witnesses = |count| {
@@ -101,7 +101,7 @@ fn error_explains_why_nodes_are_ineligible() {
 }
 
 #[test]
-fn most_common_engine_of_open_nodes_is_chosen() {
+fn most_common_engine_fingerprint_among_nodes_accepting_replicas_is_chosen() {
     assert_eq!(most_common_engine(&[]), None);
     let mut cluster = Cluster::new("---");
     cluster.node(1).engine_fingerprint = "old".into();

@@ -21,7 +21,7 @@ fn the_most_endangered_groups_are_repaired_first() {
 }
 
 #[test]
-fn repair_outranks_spread_settling_and_cooldowns() {
+fn repair_proceeds_despite_worse_zone_spread_recently_started_target_and_cooldown() {
     let mut cluster = Cluster::new("abca");
     cluster.add(&[1, 2, 3]).is_cooling_down = true;
     cluster.node(3).health = NodeHealth::Dead;
@@ -41,7 +41,7 @@ fn a_replacement_node_gets_each_replica_in_one_move() {
 }
 
 #[test]
-fn group_without_quorum_uses_no_move_slot() {
+fn group_without_quorum_waits_and_starts_no_move() {
     let mut cluster = Cluster::new("----");
     cluster.add(&[3, 1, 2]);
     (1..=2).for_each(|node| cluster.node(node).health = NodeHealth::Dead);
@@ -103,7 +103,7 @@ fn moves_in_flight_reserve_disk_space() {
 }
 
 #[test]
-fn stuck_move_is_canceled_and_its_target_chosen_last() {
+fn stuck_move_is_canceled_and_its_target_node_becomes_last_resort() {
     let mut cluster = Cluster::new("-----");
     cluster.add(&[1, 2, 3]);
     cluster.node(3).health = NodeHealth::Dead;
@@ -159,7 +159,7 @@ fn drain_preview_lists_every_replica() {
 }
 
 #[test]
-fn full_disk_evicts_no_more_than_necessary() {
+fn no_more_replicas_than_necessary_are_moved_off_full_disk() {
     let mut cluster = Cluster::new("--");
     cluster.node(2).is_settled = false;
     [GIB, 2 * GIB, GIB].into_iter().for_each(|bytes| cluster.add(&[1]).bytes = bytes);

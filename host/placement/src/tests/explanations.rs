@@ -54,7 +54,7 @@ fn a_well_placed_group_has_no_problems() {
 }
 
 #[test]
-fn delayed_move_reports_its_wait() {
+fn explanation_of_delayed_move_states_what_it_waits_for() {
     let mut cluster = Cluster::new("aabc");
     cluster.add(&[1, 2, 3]);
     cluster.node(4).is_settled = false;
@@ -67,7 +67,7 @@ fn delayed_move_reports_its_wait() {
 }
 
 #[test]
-fn spread_and_priorities_outrank_the_leader_preference() {
+fn zone_spread_and_replica_priorities_take_precedence_over_leader_preference() {
     let mut cluster = Cluster::new("abcc");
     cluster.add(&[1, 2, 3]).placement = prefer_leader("zone=c");
     let mut with_witness = cluster.clone();

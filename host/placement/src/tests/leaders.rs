@@ -24,7 +24,7 @@ fn rebalance(cluster: &mut Cluster, max: usize) -> usize {
 }
 
 #[test]
-fn transfer_chains_balance_leader_counts_step_by_step() {
+fn chained_leadership_transfers_balance_leader_counts_step_by_step() {
     let mut cluster = staircase();
     cluster.facts.settings.transfers_per_second_max = 1;
     assert_eq!(cluster.plan().waits, [Wait::TransferRate]);
@@ -33,7 +33,7 @@ fn transfer_chains_balance_leader_counts_step_by_step() {
 }
 
 #[test]
-fn requested_rebalance_follows_chains_within_transfer_limit() {
+fn requested_rebalance_chains_leadership_transfers_up_to_transfer_limit() {
     let mut cluster = staircase();
     assert_eq!([0, 3, 100, 100].map(|max| rebalance(&mut cluster, max)), [0, 3, 7, 0]);
     assert_eq!(cluster.stats(|node| node.leaders), [3; 5]);
@@ -75,7 +75,7 @@ fn only_eligible_voters_receive_leaders() {
 }
 
 #[test]
-fn query_load_is_evened_out_and_counts_are_restored() {
+fn leadership_transfers_even_out_query_load_and_then_leader_counts() {
     let mut cluster = Cluster::new("---");
     cluster.add_many(3, &[1, 2, 3], |group| group.query_load = 300_000);
     cluster.add_many(3, &[2, 1, 3], |group| group.query_load = 100);

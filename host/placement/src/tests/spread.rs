@@ -26,7 +26,7 @@ fn data_replicas_of_witness_group_use_different_zones() {
 }
 
 #[test]
-fn spread_skips_exempt_groups() {
+fn exempt_groups_are_not_moved_to_improve_zone_spread() {
     let mut base = Cluster::new("aabcc");
     base.add(&[1, 2, 3]);
     assert_eq!(base.next_moves(), [(1, 2, 4)]);
@@ -71,7 +71,7 @@ fn unlabeled_node_takes_no_voter_from_well_spread_group() {
 }
 
 #[test]
-fn a_leader_preference_moves_one_replica_and_balancing_keeps_it() {
+fn leader_preference_moves_one_replica_per_group_and_balancing_does_not_undo_it() {
     let mut cluster = Cluster::new("abcd");
     cluster.add_many(30, &[1, 2, 3], |group| group.placement = prefer_leader("zone=d"));
     assert_eq!(cluster.plan().counts.misplaced_leaders, 30);

@@ -121,7 +121,7 @@ fn expect_difference(kind: MachineKind, reply_fn: ReplyFn) -> super::Difference 
 }
 
 #[test]
-fn report_shows_whether_snapshot_was_exercised() {
+fn report_shows_whether_save_and_load_were_checked() {
     let report = |kind| {
         check_determinism(Arc::new(NativePlugin::new(kind)), PluginDigest::of(b"native"), &known_commands())
             .unwrap_or_else(|error| panic!("{error}"))
@@ -304,7 +304,7 @@ fn empty_command_list_passes() {
 }
 
 #[test]
-fn using_positions_is_deterministic() {
+fn plugin_that_replies_with_log_position_is_deterministic() {
     let from_position: ReplyFn = |_, _, at| at.index * 1_000 + u64::from(at.ordinal) + at.time_ms;
     for kind in [MachineKind::Memory, MachineKind::Store] {
         assert_eq!(
@@ -341,7 +341,7 @@ fn state_shared_between_instances_is_detected() {
 }
 
 #[test]
-fn derived_commands_are_stable_and_quoted_safely() {
+fn generated_commands_are_reproducible_and_quoting_escapes_control_characters() {
     assert_eq!(derived_commands(), derived_commands());
     assert_eq!(super::difference::quote_bytes(b"a\x1b[2J\n"), r#""a\x1b[2J\n""#);
 }

@@ -21,7 +21,7 @@ fn at(index: u64, ordinal: u32) -> Position {
 }
 
 #[test]
-fn apply_instance_refuses_repeated_or_earlier_position() {
+fn apply_instance_refuses_repeated_or_earlier_log_position() {
     let mut instance = ApplyInstance::start(&start(), None).expect("the instance starts");
     let mut apply = |position| {
         let called = instance.apply(position, &Bytes::from_static(b"add a 1"), None, Overlay::empty());
@@ -82,7 +82,7 @@ impl LogCalls for EndlessInstance {
 }
 
 #[test]
-fn watchdog_interrupt_is_host_fault_not_outcome() {
+fn watchdog_interrupt_is_host_fault_rather_than_command_outcome() {
     for task in [Task::Command(&Bytes::new(), None, &crate::Routing::Unrouted), Task::Timer(1)] {
         let timers = PendingTimers::default();
         let performed = task.perform(&start(), &mut EndlessInstance, at(2, 0), Overlay::empty(), &timers);

@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn exhausted_reserve_refuses_all_growth() {
+    fn full_group_refuses_all_growth_once_its_growth_allowance_is_used() {
         let mut full = QuotaFull::new(8 << 20);
         assert!(full.admit(&growth(1, 2 << 20, 1), true));
         assert!(full.is_exhausted());

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn setting_threshold_freezes_group_with_enough_traps() {
+    fn setting_trap_threshold_freezes_group_that_has_already_reached_it() {
         let mut poison = Poison::default();
         for index in 5..105 {
             poison.record_outcome(index, &trap());

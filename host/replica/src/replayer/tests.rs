@@ -96,7 +96,7 @@ fn mixed_log() -> Vec<EntryBody> {
 }
 
 #[test]
-fn replayed_state_is_importable_and_matches_at_every_index() {
+fn replayed_state_is_importable_and_matches_original_at_every_index() {
     let query = Bytes::from("get x");
     for kind in KINDS {
         let mut source = Source::new(kind, []);
@@ -121,7 +121,7 @@ fn replayed_state_is_importable_and_matches_at_every_index() {
 }
 
 #[test]
-fn base_with_tail_entries_needs_replay_before_import() {
+fn base_snapshot_that_includes_log_entries_needs_replay_before_import() {
     let source = Source::new(MachineKind::Memory, mixed_log());
     let (header, mut state) = source.0.disk.snapshots.open(5).unwrap();
     assert_eq!(StateSummary::from_base(&source.identity(), &header), None);
@@ -143,7 +143,7 @@ fn an_altered_command_fails_the_digest_check() {
 }
 
 #[test]
-fn malformed_bases_and_entries_are_errors() {
+fn malformed_base_snapshots_and_log_entries_are_errors() {
     let source = Source::new(MachineKind::Store, []);
     for (mut state, cause) in [
         (&b"\x01\0\0\0b\0\0\0\0\x01\0\0\0a\0\0\0\0"[..], "ascending"),
@@ -173,7 +173,7 @@ fn save_or_load_failure_does_not_fall_back_to_another_state() {
 }
 
 #[test]
-fn candidate_keeps_log_indexes_and_skips_recorded_upgrades() {
+fn candidate_plugin_sees_original_log_indexes_and_skips_recorded_upgrades() {
     for kind in KINDS {
         let log = [
             commands(&["add x 1", "trap"]),
@@ -196,7 +196,7 @@ fn candidate_keeps_log_indexes_and_skips_recorded_upgrades() {
 }
 
 #[test]
-fn consumers_advance_when_candidate_emits_different_events() {
+fn event_consumers_advance_even_if_candidate_plugin_emits_different_events() {
     let consumer = |change| {
         let command = Command::Consumer(ConsumerCommand { name: "billing".parse().unwrap(), change });
         EntryBody::Commands { time_ms: TIME_MS, commands: vec![command] }

@@ -54,7 +54,7 @@ impl Group {
 }
 
 #[test]
-fn identical_plugin_matches_from_log_start_and_snapshot() {
+fn identical_plugin_shows_no_differences_starting_from_log_start_or_snapshot() {
     for kind in KINDS {
         let mut group = Group::new(kind);
         group.apply(&["add a 1", "trap", "add a 2"]);
@@ -73,7 +73,7 @@ fn identical_plugin_matches_from_log_start_and_snapshot() {
 }
 
 #[test]
-fn shadow_copies_deduplicate_session_commands() {
+fn shadow_run_deduplicates_retried_session_commands() {
     for kind in KINDS {
         let mut group = Group::new(kind);
         let session = SessionId { term: 1, number: 1 };
@@ -126,7 +126,7 @@ fn report_lists_first_differences_and_counts_all() {
 }
 
 #[test]
-fn both_copies_see_the_indexes_of_the_real_log() {
+fn current_and_candidate_plugins_both_see_original_log_indexes() {
     for kind in KINDS {
         let mut group = Group::new(kind);
         group.apply(&["add a 1"]);
@@ -154,7 +154,7 @@ fn failed_migration_is_reported() {
 }
 
 #[test]
-fn run_stops_at_limits_and_refuses_logged_upgrade() {
+fn shadow_run_stops_at_limits_and_fails_if_log_contains_upgrade() {
     let mut group = Group::new(MachineKind::Store);
     for _ in 0..3 {
         group.apply(&["add a 1"]);
@@ -176,7 +176,7 @@ fn run_stops_at_limits_and_refuses_logged_upgrade() {
 }
 
 #[test]
-fn extra_events_are_no_difference_despite_a_consumer() {
+fn extra_events_from_candidate_plugin_do_not_make_consumer_acknowledgment_differ() {
     let consumer = |change| {
         EntryBody::commands(
             5,

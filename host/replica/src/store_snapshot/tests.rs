@@ -159,7 +159,7 @@ fn oversized_block_length_is_refused() {
 }
 
 #[test]
-fn large_view_is_written_and_loaded_in_blocks() {
+fn large_store_is_written_and_loaded_in_blocks() {
     struct CountingLoader(Vec<usize>, usize);
     impl StateLoader for &mut CountingLoader {
         fn put(&mut self, pairs: Pairs) -> Result<(), HostFault> {
@@ -182,7 +182,7 @@ fn large_view_is_written_and_loaded_in_blocks() {
 }
 
 #[test]
-fn view_fault_aborts_the_stream() {
+fn store_read_error_aborts_the_snapshot_stream() {
     struct FailingView;
     impl StoreView for FailingView {
         fn get(&self, _key: &[u8]) -> Result<Option<Bytes>, HostFault> {

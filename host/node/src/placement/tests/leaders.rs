@@ -31,7 +31,7 @@ fn failed_transfers_back_off() {
 }
 
 #[test]
-fn failed_proposals_back_off_and_start_no_transfer() {
+fn failed_proposals_are_retried_with_backoff_and_start_no_leadership_transfer() {
     let mut cluster = unbalanced_cluster(3);
     cluster.commits_proposals = false;
     cluster.run(60);
@@ -52,7 +52,7 @@ fn priorities_take_precedence_over_leader_balancing() {
 }
 
 #[test]
-fn manual_transfer_cooldown_survives_driver_change() {
+fn cooldown_after_manual_leadership_transfer_survives_replacement_of_the_placement_driver() {
     let mut cluster = unbalanced_cluster(3);
     let now = cluster.now;
     (1..=3).for_each(|group| cluster.node(2).reporter.record_manual_transfer(now, GroupId(group)));
@@ -68,7 +68,7 @@ fn manual_transfer_cooldown_survives_driver_change() {
 }
 
 #[test]
-fn a_group_keeps_its_load_while_a_new_leader_measures_it() {
+fn groups_last_measured_load_is_used_until_its_new_leader_has_measured_it() {
     let mut cluster = unbalanced_cluster(1);
     for second in 0..40 {
         let (leader, sample) = cluster.groups.get_mut(&GroupId(1)).unwrap();

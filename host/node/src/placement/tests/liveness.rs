@@ -42,7 +42,7 @@ fn isolated_driver_declares_no_node_dead() {
 }
 
 #[test]
-fn silence_counts_only_while_the_same_driver_runs() {
+fn dead_node_timeout_counts_only_time_while_same_placement_driver_runs() {
     let mut cluster = Cluster::balanced();
     cluster.node(4).is_up = false;
     cluster.run(5);
@@ -56,7 +56,7 @@ fn silence_counts_only_while_the_same_driver_runs() {
 }
 
 #[test]
-fn a_node_warms_up_again_after_an_outage_but_not_after_one_lost_survey() {
+fn node_warm_up_restarts_after_outage_but_not_after_one_missed_report() {
     for (seconds, is_warm) in [(1, true), (10, false)] {
         let mut cluster = Cluster::balanced();
         cluster.node(4).is_up = false;
@@ -70,14 +70,14 @@ fn a_node_warms_up_again_after_an_outage_but_not_after_one_lost_survey() {
 }
 
 #[test]
-fn an_idle_cluster_is_planned_once() {
+fn planner_runs_only_once_while_cluster_is_idle() {
     let mut cluster = Cluster::balanced();
     cluster.run(600);
     assert_eq!((cluster.driver.metrics().plans, cluster.proposals), (1, 0));
 }
 
 #[test]
-fn a_refresh_does_not_wait_for_the_next_round() {
+fn refresh_polls_all_nodes_without_waiting_for_polling_interval() {
     let mut cluster = Cluster::balanced();
     (0..4).for_each(|_| cluster.step());
     cluster.node(4).is_up = false;

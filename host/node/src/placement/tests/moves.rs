@@ -24,7 +24,7 @@ fn stuck_drain() -> Cluster {
 }
 
 #[test]
-fn a_new_node_is_filled_at_tens_of_moves_per_second() {
+fn new_node_receives_tens_of_replicas_per_second() {
     let mut cluster = Cluster::new(3, &[[1, 2, 3], [2, 3, 1], [3, 1, 2]].repeat(20));
     cluster.run(2);
     cluster.add_node(4);
@@ -38,7 +38,7 @@ fn a_new_node_is_filled_at_tens_of_moves_per_second() {
 }
 
 #[test]
-fn advise_mode_executes_only_drains_unless_paused() {
+fn advise_mode_executes_only_drain_moves_and_none_while_paused() {
     let mut cluster = Cluster::new(5, &[[1, 2, 4]; 6]);
     cluster.set_mode(PlacementMode::Advise);
     cluster.run(5);
@@ -54,7 +54,7 @@ fn advise_mode_executes_only_drains_unless_paused() {
 }
 
 #[test]
-fn move_to_silent_node_is_redirected_even_by_new_driver() {
+fn move_to_unresponsive_node_is_redirected_even_after_placement_driver_changes() {
     let mut cluster = stuck_drain();
     let first = target(&mut cluster);
     cluster.node(first.0).is_up = false;
@@ -80,7 +80,7 @@ fn slow_move_is_retried_elsewhere_with_doubled_timeout() {
 }
 
 #[test]
-fn eviction_stops_before_the_freed_space_is_reported() {
+fn moves_off_full_disk_stop_without_waiting_for_updated_usage_report() {
     let mut cluster = Cluster::new(4, &[[1, 2, 3]; 12]);
     cluster.groups.values_mut().for_each(|(_, sample)| sample.bytes = GIB);
     cluster.node(3).vitals.disk_used_bytes = 92 * GIB;
@@ -90,7 +90,7 @@ fn eviction_stops_before_the_freed_space_is_reported() {
 }
 
 #[test]
-fn quick_moves_do_not_overfill_a_disk_between_two_reports() {
+fn quick_moves_do_not_overfill_target_disk_between_two_usage_reports() {
     let mut cluster = Cluster::new(4, &[[1, 2, 4]; 12]);
     cluster.groups.values_mut().for_each(|(_, sample)| sample.bytes = GIB);
     cluster.node(3).vitals.disk_used_bytes = 73 * GIB;
@@ -100,7 +100,7 @@ fn quick_moves_do_not_overfill_a_disk_between_two_reports() {
 }
 
 #[test]
-fn any_node_avoids_full_disks_for_a_new_group() {
+fn every_node_learns_which_disks_are_full_and_avoids_them_for_new_groups() {
     let mut cluster = Cluster::new(4, &[[1, 2, 3]]);
     cluster.node(4).vitals.disk_used_bytes = 80 * GIB;
     cluster.run(2);

@@ -72,7 +72,7 @@ impl Cluster {
 }
 
 #[test]
-fn a_large_range_is_halved_once_onto_the_emptiest_nodes_and_merged_when_small() {
+fn large_range_splits_once_onto_emptiest_nodes_and_merges_when_small() {
     let mut cluster = Cluster::with_range(2 * GIB);
     assert_eq!(cluster.goals_after(2, 0), [ReshardingGoal::Bytes(GIB)]);
     assert_eq!([4, 5].map(|node| cluster.replicas_on(node)), [1, 1]);
@@ -89,7 +89,7 @@ fn a_large_range_is_halved_once_onto_the_emptiest_nodes_and_merged_when_small() 
 }
 
 #[test]
-fn operator_defined_border_is_not_merged_away() {
+fn ranges_split_at_operator_chosen_key_are_not_merged_automatically() {
     let mut cluster = Cluster::with_range(0);
     let nodes = RangeNodes { voters: vec![NodeId(1)], witnesses: Vec::new() };
     let split = RangeChange::Begin {
@@ -105,7 +105,7 @@ fn operator_defined_border_is_not_merged_away() {
 }
 
 #[test]
-fn sustained_load_splits_at_median_unless_on_one_key() {
+fn sustained_load_splits_range_at_median_key_unless_load_is_on_one_key() {
     let mut cluster = Cluster::with_range(0);
     cluster.report().median = Some("k".into());
     assert_eq!(cluster.goals_after(55, 700), []);
@@ -143,7 +143,7 @@ fn obstacles_to_a_split_are_respected_and_explained() {
 }
 
 #[test]
-fn ascending_keys_are_split_near_the_top_and_never_by_load() {
+fn range_with_ascending_keys_splits_near_its_end_and_never_because_of_load() {
     let mut cluster = Cluster::with_range(0);
     (cluster.report().is_ascending, cluster.report().median) = (true, Some("k".into()));
     assert_eq!(cluster.goals_after(90, 700), []);
@@ -169,7 +169,7 @@ fn a_range_is_not_merged_into_one_with_fewer_replicas() {
 }
 
 #[test]
-fn splits_without_quorum_release_their_slots() {
+fn splits_without_quorum_do_not_count_toward_concurrent_split_limit() {
     let mut cluster = Cluster::new(6, &[[4, 5, 6], [4, 5, 6], [4, 5, 6], [4, 5, 6], [1, 2, 3]]);
     let last = GroupId(5);
     // While a node has just started, no replica is moved for balance.

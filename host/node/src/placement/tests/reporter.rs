@@ -37,7 +37,7 @@ fn idle(groups: Range<u64>) -> impl Iterator<Item = GroupSample> {
 }
 
 #[test]
-fn only_changes_are_reported_and_a_lost_reply_is_repeated() {
+fn only_changes_are_reported_and_a_lost_report_is_sent_again() {
     let (mut reporter, mut reader) = (Reporter::new(1), Reader::default());
     assert_eq!(reader.read(&mut reporter, 0, idle(1..4)).led_groups.len(), 3);
     assert_eq!(reader.read(&mut reporter, 1, idle(1..4)).led_groups, []);
@@ -47,7 +47,7 @@ fn only_changes_are_reported_and_a_lost_reply_is_repeated() {
 }
 
 #[test]
-fn a_restarted_node_resets_its_reports() {
+fn first_report_after_node_restart_replaces_its_earlier_reports() {
     let mut reader = Reader::default();
     reader.read(&mut Reporter::new(1), 0, idle(1..4));
     reader.read(&mut Reporter::new(2), 1, idle(5..9));
@@ -55,7 +55,7 @@ fn a_restarted_node_resets_its_reports() {
 }
 
 #[test]
-fn two_drivers_page_through_large_reports_also_after_mass_resignations() {
+fn two_drivers_page_through_large_reports_even_after_node_loses_many_leaderships() {
     let (mut reporter, mut readers) = (Reporter::new(1), [Reader::default(), Reader::default()]);
     for groups in [1..10_000, 6_000..16_000] {
         for has_more in [true, true, false] {
@@ -68,7 +68,7 @@ fn two_drivers_page_through_large_reports_also_after_mass_resignations() {
 }
 
 #[test]
-fn a_noisy_load_settles_and_a_finished_one_returns_to_zero() {
+fn reported_load_stabilizes_despite_noise_and_drops_to_zero_when_idle() {
     let (mut reporter, mut reader) = (Reporter::new(1), Reader::default());
     let mut group = GroupSample { command_time: Duration::from_secs(900), ..sample(GroupId(1)) };
     let mut run = |seconds: Range<u64>, even_ms, odd_ms| {
@@ -84,7 +84,7 @@ fn a_noisy_load_settles_and_a_finished_one_returns_to_zero() {
 }
 
 #[test]
-fn the_list_of_full_disks_expires_without_a_driver() {
+fn list_of_full_disks_expires_unless_placement_driver_renews_it() {
     let mut reporter = Reporter::new(1);
     reporter.report(
         Duration::ZERO,

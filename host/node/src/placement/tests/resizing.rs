@@ -29,7 +29,7 @@ fn group_converges_to_replica_count_until_operator_sets_members() {
 }
 
 #[test]
-fn a_recovered_group_regrows() {
+fn group_returns_to_its_replica_count_after_recovery_from_quorum_loss() {
     let mut cluster = Cluster::new(5, &[[1, 2, 3]]);
     let survivors = cluster.catalog.group(GROUP).unwrap().members[..1].to_vec();
     cluster.apply(Change::RecordRecovery { group: GROUP, epoch: 1, survivors });

@@ -62,7 +62,7 @@ fn running_merge() -> Merge {
 }
 
 #[test]
-fn an_idle_range_delays_nothing_while_bounds_are_stable() {
+fn idle_range_delays_no_events_while_no_keys_move_between_ranges() {
     let mut merge = running_merge();
     deliver(&mut merge, 2, 1, 1, &[10, 11]);
     assert_eq!(times(&mut merge), [10, 11]);
@@ -70,7 +70,7 @@ fn an_idle_range_delays_nothing_while_bounds_are_stable() {
 }
 
 #[test]
-fn events_after_an_adoption_wait_for_every_earlier_owner() {
+fn events_of_moved_key_wait_for_events_from_all_its_earlier_ranges() {
     let mut merge = running_merge();
     // The key moved from 1 through 3, which this watch does not know yet, to 2.
     deliver(&mut merge, 2, 9, 1, &[30]);
@@ -90,7 +90,7 @@ fn events_after_an_adoption_wait_for_every_earlier_owner() {
 }
 
 #[test]
-fn a_deleted_range_is_a_gap_unless_it_was_read_to_its_end() {
+fn deleted_range_causes_event_gap_unless_all_its_events_were_read() {
     let mut merge = running_merge();
     merge.update_ranges(&set(&[1, 2], &[1], 0), 0).expect("no gap");
     merge.messages();
@@ -109,7 +109,7 @@ fn a_deleted_range_is_a_gap_unless_it_was_read_to_its_end() {
 }
 
 #[test]
-fn a_new_watch_misses_nothing_of_a_retired_range_that_is_deleted() {
+fn new_watch_reports_no_gap_when_already_retired_range_is_deleted() {
     for (start, has_started) in
         [(WatchStart::Oldest, false), (WatchStart::Now, false), (WatchStart::Now, true)]
     {
@@ -126,7 +126,7 @@ fn a_new_watch_misses_nothing_of_a_retired_range_that_is_deleted() {
 }
 
 #[test]
-fn a_cursor_opens_only_ranges_of_its_group() {
+fn watch_cursor_cannot_open_ranges_of_another_group() {
     let mut merge = Merge::open(&after("s1-1-0_1-0.0.0_77f-0.0.0_z"), &set(&[1], &[], 0)).expect("opens");
     assert!(
         !merge.effects().iter().any(|effect| matches!(effect, MergeEffect::Open { range: GroupId(77), .. }))
