@@ -101,7 +101,7 @@ mod tests {
     use std::io;
 
     #[test]
-    fn first_failure_refuses_all_later_requests() {
+    fn all_requests_after_storage_failure_are_refused_with_first_failure_reason() {
         let health = StorageHealth::default();
         assert!(health.check(NodeId(1)).is_ok());
         let io = |kind: io::ErrorKind| StorageError::Io {

@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn only_tokio_workers_use_short_slices() {
+    fn only_tokio_workers_use_short_scheduler_time_slices() {
         for _ in 0..50 {
             let mut builder = tokio::runtime::Builder::new_multi_thread();
             configure_tokio_workers(&mut builder);
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn short_slice_is_not_inherited_and_ends_when_deprioritized() {
+    fn short_time_slice_is_not_inherited_and_is_reset_when_priority_is_lowered() {
         let Some(default_slice) = current_slice_ns().filter(|_| supports_custom_slices()) else {
             return quorate_skip::report_skipped("short time slices", "they need Linux 6.12 or later");
         };

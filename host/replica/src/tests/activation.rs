@@ -105,7 +105,7 @@ fn upgrade_migrates_a_different_state_version() {
 }
 
 #[test]
-fn upgrade_fails_if_state_is_left_unread() {
+fn upgrade_fails_if_new_plugin_does_not_read_entire_saved_state() {
     let activation = |must_read_all| {
         let activation = Activation { number: 1, plugin: digest(0) };
         let order =
@@ -190,7 +190,7 @@ fn upgrade_to_incompatible_plugin_fails() {
 }
 
 #[test]
-fn stale_activation_number_is_ignored() {
+fn plugin_activation_with_stale_sequence_number_is_ignored() {
     for kind in KINDS {
         let mut host = host(kind, &[0, 2]);
         host.append(activate(3, digest(0)));
@@ -319,7 +319,7 @@ fn upgrade_during_background_checkpoint() {
 /// An instance that replays the log entries stored in a snapshot (its tail) must not run the commands that
 /// were refused while the group was frozen.
 #[test]
-fn snapshot_tail_skips_commands_refused_while_frozen() {
+fn replay_of_entries_stored_in_snapshot_skips_commands_refused_while_frozen() {
     let mut host = host(MachineKind::Memory, &[0]);
     host.append(EntryBody::Order { time_ms: 7, order: Order::FreezeAfter { traps: 1 } });
     host.apply(&["add a 1", "timer 20 50"]);

@@ -65,7 +65,7 @@ fn commands_continue_while_checkpoint_is_prepared() {
 }
 
 #[test]
-fn restart_before_takeover_uses_previous_checkpoint() {
+fn restart_before_background_checkpoint_completes_uses_previous_checkpoint() {
     let mut host = host();
     host.apply(&["add a 1"]);
     let CheckpointResult::Taken(first) = host.checkpoint() else { panic!("the checkpoint failed") };
@@ -113,7 +113,7 @@ fn call_after_takeover(before: &[&str], between: &[&[&str]], last: &str) -> (Opt
 }
 
 #[test]
-fn successor_skips_commands_that_trapped() {
+fn replacement_instance_skips_trapped_commands_while_catching_up() {
     let (result, call) = call_after_takeover(
         &["add a 1", "trap"],
         &[&["add a 1", "trap", "add a 1"], &["trap"], &["add a 1"]],
@@ -124,7 +124,7 @@ fn successor_skips_commands_that_trapped() {
 }
 
 #[test]
-fn successor_has_the_heap_of_a_freshly_loaded_instance() {
+fn replacement_instance_has_heap_of_freshly_loaded_instance() {
     let take_most_memory = format!("take {}", MEMORY_BYTES - 10);
     let (result, call) = call_after_takeover(&[&take_most_memory], &[&["add a 1"]], "take 100");
     snapshot_index(result);
@@ -138,7 +138,7 @@ fn successor_has_the_heap_of_a_freshly_loaded_instance() {
 }
 
 #[test]
-fn failed_save_or_load_keeps_the_apply_instance() {
+fn failed_save_or_load_keeps_the_current_instance() {
     for break_command in ["break-save", "break-load"] {
         let (result, call) =
             call_after_takeover(&["add a 1", break_command], &[&["add a 1"], &["mend"]], "add a 1");
@@ -148,7 +148,7 @@ fn failed_save_or_load_keeps_the_apply_instance() {
 }
 
 #[test]
-fn successor_that_traps_does_not_take_over() {
+fn replacement_instance_that_traps_while_catching_up_is_not_used() {
     // Search for a command that fits the fuel budget on the apply instance, but not on an instance that was
     // loaded at the checkpoint.
     let refused = (1..20).find_map(|count| {
@@ -173,7 +173,7 @@ fn successor_that_traps_does_not_take_over() {
 }
 
 #[test]
-fn background_checkpoint_is_unique_and_superseded_by_in_place_one() {
+fn only_one_background_checkpoint_runs_and_a_blocking_checkpoint_supersedes_it() {
     let mut host = host();
     let checkpoint = start_checkpoint(&mut host);
     let second = host.append(EntryBody::BackgroundCheckpoint { time_ms: 7 });
@@ -196,7 +196,7 @@ fn store_machine_ignores_background_checkpoints() {
 }
 
 #[test]
-fn snapshot_with_damaged_tail_is_refused() {
+fn snapshot_whose_appended_log_entries_are_damaged_is_refused() {
     let mut host = host();
     host.apply(&["add a 1"]);
     let checkpoint = start_checkpoint(&mut host);
@@ -248,7 +248,7 @@ fn checkpoint_superseded_by_received_snapshot_is_dropped() {
 }
 
 #[test]
-fn successor_that_cannot_catch_up_is_dropped() {
+fn replacement_instance_that_cannot_catch_up_is_dropped() {
     let mut host = host();
     host.apply(&["add a 1", "add b 2"]);
     start_checkpoint(&mut host);

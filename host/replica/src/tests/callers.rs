@@ -28,7 +28,7 @@ fn counts(host: &mut Host) -> [String; 3] {
 }
 
 #[test]
-fn rebuilds_observers_and_restarts_see_the_original_callers() {
+fn original_callers_are_seen_when_commands_replay_for_rebuilds_queries_and_restarts() {
     for kind in KINDS {
         let mut host = Host::new(kind);
         host.append(entry(&[("ada", COUNT), ("bob", COUNT), ("bob", "trap"), ("ada", COUNT)]));

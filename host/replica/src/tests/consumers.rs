@@ -30,7 +30,7 @@ fn pending(host: &Host, name: &str) -> Vec<String> {
 }
 
 #[test]
-fn consumer_only_advances_and_retains_expired_events() {
+fn consumer_never_moves_backward_and_keeps_unacknowledged_events_past_expiry() {
     for kind in KINDS {
         let mut host = host_with_retention(kind);
         let start = host.events().oldest();

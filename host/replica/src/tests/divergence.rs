@@ -43,7 +43,7 @@ fn replica_with_majority_digest_continues() {
 }
 
 #[test]
-fn diverged_replica_stops_and_reports_last_agreement() {
+fn diverged_replica_stops_and_reports_last_index_at_which_replicas_agreed() {
     for kind in KINDS {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
@@ -77,7 +77,7 @@ fn recorded_digest_survives_restart_and_snapshot() {
 }
 
 #[test]
-fn only_commands_and_timers_count_as_unattested() {
+fn only_command_and_timer_entries_count_toward_next_digest_comparison() {
     let mut host = Host::new(MachineKind::Store);
     host.append(EntryBody::Empty);
     assert_eq!(host.replica.unattested_entries(), 0);

@@ -85,7 +85,7 @@ fn events_expire_by_log_time_and_the_newest_cursor_stays_valid() {
 }
 
 #[test]
-fn a_cursor_of_another_history_is_unknown() {
+fn cursor_from_diverged_event_history_is_refused_as_unknown() {
     let [lost, kept] = [100, 101].map(|time_ms| {
         let mut host = host_with_retention(MachineKind::Store);
         host.apply_at(time_ms, Command::new("emit a 1"));

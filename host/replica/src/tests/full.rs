@@ -87,7 +87,7 @@ fn a_full_memory_machine_reuses_its_memory_and_does_not_grow() {
 }
 
 #[test]
-fn full_memory_machine_defers_timers_once_its_memory_reserve_is_used() {
+fn full_memory_machine_defers_timers_once_its_growth_allowance_is_used() {
     let mut host = Host::new(MachineKind::Memory);
     apply_order(&mut host, Order::Full { bytes: 0 });
     for round in 1..=17 {

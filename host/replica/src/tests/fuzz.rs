@@ -84,7 +84,7 @@ fn store_replicas_with_different_histories_agree() {
 }
 
 #[test]
-fn query_on_the_apply_instance_is_detected() {
+fn fuzzer_detects_queries_wrongly_run_on_the_instance_that_applies_commands() {
     for kind in KINDS {
         for seed in 0..SEEDS {
             let result = fuzz(kind).run_with_misplaced_queries(seed);
@@ -94,7 +94,7 @@ fn query_on_the_apply_instance_is_detected() {
 }
 
 #[test]
-fn memory_replicas_agree_and_cover_every_outcome() {
+fn memory_machine_replicas_agree_and_fuzzing_covers_every_outcome() {
     let mut seen = BTreeMap::new();
     for report in reports(MachineKind::Memory) {
         for result in report.results.values() {

@@ -108,7 +108,7 @@ fn host(kind: MachineKind, refused: u64) -> (Host, Arc<InstanceStarts>) {
 }
 
 #[test]
-fn entry_retried_after_capacity_fault_gives_same_result() {
+fn entry_retried_after_running_out_of_instances_gives_same_result() {
     for kind in KINDS {
         let (mut unlimited, starts) = host(kind, 0);
         let results: Vec<_> = log(kind).into_iter().map(|body| unlimited.append(body)).collect();
@@ -148,7 +148,7 @@ fn entry_retried_after_capacity_fault_gives_same_result() {
 }
 
 #[test]
-fn snapshot_install_can_be_retried_after_capacity_fault() {
+fn snapshot_install_can_be_retried_after_running_out_of_instances() {
     let mut other = Host::new(MachineKind::Memory);
     other.apply(&["add a 1"]);
     other.checkpoint();

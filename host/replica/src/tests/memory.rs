@@ -18,7 +18,7 @@ fn is_taken(result: &CheckpointResult) -> bool {
 }
 
 #[test]
-fn apply_instance_lives_until_the_next_checkpoint() {
+fn same_instance_applies_commands_until_the_next_checkpoint() {
     let mut host = host();
     let half = format!("take {}", MEMORY_BYTES / 2 + 1);
     assert_eq!(trap_kind(&host.apply_one(&half)), None);
@@ -46,7 +46,7 @@ fn checkpoint_saves_the_state_and_continues_from_it() {
 }
 
 #[test]
-fn trap_rebuilds_from_checkpoint_and_later_entries() {
+fn instance_is_rebuilt_from_checkpoint_and_later_entries_after_trap() {
     let mut host = host();
     host.apply(&["add a 1"]);
     host.checkpoint();
@@ -71,7 +71,7 @@ fn rebuilt_instance_uses_the_same_fuel() {
 }
 
 #[test]
-fn out_of_memory_on_apply_instance_is_not_retried() {
+fn command_that_runs_out_of_memory_is_not_retried() {
     let mut host = host();
     host.apply_one("take 1");
     let call = host.apply_one(&format!("take {MEMORY_BYTES}"));
@@ -185,7 +185,7 @@ fn digest_reflects_whether_checkpoint_succeeded() {
 }
 
 #[test]
-fn divergent_rebuild_stops_the_replica() {
+fn replica_stops_if_rebuilding_its_instance_gives_different_results() {
     let mut host = host();
     host.apply(&["add a 1"]);
     // Rebuilding from a different log than the one that was applied simulates a nondeterministic plugin.

@@ -73,7 +73,7 @@ fn oversized_query_traps_without_running() {
 }
 
 #[test]
-fn store_query_sees_the_state_at_its_read_point() {
+fn store_query_sees_state_as_of_when_its_read_point_was_taken() {
     let mut host = Host::new(MachineKind::Store);
     host.apply(&["add a 1"]);
     let point = host.replica.read_point().expect("no fault");
@@ -85,7 +85,7 @@ fn store_query_sees_the_state_at_its_read_point() {
 }
 
 #[test]
-fn read_points_share_a_view_until_something_is_applied() {
+fn reads_share_one_store_view_until_an_entry_is_applied() {
     let mut host = Host::new(MachineKind::Store);
     let point = |host: &Host| host.replica.read_point().expect("no fault");
     let share_view = |left: &ReadPoint, right: &ReadPoint| Arc::ptr_eq(&left.view, &right.view);
@@ -133,7 +133,7 @@ fn batched_store_queries_share_an_instance() {
 }
 
 #[test]
-fn batched_queries_each_see_their_own_read_point() {
+fn batched_queries_each_see_state_at_their_own_applied_index() {
     let mut host = Host::new(MachineKind::Store);
     host.apply(&["add a 1"]);
     let older = host.replica.read_point().expect("no fault");
@@ -167,7 +167,7 @@ fn sharing_an_instance_does_not_change_answers() {
 }
 
 #[test]
-fn memory_observer_follows_entries_checkpoints_and_traps() {
+fn memory_machine_queries_stay_current_across_entries_checkpoints_and_traps() {
     let mut host = Host::new(MachineKind::Memory);
     for round in 1..=5_u32 {
         host.apply(&["add a 1", "trap", "add a 1"]);
@@ -181,7 +181,7 @@ fn memory_observer_follows_entries_checkpoints_and_traps() {
 }
 
 #[test]
-fn memory_observer_never_moves_backward() {
+fn query_instance_of_memory_machine_never_returns_to_older_state() {
     let mut host = Host::new(MachineKind::Memory);
     host.apply(&["add a 1"]);
     let older = host.replica.read_point().expect("no fault");
@@ -198,7 +198,7 @@ fn memory_observer_never_moves_backward() {
 }
 
 #[test]
-fn observer_is_rebuilt_when_out_of_memory() {
+fn query_instance_is_rebuilt_when_out_of_memory() {
     let mut host = Host::new(MachineKind::Memory);
     host.apply(&["add a 1"]);
     reply_text(&host.query(&format!("take {}", MEMORY_BYTES - 10)));
@@ -209,7 +209,7 @@ fn observer_is_rebuilt_when_out_of_memory() {
 }
 
 #[test]
-fn observer_reports_a_discarded_snapshot_as_behind() {
+fn query_that_needs_discarded_snapshot_fails_as_stale() {
     let mut host = Host::new(MachineKind::Memory);
     host.apply(&["add a 1"]);
     host.checkpoint();
@@ -225,7 +225,7 @@ fn observer_reports_a_discarded_snapshot_as_behind() {
 }
 
 #[test]
-fn observer_reports_compacted_entries_as_behind() {
+fn query_that_needs_compacted_entries_fails_as_stale() {
     let mut host = Host::new(MachineKind::Memory);
     host.apply(&["add a 1"]);
     assert_eq!(host.get("a"), "1");
@@ -250,7 +250,7 @@ fn missing_log_without_newer_snapshot_is_a_host_fault() {
 }
 
 #[test]
-fn callbacks_return_proposals_without_affecting_apply() {
+fn lifecycle_callbacks_return_proposals_without_affecting_applied_state() {
     for kind in KINDS {
         let (mut baseline, mut notified) = (Host::new(kind), Host::new(kind));
         for host in [&mut baseline, &mut notified] {

@@ -76,7 +76,7 @@ fn rejections_and_logs_count_as_output_but_traps_do_not() {
 }
 
 #[test]
-fn restart_and_rebuild_skip_the_same_commands() {
+fn restart_and_instance_rebuild_skip_same_commands_over_output_limit() {
     for kind in KINDS {
         let mut first = host(kind, 300);
         let full = commands_entry(&FULL_ENTRY);

@@ -38,7 +38,7 @@ fn host(kind: MachineKind) -> (Host, Arc<Lines>) {
 }
 
 #[test]
-fn every_save_and_load_of_a_replica_is_logged_once() {
+fn plugin_log_lines_from_each_save_and_load_are_recorded_once() {
     let (mut host, lines) = host(MachineKind::Memory);
     host.apply(&["add a 1"]);
     assert!(lines.take().is_empty());
@@ -56,7 +56,7 @@ fn every_save_and_load_of_a_replica_is_logged_once() {
 }
 
 #[test]
-fn background_checkpoint_is_logged() {
+fn plugin_log_lines_from_background_checkpoint_are_recorded() {
     let (mut host, lines) = host(MachineKind::Memory);
     host.apply(&["add a 1"]);
     let checkpoint = host.append(EntryBody::BackgroundCheckpoint { time_ms: 7 }).index;
@@ -72,7 +72,7 @@ fn background_checkpoint_is_logged() {
 }
 
 #[test]
-fn a_migration_is_logged() {
+fn plugin_log_lines_from_migration_are_recorded() {
     for kind in KINDS {
         let (mut host, lines) = host(kind);
         let plugin = PluginDigest::of(b"next");

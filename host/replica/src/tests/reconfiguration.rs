@@ -43,7 +43,7 @@ fn failure(host: &mut Host, order: EntryBody) -> Option<String> {
 }
 
 #[test]
-fn new_limits_apply_from_their_entry_even_in_replay() {
+fn new_limits_take_effect_at_their_log_entry_even_during_replay() {
     let burn = format!("burn {}", 2 * FUEL);
     for kind in KINDS {
         let mut host = host(kind);
@@ -65,7 +65,7 @@ fn new_limits_apply_from_their_entry_even_in_replay() {
 }
 
 #[test]
-fn a_group_moves_to_another_execution_version_and_back() {
+fn group_switches_to_another_version_of_execution_rules_and_back() {
     for kind in KINDS {
         let mut host = host(kind);
         for (number, execution) in [(1, ExecutionVersion::V2), (2, ExecutionVersion::V1)] {
@@ -105,7 +105,7 @@ fn failed_save_or_load_keeps_the_old_settings() {
 }
 
 #[test]
-fn a_replica_waits_for_the_code_of_the_new_version() {
+fn replica_waits_until_plugin_is_compiled_for_new_execution_rules() {
     for kind in KINDS {
         let mut host = Host::new(kind);
         host.apply(&["add a 1"]);
@@ -139,7 +139,7 @@ fn digest_after(kind: MachineKind, execution: ExecutionVersion, command: &str) -
 }
 
 #[test]
-fn the_kind_of_a_trap_is_replicated_only_on_version_1() {
+fn trap_kind_affects_digest_only_under_execution_rules_v1() {
     for kind in KINDS {
         let are_equal =
             |execution, other| digest_after(kind, execution, "trap") == digest_after(kind, execution, other);
@@ -160,7 +160,7 @@ impl Interceptor for CommandCount {
 }
 
 #[test]
-fn on_version_2_every_trap_of_a_used_store_instance_is_retried() {
+fn execution_rules_v2_retry_any_trap_on_reused_store_machine_instance() {
     for (execution, calls) in [(ExecutionVersion::V1, 2), (ExecutionVersion::V2, 3)] {
         let count = CommandCount::default();
         let plugin = Arc::new(NativePlugin::new(MachineKind::Store).with_execution(execution));

@@ -213,7 +213,7 @@ fn snapshots_include_sessions() {
 }
 
 #[test]
-fn background_checkpoint_includes_sessions_as_of_takeover() {
+fn background_checkpoint_includes_session_changes_made_while_it_was_prepared() {
     let mut host = Host::new(MachineKind::Memory);
     let session = open(&mut host);
     apply(&mut host, &[ticketed(session, 1, "add a 1")]);

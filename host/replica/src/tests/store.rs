@@ -104,7 +104,7 @@ fn a_retried_command_changes_the_store_once() {
 }
 
 #[test]
-fn changes_and_the_applied_point_are_committed_together() {
+fn store_changes_and_applied_index_are_committed_together() {
     let mut host = host();
     host.apply(&["add a 1", "add b 2"]);
     host.append(EntryBody::Empty);
@@ -114,7 +114,7 @@ fn changes_and_the_applied_point_are_committed_together() {
 }
 
 #[test]
-fn lost_commits_are_reapplied_with_the_same_result() {
+fn entries_whose_store_writes_were_lost_in_crash_are_reapplied_with_same_results() {
     let mut host = host();
     host.apply(&["add a 1"]);
     host.disk.state.flush();
@@ -186,7 +186,7 @@ fn host_fault_stops_the_replica_and_commits_nothing() {
 }
 
 #[test]
-fn membership_is_stored_in_the_applied_point() {
+fn membership_change_is_stored_with_applied_state_and_survives_restart() {
     for kind in KINDS {
         let mut host = Host::new(kind);
         let result = host.append(EntryBody::Configuration(configuration(5)));

@@ -66,7 +66,7 @@ fn the_backoff_doubles_up_to_the_limit_and_survives_restarts_and_snapshots() {
 }
 
 #[test]
-fn a_successful_retry_takes_effect_once_also_in_a_replay() {
+fn successful_timer_retry_takes_effect_exactly_once_even_when_replayed() {
     for kind in KINDS {
         let mut host = host_with_trapped_timer(kind);
         host.fire_timers(1_100);

@@ -18,7 +18,7 @@ fn fire_count(host: &mut Host, id: u64) -> String {
 }
 
 #[test]
-fn timer_fires_once_at_first_timers_entry_after_due_time() {
+fn timer_fires_once_at_first_timer_log_entry_after_due_time() {
     for kind in KINDS {
         let mut host = Host::new(kind);
         host.apply(&["timer 10 95"]);
@@ -135,7 +135,7 @@ fn due_time_respects_the_minimum_delay() {
 }
 
 #[test]
-fn timers_survive_restarts_lost_commits_and_snapshots() {
+fn timers_survive_restarts_snapshots_and_loss_of_unflushed_writes() {
     for kind in KINDS {
         let mut host = Host::new(kind);
         host.apply(&["timer 10 95", "timer 20 195"]);

@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn snapshot_is_slowed_only_if_large_busy_and_outgrowing_the_log() {
+    fn snapshot_write_is_slowed_only_if_large_and_outpacing_log_of_busy_group() {
         let (mut throttle, elapsed, large) =
             (SnapshotThrottle::default(), Duration::from_millis(2), 4 * UNTHROTTLED_BYTES);
         assert_eq!(throttle.delay_after_chunk(elapsed, UNTHROTTLED_BYTES, 1), Duration::ZERO, "small");

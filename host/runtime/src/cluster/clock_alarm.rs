@@ -39,7 +39,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     #[test]
-    fn alarm_states_clock_offset_and_consequence() {
+    fn alarm_message_gives_clock_offset_or_reports_lack_of_majority() {
         let offsets_ms = BTreeMap::from([(NodeId(2), 3_600_007), (NodeId(3), -700)]);
         let report = ClockReport { is_undecided: false, offsets_ms };
         let text = alarm(&report, NodeId(2)).expect("an alarm");

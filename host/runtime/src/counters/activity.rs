@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replica_is_listed_once_per_read_and_only_if_active() {
+    fn replica_appears_once_in_active_list_and_only_if_active_since_last_poll() {
         let (active, ms) = (Arc::new(ActiveGroups::default()), Duration::from_millis);
         let activity = Arc::new(Activity::new(GroupId(7), active.clone()));
         assert_eq!(active.take(), None);

@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn transfer_to_apply_lagging_voter_is_refused() {
+    fn leadership_transfer_to_voter_that_lags_in_applying_is_refused() {
         let facts = [1, 2].map(|id| MemberFacts {
             member: Member { replica: ReplicaId(id), node: NodeId(id), role: MemberRole::Voter },
             is_live: true,

@@ -72,7 +72,7 @@ mod tests {
     const MIB: u64 = 1 << 20;
 
     #[test]
-    fn limit_counts_only_the_directory_and_each_file_once() {
+    fn with_size_limit_disk_usage_counts_only_data_directory_and_hard_links_once() {
         let directory = tempfile::tempdir().expect("a directory");
         let (root, nested) = (directory.path(), directory.path().join("nested"));
         let mut incompressible = vec![0; 1 << 20];

@@ -36,7 +36,7 @@ impl Worker for Collector {
 }
 
 #[test]
-fn mailbox_runs_in_order_with_many_threads() {
+fn mailbox_items_are_processed_in_order_despite_multiple_threads() {
     let pool = Pool::start("test", 4, Priority::Normal).expect("threads");
     let (seen, order) = mpsc::channel();
     let mailbox = pool.mailbox("acme", Collector { seen });
@@ -68,7 +68,7 @@ fn most_recently_active_thread_is_woken_first() {
 }
 
 #[test]
-fn queued_work_uses_capacity_by_weight() {
+fn queued_items_count_toward_mailbox_capacity_by_their_weight() {
     struct WeightedWorker;
     impl Worker for WeightedWorker {
         type Work = usize;
@@ -180,7 +180,7 @@ fn worker_is_notified_of_panic_and_mailbox_continues() {
 }
 
 #[test]
-fn turn_ends_after_time_slice_and_when_mailbox_is_empty() {
+fn worker_end_turn_is_called_after_time_slice_and_when_mailbox_is_empty() {
     struct TurnRecorder(mpsc::Sender<Option<u32>>);
     impl Worker for TurnRecorder {
         type Work = u32;
@@ -208,7 +208,7 @@ fn turn_ends_after_time_slice_and_when_mailbox_is_empty() {
 }
 
 #[test]
-fn full_mailbox_returns_the_work() {
+fn push_to_full_mailbox_returns_the_rejected_item() {
     struct Blocked(mpsc::Receiver<()>);
     impl Worker for Blocked {
         type Work = u32;
@@ -248,7 +248,7 @@ impl Worker for BlockingWorker {
 }
 
 #[test]
-fn other_tenant_finds_a_thread_during_long_turns() {
+fn long_running_jobs_of_one_tenant_leave_a_thread_for_other_tenants() {
     const TIMEOUT: Duration = Duration::from_secs(60);
     let pool = Pool::start("test", 2, Priority::Normal).expect("threads");
     let ((started, starts), (release, released)) = (mpsc::channel(), mpsc::channel());
@@ -270,7 +270,7 @@ fn other_tenant_finds_a_thread_during_long_turns() {
 }
 
 #[test]
-fn long_turn_blocks_no_other_tenant_during_shutdown() {
+fn long_running_job_blocks_no_other_tenant_during_shutdown() {
     const TIMEOUT: Duration = Duration::from_secs(60);
     const JOB_DURATION: Duration = Duration::from_millis(20);
     const JOBS: usize = 9;
@@ -360,7 +360,7 @@ fn queued_work_moves_to_low_priority_pool_when_throttled() {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn long_turn_is_charged_and_throttled_while_running() {
+fn long_running_job_counts_as_load_and_is_throttled_before_it_finishes() {
     use quorate_node::quotas::update_throttling;
     use std::sync::atomic::{AtomicBool, Ordering};
     const TIMEOUT: Duration = Duration::from_secs(60);

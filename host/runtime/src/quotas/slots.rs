@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exhausted_pool_still_grants_others_their_fair_share() {
+    fn pool_exhausted_by_one_tenant_still_grants_other_tenants_their_fair_share() {
         let pool = SlotPool::new("watches", "the number of watches", 4);
         let take =
             |tenant| std::iter::from_fn(|| pool.acquire(tenant, None).ok()).collect::<Vec<SlotGuard>>();

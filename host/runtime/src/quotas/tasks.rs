@@ -78,7 +78,7 @@ mod tests {
     use tokio::sync::{mpsc, oneshot};
 
     #[tokio::test]
-    async fn throttling_moves_a_task_but_not_its_children() {
+    async fn throttling_moves_task_but_not_its_children_to_low_priority_runtime() {
         let niceness = || getpriority_process(None).expect("the priority is readable");
         let (connection, is_throttled) = (ConnectionInfo::new(None), Arc::<AtomicBool>::default());
         let flag = is_throttled.clone();

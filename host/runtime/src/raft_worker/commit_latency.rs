@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_entry_is_measured_until_commit() {
+    fn latency_is_measured_from_write_to_commit_only_on_leader() {
         let mut sampler = CommitLatencySampler::default();
         assert_eq!(sampler.observe(&[written(5)], seconds(1), |_| false), None);
         assert_eq!(

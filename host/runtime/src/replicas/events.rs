@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn resubscribing_resets_the_absence_timer() {
+    fn resubscribing_restarts_timeout_for_dropping_unwatched_channel() {
         let events = Events::default();
         drop(events.subscribe().expect("not stalled"));
         let unwatched_since = Instant::now();

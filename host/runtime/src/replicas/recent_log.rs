@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flood_of_lines_is_bounded_and_displaces_no_trap() {
+    fn flood_of_log_lines_is_bounded_and_evicts_no_trap_record() {
         let mut log = RecentLog::default();
         log.push(0, 0, None, "unreachable");
         (1..=100).for_each(|index| log.push(0, index, Some(LogLevel::Info), &"€".repeat(500)));

@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn instance_count_is_lowered_only_if_unset_and_never_below_minimum() {
+    fn instance_limit_is_lowered_only_if_not_configured_and_never_below_minimum() {
         assert_eq!(
             [2_000, 1_999, 16, 15].map(|capacity| fitted(capacity, false)),
             [Some(2_000), Some(1_500), Some(16), None]

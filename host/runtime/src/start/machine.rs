@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn tightest_nested_v2_limit_applies() {
+    fn lowest_memory_limit_in_cgroup_v2_hierarchy_applies() {
         let limits = [("a/b/memory.max", "max"), ("a/memory.max", "2147483648"), ("other/memory.max", "1")];
         assert_eq!(memory(V2, "0::/a/b", &limits), Some(2 * GIB));
         let limits = [("a/b/memory.high", "1073741824"), ("a/memory.max", "2147483648")];
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn tightest_nested_v1_limit_applies() {
+    fn lowest_memory_limit_in_cgroup_v1_hierarchy_applies() {
         let limits = [
             ("memory/a/b/memory.limit_in_bytes", "9223372036854771712"),
             ("memory/a/memory.limit_in_bytes", "2147483648"),
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn physical_memory_applies_without_a_lower_limit() {
+    fn physical_memory_size_is_used_unless_cgroup_limit_is_lower() {
         for limit in ["max", "", "nonsense", "34359738368"] {
             assert_eq!(memory(V2, "0::/a", &[("a/memory.max", limit)]), Some(16 * GIB), "{limit}");
         }

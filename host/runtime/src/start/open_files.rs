@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn connections_leave_descriptors_for_storage() {
+    fn connection_limit_leaves_file_descriptors_for_storage() {
         for (files, table_files_max, connections_max) in
             [(256, 64, 64), (1024, 256, 256), (4096, 512, 2048), (FILES_MAX, 512, 129_024)]
         {

@@ -84,14 +84,14 @@ mod tests {
     }
 
     #[test]
-    fn auto_values_scale_with_machine_within_key_ranges() {
+    fn automatic_settings_scale_with_hardware_within_their_allowed_ranges() {
         assert_eq!(sizes(true, 8, Some(4096), Some(40_000)), [8, 8, 512, 2048, 2000]);
         assert_eq!(sizes(true, 1, Some(32), Some(100)), [2, 2, 8, 64, 256]);
         assert_eq!(sizes(true, 512, Some(1 << 24), Some(1 << 30)), [256, 256, 1 << 20, 1 << 20, 16_384]);
     }
 
     #[test]
-    fn consensus_threads_follow_the_cores_unless_set() {
+    fn consensus_thread_count_scales_with_cores_unless_configured() {
         for (set, cores, expected) in [(0, 1, 1), (0, 2, 1), (0, 6, 2), (0, 16, 4), (0, 512, 8), (3, 16, 3)] {
             let mut config = NodeConfig::new("test", NodeId(1), "data".into(), Vec::new());
             config.consensus_threads = set;
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_stay_without_auto_or_known_capacity() {
+    fn defaults_are_kept_if_automatic_sizing_is_off_or_capacity_is_unknown() {
         assert_eq!(sizes(false, 8, Some(4096), Some(40_000)), [2, 2, 128, 0, 1024]);
         assert_eq!(sizes(true, 8, None, None), [8, 8, 128, 0, 1024]);
     }

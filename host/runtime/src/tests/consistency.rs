@@ -43,7 +43,7 @@ async fn every_replica_serves_every_consistency_level() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bounded_query_needs_quorum_only_beyond_its_staleness() {
+async fn bounded_staleness_query_needs_quorum_only_when_local_state_is_too_stale() {
     let mut cluster = Cluster::start(3).await;
     let group = cluster.create_group("acme/counter", counter()).await.id;
     cluster.submit(group, "a").await;

@@ -34,7 +34,7 @@ async fn submit_to_all(cluster: &Cluster, groups: &[GroupId], expected: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn waking_machine_waits_for_a_free_instance() {
+async fn group_waking_from_hibernation_waits_for_a_free_instance() {
     let mut cluster = Cluster::start_with(1, |config| {
         config.plugin_instances_max = INSTANCES_MAX;
         config.hibernate_after = None;

@@ -284,7 +284,7 @@ async fn upload_refuses_invalid_plugins_and_taken_versions() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn deleted_group_leaves_disk_and_frees_its_name() {
+async fn deleted_group_is_removed_from_node_and_its_name_can_be_reused() {
     let mut cluster = Cluster::start(1).await;
     let first = cluster.create_group("acme/counter", counter()).await.id;
     cluster.submit(first, "a").await;

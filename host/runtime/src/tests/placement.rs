@@ -140,7 +140,7 @@ async fn concurrently_created_groups_spread_over_nodes_and_zones() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leader_follows_reloaded_label_and_next_driver_repairs_group() {
+async fn leadership_moves_to_relabeled_node_and_new_placement_driver_replaces_dead_replicas() {
     let mut cluster = Cluster::start_with(4, |config| {
         configure_zones(config);
         config.initial_placement_mode = PlacementMode::Act;

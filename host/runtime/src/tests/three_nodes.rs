@@ -413,7 +413,7 @@ async fn group_deleted_during_downtime_is_removed_on_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn node_with_stale_catalog_recreates_deleted_group() {
+async fn node_with_stale_catalog_can_create_group_with_name_of_deleted_group() {
     let mut cluster = Cluster::start(3).await;
     cluster.wait_until_registered().await;
     let plugin = reference("acme/counter@1");

@@ -32,7 +32,7 @@ async fn next_event(watch: &mut Watch) -> (u64, String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn watch_resumes_on_lagging_replica_and_ends_on_isolation() {
+async fn watch_resumes_on_lagging_replica_and_ends_when_replica_loses_quorum() {
     let mut cluster = Cluster::start(3).await;
     let plain = cluster.create_group("acme/counter", counter()).await.id;
     let mut request = create_request("acme/retaining", &reference("acme/counter@1"));

@@ -48,7 +48,7 @@ mod tests {
     use tonic_types::ErrorDetails;
 
     #[test]
-    fn retries_follow_the_status_and_the_requested_delay() {
+    fn retry_backoff_depends_on_grpc_status_and_server_requested_delay() {
         let throttled = |seconds| {
             let details = ErrorDetails::with_retry_info(Some(Duration::from_secs(seconds)));
             Status::with_error_details(Code::ResourceExhausted, "", details)

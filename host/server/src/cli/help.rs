@@ -45,7 +45,7 @@ mod tests {
     const TABLE_HEAD: &str = "| Command | Description |\n| --- | --- |\n";
 
     #[test]
-    fn only_help_errors_is_handled() {
+    fn only_the_help_errors_subcommand_is_intercepted() {
         let is_handled = |line: &str| handle_help_errors(line.split(' ').map(OsString::from)).is_some();
         assert!(is_handled("quorate help errors NO_QUORUM") && is_handled("quorate help errors"));
         assert!(!is_handled("quorate help group") && !is_handled("quorate errors") && !is_handled("quorate"));

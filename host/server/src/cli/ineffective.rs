@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_tenant_does_not_change_all_tenants() {
+    fn empty_tenant_option_is_refused_rather_than_selecting_all_tenants() {
         for line in ["group set --all --execution 2 --tenant=", "group rebalance --tenant="] {
             assert!(warnings(line).expect_err(line).to_string().contains("--tenant is empty"));
         }

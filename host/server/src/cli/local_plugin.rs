@@ -234,7 +234,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn default_output_keeps_full_directory_name() {
+    fn default_output_file_is_named_after_directory_including_any_dots() {
         let parent = tempfile::tempdir().expect("a temporary directory");
         for (name, file) in [("kv", "kv.wasm"), ("my.plugin", "my.plugin.wasm")] {
             let directory = parent.path().join(name);

@@ -63,7 +63,7 @@ fn merge_in_small_parts_survives_restarts_snapshots_and_checkpoints() {
 }
 
 #[test]
-fn a_slice_larger_than_an_entry_arrives_in_parts_and_leaves_no_rows() {
+fn moved_state_larger_than_an_entry_arrives_in_parts_and_leaves_no_temporary_rows() {
     for kind in KINDS {
         let (mut source, mut target) = Range::pair(kind);
         for key in ["x", "y"] {
@@ -95,7 +95,7 @@ fn snapshot_is_deferred_until_resharding_ends() {
 }
 
 #[test]
-fn replay_can_readopt_the_outgoing_slice() {
+fn replay_can_restore_keys_that_were_in_transit_to_another_range() {
     for kind in KINDS {
         let (mut source, _) = Range::pair(kind);
         let whole = source.0.index();

@@ -36,7 +36,7 @@ impl Range {
 }
 
 #[test]
-fn a_failed_release_changes_nothing_and_closes_the_resharding() {
+fn failure_to_export_keys_from_source_range_keeps_data_and_ends_resharding() {
     for kind in KINDS {
         for (flaw, cause) in [
             (Flaw::NoExport, "does not export"),
@@ -56,7 +56,7 @@ fn a_failed_release_changes_nothing_and_closes_the_resharding() {
 }
 
 #[test]
-fn a_split_does_not_empty_its_source() {
+fn split_does_not_move_all_keys_out_of_source_range() {
     let (mut source, _) = Range::pair(MachineKind::Store);
     source.order(RangeOrder::Release(Release { may_empty: false, ..source.next_release("", u32::MAX) }));
     assert_eq!(source.state().progress.failure, Some(ReshardingFailure::Indivisible));
@@ -64,7 +64,7 @@ fn a_split_does_not_empty_its_source() {
 }
 
 #[test]
-fn oversized_key_is_reported_and_still_served() {
+fn key_too_large_to_move_is_reported_and_still_served() {
     let named = KINDS.map(|kind| (CounterPlugin::new(kind), "the first key at or above \"big\""));
     let unnamed = (flawed(MachineKind::Store, Flaw::ReleaseFails), "the range's highest keys");
     for (plugin, subject) in named.into_iter().chain([unnamed]) {
@@ -79,7 +79,7 @@ fn oversized_key_is_reported_and_still_served() {
 }
 
 #[test]
-fn refused_slice_returns_intact_to_its_source() {
+fn keys_refused_by_target_range_return_intact_to_source_range() {
     for kind in KINDS {
         let prepared = |prepare: fn(&mut Range)| {
             let mut target = Range::target(CounterPlugin::new(kind));
@@ -114,7 +114,7 @@ fn refused_slice_returns_intact_to_its_source() {
 }
 
 #[test]
-fn a_slice_that_neither_range_adopts_is_kept_until_an_upgrade() {
+fn moving_keys_that_neither_range_can_import_are_kept_until_plugin_upgrade() {
     for kind in KINDS {
         let plugin = flawed(kind, Flaw::AdoptFails(1));
         let (mut source, mut target) = (Range::source(plugin), Range::target(plugin));
@@ -129,7 +129,7 @@ fn a_slice_that_neither_range_adopts_is_kept_until_an_upgrade() {
 }
 
 #[test]
-fn a_recovered_range_serves_nothing_until_it_has_discarded_the_overlap() {
+fn recovered_range_serves_nothing_until_it_discards_keys_it_no_longer_owns() {
     for kind in KINDS {
         let (mut range, _) = Range::pair(kind);
         for key in ["x", "y"] {

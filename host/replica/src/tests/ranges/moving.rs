@@ -4,7 +4,7 @@ use super::*;
 use crate::{ConsumerChange, ConsumerCommand, ReplicaFault, Ticket, tables::SessionAnswer};
 
 #[test]
-fn at_most_one_range_serves_a_key_at_each_step() {
+fn at_most_one_range_serves_a_key_at_each_resharding_step() {
     for kind in KINDS {
         let (mut source, mut target) = Range::pair(kind);
         source.release("m");
@@ -21,7 +21,7 @@ fn at_most_one_range_serves_a_key_at_each_step() {
 }
 
 #[test]
-fn command_needs_routing_key_once_bounds_are_narrowed() {
+fn command_needs_routing_key_once_range_has_been_split() {
     let (mut source, mut target) = Range::pair(MachineKind::Store);
     assert_eq!(text(source.apply(Command::new("add"))), "1");
     source.split(&mut target, "m");
@@ -30,7 +30,7 @@ fn command_needs_routing_key_once_bounds_are_narrowed() {
 }
 
 #[test]
-fn stale_and_duplicate_range_orders_are_ignored() {
+fn stale_and_duplicate_resharding_entries_are_ignored() {
     for kind in KINDS {
         let (mut source, mut target) = Range::pair(kind);
         let release = RangeOrder::Release(source.next_release("", 1));
@@ -52,7 +52,7 @@ fn stale_and_duplicate_range_orders_are_ignored() {
 }
 
 #[test]
-fn retried_ticket_keeps_its_outcome_after_key_moves() {
+fn retried_session_command_keeps_its_outcome_after_key_moves() {
     let session_at = |range: &mut Range| {
         let opened = range.apply(Command::OpenSession { timeout_ms: 60_000, scope: 0 });
         let Outcome::Session(SessionAnswer::Opened(opened)) = opened else { panic!("{opened:?}") };
@@ -109,7 +109,7 @@ fn idempotency_records_move_with_their_routing_keys() {
 }
 
 #[test]
-fn retry_with_routing_key_finds_unrouted_first_attempt() {
+fn retry_with_routing_key_is_deduplicated_against_first_attempt_without_one() {
     let (mut source, mut target) = Range::pair(MachineKind::Store);
     let command = Command::keyed("add", "once".parse().unwrap());
     source.apply(command.clone());
@@ -118,7 +118,7 @@ fn retry_with_routing_key_finds_unrouted_first_attempt() {
 }
 
 #[test]
-fn a_deadline_fires_once_at_the_new_owner() {
+fn timer_of_moved_key_fires_only_in_its_new_range() {
     for kind in KINDS {
         let (mut source, mut target) = Range::pair(kind);
         source.submit("z", Command::new("arm 500"));
@@ -133,7 +133,7 @@ fn a_deadline_fires_once_at_the_new_owner() {
 }
 
 #[test]
-fn a_new_range_has_the_consumers_before_its_first_event() {
+fn new_range_inherits_event_consumers_before_emitting_its_first_event() {
     let [mut source, mut target] =
         [(SOURCE, Bounds::all()), (TARGET, Bounds::empty())].map(|(id, bounds)| {
             let limits = GroupLimits { event_retention_ms: 60_000, ..GroupLimits::default() };
@@ -158,7 +158,7 @@ fn a_new_range_has_the_consumers_before_its_first_event() {
 }
 
 #[test]
-fn query_checks_bounds_of_the_state_it_reads() {
+fn query_key_is_checked_against_range_bounds_of_the_state_actually_read() {
     for kind in KINDS {
         let (mut source, _) = Range::pair(kind);
         let before = source.0.replica.read_point().unwrap();

@@ -164,7 +164,7 @@ fn record_rebuilds(log: &[EntryBody]) -> String {
 }
 
 #[test]
-fn fixed_log_matches_golden_files() {
+fn results_of_handwritten_log_match_golden_files() {
     let expected = [include_str!("memory.txt"), include_str!("store.txt")];
     for (kind, expected) in KINDS.into_iter().zip(expected) {
         assert_eq!(record(kind, &log::fixed()).concat(), expected, "{kind}");
@@ -172,7 +172,7 @@ fn fixed_log_matches_golden_files() {
 }
 
 #[test]
-fn rebuild_calls_match_golden_file() {
+fn plugin_calls_during_instance_rebuilds_match_golden_file() {
     assert_eq!(record_rebuilds(&log::fixed()), include_str!("replays.txt"));
 }
 

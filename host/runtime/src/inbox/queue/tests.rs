@@ -24,7 +24,7 @@ fn read(id: u64) -> Input {
 }
 
 #[test]
-fn full_inbox_refuses_requests_but_accepts_feedback() {
+fn full_inbox_refuses_client_requests_but_accepts_internal_inputs() {
     let inbox = inbox(2);
     assert_eq!(inbox.push_request(TENANT, read(1)), Ok(()));
     assert_eq!(inbox.push_request(TENANT, read(2)), Ok(()));
@@ -104,7 +104,7 @@ fn wakeup_is_not_lost_while_thread_goes_to_sleep() {
 }
 
 #[test]
-fn sender_with_short_time_slices_steps_sleeping_worker_inline() {
+fn sender_thread_with_short_scheduler_time_slices_runs_sleeping_raft_worker_inline() {
     let inbox = Arc::new(inbox(2));
     let weak_inbox = Arc::downgrade(&inbox);
     inbox.queue(0).set_inline_step(move || {

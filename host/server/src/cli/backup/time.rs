@@ -36,7 +36,7 @@ mod tests {
     use super::parse;
 
     #[test]
-    fn time_requires_and_applies_time_zone() {
+    fn timestamp_parsing_requires_time_zone_and_applies_its_offset() {
         for text in ["1970-01-02T00:00:00.5Z", "1970-01-02 01:30:00.500+01:30", "1970-01-01 19:00:00.5 -0500"]
         {
             assert_eq!(parse(text), Ok(86_400_500), "{text}");

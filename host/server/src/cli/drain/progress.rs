@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn timeout_applies_per_group_not_to_queue() {
+    fn drain_timeout_applies_to_each_group_and_excludes_time_queued() {
         let mut progress = Progress::new(plan(&[(1, Planned), (2, Planned), (3, Planned)]), WAIT);
         assert!(waits(&mut progress, 9, plan(&[(2, Planned), (3, Planned)])));
         assert!(waits(&mut progress, 18, plan(&[(3, Planned)])));
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn halted_drain_waits_only_for_moves_in_flight() {
+    fn paused_or_canceled_drain_waits_only_for_moves_in_flight() {
         for (requested, paused_until_ms, expected) in
             [(true, 5, reason::PLACEMENT_PAUSED), (false, 0, reason::DRAIN_CANCELLED)]
         {

@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn named_groups_use_only_survivors_that_hold_them() {
+    fn explicitly_named_group_is_recovered_only_on_surviving_nodes_that_host_it() {
         let names: [GroupName; 3] =
             ["quorate/catalog", "acme/a", "acme/a"].map(|name| name.parse().expect("a name"));
         let groups = [group("acme/a", &[2, 3, 4]), group("acme/b", &[1, 3, 4])];

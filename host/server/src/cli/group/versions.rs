@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn lagging_node_does_not_end_upgrade_wait() {
+    fn stale_reply_from_lagging_node_does_not_end_wait_for_upgrade() {
         let group = |upgrades_asked| Group { upgrades_asked, ..Group::default() };
         assert!(outcome(&group(2), &group(1), None, Some("acme/kv@2")).is_none());
         assert!(outcome(&group(2), &group(2), None, Some("acme/kv@2")).is_some());

@@ -50,7 +50,7 @@ fn reference(file: &[u8], bytes_max: usize) -> Vec<Line> {
 }
 
 #[test]
-fn seeds_are_accepted() {
+fn fuzz_seed_inputs_are_accepted() {
     for seed in seeds() {
         assert!(run(&seed), "{}", seed.escape_ascii());
     }

@@ -114,7 +114,7 @@ fn invalid_sdk_path_creates_nothing() {
 }
 
 #[test]
-fn non_rust_plugins_get_sdk_copy_without_clone() {
+fn non_rust_plugins_get_sdk_copy_without_needing_repository_clone() {
     let sdks = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../guest-sdk");
     for (lang, source, sdk) in [
         (PluginLanguageArgument::C, "machine.c", "c/quorate/quorate.h"),
