@@ -222,7 +222,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memtables_grow_with_the_table_files() {
+    fn memtable_size_grows_with_total_size_of_sst_files() {
         assert_eq!([0, 32, 33, 65, 1 << 20].map(|mib| memtable_bytes(mib << 20) >> 20), [8, 8, 16, 32, 32]);
         let directory = tempfile::tempdir().unwrap();
         let budget = DatabaseBudget { cache: Cache::new_lru_cache(1 << 20), table_files_max: 64 };

@@ -52,14 +52,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sealed_record_round_trips() {
+    fn checksummed_record_round_trips() {
         let record = seal(b"key", &[b"one", b"", b"two"]);
         assert_eq!(unseal(b"key", &record), Ok(b"onetwo".as_slice()));
         assert_eq!(unseal(b"", &seal(b"", &[])), Ok(b"".as_slice()));
     }
 
     #[test]
-    fn record_is_refused_under_another_key() {
+    fn record_fails_verification_when_read_under_another_key() {
         let record = seal(b"key", &[b"payload"]);
         assert!(unseal(b"kez", &record).is_err());
         assert!(unseal(b"", &record).is_err());

@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn first_release_hello_has_no_cluster_id_or_level() {
+    fn hello_without_cluster_id_or_format_version_is_accepted_as_from_first_release() {
         let hello = Hello { cluster_id: Bytes::new(), reads: 0, ..identity("blue", 1).hello(NodeId(2)) };
         let handshake = identity("blue", 2).check_hello(Some(&hello)).expect("accepted");
         assert_eq!((handshake.cluster, handshake.max_level), (None, Level::FIRST));
@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn other_statuses_are_not_decoded_as_refusals() {
+    fn unrelated_grpc_statuses_are_not_decoded_as_handshake_refusals() {
         assert_eq!(decode_refusal(&Status::unavailable("down")), None);
         assert_eq!(decode_refusal(&Status::failed_precondition("something else")), None);
     }

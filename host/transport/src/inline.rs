@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn task_is_polled_inline_only_within_run_woken() {
+    fn waking_thread_polls_the_task_only_inside_the_run_woken_function() {
         let ((input_tx, mut input_rx), (output_tx, output_rx)) = (unbounded_channel(), mpsc::channel());
         let (runtime, task) = spawn_inline(async move {
             while let Some(number) = input_rx.recv().await {

@@ -57,7 +57,7 @@ mod tests {
     use std::collections::HashSet;
 
     #[test]
-    fn sequential_and_strided_group_ids_use_every_lane() {
+    fn sequential_and_strided_group_ids_spread_over_all_append_connections() {
         for lanes in 1..=8 {
             for stride in [1, 2, 3, 4, 8, 1000] {
                 let used: HashSet<_> =
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn lane_kinds_round_trip() {
+    fn raft_connection_kinds_round_trip() {
         for lane in [Lane::Control, Lane::Append] {
             assert_eq!(Lane::from_wire(lane.to_wire()), Some(lane));
         }

@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn usage_and_shares_round_trip() {
+    fn tenant_usage_and_quota_shares_round_trip() {
         let acme = || "acme".parse().expect("a name");
         let stored = StoredBytes { measured: 5, since_measured: 6 };
         let rates = Rates { commands: RateUsage { used: 7, was_limited: true }, fuel: RateUsage::default() };

@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn surveys_and_reports_round_trip() {
+    fn node_reports_and_the_requests_for_them_round_trip() {
         let sequence = ReportSequence { incarnation: 1, number: 2 };
         let transfers = vec![LeaderTransfer { group: GroupId(3), term: 4, to: NodeId(5) }];
         let survey = Survey { seen: sequence, transfers, full_nodes: vec![NodeId(6)] };

@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn jitter_stays_in_the_upper_half() {
+    fn jittered_delay_is_between_half_and_all_of_the_nominal_delay() {
         for random in [0, 1, 12_345, u64::MAX / 2, u64::MAX] {
             let delay = Backoff::new(MIN, MAX).next_delay_with(random);
             assert!(delay >= MIN / 2 && delay <= MIN, "{delay:?}");

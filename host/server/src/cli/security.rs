@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_are_required_only_after_quiet_period() {
+    fn tokens_can_be_required_only_after_a_period_without_unauthenticated_calls() {
         let blockers = |node: &NodeSecurity| node.waits_for(Duration::from_secs(10)).len();
         assert_eq!(blockers(&node(&[], 90_000)), 0);
         assert_eq!(blockers(&node(&[], 90_001)), 1, "the node has not recorded clients for long enough");

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn remedy_mentions_option_only_once() {
+    async fn suggested_remedy_mentions_timeout_or_server_option_only_once() {
         // Keep the socket bound, so that no other test listens on its port.
         let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
         socket.bind(([127, 0, 0, 1], 0).into()).expect("a port");

@@ -290,7 +290,7 @@ mod tests {
     use std::path::Path;
 
     #[test]
-    fn only_host_name_resolving_to_loopback_is_accidental() {
+    fn loopback_binding_counts_as_accidental_only_for_a_host_name_other_than_localhost() {
         let bound = |ip: &str| ip.parse::<IpAddr>().expect("an address");
         assert!(is_accidental_loopback("node-1:7300", bound("127.0.1.1")));
         assert!(!is_accidental_loopback("node-1:7300", bound("10.0.0.7")));

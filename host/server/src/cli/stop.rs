@@ -96,7 +96,7 @@ mod tests {
     use std::io::Write;
 
     #[tokio::test]
-    async fn stops_only_at_end_of_input() {
+    async fn stop_is_requested_only_at_end_of_input() {
         let (input, mut writer) = io::pipe().expect("a pipe");
         let stop = CancellationToken::new();
         stop_on_eof(input, stop.clone()).expect("a thread");

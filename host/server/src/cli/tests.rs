@@ -28,7 +28,7 @@ fn clap_definition_is_valid() {
 }
 
 #[test]
-fn conflicting_event_and_key_options_are_refused() {
+fn invalid_event_stream_and_idempotency_key_options_are_refused() {
     for (line, kind) in [
         ("watch a/b --from-oldest --after-index 3", ErrorKind::ArgumentConflict),
         ("watch a/b --from-oldest --ack", ErrorKind::ArgumentConflict),
@@ -135,7 +135,7 @@ fn output_and_log_options_are_global() {
 }
 
 #[test]
-fn option_before_subcommand_gets_a_tip() {
+fn option_before_subcommand_fails_with_a_tip_to_put_it_after() {
     let error_text = |line: &str| parse(line).expect_err(line).to_string();
     for option in ["--server", "-s", "--timeout"] {
         let tip = format!("tip: '{option}' must follow the command");

@@ -432,7 +432,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn token_file_is_created_before_the_request() {
+    async fn token_output_file_is_created_before_contacting_the_node() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let [old, new] = ["old.token", "new.token"].map(|name| directory.path().join(name));
         fs::write(&old, "quorate_1").expect("written");

@@ -154,13 +154,13 @@ fn zero_interval_disables_periodic_snapshots() {
 }
 
 #[test]
-fn zero_delay_disables_hibernation() {
+fn zero_idle_delay_disables_hibernation_of_idle_groups() {
     let config = parse(&VALID_CONFIG.replacen("after_ms = 60000", "after_ms = 0", 1)).expect("valid");
     assert_eq!(config.node.hibernate_after, None);
 }
 
 #[test]
-fn advertise_overrides_node_and_http_addresses() {
+fn advertise_keys_override_node_and_http_addresses() {
     let config = parse(&VALID_CONFIG.replacen("listen =", "advertise = \"nat.example:9\"\nlisten =", 1))
         .expect("valid");
     assert_eq!(config.node.address, "nat.example:9");
@@ -203,7 +203,7 @@ fn syntax_error_reports_its_line() {
 }
 
 #[test]
-fn common_editor_artifacts_are_accepted_or_explained() {
+fn bom_and_crlf_are_accepted_and_curly_quotes_and_utf16_get_helpful_errors() {
     let clean = format!("{:?}", parse(VALID_CONFIG).expect("a valid file"));
     for text in [
         format!("\u{feff}{VALID_CONFIG}"),

@@ -28,14 +28,14 @@ fn load(file: Option<&str>, variables: &[(&str, &str)]) -> Result<Config, Config
 }
 
 #[test]
-fn variable_overrides_one_key_of_the_file() {
+fn environment_variable_overrides_one_key_of_the_file() {
     let node =
         load(Some(FILE), &[("LIMITS__APPLY_THREADS", "4\r"), ("CLUSTER", "\"2024\"")]).expect("valid").node;
     assert_eq!((node.apply_threads, node.observer_threads, node.cluster.as_str()), (4, 5, "2024"));
 }
 
 #[test]
-fn every_key_of_the_example_can_be_set_without_a_file() {
+fn every_example_key_can_be_set_by_environment_variable_without_a_file() {
     let example = example().replace("hosts = []", r#"hosts = ["a.example"]"#);
     let mut variables = Vec::new();
     for (name, value) in example.parse::<toml::Table>().expect("TOML") {
@@ -65,7 +65,7 @@ fn every_key_of_the_example_can_be_set_without_a_file() {
 }
 
 #[test]
-fn lists_and_sections_have_short_forms() {
+fn environment_variables_accept_comma_separated_lists_and_inline_tables() {
     let variables = [
         ("NODES", "1=[::1]:7300, 2=two.example:7300"),
         ("HTTP__HOSTS", "a.example,b.example"),
@@ -134,7 +134,7 @@ fn invalid_variable_error_names_the_variable() {
 }
 
 #[test]
-fn service_links_of_a_service_named_quorate_are_ignored() {
+fn kubernetes_variables_for_a_service_named_quorate_are_ignored() {
     let links = ["QUORATE_PORT", "QUORATE_SERVICE_HOST", "QUORATE_PORT_7300_TCP_ADDR"];
     assert!(
         ConfigSource::new(None, links.map(|name| (name.into(), "tcp://10.0.0.1:7300".into())).into()).is_ok()
@@ -142,20 +142,20 @@ fn service_links_of_a_service_named_quorate_are_ignored() {
 }
 
 #[test]
-fn missing_variables_are_listed_without_a_file() {
+fn without_a_config_file_the_error_lists_missing_environment_variables() {
     let error = load(None, &[("CLUSTER", "c"), ("FOLDER", "d")]).expect_err("incomplete").to_string();
     assert!(error.ends_with("--config, or set QUORATE_CONFIG_NODE, QUORATE_CONFIG_NODES"), "{error}");
 }
 
 #[test]
-fn plugin_instance_limit_is_fixed_only_if_explicit() {
+fn plugin_instance_limit_is_exempt_from_automatic_lowering_only_if_set_explicitly() {
     let is_fixed = |variables| load(Some(FILE), variables).expect("valid").node.plugin_instances_fixed;
     assert!(!is_fixed(&[]) && !is_fixed(&[("LIMITS__PLUGIN_INSTANCES_MAX", "auto")]));
     assert!(is_fixed(&[("LIMITS__PLUGIN_INSTANCES_MAX", "2000")]));
 }
 
 #[test]
-fn ordinal_is_derived_from_host_name() {
+fn node_id_can_be_derived_from_the_ordinal_in_the_host_name() {
     let load = |host: &str| {
         let variables = [
             ("HOSTNAME", host),

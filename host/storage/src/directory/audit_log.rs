@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn flood_evicts_only_records_of_its_own_category() {
+    fn flood_of_audit_records_evicts_only_records_of_the_same_category() {
         let disk = Disk::new();
         let directory = disk.open();
         directory.append_audit_records(AuditCategory::Authenticated, &[record(1)]).unwrap();

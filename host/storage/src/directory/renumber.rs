@@ -28,7 +28,7 @@ mod tests {
     use quorate_types::{ClusterId, ClusterIdentity};
 
     #[test]
-    fn only_a_directory_that_never_joined_changes_its_node_id() {
+    fn directory_can_change_its_node_id_only_before_joining_a_cluster() {
         let path = tempfile::tempdir().expect("a directory");
         let open = |node| {
             DataDirectory::open(path.path(), NodeIdentity { cluster: "c".to_owned(), node: NodeId(node) })

@@ -67,7 +67,7 @@ fn joining_a_cluster_is_permanent() {
 }
 
 #[test]
-fn format_2_upgrade_keeps_replicas_and_adds_segments() {
+fn upgrade_from_format_2_keeps_replicas_and_creates_log_segment_directory() {
     let (disk, joined) = (Disk::new(), Disk::new());
     let mut batch = RaftBatch::new();
     batch.create(NewReplica::bootstrap(G, R, members(&[71, 72, 73])));
@@ -108,7 +108,7 @@ fn directory_with_only_lost_and_found_counts_as_empty() {
 }
 
 #[test]
-fn format_increases_only_on_finalization() {
+fn directory_format_version_increases_only_when_an_upgrade_is_finalized() {
     let disk = Disk::new();
     let has_format = |format: u32| {
         assert!(fs::read_to_string(identity_file(&disk)).unwrap().contains(&format!("format = {format}\n")));
@@ -166,7 +166,7 @@ fn newer_format_is_refused_regardless_of_other_fields() {
 }
 
 #[test]
-fn foreign_directory_is_left_unchanged() {
+fn directory_with_unrelated_files_is_refused_and_left_unchanged() {
     let disk = Disk::new();
     fs::create_dir(disk.path()).unwrap();
     fs::write(disk.path().join("thesis.tex"), "years of work").unwrap();
@@ -359,7 +359,7 @@ fn written_data_survives_a_crash() {
 }
 
 #[test]
-fn evidence_of_faulty_replicas_is_preserved_and_bounded() {
+fn snapshots_of_a_bounded_number_of_faulty_replicas_are_kept_for_diagnosis() {
     let disk = Disk::new();
     let directory = disk.open();
     let store = directory.snapshots(G).unwrap();

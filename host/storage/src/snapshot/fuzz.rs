@@ -52,7 +52,7 @@ pub fn run(input: &[u8]) -> bool {
 }
 
 #[test]
-fn seeds_are_accepted() {
+fn fuzz_seed_inputs_are_accepted() {
     for seed in seeds() {
         assert!(run(&seed), "{}", seed.escape_ascii());
     }

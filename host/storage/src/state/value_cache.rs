@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_update_only_their_cached_values() {
+    fn write_updates_the_cached_value_of_its_key_and_no_other() {
         let cache = ValueCache::new(CACHE_BYTES);
         let group = cache.new_namespace();
         assert_eq!([b"a", b"b"].map(|key| hits(&cache, &cache.version(group), key, None)), [false, false]);
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_view_neither_adds_its_value_nor_sees_a_newer_one() {
+    fn outdated_read_view_neither_caches_its_stale_value_nor_sees_a_newer_one() {
         let cache = ValueCache::new(CACHE_BYTES);
         let group = cache.new_namespace();
         let old = &cache.version(group);

@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn repeated_advertisement_does_not_override_confirmed_address() {
+    fn readvertised_address_does_not_override_one_confirmed_by_a_connection() {
         let mut addresses = PeerAddresses::new("a".to_owned());
         assert!(addresses.advertise("wrong"));
         assert_eq!(addresses.preferred(), "wrong");
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn stale_connection_does_not_override_newer_advertisement() {
+    fn connection_to_old_address_does_not_override_newly_advertised_address() {
         let mut addresses = PeerAddresses::new("old".to_owned());
         addresses.advertise("new");
         assert!(!addresses.confirm("old", "old"));
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn oldest_fallback_is_evicted() {
+    fn oldest_fallback_address_is_evicted_at_the_limit() {
         let mut addresses = PeerAddresses::new("first".to_owned());
         let names: Vec<String> = (0..FALLBACKS_MAX + 2).map(|number| number.to_string()).collect();
         names.iter().for_each(|name| assert!(addresses.add(name)));

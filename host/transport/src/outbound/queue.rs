@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn idle_group_is_not_starved_by_a_full_lane() {
+    fn group_that_fills_the_send_queue_does_not_starve_another_group() {
         const MESSAGES_MAX: u64 = 8;
         let message = |group, index| {
             let entry = RaftEntry { data: vec![0; 60].into(), ..RaftEntry::default() };
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_pushed_before_a_wake_share_an_envelope() {
+    fn messages_queued_before_the_sender_is_woken_are_sent_in_one_batch() {
         let queue = Arc::new(LaneQueue::new(&PeersConfig::default()));
         let mut outgoing = queue.outgoing();
         queue.mark_connected(Level::FIRST);

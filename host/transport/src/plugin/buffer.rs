@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn oversized_announcement_is_refused_before_any_chunk() {
+    fn plugin_with_declared_size_over_the_limit_is_refused_before_any_chunk() {
         assert!(matches!(assemble(101, &[]), Err(UploadRefusal::TooLarge(_))));
         assert!(matches!(assemble(u64::MAX, &[]), Err(UploadRefusal::TooLarge(_))));
     }

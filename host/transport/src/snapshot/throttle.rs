@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reservation_waits_for_earlier_bytes() {
+    fn bandwidth_reservation_is_delayed_by_previously_reserved_bytes() {
         let throttle = Throttle::new(1000);
         let now = Instant::now();
         assert_eq!(throttle.reserve(now, 500), Duration::ZERO);
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn idle_time_earns_no_burst() {
+    fn idle_time_does_not_allow_a_later_burst_above_the_rate() {
         let throttle = Throttle::new(1000);
         let now = Instant::now();
         throttle.reserve(now, 500);

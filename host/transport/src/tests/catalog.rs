@@ -14,7 +14,7 @@ use std::time::Duration;
 const CHANGE: Bytes = Bytes::from_static(b"create a group");
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn catalog_change_delivers_caller_and_timeout_and_returns_response() {
+async fn catalog_change_passes_caller_and_timeout_to_peer_and_returns_its_response() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = start_peers(config(), &server.address);
@@ -31,7 +31,7 @@ async fn catalog_change_delivers_caller_and_timeout_and_returns_response() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn attestations_arrive_unchanged() {
+async fn replica_digests_for_divergence_checks_arrive_unchanged() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = start_peers(config(), &server.address);
@@ -84,7 +84,7 @@ async fn problem_reports_arrive_unchanged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn catalog_change_to_unreachable_node_has_known_outcome() {
+async fn catalog_change_to_unreachable_node_is_known_not_to_have_been_applied() {
     let address = unreachable_address();
     let (peers, _one) = start_peers(config(), &address);
     let error = peers.change_catalog(NODE_2, CHANGE, TEST_TIMEOUT).await.expect_err("nothing is listening");

@@ -44,7 +44,7 @@ async fn unknown_node_can_discover_the_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn first_release_does_not_support_discovery() {
+async fn cluster_discovery_returns_none_from_peer_running_the_first_release() {
     let server = TestServer::serve("127.0.0.1:0", PeerServer::new(ScriptedPeer::default())).await;
     let (peers, _one) = start_peers(config(), &server.address);
     assert_eq!(peers.discover_cluster(NODE_2, &server.address, TEST_TIMEOUT).await, Ok(None));
@@ -69,7 +69,7 @@ async fn nodes_of_different_clusters_refuse_each_other() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn peer_of_another_cluster_cannot_exclude_this_node() {
+async fn refusal_by_peer_outside_the_cluster_is_not_treated_as_permanent() {
     for admission in [Admission::OtherDirectory, Admission::Removed] {
         let two = Recorder::new();
         *two.mock.admission_override.lock().expect("not poisoned") = Some((NODE_1, admission));
@@ -86,7 +86,7 @@ async fn peer_of_another_cluster_cannot_exclude_this_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn handshake_reports_the_peer_level() {
+async fn handshake_reports_highest_format_version_that_the_peer_supports() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = start_peers(config(), &server.address);

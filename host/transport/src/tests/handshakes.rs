@@ -45,21 +45,21 @@ async fn refused_lane(frames: Vec<LaneFrame>) -> Status {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lane_from_another_cluster_is_refused() {
+async fn raft_connection_from_another_cluster_is_refused() {
     let hello = Hello { cluster: "another".to_owned(), ..valid_hello() };
     let status = refused_lane(vec![hello_frame(Some(hello), LaneKind::Control), envelope()]).await;
     assert_eq!(decode_refusal(&status), Some(HandshakeRefusal::WrongCluster { cluster: "test".to_owned() }));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lane_for_another_node_is_refused() {
+async fn raft_connection_intended_for_another_node_is_refused() {
     let hello = Hello { to: 3, ..valid_hello() };
     let status = refused_lane(vec![hello_frame(Some(hello), LaneKind::Control), envelope()]).await;
     assert_eq!(decode_refusal(&status), Some(HandshakeRefusal::WrongNode { node: NODE_2 }));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lane_with_another_protocol_version_is_refused() {
+async fn raft_connection_with_another_protocol_version_is_refused() {
     let hello = Hello { protocol_version: PROTOCOL_VERSION + 1, ..valid_hello() };
     let status = refused_lane(vec![hello_frame(Some(hello), LaneKind::Control), envelope()]).await;
     assert_eq!(
@@ -69,7 +69,7 @@ async fn lane_with_another_protocol_version_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lane_without_hello_is_refused() {
+async fn raft_connection_without_hello_message_is_refused() {
     for frames in [vec![envelope()], vec![hello_frame(None, LaneKind::Control), envelope()], vec![]] {
         let status = refused_lane(frames).await;
         assert_eq!(decode_refusal(&status), Some(HandshakeRefusal::Missing));
@@ -77,7 +77,7 @@ async fn lane_without_hello_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lane_of_unspecified_kind_is_refused() {
+async fn raft_connection_of_unspecified_kind_is_refused() {
     let status =
         refused_lane(vec![hello_frame(Some(valid_hello()), LaneKind::Unspecified), envelope()]).await;
     assert_eq!(status.code(), Code::InvalidArgument);
@@ -129,7 +129,7 @@ async fn unknown_caller_is_refused_with_the_reason() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn refused_node_delivers_nothing_and_reports_the_loss() {
+async fn node_refused_by_a_peer_delivers_no_messages_and_reports_it_unreachable() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let mut one = Recorder::new();
@@ -143,7 +143,7 @@ async fn refused_node_delivers_nothing_and_reports_the_loss() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn caller_with_another_data_directory_is_excluded() {
+async fn caller_whose_data_directory_differs_from_the_registered_one_is_permanently_refused() {
     let mut two = Recorder::new();
     *two.mock.registered_directory.lock().expect("not poisoned") = Some((NODE_1, DirectoryId(7)));
     let server = TestServer::start(config(), &two).await;
@@ -162,7 +162,7 @@ async fn caller_with_another_data_directory_is_excluded() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn open_lane_closes_when_directory_mismatch_is_detected() {
+async fn open_raft_connection_closes_when_callers_data_directory_mismatch_is_detected() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, mut one) = start_peers(config(), &server.address);
@@ -191,7 +191,7 @@ async fn nothing_is_sent_to_peer_with_another_data_directory() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn message_with_forged_sender_closes_the_lane() {
+async fn message_with_forged_sender_closes_the_connection() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let mut client = raw_client(&server.address).await;
@@ -205,7 +205,7 @@ async fn message_with_forged_sender_closes_the_lane() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn second_hello_closes_the_lane() {
+async fn second_hello_message_closes_the_connection() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let mut client = raw_client(&server.address).await;
@@ -219,7 +219,7 @@ async fn second_hello_closes_the_lane() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn own_address_is_ignored() {
+async fn own_address_in_the_peer_list_is_ignored() {
     let one = Recorder::new();
     let addresses = [(NODE_1, "127.0.0.1:1".to_owned())];
     let peers =

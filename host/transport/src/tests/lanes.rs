@@ -34,7 +34,7 @@ async fn messages_of_a_group_arrive_once_and_in_order() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn message_arrives_unchanged_on_its_lane() {
+async fn message_arrives_unchanged_on_the_chosen_kind_of_connection() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, _one) = start_peers(config(), &server.address);
@@ -74,7 +74,7 @@ fn small_message_is_written_by_the_sending_thread() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stalled_append_lane_does_not_block_control_lane() {
+async fn stalled_append_connection_does_not_block_control_connection() {
     const BYTES_MAX: usize = 1024 * 1024;
     let (lanes, mut accepted_lanes) = mpsc::unbounded_channel();
     let script = ScriptedPeer::default();
@@ -116,7 +116,7 @@ async fn stalled_append_lane_does_not_block_control_lane() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lanes_reconnect_after_peer_restart() {
+async fn raft_connections_reopen_after_peer_restart() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let address = server.address.clone();
@@ -207,7 +207,7 @@ async fn node_without_address_is_reported_unreachable() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lanes_follow_a_node_to_its_new_address() {
+async fn raft_connections_switch_to_a_peers_new_address() {
     let (mut old, mut new) = (Recorder::new(), Recorder::new());
     let old_server = TestServer::start(config(), &old).await;
     let new_server = TestServer::start(config(), &new).await;
@@ -255,7 +255,7 @@ async fn removed_peer_receives_no_more_messages() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn shutdown_closes_all_lanes_and_stops_delivery() {
+async fn shutdown_closes_all_raft_connections_and_stops_delivery() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, mut one) = start_peers(config(), &server.address);
@@ -270,7 +270,7 @@ async fn shutdown_closes_all_lanes_and_stops_delivery() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn server_shuts_down_with_open_lanes() {
+async fn server_can_shut_down_while_raft_connections_are_open() {
     let two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let (peers, mut one) = start_peers(config(), &server.address);

@@ -48,7 +48,7 @@ async fn message_at_the_size_limit_arrives() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn oversized_frame_breaks_only_its_lane_which_reconnects() {
+async fn oversized_frame_breaks_only_its_own_connection_which_then_reopens() {
     let mut two = Recorder::new();
     let server = TestServer::start(small_config(), &two).await;
     let (peers, mut one) = start_peers(config(), &server.address);
@@ -63,7 +63,7 @@ async fn oversized_frame_breaks_only_its_lane_which_reconnects() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn small_messages_are_batched_within_envelope_limits() {
+async fn small_messages_are_batched_within_count_and_size_limits() {
     use super::support::ScriptedPeer;
     use quorate_proto::peer::v1::{lane_frame::Frame, peer_server};
     let (lanes, mut accepted_lanes) = tokio::sync::mpsc::unbounded_channel();

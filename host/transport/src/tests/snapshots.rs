@@ -44,7 +44,7 @@ async fn snapshot_is_stored_before_raft_message_is_delivered() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn open_ended_snapshot_of_any_size_arrives() {
+async fn snapshot_sent_without_a_declared_size_arrives_whatever_its_size() {
     for bytes in [SNAPSHOT_BYTES, CHUNK_BYTES, 1, 0] {
         let mut two = Recorder::new();
         let server = TestServer::start(config(), &two).await;

@@ -99,7 +99,7 @@ impl RawTransfer {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn final_size_of_open_ended_snapshot_is_checked() {
+async fn snapshot_size_declared_only_at_the_end_is_checked_against_received_bytes() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let bytes = test_data(2 * CHUNK_BYTES);
@@ -197,7 +197,7 @@ async fn oversized_manifest_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn finish_without_raft_message_is_refused() {
+async fn finish_frame_without_raft_message_is_refused() {
     let mut two = Recorder::new();
     let server = TestServer::start(config(), &two).await;
     let mut transfer = RawTransfer::begin(&server, 12, b"").await;

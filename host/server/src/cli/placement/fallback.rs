@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn drain_target_runs_engine_of_group() {
+    fn drain_chooses_target_node_with_same_wasm_engine_as_group() {
         let nodes = [(1, "new"), (2, "new"), (3, "old")]
             .map(|(id, engine)| Node { engine: engine.to_owned(), ..node(id) });
         for (execution, engine, target) in [(1, "old", 3), (0, "", 2)] {

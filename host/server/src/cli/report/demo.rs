@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn report_shows_tables_and_marks_each_check() {
+    fn report_shows_tables_and_marks_each_check_as_passed_or_failed() {
         let text = report(3, true).human();
         let expected = "
  GROUP         COMMANDS  REJECTED  UNKNOWN  FAILOVER  PER SECOND  P50     P99      SNAPSHOT

@@ -16,7 +16,7 @@ fn to_json(report: &impl Report) -> Value {
 }
 
 #[test]
-fn verification_warns_if_no_commands_were_compared() {
+fn upgrade_verification_warns_if_no_commands_were_compared() {
     let human = |commands| {
         let response = v1::VerifyUpgradeResponse { commands, ..Default::default() };
         VerificationReport::new("acme/users".to_owned(), "acme/kv@2".to_owned(), response).human()
@@ -328,7 +328,7 @@ fn answer_reports_outcome_and_exit_status() {
 }
 
 #[test]
-fn query_answer_has_no_ordinal_or_time() {
+fn query_answer_json_omits_ordinal_and_time_fields() {
     let outcome = Outcome::Reply(Bytes::from_static(b"\xff"));
     let answer = Answer::from_query(Queried { applied: 8, outcome, fuel: 2 });
     assert_eq!(to_json(&answer), json!({"outcome": "reply", "reply": {"hex": "ff"}, "index": 8, "fuel": 2}));

@@ -37,7 +37,7 @@ async fn every_line_is_sent_in_order_and_counted() {
 }
 
 #[tokio::test]
-async fn interruption_drains_in_flight_commands_and_names_resume_line() {
+async fn interruption_waits_for_in_flight_commands_and_reports_line_to_resume_from() {
     let mut lines: Vec<String> = (1..=3000).map(|number| format!("put {number}")).collect();
     // The interruption occurs while this command and later ones are in flight.
     "held".clone_into(&mut lines[2]);
@@ -73,7 +73,7 @@ async fn invalid_command_fails_without_stopping_later_lines() {
 }
 
 #[tokio::test]
-async fn command_failing_until_deadline_stops_at_its_line() {
+async fn submission_stops_at_the_line_whose_command_keeps_failing_until_the_deadline() {
     let (reporter, received) = submit_scripted("a\n\nfull\nb\nc\n").await;
     let failure = reporter.stopped_by.expect("stopped");
     assert_eq!(failure.reason, reason::OVERLOADED);

@@ -185,7 +185,7 @@ fn replay_damaged(segment: &Arc<Segment>, text: &[u8], damage: u8, position: usi
 }
 
 #[test]
-fn seeds_are_accepted() {
+fn fuzz_seed_inputs_are_accepted() {
     for seed in seeds() {
         assert!(run(&seed), "{}", seed.escape_ascii());
     }

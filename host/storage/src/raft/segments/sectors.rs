@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn corrupt_stamp_is_not_mistaken_for_unwritten_sector() {
+    fn sector_with_corrupt_header_is_not_mistaken_for_unwritten() {
         let sector = |stamp: [u8; STAMP_BYTES]| [&stamp[..], &[0; CONTENT_BYTES]].concat();
         assert!(is_unwritten(&sector(stamp(8, true)), 9) && is_unwritten(&sector([0; STAMP_BYTES]), 9));
         let intact = sector(stamp(9, false));

@@ -94,7 +94,7 @@ fn non_contiguous_entries_are_refused() {
 }
 
 #[test]
-fn maximum_index_is_refused() {
+fn entry_at_index_u64_max_is_refused() {
     let disk = Disk::new();
     let raft = create_store(&disk, &[G]);
     let mut batch = RaftBatch::new();
@@ -172,7 +172,7 @@ fn fully_compacted_log_accepts_new_entries() {
 }
 
 #[test]
-fn stale_compaction_is_ignored_and_one_past_the_end_refused() {
+fn compaction_before_log_start_is_ignored_and_beyond_log_end_is_refused() {
     let disk = Disk::new();
     let raft = create_store(&disk, &[G]);
     append(&raft, G, entries(2..=9, 1)).unwrap();
@@ -242,7 +242,7 @@ fn batch_is_written_atomically() {
 }
 
 #[test]
-fn read_respects_size_limit_but_returns_one_entry() {
+fn read_respects_size_limit_but_returns_at_least_one_entry() {
     let disk = Disk::new();
     let raft = create_store(&disk, &[G]);
     append(&raft, G, entries(2..=9, 1)).unwrap();
@@ -258,7 +258,7 @@ fn read_respects_size_limit_but_returns_one_entry() {
 }
 
 #[test]
-fn load_returns_newest_entries_and_full_index() {
+fn loading_a_replica_returns_newest_entries_and_metadata_of_the_whole_log() {
     let disk = Disk::new();
     let raft = create_store(&disk, &[G]);
     let configuration = EntryBody::Configuration(Configuration::new(members(&[71, 79]))).encode();
@@ -277,7 +277,7 @@ fn load_returns_newest_entries_and_full_index() {
 }
 
 #[test]
-fn history_returns_only_committed_entries() {
+fn group_history_reader_returns_only_committed_entries() {
     let disk = Disk::new();
     let raft = create_store(&disk, &[G]);
     let body = |index| EntryBody::commands(index, [Bytes::from_static(b"command")]);
@@ -300,7 +300,7 @@ fn history_returns_only_committed_entries() {
 }
 
 #[test]
-fn history_error_names_the_undecodable_entry() {
+fn group_history_read_error_names_the_undecodable_entry() {
     let disk = Disk::new();
     let raft = create_store(&disk, &[G]);
     append(&raft, G, vec![LogEntry { index: 2, term: 1, data: Bytes::from_static(&[9, 9]) }]).unwrap();

@@ -75,7 +75,7 @@ fn random_change(rng: &mut TestRng, group: GroupId, model: &mut ModelLog, batch:
 }
 
 #[test]
-fn random_histories_match_the_model() {
+fn raft_store_matches_in_memory_model_under_random_writes_and_crashes() {
     for seed in 1..=3 {
         let mut rng = TestRng(seed);
         let mut disk = Disk::new();

@@ -88,7 +88,7 @@ fn removing_unknown_replica_leaves_a_tombstone() {
 }
 
 #[test]
-fn batch_can_replace_but_not_recreate_a_replica() {
+fn batch_can_replace_a_replica_only_with_a_different_replica_id() {
     let disk = Disk::new();
     let raft = create_store(&disk, &[G]);
     append(&raft, G, entries(2..=5, 1)).unwrap();
@@ -168,7 +168,7 @@ fn vote_survives_a_crash() {
 }
 
 #[test]
-fn write_by_group_isolates_invalid_changes() {
+fn invalid_changes_of_one_group_do_not_fail_other_groups_in_the_batch() {
     let disk = Disk::new();
     let raft = create_store(&disk, &[G, GroupId(8), GroupId(9)]);
     let mut batch = RaftBatch::new();

@@ -114,7 +114,7 @@ fn truncated_last_write_is_dropped() {
 }
 
 #[test]
-fn sectors_of_torn_write_never_complete_the_next_write() {
+fn leftover_sectors_of_a_torn_write_never_make_the_next_write_look_complete() {
     let disk = Disk::new();
     let write = LastWrite::perform(&disk, 1_000, false);
     let torn = disk.crash();
@@ -130,7 +130,7 @@ fn sectors_of_torn_write_never_complete_the_next_write() {
 }
 
 #[test]
-fn flipped_byte_is_refused_or_confined_to_its_group() {
+fn flipped_byte_in_segment_fails_startup_or_damages_only_one_group() {
     let disk = Disk::new();
     let write = LastWrite::perform(&disk, 1_000, false);
     let (mut refused, mut confined) = (0, 0);
@@ -161,7 +161,7 @@ fn flipped_byte_is_refused_or_confined_to_its_group() {
 }
 
 #[test]
-fn missing_sector_before_last_write_is_refused() {
+fn missing_sector_in_a_write_other_than_the_last_fails_startup() {
     let disk = Disk::new();
     let write = LastWrite::perform(&disk, 1_000, false);
     append(&write.raft, G, entries([11], 2)).unwrap();
@@ -205,7 +205,7 @@ fn missing_or_truncated_segment_is_refused() {
 }
 
 #[test]
-fn failed_sync_stops_writes_and_keeps_earlier_ones() {
+fn failed_sync_refuses_further_writes_and_keeps_earlier_ones() {
     // Fail the sync of the directory, of the end marker, and of the write itself.
     for successful_syncs in 0..3 {
         let disk = Disk::new();
@@ -241,7 +241,7 @@ fn startup_syncs_the_last_two_segments() {
 }
 
 #[test]
-fn large_compacted_or_removed_log_is_reclaimed_without_purge() {
+fn large_compacted_or_removed_log_is_deleted_from_the_database_immediately() {
     let disk = Disk::new();
     let raft = create_store(&disk, &[G, OTHER]);
     // Use random data, because the database would compress repetitive data.
@@ -282,7 +282,7 @@ fn small_writes_rarely_extend_the_file() {
 }
 
 #[test]
-fn entries_compacted_before_purge_never_reach_the_database() {
+fn entries_compacted_while_still_in_segment_files_never_reach_the_database() {
     let disk = Disk::new();
     let raft = three_segments(&disk);
     compact(&raft, G, log_point(4, 2));
@@ -306,7 +306,7 @@ fn segment_count_is_bounded_without_compaction() {
 }
 
 #[test]
-fn concurrent_reads_survive_compaction_purge_and_file_reuse() {
+fn concurrent_reads_stay_correct_during_compaction_and_segment_file_recycling() {
     let disk = Disk::new();
     let raft = create_store(&disk, &[G]);
     let is_done = AtomicBool::new(false);
@@ -332,7 +332,7 @@ fn concurrent_reads_survive_compaction_purge_and_file_reuse() {
 }
 
 #[test]
-fn startup_finds_log_end_when_purge_precedes_hard_state() {
+fn startup_finds_log_end_when_entries_reach_the_database_before_hard_state() {
     let disk = Disk::new();
     let raft = create_store(&disk, &[G]);
     append(&raft, G, vec![large_entry(2, 1_500_000)]).unwrap();
@@ -358,7 +358,7 @@ fn segment_file_is_not_reused_while_being_read() {
 }
 
 #[test]
-fn purge_preserves_vote_of_damaged_replica() {
+fn moving_segment_contents_into_the_database_preserves_vote_of_damaged_replica() {
     let disk = Disk::new();
     let raft = create_store(&disk, &[G]);
     purge_all(&raft);

@@ -105,7 +105,7 @@ fn flush(raft: &RaftStore, families: &[&str]) {
 }
 
 #[test]
-fn trailing_zeros_in_older_wal_are_refused_only_over_a_write() {
+fn trailing_zeros_in_older_wal_fail_startup_only_if_they_overwrite_a_record() {
     let disk = Disk::new();
     let (raft, before, after) = last_write(&disk, 100);
     let older = newest_wal(&disk);
@@ -138,7 +138,7 @@ fn leftover_zero_padded_wal_is_harmless() {
 }
 
 #[test]
-fn missing_page_before_last_write_is_refused() {
+fn missing_page_in_a_write_other_than_the_last_fails_startup() {
     let disk = Disk::new();
     let (raft, before, after) = last_write(&disk, 16_300);
     let overhead = after - before - 16_300;

@@ -122,7 +122,7 @@ fn resumed_transfer_requests_corrupt_chunk_again() {
 }
 
 #[test]
-fn data_of_failed_sync_is_requested_again() {
+fn received_data_is_requested_again_if_its_fsync_fails() {
     let peer = Peer::new(5 * CHUNK + 9);
     let total = u64::try_from(peer.content.len()).unwrap();
     let transfer = |store: &SnapshotStore| {
@@ -225,7 +225,7 @@ fn only_one_snapshot_is_received_at_a_time() {
 }
 
 #[test]
-fn already_stored_snapshot_completes_immediately() {
+fn transfer_of_already_stored_snapshot_completes_immediately() {
     let peer = Peer::new(100);
     let disk = Disk::new();
     let (_directory, store) = open_snapshots(&disk);

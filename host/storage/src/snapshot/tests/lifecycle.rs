@@ -115,7 +115,7 @@ fn newest_snapshots_are_retained() {
 }
 
 #[test]
-fn older_snapshot_survives_its_own_installation() {
+fn just_installed_snapshot_is_kept_even_if_newer_snapshots_exist() {
     let disk = Disk::new();
     let (_directory, store) = open_snapshots(&disk);
     for index in [20, 21, 5] {
@@ -144,7 +144,7 @@ fn snapshot_replaces_another_at_the_same_index() {
 }
 
 #[test]
-fn crash_during_replacement_leaves_the_later_generation() {
+fn crash_while_replacing_a_snapshot_keeps_only_the_replacement() {
     let disk = Disk::new();
     let (_directory, store) = open_snapshots(&disk);
     take_snapshot(&store, 5, b"first");

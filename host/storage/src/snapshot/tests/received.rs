@@ -26,7 +26,7 @@ fn discarding_redundant_snapshots_spares_a_newer_received_one() {
 }
 
 #[test]
-fn declined_snapshot_is_removed() {
+fn received_snapshot_is_removed_when_raft_declines_it() {
     let disk = Disk::new();
     let (_directory, store) = open_snapshots(&disk);
     take_snapshot(&store, 5, b"five");
@@ -42,7 +42,7 @@ fn declined_snapshot_is_removed() {
 }
 
 #[test]
-fn loaded_snapshot_becomes_the_replicas_own() {
+fn received_snapshot_is_kept_like_a_local_one_once_opened() {
     let disk = Disk::new();
     let (_directory, store) = open_snapshots(&disk);
     receive(&store, 9).unwrap();
@@ -55,7 +55,7 @@ fn loaded_snapshot_becomes_the_replicas_own() {
 }
 
 #[test]
-fn snapshot_is_retained_until_every_delivery_is_declined() {
+fn snapshot_received_twice_is_retained_until_raft_declines_it_twice() {
     let disk = Disk::new();
     let (_directory, store) = open_snapshots(&disk);
     receive(&store, 9).unwrap();
@@ -83,7 +83,7 @@ fn snapshot_removed_during_redelivery_is_requested_again() {
 }
 
 #[test]
-fn pending_snapshot_makes_no_other_obsolete() {
+fn received_snapshot_evicts_no_other_until_raft_accepts_it() {
     let disk = Disk::new();
     let (_directory, store) = open_snapshots(&disk);
     take_snapshot(&store, 5, b"five");
@@ -97,7 +97,7 @@ fn pending_snapshot_makes_no_other_obsolete() {
 }
 
 #[test]
-fn newer_local_snapshot_removes_a_pending_one() {
+fn newer_local_snapshot_removes_a_received_one_not_yet_accepted_by_raft() {
     let disk = Disk::new();
     let (_directory, store) = open_snapshots(&disk);
     receive(&store, 8).unwrap();

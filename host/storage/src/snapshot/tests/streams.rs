@@ -166,7 +166,7 @@ fn received_state_and_snapshot_survive_a_crash() {
 }
 
 #[test]
-fn interrupted_stream_resumes_after_last_table() {
+fn interrupted_stream_resumes_after_last_complete_sst_file() {
     let ((_disk, from), disk) = (sender(), Disk::new());
     let mut to = Node::open(&disk);
     let mut resumed = Vec::new();
@@ -199,7 +199,7 @@ fn interrupted_stream_resumes_after_last_table() {
 }
 
 #[test]
-fn transfer_of_another_state_starts_over() {
+fn transfer_starts_over_if_the_senders_state_has_changed() {
     let ((_disk, from), disk) = (sender(), Disk::new());
     let to = Node::open(&disk);
     let mut source = from.source(40);
@@ -255,7 +255,7 @@ fn incomplete_stream_is_not_installed() {
 }
 
 #[test]
-fn streamed_state_replaces_a_concurrent_load() {
+fn streamed_state_replaces_a_state_loaded_during_the_transfer() {
     let ((_disk, from), disk) = (sender(), Disk::new());
     let to = Node::open(&disk);
     let mut source = from.source(40);
@@ -291,7 +291,7 @@ fn damaged_table_is_detected_on_read() {
 }
 
 #[test]
-fn small_state_is_sent_as_a_file() {
+fn small_state_is_sent_as_a_snapshot_file_instead_of_a_stream() {
     let (_disk, from) = sender();
     from.load(41, &pairs(1)[..3].to_vec());
     let mut source = from.source(41);

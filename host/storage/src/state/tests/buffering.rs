@@ -26,7 +26,7 @@ fn crash_loses_only_buffered_commits() {
 }
 
 #[test]
-fn flush_covers_commits_visible_to_a_view() {
+fn flush_makes_durable_all_commits_visible_to_a_read_view() {
     let disk = Disk::new();
     let state = state(&disk);
     state.start_buffering();
@@ -54,7 +54,7 @@ fn buffer_limit_counts_an_overwritten_key_once() {
 }
 
 #[test]
-fn load_discards_buffered_commits() {
+fn loading_a_snapshot_discards_buffered_commits() {
     let disk = Disk::new();
     let state = state(&disk);
     state.start_buffering();
@@ -65,7 +65,7 @@ fn load_discards_buffered_commits() {
 }
 
 #[test]
-fn buffering_does_not_affect_views() {
+fn buffering_commits_does_not_change_what_read_views_see() {
     const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
     let disk = Disk::new();
     let (state, model) = (state(&disk), MemoryStore::default());

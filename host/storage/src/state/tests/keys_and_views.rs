@@ -36,7 +36,7 @@ fn views_can_be_read_on_other_threads() {
 }
 
 #[test]
-fn ranges_are_removed_before_keys_are_set() {
+fn commit_deletes_key_ranges_before_setting_keys() {
     let disk = Disk::new();
     let state = state(&disk);
     state.commit(puts(&["a", "b", "c", "d", "e"]), &point(2)).unwrap();

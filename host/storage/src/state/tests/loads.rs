@@ -14,7 +14,7 @@ fn start_load(state: &GroupState, keys: &[&str]) -> Box<dyn StateLoader> {
 }
 
 #[test]
-fn a_load_replaces_everything() {
+fn loading_a_snapshot_replaces_the_whole_state() {
     let disk = Disk::new();
     let state = state(&disk);
     state.commit(puts(&["a", "b"]), &point(2)).unwrap();
@@ -30,7 +30,7 @@ fn a_load_replaces_everything() {
 }
 
 #[test]
-fn empty_load_creates_an_empty_state() {
+fn loading_an_empty_snapshot_creates_an_empty_state() {
     let disk = Disk::new();
     let state = state(&disk);
     state.begin_load().unwrap().finish(&point(1)).unwrap();
@@ -39,7 +39,7 @@ fn empty_load_creates_an_empty_state() {
 }
 
 #[test]
-fn a_finished_load_survives_a_crash() {
+fn finished_snapshot_load_survives_a_crash() {
     let disk = Disk::new();
     let state = state(&disk);
     state.commit(puts(&["a"]), &point(2)).unwrap();
@@ -51,7 +51,7 @@ fn a_finished_load_survives_a_crash() {
 }
 
 #[test]
-fn unfinished_load_leaves_no_applied_point() {
+fn unfinished_snapshot_load_leaves_no_applied_index() {
     let disk = Disk::new();
     let first = state(&disk);
     first.commit(puts(&["a"]), &point(2)).unwrap();
@@ -74,7 +74,7 @@ fn unfinished_load_leaves_no_applied_point() {
 }
 
 #[test]
-fn superseded_load_fails() {
+fn snapshot_load_fails_once_another_starts_or_the_state_is_destroyed() {
     let disk = Disk::new();
     let directory = disk.open();
     let state = directory.state(G, R).unwrap();
@@ -92,7 +92,7 @@ fn superseded_load_fails() {
 }
 
 #[test]
-fn commits_of_other_groups_during_a_load_survive_a_crash() {
+fn commits_of_other_groups_during_a_snapshot_load_survive_a_crash() {
     let disk = Disk::new();
     let directory = disk.open();
     let other = directory.state(quorate_types::GroupId(8), R).unwrap();
@@ -126,7 +126,7 @@ fn staged_loads(disk: &Disk) -> usize {
 }
 
 #[test]
-fn a_large_load_replaces_everything_and_survives_a_crash() {
+fn loading_a_large_snapshot_replaces_the_whole_state_and_survives_a_crash() {
     let disk = Disk::new();
     let first = state(&disk);
     first.commit(puts(&["a", "key-000003", "z"]), &point(2)).unwrap();
@@ -160,7 +160,7 @@ fn a_large_load_replaces_everything_and_survives_a_crash() {
 }
 
 #[test]
-fn unfinished_large_load_leaves_no_files() {
+fn unfinished_load_of_large_snapshot_leaves_no_files() {
     let disk = Disk::new();
     let first = state(&disk);
     first.commit(puts(&["a"]), &point(2)).unwrap();
@@ -179,7 +179,7 @@ fn unfinished_large_load_leaves_no_files() {
 }
 
 #[test]
-fn superseded_large_load_fails() {
+fn load_of_large_snapshot_fails_once_another_load_starts() {
     let disk = Disk::new();
     let state = state(&disk);
     let mut old = state.begin_load().unwrap();
@@ -193,7 +193,7 @@ fn superseded_large_load_fails() {
 }
 
 #[test]
-fn keys_of_a_large_load_must_ascend() {
+fn loading_a_large_snapshot_fails_unless_keys_ascend() {
     let disk = Disk::new();
     let state = state(&disk);
     let mut load = state.begin_load().unwrap();

@@ -16,7 +16,7 @@ fn a_new_state_is_empty_and_nothing_is_applied() {
 }
 
 #[test]
-fn changes_and_point_survive_reopening() {
+fn changes_and_applied_index_survive_reopening() {
     let disk = Disk::new();
     let first = state(&disk);
     first.commit(puts(&["a", "b"]), &point(2)).unwrap();
@@ -28,7 +28,7 @@ fn changes_and_point_survive_reopening() {
 }
 
 #[test]
-fn changes_and_point_survive_a_crash() {
+fn flushed_changes_and_applied_index_survive_a_crash() {
     let disk = Disk::new();
     let first = state(&disk);
     first.commit(puts(&["a"]), &point(2)).unwrap();
@@ -39,7 +39,7 @@ fn changes_and_point_survive_a_crash() {
 }
 
 #[test]
-fn applied_point_matches_keys_after_wal_truncation() {
+fn applied_index_matches_stored_keys_after_wal_truncation() {
     let disk = Disk::new();
     let first = state(&disk);
     for index in 2..40 {
@@ -108,7 +108,7 @@ fn destroying_a_state_leaves_other_groups_intact() {
 }
 
 #[test]
-fn corrupt_applied_point_is_reported_as_an_error() {
+fn corrupt_applied_index_record_is_reported_as_an_error() {
     let disk = Disk::new();
     let state = state(&disk);
     state.commit(puts(&["a"]), &point(2)).unwrap();

@@ -202,12 +202,12 @@ fn assert_scan_cost_is_stable(commands: Commands) {
 }
 
 #[test]
-fn command_scan_cost_does_not_grow_over_time() {
+fn tombstones_skipped_per_queue_command_do_not_grow_over_time() {
     assert_scan_cost_is_stable(without_session);
 }
 
 #[test]
-fn session_command_scan_cost_does_not_grow_over_time() {
+fn tombstones_skipped_per_queue_command_do_not_grow_with_short_lived_sessions() {
     assert_scan_cost_is_stable(in_sessions);
 }
 

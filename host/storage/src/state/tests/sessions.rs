@@ -32,7 +32,7 @@ fn changes(set: &[(Bytes, Bytes)], removed: &[(Bytes, Bytes)]) -> StoreChanges {
 }
 
 #[test]
-fn session_rows_are_committed_with_the_point_and_survive_a_crash() {
+fn session_rows_are_committed_with_the_applied_index_and_survive_a_crash() {
     let disk = Disk::new();
     let state = state(&disk);
     let (one, two, other) = (row(1, 5), row(2, 6), row(1, 7));
@@ -52,7 +52,7 @@ fn session_rows_are_committed_with_the_point_and_survive_a_crash() {
 }
 
 #[test]
-fn load_replaces_existing_sessions() {
+fn loading_a_snapshot_replaces_existing_sessions() {
     let disk = Disk::new();
     let state = state(&disk);
     state.commit(changes(&[row(1, 5)], &[]), &point_with_sessions(2, &[row(1, 5)])).unwrap();
@@ -68,7 +68,7 @@ fn load_replaces_existing_sessions() {
 }
 
 #[test]
-fn load_with_only_sessions_survives_a_crash() {
+fn loaded_snapshot_with_only_sessions_survives_a_crash() {
     let disk = Disk::new();
     let state = state(&disk);
     let expected = point_with_sessions(9, &[row(2, 6)]);

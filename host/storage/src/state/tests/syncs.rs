@@ -6,7 +6,7 @@ use quorate_replica::ports::StateSize;
 const SIZE: StateSize = StateSize { index: 2, bytes: 1 << 40, table_bytes: None };
 
 #[test]
-fn a_sync_includes_buffered_commits_and_the_recorded_size() {
+fn sync_makes_buffered_commits_and_the_recorded_state_size_durable() {
     let disk = Disk::new();
     let before = state(&disk);
     before.start_buffering();
@@ -20,7 +20,7 @@ fn a_sync_includes_buffered_commits_and_the_recorded_size() {
 }
 
 #[test]
-fn load_clears_the_recorded_size() {
+fn loading_a_snapshot_clears_the_recorded_state_size() {
     let disk = Disk::new();
     let state = state(&disk);
     state.record_size(SIZE).unwrap();
@@ -29,7 +29,7 @@ fn load_clears_the_recorded_size() {
 }
 
 #[test]
-fn unlogged_commits_after_a_sync_leave_no_gap_on_crash() {
+fn crash_reverts_commits_that_bypass_the_wal_to_the_last_sync() {
     let disk = Disk::new();
     let directory = disk.open();
     let open = || directory.state(G, R).unwrap();

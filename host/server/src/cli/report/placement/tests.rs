@@ -32,7 +32,7 @@ fn assert_shows(report: &impl Report, parts: &[&str]) {
 }
 
 #[test]
-fn plan_shows_time_until_dead_and_advise_hint() {
+fn plan_shows_time_until_node_is_declared_dead_and_how_to_leave_advise_mode() {
     let health = v1::NodeHealth::Silent.into();
     let report = PlanReport::from(v1::ClusterPlan {
         status: status(0),
@@ -53,7 +53,7 @@ fn plan_shows_time_until_dead_and_advise_hint() {
 }
 
 #[test]
-fn explanation_has_verdict_for_each_node() {
+fn placement_explanation_shows_for_each_node_whether_it_was_chosen() {
     let node = |node| v1::NodeVerdict { node, health: v1::NodeHealth::Live.into(), ..Default::default() };
     let obstacle = Some(v1::PlacementNote { name: "disk".to_owned(), text: "its disk is full".to_owned() });
     let voter = v1::NodeVerdict { role: v1::MemberRole::Voter.into(), ..node(3) };

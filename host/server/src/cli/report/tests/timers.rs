@@ -15,7 +15,7 @@ fn group_report(replicas: Vec<v1::ReplicaStatus>) -> GroupReport {
 }
 
 #[test]
-fn timers_come_from_most_advanced_replica() {
+fn timer_summary_comes_from_replica_with_highest_applied_index() {
     let ahead = v1::ReplicaStatus {
         applied: 20,
         timers_pending: 3,
