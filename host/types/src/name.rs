@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn detached_name_has_one_canonical_form() {
+    fn group_name_with_tilde_and_id_suffix_parses_only_in_canonical_form() {
         let name: GroupName = "a/b~17".parse().expect("a name");
         assert_eq!((name.detached_id(), name.base().to_string()), (Some(GroupId(17)), "a/b".to_owned()));
         assert_eq!(name.detached(GroupId(3)).to_string(), "a/b~3");
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn range_name_has_one_canonical_form() {
+    fn group_name_with_range_id_suffix_parses_only_in_canonical_form() {
         for text in ["a/b:17", "a/b:17~17"] {
             let name: GroupName = text.parse().expect(text);
             assert_eq!((name.to_string(), name.range_id()), (text.to_owned(), Some(GroupId(17))));

@@ -200,14 +200,14 @@ mod tests {
     }
 
     #[test]
-    fn hashed_position_starts_with_sha_256_of_key() {
+    fn position_of_key_under_hash_partitioning_starts_with_its_sha_256_prefix() {
         let position = Partitioning::Hashed.position(b"abc");
         assert_eq!(position, &b"\xba\x78\x16\xbf\x8f\x01\xcf\xeaabc"[..]);
         assert_eq!(Partitioning::Hashed.key_at(&position), b"abc");
     }
 
     #[test]
-    fn location_compares_like_its_position() {
+    fn key_location_compares_with_range_boundaries_like_its_encoded_position() {
         for partitioning in [Partitioning::Ordered, Partitioning::Hashed] {
             let keys = ["", "a", "a\0", "abc", "a long key of many bytes"].map(str::as_bytes);
             let positions = keys.map(|key| partitioning.position(key));
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn every_route_selects_one_range() {
+    fn every_routing_key_selects_exactly_one_range() {
         let ranges = [bounds("", Some("g")), bounds("g", None), bounds("g", Some("g")), Bounds::empty()];
         for (key, before, owner) in
             [("", false, 0), ("g", true, 0), ("g", false, 1), ("h", true, 1), ("", true, 1)]

@@ -232,7 +232,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn briefly_idle_tenant_keeps_bounded_credit() {
+    fn tenant_returning_from_idle_catches_up_on_a_bounded_amount_of_missed_service() {
         const TURN_NS: u64 = 10_000_000;
         for (turns_of_other, turns_in_a_row) in [(3, 3), (100, 6)] {
             let mut queue = FairQueue::with_credit();
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn busy_tenants_share_by_weight_regardless_of_turn_cost() {
+    fn busy_tenants_get_service_in_proportion_to_weight_regardless_of_item_cost() {
         for (tenants, shares) in [
             (vec![(100, 1), (100, 1)], vec![50, 50]),
             (vec![(100, 700), (100, 3)], vec![50, 50]),
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn reused_tenant_index_starts_with_no_cost() {
+    fn new_tenant_does_not_inherit_the_cost_charged_to_its_reused_index() {
         let mut queue = FairQueue::default();
         let busy = queue.add_tenant();
         queue.charge(busy, 1_000_000);
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn idle_tenant_goes_next_but_saves_up_no_turns() {
+    fn previously_idle_tenant_is_served_next_but_gets_no_credit_for_idle_time() {
         let mut queue = FairQueue::default();
         let (busy, rare) = (queue.add_tenant(), queue.add_tenant());
         for index in 0..100 {
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn long_uncontended_turn_does_not_penalize_its_tenant() {
+    fn work_done_while_no_other_tenant_waits_does_not_penalize_a_tenant() {
         let mut queue = FairQueue::default();
         let (long, busy) = (queue.add_tenant(), queue.add_tenant());
         queue.push(long, 0);

@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unrestored_group_has_consecutive_revisions_and_no_position() {
+    fn never_restored_group_has_consecutive_revisions_and_stores_no_log_position() {
         let mut revisions = Revisions::default();
         revisions.advance(2, || 7);
         revisions.advance(50_000_000, || 7);
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn revisions_jump_once_after_each_restore() {
+    fn revision_numbers_skip_ahead_once_after_each_restore_from_backup() {
         const START: u64 = 1_800_000_000_000_000;
         let mut revisions = Revisions { last: 40, ..Revisions::default() };
         for (case, group, index, last, floor) in [

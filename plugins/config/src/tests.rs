@@ -183,7 +183,7 @@ fn configs_are_searched_and_counted_by_namespace() {
 }
 
 #[test]
-fn changes_query_recovers_missed_events() {
+fn query_for_changes_since_a_revision_lets_watchers_catch_up() {
     let mut config = Harness::new();
     publish(&mut config, "a");
     publish_with(&mut config, &json!({ "config": { "data_id": "other" } }), "a");
@@ -201,7 +201,7 @@ fn changes_query_recovers_missed_events() {
 }
 
 #[test]
-fn history_records_the_verified_author_and_the_claimed_user() {
+fn history_records_both_authenticated_caller_and_user_named_in_the_request() {
     let mut config = Harness::new();
     publish(&mut config, "a");
     config.set_caller(Some(Caller { tenant: Some("shop".into()), name: "ada".into(), role: "write".into() }));

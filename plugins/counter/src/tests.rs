@@ -121,7 +121,7 @@ fn term_is_recorded_once_and_old_terms_are_dropped() {
 }
 
 #[test]
-fn value_and_leaders_survive_save_and_load() {
+fn value_and_leader_history_survive_save_and_load() {
     let mut counter = counter();
     for command in ["add 77", "note-leader 1", "note-leader 9"] {
         let _ = counter.apply(command);

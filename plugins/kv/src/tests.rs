@@ -119,7 +119,7 @@ fn paginated_scan_returns_each_pair_once() {
 }
 
 #[test]
-fn scan_of_exactly_limit_has_no_continuation() {
+fn scan_with_exactly_as_many_matches_as_its_limit_offers_no_next_page() {
     let mut kv = kv_with(&[("a", "1"), ("b", "2")]);
     assert_eq!(kv.query("scan \"\" 2").reply_text(), "a 1\nb 2");
     assert_eq!(kv.query("scan \"\" 1").reply_text(), "a 1\n# more: scan \"\" 1 a");
@@ -240,7 +240,7 @@ fn new_leader_records_its_term_through_the_log() {
 }
 
 #[test]
-fn oldest_leader_changes_are_evicted() {
+fn oldest_records_are_evicted_from_the_leader_history() {
     let mut kv = kv();
     for term in 1..=leaders::LEADERS_MAX + 5 {
         let _ = kv.apply(format!("note-leader {term}"));

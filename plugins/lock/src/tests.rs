@@ -34,7 +34,7 @@ fn with_relative_times(start_ms: u64, answer: &str) -> String {
 }
 
 #[test]
-fn acquiring_free_locks_issues_increasing_tokens() {
+fn acquiring_free_locks_issues_increasing_fencing_tokens() {
     let mut lock = lock();
     let start = lock.position().time_ms;
     let answer = lock.apply("acquire a ada 1000").reply_text();
@@ -53,7 +53,7 @@ fn acquiring_free_locks_issues_increasing_tokens() {
 }
 
 #[test]
-fn timer_expires_lease_and_grants_oldest_waiter() {
+fn timer_expires_lease_and_grants_the_lock_to_the_oldest_waiter() {
     let mut lock = lock();
     let start = lock.position().time_ms;
     let _ = lock.apply("acquire a ada 1000");
@@ -208,7 +208,7 @@ fn invalid_requests_are_rejected_with_reason() {
 }
 
 #[test]
-fn counter_tokens_of_earlier_versions_stay_valid() {
+fn counter_based_fencing_tokens_from_earlier_plugin_versions_stay_valid() {
     let mut lock = lock();
     let until_ms = lock.position().time_ms + 1000;
     lock.put(keys::CLOCK, 7_u64.to_be_bytes());
@@ -219,7 +219,7 @@ fn counter_tokens_of_earlier_versions_stay_valid() {
 }
 
 #[test]
-fn one_firing_scans_a_bounded_number_of_timed_out_waiters() {
+fn one_timer_call_scans_a_bounded_number_of_timed_out_waiters() {
     let mut lock = lock();
     for name in 0..12 {
         let _ = lock.apply(format!("acquire n{name} ada 1000"));

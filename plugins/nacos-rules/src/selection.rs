@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn all_appear_healthy_below_protection_threshold() {
+    fn all_instances_are_reported_healthy_when_healthy_fraction_is_below_protection_threshold() {
         let few = view("huu", Some(0.5));
         let all = select(&few, &[], false);
         assert_eq!((health(&all).as_str(), all.protected), ("hhh", true));
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn protection_requires_service_settings() {
+    fn unhealthy_instances_are_reported_healthy_only_if_the_service_has_settings() {
         assert_eq!(health(&select(&view("uu", Some(0.0)), &[], false)), "hh");
         assert_eq!(health(&select(&view("uu", None), &[], false)), "uu");
         assert!(!select(&view("", Some(0.0)), &[], false).protected, "there is nothing to protect");

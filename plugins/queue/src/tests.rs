@@ -97,7 +97,7 @@ fn delivery_expires_even_before_timer_fires() {
 }
 
 #[test]
-fn delivery_can_be_extended_and_returned() {
+fn delivered_message_can_have_its_timeout_extended_and_be_returned_to_the_queue() {
     let mut queue = queue();
     let start = queue.position().time_ms;
     let _ = (queue.apply("enqueue jobs a"), queue.apply("enqueue jobs b"));
@@ -207,7 +207,7 @@ fn invalid_requests_are_rejected_with_reason() {
 }
 
 #[test]
-fn ids_and_receipts_from_a_lost_history_are_refused() {
+fn message_ids_and_receipts_from_entries_lost_in_a_recovery_are_refused() {
     let dequeue = |queue: &mut Harness| queue.apply("dequeue jobs").reply_text().replace(" x", "");
     // Simulate two histories of one queue: one that was lost in a recovery from quorum loss, and the one that
     // replaced it. They share the first message. Each then enqueues a second one and delivers both, at a
@@ -228,7 +228,7 @@ fn ids_and_receipts_from_a_lost_history_are_refused() {
 }
 
 #[test]
-fn legacy_delivery_can_be_extended_and_acknowledged() {
+fn message_delivered_by_an_earlier_plugin_version_accepts_timeout_extension_and_acknowledgment() {
     let mut queue = queue();
     let visible_at_ms = queue.position().time_ms + 1000;
     queue.put(

@@ -93,7 +93,7 @@ fn standalone_semicolon_separates_commands() {
 }
 
 #[test]
-fn every_byte_is_classified_at_every_offset() {
+fn only_whitespace_and_quotes_are_special_at_any_offset_in_a_word() {
     for (byte, offset) in (0..=u8::MAX).flat_map(|byte| (1..80).map(move |offset| (byte, offset))) {
         let mut line = [b'x'; 81];
         line[offset] = byte;

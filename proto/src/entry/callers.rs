@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn callers_round_trip_and_are_stored_once() {
+    fn caller_identities_round_trip_and_each_is_stored_once_per_entry() {
         let writer = || command_from(Some("shop"), "write");
         let plain = vec![writer(), writer(), Command::new("y"), command_from(None, "admin"), writer()];
         let keyed = Command::keyed("z", "key".parse().unwrap()).with_caller(writer().caller().cloned());
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn callers_count_towards_the_size_bound() {
+    fn upper_bound_on_entry_size_accounts_for_caller_identities() {
         for count in [1, 300] {
             let commands: Vec<_> =
                 (0..count).map(|number| command_from(Some("shop"), &format!("{number:200}"))).collect();

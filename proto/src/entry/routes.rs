@@ -129,7 +129,7 @@ mod tests {
     use crate::entry::EntryBody;
 
     #[test]
-    fn routes_round_trip_within_size_bound() {
+    fn command_routing_keys_round_trip_and_fit_the_entry_size_bound() {
         let routed = |key: &str, before| {
             Command::new("x").with_route(Some(Route { key: key.to_owned().into(), before }))
         };

@@ -94,7 +94,7 @@ fn every_entry_body_round_trips() {
 }
 
 #[test]
-fn witness_receives_only_membership_content() {
+fn entries_for_a_witness_are_stripped_of_all_content_except_membership_changes() {
     for body in sample_bodies() {
         let withheld = EntryBody::withhold(&body.encode()).expect("the header is valid");
         let decoded = EntryBody::decode(&withheld).expect("the witness's entry decodes");

@@ -20,7 +20,7 @@ fn received(config: &mut Harness, ip: &str, tag: &str) -> String {
 }
 
 #[test]
-fn beta_takes_precedence_over_tags_and_the_published_version() {
+fn beta_release_takes_precedence_over_tagged_releases_and_the_published_version() {
     let mut config = with_releases();
     for (ip, tag, expected) in [
         ("10.0.0.1", "blue", "beta"),
@@ -37,7 +37,7 @@ fn beta_takes_precedence_over_tags_and_the_published_version() {
 }
 
 #[test]
-fn changing_or_stopping_a_release_notifies_listeners() {
+fn changing_or_stopping_a_canary_release_notifies_listeners() {
     let mut config = with_releases();
     let events = config.events().len();
     publish_with(&mut config, &json!({ "gray": { "beta": ["10.0.0.2"] } }), "beta");
@@ -50,7 +50,7 @@ fn changing_or_stopping_a_release_notifies_listeners() {
 }
 
 #[test]
-fn promotion_checks_both_versions_and_keeps_the_metadata() {
+fn promoting_a_canary_release_checks_live_and_canary_versions_and_keeps_metadata() {
     let mut config = with_releases();
     let live = version(&get(&mut config).0);
     let get_beta = json!({ "get-gray": { "config": app(), "gray": "beta" } });
@@ -65,7 +65,7 @@ fn promotion_checks_both_versions_and_keeps_the_metadata() {
 }
 
 #[test]
-fn rules_and_the_number_of_releases_are_limited() {
+fn invalid_canary_rules_and_too_many_canary_releases_are_refused() {
     let mut config = Harness::new();
     let command = |rule: &Value| json!({ "publish": { "config": app(), "gray": rule } });
     for rule in [

@@ -22,7 +22,7 @@ fn current(config: &mut Harness) -> Vec<Value> {
 }
 
 #[test]
-fn each_client_is_compared_with_its_expected_version() {
+fn listener_is_up_to_date_only_with_the_config_version_meant_for_it() {
     let mut config = Harness::new();
     publish(&mut config, "a");
     apply(&mut config, &report("g", 0, &["10.0.0.1"]));
@@ -37,7 +37,7 @@ fn each_client_is_compared_with_its_expected_version() {
 }
 
 #[test]
-fn a_silent_gateway_leaves_no_state() {
+fn listener_state_of_a_gateway_is_deleted_after_it_stops_reporting() {
     let mut config = Harness::new();
     apply(&mut config, &report("g", 0, &["10.0.0.1"]));
     config.advance_ms(LEASE_MS / 2);

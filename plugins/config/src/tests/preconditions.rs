@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn expect_detects_creation_metadata_changes_and_removal() {
+fn version_precondition_fails_after_config_creation_metadata_change_or_removal() {
     let mut config = Harness::new();
     let command = |name: &str, expect: &Value| json!({ name: { "config": app(), "expect": expect } });
     publish_with(&mut config, &json!({ "expect": "absent" }), "a");

@@ -27,7 +27,7 @@ fn keys_expire_at_their_deadlines_and_leave_nothing_behind() {
 }
 
 #[test]
-fn replacing_clears_deadline_but_merging_keeps_it() {
+fn replacing_a_value_clears_its_expiry_but_the_merge_command_keeps_it() {
     let removing = ["put k 2", "swap k 2", "cas k 1 2", "persist k", "expire k 900", "delete k ; merge k 2"];
     let keeping = ["merge k 2", "put-if-absent k 2", "expect k 1"];
     for (commands, remaining) in
@@ -52,7 +52,7 @@ fn deadline_requires_existing_key_and_valid_ttl() {
 }
 
 #[test]
-fn a_stale_index_entry_deletes_nothing() {
+fn stale_entry_in_the_expiry_index_does_not_delete_its_key() {
     let mut kv = kv();
     apply_batch(&mut kv, "put k 1 ; put-expiring other 1 100");
     kv.put(keys::deadline_index(kv.position().time_ms + 100, b"k"), []);
@@ -60,7 +60,7 @@ fn a_stale_index_entry_deletes_nothing() {
 }
 
 #[test]
-fn timer_and_writes_sweep_backlog_in_bounded_steps() {
+fn timer_and_writes_each_delete_a_bounded_number_of_expired_keys() {
     let mut kv = kv();
     for key in 100..359 {
         apply_batch(&mut kv, &format!("put-expiring {key} 1 100"));

@@ -101,7 +101,7 @@ fn rejected_batch_changes_and_emits_nothing() {
 }
 
 #[test]
-fn batch_rejects_nested_batch_and_note_leader() {
+fn batch_rejects_nested_batches_and_the_command_that_records_a_leader() {
     let mut kv = kv();
     for inner in ["batch put a 1", "note-leader 1", ""] {
         let rejection = kv.apply(format!("batch {inner}")).rejection_text();

@@ -10,7 +10,7 @@ fn split_ranges() -> (StoreHarness<Kv>, StoreHarness<Kv>) {
 }
 
 #[test]
-fn values_sequences_and_deadlines_follow_their_key() {
+fn values_sequences_and_deadlines_move_with_their_key_when_ranges_split_or_merge() {
     for mut lower in [kv(), kv().hashed()] {
         let mut keys = ["a", "bb", "c", "dd"];
         keys.sort_by_key(|key| lower.position_of(key));
@@ -47,7 +47,7 @@ fn keys_of_other_ranges_are_rejected() {
 }
 
 #[test]
-fn local_requests_report_keys_of_other_ranges() {
+fn range_local_requests_skip_and_report_keys_owned_by_other_ranges() {
     let (mut lower, _) = split_ranges();
     assert_eq!(lower.apply("local-batch put a # ; put m 9 ; delete b").reply_text(), "ok\n#\nok");
     assert_eq!(lower.query("local-get a m b").reply_text(), "\"#\"\n#\n");
@@ -58,7 +58,7 @@ fn local_requests_report_keys_of_other_ranges() {
 }
 
 #[test]
-fn pages_continue_at_the_next_key_or_the_border() {
+fn next_page_starts_at_the_next_key_or_the_range_boundary() {
     let (mut lower, mut upper) = split_ranges();
     assert_eq!(lower.query("range a z 1").reply_text(), "a 1\n# more: b");
     assert_eq!(lower.query("range b z 1").reply_text(), "b 2\n# more: m");
@@ -70,7 +70,7 @@ fn pages_continue_at_the_next_key_or_the_border() {
 }
 
 #[test]
-fn legacy_hashed_range_works_but_refuses_resharding() {
+fn hash_partitioned_range_with_old_key_layout_works_but_refuses_resharding() {
     let mut kv = kv().hashed();
     kv.put("kold", "1");
     assert_eq!(kv.apply("batch cas old 1 2 ; put new 3").reply_text(), "ok\nok");
@@ -79,7 +79,7 @@ fn legacy_hashed_range_works_but_refuses_resharding() {
 }
 
 #[test]
-fn merge_does_not_discard_legacy_misrouted_key() {
+fn range_merge_fails_rather_than_discard_a_key_stored_in_the_wrong_range() {
     let (mut lower, mut upper) = split_ranges();
     lower.put("kz", "1");
     assert!(lower.merge_into(&mut upper).unwrap_err().contains("other ranges"));

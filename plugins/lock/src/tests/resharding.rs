@@ -3,7 +3,7 @@
 use super::{FIRST_TOKEN, SECOND_TOKEN, TOKEN_AT_500_MS, events, lock};
 
 #[test]
-fn holders_waiters_and_deadlines_follow_their_lock() {
+fn holders_waiters_and_deadlines_move_with_their_lock_when_ranges_split_or_merge() {
     for mut lower in [lock(), lock().hashed()] {
         let mut names = ["a", "bb", "c"];
         names.sort_by_key(|name| lower.position_of(name));
@@ -25,7 +25,7 @@ fn holders_waiters_and_deadlines_follow_their_lock() {
 }
 
 #[test]
-fn free_lock_tokens_keep_increasing_after_split() {
+fn fencing_tokens_of_a_released_lock_keep_increasing_after_range_split() {
     let mut lower = lock();
     lower.apply_entry(["acquire z ada 500".to_owned(), format!("release z {FIRST_TOKEN}")]);
     let reply = lower.split_off("m").unwrap().apply("acquire z ben 500").reply_text();
@@ -33,7 +33,7 @@ fn free_lock_tokens_keep_increasing_after_split() {
 }
 
 #[test]
-fn adopted_lease_expires_despite_later_expiry_cursor() {
+fn lease_moved_by_range_merge_expires_even_if_target_already_processed_later_deadlines() {
     let mut lower = lock();
     lower.apply_entry(["acquire a ada 100", "acquire z ada 200"]);
     let mut upper = lower.split_off("m").unwrap();
@@ -49,7 +49,7 @@ fn adopted_lease_expires_despite_later_expiry_cursor() {
 }
 
 #[test]
-fn merge_does_not_discard_legacy_misrouted_lock() {
+fn range_merge_fails_rather_than_discard_a_lock_stored_in_the_wrong_range() {
     let mut lower = lock();
     let mut upper = lower.split_off("m").unwrap();
     lower.put("hz", [1_u8; 17]);

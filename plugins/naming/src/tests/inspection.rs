@@ -4,7 +4,7 @@ use super::{advance_time, apply, naming, publish, query};
 use serde_json::json;
 
 #[test]
-fn operators_see_counts_publishers_and_overrides() {
+fn search_and_inspect_queries_show_instance_counts_publishers_and_overrides() {
     let mut naming = naming();
     let (web, address) = (json!({ "name": "web" }), json!({ "ip": "10.0.0.1", "port": 1 }));
     publish(&mut naming, 7, "web", &[1]);

@@ -4,7 +4,7 @@ use super::{Harness, advance_time, apply, naming, ports, publish, refusal_reason
 use serde_json::json;
 
 #[test]
-fn publish_replaces_and_close_removes_connection_instances() {
+fn instances_of_a_connection_are_replaced_on_publish_and_removed_on_close() {
     let mut naming = naming();
     publish(&mut naming, 1, "a", &[80, 81]);
     publish(&mut naming, 2, "a", &[82]);
@@ -33,7 +33,7 @@ fn client_moving_between_gateways_emits_no_event() {
 }
 
 #[test]
-fn lease_survives_outage_but_not_gateway_silence() {
+fn silent_gateways_lease_runs_down_only_while_another_gateway_sends_keep_alives() {
     let mut naming = naming();
     apply(&mut naming, &json!({ "alive": { "gateway": "h", "first": true } }));
     publish(&mut naming, 1, "a", &[80]);
@@ -54,7 +54,7 @@ fn lease_survives_outage_but_not_gateway_silence() {
 }
 
 #[test]
-fn publish_drops_silent_gateways_registration() {
+fn republishing_through_another_gateway_drops_the_registration_at_an_unresponsive_gateway() {
     let mut naming = naming();
     apply(&mut naming, &json!({ "alive": { "gateway": "h", "first": true } }));
     publish(&mut naming, 1, "a", &[80]);
@@ -68,7 +68,7 @@ fn publish_drops_silent_gateways_registration() {
 }
 
 #[test]
-fn expired_gateways_instances_are_removed_in_batches() {
+fn instances_of_an_expired_gateway_are_removed_in_batches() {
     let mut naming = naming();
     apply(&mut naming, &json!({ "alive": { "gateway": "h", "first": true } }));
     for connection in 0..1200 {
@@ -92,7 +92,7 @@ fn register(naming: &mut Harness, port: u16) -> u64 {
 }
 
 #[test]
-fn silent_instance_becomes_unhealthy_then_expires() {
+fn instance_without_heartbeats_becomes_unhealthy_then_expires() {
     let mut naming = naming();
     let (silent_id, live_id) = (register(&mut naming, 80), register(&mut naming, 81));
     assert_eq!(register(&mut naming, 80), silent_id, "re-registering keeps the heartbeat ID");
@@ -114,7 +114,7 @@ fn silent_instance_becomes_unhealthy_then_expires() {
 }
 
 #[test]
-fn instance_silence_counts_only_while_its_gateway_reports() {
+fn instance_heartbeat_timeout_advances_only_while_its_gateway_sends_keep_alives() {
     let mut naming = naming();
     apply(&mut naming, &json!({ "alive": { "gateway": "h", "first": true } }));
     let heartbeat_id = register(&mut naming, 80);
@@ -132,7 +132,7 @@ fn instance_silence_counts_only_while_its_gateway_reports() {
 }
 
 #[test]
-fn keep_alive_resets_overdue_timer() {
+fn gateway_keep_alive_reschedules_an_overdue_cleanup_timer() {
     let mut naming = naming();
     publish(&mut naming, 1, "a", &[80]);
     publish(&mut naming, 1, "a", &[]);

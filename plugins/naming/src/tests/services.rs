@@ -8,7 +8,7 @@ fn register(name: &str, port: u16) -> Value {
 }
 
 #[test]
-fn first_instance_fixes_service_kind_until_expiry() {
+fn first_instance_makes_a_service_ephemeral_or_persistent_until_the_service_expires() {
     let mut naming = naming();
     publish(&mut naming, 1, "a", &[80]);
     assert_eq!(refusal_reason(&mut naming, &register("a", 81)), "other-kind");
@@ -29,7 +29,7 @@ fn first_instance_fixes_service_kind_until_expiry() {
 }
 
 #[test]
-fn changed_ms_increases_even_within_one_millisecond() {
+fn service_change_timestamp_increases_even_within_one_millisecond() {
     let mut naming = naming();
     publish(&mut naming, 1, "b", &[80]);
     let mut last = service(&mut naming, "a")["changed_ms"].as_u64().unwrap();
@@ -46,7 +46,7 @@ fn changed_ms_increases_even_within_one_millisecond() {
 }
 
 #[test]
-fn override_wins_and_outlives_instance_by_one_minute() {
+fn operator_override_takes_precedence_over_published_fields_and_outlives_instance_by_one_minute() {
     let mut naming = naming();
     let address = json!({ "ip": "10.0.0.1", "port": 80 });
     let disable = json!({ "override": { "service": { "name": "a" }, "address": address, "enabled": false, "whole": true,

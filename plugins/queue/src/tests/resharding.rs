@@ -3,7 +3,7 @@
 use super::{FIRST_ID, RECEIPT, SECOND_ID, events, queue};
 
 #[test]
-fn ready_hidden_and_dead_messages_follow_their_queue() {
+fn messages_in_every_state_move_with_their_queue_when_ranges_split_or_merge() {
     for mut lower in [queue(), queue().hashed()] {
         let mut names = ["a", "bb", "c"];
         names.sort_by_key(|name| lower.position_of(name));
@@ -32,7 +32,7 @@ fn ready_hidden_and_dead_messages_follow_their_queue() {
 }
 
 #[test]
-fn adopted_message_appears_despite_later_deadline_cursor() {
+fn message_moved_by_range_merge_becomes_ready_even_if_target_processed_later_deadlines() {
     let mut lower = queue();
     lower.apply_entry(["enqueue a 1 100", "enqueue z 1 200"]);
     let mut upper = lower.split_off("m").unwrap();

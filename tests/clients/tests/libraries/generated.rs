@@ -18,7 +18,7 @@ use std::fs;
 use tokio::time::timeout;
 
 #[tokio::test]
-async fn the_rust_client_calls_the_probe() -> anyhow::Result<()> {
+async fn generated_rust_client_works_against_the_typed_test_plugin() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     let client = cluster.client(Default::default())?.with_deadline(WAIT_TIMEOUT);
     let (name, plugin) = ("test/probe".to_owned(), "test/probe@1".to_owned());
@@ -182,7 +182,7 @@ async fn failures(probe: &Probe) {
 }
 
 #[test]
-fn awkward_names_keep_their_json_form() {
+fn field_names_that_are_not_valid_identifiers_round_trip_through_json() {
     let json =
         json!({"class": "\"\\u0022\n*/", "type": "1", "": "a", "a-b": "b", "a_b": "c", "q\"\\`,\n${x}": "d"});
     let fields: awkward::Fields = serde_json::from_value(json.clone()).unwrap();

@@ -198,7 +198,7 @@ fn inspect_error(error: ClientError) -> bool {
 }
 
 #[test]
-fn program_for_released_client_compiles() {
+fn program_written_for_released_client_library_still_compiles() {
     assert_shareable::<Client>();
     assert_value_type::<(ClientConfig, Consistency, Outcome, Submitted, Queried)>();
     assert_value_type::<(Watched, UploadProgress, ClientError)>();

@@ -30,6 +30,6 @@ fn items(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn contract_functions_keep_their_names_and_types() {
+fn plugin_wit_interface_functions_keep_their_names_and_types() {
     assert_still_offered("contract", &items(&normalize(CONTRACT)).into_iter().collect::<BTreeSet<_>>());
 }

@@ -51,7 +51,7 @@ fn plugin_build_honors_compiler_and_cache_variables() {
 }
 
 #[test]
-fn both_programs_read_the_token_and_the_ca_file_from_the_environment() {
+fn cli_and_nacos_gateway_read_token_and_ca_file_from_the_environment() {
     // Both values are refused before any connection is made.
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("an address").to_string();
@@ -81,7 +81,7 @@ fn backups_read_the_name_of_the_key_file_from_the_environment() {
 }
 
 #[tokio::test]
-async fn quorate_compiled_names_the_directory_for_compiled_plugins() {
+async fn quorate_compiled_variable_sets_the_directory_for_compiled_plugins() {
     let mut cluster = Cluster::prepare(&Settings { nodes: 1, ..Settings::default() });
     let compiled = cluster.directory().join("shared-code");
     cluster.node_mut(1).set_environment([("QUORATE_COMPILED", compiled.clone().into())]);

@@ -7,7 +7,7 @@ macro_rules! constants {
 }
 
 #[test]
-fn released_reasons_still_exist() {
+fn released_error_reason_codes_still_exist() {
     let released = constants! {
         ADDRESS_IN_USE ADDRESS_UNAVAILABLE ARCHIVE_AMBIGUOUS ARCHIVE_CORRUPT ARCHIVE_CREDENTIALS_INVALID
         ARCHIVE_FORMAT_UNSUPPORTED ARCHIVE_KEY_INVALID ARCHIVE_KEY_MISMATCH ARCHIVE_NOT_ENCRYPTED

@@ -373,7 +373,7 @@ fn spawn(released: &ReleasedCluster, command: &str) -> Child {
 }
 
 #[tokio::test]
-async fn dev_and_demo_keep_their_json_fields() {
+async fn dev_and_demo_commands_keep_their_json_fields() {
     let released = ReleasedCluster::unpack(Release::V0_1).await;
     let mut facts = BTreeSet::new();
 

@@ -67,7 +67,7 @@ fn plugin_files_accept_all_released_keys_and_values() {
 }
 
 #[test]
-fn released_script_passes_with_released_plugins() {
+fn released_plugin_test_script_still_passes_with_released_plugins() {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/released/tests.toml");
     for release in Release::ALL {
         let released = archive::unpack(release);

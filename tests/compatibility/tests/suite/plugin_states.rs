@@ -92,12 +92,12 @@ fn assert_reads_nacos_state(name: &str) {
 }
 
 #[test]
-fn naming_reads_the_state_of_the_released_plugins() {
+fn naming_plugin_reads_state_written_by_its_released_versions() {
     assert_reads_nacos_state("naming");
 }
 
 #[test]
-fn config_reads_the_state_of_the_released_plugins() {
+fn config_plugin_reads_state_written_by_its_released_versions() {
     assert_reads_nacos_state("config");
 }
 
@@ -110,21 +110,21 @@ fn assert_reads_typed_state(language: &str) {
 }
 
 #[test]
-fn the_go_sdk_reads_the_typed_state_of_0_3() {
+fn go_sdk_reads_state_written_by_typed_plugin_of_release_0_3() {
     assert_reads_typed_state("go");
 }
 
 #[test]
-fn the_python_sdk_reads_the_typed_state_of_0_3() {
+fn python_sdk_reads_state_written_by_typed_plugin_of_release_0_3() {
     assert_reads_typed_state("python");
 }
 
 #[test]
-fn the_rust_sdk_reads_the_typed_state_of_0_3() {
+fn rust_sdk_reads_state_written_by_typed_plugin_of_release_0_3() {
     assert_reads_typed_state("rust");
 }
 
 #[test]
-fn the_typescript_sdk_reads_the_typed_state_of_0_3() {
+fn typescript_sdk_reads_state_written_by_typed_plugin_of_release_0_3() {
     assert_reads_typed_state("typescript");
 }

@@ -99,7 +99,7 @@ async fn assert_catalogs_equal(cluster: &Cluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by `cargo xtask test --released`"]
-async fn cluster_upgrades_under_load_and_can_roll_back_until_last_node() {
+async fn cluster_upgrades_under_load_and_can_roll_back_until_last_node_is_upgraded() {
     let Some(released) = Release::V0_1.built_file("quorate") else { return };
     let new = binary();
     let mut cluster = Cluster::prepare(&Settings { nodes: 4, initial_nodes: Some(3), ..Settings::default() });

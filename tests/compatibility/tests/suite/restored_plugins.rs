@@ -5,7 +5,7 @@ use quorate_end_to_end::{component, wait};
 use std::time::Duration;
 
 #[tokio::test]
-async fn restore_warns_about_released_plugins_and_upgrade_raises_tokens() {
+async fn restore_warns_that_old_plugins_repeat_fencing_tokens_and_plugin_upgrade_fixes_it() {
     for release in [Release::V0_1, Release::V0_2] {
         let mut released = ReleasedCluster::unpack(release).await;
         released.start("one", Expected::load(release, "one").time_ms_after(Duration::from_secs(60))).await;

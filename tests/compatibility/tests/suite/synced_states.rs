@@ -5,7 +5,7 @@ use quorate_end_to_end::{snapshot_indexes, wait};
 use std::{fs, time::Duration};
 
 #[tokio::test]
-async fn a_store_keeps_local_snapshots_until_the_cluster_is_finalized() {
+async fn store_backed_group_keeps_local_snapshots_until_the_cluster_upgrade_is_finalized() {
     let mut released = ReleasedCluster::unpack(Release::V0_2).await;
     let node = released.directory().join("one/n1");
     let configuration = fs::read_to_string(node.join("node.toml")).unwrap()

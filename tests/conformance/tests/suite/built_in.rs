@@ -102,11 +102,11 @@ fn assert_matches_source(name: &str, requests: &RequestTemplates) {
 }
 
 #[test]
-fn built_in_counter_matches_its_source() {
+fn embedded_counter_plugin_behaves_like_one_built_from_current_source() {
     assert_matches_source("counter", &COUNTER);
 }
 
 #[test]
-fn built_in_kv_matches_its_source() {
+fn embedded_kv_plugin_behaves_like_one_built_from_current_source() {
     assert_matches_source("kv", &KV);
 }

@@ -22,11 +22,11 @@ fn assert_passes_script(name: &str) {
 }
 
 #[test]
-fn naming_passes_its_script() {
+fn naming_plugin_passes_its_test_script() {
     assert_passes_script("naming");
 }
 
 #[test]
-fn config_passes_its_script() {
+fn config_plugin_passes_its_test_script() {
     assert_passes_script("config");
 }

@@ -271,7 +271,7 @@ pub(crate) fn assert_replicas_agree(language: &str, name: &str) {
 }
 
 #[test]
-fn faulty_memory_machine_agrees_in_all_histories() {
+fn faulty_memory_machine_replicas_agree_after_random_action_sequences() {
     let coverage = run("faulty", &faulty_fuzz(), SEEDS);
     assert_covered(&coverage, &ACTIONS);
     assert_covered(
@@ -285,7 +285,7 @@ fn faulty_memory_machine_agrees_in_all_histories() {
 }
 
 #[test]
-fn faulty_store_machine_agrees_in_all_histories() {
+fn faulty_store_machine_replicas_agree_after_random_action_sequences() {
     let coverage = run("cells", &store_fuzz(), SEEDS);
     assert_covered(&coverage, &ACTIONS);
     assert_covered(
@@ -297,7 +297,7 @@ fn faulty_store_machine_agrees_in_all_histories() {
 /// Checks that the random histories can detect divergence, by deliberately running some queries on the plugin
 /// instance that applies commands.
 #[test]
-fn query_on_apply_instance_is_detected() {
+fn divergence_is_detected_when_queries_run_on_instance_that_applies_commands() {
     let rust = |name| subject("rust", name).expect("Rust is never skipped");
     let all = [
         ("faulty", faulty_fuzz()),

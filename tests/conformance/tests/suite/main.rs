@@ -46,12 +46,12 @@ macro_rules! languages {
             }
 
             #[test]
-            fn balance_replicas_agree_in_all_histories() {
+            fn balance_plugin_replicas_agree_after_random_action_sequences() {
                 crate::histories::assert_replicas_agree(LANGUAGE, "balance");
             }
 
             #[test]
-            fn dictionary_replicas_agree_in_all_histories() {
+            fn dictionary_plugin_replicas_agree_after_random_action_sequences() {
                 crate::histories::assert_replicas_agree(LANGUAGE, "dictionary");
             }
 

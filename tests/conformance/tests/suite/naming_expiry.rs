@@ -72,7 +72,7 @@ fn assert_all_expire(instances: impl Iterator<Item = String>) {
 }
 
 #[test]
-fn instances_that_miss_their_heartbeats_together_all_expire() {
+fn service_instances_that_miss_heartbeats_at_the_same_time_all_expire() {
     assert_all_expire((0..INSTANCES).map(instance));
     let escapes = r#"\""#.repeat(16_000);
     assert_all_expire(
@@ -81,7 +81,7 @@ fn instances_that_miss_their_heartbeats_together_all_expire() {
 }
 
 #[test]
-fn connections_that_close_together_lose_all_instances() {
+fn closing_many_connections_at_once_removes_all_their_service_instances() {
     let mut registry = Registry::new();
     let mut closes = Vec::new();
     for first in (0..INSTANCES).step_by(20) {

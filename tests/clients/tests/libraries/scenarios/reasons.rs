@@ -54,7 +54,7 @@ const PERMANENT: &[&str] = &[
 const SPECIAL: &[&str] = &[OUTCOME_UNKNOWN, SESSION_EXPIRED, TOKEN_INVALID, UNREACHABLE];
 
 #[test]
-fn every_reason_of_the_api_is_classified_once() {
+fn every_api_error_reason_belongs_to_exactly_one_category() {
     let classified = [TRANSIENT, NODE_LOCAL, PERMANENT, SPECIAL].concat();
     for kind in errors::ALL {
         let count = classified.iter().filter(|reason| **reason == kind.reason).count();

@@ -5,7 +5,7 @@ use quorate_end_to_end::binary;
 use std::time::Duration;
 
 #[tokio::test]
-async fn unfinalized_cluster_upgrades_rolls_back_and_finalizes_in_one_step() {
+async fn cluster_with_unfinalized_upgrade_can_upgrade_again_roll_back_and_finalize_both_together() {
     let Some(previous) = Release::V0_3.built_file("quorate") else { return };
     let expected = Expected::load(Release::V0_2, "three");
     let mut released = ReleasedCluster::unpack(Release::V0_2).await;

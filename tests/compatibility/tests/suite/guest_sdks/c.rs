@@ -16,7 +16,7 @@ fn compile(kind: &str) {
 }
 
 #[test]
-fn plugins_for_released_header_compile() {
+fn plugins_written_for_released_c_header_still_compile() {
     compile("STORE");
     compile("MEMORY");
 }

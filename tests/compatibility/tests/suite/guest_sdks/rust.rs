@@ -129,7 +129,7 @@ impl Lifecycle for MemoryPlugin {}
 quorate_guest::export_memory_machine!(MemoryPlugin, lifecycle, timers, upgrade);
 
 #[test]
-fn store_machine_for_released_sdk_works() {
+fn store_backed_plugin_written_for_released_sdk_still_works() {
     let mut group = StoreHarness::<StorePlugin>::new().in_group(7, "acme/kept");
     group.put("z", "before");
     let _: Vec<u8> = group.apply("milk").reply();
@@ -153,7 +153,7 @@ fn store_machine_for_released_sdk_works() {
 }
 
 #[test]
-fn memory_machine_for_released_sdk_works() {
+fn in_memory_plugin_written_for_released_sdk_still_works() {
     let mut group = MemoryHarness::<MemoryPlugin>::new();
     assert_eq!(group.apply_entry(["milk", "tea"]).len(), 2);
     group.save_and_load();

@@ -20,22 +20,22 @@ fn assert_listed(language: &str) {
 }
 
 #[test]
-fn go_keeps_its_api() {
+fn go_libraries_keep_their_public_api() {
     assert_listed("go");
 }
 
 #[test]
-fn java_keeps_its_api() {
+fn java_libraries_keep_their_public_api() {
     assert_listed("java");
 }
 
 #[test]
-fn python_keeps_its_api() {
+fn python_libraries_keep_their_public_api() {
     assert_listed("python");
 }
 
 #[test]
-fn typescript_keeps_its_api() {
+fn typescript_libraries_keep_their_public_api() {
     assert_listed("typescript");
 }
 

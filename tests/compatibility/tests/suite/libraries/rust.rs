@@ -137,7 +137,7 @@ fn add_module(name: &str, path: Option<&str>, file: &Path, facts: &mut BTreeSet<
 }
 
 #[test]
-fn rust_keeps_its_api() {
+fn rust_libraries_keep_their_public_api() {
     let mut facts = BTreeSet::new();
     for (name, file) in CRATES {
         add_module(

@@ -15,7 +15,7 @@ async fn a_cluster_is_upgraded_rolled_back_and_finalized_under_load() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by `cargo xtask test --released`"]
-async fn retention_and_keys_are_refused_until_the_cluster_is_finalized() {
+async fn event_retention_and_idempotency_keys_are_refused_until_the_upgrade_is_finalized() {
     const RETAIN: &str = "group keep-events test/orders --for 1h";
     const KEYED: [&str; 6] =
         ["submit", "test/orders", "add 1", "--idempotency-key=order-1", "--output=json", "--timeout=2min"];

@@ -16,12 +16,12 @@ fn ids_after(methods: &[&str]) -> Option<Vec<String>> {
 }
 
 #[test]
-fn ids_do_not_depend_on_the_replica_or_on_earlier_calls() {
+fn random_ids_do_not_depend_on_the_replica_or_on_earlier_calls() {
     assert_eq!(ids_after(&["ids", "ids"]), ids_after(&["sign", "ids"]));
 }
 
 #[test]
-fn ids_differ_within_and_between_entries() {
+fn random_ids_are_unique_within_and_across_log_entries() {
     let Some(mut probe) = Probe::start("typescript") else { return };
     let mut seen = BTreeSet::new();
     for _ in 0..2 {

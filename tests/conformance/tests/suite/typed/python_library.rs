@@ -41,7 +41,7 @@ fn codecs_and_lazily_imported_modules_are_embedded() {
 }
 
 #[test]
-fn a_traceback_has_the_users_frames_and_ends_with_the_remedy() {
+fn traceback_shows_only_user_frames_and_ends_with_suggested_fix() {
     let Some(mut probe) = Probe::start("python") else { return };
     let message = trap_message(&mut probe, "load", &json!({"module": "colorsys"}));
     assert!(message.contains("File \"library.py\", line ") && !message.contains("quorate"), "{message}");

@@ -103,7 +103,7 @@ async fn check_cached_replies(ada: &Client, bob: &Client) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn verified_caller_survives_failover_and_restart() {
+async fn caller_identity_seen_by_plugin_survives_failover_and_restart() {
     let mut cluster = secured_cluster().await;
     let [ada, bob, root] = ["ada", "bob", "root"].map(|name| client(&cluster, name));
     tokio::join!(check_grpc(&ada, ADA), check_grpc(&bob, BOB), check_grpc(&root, "root/admin"));

@@ -86,7 +86,7 @@ async fn followers_forward_commands_and_redirect_only_on_request() {
 }
 
 #[tokio::test]
-async fn leader_loss_retries_only_commands_with_ticket() {
+async fn after_leader_loss_only_commands_with_session_ticket_are_retried() {
     let mut cluster = cluster_with_counter().await;
     let session = open_session(&cluster, 1).await;
     let leader = cluster.leader("count").await;

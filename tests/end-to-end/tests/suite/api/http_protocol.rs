@@ -94,7 +94,7 @@ async fn a_client_can_finish_sending_a_refused_body() {
 }
 
 #[tokio::test]
-async fn half_close_completes_command_and_ends_watch() {
+async fn half_closed_connection_still_gets_command_reply_but_its_watch_ends() {
     let cluster = counter().await;
     let mut command = send(&cluster, &format!("POST {GROUP_PATH}/commands"), b"add 7").await;
     command.shutdown().await.expect("half-closed");
