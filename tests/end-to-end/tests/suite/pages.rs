@@ -89,7 +89,7 @@ fn every_page_with_commands_is_tested() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn running_cluster_pages_work_as_written() {
+async fn doc_pages_that_assume_a_running_cluster_work_as_written() {
     let settings = Settings { nodes: 4, initial_nodes: Some(3), ..Settings::default() };
     let mut cluster = Cluster::start_with(settings).await;
     cluster.node_mut(4).start();

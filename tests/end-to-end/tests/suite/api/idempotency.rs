@@ -50,7 +50,7 @@ async fn retry_returns_first_outcome_after_all_nodes_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn key_is_shared_by_callers_but_not_by_recreated_group() {
+async fn idempotency_key_deduplicates_across_clients_but_not_across_group_recreation() {
     let cluster = cluster(1).await;
     let group = handle(&cluster, "counter");
     let results =

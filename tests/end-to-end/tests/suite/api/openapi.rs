@@ -48,7 +48,7 @@ async fn every_operation_matches_openapi_document() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "endurance"]
-async fn every_operation_matches_openapi_document_in_long_search() {
+async fn every_operation_matches_openapi_document_in_long_randomized_run() {
     check_operations(&["--max-examples", "10"]).await;
 }
 

@@ -8,7 +8,7 @@ use quorate_proto::{
 use tonic::Code;
 
 #[tokio::test]
-async fn unknown_taken_and_invalid_names_have_specific_reasons() {
+async fn unknown_duplicate_and_invalid_names_get_specific_error_codes() {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
@@ -80,7 +80,7 @@ async fn command_size_limit_is_exact() {
 }
 
 #[tokio::test]
-async fn follower_returns_leader_address() {
+async fn follower_refuses_command_and_returns_leader_address() {
     use quorate_proto::reason::metadata;
     use tonic_types::StatusExt;
     let cluster = Cluster::start().await;

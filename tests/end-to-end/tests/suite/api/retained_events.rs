@@ -152,7 +152,7 @@ async fn fill(cluster: &Cluster, plugin: &str, last: u64) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn full_stream_refuses_commands_until_consumer_advances_or_is_deleted() {
+async fn full_event_storage_blocks_commands_until_slow_consumer_advances_or_is_deleted() {
     let cluster = cluster(1).await;
     for plugin in PLUGINS {
         json(&cluster, &format!("group keep-events test/{plugin} --bytes 1KiB"));
@@ -185,7 +185,7 @@ async fn full_stream_refuses_commands_until_consumer_advances_or_is_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn watch_start_outside_history_is_an_error() {
+async fn starting_watch_outside_retained_events_is_an_error() {
     let cluster = cluster(1).await;
     let watch = |start: &str| run(&cluster, &format!("watch test/counter --for 5s {start}"));
     for start in ["--from-oldest", "--after-index 1", "--consumer billing"] {
@@ -221,7 +221,7 @@ async fn watch_start_outside_history_is_an_error() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn watch_acks_filtered_events_but_not_unprinted_ones() {
+async fn watch_acks_events_skipped_by_filter_but_not_events_it_failed_to_print() {
     let cluster = cluster(1).await;
     json(&cluster, "group keep-events test/kv --for 1h");
     json(&cluster, "consumer create test/kv billing");
@@ -239,7 +239,7 @@ async fn watch_acks_filtered_events_but_not_unprinted_ones() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn follow_takes_new_snapshot_when_its_events_are_gone() {
+async fn followed_query_returns_fresh_result_when_missed_events_are_no_longer_retained() {
     let mut cluster = cluster(1).await;
     json(&cluster, "group keep-events test/counter --bytes 1KiB");
     emit(&cluster, "counter", 1..=2).await;

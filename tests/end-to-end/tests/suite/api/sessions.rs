@@ -266,7 +266,7 @@ async fn expired_session_is_refused_and_applies_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn session_violations_have_specific_reasons() {
+async fn violations_of_session_rules_get_specific_error_codes() {
     let cluster = cluster().await;
     let limits = quorate_proto::v1::GroupLimits {
         sessions_max: Some(1),
@@ -314,7 +314,7 @@ async fn session_violations_have_specific_reasons() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cli_submits_once_and_shows_open_sessions() {
+async fn cli_submit_once_closes_its_session_and_group_describe_shows_open_sessions() {
     let cluster = cluster().await;
     let output = cluster.quorate(&["submit", "test/count", "add 3", "--once"]);
     assert_eq!((output.code, output.stdout.trim()), (0, "3"), "{output:?}");

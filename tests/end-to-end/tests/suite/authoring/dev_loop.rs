@@ -93,7 +93,7 @@ fn assert_mentions(value: &Value, parts: &[&str]) {
 }
 
 #[tokio::test]
-async fn saves_keep_the_state_and_failures_keep_the_old_version() {
+async fn source_edits_keep_group_state_and_failed_deploys_keep_old_version_running() {
     if skip_if_unbuildable("c") {
         return;
     }
@@ -135,7 +135,7 @@ async fn saves_keep_the_state_and_failures_keep_the_old_version() {
 }
 
 #[tokio::test]
-async fn plugin_change_updates_clients_warnings_and_log() {
+async fn plugin_edit_regenerates_clients_and_warns_of_breaking_changes_and_traps_are_logged() {
     if skip_if_unbuildable("c") {
         return;
     }
@@ -173,7 +173,7 @@ async fn plugin_change_updates_clients_warnings_and_log() {
 }
 
 #[tokio::test]
-async fn a_restart_resumes_and_a_reset_recreates_one_group_once() {
+async fn restart_keeps_state_and_reset_flag_recreates_only_its_own_group_once() {
     if skip_if_unbuildable("c") {
         return;
     }
@@ -213,7 +213,7 @@ case "$*" in *plugin.wasm*) mktemp; echo $$ > ../pid; while [ -e ../pid ]; do sl
 "#;
 
 #[tokio::test]
-async fn save_during_build_rebuilds_and_interrupt_cleans_up() {
+async fn source_edit_during_build_restarts_build_and_interrupt_cleans_up() {
     let project = Project::template();
     let [root, temporary, compiler] = ["..", "../tmp", "../bin/clang"].map(|name| project.path(name));
     for directory in [&temporary, &root.join("bin")] {

@@ -11,7 +11,7 @@ fn expect_success(output: &Output) -> &str {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn new_plugin_of_either_kind_builds_and_replies() {
+async fn new_store_and_memory_plugins_build_and_answer_requests() {
     let cluster = Cluster::start().await;
     let servers = cluster.addresses().join(",");
     let directory = cluster.directory();

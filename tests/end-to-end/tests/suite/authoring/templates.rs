@@ -62,27 +62,27 @@ fn typed_templates_pass_their_script_and_generate_client() {
 }
 
 #[test]
-fn templates_in_c() {
+fn templates_in_c_build_and_pass_their_tests() {
     build_and_test_templates("c");
 }
 
 #[test]
-fn templates_in_javascript() {
+fn templates_in_javascript_build_and_pass_their_tests() {
     build_and_test_templates("js");
 }
 
 #[test]
-fn templates_in_python() {
+fn templates_in_python_build_and_pass_their_tests() {
     build_and_test_templates("python");
 }
 
 #[test]
-fn templates_in_go() {
+fn templates_in_go_build_and_pass_their_tests() {
     build_and_test_templates("go");
 }
 
 #[test]
-fn late_python_import_traps_with_remedy() {
+fn python_import_inside_function_traps_with_suggested_fix() {
     if skip_if_unbuildable("python") {
         return;
     }

@@ -4,7 +4,7 @@ use super::Fixture;
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 #[tokio::test]
-async fn archive_checks_keys_and_names_damaged_objects() {
+async fn wrong_encryption_keys_are_refused_and_damaged_archive_objects_are_reported() {
     let fixture = Fixture::start(1).await.with_groups().await;
     fixture.ok("submit test/pairs 'put color ultramarine'");
     fixture.ok("submit test/count 'add 5'");

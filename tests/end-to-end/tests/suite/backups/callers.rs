@@ -7,7 +7,7 @@ use serde_json::json;
 use std::fs;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn archived_commands_keep_their_callers() {
+async fn archived_commands_keep_their_caller_identity() {
     const SUBMIT: &str = "x --idempotency-key first --timeout 2min";
     let fixture = Fixture::start(1).await;
     let anonymous = Guest::store().apply("(call $ok (i32.const 0) (i32.const 0))");

@@ -46,7 +46,7 @@ async fn archive_stays_restorable_after_client_and_node_kills() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn s3_archive_stays_restorable_after_node_and_store_kills() {
+async fn s3_archive_stays_restorable_after_node_and_object_store_are_killed() {
     let Some(s3) = S3Server::start("killing the object store").await else { return };
     Scenario::start(1, Some(s3)).await.run(&[Victim::Client, Victim::Node, Victim::Store]).await;
 }

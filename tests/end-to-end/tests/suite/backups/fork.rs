@@ -5,7 +5,7 @@ use quorate_client::reason;
 use std::fs;
 
 #[tokio::test]
-async fn fork_is_independent_and_can_undo_restore() {
+async fn forked_group_is_independent_of_its_source_and_forking_can_undo_a_restore() {
     let mut fixture = Fixture::start(3).await.with_groups().await;
     fixture.ok("submit test/count 'add 1'");
     fixture.ok("group snapshot test/count");

@@ -16,7 +16,7 @@ use std::{
 use tokio::time::sleep;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn restore_applies_settings_changed_after_base() {
+async fn restore_applies_settings_changed_after_base_backup() {
     let fixture = Fixture::start(2).await;
     fixture.cluster.upload("counter").await;
     fixture.ok("group create test/count --plugin test/counter@1 --replicas 1");
@@ -76,7 +76,7 @@ async fn cluster_restore_picks_current_group_for_reused_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn restore_covers_idle_time_and_skips_corrupt_base() {
+async fn restore_can_target_time_in_idle_period_and_skips_corrupt_base_backup() {
     let fixture = Fixture::start(1).await.with_groups().await;
     let service = start(&fixture, LOG_ONLY_OPTIONS).await;
     archive(&fixture, "pairs", "put color red").await;
@@ -169,7 +169,7 @@ async fn pruning_frees_space_even_in_full_archive() {
 }
 
 #[test]
-fn image_and_package_include_ca_certificates() {
+fn docker_image_and_debian_package_include_ca_certificates() {
     let image = include_str!("../../../../../Dockerfile").rsplit("\nFROM ").next().expect("a stage");
     let package = include_str!("../../../../../packaging/debian/control");
     let depends = package.lines().find(|line| line.starts_with("Depends:")).expect("dependencies");

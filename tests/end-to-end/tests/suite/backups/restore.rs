@@ -148,7 +148,7 @@ async fn sessions_and_watches_end(fixture: &Fixture) {
 }
 
 #[tokio::test]
-async fn restore_keeps_ids_increasing_and_holds_overdue_timers() {
+async fn restore_keeps_ids_increasing_and_defers_overdue_timers_while_group_is_paused() {
     let fixture = Fixture::start(1).await;
     for plugin in ["lock", "queue", "config"] {
         fixture.cluster.upload(plugin).await;

@@ -8,7 +8,7 @@ use std::{fs, os::unix::fs::PermissionsExt};
 const RESTORE_COMMAND: &str = "backup restore ARCHIVE --cluster --tokens --admin-token-out admin.token";
 
 #[tokio::test]
-async fn cluster_restore_includes_tenants_and_tokens_and_resumes() {
+async fn cluster_restore_includes_tenants_and_tokens_and_can_resume_after_partial_run() {
     let source = Fixture::start(1).await.with_groups().await;
     for line in [
         "submit test/pairs 'put color red'",

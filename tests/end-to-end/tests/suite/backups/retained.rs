@@ -39,7 +39,7 @@ fn counts(report: &Value) -> [u64; 3] {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn restore_rewinds_events_consumers_and_idempotency_keys() {
+async fn restore_rolls_back_events_and_consumers_and_idempotency_keys() {
     let fixture = Fixture::start(3).await.with_groups().await;
     for (name, command) in [("test/pairs", "put color red"), ("test/count", "add 1")] {
         let history = History::record(&fixture, name, command).await;

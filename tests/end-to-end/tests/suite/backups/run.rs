@@ -72,7 +72,7 @@ pub(super) async fn archive(fixture: &Fixture, group: &str, command: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn archived_log_survives_store_outage_kill_and_stop() {
+async fn archived_log_has_no_gap_after_archive_outage_or_backup_service_kill_or_stop() {
     let fixture = fixture(1, SHORT_LOGS).await;
     fixture.fails("backup run ARCHIVE --cluster --keep 0s", "must be between");
     fixture.fails("backup run ARCHIVE test/missing", "GROUP_NOT_FOUND");
@@ -122,7 +122,7 @@ async fn archived_log_survives_store_outage_kill_and_stop() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn gap_triggers_base_and_slow_base_does_not_delay_log() {
+async fn log_gap_triggers_base_backup_and_slow_base_backup_does_not_delay_log_archiving() {
     let fixture = fixture(1, &format!("{SHORT_LOGS}[backups]\nexport_bytes_per_second_max = 0\n")).await;
     let index =
         fixture.json("backup create ARCHIVE test/pairs")["groups"][0]["index"].as_u64().expect("an index");
@@ -153,7 +153,7 @@ async fn gap_triggers_base_and_slow_base_does_not_delay_log() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn archiving_follows_an_upgrade_a_failover_and_a_recovery() {
+async fn archiving_continues_across_plugin_upgrade_failover_and_quorum_loss_recovery() {
     let mut fixture = fixture(3, "").await;
     fixture.cluster.transfer_leadership("count", 3).await;
     // The archive has no catalog, so the new plugin can only be archived through the log.
@@ -186,7 +186,7 @@ async fn archiving_follows_an_upgrade_a_failover_and_a_recovery() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn retention_deletes_old_bases_and_keeps_the_newest() {
+async fn retention_deletes_old_base_backups_and_keeps_the_newest() {
     let fixture = fixture(1, "").await;
     let service = start(&fixture, "--every 1s --keep 1s").await;
     archive(&fixture, "pairs", "put key new").await;
@@ -202,7 +202,7 @@ async fn retention_deletes_old_bases_and_keeps_the_newest() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn deleted_tenant_restores_from_time_in_error_message() {
+async fn deleted_tenant_can_be_restored_using_timestamp_suggested_in_error_message() {
     let fixture = fixture(1, "").await;
     fixture.ok("tenant create test");
     submit(&fixture, "pairs", "put key kept").await;
@@ -223,7 +223,7 @@ async fn deleted_tenant_restores_from_time_in_error_message() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn stopping_service_archives_new_tokens() {
+async fn backup_service_archives_newly_created_tokens_on_shutdown() {
     let (source, mut target) = (Fixture::start(1).await, Fixture::start(1).await);
     source.ok("token create first --role admin --out first.token");
     let service = start(&source, "--every 100years").await;

@@ -24,7 +24,7 @@ pub(super) fn assert_no_secret(fixture: &Fixture, text: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn successes_and_mistakes_print_no_secret() {
+async fn backup_commands_print_no_secret_on_success_or_failure() {
     let Some(s3) = S3Server::start("secrets in the output of backups").await else { return };
     let mut fixture = Fixture::start(1).await.with_groups().await;
     fixture.use_s3(&s3);

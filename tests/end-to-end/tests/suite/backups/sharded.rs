@@ -90,7 +90,7 @@ async fn check_copy(fixture: &Fixture, name: &str, acknowledged: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn copy_during_resharding_has_each_key_once() {
+async fn backup_or_fork_taken_during_resharding_contains_each_key_exactly_once() {
     let configuration = "[resharding]\nslice_bytes = 256\ntime_percent = 1\n".to_owned();
     let fixture = Fixture::start_with(Settings { nodes: 2, configuration, ..Settings::default() }).await;
     fixture.cluster.upload("kv").await;

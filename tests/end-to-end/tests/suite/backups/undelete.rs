@@ -16,7 +16,7 @@ async fn wait_until_listed(fixture: &Fixture, expected: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn deleted_group_survives_drain_and_undeletes() {
+async fn deleted_group_can_be_undeleted_after_its_node_is_drained() {
     let fixture = Fixture::start(3).await;
     let cluster = &fixture.cluster;
     cluster.upload("counter").await;
@@ -44,7 +44,7 @@ async fn deleted_group_survives_drain_and_undeletes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn retained_group_is_purged_by_request_quota_or_expiry() {
+async fn soft_deleted_group_is_purged_on_request_or_when_over_quota_or_expired() {
     let fixture = Fixture::start(1).await.with_groups().await;
     fixture.ok("group delete test/count");
     fixture.cluster.create("count", "counter").await;

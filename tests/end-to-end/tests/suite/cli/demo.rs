@@ -111,7 +111,7 @@ fn json_report_shows_no_loss_after_leader_kill() {
 }
 
 #[test]
-fn demo_stores_packages_from_input_file() {
+fn demo_stores_packages_listed_in_given_cargo_lock_file() {
     let demo = Demo::new();
     demo.write("Cargo.lock", LOCK_FILE);
     let input = ["--input", "Cargo.lock", "--increments", "100", "--output", "json"];

@@ -125,7 +125,7 @@ fn plugin_test_checks_resharding(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_source_generates_the_same_client() {
+async fn component_group_and_json_description_all_generate_the_same_client() {
     let cluster = start().await;
     let path = |name| cluster.directory().join(name);
     let read = |name| fs::read_to_string(path(name)).expect(name);
@@ -163,7 +163,7 @@ async fn every_source_generates_the_same_client() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn verification_reports_breaking_changes_to_a_publisher() {
+async fn upgrade_verification_reports_breaking_changes_to_caller_with_publish_role() {
     let cluster = start().await;
     // Renaming a query in the binary gives a second version without another build.
     let mut renamed = fs::read(component("probe-rust")).expect("the probe");

@@ -324,6 +324,6 @@ async fn a_wildcard_certificate_covers_the_new_id_of_a_pod() {
 }
 
 #[test]
-fn a_changed_template_deletes_no_pod() {
+fn changing_the_pod_template_deletes_no_pod() {
     assert_eq!(text(&resources("StatefulSet")[0]["spec"]["updateStrategy"]["type"]), "OnDelete");
 }

@@ -138,7 +138,7 @@ async fn wait_for_probe_status(address: &str, path: &str, status: u16) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ticketed_commands_apply_once_during_restarts_behind_nginx() {
+async fn session_commands_sent_through_nginx_apply_exactly_once_during_node_restarts() {
     let Some(command) = nginx() else { return };
     let configuration = documented_block("toml", &[("10.0.0.10", "127.0.0.1"), ("= 5000", "= 100")]);
     let mut cluster = Cluster::start_with(Settings { configuration, ..Settings::default() }).await;

@@ -45,7 +45,7 @@ impl Systemd {
 }
 
 #[test]
-fn idle_node_without_peers_sends_ready_watchdog_and_stopping() {
+fn idle_node_without_peers_sends_ready_watchdog_and_stopping_notifications() {
     let mut cluster = Cluster::prepare(&Settings::default());
     let systemd = Systemd::listen(cluster.directory());
     let node = cluster.node_mut(1);
@@ -65,7 +65,7 @@ fn idle_node_without_peers_sends_ready_watchdog_and_stopping() {
 }
 
 #[test]
-fn gateway_without_cluster_sends_ready_watchdog_and_stopping() {
+fn gateway_without_cluster_sends_ready_watchdog_and_stopping_notifications() {
     // The gateway also listens 1000 ports higher. No other test uses either range.
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
     let port = (13_000..13_500).find(|port| is_free(*port) && is_free(port + 1000)).expect("a free port");

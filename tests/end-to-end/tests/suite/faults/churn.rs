@@ -33,16 +33,16 @@ async fn assert_storage_is_bounded(kind: ChurnKind) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn acknowledged_messages_leave_no_data() {
+async fn acknowledged_queue_messages_do_not_accumulate_on_disk() {
     assert_storage_is_bounded(ChurnKind::Queue).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn released_and_expired_locks_leave_no_data() {
+async fn released_and_expired_locks_do_not_accumulate_on_disk() {
     assert_storage_is_bounded(ChurnKind::Lock).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn closed_and_abandoned_sessions_leave_no_data() {
+async fn closed_and_abandoned_sessions_do_not_accumulate_on_disk() {
     assert_storage_is_bounded(ChurnKind::Sessions).await;
 }

@@ -136,7 +136,7 @@ async fn restarted_node_removes_groups_deleted_while_down() {
 }
 
 #[tokio::test]
-async fn node_down_for_group_lifetime_creates_no_replica() {
+async fn node_that_was_down_from_group_creation_to_deletion_creates_no_replica() {
     let mut cluster = cluster_with_groups().await;
     cluster.node_mut(3).kill();
     cluster.create_on("brief", "counter", &[1, 2]).await;

@@ -114,17 +114,17 @@ async fn check_node_joins_as_voter(plugin: &str) {
 }
 
 #[tokio::test]
-async fn node_joins_memory_machine_as_voter() {
+async fn node_joins_group_running_memory_machine_as_voter() {
     check_node_joins_as_voter("counter").await;
 }
 
 #[tokio::test]
-async fn node_joins_store_machine_as_voter() {
+async fn node_joins_group_running_store_machine_as_voter() {
     check_node_joins_as_voter("kv").await;
 }
 
 #[tokio::test]
-async fn a_learner_follows_and_is_promoted() {
+async fn learner_catches_up_and_is_promoted_to_voter() {
     let cluster = group_on_three_of_four_nodes("counter").await;
     let report = run_members_command(&cluster, &["add", "test/group", "--node", "4", "--learner"]).json();
     assert_eq!(

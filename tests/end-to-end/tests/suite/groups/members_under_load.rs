@@ -137,11 +137,11 @@ async fn check_join_despite_kills(plugin: &str) {
 }
 
 #[tokio::test]
-async fn node_joins_memory_machine_despite_repeated_kills() {
+async fn node_joins_group_running_memory_machine_despite_being_killed_repeatedly() {
     check_join_despite_kills("counter").await;
 }
 
 #[tokio::test]
-async fn node_joins_store_machine_despite_repeated_kills() {
+async fn node_joins_group_running_store_machine_despite_being_killed_repeatedly() {
     check_join_despite_kills("kv").await;
 }

@@ -39,7 +39,7 @@ async fn leader_counts(cluster: &Cluster) -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn rebalance_spreads_leaders_and_respects_max() {
+async fn rebalance_spreads_leaders_and_respects_limit_on_number_of_transfers() {
     let cluster = cluster_led_by_node_1().await;
     let rebalance = |extra_args: &[&str]| {
         cluster.quorate(&[&["group", "rebalance", "--output", "json"][..], extra_args].concat()).json()

@@ -113,7 +113,7 @@ async fn excluded_replica_is_destroyed_when_its_node_returns() {
 }
 
 #[tokio::test]
-async fn group_with_damaged_majority_is_recovered_on_live_nodes() {
+async fn group_with_majority_of_replicas_corrupted_is_recovered_while_all_nodes_are_up() {
     let settings =
         Settings { configuration: "[replicas]\nrebuild = false\n".to_owned(), ..Settings::default() };
     let mut cluster = Cluster::start_with(settings).await;

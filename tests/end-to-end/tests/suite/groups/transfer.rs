@@ -3,7 +3,7 @@
 use quorate_end_to_end::{Cluster, wait};
 
 #[tokio::test]
-async fn transfer_to_named_node_loses_no_command() {
+async fn leadership_transfer_to_named_node_loses_no_command() {
     let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
@@ -29,7 +29,7 @@ async fn transfer_to_named_node_loses_no_command() {
 }
 
 #[tokio::test]
-async fn transfer_without_target_picks_another_node() {
+async fn leadership_transfer_without_target_picks_another_node() {
     let cluster = Cluster::start().await;
     cluster.upload("kv").await;
     cluster.create("pairs", "kv").await;
@@ -106,7 +106,7 @@ async fn catalog_leader(cluster: &Cluster) -> u64 {
 }
 
 #[tokio::test]
-async fn catalog_leader_follows_transfer_and_priority() {
+async fn catalog_leadership_moves_on_request_and_to_highest_priority_node() {
     let cluster = Cluster::start().await;
     let target = 1 + catalog_leader(&cluster).await % 3;
     let moved = cluster.run_transfer(&["quorate/catalog", "--to", &target.to_string()]).await;
@@ -132,7 +132,7 @@ async fn catalog_leader_follows_transfer_and_priority() {
 }
 
 #[tokio::test]
-async fn failed_transfer_leaves_group_available() {
+async fn failed_leadership_transfer_leaves_group_available() {
     let mut cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;

@@ -350,7 +350,7 @@ async fn await_alert(cluster: &Cluster, alert: &str, expected: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn broken_state_is_reported_until_remedy_is_applied() {
+async fn each_failure_condition_is_reported_until_its_suggested_fix_is_applied() {
     let mut cluster =
         Cluster::start_with(Settings { nodes: SPARE_NODE, initial_nodes: Some(3), ..Settings::default() })
             .await;

@@ -219,7 +219,7 @@ async fn check_fork_awaited_on_other_node(owner: &Caller, address: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn idle_nacos_registry_is_reported_as_missing_gateway() {
+async fn missing_gateway_is_reported_when_nacos_registry_group_receives_no_commands() {
     let cluster = Cluster::start().await;
     // The check for a missing gateway reads no plugin data, so any plugin can stand in for `naming`.
     json(&cluster, &format!("plugin upload test/naming@1 {}", component("counter").display()));

@@ -110,7 +110,7 @@ fn every_alert_links_to_its_manual_section() {
 }
 
 #[test]
-fn every_alert_has_a_firing_rule_test() {
+fn every_alert_has_a_prometheus_rule_test_in_which_it_fires() {
     let (rules, tests) = (read("observability/alerts.yml"), read("observability/alerts.test.yml"));
     let firing = tests.split("alertname: ").skip(1).filter(|test| test.contains("exp_labels"));
     let firing: BTreeSet<&str> = firing.filter_map(|test| test.split([',', '\n']).next()).collect();

@@ -44,7 +44,7 @@ impl TraceService for Collector {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn throttled_batch_is_retried_and_partial_success_is_logged() {
+async fn throttled_span_export_is_retried_and_partially_accepted_export_is_logged() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("bound");
     let collector = Collector::default();

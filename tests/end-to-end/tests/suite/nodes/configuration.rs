@@ -41,7 +41,7 @@ fn a_bad_variable_is_refused_before_anything_is_written() {
 }
 
 #[tokio::test]
-async fn variables_override_the_file_at_start_and_on_reload() {
+async fn environment_variables_override_config_file_at_start_and_on_reload() {
     let configuration = "[limits]\napply_threads = 7\nobserver_threads = 77\nuploads_max = 1\n".to_owned();
     let mut cluster = Cluster::prepare(&Settings { nodes: 1, configuration, ..Settings::default() });
     cluster.node_mut(1).set_environment([
@@ -144,7 +144,7 @@ async fn a_refused_reload_applies_nothing() {
 }
 
 #[tokio::test]
-async fn the_local_socket_reloads_a_secured_node_and_is_audited() {
+async fn reload_over_local_socket_needs_no_token_on_secured_node_and_is_audited() {
     let configuration = "[snapshots]\nkept = 2\n".to_owned();
     let cluster =
         Cluster::start_with(Settings { nodes: 1, configuration, encrypted: true, ..Settings::default() })
@@ -173,7 +173,7 @@ async fn the_local_socket_reloads_a_secured_node_and_is_audited() {
 }
 
 #[tokio::test]
-async fn consensus_threads_may_differ_between_nodes_and_restarts() {
+async fn consensus_thread_count_may_differ_between_nodes_and_across_restarts() {
     let raft_workers = async |cluster: &Cluster, node, expected: usize| {
         wait::until("each Raft worker reports its busy time", async || {
             let page = send_request(cluster.node(node).address(), "GET /metrics", "", b"").await.body;

@@ -42,7 +42,7 @@ fn address(node: &Value) -> Option<&str> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn moved_node_is_found_without_reconfiguring_others() {
+async fn node_with_new_address_is_found_without_reconfiguring_other_nodes() {
     let mut cluster = cluster_with_counter().await;
     for (node, slot, expected) in [(3, 4, "2"), (1, 5, "3")] {
         assert!(cluster.node_mut(node).terminate().success());
@@ -70,7 +70,7 @@ async fn restarted_node_finds_peers_that_moved_while_down() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_nodes_move_and_one_updated_config_suffices() {
+async fn cluster_reconnects_after_all_addresses_change_if_one_node_has_updated_config() {
     let mut cluster = cluster_with_counter().await;
     let before = cluster.addresses();
     for node in 1..=3 {

@@ -150,7 +150,7 @@ async fn open_stdin_does_not_delay_shutdown() {
 }
 
 #[tokio::test]
-async fn idle_connections_above_file_limit_do_not_block_clients_or_disk() {
+async fn idle_connections_exceeding_file_descriptor_limit_do_not_block_clients_or_disk_writes() {
     let line = "sh -c 'ulimit -n 256 && exec {quorate} {serve}'";
     let node = NodeProcess::spawn(line, Stdio::null(), Stdio::null());
     node.wait_until_registered().await;

@@ -3,7 +3,7 @@
 use super::{Fixture, has_note, is_idle, settings, texts, voters};
 
 #[tokio::test]
-async fn catalog_voters_follow_cluster_size_unless_pinned() {
+async fn catalog_voter_count_scales_with_cluster_size_unless_voters_were_set_manually() {
     let mut fixture = Fixture::start(settings(5), 4).await;
     let changed = fixture.run_ok("group members set quorate/catalog --voters 1,2,4").await;
     assert!(changed.stderr.contains("group placement quorate/catalog --unpin"), "{changed:?}");

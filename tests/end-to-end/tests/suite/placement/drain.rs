@@ -6,7 +6,7 @@ use serde_json::json;
 use std::process::Command;
 
 #[tokio::test]
-async fn drain_survives_cli_exit_and_catalog_failover_in_advise_mode() {
+async fn drain_survives_cli_exit_and_catalog_failover_with_automatic_placement_off() {
     let mut fixture = Fixture::start(Settings { placement_acts: false, ..settings(5) }, 5).await;
     for (name, nodes) in [("quick", "1,2,4"), ("blocked", "4,5")] {
         fixture.create(name, &format!("--nodes {nodes}")).await;

@@ -5,7 +5,7 @@ use quorate_end_to_end::{Proxy, Settings, plain_http, wait};
 use serde_json::json;
 
 #[tokio::test]
-async fn repair_respects_pause_starts_with_weakest_group_and_overrides_spread() {
+async fn repair_waits_while_paused_then_fixes_least_replicated_group_first_despite_zone_constraint() {
     let mut fixture = Fixture::start(Settings { zones: vec!["a", "b", "c"], ..settings(4) }, 4).await;
     fixture.create("three-copies", "--nodes 1,2,3 --spread zone --lead zone=c").await;
     fixture.create("two-copies", "--nodes 1,3").await;

@@ -5,7 +5,7 @@ use quorate_end_to_end::{Settings, plain_http};
 use serde_json::json;
 
 #[tokio::test]
-async fn replicas_are_spread_at_creation_and_follow_changed_labels() {
+async fn replicas_are_spread_across_zones_at_creation_and_move_when_node_labels_change() {
     let mut fixture = Fixture::start(Settings { zones: vec!["a", "b", "c"], ..settings(4) }, 4).await;
     for number in 1..=4 {
         fixture.create(&format!("group-{number}"), "").await;

@@ -90,7 +90,7 @@ async fn version_with_different_outcomes_needs_explicit_acceptance() {
 }
 
 #[tokio::test]
-async fn verification_detects_trapping_migration() {
+async fn upgrade_verification_detects_migration_that_traps() {
     let cluster = cluster_with_group("kv", "second-kv").await;
     cluster.submit("group", "put trap-migrate yes").await;
     let output = cluster.quorate(&["group", "snapshot", "test/group"]);

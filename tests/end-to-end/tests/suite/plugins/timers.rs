@@ -29,7 +29,7 @@ async fn cluster_with_locks() -> Cluster {
 }
 
 #[tokio::test]
-async fn lease_expires_after_granting_leader_dies() {
+async fn lock_lease_still_expires_when_the_leader_that_granted_it_dies() {
     let mut cluster = cluster_with_locks().await;
     let token = acquire(&cluster, "backup eve 600000").await;
     assert_eq!(cluster.submit_reply("locks", "acquire backup ada 2000 600000").await, "waiting 1");
@@ -101,7 +101,7 @@ async fn trapped_timer_raises_alarm_and_is_retried_if_configured() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn fencing_tokens_increase_after_lossy_recovery() {
+async fn fencing_tokens_keep_increasing_after_forced_recovery_that_loses_entries() {
     let mut cluster = cluster_with_locks().await;
     acquire(&cluster, "kept ada 600000").await;
     cluster.assert_replicas_converge("locks").await;
@@ -211,7 +211,7 @@ async fn next_message(events: &mut Streaming<WatchResponse>) -> watch_response::
 }
 
 #[tokio::test]
-async fn redelivery_by_timer_notifies_watcher_on_follower() {
+async fn queue_message_redelivered_by_timer_notifies_watcher_on_follower() {
     let cluster = Cluster::start().await;
     cluster.upload("queue").await;
     cluster.create("work", "queue").await;

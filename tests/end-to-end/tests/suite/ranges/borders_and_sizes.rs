@@ -34,7 +34,7 @@ async fn range_size_excludes_idempotency_keys_and_events() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn merge_removes_named_border_and_deletes_emptied_range() {
+async fn merge_removes_specified_range_boundary_and_deletes_emptied_range() {
     let cluster = cluster(1).await;
     create_kv(&cluster, "hashed", "--hashed 4");
     let listed = run(&cluster, "group ranges test/hashed").stdout;

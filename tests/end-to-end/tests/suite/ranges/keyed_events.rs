@@ -52,7 +52,7 @@ async fn next_event(watch: &mut EventStream) -> Event {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn scheduled_call_events_carry_their_key_in_every_language() {
+async fn events_emitted_by_scheduled_calls_carry_routing_key_in_every_language() {
     let cluster = cluster(1).await;
     for (toolchain, probe) in
         [("rust", "probe-rust"), ("go", "probe-go"), ("js", "probe-typescript"), ("python", "probe-python")]

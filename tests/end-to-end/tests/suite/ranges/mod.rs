@@ -81,7 +81,7 @@ fn assert_refused(response: &HttpResponse, status: u16, reason: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn requests_reach_their_range() {
+async fn requests_are_routed_to_the_range_that_owns_their_key() {
     let cluster = cluster(3).await;
     cluster.upload("counter").await;
     run_cases(vec![
@@ -103,7 +103,7 @@ async fn follow_manual(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn guarantees_hold_across_splits_and_merges() {
+async fn deduplication_timers_and_event_order_survive_splits_and_merges() {
     let cluster = cluster(3).await;
     run_cases(vec![
         continuity::retries_are_recognized(&cluster).boxed_local(),

@@ -136,7 +136,7 @@ async fn driver_splits_by_size_and_by_load(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ranges_are_upgraded_limited_and_split_automatically() {
+async fn splits_work_with_upgrades_and_quotas_and_are_triggered_by_size_or_load() {
     let cluster = cluster(3).await;
     cluster.upload("ledger-memory").await;
     upgrades_reach_new_ranges(&cluster).await;
@@ -184,7 +184,7 @@ async fn ranges_survive_crashes_and_node_loss() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn range_grown_by_split_writes_no_large_snapshot() {
+async fn range_that_receives_data_in_split_skips_local_snapshot_above_size_limit() {
     const LARGE_BYTES: u64 = 20_000;
     let configuration =
         format!("[resharding]\nslice_bytes = 4096\n[snapshots]\nlocal_bytes_max = {LARGE_BYTES}\n");

@@ -15,7 +15,7 @@ async fn cluster_with_active_driver(nodes: u64) -> Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn state_above_lowered_limits_can_be_split_and_forked() {
+async fn group_whose_state_exceeds_lowered_limits_can_still_be_split_and_forked() {
     let cluster = cluster(1).await;
     json(&cluster, "tenant create test");
     create_kv(&cluster, "large", "--ordered");
@@ -49,7 +49,7 @@ async fn one_command_changes_replica_count_of_all_ranges() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn new_range_inherits_settings_and_stays_pinned() {
+async fn new_range_inherits_settings_and_stays_pinned_to_the_same_nodes() {
     let mut cluster = cluster(4).await;
     create_kv(&cluster, "heir", "--nodes 1,2");
     for step in
@@ -84,7 +84,7 @@ async fn new_range_inherits_settings_and_stays_pinned() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn writers_are_throttled_at_twice_the_split_size() {
+async fn writes_are_throttled_when_range_reaches_twice_its_split_threshold() {
     const SPLIT_BYTES: usize = 2 << 20;
     const VALUE_BYTES: usize = 80_000;
     let cluster = cluster_with_active_driver(1).await;

@@ -72,7 +72,7 @@ impl Setup {
 }
 
 #[test]
-fn a_node_does_not_start_without_client_auth() {
+fn node_does_not_start_if_its_certificate_lacks_client_auth_usage() {
     let Some(setup) = Setup::new() else { return };
     setup.shell("issue node root $NODE serverAuth");
     let config = setup.0.node(1).config_file().display().to_string();
@@ -118,7 +118,7 @@ fn a_rejected_renewal_names_the_file_and_the_cause() {
 }
 
 #[tokio::test]
-async fn clients_get_the_public_certificate_for_its_names_only() {
+async fn public_certificate_is_served_only_when_sni_matches_its_hostnames() {
     let Some(mut setup) = Setup::new() else { return };
     setup.shell("ca web; issue public web DNS:localhost clientAuth");
     let public = PublicCertificate {
@@ -154,7 +154,7 @@ async fn clients_get_the_public_certificate_for_its_names_only() {
 }
 
 #[test]
-fn create_refuses_a_ca_that_it_cannot_sign_for() {
+fn certificate_creation_refuses_ca_that_new_certificates_would_not_chain_to() {
     let Some(setup) = Setup::new() else { return };
     setup.shell("cp root.pem authorities.pem; cp root.key authority.key");
     let output = setup.create(&[]);
@@ -163,7 +163,7 @@ fn create_refuses_a_ca_that_it_cannot_sign_for() {
 }
 
 #[test]
-fn create_stays_within_the_lifetime_of_the_ca_and_reports_ignored_names() {
+fn certificate_creation_caps_validity_at_ca_expiry_and_reports_ignored_hostnames() {
     let Some(setup) = Setup::new() else { return };
     assert_eq!(setup.create(&[]).code, 0);
     setup.shell("openssl x509 -in authorities.pem -key authority.key -days 10 -out short.pem; mv short.pem authorities.pem");

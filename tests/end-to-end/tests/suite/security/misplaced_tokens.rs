@@ -19,7 +19,7 @@ fn read_files(directory: &Path, outputs: &mut Vec<(String, String)>) {
 }
 
 #[tokio::test]
-async fn a_misplaced_token_reaches_no_error_log_or_data_file() {
+async fn token_passed_in_wrong_argument_never_appears_in_errors_logs_or_data_files() {
     let cluster = Cluster::prepare(&Settings { nodes: 1, ..Settings::default() });
     let log = cluster.node(1).directory().join("debug.log");
     let mut node = Command::new(binary())

@@ -41,7 +41,7 @@ impl Admin {
 }
 
 #[tokio::test]
-async fn recreated_tenant_inherits_no_records_streams_or_connections() {
+async fn recreated_tenant_inherits_no_audit_records_or_audit_streams_or_connection_count() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     let mut root = AccessClient::new(cluster.channel(1).await);
     let mut old = Admin::with_new_tenant(&cluster, "old").await;

@@ -567,7 +567,7 @@ async fn rate_limited_tenant_gets_retry_delay_and_keeps_sessions_and_timers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn queue_above_storage_quota_drains_and_resumes_when_quota_is_raised() {
+async fn queue_over_storage_quota_can_be_drained_and_accepts_messages_after_quota_is_raised() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     cluster.upload("queue").await;
     cluster.create("work", "queue").await;
@@ -633,7 +633,7 @@ async fn quota_that_stops_growth(cluster: &Cluster) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn memory_quota_stops_growth_and_quotas_update_individually() {
+async fn memory_quota_stops_plugin_memory_growth_and_quotas_can_be_updated_individually() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     cluster.upload("faulty").await;
     cluster.create("memory", "faulty").await;
