@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_or_old_tool_is_skipped() {
+    fn missing_or_outdated_tool_is_reported_as_unavailable() {
         for (text, (major, minor)) in [
             ("go version go1.19.8 linux/amd64", (1, 19)),
             ("v20.20.2", (20, 20)),
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_network_error_skips_a_download() {
+    fn failed_download_counts_as_unavailable_only_for_network_errors() {
         let skips = |text| {
             let result = download(Command::new("sh").args(["-c", "echo \"$0\" >&2; exit 1", text]));
             result.unwrap_err().is::<Unavailable>()

@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_component_and_its_inputs_change_the_stamp() {
+    fn build_fingerprint_changes_only_when_component_or_its_inputs_change() {
         let original = stamp_with("README.md", "v1");
         for file in ["kv/README.md", "kv/src/tests.rs", "kv/src/tests/model.rs", "lock/src/lib.rs"] {
             assert_eq!(stamp_with(file, "v1"), original, "{file}");

@@ -198,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_kind_parses_from_its_name() {
+    fn every_fault_kind_parses_from_its_name() {
         for kind in FaultKind::ALL {
             assert_eq!(kind.name().parse(), Ok(*kind));
         }
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn disabling_a_kind_does_not_change_other_rates() {
+    fn disabling_a_fault_kind_does_not_change_rates_of_other_faults() {
         let all = Faults::draw(3, &BTreeSet::new());
         let fewer = Faults::draw(3, &[FaultKind::Drop, FaultKind::Slow].into());
         assert_eq!(fewer.drop_per_mille, 0);

@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stream_depends_on_seed_and_purpose() {
+    fn random_sequence_is_determined_by_seed_and_stream_id() {
         let draw = |seed, stream| {
             let mut random = Random::new(seed, stream);
             (0..10).map(|_| random.below(1_000)).collect::<Vec<_>>()

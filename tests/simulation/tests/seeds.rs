@@ -17,7 +17,7 @@ fn threads() -> usize {
 }
 
 #[test]
-fn seeds_violate_no_invariant() {
+fn simulation_runs_with_many_seeds_violate_no_invariant() {
     let campaign = run_seeds(&Settings::new(0, STEPS), 1, SEEDS, threads(), &|_| {});
     let failures: Vec<String> = campaign
         .failures
@@ -46,7 +46,7 @@ fn recording_trace_does_not_change_run() {
 }
 
 #[test]
-fn shrunk_run_violates_same_invariant() {
+fn minimized_failing_run_violates_same_invariant_as_original() {
     let (_, settings, outcome) =
         catch(Bug::FollowerUsesOwnClock, 1, SEEDS_PER_BUG, STEPS).caught_by.expect("the bug is caught");
     let violation = outcome.violation.expect("the failing run has a violation");
@@ -75,7 +75,7 @@ fn ranges_scenario_is_deterministic() {
 }
 
 #[test]
-fn joining_node_gets_fair_share_in_few_moves() {
+fn joining_node_gets_fair_share_of_replicas_and_leaders_with_few_replica_moves() {
     let Measurements { timings, join } = measure(31, 1_500).expect("the model converges");
     let has_work: Vec<bool> = timings.iter().map(|timing| timing.decisions > 0).collect();
     assert_eq!(has_work, [false, true, true, true], "{timings:?}");

@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn results_are_compared_as_values() {
+    fn results_are_compared_as_json_values_rather_than_as_text() {
         let expected = json!({"rows": [1, "2"]});
         assert!(has_result(br#"{"next": null, "rows": [1.0, "2"]}"#, &expected));
         for other in

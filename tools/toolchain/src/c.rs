@@ -199,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clang_version_is_parsed_and_unversioned_ranks_highest() {
+    fn clang_version_is_parsed_from_file_name_and_unversioned_name_ranks_highest() {
         let version = |name: &str| parse_clang_version(&OsString::from(name));
         assert_eq!((version("clang-22"), version("clang")), (Some(22), Some(u32::MAX)));
         for other in ["clang++", "clang-cpp-22", "clangd", "clang-format-22", "gcc"] {

@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn device_is_written_to_and_not_replaced() {
+    fn atomic_write_to_device_file_writes_in_place_instead_of_replacing_it() {
         let directory = tempfile::tempdir().unwrap();
         let null_link = directory.path().join("nowhere");
         std::os::unix::fs::symlink("/dev/null", &null_link).unwrap();

@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn outer_build_variables_are_removed() {
+    fn environment_variables_of_enclosing_cargo_build_are_removed() {
         for name in [
             "CARGO",
             "CARGO_MANIFEST_DIR",

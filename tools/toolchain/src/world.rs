@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn version_matches_machine_wit() {
+    fn version_constant_matches_package_version_in_wit_file() {
         assert!(MACHINE_WIT.contains(&format!("\npackage quorate:machine@{VERSION};\n")));
     }
 }

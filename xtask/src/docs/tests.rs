@@ -70,7 +70,7 @@ fn links_outside_docs_point_to_pages_of_the_book() {
 }
 
 #[test]
-fn code_urls_and_fragments_stay_unchanged() {
+fn link_rewriting_leaves_code_and_external_urls_and_fragment_links_unchanged() {
     let page = "`f[0](x)` [a](https://example.com/a.rs) [b](#b)\n\n```\n[c](missing.rs)\n```\n";
     assert_eq!(book_with(page).expect("it has no local links")["docs/page.md"], page);
 }

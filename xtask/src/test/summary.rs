@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn test_without_prerequisite_counts_as_skipped() {
+    fn test_with_missing_prerequisite_counts_as_skipped() {
         let report = r#"<testsuites><testsuite>
             <testcase classname="a" name="quick" time="0.1"><system-err>3 skipped</system-err></testcase>
             <testcase classname="a" name="go" time="2"><system-err>log

@@ -91,7 +91,7 @@ fn documented_dependencies_match_manifests() {
 }
 
 #[test]
-fn the_server_links_nothing_under_tests() {
+fn server_depends_on_no_crate_in_tests_or_benchmarks_directory() {
     let output = Command::new(env!("CARGO"))
         .args([
             "tree",

@@ -34,7 +34,7 @@ fn tests_and_server_use_same_dependency_features() {
 }
 
 #[test]
-fn features_also_match_without_build_dependencies() {
+fn tests_and_server_use_same_features_when_build_dependencies_are_excluded() {
     assert_same_features("--edges=normal,no-proc-macro", "--edges=normal,dev,no-proc-macro");
 }
 

@@ -26,7 +26,7 @@ fn text(value: &Value) -> &str {
 }
 
 #[test]
-fn server_does_not_depend_on_planted_packages() {
+fn server_does_not_depend_on_packages_with_deliberately_injected_bugs() {
     let metadata = metadata();
     let names: BTreeMap<&str, &str> =
         list(&metadata["packages"]).map(|package| (text(&package["id"]), text(&package["name"]))).collect();
@@ -50,7 +50,7 @@ fn server_does_not_depend_on_planted_packages() {
 }
 
 #[test]
-fn node_and_planted_node_have_same_dependencies() {
+fn node_crate_and_its_variant_with_injected_bugs_have_same_dependencies() {
     let metadata = metadata();
     let dependencies = |name: &str| {
         let package =

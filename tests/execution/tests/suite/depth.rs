@@ -41,7 +41,7 @@ fn shapes() -> [(&'static str, String, String); 6] {
 }
 
 #[test]
-fn recursion_traps_at_the_recorded_depth() {
+fn recursion_traps_at_the_depth_recorded_in_golden_file() {
     let mut results = Results::default();
     for (name, locals, call) in shapes() {
         let guest = Guest::store()

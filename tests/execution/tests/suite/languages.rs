@@ -62,27 +62,27 @@ fn run(component: &[u8], check: impl Fn(Results, ExecutionVersion)) {
 }
 
 #[test]
-fn rust_behaves_as_recorded() {
+fn rust_plugin_results_match_golden_file() {
     check_committed_component("rust");
 }
 
 #[test]
-fn c_behaves_as_recorded() {
+fn c_plugin_results_match_golden_file() {
     check_committed_component("c");
 }
 
 #[test]
-fn go_behaves_as_recorded() {
+fn go_plugin_results_match_golden_file() {
     check_committed_component("go");
 }
 
 #[test]
-fn javascript_behaves_as_recorded() {
+fn javascript_plugin_results_match_golden_file() {
     check_committed_component("js");
 }
 
 #[test]
-fn python_behaves_as_recorded() {
+fn python_plugin_results_match_golden_file() {
     let built = PathBuf::from(env::var_os("QUORATE_PLUGINS").expect("run `cargo xtask test`"));
     if let Ok(reason) = fs::read_to_string(built.join("python.skipped")) {
         return quorate_skip::report_skipped("the corpus in Python", &reason);

@@ -121,7 +121,7 @@ static GENERATED: LazyLock<(Vec<String>, Vec<u8>)> = LazyLock::new(|| {
 });
 
 #[test]
-fn every_operator_gives_the_recorded_results() {
+fn results_of_every_wasm_operator_match_golden_file() {
     let (names, component) = &*GENERATED;
     // Newest first, so that an engine that fails version 1 has been checked against the others.
     for version in ExecutionVersion::ALL.into_iter().rev() {
@@ -142,7 +142,7 @@ fn every_operator_gives_the_recorded_results() {
 }
 
 #[test]
-fn the_corpus_contains_every_operator() {
+fn test_corpus_covers_every_wasm_operator() {
     let handwritten = semantics::source();
     let words: Vec<&str> =
         handwritten.split(|letter: char| letter.is_whitespace() || "()".contains(letter)).collect();

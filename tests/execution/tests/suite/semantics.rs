@@ -135,7 +135,7 @@ fn log() -> Vec<EntryBody> {
 }
 
 #[test]
-fn every_case_has_the_recorded_outcome() {
+fn outcome_of_every_wasm_semantics_case_matches_golden_file() {
     // Newest first, so that an engine that fails version 1 has been checked against the others.
     for version in ExecutionVersion::ALL.into_iter().rev() {
         let mut results = Results::default();

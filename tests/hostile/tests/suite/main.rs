@@ -37,7 +37,7 @@ macro_rules! categories {
         })*
 
         #[test]
-        fn every_category_has_a_test() {
+        fn every_category_of_hostile_plugins_has_a_test() {
             let run = [$(stringify!($category)),*];
             let all: Vec<&str> = corpus::CATEGORIES.iter().map(|category| category.name).collect();
             assert_eq!(run[..], all[..]);

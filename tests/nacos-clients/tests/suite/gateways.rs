@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::net::TcpListener;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn instances_survive_gateway_crash_if_registering_client_reconnects() {
+async fn service_instances_survive_gateway_crash_if_client_that_registered_them_reconnects() {
     let mut deployment = Deployment::start(2).await;
     let owner = Client::connect(deployment.port(0)).await;
     let mut subscriber = Client::connect(deployment.port(1)).await;

@@ -94,7 +94,7 @@ async fn assert_resynchronizes(deployment: &Deployment, checks: &mut Checks) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn groups_of_released_plugins_are_recreated_and_upgraded() {
+async fn groups_running_previously_released_plugins_can_be_recreated_and_upgraded_while_gateway_runs() {
     let mut deployment = Deployment::start_node().await;
     upload_released_plugins(&deployment);
     create_groups(&deployment);

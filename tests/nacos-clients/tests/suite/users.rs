@@ -16,7 +16,7 @@ fn log_in(port: u16, user: &str, password: &str) -> (u16, Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn users_get_token_permissions_and_descriptive_errors() {
+async fn nacos_users_have_the_permissions_of_their_token_and_get_descriptive_errors() {
     let mut deployment = Deployment::start_nodes().await;
     deployment.secure(1).await;
     deployment.run_as_admin(&["tenant", "create", "other"]);
@@ -120,7 +120,7 @@ async fn users_get_token_permissions_and_descriptive_errors() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn revoking_token_closes_connections_and_removes_instances() {
+async fn revoking_token_closes_its_connections_and_removes_their_service_instances() {
     let mut deployment = Deployment::start_nodes().await;
     deployment.secure(1).await;
     let (port, mut clients, mut tokens) = (deployment.port(0), Vec::new(), Vec::new());

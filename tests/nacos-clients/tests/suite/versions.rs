@@ -32,7 +32,7 @@ fn assert_responses(port: u16, calls: &[(&str, Value)]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn v2_and_v3_serve_configs_and_namespaces() {
+async fn v2_and_v3_http_apis_serve_configs_and_namespaces() {
     let deployment = Deployment::start(1).await;
     let port = deployment.port(0);
     assert_responses(
@@ -79,7 +79,7 @@ async fn v2_and_v3_serve_configs_and_namespaces() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn v2_and_v3_serve_services_and_instances() {
+async fn v2_and_v3_http_apis_serve_services_and_instances() {
     let deployment = Deployment::start(1).await;
     let port = deployment.port(0);
     // The gateway's health checks connect to this listener.

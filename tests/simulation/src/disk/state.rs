@@ -261,14 +261,14 @@ mod tests {
     }
 
     #[test]
-    fn torn_state_keeps_a_prefix_of_commits() {
+    fn crash_with_torn_writes_keeps_a_prefix_of_state_commits() {
         assert_eq!(surviving_commits(None, None), [0]);
         let seen: BTreeSet<Vec<u8>> = (0..100).map(|seed| surviving_commits(Some(seed), None)).collect();
         assert_eq!(seen, BTreeSet::from([vec![0], vec![0, 1], vec![0, 1, 2], vec![0, 1, 2, 3]]));
     }
 
     #[test]
-    fn skip_torn_commit_bug_leaves_a_gap() {
+    fn injected_bug_loses_a_middle_commit_in_crash_with_torn_writes() {
         assert!((0..100).any(|seed| surviving_commits(Some(seed), Some(Bug::SkipTornCommit)) == [0, 2, 3]));
     }
 }

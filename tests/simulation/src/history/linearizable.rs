@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn oversized_search_is_undecided() {
+    fn linearizability_check_returns_undecided_when_search_space_is_too_large() {
         let mut history: Vec<Operation> = (0..40).map(|index| lost(1 << index, index + 1)).collect();
         // No subset of the amounts gives this sum, so the search would have to try them all.
         history.push(read(100, 101, (1 << 40) + 1));

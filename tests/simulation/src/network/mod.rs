@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn partition_cuts_both_directions_between_sides_only() {
+    fn partition_blocks_both_directions_between_sides_but_not_traffic_within_a_side() {
         let mut network = Network::default();
         network.partition(&[NodeId(1)].into(), &ids(&[1, 2, 3]));
         assert!(!network.can_reach(NodeId(1), NodeId(2)) && !network.can_reach(NodeId(3), NodeId(1)));

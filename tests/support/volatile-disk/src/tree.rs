@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn directory_loses_only_a_suffix_of_its_changes() {
+    fn power_cut_loses_only_a_suffix_of_unsynced_directory_changes() {
         let mut survivors = BTreeSet::new();
         for seed in 0..100 {
             let mut tree = Tree::new();

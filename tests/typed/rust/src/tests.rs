@@ -6,7 +6,7 @@ use serde_json::{Value, from_slice, json};
 use std::{env, fs, time::Duration};
 
 #[test]
-fn the_checked_in_description_is_current() {
+fn checked_in_json_description_of_plugin_is_up_to_date() {
     let reply = Harness::<Probe>::new().raw().query(r#"{"method":"$describe"}"#).reply();
     let description = format!("{:#}\n", from_slice::<Value>(&reply).unwrap());
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../probe.json");
@@ -39,7 +39,7 @@ fn codec_test_vectors_pass() {
 }
 
 #[test]
-fn a_rejection_is_typed_and_rolled_back() {
+fn rejected_command_returns_typed_error_and_its_changes_are_rolled_back() {
     let (mut group, call) = (Harness::new(), Probe::call());
     assert_eq!(group.run(call.add("a", -1)), Err(Rejection::Negative { total: -1 }));
     assert!(group.outcome(call.add("a", -2)).rejection_text().contains("the total would be -2"));
@@ -48,7 +48,7 @@ fn a_rejection_is_typed_and_rolled_back() {
 }
 
 #[test]
-fn the_harness_supplies_the_caller() {
+fn test_harness_passes_configured_caller_identity_to_plugin() {
     let (mut group, call) = (Harness::new(), Probe::call());
     assert_eq!(group.run(call.whoami()), Ok(None));
     let caller = Some(Caller { tenant: Some("shop".into()), name: "web".into(), role: "write".into() });

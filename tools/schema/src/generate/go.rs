@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_description_cannot_become_a_directive() {
+    fn schema_description_text_cannot_inject_go_directive_into_generated_comment() {
         assert_eq!(comment("A.", Some("+build x\n//go:generate y")), "// A. +build x //go:generate y");
     }
 }

@@ -235,7 +235,7 @@ fn doc(description: &Option<String>, indent: &str) -> String {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_description_cannot_become_a_doctest() {
+    fn schema_description_text_cannot_become_doctest_in_generated_doc_comment() {
         let doc = super::doc(&Some("`````\na()\n~~~\n\n    b()\n>     c()\n-\t\td()".to_owned()), "");
         assert!(!["```", "~~~", "  ", "\t"].iter().any(|start| doc.contains(start)), "{doc}");
     }

@@ -58,7 +58,7 @@ fn narrowing_breaks_inputs_and_widening_breaks_outputs() {
 }
 
 #[test]
-fn field_compatibility_depends_on_the_reader() {
+fn whether_field_change_is_breaking_depends_on_whether_plugin_or_client_reads_it() {
     let (none, optional, required) =
         (record(&[]), record(&[("a?", type_schema("string"))]), record(&[("a", type_schema("string"))]));
     assert_eq!(broken_subjects(&none, &optional), "");
@@ -132,7 +132,7 @@ fn exceeding_a_comparison_limit_counts_as_breaking() {
 }
 
 #[test]
-fn unsupported_schema_breaks_unless_only_names_or_annotations_change() {
+fn change_to_unsupported_schema_is_breaking_unless_only_type_names_or_annotations_differ() {
     let version = |name: &str, field: Value, other: &str| {
         json!({
             "tables": {"t": {"key": {}, "row": {"anyOf": [{"allOf": [reference(name), {}]}, type_schema(other)]}}},

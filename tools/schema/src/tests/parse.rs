@@ -31,7 +31,7 @@ fn schemas_from_different_libraries_are_normalized() {
 }
 
 #[test]
-fn only_directly_embedded_records_are_marked_recursive() {
+fn field_is_marked_recursive_only_if_it_contains_its_own_record_without_indirection() {
     let description = Description::parse(AWKWARD_DESCRIPTION).unwrap();
     let fields = description.records.iter().flat_map(|record| &record.fields);
     let recursive: Vec<_> = fields.filter(|field| field.recursive).map(|field| &field.name).collect();
@@ -39,7 +39,7 @@ fn only_directly_embedded_records_are_marked_recursive() {
 }
 
 #[test]
-fn clients_get_distinct_names_and_no_private_types() {
+fn generated_clients_get_unique_type_names_and_omit_types_used_only_by_tables() {
     let description = parse(json!({
         "commands": {"put": {"args": type_schema("object"), "result": reference("PutArgs")}},
         "events": {"a": {"payload": reference("Putargs")}, "b": {"payload": reference("String")}},

@@ -12,7 +12,7 @@ fn build(line: &str) -> Result<String, String> {
 }
 
 #[test]
-fn values_are_converted_by_their_type() {
+fn argument_strings_are_converted_to_json_according_to_their_schema_type() {
     for (line, args) in [
         ("type limit=7 ctx=7 args=a=b", r#"{"args":"a=b","ctx":"7","limit":7}"#),
         ("names date.value=true list={\"value\":\"\"}", r#"{"date":{"value":"true"},"list":{"value":""}}"#),

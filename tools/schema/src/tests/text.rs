@@ -7,7 +7,7 @@ use crate::{
 };
 
 #[test]
-fn any_text_becomes_an_identifier_a_literal_and_a_comment() {
+fn arbitrary_text_is_converted_to_valid_identifiers_string_literals_and_comments() {
     assert_eq!(
         ["HTTPServer", "dark-green", "int64", "1st", "座"].map(snake_case),
         ["http_server", "dark_green", "int64", "value_1st", "value"]
@@ -27,7 +27,7 @@ fn reformatting_keeps_numbers_strings_and_key_order() {
 }
 
 #[test]
-fn listing_defines_public_types_and_is_terminal_safe() {
+fn method_listing_shows_only_public_types_and_contains_no_terminal_control_characters() {
     let listing = Description::parse(AWKWARD_DESCRIPTION).unwrap().listing();
     for line in
         ["  pair() -> [int64, bytes]", "  class: ClassData", "  Link = {tree: Tree, next: Link | null}"]

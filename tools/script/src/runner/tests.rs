@@ -96,7 +96,7 @@ fn logs_are_reported_for_the_failing_step() {
 }
 
 #[test]
-fn unsaved_state_is_detected_without_explicit_checkpoint() {
+fn plugin_that_omits_state_from_save_is_detected_without_checkpoint_step_in_script() {
     let steps = "{ apply = 'a', reply = '1 at 2' }, { apply = 'b', reply = '2 at 3' }";
     let script = Script::parse(&format!("[[case]]\nname = 'counts'\nsteps = [{steps}]")).unwrap();
     let digest = PluginDigest::of(b"forgetful");

@@ -19,7 +19,7 @@ fn unsupported_import_is_refused_by_name() {
 }
 
 #[test]
-fn missing_machine_error_names_the_export_macro() {
+fn error_for_module_without_state_machine_names_the_export_macro() {
     let other = module(r#"(module (import "quorate:machine/host@0.1.0" "random" (func (result i64))))"#);
     let error = componentize(&other).unwrap_err();
     assert!(matches!(error, ComponentError::NoMachine { .. }));
@@ -62,7 +62,7 @@ fn defined_functions(exports: &[OptionalExport], source: &str) -> Vec<&'static s
 }
 
 #[test]
-fn definition_is_detected_in_any_formatting() {
+fn c_and_go_function_definitions_are_detected_in_any_formatting() {
     for source in [
         "quorate_answer migrate(uint32_t from) { return quorate_reply(none); }",
         "static quorate_answer\nmigrate(uint32_t from_version)\n{\n}",
@@ -92,7 +92,7 @@ fn definition_is_detected_in_any_formatting() {
 }
 
 #[test]
-fn declarations_calls_and_other_signatures_are_ignored() {
+fn declarations_calls_and_other_signatures_do_not_count_as_function_definitions() {
     for source in [
         "quorate_answer migrate(uint32_t from);\nquorate_answer other(void) {",
         "// quorate_answer migrate(uint32_t from) {\n/* quorate_answer migrate(uint32_t from) { */",

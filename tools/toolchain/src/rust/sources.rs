@@ -107,7 +107,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn only_packages_with_backdated_changes_are_stale() {
+    fn rebuild_is_forced_only_for_packages_with_changes_that_cargo_mtime_check_misses() {
         let (directory, target) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let source = directory.path().join("src/deep/lib.rs");
         fs::create_dir_all(source.parent().unwrap()).unwrap();

@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn linker_version_is_parsed_and_unversioned_ranks_highest() {
+    fn linker_version_is_parsed_from_file_name_and_unversioned_name_ranks_highest() {
         let version = |name: &str| linker_version(&OsString::from(name));
         assert_eq!(version("wasm-ld-22"), Some(22));
         assert_eq!(version("wasm-ld"), Some(u32::MAX));

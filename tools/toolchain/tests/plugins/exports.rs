@@ -102,7 +102,7 @@ fn unexported_go_timer_is_reported() {
 // that need no component.
 
 #[test]
-fn unlisted_migration_and_async_timer_in_javascript_are_reported() {
+fn javascript_build_reports_migration_missing_from_manifest_and_async_timer_handler() {
     let error_for = |extra_settings: &str, exported: &str, defined: &str| {
         let source = format!(
             "import {{ storeMachine }} from './quorate/store.js';\n\
@@ -118,7 +118,7 @@ fn unlisted_migration_and_async_timer_in_javascript_are_reported() {
 }
 
 #[test]
-fn unlisted_python_migration_is_reported() {
+fn python_build_reports_migration_missing_from_manifest() {
     let source = "from quorate.memory import MemoryMachine\n\n\nclass Sum(MemoryMachine):\n    state_version = 1\n\n    \
                   def migrate(self, saved, from_version):\n        pass\n";
     let problem =

@@ -27,7 +27,7 @@ fn compile_error_includes_compiler_output() {
 }
 
 #[test]
-fn library_without_a_machine_is_refused() {
+fn library_that_exports_no_state_machine_is_refused() {
     let error = build_with_source("//! Nothing.\n").unwrap_err();
     assert!(
         matches!(error, BuildError::Component { source: ComponentError::NoMachine { .. }, .. }),
@@ -36,7 +36,7 @@ fn library_without_a_machine_is_refused() {
 }
 
 #[test]
-fn unsupported_import_is_named() {
+fn build_error_names_the_unsupported_import() {
     let source = "#[link(wasm_import_module = \"env\")] unsafe extern \"C\" { fn now() -> u64; }\n\
                   #[unsafe(no_mangle)] pub extern \"C\" fn run() -> u64 { unsafe { now() } }\n";
     let error = build_with_source(source).unwrap_err();
@@ -47,7 +47,7 @@ fn unsupported_import_is_named() {
 }
 
 #[test]
-fn browser_import_error_names_the_direct_dependency() {
+fn error_for_browser_only_import_names_direct_dependency_that_pulls_it_in() {
     let directory = tempfile::tempdir().unwrap();
     let package = directory.path().join("plugin");
     copy_plugin(&repository().join("examples/plugins/greeter"), &package);

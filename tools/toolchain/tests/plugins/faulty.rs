@@ -62,7 +62,7 @@ fn host_functions_work_through_the_sdk() {
 }
 
 #[test]
-fn callbacks_change_the_observer_but_not_the_state() {
+fn lifecycle_callbacks_change_query_instance_but_not_replicated_state() {
     let mut faulty = TestReplica::start(FAULTY);
     faulty.run_callback(&LifecycleEvent::LeaderStart { term: 2 });
     faulty.run_callback(&LifecycleEvent::LeaderStop { term: 2 });

@@ -31,7 +31,7 @@ fn counter_state_survives_checkpoint_and_restart() {
 }
 
 #[test]
-fn counter_proposes_note_leader_on_leader_start() {
+fn counter_proposes_command_that_records_term_when_it_becomes_leader() {
     let mut counter = TestReplica::start("plugins/counter");
     let callback = counter.run_callback(&LifecycleEvent::LeaderStart { term: 6 });
     assert_eq!(callback.failure, None);
@@ -84,7 +84,7 @@ fn kv_batch_is_atomic() {
 }
 
 #[test]
-fn kv_proposes_note_leader_on_leader_start() {
+fn kv_proposes_command_that_records_term_when_it_becomes_leader() {
     let mut kv = TestReplica::start("plugins/kv");
     let callback = kv.run_callback(&LifecycleEvent::LeaderStart { term: 6 });
     assert_eq!((callback.failure, callback.proposals.len()), (None, 1));

@@ -65,7 +65,7 @@ fn plugin(directory: &str) -> TestPlugin {
 }
 
 #[test]
-fn kind_and_interfaces_match_the_export_macro() {
+fn machine_kind_and_interfaces_of_built_plugin_match_its_export_macro() {
     for (directory, kind, has_lifecycle, has_timers) in [
         ("plugins/counter", MachineKind::Memory, true, false),
         ("tests/support/plugins/faulty", MachineKind::Memory, true, true),

@@ -27,13 +27,13 @@ fn run_script(component: Option<Result<Vec<u8>, BuildError>>, script: &str) -> O
 const REGISTERS_SCRIPT: &str = include_str!("registers/tests.toml");
 
 #[test]
-fn a_memory_machine_reshards_and_logs_invalid_utf8_in_c() {
+fn c_memory_machine_supports_resharding_and_can_log_invalid_utf8() {
     let files = [("machine.c", include_str!("registers/machine.c"))];
     assert_reshards(try_build("c", c::check_toolchain, "", &files));
 }
 
 #[test]
-fn a_memory_machine_reshards_and_logs_invalid_utf8_in_go() {
+fn go_memory_machine_supports_resharding_and_can_log_invalid_utf8() {
     let module = read_template("go/template/go.mod").replace("NAME", "tried");
     let files = [("machine.go", include_str!("registers/machine.go")), ("go.mod", module.as_str())];
     assert_reshards(try_build("go", go::check_toolchain, "", &files));

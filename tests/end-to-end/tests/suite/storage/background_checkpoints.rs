@@ -33,7 +33,7 @@ async fn add_until_snapshot(cluster: &Cluster, node: u64, after: u64) -> u64 {
 }
 
 #[tokio::test]
-async fn checkpoint_mode_changes_on_running_group() {
+async fn checkpoint_mode_can_be_changed_while_group_is_running() {
     let mut cluster = cluster().await;
     let mut total = add_until_snapshot(&cluster, 1, 0).await;
     for mode in ["inline", "background"] {

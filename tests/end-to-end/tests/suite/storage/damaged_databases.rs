@@ -185,7 +185,7 @@ async fn restart_and_verify(cluster: &mut Cluster) {
 }
 
 #[tokio::test]
-async fn corrupt_entry_stops_only_its_replica_until_replaced() {
+async fn corrupt_log_entry_stops_only_affected_replica_until_that_replica_is_replaced() {
     let mut cluster = cluster_with_pairs().await;
     cluster.node_mut(VICTIM).kill();
     corrupt_entry(&cluster);

@@ -30,7 +30,7 @@ async fn three_nodes_keep_acknowledged_writes_after_power_cut() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn check_detects_writes_lost_by_disk_that_ignores_syncs() {
+async fn durability_check_detects_writes_lost_by_disk_that_ignores_fsync() {
     let Some(mut cluster) = skip_if_unmountable(PowerCutCluster::start(1).await) else { return };
     cluster.wait_for_progress(10).await;
     cluster.check(true).await.expect("no power cut has happened yet");

@@ -78,7 +78,7 @@ async fn leader_with_stalled_disk_transfers_leadership_and_recovers() {
 }
 
 #[tokio::test]
-async fn failed_state_sync_advises_restart_and_loses_nothing() {
+async fn failed_fsync_of_state_database_reports_that_restart_is_needed_and_loses_nothing() {
     let disk = match VolatileDisk::mount() {
         Ok(disk) => disk,
         Err(error) => return report_skipped("a sync that fails", &error.to_string()),

@@ -170,7 +170,7 @@ async fn state_databases_quarantined_on_all_nodes_can_be_restored() {
 }
 
 #[tokio::test]
-async fn backups_requested_snapshots_and_verification_need_no_periodic_snapshot() {
+async fn backup_and_on_demand_snapshot_and_upgrade_verification_work_without_periodic_snapshots() {
     let cluster = cluster_without_snapshots().await;
     let key = cluster.directory().join("key").display().to_string();
     assert_eq!(cluster.quorate(&["backup", "key", "create", &key]).code, 0);
@@ -219,7 +219,7 @@ async fn backups_requested_snapshots_and_verification_need_no_periodic_snapshot(
 }
 
 #[tokio::test]
-async fn storage_quota_counts_store_without_snapshots() {
+async fn storage_quota_is_enforced_for_group_that_takes_no_snapshots() {
     const QUOTA_BYTES: usize = 10_000;
     let cluster = cluster_without_snapshots().await;
     // From here on, only the quota causes the state's size to be measured, and no sync deletes a snapshot.

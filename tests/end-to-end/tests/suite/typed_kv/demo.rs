@@ -22,7 +22,7 @@ const VALUE_BYTES: usize = 1_000;
 const INTERVAL: Duration = Duration::from_millis(100);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn group_spreads_over_five_nodes_and_merges_when_emptied() {
+async fn sharded_group_splits_across_five_nodes_and_merges_into_one_range_when_emptied() {
     println!("\n== Five nodes, and a kv group with one range");
     let fixture =
         Fixture::start(Settings { nodes: NODES, placement_acts: true, ..Settings::default() }).await;

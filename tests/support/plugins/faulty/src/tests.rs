@@ -20,7 +20,7 @@ fn stored_text_shows_whether_command_was_rolled_back() {
 }
 
 #[test]
-fn sized_faults_use_the_requested_size() {
+fn faults_with_size_argument_use_the_requested_size() {
     let mut faulty = faulty();
     assert_eq!(faulty.apply("allocate 100000").reply_text(), "100000");
     assert_eq!(faulty.apply("huge-reply 1000").reply().len(), 1000);
@@ -42,7 +42,7 @@ fn emit_command_emits_events() {
 }
 
 #[test]
-fn reports_group_position_time_and_random_numbers() {
+fn commands_return_group_identity_log_position_time_and_random_numbers() {
     let mut faulty = faulty().in_group(4, "team/four");
     assert_eq!(faulty.apply("group").reply_text(), "4 team/four");
     assert_eq!(faulty.apply("position").reply_text(), "3 0");
@@ -54,7 +54,7 @@ fn reports_group_position_time_and_random_numbers() {
 }
 
 #[test]
-fn callbacks_are_recorded_and_leader_start_is_replicated() {
+fn lifecycle_callbacks_are_recorded_and_leader_start_proposes_a_command() {
     let mut faulty = faulty();
     for event in [
         LifecycleEvent::StartFollowing { leader: 3, term: 1 },
@@ -114,7 +114,7 @@ fn unknown_requests_are_rejected() {
 }
 
 #[test]
-fn timer_adds_note_or_triggers_configured_fault() {
+fn fired_timer_records_its_id_or_triggers_configured_fault() {
     let mut faulty = faulty();
     for command in ["set-timer 1 100", "set-timer 2 100", "cancel-timer 2", "set-timer 3 200"] {
         assert_eq!(faulty.apply(command).reply_text(), "ok");
