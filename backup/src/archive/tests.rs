@@ -258,7 +258,8 @@ async fn reused_name_refers_to_new_group_from_its_creation_time() {
 }
 
 #[tokio::test]
-async fn immediate_pruning_deletes_without_writing_markers_and_can_override_backup_services_retention_period() {
+async fn immediate_pruning_deletes_without_writing_markers_and_can_override_backup_services_retention_period()
+{
     let archive = archive();
     back_up(&archive, 1, b"expired").await;
     let mut running = archive.begin_base(description(3), 30, true).await.unwrap();

@@ -15,7 +15,8 @@ async fn until(released: &ReleasedCluster, line: &str, condition: impl Fn(&Value
 }
 
 #[tokio::test]
-async fn drain_and_rebalance_work_before_upgrade_finalization_and_automatic_placement_initially_only_advises() {
+async fn drain_and_rebalance_work_before_upgrade_finalization_and_automatic_placement_initially_only_advises()
+{
     let release = Release::V0_2;
     let mut released = ReleasedCluster::unpack(release).await;
     released.start("three", Expected::load(release, "three").time_ms_after(Duration::from_secs(60))).await;
