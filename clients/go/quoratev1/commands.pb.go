@@ -96,17 +96,19 @@ type SubmitRequest struct {
 	Command []byte `protobuf:"bytes,2,opt,name=command,proto3" json:"command,omitempty"`
 	// The ticket that deduplicates retries; absent for a command outside a session.
 	Ticket *Ticket `protobuf:"bytes,3,opt,name=ticket,proto3" json:"ticket,omitempty"`
-	// Deduplicates retries without a session: up to 255 printable ASCII characters, or empty for none. For the group's
-	// `idempotency_retention_ms`, a command with the same key receives the first outcome, even if that was a rejection or
-	// a trap. A different command with that key fails with `IDEMPOTENCY_KEY_REUSED`. Cannot be combined with a ticket.
-	// Requires a finalized cluster.
+	// Deduplicates retries without a session: up to 255 printable ASCII characters, or empty for none. For the
+	// group's `idempotency_retention_ms`, a command with the same key receives the first outcome, even if that
+	// was a rejection or a trap. A different command with that key fails with `IDEMPOTENCY_KEY_REUSED`. Cannot
+	// be combined with a ticket. Requires that the cluster's rolling upgrade, if any, has been finalized.
 	IdempotencyKey string `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	// The routing key. A sharded group with several ranges refuses commands without one with `KEY_REQUIRED`. If `group`
-	// names a range that does not own the key, the request fails with `WRONG_RANGE`. A group that is not sharded owns
-	// every key. Requires a finalized cluster.
+	// The routing key. A sharded group with several ranges refuses a command that has no key with
+	// `KEY_REQUIRED`. If `group` names a range that does not own the key, the request fails with `WRONG_RANGE`.
+	// A group that is not sharded owns every key. Requires that the cluster's rolling upgrade, if any, has been
+	// finalized.
 	//
-	// With the name of a sharded group, `Submit` follows a key that is moving. `SubmitStream` and `Batch` preserve order
-	// instead, and report `RANGE_MOVING` or `WRONG_RANGE`.
+	// If `group` names a sharded group and the key is moving between ranges, `Submit` retries on the key's new
+	// range. `SubmitStream` and `Batch` do not, so as to preserve order, and report `RANGE_MOVING` or
+	// `WRONG_RANGE`.
 	Route         *Route `protobuf:"bytes,5,opt,name=route,proto3" json:"route,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -244,8 +246,8 @@ func (x *Ticket) GetAnsweredBelow() uint64 {
 	return 0
 }
 
-// Identifies a session. Treat both numbers as opaque. A later group with the same name refuses it with
-// `SESSION_EXPIRED`.
+// Identifies a session. Treat both numbers as opaque. If the group is deleted and another is created with the
+// same name, the new group refuses the ID with `SESSION_EXPIRED`.
 type SessionId struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A value derived from the group and from the Raft term in which the session was opened. It uses all 64 bits.
@@ -1557,7 +1559,8 @@ type QueryResponse struct {
 	Applied uint64 `protobuf:"varint,1,opt,name=applied,proto3" json:"applied,omitempty"`
 	// The query's outcome.
 	Outcome *Outcome `protobuf:"bytes,2,opt,name=outcome,proto3" json:"outcome,omitempty"`
-	// If the request named a sharded group, the ID of the range to whose log `applied` refers.
+	// If the request named a sharded group: the ID of the range that answered. `applied` is an index in that
+	// range's log.
 	Range         *uint64 `protobuf:"varint,3,opt,name=range,proto3,oneof" json:"range,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1750,17 +1753,19 @@ type WatchRequest_After struct {
 }
 
 type WatchRequest_AfterIndex struct {
-	// Starts with the first event after this log index, such as `QueryResponse.applied`. Requires retention.
+	// Starts with the first event after this log index, such as `QueryResponse.applied`. The group must have
+	// event retention enabled.
 	AfterIndex uint64 `protobuf:"varint,4,opt,name=after_index,json=afterIndex,proto3,oneof"`
 }
 
 type WatchRequest_FromOldest struct {
-	// Starts with the oldest retained event. Must be true. Requires retention.
+	// Starts with the oldest stored event. Must be true. The group must have event retention enabled.
 	FromOldest bool `protobuf:"varint,5,opt,name=from_oldest,json=fromOldest,proto3,oneof"`
 }
 
 type WatchRequest_Consumer struct {
-	// Starts after the last event that the consumer with this name acknowledged. Requires retention.
+	// Starts after the last event that the consumer with this name acknowledged. The group must have event
+	// retention enabled.
 	Consumer string `protobuf:"bytes,6,opt,name=consumer,proto3,oneof"`
 }
 
@@ -1898,7 +1903,8 @@ type WatchStarted struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The cursor of the starting point, for resuming a watch that breaks before its first event.
 	Cursor string `protobuf:"bytes,1,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// Whether the watch reads retained events. If so, it delivers every event once and in order, or ends with an error.
+	// Whether the group has event retention enabled, so that the watch reads stored events. If so, it delivers
+	// every event once and in order, or ends with an error.
 	Retained      bool `protobuf:"varint,2,opt,name=retained,proto3" json:"retained,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2005,10 +2011,12 @@ type Event struct {
 	Payload []byte `protobuf:"bytes,3,opt,name=payload,proto3" json:"payload,omitempty"`
 	// An opaque ASCII string, for resuming after this event or acknowledging it.
 	Cursor string `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// In a watch of a sharded group, the ID of the range to whose log `position` refers.
+	// In a watch of a sharded group: the ID of the range that emitted the event. `position` refers to that
+	// range's log.
 	Range *uint64 `protobuf:"varint,5,opt,name=range,proto3,oneof" json:"range,omitempty"`
-	// An opaque ASCII string of at most 100 characters that identifies the event within its group. Unlike `cursor`, it is
-	// the same in every delivery, so it suits as the idempotency key of a side effect. Nodes before 0.4.0 omit it.
+	// An opaque ASCII string of at most 100 characters that identifies the event within its group. Unlike
+	// `cursor`, it is the same in every delivery, so it can serve as the idempotency key of a side effect.
+	// Nodes before 0.4.0 omit it.
 	Id string `protobuf:"bytes,6,opt,name=id,proto3" json:"id,omitempty"`
 	// The routing key of the command that emitted the event; absent if it is not known.
 	Key           []byte `protobuf:"bytes,7,opt,name=key,proto3,oneof" json:"key,omitempty"`

@@ -194,7 +194,8 @@ const (
 	ReplicaState_REPLICA_STATE_STARTING ReplicaState = 1
 	// The replica is applying committed entries.
 	ReplicaState_REPLICA_STATE_RUNNING ReplicaState = 2
-	// The replica has stopped applying entries because of a host fault.
+	// The replica has stopped applying entries because of a failure of its node rather than of the plugin, such
+	// as a disk error.
 	ReplicaState_REPLICA_STATE_FAILED ReplicaState = 3
 )
 
@@ -326,15 +327,19 @@ type CreateGroupRequest struct {
 	Witnesses uint32 `protobuf:"varint,6,opt,name=witnesses,proto3" json:"witnesses,omitempty"`
 	// The IDs of the nodes for the witnesses, without duplicates. If empty, the cluster chooses.
 	WitnessNodes []uint64 `protobuf:"varint,7,rep,packed,name=witness_nodes,json=witnessNodes,proto3" json:"witness_nodes,omitempty"`
-	// The checkpoint mode, for a memory machine. The default is inline.
+	// How a plugin that keeps its state in memory saves it: while commands wait (inline, the default), or in
+	// the background.
 	Checkpoints CheckpointMode `protobuf:"varint,8,opt,name=checkpoints,proto3,enum=quorate.v1.CheckpointMode" json:"checkpoints,omitempty"`
 	// The number of consecutive traps after which the group freezes and refuses commands; 0 disables freezing.
 	FreezeAfterTraps uint32 `protobuf:"varint,9,opt,name=freeze_after_traps,json=freezeAfterTraps,proto3" json:"freeze_after_traps,omitempty"`
-	// The labels over which voters are spread; absent for `zone`, then `rack`. Requires a finalized cluster.
+	// The labels over which voters are spread; absent for `zone`, then `rack`. Requires that the cluster's
+	// rolling upgrade, if any, has been finalized.
 	Spread *Spread `protobuf:"bytes,10,opt,name=spread,proto3" json:"spread,omitempty"`
-	// The label that the leader's node should have, as `key=value`; empty for any node. Requires a finalized cluster.
+	// The label that the leader's node should have, as `key=value`; empty for any node. Requires that the
+	// cluster's rolling upgrade, if any, has been finalized.
 	Lead string `protobuf:"bytes,11,opt,name=lead,proto3" json:"lead,omitempty"`
-	// Creates a sharded group. The other fields then apply to each range. Requires a finalized cluster.
+	// Creates a sharded group. The other fields then apply to each range. Requires that the cluster's rolling
+	// upgrade, if any, has been finalized.
 	Sharding      *ShardingOptions `protobuf:"bytes,12,opt,name=sharding,proto3" json:"sharding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -886,7 +891,7 @@ func (x *Upgrade) GetSettings() *SettingsChange {
 // The settings that a reconfiguration changes.
 type SettingsChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The new execution version; 0 if unchanged.
+	// The new version of the deterministic execution rules, such as fuel costs; 0 if unchanged.
 	Execution uint32 `protobuf:"varint,1,opt,name=execution,proto3" json:"execution,omitempty"`
 	// The new values of the limits that change.
 	Limits        *GroupLimits `protobuf:"bytes,2,opt,name=limits,proto3" json:"limits,omitempty"`
@@ -943,7 +948,8 @@ type ReconfigureGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The group name, as `tenant/name`.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The new execution version, 1 or 2; 0 keeps the current one.
+	// The new version of the deterministic execution rules (such as fuel costs), 1 or 2; 0 keeps the current
+	// one.
 	Execution uint32 `protobuf:"varint,2,opt,name=execution,proto3" json:"execution,omitempty"`
 	// The new limits. Absent limits keep their current values.
 	Limits        *GroupLimits `protobuf:"bytes,3,opt,name=limits,proto3" json:"limits,omitempty"`
@@ -1060,9 +1066,11 @@ func (x *ReconfigureGroupResponse) GetNumber() uint64 {
 // The outcome of an upgrade.
 type UpgradeOutcome struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The index of the activation entry in the group's log; 0 if the upgrade never reached the log.
+	// The index of the entry in the group's log that performed the upgrade; 0 if the upgrade never reached the
+	// log.
 	Index uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	// The time of the activation entry, or the time when the upgrade was abandoned, in milliseconds since the Unix epoch.
+	// The time of the log entry that performed the upgrade, or the time when the upgrade was abandoned, in
+	// milliseconds since the Unix epoch.
 	TimeMs uint64 `protobuf:"varint,2,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
 	// The reason why the group kept its previous version; empty if the new version runs from `index` onward.
 	Failure       string `protobuf:"bytes,3,opt,name=failure,proto3" json:"failure,omitempty"`
@@ -1277,7 +1285,7 @@ func (x *UndeleteGroupRequest) GetName() string {
 	return ""
 }
 
-// Confirms that the group has its name again.
+// Confirms that the deleted group is back in service under its original name.
 type UndeleteGroupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The group's catalog record.
@@ -1853,8 +1861,9 @@ type SetPriorityRequest struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// The ID of the node that holds the replica.
 	Node uint64 `protobuf:"varint,2,opt,name=node,proto3" json:"node,omitempty"`
-	// The priority, from 0 to 1,000,000. The live voter with the highest priority becomes the leader, and a voter with
-	// priority 0 never does. Every replica starts with 100.
+	// The priority, from 0 to 1,000,000. The live voter with the highest priority becomes the leader. Every replica
+	// starts with 100. A voter with priority 0 leads only if no other voter wins an election, and hands over once a voter
+	// with a higher priority has caught up. Leadership cannot be transferred to it.
 	Priority      uint32 `protobuf:"varint,3,opt,name=priority,proto3" json:"priority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2072,7 +2081,8 @@ type UpgradeGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The group name, as `tenant/name`.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The published target version, as `tenant/name@version`. Must have the same machine kind as the current version.
+	// The published target version, as `tenant/name@version`. Must keep its state in the same place as the
+	// current version: in memory, or in the store.
 	Plugin        string `protobuf:"bytes,2,opt,name=plugin,proto3" json:"plugin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2243,12 +2253,14 @@ type VerifyUpgradeResponse struct {
 	ActivationFailure *string `protobuf:"bytes,7,opt,name=activation_failure,json=activationFailure,proto3,oneof" json:"activation_failure,omitempty"`
 	// The reason why the replay stopped early, if it did.
 	Stopped *string `protobuf:"bytes,8,opt,name=stopped,proto3,oneof" json:"stopped,omitempty"`
-	// The first 100 changes of a typed plugin's description that break existing clients or stored data.
+	// The first 100 changes in the plugin's self-description (the schemas of its methods and tables) that break
+	// existing clients or stored data.
 	BreakingChanges []*BreakingChange `protobuf:"bytes,9,rep,name=breaking_changes,json=breakingChanges,proto3" json:"breaking_changes,omitempty"`
-	// Whether the descriptions were compared. They are not if the current version is untyped, if `comparison_failure` is
-	// set, or if the node runs release 0.3 or earlier.
+	// Whether the two versions' self-descriptions (the schemas of their methods and tables) were compared. They
+	// are not if the current version has none, if `comparison_failure` is set, or if the node runs release 0.3
+	// or earlier.
 	DescriptionsCompared bool `protobuf:"varint,10,opt,name=descriptions_compared,json=descriptionsCompared,proto3" json:"descriptions_compared,omitempty"`
-	// The reason why a description could not be read, if one could not.
+	// The error, if a version's self-description (the schemas of its methods and tables) could not be read.
 	ComparisonFailure *string `protobuf:"bytes,11,opt,name=comparison_failure,json=comparisonFailure,proto3,oneof" json:"comparison_failure,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -2364,7 +2376,7 @@ func (x *VerifyUpgradeResponse) GetComparisonFailure() string {
 // An incompatibility between two versions of a typed plugin.
 type BreakingChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What changed, such as `command hold` or `table seats`.
+	// The part of the plugin that changed, such as `command hold` (a command named `hold`) or `table seats`.
 	Subject string `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
 	// The affected value, such as `args.seats[].row`; empty for the subject as a whole.
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
@@ -2655,8 +2667,8 @@ func (x *CancelUpgradeRequest) GetName() string {
 	return ""
 }
 
-// Confirms the cancellation. If the activation entry was already in flight, the upgrade still takes effect, and
-// `Describe` reports it.
+// Confirms the cancellation. If the log entry that performs the upgrade was already proposed, the upgrade
+// still takes effect, and `Describe` reports it.
 type CancelUpgradeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The group's catalog record.
@@ -3030,9 +3042,11 @@ type GroupPlacement struct {
 	Spread *Spread `protobuf:"bytes,1,opt,name=spread,proto3" json:"spread,omitempty"`
 	// The label that the leader's node should have, as `key=value`; empty for any node.
 	Lead string `protobuf:"bytes,2,opt,name=lead,proto3" json:"lead,omitempty"`
-	// Whether replicas move only for repair or a drain. Naming nodes at creation or changing members pins a group.
+	// Whether the placement driver moves replicas only to replace failed ones or to drain a node. Set
+	// automatically by naming nodes at creation or by changing members.
 	Pinned bool `protobuf:"varint,3,opt,name=pinned,proto3" json:"pinned,omitempty"`
-	// The number of voters with data that the placement driver establishes; 0 if it leaves the number as it is.
+	// The number of voters with data that the placement driver adds or removes replicas to reach; 0 if it
+	// leaves the number as it is.
 	Replicas      uint32 `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3160,10 +3174,12 @@ type SetGroupPlacementRequest struct {
 	Spread *Spread `protobuf:"bytes,2,opt,name=spread,proto3" json:"spread,omitempty"`
 	// The label that the leader's node should have, as `key=value`; empty removes the preference.
 	Lead *string `protobuf:"bytes,3,opt,name=lead,proto3,oneof" json:"lead,omitempty"`
-	// Whether replicas move only for repair or a drain. Requires the cluster operator role.
+	// Whether the placement driver moves replicas only to replace failed ones or to drain a node. Requires the
+	// cluster operator role.
 	Pinned *bool `protobuf:"varint,4,opt,name=pinned,proto3,oneof" json:"pinned,omitempty"`
-	// The number of voters with data that the placement driver establishes, in every range of a sharded group. Requires
-	// the cluster operator role, and a cluster that is finalized at release 0.4.0.
+	// The number of voters with data that the placement driver adds or removes replicas to reach, in every
+	// range of a sharded group. Requires the cluster operator role, and that the cluster's upgrade to release
+	// 0.4.0 has been finalized.
 	Replicas      *uint32 `protobuf:"varint,5,opt,name=replicas,proto3,oneof" json:"replicas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3312,7 +3328,7 @@ type Group struct {
 	Changes uint64 `protobuf:"varint,9,opt,name=changes,proto3" json:"changes,omitempty"`
 	// The latest membership change; absent once it is complete.
 	Change *MembersChange `protobuf:"bytes,10,opt,name=change,proto3" json:"change,omitempty"`
-	// The checkpoint mode, for a memory machine.
+	// How a plugin that keeps its state in memory saves it: while commands wait, or in the background.
 	Checkpoints CheckpointMode `protobuf:"varint,11,opt,name=checkpoints,proto3,enum=quorate.v1.CheckpointMode" json:"checkpoints,omitempty"`
 	// The number of upgrades requested so far.
 	UpgradesAsked uint64 `protobuf:"varint,12,opt,name=upgrades_asked,json=upgradesAsked,proto3" json:"upgrades_asked,omitempty"`
@@ -3322,9 +3338,11 @@ type Group struct {
 	NodeAlarms []*NodeAlarm `protobuf:"bytes,14,rep,name=node_alarms,json=nodeAlarms,proto3" json:"node_alarms,omitempty"`
 	// Whether the group or its tenant is paused. A paused group refuses commands and queries.
 	Paused bool `protobuf:"varint,15,opt,name=paused,proto3" json:"paused,omitempty"`
-	// The execution version: the rules under which the plugin runs.
+	// The version of the deterministic execution rules under which the plugin runs, such as fuel costs and call
+	// depth.
 	Execution uint32 `protobuf:"varint,16,opt,name=execution,proto3" json:"execution,omitempty"`
-	// The `engine` that a node must have to hold a replica with data; empty if any node can.
+	// The WebAssembly engine (`Node.engine`) that a node must have to hold a replica with data; empty if any
+	// node can.
 	Engine string `protobuf:"bytes,17,opt,name=engine,proto3" json:"engine,omitempty"`
 	// The source of a restored or forked group.
 	Source *GroupSource `protobuf:"bytes,18,opt,name=source,proto3" json:"source,omitempty"`
@@ -3565,11 +3583,11 @@ type RangeMembership struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The ID of the sharded group.
 	Sharded uint64 `protobuf:"varint,1,opt,name=sharded,proto3" json:"sharded,omitempty"`
-	// The group's partitioning.
+	// How the sharded group divides keys among its ranges: by key order or by hash.
 	Partitioning Partitioning `protobuf:"varint,2,opt,name=partitioning,proto3,enum=quorate.v1.Partitioning" json:"partitioning,omitempty"`
-	// The group's policy. Thresholds that have their defaults are 0.
+	// The sharded group's policy for automatic splits and merges. Thresholds that have their defaults are 0.
 	Policy *ShardingPolicy `protobuf:"bytes,3,opt,name=policy,proto3" json:"policy,omitempty"`
-	// Whether an operator chose the range's start.
+	// Whether the range's lower bound was chosen by an operator, rather than by an automatic split.
 	Manual        bool `protobuf:"varint,4,opt,name=manual,proto3" json:"manual,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3644,11 +3662,11 @@ type GroupSource struct {
 	Name string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	// The index of the last entry that the state includes.
 	Index uint64 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
-	// That entry's Raft term.
+	// The Raft term of the entry at `index`.
 	Term uint64 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`
-	// The log time at that entry, in milliseconds since the Unix epoch.
+	// The timestamp of the entry at `index`, in milliseconds since the Unix epoch.
 	TimeMs uint64 `protobuf:"varint,6,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
-	// The source's rolling digest at that entry (32 bytes).
+	// The source group's rolling digest of all entries applied up to `index` (32 bytes).
 	Digest        []byte `protobuf:"bytes,7,opt,name=digest,proto3" json:"digest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4051,15 +4069,17 @@ type GroupLimits struct {
 	// The longest backoff before a trapped timer is retried, in milliseconds; 0 disables retries. The default is 60,000
 	// if the plugin requests retries, and otherwise 0.
 	TimerRetryMsMax *uint64 `protobuf:"varint,29,opt,name=timer_retry_ms_max,json=timerRetryMsMax,proto3,oneof" json:"timer_retry_ms_max,omitempty"`
-	// Time for which events are retained; 0 disables retention.
+	// How long events are retained, in milliseconds; 0 disables retention.
 	EventRetentionMs *uint64 `protobuf:"varint,30,opt,name=event_retention_ms,json=eventRetentionMs,proto3,oneof" json:"event_retention_ms,omitempty"`
-	// Size of the retained events; beyond it, the oldest acknowledged events are removed early.
+	// The maximum total size of the retained events, in bytes. Beyond it, the oldest acknowledged events are
+	// removed early.
 	EventRetentionBytesMax *uint64 `protobuf:"varint,31,opt,name=event_retention_bytes_max,json=eventRetentionBytesMax,proto3,oneof" json:"event_retention_bytes_max,omitempty"`
-	// Time for which an idempotency key and its outcome are retained.
+	// How long an idempotency key and its command's outcome are retained, in milliseconds.
 	IdempotencyRetentionMs *uint64 `protobuf:"varint,32,opt,name=idempotency_retention_ms,json=idempotencyRetentionMs,proto3,oneof" json:"idempotency_retention_ms,omitempty"`
-	// Retained idempotency keys.
+	// The maximum number of retained idempotency keys.
 	IdempotencyKeysMax *uint64 `protobuf:"varint,33,opt,name=idempotency_keys_max,json=idempotencyKeysMax,proto3,oneof" json:"idempotency_keys_max,omitempty"`
-	// Size of the retained idempotency keys and their outcomes; the last one may exceed the limit.
+	// The maximum total size of the retained idempotency keys and their outcomes, in bytes. The most recently
+	// added key may take the total over the limit.
 	IdempotencyBytesMax *uint64 `protobuf:"varint,34,opt,name=idempotency_bytes_max,json=idempotencyBytesMax,proto3,oneof" json:"idempotency_bytes_max,omitempty"`
 	// The maximum total output of the commands in one log entry, in bytes. Replies, rejections, events, log lines and
 	// store changes all count. Once the limit is reached, the entry's remaining commands are not run, and report
@@ -4424,13 +4444,14 @@ type ReplicaStatus struct {
 	// The directories on the node that preserve data from this group's diverged or corrupt replicas. Set only by
 	// `Groups.Describe`.
 	Evidence []string `protobuf:"bytes,30,rep,name=evidence,proto3" json:"evidence,omitempty"`
-	// The execution version as of the last applied entry; 0 for a witness, and while the replica is not open.
+	// The version of the deterministic execution rules (such as fuel costs) as of the last applied entry; 0 for
+	// a witness, and while the replica is not open.
 	Execution uint32 `protobuf:"varint,34,opt,name=execution,proto3" json:"execution,omitempty"`
 	// The retained events; absent if the group does not retain events.
 	RetainedEvents *RetainedEvents `protobuf:"bytes,41,opt,name=retained_events,json=retainedEvents,proto3" json:"retained_events,omitempty"`
 	// The number of retained idempotency keys.
 	IdempotencyKeys uint64 `protobuf:"varint,42,opt,name=idempotency_keys,json=idempotencyKeys,proto3" json:"idempotency_keys,omitempty"`
-	// The size of those keys and their outcomes, in bytes.
+	// The total size of the retained idempotency keys and their commands' outcomes, in bytes.
 	IdempotencyBytes uint64 `protobuf:"varint,43,opt,name=idempotency_bytes,json=idempotencyBytes,proto3" json:"idempotency_bytes,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -4737,7 +4758,7 @@ type RetainedEvents struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of events.
 	Events uint64 `protobuf:"varint,1,opt,name=events,proto3" json:"events,omitempty"`
-	// Their size, in bytes.
+	// The total size of the events, in bytes.
 	Bytes uint64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// The time of the oldest event, in milliseconds since the Unix epoch; absent if there is none.
 	OldestMs *uint64 `protobuf:"varint,3,opt,name=oldest_ms,json=oldestMs,proto3,oneof" json:"oldest_ms,omitempty"`

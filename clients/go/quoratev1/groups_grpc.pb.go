@@ -63,20 +63,25 @@ type GroupsClient interface {
 	// Deletes a group, which frees its name. If the cluster retains deleted groups, the data stays under the name
 	// `tenant/name~ID` until the retention period ends. Deleting that name removes the data immediately.
 	Delete(ctx context.Context, in *DeleteGroupRequest, opts ...grpc.CallOption) (*DeleteGroupResponse, error)
-	// Returns a retained group to service. Fails with `UNDELETE_REFUSED` if its name has been used since.
+	// Restores a deleted group whose data the cluster still retains. Fails with `UNDELETE_REFUSED` if its name
+	// has been used since.
 	Undelete(ctx context.Context, in *UndeleteGroupRequest, opts ...grpc.CallOption) (*UndeleteGroupResponse, error)
 	// Reads or sets the period for which the cluster retains deleted groups. Setting it requires a finalized cluster.
 	DeleteRetention(ctx context.Context, in *DeleteRetentionRequest, opts ...grpc.CallOption) (*DeleteRetentionResponse, error)
-	// Takes a snapshot immediately. For a store machine, the snapshot is a consistent view of the applied state. For a
-	// memory machine, it is taken at a checkpoint entry that this call proposes. Must be called on the leader.
+	// Takes a snapshot immediately. If the plugin keeps its state in the store, the snapshot is a consistent
+	// view of the applied state. If it keeps it in memory, this call proposes a checkpoint entry, at which the
+	// plugin saves it. Must be called on the leader.
 	Snapshot(ctx context.Context, in *SnapshotGroupRequest, opts ...grpc.CallOption) (*SnapshotGroupResponse, error)
-	// Changes which nodes hold a group's replicas. Returns once the request is recorded; `Describe` reports progress.
+	// Changes which nodes hold a group's replicas. Returns once the request is recorded; `Describe` reports
+	// progress.
 	//
-	// The leader performs the change in steps, and a new leader resumes it. New replicas first catch up as learners, then
-	// the voter set changes atomically, and finally the removed replicas are deleted. Requesting the current target
-	// membership succeeds without effect. A different request replaces a change that is in progress.
+	// The leader performs the change in steps, and a new leader resumes it. New replicas first catch up as
+	// learners, then the voter set changes atomically, and finally the removed replicas are deleted. Requesting
+	// the current target membership succeeds without effect. A different request replaces a change that is in
+	// progress.
 	//
-	// The change pins the group; see `GroupPlacement.pinned`.
+	// Afterwards, the placement driver moves the group's replicas only for repair or a drain; see
+	// `GroupPlacement.pinned`.
 	ChangeMembers(ctx context.Context, in *ChangeMembersRequest, opts ...grpc.CallOption) (*ChangeMembersResponse, error)
 	// Transfers leadership to another voter. Returns once another node is the leader, or succeeds without effect if the
 	// target is already the leader. Fails with `TRANSFER_FAILED` if the transfer cannot complete. Must be called on the
@@ -115,24 +120,29 @@ type GroupsClient interface {
 	SetPoisonPolicy(ctx context.Context, in *SetPoisonPolicyRequest, opts ...grpc.CallOption) (*SetPoisonPolicyResponse, error)
 	// Sets the checkpoint mode of a group that runs a memory machine. Takes effect when the leader learns of the change.
 	SetCheckpoints(ctx context.Context, in *SetCheckpointsRequest, opts ...grpc.CallOption) (*SetCheckpointsResponse, error)
-	// Changes the execution version or the limits of a group. Returns once the request is recorded; the leader then
-	// applies it with a log entry. `Describe` lists it among the upgrades, with its outcome, and `CancelUpgrade` cancels
-	// it. Requires a finalized cluster. Repeating a request is safe.
+	// Changes a group's limits, or its version of the deterministic execution rules. Returns once the request
+	// is recorded; the leader then applies it with a log entry. `Describe` lists it among the upgrades, with
+	// its outcome, and `CancelUpgrade` cancels it. Requires that the cluster's rolling upgrade, if any, has
+	// been finalized. Repeating a request is safe.
 	Reconfigure(ctx context.Context, in *ReconfigureGroupRequest, opts ...grpc.CallOption) (*ReconfigureGroupResponse, error)
-	// Changes a group's placement preferences, which the placement driver then meets as far as the nodes allow. Requires
-	// a finalized cluster.
+	// Changes a group's placement preferences, which the placement driver then meets as far as the nodes allow.
+	// Requires that the cluster's rolling upgrade, if any, has been finalized.
 	SetPlacement(ctx context.Context, in *SetGroupPlacementRequest, opts ...grpc.CallOption) (*SetGroupPlacementResponse, error)
-	// Lists the ranges of a sharded group, and its splits and merges. Requires a finalized cluster.
+	// Lists the ranges of a sharded group, and its splits and merges. Requires that the cluster's rolling
+	// upgrade, if any, has been finalized.
 	Ranges(ctx context.Context, in *ListRangesRequest, opts ...grpc.CallOption) (*ListRangesResponse, error)
-	// Turns a group into an ordered sharded group with one range, which keeps its ID, state, sessions and consumers. For a
-	// group that is already sharded, changes the policy. Requires a finalized cluster. Repeating a request is safe.
+	// Turns a group into a sharded group that is partitioned by key order and has one range, which keeps the
+	// group's ID, state, sessions and consumers. For a group that is already sharded, changes the policy for
+	// automatic splits and merges. Requires that the cluster's rolling upgrade, if any, has been finalized.
+	// Repeating a request is safe.
 	Shard(ctx context.Context, in *ShardGroupRequest, opts ...grpc.CallOption) (*ShardGroupResponse, error)
 	// Starts moving the highest keys of a range to a new range. Returns once the request is recorded; `Ranges` reports
 	// progress. Fails with `RESHARDING_REFUSED` if the plugin cannot reshard, or the range is busy with another change.
 	Split(ctx context.Context, in *SplitRangeRequest, opts ...grpc.CallOption) (*SplitRangeResponse, error)
 	// Starts moving all keys of a range to the next higher range, and otherwise behaves like `Split`.
 	Merge(ctx context.Context, in *MergeRangesRequest, opts ...grpc.CallOption) (*MergeRangesResponse, error)
-	// Stops splits and merges at the border that they have reached. Repeating a request is safe.
+	// Stops splits and merges that are in progress. Keys that have already moved stay in their new range.
+	// Repeating a request is safe.
 	StopResharding(ctx context.Context, in *StopReshardingRequest, opts ...grpc.CallOption) (*StopReshardingResponse, error)
 	// Replaces a range that has no surviving replica with an empty one, so that its keys accept commands again.
 	ReplaceRange(ctx context.Context, in *ReplaceRangeRequest, opts ...grpc.CallOption) (*ReplaceRangeResponse, error)
@@ -422,20 +432,25 @@ type GroupsServer interface {
 	// Deletes a group, which frees its name. If the cluster retains deleted groups, the data stays under the name
 	// `tenant/name~ID` until the retention period ends. Deleting that name removes the data immediately.
 	Delete(context.Context, *DeleteGroupRequest) (*DeleteGroupResponse, error)
-	// Returns a retained group to service. Fails with `UNDELETE_REFUSED` if its name has been used since.
+	// Restores a deleted group whose data the cluster still retains. Fails with `UNDELETE_REFUSED` if its name
+	// has been used since.
 	Undelete(context.Context, *UndeleteGroupRequest) (*UndeleteGroupResponse, error)
 	// Reads or sets the period for which the cluster retains deleted groups. Setting it requires a finalized cluster.
 	DeleteRetention(context.Context, *DeleteRetentionRequest) (*DeleteRetentionResponse, error)
-	// Takes a snapshot immediately. For a store machine, the snapshot is a consistent view of the applied state. For a
-	// memory machine, it is taken at a checkpoint entry that this call proposes. Must be called on the leader.
+	// Takes a snapshot immediately. If the plugin keeps its state in the store, the snapshot is a consistent
+	// view of the applied state. If it keeps it in memory, this call proposes a checkpoint entry, at which the
+	// plugin saves it. Must be called on the leader.
 	Snapshot(context.Context, *SnapshotGroupRequest) (*SnapshotGroupResponse, error)
-	// Changes which nodes hold a group's replicas. Returns once the request is recorded; `Describe` reports progress.
+	// Changes which nodes hold a group's replicas. Returns once the request is recorded; `Describe` reports
+	// progress.
 	//
-	// The leader performs the change in steps, and a new leader resumes it. New replicas first catch up as learners, then
-	// the voter set changes atomically, and finally the removed replicas are deleted. Requesting the current target
-	// membership succeeds without effect. A different request replaces a change that is in progress.
+	// The leader performs the change in steps, and a new leader resumes it. New replicas first catch up as
+	// learners, then the voter set changes atomically, and finally the removed replicas are deleted. Requesting
+	// the current target membership succeeds without effect. A different request replaces a change that is in
+	// progress.
 	//
-	// The change pins the group; see `GroupPlacement.pinned`.
+	// Afterwards, the placement driver moves the group's replicas only for repair or a drain; see
+	// `GroupPlacement.pinned`.
 	ChangeMembers(context.Context, *ChangeMembersRequest) (*ChangeMembersResponse, error)
 	// Transfers leadership to another voter. Returns once another node is the leader, or succeeds without effect if the
 	// target is already the leader. Fails with `TRANSFER_FAILED` if the transfer cannot complete. Must be called on the
@@ -474,24 +489,29 @@ type GroupsServer interface {
 	SetPoisonPolicy(context.Context, *SetPoisonPolicyRequest) (*SetPoisonPolicyResponse, error)
 	// Sets the checkpoint mode of a group that runs a memory machine. Takes effect when the leader learns of the change.
 	SetCheckpoints(context.Context, *SetCheckpointsRequest) (*SetCheckpointsResponse, error)
-	// Changes the execution version or the limits of a group. Returns once the request is recorded; the leader then
-	// applies it with a log entry. `Describe` lists it among the upgrades, with its outcome, and `CancelUpgrade` cancels
-	// it. Requires a finalized cluster. Repeating a request is safe.
+	// Changes a group's limits, or its version of the deterministic execution rules. Returns once the request
+	// is recorded; the leader then applies it with a log entry. `Describe` lists it among the upgrades, with
+	// its outcome, and `CancelUpgrade` cancels it. Requires that the cluster's rolling upgrade, if any, has
+	// been finalized. Repeating a request is safe.
 	Reconfigure(context.Context, *ReconfigureGroupRequest) (*ReconfigureGroupResponse, error)
-	// Changes a group's placement preferences, which the placement driver then meets as far as the nodes allow. Requires
-	// a finalized cluster.
+	// Changes a group's placement preferences, which the placement driver then meets as far as the nodes allow.
+	// Requires that the cluster's rolling upgrade, if any, has been finalized.
 	SetPlacement(context.Context, *SetGroupPlacementRequest) (*SetGroupPlacementResponse, error)
-	// Lists the ranges of a sharded group, and its splits and merges. Requires a finalized cluster.
+	// Lists the ranges of a sharded group, and its splits and merges. Requires that the cluster's rolling
+	// upgrade, if any, has been finalized.
 	Ranges(context.Context, *ListRangesRequest) (*ListRangesResponse, error)
-	// Turns a group into an ordered sharded group with one range, which keeps its ID, state, sessions and consumers. For a
-	// group that is already sharded, changes the policy. Requires a finalized cluster. Repeating a request is safe.
+	// Turns a group into a sharded group that is partitioned by key order and has one range, which keeps the
+	// group's ID, state, sessions and consumers. For a group that is already sharded, changes the policy for
+	// automatic splits and merges. Requires that the cluster's rolling upgrade, if any, has been finalized.
+	// Repeating a request is safe.
 	Shard(context.Context, *ShardGroupRequest) (*ShardGroupResponse, error)
 	// Starts moving the highest keys of a range to a new range. Returns once the request is recorded; `Ranges` reports
 	// progress. Fails with `RESHARDING_REFUSED` if the plugin cannot reshard, or the range is busy with another change.
 	Split(context.Context, *SplitRangeRequest) (*SplitRangeResponse, error)
 	// Starts moving all keys of a range to the next higher range, and otherwise behaves like `Split`.
 	Merge(context.Context, *MergeRangesRequest) (*MergeRangesResponse, error)
-	// Stops splits and merges at the border that they have reached. Repeating a request is safe.
+	// Stops splits and merges that are in progress. Keys that have already moved stay in their new range.
+	// Repeating a request is safe.
 	StopResharding(context.Context, *StopReshardingRequest) (*StopReshardingResponse, error)
 	// Replaces a range that has no surviving replica with an empty one, so that its keys accept commands again.
 	ReplaceRange(context.Context, *ReplaceRangeRequest) (*ReplaceRangeResponse, error)

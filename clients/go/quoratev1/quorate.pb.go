@@ -89,7 +89,8 @@ func (MachineKind) EnumDescriptor() ([]byte, []int) {
 	return file_quorate_v1_quorate_proto_rawDescGZIP(), []int{0}
 }
 
-// The checkpoint mode of a group that runs a memory machine. Snapshots never block a store machine.
+// How a group whose plugin keeps its state in memory saves that state for a snapshot. A plugin that uses the
+// store needs no mode, because snapshots never block it.
 type CheckpointMode int32
 
 const (
@@ -97,7 +98,8 @@ const (
 	CheckpointMode_CHECKPOINT_MODE_UNSPECIFIED CheckpointMode = 0
 	// Commands wait while the machine saves and loads its state.
 	CheckpointMode_CHECKPOINT_MODE_INLINE CheckpointMode = 1
-	// A second instance saves and loads the state while commands continue, and then takes over. Uses more memory.
+	// A second plugin instance saves and reloads the state while commands continue, and then replaces the first
+	// instance. Uses more memory.
 	CheckpointMode_CHECKPOINT_MODE_BACKGROUND CheckpointMode = 2
 )
 
@@ -161,7 +163,7 @@ const (
 	// The plugin executed a trapping instruction, such as `unreachable` (a panic), a division by zero or an out-of-bounds
 	// access.
 	TrapKind_TRAP_KIND_INSTRUCTION TrapKind = 6
-	// The watchdog interrupted a query. This is never the outcome of a command.
+	// A query was interrupted for exceeding its wall-clock time limit. This is never the outcome of a command.
 	TrapKind_TRAP_KIND_WATCHDOG TrapKind = 7
 	// The command was not run, because earlier commands in its log entry reached `entry_output_bytes_max`. It may be
 	// submitted again.
@@ -226,8 +228,8 @@ type Route struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The routing key, up to 4,096 bytes. The empty key is a valid key.
 	Key []byte `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// Selects the range that owns the positions directly below the key, as a reverse scan requires. With the empty key,
-	// it selects the last range.
+	// Selects the range that owns the keys directly below `key`, rather than `key` itself, as a reverse scan
+	// requires. With the empty key, it selects the last range.
 	Before        bool `protobuf:"varint,2,opt,name=before,proto3" json:"before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

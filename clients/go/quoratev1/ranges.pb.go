@@ -386,7 +386,8 @@ type Range struct {
 	Manual bool `protobuf:"varint,10,opt,name=manual,proto3" json:"manual,omitempty"`
 	// The plugin version that the range runs, as `tenant/name@version`.
 	Plugin string `protobuf:"bytes,11,opt,name=plugin,proto3" json:"plugin,omitempty"`
-	// The obstacle to deleting a range that a merge has emptied, for people. Set only with `statistics`.
+	// A human-readable reason why a range that a merge has emptied cannot be deleted yet. Set only with
+	// `statistics`.
 	WaitsFor      string `protobuf:"bytes,12,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -511,9 +512,9 @@ type Resharding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number that identifies the resharding.
 	Number uint64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	// The name of the range that gives up keys.
+	// The name of the range that releases keys.
 	Source string `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
-	// The name of the range that receives them.
+	// The name of the range that receives the keys.
 	Target string `protobuf:"bytes,3,opt,name=target,proto3" json:"target,omitempty"`
 	// Whether this is a merge, which empties the source.
 	Merge bool `protobuf:"varint,4,opt,name=merge,proto3" json:"merge,omitempty"`
