@@ -27,10 +27,10 @@ pub(crate) enum Phase {
     StateVersion,
     /// The plugin migrates state that another version of the plugin wrote.
     Migrate(MigrationSource),
-    /// During a shard split or merge, the plugin writes out the part of its state that moves to another key
+    /// During a range split or merge, the plugin writes out the part of its state that moves to another key
     /// range.
     Release,
-    /// During a shard split or merge, the plugin reads in state that another key range has given up.
+    /// During a range split or merge, the plugin reads in state that another key range has given up.
     Adopt,
     /// A lifecycle callback, and whether it may propose commands.
     Lifecycle {

@@ -49,7 +49,7 @@ pub struct ReplicaSpec {
     /// The number of consecutive traps after which the group freezes (refuses commands), as set at its
     /// creation. 0 means never.
     pub freeze_after_traps: u32,
-    /// The initial state of the group's key range, if it was created as a shard of a sharded group.
+    /// The initial state of the group's key range, if it was created as a range of a sharded group.
     pub range: Option<Arc<RangeState>>,
 }
 

@@ -79,7 +79,7 @@ mod bugs {
         RefuseWatchWhileLagging,
         /// A watch from a log index repeats the events of that entry.
         WatchRepeatsEntry,
-        /// A watch of a sharded group delivers an event without waiting for earlier events from the shard
+        /// A watch of a sharded group delivers an event without waiting for earlier events from the range
         /// that previously owned the key.
         MergeEventsOutOfOrder,
         /// During a graceful shutdown, the leadership is transferred to a member that is not allowed to lead.
@@ -118,13 +118,13 @@ mod bugs {
         NoBalancingTolerance,
         /// Leadership is transferred to voters with a lower priority.
         IgnorePriorities,
-        /// During a shard split or merge, the source range takes back the state that it sent when the target
+        /// During a range split or merge, the source range takes back the state that it sent when the target
         /// range does not answer.
         ReclaimSliceOnTimeout,
-        /// A shard that was recovered from quorum loss keeps its own key bounds, instead of adopting those in
+        /// A range that was recovered from quorum loss keeps its own key bounds, instead of adopting those in
         /// the catalog's range map.
         RecoveredKeepsBounds,
-        /// A shard whose keys have all moved away is deleted immediately, with its sessions and events.
+        /// A range whose keys have all moved away is deleted immediately, with its sessions and events.
         DeleteRangeWithSessions,
     }
 

@@ -45,7 +45,7 @@ pub(crate) enum ReadFailure {
 pub(crate) struct PendingRead {
     /// The queries for the plugin. If empty, the read is only a barrier.
     pub(crate) requests: Vec<Bytes>,
-    /// The routing key of each request, which selects its shard; empty if no request has one.
+    /// The routing key of each request, which selects its range; empty if no request has one.
     pub(crate) routes: Vec<Option<quorate_types::Route>>,
     /// The caller of all these requests.
     pub(crate) caller: Option<quorate_types::Caller>,

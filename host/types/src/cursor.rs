@@ -2,7 +2,7 @@
 
 use std::{fmt, str::FromStr};
 
-/// The first part of the text form. A cursor with other contents, such as one position per shard, needs another prefix.
+/// The first part of the text form. A cursor with other contents, such as one position per range, needs another prefix.
 const PREFIX: &str = "e1-";
 
 /// The position directly after a retained event. Clients treat its text form as opaque.

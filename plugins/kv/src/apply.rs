@@ -162,7 +162,7 @@ fn sweep_expired(context: &Context, store: &mut Store, changes: &[Change<'_>]) {
     }
 }
 
-/// Deletes the keys of an interval that belong to this shard. If the interval continues in another shard,
+/// Deletes the keys of an interval that belong to this range. If the interval continues in another range,
 /// returns the boundary between the two.
 fn delete_range(
     context: &Context,

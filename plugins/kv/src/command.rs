@@ -13,7 +13,7 @@ const USAGE: &str = "`put KEY VALUE`, `create KEY VALUE`, `cas KEY OLD NEW`, `sw
 /// A parsed command.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Command<'text> {
-    /// Changes that are applied atomically. If `is_local` is set, changes whose keys belong to other shards
+    /// Changes that are applied atomically. If `is_local` is set, changes whose keys belong to other ranges
     /// are skipped.
     Batch {
         changes: Vec<Change<'text>>,
@@ -128,7 +128,7 @@ impl<'text> Change<'text> {
         Ok(change)
     }
 
-    /// The key that determines which shard handles this change.
+    /// The key that determines which range handles this change.
     pub(crate) fn key(&self) -> &[u8] {
         match self {
             Self::Put { key, .. }

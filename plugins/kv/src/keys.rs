@@ -10,7 +10,7 @@
 //! | `d` and the slot of a key | the key's expiry deadline in log time |
 //! | `e`, a deadline and a slot | empty; these keys index the deadlines by time |
 //! | `t` | a lower bound on all deadlines; present while the index has entries |
-//! | `h` | empty; indicates that the slots in this shard start with the key's hash |
+//! | `h` | empty; indicates that the slots in this range start with the key's hash |
 
 use quorate_guest::Pair;
 

@@ -121,8 +121,8 @@ impl<'text> Query<'text> {
     }
 }
 
-/// Reads a key's row, and fails if the key belongs to another shard. Ownership is checked only if the row is
-/// missing, because a shard stores no keys of other shards.
+/// Reads a key's row, and fails if the key belongs to another range. Ownership is checked only if the row is
+/// missing, because a range stores no keys of other ranges.
 fn read_row(
     host: &Host,
     store: &StoreView,

@@ -164,8 +164,8 @@ impl<'call> Locks<'call> {
         for key in due {
             let Some((at_ms, record_key, name)) = keys::parse_expiry(&key) else { continue };
             match self.store.get(record_key).as_deref().and_then(Waiter::decode) {
-                // The index entry is stale: its waiter timed out before the lock moved to another shard, and
-                // a waiter that has since moved into this shard has the same key.
+                // The index entry is stale: its waiter timed out before the lock moved to another range, and
+                // a waiter that has since moved into this range has the same key.
                 Some(waiter) if keys::is_waiter(record_key) && waiter.until_ms != at_ms => {
                     self.store.delete(&key)
                 }
@@ -183,8 +183,8 @@ impl<'call> Locks<'call> {
         self.wake_at_next_expiry();
     }
 
-    /// Updates the shared `Clock` state and the timer after this shard has received locks from another one in
-    /// a split or merge. `token` is the source shard's last fencing token, and `earliest_ms` is the earliest
+    /// Updates the shared `Clock` state and the timer after this range has received locks from another one in
+    /// a split or merge. `token` is the source range's last fencing token, and `earliest_ms` is the earliest
     /// deadline in the received data.
     pub(crate) fn on_slice_adopted(&mut self, token: u64, earliest_ms: u64) {
         self.clock.token = self.clock.token.max(token);

@@ -204,7 +204,7 @@ impl<'call> Queues<'call> {
         self.wake_at_next_deadline();
     }
 
-    /// Handles messages that a split or merge has moved here from another shard: moves the scan cursor of the
+    /// Handles messages that a split or merge has moved here from another range: moves the scan cursor of the
     /// deadline index back, and resets the timer, for their earliest deadline `earliest_ms`.
     pub(crate) fn on_slice_adopted(&mut self, earliest_ms: u64) {
         self.clock.deadline_cursor =

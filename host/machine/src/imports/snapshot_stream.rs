@@ -33,7 +33,7 @@ fn write(mut context: Context<'_>, chunk: &WasmList<u8>) -> Result<()> {
     state.check_size("a snapshot chunk", length(chunk.len()), u64::from(CHUNK_BYTES_MAX))?;
     state.snapshot_bytes = state.snapshot_bytes.saturating_add(length(chunk.len()));
     // The snapshot size limit applies only to `save`. When `release` writes state that moves to another
-    // shard, the replica limits its size instead.
+    // range, the replica limits its size instead.
     if state.phase == Phase::Save {
         state.check_size("a snapshot", state.snapshot_bytes, state.limits.snapshot_bytes_max)?;
     }

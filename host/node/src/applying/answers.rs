@@ -38,7 +38,7 @@ pub enum Answer {
     /// The command had no effect, because of an error about the group's stored events, an event consumer or
     /// the command's idempotency key.
     RetentionRefused(RetentionRefusal),
-    /// The command was not applied, because this shard's key range does not serve the command's routing key.
+    /// The command was not applied, because this range does not serve the command's routing key.
     RangeRefused(RangeRefusal),
     /// The control entry (`Order`) was applied.
     OrderApplied,
