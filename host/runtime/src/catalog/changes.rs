@@ -310,9 +310,7 @@ fn catalog_error(error: CatalogError) -> RequestError {
         | CatalogError::TokenConflict { .. }
         | CatalogError::NodeRemoved { .. }
         | CatalogError::Malformed { .. }
+        | CatalogError::CapacityExceeded { .. }
         | CatalogError::AddressTaken { .. } => RequestError::CatalogRefused { detail },
-        CatalogError::CapacityExceeded { resource, max } => RequestError::CatalogRefused {
-            detail: format!("the limit of {max} {resource} has been reached: remove some first"),
-        },
     }
 }
