@@ -243,7 +243,7 @@ describe("Nacos screens", { skip }, () => {
       assert.doesNotMatch(await gateway.call("GET", "console/namespaces"), /team/);
     }));
 
-  test("the read role can change nothing, and is told why", async () => {
+  test("the read role can change nothing, and sees the reason", async () => {
     for (const fields of [{}, {}, { tag: "blue" }]) await gateway.publish("locked", "original", fields);
     await gateway.register("locked", "192.0.2.1");
     await visit(browser, cluster.url(), await cluster.token("read"), async (page) => {

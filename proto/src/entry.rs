@@ -168,7 +168,7 @@ pub enum EntryBody {
     Order {
         /// The log time, in milliseconds since the Unix epoch.
         time_ms: u64,
-        /// The operation to perform.
+        /// The instruction to the host. Unlike a command, it is not passed to the plugin as input.
         order: Order,
     },
     /// The placeholder that a witness stores instead of an entry's content.

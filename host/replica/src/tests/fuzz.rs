@@ -107,7 +107,7 @@ fn memory_machine_replicas_agree_and_fuzzing_covers_every_outcome() {
                     *seen.entry(format!("{label} failed")).or_insert(0) += 1;
                 }
                 Some(CheckpointResult::InProgress { .. }) => {
-                    *seen.entry("checkpoint under way".to_owned()).or_insert(0) += 1;
+                    *seen.entry("checkpoint in progress".to_owned()).or_insert(0) += 1;
                 }
                 None => {}
             }
@@ -122,8 +122,8 @@ fn memory_machine_replicas_agree_and_fuzzing_covers_every_outcome() {
     }
     let expected = [
         "answered",
+        "checkpoint in progress",
         "checkpoint taken",
-        "checkpoint under way",
         "limit exceeded",
         "load failed",
         "out of fuel",

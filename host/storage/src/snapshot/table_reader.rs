@@ -117,6 +117,6 @@ impl Drop for TableReader {
 
 impl fmt::Debug for TableReader {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("TableReader").field("folder", &self.directory).finish_non_exhaustive()
+        formatter.debug_struct("TableReader").field("directory", &self.directory).finish_non_exhaustive()
     }
 }

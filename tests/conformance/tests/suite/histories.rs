@@ -224,7 +224,7 @@ fn run(label: &str, fuzz: &Fuzz, seeds: u64) -> BTreeMap<String, u64> {
         for result in report.results.values() {
             let checkpoint = result.checkpoint.as_ref().map(|checkpoint| match checkpoint {
                 CheckpointResult::Taken(_) => "checkpoint taken",
-                CheckpointResult::InProgress { .. } => "checkpoint under way",
+                CheckpointResult::InProgress { .. } => "checkpoint in progress",
                 CheckpointResult::Failed(_) => "checkpoint failed",
             });
             let calls = result.commands.iter().map(|call| match &call.outcome {
@@ -276,7 +276,7 @@ fn faulty_memory_machine_replicas_agree_after_random_action_sequences() {
     assert_covered(&coverage, &ACTIONS);
     assert_covered(
         &coverage,
-        &["checkpoint failed", "checkpoint taken", "checkpoint under way", "prepare a checkpoint"],
+        &["checkpoint failed", "checkpoint in progress", "checkpoint taken", "prepare a checkpoint"],
     );
     assert_covered(
         &coverage,

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn plugin_flags_are_used_and_home_flags_are_ignored() {
+    fn rustflags_of_the_plugin_are_used_and_those_in_cargo_home_are_ignored() {
         let home = tempfile::tempdir().unwrap();
         let plugin = home.path().join("work/plugin");
         let write = |directory: &str, text: &str| {

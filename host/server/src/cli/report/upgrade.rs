@@ -159,7 +159,7 @@ impl Report for HistoryReport {
                 if row.rollback { format!("{} (rollback)", row.to) } else { row.target() },
                 row.actor.clone(),
                 time(row.asked_ms),
-                row.outcome.to_owned(),
+                if row.is_in_progress() { "in progress" } else { row.outcome }.to_owned(),
                 row.time_ms.map_or_else(|| "-".to_owned(), time),
                 row.index.map_or_else(|| "-".to_owned(), |index| index.to_string()),
             ]);
