@@ -25,7 +25,9 @@ impl Precondition {
         if let (Some(expected_md5), Some(head)) = (&self.cas_md5, stored)
             && *expected_md5 != head.md5
         {
-            let message = format!("the MD5 of {} is {}, not {expected_md5}", config.data_id, head.md5);
+            // The compatibility tests compare this text with that of the released plugins.
+            let message =
+                format!("the content of {} has the md5 {}, not {expected_md5}", config.data_id, head.md5);
             return Err(Refusal::OtherMd5.with_message(message));
         }
         let actual = stored.map(|head| Expected::Version { id: head.id, modified_ms: head.modified_ms });

@@ -91,7 +91,7 @@ async fn nacos_users_have_the_permissions_of_their_token_and_get_descriptive_err
     let invalid = json!({ "serviceName": "a b" });
     for (name, fields, code, message) in [
         ("ConfigPublishRequest", &large, 400, "the limit is 1048576"),
-        ("ConfigPublishRequest", &outdated, 409, "the MD5 of"),
+        ("ConfigPublishRequest", &outdated, 409, "has the md5"),
         ("ConfigQueryRequest", &unknown, 300, "config data not exist"),
         ("ServiceQueryRequest", &invalid, 400, "must not contain ' '"),
         ("LockOperationRequest", &unknown, 302, "is not supported"),
