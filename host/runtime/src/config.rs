@@ -219,7 +219,7 @@ node_config! {
     apply_threads = 2 in 1..=256 => apply_threads: usize, auto;
     /// Commit latency that a busy tenant may add for lightly loaded tenants. 0 disables throttling.
     neighbour_delay_ms = 1 in 1..=10_000, or 0 => neighbour_delay_max: Option<Duration>;
-    /// Share of time for a tenant's calls that manage groups, plugins or tokens while others are active.
+    /// Share of time for a tenant's group, plugin and token management calls while others are active.
     management_time_percent = 5 in 1..=100 => management_time_percent: u32, reloadable;
     /// Threads that answer queries and run lifecycle callbacks.
     observer_threads = 2 in 1..=256 => observer_threads: usize, auto;
@@ -233,9 +233,9 @@ node_config! {
     plugin_instances_max = 2_000 in 16..=30_000 => plugin_instances_max: u32, auto;
     /// Total memory of plugin instances above which no new instance starts; 0: no limit.
     plugin_memory_bytes_max = 0 in 64 * MIB..=MIB * MIB, or 0 => plugin_memory_bytes_max: Option<u64>, auto;
-    /// Whether instances of store machines are reset to their initial state and reused. Affects only speed.
+    /// Whether store machine instances are reset and reused. Affects only speed.
     plugin_rewind = true => plugin_rewind: bool;
-    /// Whether resetting an instance finds changed pages with the page scan of Linux 6.7, where available.
+    /// Whether resetting an instance finds changed pages with Linux 6.7's page scan, where available.
     plugin_page_scan = true => plugin_page_scan: bool;
     /// Rate limit on plugin log lines, per group.
     plugin_log_lines_per_second_max = 100 in 0..=100_000 => plugin_log_lines_per_second_max: u32, reloadable;
@@ -255,7 +255,7 @@ node_config! {
     metrics_of_requests = true => metrics_of_requests: bool;
 
     [snapshots]
-    /// Log entries between snapshots. A replica without local snapshots flushes its state to disk instead.
+    /// Log entries between snapshots. A replica without local snapshots flushes its state instead.
     entries = 10_000 in 10..=100_000_000 => snapshot_entries: u64, reloadable;
     /// Also take a snapshot at this interval. 0 disables periodic snapshots.
     interval_ms = 3_600_000 in 1_000..=INTERVAL_MS_MAX, or 0 => snapshot_interval: Option<Duration>, reloadable;
@@ -265,7 +265,7 @@ node_config! {
     log_margin_entries = 1_000 in 0..=100_000_000 => log_margin_entries: u64, reloadable;
     /// Whether store machines keep snapshots on this node's disk: "auto", "always" or "never".
     local = "auto" => local_snapshots: LocalSnapshots, reloadable;
-    /// With "auto", a store above this size keeps no local snapshots if three or more voters hold its data.
+    /// With "auto", a larger store keeps no local snapshots if three or more voters hold its data.
     local_bytes_max = 268_435_456 in 0..=MIB * MIB => local_snapshot_bytes_max: u64, reloadable;
     /// Number of snapshots retained per replica.
     kept = 2 in SNAPSHOTS_KEPT_MIN as u64..=100 => snapshots_kept: usize, reloadable;
@@ -297,7 +297,7 @@ node_config! {
     /// Rate limit on exports, and separately on log archiving. Must exceed the write rate; 0: no limit.
     export_bytes_per_second_max = 33_554_432 in 65_536..=MIB * MIB, or 0
         => export_bytes_per_second_max: u64, reloadable;
-    /// Maximum total size of log entries kept only for backups. Beyond it, the largest backlog is dropped.
+    /// Maximum total size of log kept only for backups. Beyond it, the largest backlog is dropped.
     log_hold_bytes_max = 1_073_741_824 in 0..=MIB * MIB => log_hold_bytes_max: u64, reloadable;
 }
 
