@@ -167,11 +167,11 @@ impl<'call> Locks<'call> {
                 // The index entry is stale: its waiter timed out before the lock moved to another range, and
                 // a waiter that has since moved into this range has the same key.
                 Some(waiter) if keys::is_waiter(record_key) && waiter.until_ms != at_ms => {
-                    self.store.delete(&key)
+                    self.store.delete(&key);
                 }
                 None if keys::is_waiter(record_key) => self.store.delete(&key),
                 Some(waiter) if keys::is_waiter(record_key) => {
-                    self.expire_waiter(name, keys::waiter_sequence(record_key), &waiter)
+                    self.expire_waiter(name, keys::waiter_sequence(record_key), &waiter);
                 }
                 _ => drop(self.holder(name)),
             }

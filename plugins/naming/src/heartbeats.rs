@@ -163,7 +163,7 @@ impl Registry<'_> {
         let Some(target) = read::<HeartbeatTarget>(self.store, &keys::heartbeat_id(id)) else { return };
         match health {
             Health::Healthy | Health::Unhealthy => {
-                self.set_heartbeat_health(&target, health == Health::Healthy)
+                self.set_heartbeat_health(&target, health == Health::Healthy);
             }
             Health::Expired => {
                 self.remove_heartbeat_instance(&target);
