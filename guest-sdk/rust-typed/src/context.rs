@@ -2,9 +2,10 @@
 //! methods.
 
 use crate::{
-    Plugin, Scheduled, Time,
+    IndexError, Plugin, Scheduled, Time,
     decode::ValidationError,
     definition::{Answer, TableDefinition},
+    index::maintenance::Maintenance,
     layout::{self, CallId},
     raw, scheduler, wire,
 };
@@ -29,8 +30,9 @@ pub struct View<'a> {
     host: &'a raw::Host,
     store: StoreAccess<'a>,
     route: &'a str,
-    position: Cow<'a, [u8]>,
+    pub(crate) position: Cow<'a, [u8]>,
     tables: &'static [TableDefinition],
+    pub(crate) maintenance: Maintenance,
     /// Whether a page request had an invalid cursor. `finish` then rejects the call, so that queries need not
     /// return a `Result`.
     pub(crate) has_invalid_cursor: Cell<bool>,
@@ -44,7 +46,16 @@ pub(crate) enum StoreAccess<'a> {
 impl<'a> View<'a> {
     pub(crate) fn new<P: Plugin>(host: &'a raw::Host, store: StoreAccess<'a>, route: &'a str) -> Self {
         let position = host.position_of(route.as_bytes());
-        Self { host, store, route, position, tables: P::TABLES, has_invalid_cursor: Cell::new(false) }
+        let maintenance = Maintenance::new(P::INDEXES);
+        Self {
+            host,
+            store,
+            route,
+            position,
+            tables: P::TABLES,
+            maintenance,
+            has_invalid_cursor: Cell::new(false),
+        }
     }
 
     /// Returns the caller, which a client cannot forge. Unauthenticated requests and scheduled calls have none.
@@ -118,6 +129,8 @@ pub struct Context<'a, P> {
     plugin: PhantomData<fn() -> P>,
     /// The routing key, until the call's first event passes it to the host as the event key.
     unsent_event_key: Option<&'a str>,
+    /// The first error of a `put`, which returns nothing. `finish` rejects the call with it.
+    pub(crate) refusal: Option<Box<IndexError>>,
 }
 
 impl<'a, P: Plugin> Context<'a, P> {
@@ -128,7 +141,7 @@ impl<'a, P: Plugin> Context<'a, P> {
         attempt: u32,
     ) -> Self {
         let view = View::new::<P>(raw, StoreAccess::Write(store), route);
-        Self { unsent_event_key: view.routing_key(), view, raw, attempt, plugin: PhantomData }
+        Self { unsent_event_key: view.routing_key(), view, raw, attempt, plugin: PhantomData, refusal: None }
     }
 
     /// Emits an event to the group's watchers, under the call's routing key. Traps if it has no JSON form.
@@ -140,6 +153,14 @@ impl<'a, P: Plugin> Context<'a, P> {
             self.raw.set_event_key(key);
         }
         self.raw.emit(&topic, wire::to_bytes(&payload.unwrap_or_default()));
+    }
+
+    pub(crate) fn finish(&self, answer: Answer) -> Answer {
+        match &self.refusal {
+            // The constant condition keeps the encoder out of plugins without indexes.
+            Some(error) if !P::INDEXES.definitions.is_empty() => Err(wire::encode_rejection(&**error)),
+            _ => self.view.finish(answer),
+        }
     }
 }
 
@@ -182,9 +203,13 @@ impl<P> Context<'_, P> {
         CallId { position: self.view.position.to_vec(), id: id.to_owned() }
     }
 
-    pub(crate) fn store_mut(&mut self) -> &mut raw::Store {
+    fn store_mut(&mut self) -> &mut raw::Store {
+        self.writer().0
+    }
+
+    pub(crate) fn writer(&mut self) -> (&mut raw::Store, &mut Maintenance) {
         let StoreAccess::Write(store) = &mut self.view.store else { unreachable!("a context is writable") };
-        store
+        (store, &mut self.view.maintenance)
     }
 }
 

@@ -1,6 +1,6 @@
 //! A plugin's definition, as constants that cost nothing to initialize in a fresh instance.
 
-use crate::{Context, Migration, View, raw};
+use crate::{Context, Migration, View, index::definition::Indexes, raw};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
@@ -25,6 +25,8 @@ pub trait Plugin: Sized + 'static {
     const METHODS: &'static [Method<Self>];
     #[doc(hidden)]
     const TABLES: &'static [TableDefinition];
+    #[doc(hidden)]
+    const INDEXES: &'static Indexes = &Indexes::NONE;
     #[doc(hidden)]
     const MIGRATE: Migrate =
         |_, from| Err(format!("the state has version {from}, but the plugin has no `#[migrate]` function"));

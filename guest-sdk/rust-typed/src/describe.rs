@@ -1,12 +1,14 @@
 //! Builds the answer to `$describe`. Panics on definition errors that the compiler cannot detect.
 
 use crate::{
-    Plugin,
-    definition::{Handler, Method, SchemaOf, is_name},
+    IndexError, Plugin,
+    definition::{Handler, Method, SchemaOf, TableDefinition, is_name},
+    index::{self, definition::Indexes},
     wire::{INVALID_ARGUMENTS, UNKNOWN_METHOD},
 };
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Value, json};
+use std::any::TypeId;
 
 #[doc(hidden)]
 pub fn schema<T: JsonSchema>(generator: &mut SchemaGenerator) -> Value {
@@ -40,8 +42,23 @@ pub(crate) fn describe<P: Plugin>() -> Value {
         let method = builder.method(name, args, result, routing_key);
         builder.add(section, name, description, method);
     }
-    P::TABLES.iter().for_each(|table| builder.table(table.name, table.key, table.row));
-    builder.finish(inline_schema::<P::Event>, inline_schema::<P::Rejection>)
+    P::TABLES.iter().for_each(|table| builder.table(table, P::INDEXES));
+    builder.events(inline_schema::<P::Event>);
+    if TypeId::of::<P::Rejection>() != TypeId::of::<IndexError>() {
+        builder.rejections(inline_schema::<P::Rejection>);
+    }
+    if let Some(index) = P::INDEXES.definitions.first() {
+        for (code, ..) in variants(&inline_schema::<IndexError>(&mut builder.generator)) {
+            assert!(
+                builder.document["rejections"][code].is_null(),
+                "the rejection code {code} is reserved, because table {} has the index {}; rename the rejection",
+                index.table,
+                index.name
+            );
+        }
+        builder.rejections(inline_schema::<IndexError>);
+    }
+    builder.finish()
 }
 
 struct Builder {
@@ -98,12 +115,15 @@ impl Builder {
         method
     }
 
-    fn table(&mut self, name: &str, key: SchemaOf, row: SchemaOf) {
-        let table = json!({"key": key(&mut self.generator), "row": row(&mut self.generator)});
+    fn table(&mut self, &TableDefinition { name, key, row }: &TableDefinition, indexes: &Indexes) {
+        let mut table = json!({"key": key(&mut self.generator), "row": row(&mut self.generator)});
+        for index in indexes.of_table(name) {
+            table["indexes"][index.name] = index::describe::describe(&self.generator, index, &table["row"]);
+        }
         self.add("tables", name, "", table);
     }
 
-    fn finish(mut self, events: SchemaOf, rejections: SchemaOf) -> Value {
+    fn events(&mut self, events: SchemaOf) {
         for (name, description, payload) in variants(&events(&mut self.generator)) {
             self.add(
                 "events",
@@ -112,6 +132,9 @@ impl Builder {
                 json!({"payload": payload.unwrap_or(&json!({"type": "null"}))}),
             );
         }
+    }
+
+    fn rejections(&mut self, rejections: SchemaOf) {
         for (code, description, data) in variants(&rejections(&mut self.generator)) {
             assert!(
                 ![INVALID_ARGUMENTS, UNKNOWN_METHOD].contains(&code),
@@ -124,6 +147,9 @@ impl Builder {
                 data.map_or_else(|| json!({}), |data| json!({"data": data})),
             );
         }
+    }
+
+    fn finish(mut self) -> Value {
         self.document["$defs"] = self.generator.take_definitions(true).into();
         self.document
     }
@@ -136,5 +162,7 @@ fn variants(schema: &Value) -> Vec<(&str, &str, Option<&Value>)> {
     let documented = schema["const"].as_str().map(|name| (name, description, None));
     let contents = schema["properties"].as_object().into_iter().flatten();
     let contents = contents.map(|(name, content)| (name.as_str(), description, Some(content)));
-    units.chain(documented).chain(contents).chain(items(&schema["oneOf"]).iter().flat_map(variants)).collect()
+    // An enum with an `#[index]` variant, which is untagged, is described with `anyOf`.
+    let alternatives = items(&schema["oneOf"]).iter().chain(items(&schema["anyOf"]));
+    units.chain(documented).chain(contents).chain(alternatives.flat_map(variants)).collect()
 }

@@ -5,6 +5,8 @@ use quorate_values::SAFE_INTEGER_MAX;
 
 const INTEGER_TAG: u8 = 1;
 const TEXT_TAG: u8 = 2;
+/// The `PARTS` of a [`Prefix`] that is the whole key.
+const ALL_PARTS: usize = usize::MAX;
 
 /// The key of a table: a `String`, an integer within ±(2⁵³ − 1), an [`Int64`], or a tuple of two to four of these.
 #[diagnostic::on_unimplemented(note = "a key is a `String`, an integer, or a tuple of two to four of these")]
@@ -17,7 +19,7 @@ pub trait Key: Data + std::fmt::Debug {
 #[diagnostic::on_unimplemented(note = "each part of a key is a `String` or an integer")]
 pub trait KeyPart: Key {}
 
-/// An owned or borrowed form of the key `K`, such as `(&str, i64)` for `(String, i64)`.
+/// An owned or borrowed form of the key or indexed values `K`, such as `(&str, i64)` for `(String, i64)`.
 #[diagnostic::on_unimplemented(message = "`{Self}` does not match the key type `{K}`")]
 pub trait AsKey<K> {
     #[doc(hidden)]
@@ -25,7 +27,7 @@ pub trait AsKey<K> {
     fn push(&self, bytes: &mut Vec<u8>);
 }
 
-/// The first `PARTS` parts of the tuple `K`: one value, or a shorter tuple.
+/// A whole `K`, or the first `PARTS` parts of the tuple `K`: one value, or a shorter tuple. `PARTS` is inferred.
 #[diagnostic::on_unimplemented(message = "`{Self}` does not match the first parts of the key type `{K}`")]
 pub trait Prefix<K, const PARTS: usize> {
     #[doc(hidden)]
@@ -99,14 +101,20 @@ macro_rules! integers {
 
 integers! { i8 i16 i32 i64 u8 u16 u32 u64 usize }
 
-macro_rules! tuple {
-    ($($index:tt $part:ident $argument:ident),*) => {
+macro_rules! keys {
+    ($(($($part:ident),*))*) => {$(
         impl<$($part: KeyPart),*> Key for ($($part),*) {
             fn take(bytes: &mut &[u8]) -> Option<Self> {
                 Some(($($part::take(bytes)?),*))
             }
         }
+    )*};
+}
 
+keys! { (A, B) (A, B, C) (A, B, C, D) }
+
+macro_rules! tuple {
+    ($($index:tt $part:ident $argument:ident),*) => {
         impl<$($part, $argument: AsKey<$part>),*> AsKey<($($part),*)> for ($($argument),*) {
             fn push(&self, bytes: &mut Vec<u8>) {
                 $(self.$index.push(bytes);)*
@@ -115,20 +123,38 @@ macro_rules! tuple {
     };
 }
 
-tuple!(0 A W, 1 B X);
-tuple!(0 A W, 1 B X, 2 C Y);
-tuple!(0 A W, 1 B X, 2 C Y, 3 D Z);
+// Only an index has more than four parts.
+tuple!(0 A S, 1 B T);
+tuple!(0 A S, 1 B T, 2 C U);
+tuple!(0 A S, 1 B T, 2 C U, 3 D V);
+tuple!(0 A S, 1 B T, 2 C U, 3 D V, 4 E W);
+tuple!(0 A S, 1 B T, 2 C U, 3 D V, 4 E W, 5 F X);
+tuple!(0 A S, 1 B T, 2 C U, 3 D V, 4 E W, 5 F X, 6 G Y);
+tuple!(0 A S, 1 B T, 2 C U, 3 D V, 4 E W, 5 F X, 6 G Y, 7 H Z);
 
+impl<K, T: AsKey<K>> Prefix<K, ALL_PARTS> for T {
+    fn push_prefix(&self, bytes: &mut Vec<u8>) {
+        self.push(bytes);
+    }
+}
+
+/// Implements `Prefix` for each tuple that extends the parts in brackets with some of the following ones.
 macro_rules! prefix {
-    ($parts:literal, $prefix:ty: $(($($part:ident),*))*) => {$(
-        impl<$($part,)* T: AsKey<$prefix>> Prefix<($($part),*), $parts> for T {
+    ($parts:literal, $prefix:ty: [$($part:ident)*]) => {};
+    ($parts:literal, $prefix:ty: [$($part:ident)*] $next:ident $($rest:ident)*) => {
+        impl<$($part,)* $next, T: AsKey<$prefix>> Prefix<($($part,)* $next), $parts> for T {
             fn push_prefix(&self, bytes: &mut Vec<u8>) {
                 self.push(bytes);
             }
         }
-    )*};
+        prefix! { $parts, $prefix: [$($part)* $next] $($rest)* }
+    };
 }
 
-prefix! { 1, A: (A, B) (A, B, C) (A, B, C, D) }
-prefix! { 2, (A, B): (A, B, C) (A, B, C, D) }
-prefix! { 3, (A, B, C): (A, B, C, D) }
+prefix! { 1, A: [A] B C D E F G H }
+prefix! { 2, (A, B): [A B] C D E F G H }
+prefix! { 3, (A, B, C): [A B C] D E F G H }
+prefix! { 4, (A, B, C, D): [A B C D] E F G H }
+prefix! { 5, (A, B, C, D, E): [A B C D E] F G H }
+prefix! { 6, (A, B, C, D, E, F): [A B C D E F] G H }
+prefix! { 7, (A, B, C, D, E, F, G): [A B C D E F G] H }

@@ -10,32 +10,48 @@ const POSITION: KeySpace = KeySpace::nested(b"");
 pub(crate) const DUE_INDEX: &[u8] = b"\xfe\x02";
 pub(crate) const SLOTS: &[u8] = b"\xfe\x03";
 pub(crate) const DISPATCH_TIME: &[u8] = b"\xfe\x04";
+pub(crate) const INDEX_STATE: &[u8] = b"\xfe\x05";
 /// The store's default limit on key length, which also applies to the bounds of a scan.
 pub(crate) const KEY_BYTES_MAX: usize = 4096;
-const ROW: u8 = 1;
-const CALL: u8 = 2;
+/// The kinds of pairs under a routing key, in their order.
+pub(crate) const ENTRY: u8 = 0;
+pub(crate) const ROW: u8 = 1;
+pub(crate) const CALL: u8 = 2;
+/// Follows the prefix of an index in the store key of a violation. No value starts with this byte.
+pub(crate) const VIOLATION: u8 = 0xff;
+const TEXT_END: [u8; 2] = [0, 1];
 
-/// Appends `text` to `key`, in an encoding that preserves byte order and in which no value is a prefix of
+/// Appends `bytes` to `key`, in an encoding that preserves byte order and in which no value is a prefix of
 /// another.
-pub(crate) fn push_text(key: &mut Vec<u8>, text: &str) {
-    for byte in text.bytes() {
+pub(crate) fn push_escaped(key: &mut Vec<u8>, bytes: &[u8]) {
+    for &byte in bytes {
         key.push(byte);
         if byte == 0 {
             key.push(0xff);
         }
     }
-    key.extend([0, 1]);
+    key.extend(TEXT_END);
 }
 
-pub(crate) fn take_text(key: &mut &[u8]) -> Option<String> {
-    let mut text = Vec::new();
+#[inline]
+pub(crate) fn push_text(key: &mut Vec<u8>, text: &str) {
+    push_escaped(key, text.as_bytes());
+}
+
+#[inline]
+pub(crate) fn take_escaped(key: &mut &[u8]) -> Option<Vec<u8>> {
+    let mut bytes = Vec::new();
     loop {
         let byte = *key.split_off_first()?;
         if byte == 0 && *key.split_off_first()? == 1 {
-            return String::from_utf8(text).ok();
+            return Some(bytes);
         }
-        text.push(byte);
+        bytes.push(byte);
     }
+}
+
+pub(crate) fn take_text(key: &mut &[u8]) -> Option<String> {
+    String::from_utf8(take_escaped(key)?).ok()
 }
 
 /// Returns the routing key that has this position.
@@ -55,6 +71,31 @@ pub(crate) fn table(position: &[u8], name: &str) -> Vec<u8> {
     routed_key(position, ROW, name)
 }
 
+/// Splits the store key of a row of `table` into the prefix of its routing key, and its encoded key.
+pub(crate) fn split_row<'a>(stored: &'a [u8], table: &str) -> (&'a [u8], &'a [u8]) {
+    let (_, rest) = ROUTED.split(stored).expect("a row has a routing key");
+    // A name has no bytes that need escaping.
+    (&stored[..stored.len() - rest.len()], &rest[size_of_val(&ROW) + table.len() + TEXT_END.len()..])
+}
+
+/// Returns the prefix of the entries and violations of all indexes of a table. `route` is the prefix of a
+/// routing key.
+pub(crate) fn indexes(route: &[u8], table: &str) -> Vec<u8> {
+    [route, &[ENTRY], table.as_bytes(), &TEXT_END].concat()
+}
+
+/// Returns the prefix of the entries and violations of one index.
+pub(crate) fn index(route: &[u8], table: &str, name: &str) -> Vec<u8> {
+    [route, &[ENTRY], table.as_bytes(), &TEXT_END, name.as_bytes(), &TEXT_END].concat()
+}
+
+/// Returns the store key which records that the index with this prefix cannot hold the row `key`.
+pub(crate) fn violation(index: &[u8], key: &[u8]) -> Vec<u8> {
+    let mut violation = [index, &[VIOLATION], key].concat();
+    violation.truncate(KEY_BYTES_MAX);
+    violation
+}
+
 /// Returns the exclusive end of the keys that extend `prefix` by whole key parts. No part starts with the
 /// byte `FF`.
 pub(crate) fn prefix_end(prefix: &[u8]) -> Vec<u8> {
@@ -71,6 +112,11 @@ pub(crate) fn successor(mut key: Vec<u8>) -> Vec<u8> {
         _ => key.push(0),
     }
     key
+}
+
+/// Returns the smallest key that is at least `key`, and that the host accepts as the bound of a scan.
+pub(crate) fn ceiling(key: &[u8]) -> Vec<u8> {
+    if key.len() > KEY_BYTES_MAX { successor(key[..KEY_BYTES_MAX].to_vec()) } else { key.to_vec() }
 }
 
 /// Identifies a scheduled call.

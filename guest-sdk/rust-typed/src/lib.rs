@@ -11,13 +11,16 @@ mod context;
 mod decode;
 mod definition;
 mod describe;
+mod index;
 mod key;
 mod layout;
 mod machine;
 mod migration;
 mod page;
 mod resharding;
+mod scan;
 mod scheduler;
+mod selection;
 mod table;
 #[cfg(not(target_arch = "wasm32"))]
 pub mod testing;
@@ -25,15 +28,20 @@ mod wire;
 
 pub use context::{Caller, Context, View};
 pub use definition::{Data, Events, Never, Plugin, Rejections};
+pub use index::{
+    Index, IndexError, UniqueIndex,
+    field::{IndexField, IndexValues},
+};
 pub use key::{AsKey, Key, KeyPart, Prefix};
 pub use machine::Machine;
 pub use migration::Migration;
 pub use page::{Cursor, Entry, Limit, Page, PageRequest};
 /// The untyped SDK on which this crate is built.
 pub use quorate_guest as raw;
-pub use quorate_typed_macros::{events, plugin, rejections};
+pub use quorate_typed_macros::{IndexField, events, plugin, rejections};
 pub use quorate_values::{Bytes, Decimal, Int64, InvalidValue, Time, Uint64};
-pub use table::{Scan, Table};
+pub use scan::{IndexScan, Scan};
+pub use table::Table;
 pub use wire::{Call, Scheduled};
 
 /// The items that the macros' expansions use. Not a stable interface.
@@ -42,6 +50,10 @@ pub mod private {
     pub use crate::{
         definition::{Fallible, Handler, Method, Migrate, TableDefinition, checked_name},
         describe::{inline_schema, schema},
+        index::{
+            definition::{IndexDefinition, Indexes, built_state, checked_indexes},
+            field::{FieldType, push_field},
+        },
         resharding::Routed,
         wire::{IntoRejection, arguments, reject, reply, stored_arguments},
     };

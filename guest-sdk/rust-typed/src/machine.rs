@@ -6,6 +6,7 @@ use crate::{
     decode::ValidationError,
     definition::{Answer, Handler, Method},
     describe::describe,
+    index::build,
     layout, raw, scheduler,
     wire::{self, Request},
 };
@@ -60,6 +61,15 @@ impl<P: Plugin> raw::StoreTimers for Machine<P> {
         store: &mut raw::Store,
         timer: u64,
     ) -> Result<(), raw::Rejection> {
+        if (build::BUILD_TIMER..=build::UPGRADE_TIMER).contains(&timer) {
+            if timer != build::BUILD_TIMER {
+                // This has no effect without events, but makes every plugin import `event-key`. Nodes that would
+                // ignore the request for the upgrade timer refuse that import.
+                context.set_event_key("");
+            }
+            build::on_timer(context, store, P::INDEXES, timer);
+            return Ok(());
+        }
         let Some((id, call)) = scheduler::on_timer(context, store, timer) else { return Ok(()) };
         let request = Request::parse(&call.request)?;
         let route = layout::route(store, &id.position).expect("a routing key is text");
@@ -82,6 +92,8 @@ impl<P: Plugin> raw::StoreUpgrade for Machine<P> {
     const STATE_VERSION: u32 = P::STATE_VERSION;
 
     fn migrate(&self, store: &mut raw::Store, from: u32) -> Result<(), String> {
-        P::MIGRATE(&mut Migration { store }, from)
+        let mut migration = Migration::new(store, P::INDEXES);
+        let result = P::MIGRATE(&mut migration, from);
+        migration.refusal.map_or(result, Err)
     }
 }

@@ -1,13 +1,30 @@
 //! Gives `#[migrate]` functions access to the tables under all routing keys.
 
-use crate::{AsKey, Data, Key, Table, layout, raw, table};
+use crate::{
+    AsKey, Data, IndexError, Key, Table,
+    index::{definition::Indexes, maintenance::Maintenance},
+    layout, raw, table,
+};
 use serde::de::DeserializeOwned;
+use std::fmt::Debug;
 
 /// The state during an upgrade, under all routing keys. The `route` of rows without a routing key is empty.
 ///
 /// To read a table under its former name or types, create a [`Table`] in the migration.
+///
+/// Writes maintain the plugin's indexes of the table with that name. If an index refuses a row in
+/// [`convert`](Self::convert) or [`put`](Self::put), the migration fails when it returns.
 pub struct Migration<'a> {
-    pub(crate) store: &'a mut raw::Store,
+    store: &'a mut raw::Store,
+    maintenance: Maintenance,
+    /// The message for the first row that an index refused.
+    pub(crate) refusal: Option<String>,
+}
+
+impl<'a> Migration<'a> {
+    pub(crate) fn new(store: &'a mut raw::Store, indexes: &'static Indexes) -> Self {
+        Self { store, maintenance: Maintenance::new(indexes), refusal: None }
+    }
 }
 
 impl Migration<'_> {
@@ -17,13 +34,15 @@ impl Migration<'_> {
         table: &Table<K, V>,
         mut convert: impl FnMut(K, Old) -> V,
     ) {
-        self.visit(table.name, &mut |migration, _, key, pair| {
-            let (key, old) = table::read(table.name, key, &pair.value);
-            table::write(migration.store, &pair.key, &convert(key, old));
+        self.visit(table.name, &mut |migration, route, encoded, pair| {
+            let (key, old) = table::read(table.name, encoded, &pair.value);
+            if let Err(error) = migration.write(table.name, &pair.key, &convert(key, old)) {
+                migration.refuse(route, &table::read_key::<K>(table.name, encoded), &error);
+            }
         });
     }
 
-    /// Calls `visit` with the route, key and value of every row, for example to build an index in another table.
+    /// Calls `visit` with the route, key and value of every row, for example to copy it to another table.
     pub fn for_each<K: Key, V: Data>(
         &mut self,
         table: &Table<K, V>,
@@ -38,9 +57,28 @@ impl Migration<'_> {
     /// Inserts or replaces a row.
     #[track_caller]
     pub fn put<K: Key, V: Data>(&mut self, table: &Table<K, V>, route: &str, key: impl AsKey<K>, row: &V) {
+        if let Err(error) = self.try_put(table, route, &key, row) {
+            let mut encoded = Vec::new();
+            key.push(&mut encoded);
+            self.refuse(route, &table::read_key::<K>(table.name, &encoded), &error);
+        }
+    }
+
+    /// Inserts or replaces a row, unless an index refuses it.
+    ///
+    /// # Errors
+    /// Fails with [`IndexError::Duplicate`] or [`IndexError::KeyTooLong`], and then changes nothing.
+    #[track_caller]
+    pub fn try_put<K: Key, V: Data>(
+        &mut self,
+        table: &Table<K, V>,
+        route: &str,
+        key: impl AsKey<K>,
+        row: &V,
+    ) -> Result<(), IndexError> {
         let mut stored = layout::table(&self.store.position_of(route.as_bytes()), table.name);
         key.push(&mut stored);
-        table::write(self.store, &stored, row);
+        self.write(table.name, &stored, row)
     }
 
     /// Returns whether this range owns a routing key. In a sharded group, write only under such keys.
@@ -49,10 +87,13 @@ impl Migration<'_> {
         self.store.bounds().contains(&self.store.position_of(route.as_bytes()))
     }
 
-    /// Deletes every row of a table.
+    /// Deletes every row of a table, and its index entries.
     pub fn clear<K, V>(&mut self, table: &Table<K, V>) {
         for position in self.positions() {
             self.store.delete_prefix(layout::table(&position, table.name));
+            if self.maintenance.covers(table.name) {
+                self.store.delete_prefix(layout::indexes(&layout::ROUTED.key(&position), table.name));
+            }
         }
     }
 
@@ -60,6 +101,17 @@ impl Migration<'_> {
     /// include the rows that the migration writes, so end scans and range deletions before that byte.
     pub fn store(&mut self) -> &mut raw::Store {
         self.store
+    }
+
+    #[track_caller]
+    fn write(&mut self, table: &str, stored: &[u8], row: &impl Data) -> Result<(), IndexError> {
+        table::write(self.store, &mut self.maintenance, table, stored, row)
+    }
+
+    fn refuse(&mut self, route: &str, key: &dyn Debug, error: &IndexError) {
+        self.refusal.get_or_insert_with(|| {
+            format!("cannot write the row {key:?} of the routing key {route:?}: {error}")
+        });
     }
 
     fn first(&self, start: &[u8], prefix: &[u8]) -> Option<raw::Pair> {

@@ -1,7 +1,8 @@
-//! Moves the rows and scheduled calls of whole routing keys between ranges.
+//! Moves the rows, index entries and scheduled calls of whole routing keys between ranges.
 
 use crate::{
     Machine, Plugin,
+    index::build,
     layout::{DUE_INDEX, ROUTED},
     raw::{Bounds, Context, Release, SnapshotReader, Store, StoreResharding},
     scheduler,
@@ -19,11 +20,13 @@ impl<P: Routed> StoreResharding for Machine<P> {
                 "the store has untyped keys or rows of other ranges; remove them in a migration",
             ));
         }
-        store.release_pairs(&[ROUTED], release, |store, pair| {
+        let border = store.release_pairs(&[ROUTED], release, |store, pair| {
             if let Some((_, index_key)) = scheduler::index_entry(pair) {
                 store.delete(index_key);
             }
-        })
+        })?;
+        build::release(store, P::INDEXES, &mut release.slice)?;
+        Ok(border)
     }
 
     fn adopt(&self, context: &Context, store: &mut Store, slice: &mut SnapshotReader) -> io::Result<()> {
@@ -32,7 +35,8 @@ impl<P: Routed> StoreResharding for Machine<P> {
                 store.put(index_key, []);
                 scheduler::dispatch_by(context, store, due_ms.max(context.time_ms()));
             }
-        })
+        })?;
+        build::adopt(context, store, P::INDEXES, slice)
     }
 }
 

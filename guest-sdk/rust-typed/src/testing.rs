@@ -4,18 +4,20 @@ use crate::{
     Call, Caller, Machine, Plugin, Time,
     context::log_time,
     decode,
-    definition::{Handler, Method},
+    definition::{Answer, Handler, Method},
     describe::describe,
+    index::build::UPGRADE_TIMER,
+    layout::INDEX_STATE,
     machine::find,
     raw::{
-        self,
+        self, StoreTimers,
         testing::{Outcome, StoreHarness},
     },
     wire,
 };
 use serde::de::DeserializeOwned;
 use serde_json::json;
-use std::time::Duration;
+use std::{marker::PhantomData, time::Duration};
 
 /// Runs a plugin as a group with one replica, with the real codec and scheduler. It does not measure fuel.
 pub struct Harness<P> {
@@ -85,7 +87,8 @@ impl<P: Plugin> Harness<P> {
         log_time(self.raw.position())
     }
 
-    /// Advances the log time, runs scheduled calls and their retries, and returns the outcomes of those that failed.
+    /// Advances the log time, runs scheduled calls, their retries and the build of indexes, and returns the
+    /// outcomes of those that failed.
     ///
     /// As on a node, a call runs at least 10 ms after it is due, so advance slightly past its time.
     pub fn advance(&mut self, duration: Duration) -> Vec<Outcome> {
@@ -102,10 +105,20 @@ impl<P: Plugin> Harness<P> {
 
     /// Upgrades the group to the plugin `Next`, and runs its migration if the state versions differ.
     ///
+    /// As on a node, the upgrade takes the first step of building new indexes. [`Harness::advance`] takes the others.
+    ///
     /// # Errors
     /// Returns the error or panic message of the migration.
     pub fn upgrade<Next: Plugin>(self) -> Result<Harness<Next>, String> {
-        self.raw.upgraded(P::STATE_VERSION).map(Harness::from)
+        if Next::INDEXES.definitions.is_empty() && self.raw.pairs().iter().all(|pair| pair.key != INDEX_STATE)
+        {
+            return self.raw.upgraded(P::STATE_VERSION).map(Harness::from);
+        }
+        let mut raw = self.raw.upgraded::<UpgradeTimer<Next>>(0)?;
+        if let Outcome::Trapped(message) = raw.apply("") {
+            return Err(format!("panicked: {message}"));
+        }
+        raw.upgraded(P::STATE_VERSION).map(Harness::from)
     }
 
     /// Returns the untyped harness, for requests in JSON, log messages and the store's contents.
@@ -125,6 +138,33 @@ impl<P: Plugin> From<StoreHarness<Machine<P>>> for Harness<P> {
     fn from(raw: StoreHarness<Machine<P>>) -> Self {
         describe::<P>();
         Self { events_taken: raw.events().len(), raw }
+    }
+}
+
+/// A machine whose command fires the upgrade timer of `P`, which the untyped harness does not do.
+struct UpgradeTimer<P>(PhantomData<fn() -> P>);
+
+impl<P> Default for UpgradeTimer<P> {
+    fn default() -> Self {
+        Self(PhantomData)
+    }
+}
+
+impl<P: Plugin> raw::StoreMachine for UpgradeTimer<P> {
+    fn apply(&self, context: &raw::Context, store: &mut raw::Store, _: &[u8]) -> Answer {
+        Machine::<P>::default().fired(context, store, UPGRADE_TIMER).map(|()| raw::Reply::empty())
+    }
+
+    fn query(&self, host: &raw::Host, store: &raw::StoreView, request: &[u8]) -> Answer {
+        Machine::<P>::default().query(host, store, request)
+    }
+}
+
+impl<P: Plugin> raw::StoreUpgrade for UpgradeTimer<P> {
+    const STATE_VERSION: u32 = 0;
+
+    fn migrate(&self, _: &mut raw::Store, _: u32) -> Result<(), String> {
+        Ok(())
     }
 }
 

@@ -165,8 +165,11 @@ impl<R, E: Into<R>> IntoRejection<R> for E {
 
 #[doc(hidden)]
 pub fn reject<P: Plugin, E: IntoRejection<P::Rejection>>(error: E) -> raw::Rejection {
-    let error = error.into_rejection();
-    let (code, data) = variant(encode(&error, "rejection"));
+    encode_rejection(&error.into_rejection())
+}
+
+pub(crate) fn encode_rejection(error: &impl Rejections) -> raw::Rejection {
+    let (code, data) = variant(encode(error, "rejection"));
     rejection(&code, &error.message(), data)
 }
 

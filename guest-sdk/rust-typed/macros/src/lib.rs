@@ -1,6 +1,7 @@
 //! The attribute macros of `quorate-typed`, which re-exports them.
 
 mod enums;
+mod index_field;
 mod method;
 mod plugin;
 #[cfg(test)]
@@ -12,8 +13,9 @@ use syn::{Attribute, Error, Expr, ExprLit, Lit, parse_macro_input};
 
 /// Exports an `impl` block as a plugin. The options are `events = ENUM` and `rejections = ENUM`.
 ///
-/// The block declares tables as constants of type `Table`, and marks functions with `#[command]`, `#[query]`,
-/// `#[scheduled]` or `#[migrate(version = N)]`. Commands and queries accept the option `routing_key = ARGUMENT`.
+/// The block declares constants of the types `Table`, `Index` and `UniqueIndex`, and marks functions with
+/// `#[command]`, `#[query]`, `#[scheduled]` or `#[migrate(version = N)]`. Commands and queries accept the option
+/// `routing_key = ARGUMENT`. A method has the name of its function, unless it has the option `name = "NAME"`.
 ///
 /// The macro adds the function `call()`, whose methods build calls for `Context::schedule` and for tests.
 #[proc_macro_attribute]
@@ -31,10 +33,18 @@ pub fn events(options: TokenStream, item: TokenStream) -> TokenStream {
 /// Declares an enum of rejections. A variant's name in `SCREAMING_SNAKE_CASE` is the code, and its fields are the data.
 ///
 /// The message is the variant's doc comment, or a format string such as `#[message("{seat} is taken")]`.
+///
+/// The variant `#[index] Index(IndexError)` stands for the rejections of indexes, so that `?` converts them.
 #[proc_macro_attribute]
 pub fn rejections(options: TokenStream, item: TokenStream) -> TokenStream {
     parse_macro_input!(options as syn::parse::Nothing);
     enums::rejections(parse_macro_input!(item)).unwrap_or_else(Error::into_compile_error).into()
+}
+
+/// Lets an enum of unit variants, or a newtype, be the type of an indexed field. The type must be serializable.
+#[proc_macro_derive(IndexField)]
+pub fn index_field(item: TokenStream) -> TokenStream {
+    index_field::expand(&parse_macro_input!(item)).unwrap_or_else(Error::into_compile_error).into()
 }
 
 /// Returns the derive attributes for a generated type. They use this SDK's re-exports, so they work whatever

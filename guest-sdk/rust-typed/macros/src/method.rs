@@ -3,7 +3,7 @@
 use crate::{conditions, derives, doc_comment, fail, has_name, is_type, take_attributes};
 use proc_macro2::{Span, TokenStream};
 use quote::{format_ident, quote, quote_spanned};
-use syn::{Attribute, FnArg, Ident, ImplItemFn, Meta, Pat, Result, ReturnType, Signature, Type};
+use syn::{Attribute, FnArg, Ident, ImplItemFn, LitStr, Meta, Pat, Result, ReturnType, Signature, Type};
 use syn::{ext::IdentExt, spanned::Spanned};
 
 pub(crate) struct Method {
@@ -14,6 +14,12 @@ pub(crate) struct Method {
     /// The builder method on the type that `call()` returns.
     pub(crate) call: TokenStream,
     pub(crate) has_routing_key: bool,
+}
+
+#[derive(Default)]
+struct Options {
+    name: Option<String>,
+    routing_key: Option<Ident>,
 }
 
 struct Parameter {
@@ -27,7 +33,7 @@ struct Parameter {
 pub(crate) fn expand(plugin: &Type, marker: &Attribute, function: &mut ImplItemFn) -> Result<Method> {
     let (is_query, is_scheduled) = (has_name(marker, &["query"]), has_name(marker, &["scheduled"]));
     let parameters = parameters(&mut function.sig, is_query)?;
-    let routing_key = routing_key(marker, &parameters)?;
+    let Options { name, routing_key } = options(marker, &parameters)?;
     let has_routing_key = routing_key.is_some();
     // Mark the routing key argument as used, because the SDK uses it even if the function does not.
     if let Some(key) =
@@ -42,9 +48,10 @@ pub(crate) fn expand(plugin: &Type, marker: &Attribute, function: &mut ImplItemF
 
     let private = quote!(::quorate_typed::private);
     let (ident, description) = (&function.sig.ident, doc_comment(&function.attrs));
-    let (name, conditions) = (ident.unraw().to_string(), conditions(&function.attrs));
+    let name = name.unwrap_or_else(|| ident.unraw().to_string());
+    let conditions = conditions(&function.attrs);
     let names: Vec<_> = parameters.iter().map(|parameter| &parameter.name).collect();
-    let record = format_ident!("__{name}_args", span = Span::call_site());
+    let record = format_ident!("__{}_args", ident.unraw(), span = Span::call_site());
     let (args, packed, inline) = if let [Parameter { name, ty, is_whole: true, .. }] = &parameters[..] {
         (quote!(type #record = #ty;), quote!(#name), false)
     } else {
@@ -153,17 +160,23 @@ fn parameters(signature: &mut Signature, is_query: bool) -> Result<Vec<Parameter
     signature.inputs.iter_mut().skip(1).map(parameter).collect()
 }
 
-fn routing_key(marker: &Attribute, parameters: &[Parameter]) -> Result<Option<Ident>> {
-    let mut key = None;
+fn options(marker: &Attribute, parameters: &[Parameter]) -> Result<Options> {
+    let mut options = Options::default();
     if matches!(marker.meta, Meta::Path(_)) {
-        return Ok(key);
-    }
-    if has_name(marker, &["scheduled"]) {
-        return fail(marker, "a scheduled method has no options; it inherits the routing key");
+        return Ok(options);
     }
     marker.parse_nested_meta(|option| {
+        if option.path.is_ident("name") {
+            options.name = Some(option.value()?.parse::<LitStr>()?.value());
+            return Ok(());
+        }
+        if has_name(marker, &["scheduled"]) {
+            return Err(
+                option.error("expected `name = \"NAME\"`; a scheduled method inherits the routing key")
+            );
+        }
         if !option.path.is_ident("routing_key") {
-            return Err(option.error("expected `routing_key = ARGUMENT`"));
+            return Err(option.error("expected `routing_key = ARGUMENT` or `name = \"NAME\"`"));
         }
         let name: Ident = option.value()?.parse()?;
         // Attributes can change an argument's name in JSON, so if there are any, leave this check to
@@ -174,8 +187,8 @@ fn routing_key(marker: &Attribute, parameters: &[Parameter]) -> Result<Option<Id
         {
             return fail(name, "the routing key must be one of the method's arguments");
         }
-        key = Some(name);
+        options.routing_key = Some(name);
         Ok(())
     })?;
-    Ok(key)
+    Ok(options)
 }

@@ -4,7 +4,10 @@ use crate::{conditions, fail, has_name, is_type, method, take_attributes};
 use proc_macro2::TokenStream;
 use quote::{quote, quote_spanned};
 use std::num::NonZeroU32;
-use syn::{Attribute, ImplItem, ImplItemFn, ItemImpl, LitInt, Result, Type, parse::Parser, parse_quote};
+use syn::{
+    Attribute, ImplItem, ImplItemFn, ItemImpl, LitInt, PathArguments, Result, Type, parse::Parser,
+    parse_quote,
+};
 
 pub(crate) fn expand(options: TokenStream, mut block: ItemImpl) -> Result<TokenStream> {
     let never: Type = parse_quote!(::quorate_typed::Never);
@@ -23,12 +26,16 @@ pub(crate) fn expand(options: TokenStream, mut block: ItemImpl) -> Result<TokenS
         return fail(plugin, "`#[plugin]` needs an `impl` block without a trait or generics");
     }
 
-    let (mut methods, mut tables, mut migration) = (Vec::new(), Vec::new(), None);
+    let (mut methods, mut tables, mut indexes, mut migration) = (Vec::new(), Vec::new(), Vec::new(), None);
     for item in &mut block.items {
         match item {
             ImplItem::Const(table) if is_type(&table.ty, "Table") => {
                 let (name, conditions) = (&table.ident, conditions(&table.attrs));
                 tables.push(quote!(#conditions Self::#name.definition()));
+            }
+            ImplItem::Const(index) if is_index(&index.ty) => {
+                let (name, conditions) = (&index.ident, conditions(&index.attrs));
+                indexes.push(quote!(#conditions <#plugin>::#name.definition()));
             }
             ImplItem::Fn(function) => {
                 match &take_attributes(&mut function.attrs, &["command", "query", "scheduled", "migrate"])[..]
@@ -49,6 +56,7 @@ pub(crate) fn expand(options: TokenStream, mut block: ItemImpl) -> Result<TokenS
             _ => {}
         }
     }
+    let indexes = (!indexes.is_empty()).then(|| indexes_constant(&plugin, &indexes));
     let args = methods.iter().map(|method| &method.args);
     let entries = methods.iter().map(|method| &method.entry);
     let calls = methods.iter().map(|method| &method.call);
@@ -68,12 +76,20 @@ pub(crate) fn expand(options: TokenStream, mut block: ItemImpl) -> Result<TokenS
                 type Rejection = #rejections;
                 const METHODS: &'static [::quorate_typed::private::Method<Self>] = &[#(#entries),*];
                 const TABLES: &'static [::quorate_typed::private::TableDefinition] = &[#(#tables),*];
+                #indexes
                 #migration
             }
             #routed
-            // Evaluates the constants, so that `cargo check` reports invalid names.
+            // Evaluates the constants, so that `cargo check` reports invalid names and indexes.
             const _: usize = <#plugin as ::quorate_typed::Plugin>::METHODS.len()
-                + <#plugin as ::quorate_typed::Plugin>::TABLES.len();
+                + <#plugin as ::quorate_typed::Plugin>::TABLES.len()
+                + <#plugin as ::quorate_typed::Plugin>::INDEXES.definitions.len();
+
+            // Requests the upgrade timer. A plugin without indexes needs it to delete those of its predecessor.
+            // The linker would drop an empty section.
+            #[cfg(target_arch = "wasm32")]
+            #[unsafe(link_section = "quorate:upgrade-timer")]
+            static __UPGRADE_TIMER: [u8; 1] = [0];
 
             #[derive(Clone, Copy)]
             pub(crate) struct __Calls;
@@ -87,6 +103,26 @@ pub(crate) fn expand(options: TokenStream, mut block: ItemImpl) -> Result<TokenS
             ::quorate_typed::raw::export_store_machine!(::quorate_typed::Machine<#plugin>, timers, upgrade, #resharding);
         };
     })
+}
+
+/// Whether a type is `Index<K, V, I>` or `UniqueIndex<K, V, I>`. A plugin may have an `Index` type of its own.
+fn is_index(ty: &Type) -> bool {
+    let Type::Path(path) = ty else { return false };
+    let arguments = path.path.segments.last().map(|last| &last.arguments);
+    (is_type(ty, "Index") || is_type(ty, "UniqueIndex"))
+        && matches!(arguments, Some(PathArguments::AngleBracketed(list)) if list.args.len() == 3)
+}
+
+fn indexes_constant(plugin: &Type, definitions: &[TokenStream]) -> TokenStream {
+    let private = quote!(::quorate_typed::private);
+    quote! {
+        const INDEXES: &'static #private::Indexes = {
+            const SORTED: &[#private::IndexDefinition] =
+                &#private::checked_indexes([#(#definitions),*], <#plugin as ::quorate_typed::Plugin>::TABLES);
+            const BYTES: usize = #private::built_state::<0>(SORTED).1;
+            &#private::Indexes { definitions: SORTED, built_state: &#private::built_state::<BYTES>(SORTED).0 }
+        };
+    }
 }
 
 fn migrate(marker: &Attribute, function: &ImplItemFn) -> Result<TokenStream> {

@@ -1,6 +1,6 @@
 //! Tests of the compile errors that the macros report.
 
-use crate::{enums, plugin};
+use crate::{enums, index_field, plugin};
 use proc_macro2::TokenStream;
 
 #[test]
@@ -24,6 +24,22 @@ fn invalid_plugins_get_explanatory_errors() {
         let block = syn::parse_str(&format!("impl P {{ {function} }}")).unwrap();
         let error = plugin::expand(TokenStream::new(), block).unwrap_err().to_string();
         assert!(error.contains(expected), "{function}: {error}");
+    }
+}
+
+#[test]
+fn index_variant_must_be_the_last_and_have_one_field() {
+    for variants in ["#[index] Index(IndexError), Taken", "#[index] Index"] {
+        let item = syn::parse_str(&format!("enum R {{ {variants} }}")).unwrap();
+        assert!(enums::rejections(item).unwrap_err().to_string().contains("the last variant"), "{variants}");
+    }
+}
+
+#[test]
+fn records_cannot_be_indexed_fields() {
+    for item in ["struct S { a: u8 }", "struct S(u8, u8);", "enum E { A, B(u8) }"] {
+        let error = index_field::expand(&syn::parse_str(item).unwrap()).unwrap_err();
+        assert!(error.to_string().contains("unit variants or a newtype"), "{item}");
     }
 }
 

@@ -4,6 +4,7 @@
 mod arguments;
 mod definitions;
 mod event_keys;
+mod indexes;
 mod ranges;
 mod tables;
 #[path = "../../template/src/lib.rs"]

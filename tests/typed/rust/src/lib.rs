@@ -6,8 +6,8 @@ mod tests;
 mod values;
 
 use quorate_typed::{
-    Caller, Context, Cursor, Limit, Migration, Page, PageRequest, Table, Time, View, events, plugin,
-    rejections,
+    Caller, Context, Cursor, Index, IndexError, Int64, Limit, Migration, Page, PageRequest, Table, Time,
+    UniqueIndex, View, events, plugin, rejections,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -16,6 +16,22 @@ use values::Values;
 #[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 struct Row {
     value: String,
+}
+
+/// The leading parts of a key of `rows`.
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct Bound {
+    name: String,
+    number: Option<i64>,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+struct Order {
+    status: String,
+    total: Int64,
+    paid: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    code: Option<String>,
 }
 
 #[events]
@@ -42,6 +58,8 @@ enum Rejection {
         total: i64,
     },
     Refused,
+    #[index]
+    Index(IndexError),
 }
 
 struct Probe;
@@ -50,6 +68,11 @@ struct Probe;
 impl Probe {
     const ROWS: Table<(String, i64), Row> = Table::new("rows");
     const COUNTERS: Table<String, i64> = Table::new("counters");
+    const ORDERS: Table<i64, Order> = Table::new("orders");
+    const BY_STATUS: Index<i64, Order, (String, Int64)> =
+        Self::ORDERS.index("byStatus", &["status", "total"]);
+    const BY_CODE: UniqueIndex<i64, Order, String> = Self::ORDERS.unique_index("byCode", &["code"]);
+    const BY_PAID: Index<i64, Order, bool> = Self::ORDERS.index("byPaid", &["paid"]);
 
     /// Emits and returns its arguments.
     #[command]
@@ -96,10 +119,15 @@ impl Probe {
     }
 
     #[query(routing_key = route)]
+    #[expect(clippy::too_many_arguments, reason = "they are the arguments of the query")]
     fn list(
         ctx: &View,
         route: String,
         name: Option<String>,
+        gt: Option<Bound>,
+        gte: Option<Bound>,
+        lt: Option<Bound>,
+        lte: Option<Bound>,
         #[serde(default)] reverse: bool,
         after: Option<Cursor>,
         limit: Option<Limit>,
@@ -108,7 +136,87 @@ impl Probe {
         if let Some(name) = name {
             rows = rows.prefix(name);
         }
+        macro_rules! narrow {
+            ($($bound:ident)*) => {$(
+                rows = match $bound {
+                    Some(Bound { name, number: Some(number) }) => rows.$bound((name, number)),
+                    Some(Bound { name, number: None }) => rows.$bound(name),
+                    None => rows,
+                };
+            )*};
+        }
+        narrow!(gt gte lt lte);
         rows.page(&PageRequest { after, limit })
+    }
+
+    #[command(name = "putOrder", routing_key = route)]
+    fn put_order(ctx: &mut Context<Self>, route: String, id: i64, order: Order) {
+        Self::ORDERS.put(ctx, id, &order);
+    }
+
+    #[command(name = "deleteOrder", routing_key = route)]
+    fn delete_order(ctx: &mut Context<Self>, route: String, id: i64) {
+        Self::ORDERS.delete(ctx, id);
+    }
+
+    #[command(name = "fillOrders", routing_key = route)]
+    fn fill_orders(ctx: &mut Context<Self>, route: String, start: i64, count: i64) -> Result<(), Rejection> {
+        for id in start..start + count {
+            let (status, code) = (format!("s{}", id % 10), Some(format!("c{id}")));
+            Self::ORDERS.try_put(ctx, id, &Order { status, total: Int64(id), paid: id % 2 == 0, code })?;
+        }
+        Ok(())
+    }
+
+    #[query(routing_key = route)]
+    fn orders(ctx: &View, route: String, after: Option<Cursor>, limit: Option<Limit>) -> Page<i64, Order> {
+        Self::ORDERS.page(ctx, &PageRequest { after, limit })
+    }
+
+    #[query(name = "ordersByStatus", routing_key = route)]
+    #[expect(clippy::too_many_arguments, reason = "they are the arguments of the query")]
+    fn orders_by_status(
+        ctx: &View,
+        route: String,
+        status: Option<String>,
+        gt: Option<Int64>,
+        gte: Option<Int64>,
+        lt: Option<Int64>,
+        lte: Option<Int64>,
+        #[serde(default)] reverse: bool,
+        after: Option<Cursor>,
+        limit: Option<Limit>,
+    ) -> Result<Page<i64, Order>, Rejection> {
+        let mut rows = Self::BY_STATUS.scan(ctx)?.reverse(reverse);
+        if let Some(status) = &status {
+            rows = rows.prefix(status);
+        }
+        let status = status.unwrap_or_default();
+        macro_rules! narrow {
+            ($($bound:ident)*) => {$(
+                if let Some(total) = $bound {
+                    rows = rows.$bound((&status, total));
+                }
+            )*};
+        }
+        narrow!(gt gte lt lte);
+        Ok(rows.page(&PageRequest { after, limit }))
+    }
+
+    #[query(name = "ordersByPaid", routing_key = route)]
+    fn orders_by_paid(
+        ctx: &View,
+        route: String,
+        paid: bool,
+        after: Option<Cursor>,
+        limit: Option<Limit>,
+    ) -> Result<Page<i64, Order>, Rejection> {
+        Ok(Self::BY_PAID.scan(ctx)?.prefix(paid).page(&PageRequest { after, limit }))
+    }
+
+    #[query(name = "orderByCode", routing_key = route)]
+    fn order_by_code(ctx: &View, route: String, code: String) -> Result<Option<Order>, Rejection> {
+        Ok(Self::BY_CODE.get(ctx, code)?.map(|(_, order)| order))
     }
 
     #[command(routing_key = route)]

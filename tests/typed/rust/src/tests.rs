@@ -17,6 +17,16 @@ fn checked_in_json_description_of_plugin_is_up_to_date() {
 }
 
 #[test]
+fn description_has_the_rejections_of_both_the_plugin_and_its_indexes() {
+    let reply = Harness::<Probe>::new().raw().query(r#"{"method":"$describe"}"#).reply();
+    let rejections = &from_slice::<Value>(&reply).unwrap()["rejections"];
+    assert!(
+        ["NEGATIVE", "REFUSED", "DUPLICATE"].iter().all(|code| rejections[code].is_object()),
+        "{rejections}"
+    );
+}
+
+#[test]
 fn codec_test_vectors_pass() {
     let vectors: Value = serde_json::from_str(include_str!("../../vectors.json")).unwrap();
     let mut group = Harness::<Probe>::new();
@@ -54,6 +64,22 @@ fn test_harness_passes_configured_caller_identity_to_plugin() {
     let caller = Some(Caller { tenant: Some("shop".into()), name: "web".into(), role: "write".into() });
     group.set_caller(caller.clone());
     assert_eq!(group.run(call.sign()), Ok(caller));
+}
+
+#[test]
+fn orders_are_found_through_their_indexes() {
+    let (mut group, call) = (Harness::new(), Probe::call());
+    let ids = |page: Page<i64, Order>| page.rows.iter().map(|row| row.key).collect::<Vec<_>>();
+    group.run(call.fill_orders("r", 0, 40)).unwrap();
+    group.run(call.delete_order("r", 23)).unwrap();
+    let above =
+        call.orders_by_status("r", Some("s3".into()), Some(Int64(3)), None, None, None, true, None, None);
+    assert_eq!(group.run(above).map(ids), Ok(vec![33, 13]));
+    assert_eq!(group.run(call.orders_by_paid("r", false, None, Limit::new(2))).map(ids), Ok(vec![1, 3]));
+    let order = group.run(call.order_by_code("r", "c7")).unwrap().unwrap();
+    assert_eq!(order.total, Int64(7));
+    let duplicate = IndexError::Duplicate { table: "orders".into(), index: "byCode".into() };
+    assert_eq!(group.run(call.put_order("r", 8, order)), Err(Rejection::Index(duplicate)));
 }
 
 #[test]
