@@ -46,10 +46,14 @@ type (
 		routed
 		rowKey
 	}
+	bound struct {
+		Name   string `json:"name"`
+		Number *int   `json:"number"`
+	}
 	listArgs struct {
 		routed
-		Name    *string `json:"name"`
-		Reverse bool    `json:"reverse,omitzero"`
+		Name *string `json:"name"`
+		bounds[bound]
 		typed.PageRequest
 	}
 	runArgs struct {
@@ -114,11 +118,41 @@ var list = typed.NewQuery(plugin, "list", "Returns a page of rows.",
 		if args.Name != nil {
 			selected = rows.Prefix(*args.Name)
 		}
-		if args.Reverse {
-			selected = selected.Reverse()
-		}
+		selected = narrow(selected, args.bounds, func(b bound) []any {
+			if b.Number == nil {
+				return []any{b.Name}
+			}
+			return []any{b.Name, *b.Number}
+		})
 		return selected.Page(ctx, args.PageRequest)
 	})
+
+type bounds[B any] struct {
+	Gt      *B   `json:"gt"`
+	Gte     *B   `json:"gte"`
+	Lt      *B   `json:"lt"`
+	Lte     *B   `json:"lte"`
+	Reverse bool `json:"reverse,omitzero"`
+}
+
+func narrow[K comparable, V, B any](r typed.Range[K, V], b bounds[B], parts func(B) []any) typed.Range[K, V] {
+	if b.Gt != nil {
+		r = r.Gt(parts(*b.Gt)...)
+	}
+	if b.Gte != nil {
+		r = r.Gte(parts(*b.Gte)...)
+	}
+	if b.Lt != nil {
+		r = r.Lt(parts(*b.Lt)...)
+	}
+	if b.Lte != nil {
+		r = r.Lte(parts(*b.Lte)...)
+	}
+	if b.Reverse {
+		r = r.Reverse()
+	}
+	return r
+}
 
 var plan = typed.NewCommand(plugin, "plan", "Schedules run.", func(ctx *typed.Context, args planArgs) (typed.None, error) {
 	run.Schedule(ctx, args.ID, args.At, args.runArgs)

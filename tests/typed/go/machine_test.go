@@ -40,7 +40,7 @@ func TestPagesAndIteration(t *testing.T) {
 		must(typedtest.Submit(h, fill, fillArgs{route, name, -100, 201, "v"}))
 	}
 	must(typedtest.Submit(h, remove, rowArgs{route, rowKey{name, 100}}))
-	args := listArgs{routed: route, Name: &name, Reverse: true}
+	args := listArgs{routed: route, Name: &name, bounds: bounds[bound]{Reverse: true}}
 	for _, first := range []int{99, -1} {
 		page := must(typedtest.Query(h, list, args))
 		equal(t, []rowKey{page.Rows[0].Key, page.Rows[99].Key}, []rowKey{{name, first}, {name, first - 99}})
@@ -133,4 +133,20 @@ func TestEventsHaveTheRoutingKeyOfTheirCall(t *testing.T) {
 	equal(t, h.Advance(time.Second), nil)
 	must(typedtest.Submit(h, ringAll, typed.None{}))
 	equal(t, typedtest.EventKeys(h, rang), []string{"zoë", "zoë", ""})
+}
+
+func TestOrders(t *testing.T) {
+	t.Parallel()
+	h, status, total := typedtest.New(t, plugin), "s3", int64(3)
+	ids := func(page typed.Page[int, order], err error) (ids []int) {
+		for _, row := range must(page, err).Rows {
+			ids = append(ids, row.Key)
+		}
+		return ids
+	}
+	must(typedtest.Submit(h, fillOrders, fillOrdersArgs{route, 0, 40}))
+	must(typedtest.Submit(h, deleteOrder, orderArgs{route, 23}))
+	equal(t, len(ids(typedtest.Query(h, listOrders, ordersArgs{routed: route}))), 39)
+	above := byStatusArgs{routed: route, Status: &status, bounds: bounds[int64]{Gt: &total, Reverse: true}}
+	equal(t, ids(typedtest.Query(h, ordersByStatus, above)), []int{33, 13})
 }

@@ -11,7 +11,7 @@ import (
 type Reader interface {
 	// RoutingKey returns the key that tables are scoped to, or "" if there is none.
 	RoutingKey() string
-	canRead()
+	indexes() *indexView
 }
 
 // A Writer can read and change tables. It is a [*Context] or a [*Migration].
@@ -24,6 +24,7 @@ type Writer interface {
 type QueryContext struct {
 	quorate.Host
 	route string
+	view  *indexView // nil until the call uses an index
 }
 
 // RoutingKey returns the key that tables and scheduled calls are scoped to, or "" if there is none.
@@ -32,7 +33,12 @@ func (c *QueryContext) RoutingKey() string { return c.route }
 // Caller returns the client's identity. It is nil without authentication, and in scheduled methods and migrations.
 func (*QueryContext) Caller() *caller.Identity { return caller.Get() }
 
-func (*QueryContext) canRead() {}
+func (c *QueryContext) indexes() *indexView {
+	if c.view == nil {
+		c.view = new(indexView)
+	}
+	return c.view
+}
 
 // A Context lets a command or scheduled method change tables, emit events and schedule calls.
 type Context struct {

@@ -10,6 +10,7 @@ import (
 const (
 	maxNameBytes = 64
 	letters      = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+	nameRule     = "a name must match [A-Za-z][A-Za-z0-9_]* and have at most 64 characters"
 )
 
 // describe validates every definition, and returns the plugin's description.
@@ -23,20 +24,30 @@ func (p *Plugin) describe() ([]byte, error) {
 				continue
 			}
 			entry, problem := d.entry(&schemas, p.definitions[:i])
+			if section == rejections && len(p.indexes) > 0 && isIndexRejection(d.name) {
+				problem = fmt.Sprintf("the SDK reserves this code for the %s; choose another", p.indexes[0])
+			}
 			if problem != nil {
 				return nil, fmt.Errorf("invalid definition of %q in %s: %v", d.name, section, problem)
 			}
 			entries = entries.With(d.name, entry)
+		}
+		if section == rejections && len(p.indexes) > 0 {
+			entries = describeIndexRejections(entries)
 		}
 		description = description.With(string(section), entries)
 	}
 	return codec.Append(nil, description.With("$defs", schemas.Definitions)), nil
 }
 
+func isName(name string) bool {
+	return name != "" && len(name) <= maxNameBytes && strings.Contains(letters, name[:1]) &&
+		strings.Trim(name, letters+"0123456789_") == ""
+}
+
 func (d definition) entry(schemas *codec.Schemas, earlier []definition) (_ codec.Object, problem any) {
-	if d.name == "" || len(d.name) > maxNameBytes || !strings.Contains(letters, d.name[:1]) ||
-		strings.Trim(d.name, letters+"0123456789_") != "" {
-		return nil, fmt.Sprintf("a name must match [A-Za-z][A-Za-z0-9_]* and have at most %d characters", maxNameBytes)
+	if !isName(d.name) {
+		return nil, nameRule
 	}
 	if d.section == rejections && (d.name == unknownMethod || d.name == invalidArguments) {
 		return nil, "the SDK reserves this code"

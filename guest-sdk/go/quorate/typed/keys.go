@@ -21,10 +21,14 @@ const (
 	duePrefix     = "\xfe\x02"
 	slotsPrefix   = "\xfe\x03"
 	dispatcherKey = "\xfe\x04"
+	indexStateKey = "\xfe\x05"
 
-	rowTag, callTag     = "\x01", "\x02"
-	integerTag, textTag = "\x01", "\x02"
-	textEnd             = "\x00\x01"
+	entryTag, rowTag, callTag = "\x00", "\x01", "\x02"
+	violationTag              = "\xff"
+	integerTag, textTag       = "\x01", "\x02"
+	// Only the values of indexes can have these tags.
+	largeIntegerTag, booleanTag = "\x03", "\x04"
+	textEnd                     = "\x00\x01"
 	// beyond sorts after every tag, so it ends the range of a prefix that is followed by one.
 	beyond = "\xff"
 
@@ -43,12 +47,24 @@ func checkText(text string) string {
 
 func escape(raw string) string { return strings.ReplaceAll(raw, "\x00", "\x00\xff") + textEnd }
 
+func unescape(escaped string) string { return strings.ReplaceAll(escaped, "\x00\xff", "\x00") }
+
+func encodeFlag(flag bool) string {
+	if flag {
+		return "\x01"
+	}
+	return "\x00"
+}
+
 func encodeText(text string) string { return escape(checkText(text)) }
 
 // encodeRoute encodes the position of a routing key.
 func encodeRoute(route string) string {
 	return escape(string(ranges.Position([]byte(checkText(route)))))
 }
+
+// routePrefix returns the common prefix of the store keys under a context's routing key.
+func routePrefix(ctx Reader) string { return routesPrefix + encodeRoute(ctx.RoutingKey()) }
 
 func cutRoute(encoded string) (route, rest string) {
 	position, rest, _ := cutText(encoded)
@@ -58,8 +74,29 @@ func cutRoute(encoded string) (route, rest string) {
 
 func cutText(encoded string) (text, rest string, ok bool) {
 	escaped, rest, ok := strings.Cut(encoded, textEnd)
-	text = strings.ReplaceAll(escaped, "\x00\xff", "\x00")
+	text = unescape(escaped)
 	return text, rest, ok && utf8.ValidString(text) && len(escaped) == len(text)+strings.Count(text, "\x00")
+}
+
+// cutEncodedTexts splits after a number of texts, without decoding them. Both results are empty if there are fewer.
+func cutEncodedTexts(encoded string, count int) (texts, rest string) {
+	length := 0
+	for range count {
+		end := strings.Index(encoded[length:], textEnd)
+		if end < 0 {
+			return "", ""
+		}
+		length += end + len(textEnd)
+	}
+	return encoded[:length], encoded[length:]
+}
+
+func fieldsOf(value reflect.Value) []reflect.Value {
+	fields := make([]reflect.Value, value.NumField())
+	for i := range fields {
+		fields[i] = value.Field(i)
+	}
+	return fields
 }
 
 // keyParts returns the fields of a struct, or else the key itself. It panics if they cannot form a key.
@@ -67,10 +104,7 @@ func keyParts[K any](key *K) []reflect.Value {
 	value := reflect.ValueOf(key).Elem()
 	parts := []reflect.Value{value}
 	if value.Kind() == reflect.Struct && value.NumField() > 0 {
-		parts = make([]reflect.Value, value.NumField())
-		for i := range parts {
-			parts[i] = value.Field(i)
-		}
+		parts = fieldsOf(value)
 	}
 	for _, part := range parts {
 		if !part.CanSet() || part.Kind() != reflect.String && !isInteger(part) {
@@ -91,8 +125,12 @@ func encodeKey(parts ...reflect.Value) (encoded string) {
 		switch {
 		case part.CanInt():
 			encoded += integerTag + string(quorate.Ordered(uint64(part.Int())^signBit))
+		case part.CanUint() && part.Uint() >= signBit:
+			encoded += largeIntegerTag + string(quorate.Ordered(part.Uint()))
 		case part.CanUint():
 			encoded += integerTag + string(quorate.Ordered(part.Uint()^signBit))
+		case part.Kind() == reflect.Bool:
+			encoded += booleanTag + encodeFlag(part.Bool())
 		default:
 			encoded += textTag + encodeText(part.String())
 		}
@@ -118,6 +156,8 @@ func decodeKey[K any](encoded string) (key K, ok bool) {
 	return key, encoded == ""
 }
 
+func tooLong(storeKey string) bool { return len(storeKey) > maxStoreKeyBytes }
+
 // successor returns the first valid store key after one of the SDK's.
 func successor(key string) string {
 	if len(key) < maxStoreKeyBytes {
@@ -137,10 +177,24 @@ const (
 	garbagePerPairBytes = 1024
 )
 
+// shortenBounds widens an interval to bounds that the host accepts, and filters out the keys that this adds.
+func shortenBounds(start, end string, yield func(string, []byte) bool) (string, string, func(string, []byte) bool) {
+	filter := func(key string, value []byte) bool { return key < start || key >= end || yield(key, value) }
+	shortEnd := end
+	if tooLong(end) {
+		shortEnd = successor(end[:maxStoreKeyBytes])
+	}
+	return start[:min(len(start), maxStoreKeyBytes)], shortEnd, filter
+}
+
 // scan iterates from start (inclusive) to end (exclusive), in batches of at most batch pairs.
 func scan(start, end string, batch int, reverse bool) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
-		for start, end := start, end; start < end; {
+		start, end := start, end
+		if tooLong(start) || tooLong(end) {
+			start, end, yield = shortenBounds(start, end, yield)
+		}
+		for start < end {
 			pairs := rawStore.Scan([]byte(start), []byte(end), uint32(min(batch, maxBatchPairs)), reverse)
 			if len(pairs) == 0 {
 				return

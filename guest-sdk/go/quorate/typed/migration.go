@@ -3,6 +3,7 @@ package typed
 import (
 	"fmt"
 	"iter"
+	"strings"
 
 	"quorate"
 )
@@ -34,10 +35,15 @@ func (p *Plugin) Migrate(from uint32) error {
 	if p.migrate == nil {
 		return quorate.Reject("no migration from state version %d to %d; define one with SetStateVersion", from, p.version)
 	}
-	if err := p.migrate(&Migration{From: from}); err != nil {
+	if err := p.runMigration(&Migration{From: from}); err != nil {
 		return quorate.Reject("%v", err)
 	}
 	return nil
+}
+
+func (p *Plugin) runMigration(m *Migration) (err error) {
+	defer m.indexes().catchAbort(&err)
+	return p.migrate(m)
 }
 
 // Route returns a Writer for the rows under a routing key.
@@ -45,10 +51,10 @@ func (m *Migration) Route(key string) Writer {
 	if len(key) > maxRoutingKeyBytes {
 		panic(fmt.Sprintf("the routing key %.64q exceeds %d bytes", key, maxRoutingKeyBytes))
 	}
-	return &Migration{QueryContext: QueryContext{route: key}, From: m.From}
+	return &Migration{QueryContext: QueryContext{route: key, view: m.indexes()}, From: m.From}
 }
 
-// Routes yields a Writer for each routing key that has data, including the empty one.
+// Routes yields a Writer for each routing key that has rows or scheduled calls, including the empty one.
 func (m *Migration) Routes() iter.Seq[Writer] {
 	return func(yield func(Writer) bool) {
 		for start := routesPrefix; ; {
@@ -56,7 +62,12 @@ func (m *Migration) Routes() iter.Seq[Writer] {
 			if len(first) == 0 {
 				return
 			}
-			route, _ := cutRoute(string(first[0].Key[len(routesPrefix):]))
+			route, rest := cutRoute(string(first[0].Key[len(routesPrefix):]))
+			if strings.HasPrefix(rest, entryTag) {
+				// The entries of a dropped index can outlast their rows.
+				start = routesPrefix + encodeRoute(route) + rowTag
+				continue
+			}
 			if !yield(m.Route(route)) {
 				return
 			}
@@ -65,9 +76,10 @@ func (m *Migration) Routes() iter.Seq[Writer] {
 	}
 }
 
-// Convert rewrites every row of a table, under every routing key. Old is the type of the stored rows.
+// Convert rewrites every row of a table, under every routing key. Old is the type of the stored rows. Each row is
+// checked against unique indexes as it is written.
 func Convert[K comparable, Old, V any](m *Migration, table Table[K, V], convert func(K, Old) V) {
-	stored := Range[K, Old]{table: table.table}
+	stored := Range[K, Old]{table: table.table, end: beyond}
 	for route := range m.Routes() {
 		for key, old := range stored.All(route) {
 			table.Put(route, key, convert(key, old))

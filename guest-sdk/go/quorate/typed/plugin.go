@@ -1,5 +1,5 @@
 // Package typed builds a plugin from ordinary functions and structs. Declare the plugin, and its methods, tables,
-// events and rejections, as package-level variables of package main:
+// indexes, events and rejections, as package-level variables of package main:
 //
 //	var plugin = typed.NewPlugin()
 //	var totals = typed.NewTable[string, int](plugin, "totals")
@@ -44,10 +44,12 @@ type Enum interface {
 	EnumValues() []string
 }
 
-// A Plugin is a set of definitions. Its methods Apply, Query, Fire and Migrate are the host's entry points.
+// A Plugin is a set of definitions. Its methods Apply, Query, Fire, Migrate, Release and Adopt are the host's entry
+// points.
 type Plugin struct {
 	definitions []definition
 	routingKeys []func() string // the field of each command and query, or ""
+	indexes     []*index        // sorted by table, then by name
 	version     uint32
 	migrate     func(*Migration) error
 }
@@ -90,7 +92,7 @@ func NewPlugin() *Plugin {
 func (p *Plugin) export() {
 	if runtime.GOARCH == "wasm" {
 		store.Export(p)
-		resharding.Export(p.release, adopt)
+		resharding.Export(p.Release, p.Adopt)
 		timers.Export(p.Fire)
 		upgrade.Export(p.version, p.Migrate)
 	}
@@ -124,12 +126,20 @@ func (p *Plugin) dispatch(section section, ctx *Context, request []byte) ([]byte
 	var known []string
 	for _, d := range p.definitions {
 		if d.section == section && d.name == name {
+			if len(p.indexes) > 0 {
+				return runIndexed(d, ctx, args)
+			}
 			return d.run(ctx, args)
 		} else if d.section == section {
 			known = append(known, d.name)
 		}
 	}
 	return nil, &Rejection{Code: unknownMethod, Message: fmt.Sprintf("unknown method %.64q; %s: %v", name, section, known)}
+}
+
+func runIndexed(method definition, ctx *Context, args codec.Object) (_ []byte, err error) {
+	defer ctx.indexes().catchAbort(&err)
+	return method.run(ctx, args)
 }
 
 func parseRequest(request []byte) (string, codec.Object, error) {

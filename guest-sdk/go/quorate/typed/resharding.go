@@ -35,7 +35,8 @@ func hasStrayKeys(routes keyspace.Space) bool {
 	return has(nil, routes.Key(start)) || end != nil && has(routes.Key(end), []byte(duePrefix)) || has([]byte(beyond), nil)
 }
 
-func (p *Plugin) release(_ *quorate.Context, floor []byte, size int) (border, slice []byte, _ error) {
+// Release removes the data of the highest routing keys for resharding, and returns it as a slice of about size bytes.
+func (p *Plugin) Release(_ *quorate.Context, floor []byte, size int) (border, slice []byte, err error) {
 	if !p.isRouted() {
 		return nil, nil, quorate.Reject("no method of the plugin has a routing key")
 	}
@@ -43,21 +44,35 @@ func (p *Plugin) release(_ *quorate.Context, floor []byte, size int) (border, sl
 	if hasStrayKeys(routes) {
 		return nil, nil, quorate.Reject("the store has untyped keys or rows of other ranges; remove them in a migration")
 	}
-	return keyspace.Release([]keyspace.Space{routes}, floor, size, func(pair store.Pair) {
+	border, slice, err = keyspace.Release([]keyspace.Space{routes}, floor, size, func(pair store.Pair) {
 		if key, isCall := indexKeyOf(pair); isCall {
 			rawStore.Delete(key)
 		}
 	})
+	if err != nil {
+		return nil, nil, err
+	}
+	state, _ := p.currentIndexState()
+	return border, append(slice, state.encode()...), nil
 }
 
-func adopt(raw *quorate.Context, slice []byte) error {
-	_, err := keyspace.Adopt(slice, func(pair store.Pair) {
+// Adopt adds a slice that [Plugin.Release] returned, possibly in a plugin with other indexes.
+func (p *Plugin) Adopt(raw *quorate.Context, slice []byte) error {
+	rest, err := keyspace.Adopt(slice, func(pair store.Pair) {
 		if key, isCall := indexKeyOf(pair); isCall {
 			rawStore.Put(key, nil)
 			dispatchBy(raw, max(quorate.FromOrdered(pair.Value), raw.TimeMs))
 		}
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	source, ok := decodeIndexState(string(rest))
+	if !ok {
+		return quorate.Reject("the slice's index state is malformed")
+	}
+	p.adoptIndexes(raw, source)
+	return nil
 }
 
 func indexKeyOf(pair store.Pair) (key []byte, isCall bool) {

@@ -127,8 +127,13 @@ func (p *Plugin) Fire(raw *quorate.Context, timer uint64) error {
 	if timer < slots {
 		return encodeError(p.runSlot(raw, timer))
 	}
-	if timer == dispatcherTimer {
+	switch timer {
+	case dispatcherTimer:
 		dispatchDue(raw)
+	case upgradeTimer, firstUpgradeTimer:
+		p.upgradeIndexes(raw, timer == upgradeTimer)
+	case buildTimer:
+		p.continueBuild(raw)
 	}
 	return nil
 }

@@ -9,6 +9,9 @@ import (
 // minTimerDelayMs is the default of a group's timer_delay_ms_min.
 const minTimerDelayMs = 10
 
+// upgradeTimer fires during an upgrade between plugins that both request it, as typed plugins do.
+const upgradeTimer = 1<<31 - 1
+
 // maxKeyBytes is the default of a group's key_bytes_max, which also applies to the bounds of a scan.
 const maxKeyBytes = 4 << 10
 

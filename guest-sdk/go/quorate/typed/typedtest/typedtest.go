@@ -1,5 +1,5 @@
 // Package typedtest runs a typed plugin under "go test", without a node or WebAssembly. Calls use the real codec,
-// tables and scheduler. Fuel and the group's limits are not enforced.
+// tables, indexes and scheduler. Fuel and the group's limits are not enforced.
 package typedtest
 
 import (
@@ -115,6 +115,7 @@ func (h *Harness) Now() time.Time { return time.UnixMilli(int64(h.timeMs)).UTC()
 
 // Advance moves the log time forward, and runs the scheduled calls that become due, including retries. It returns
 // their joined errors. As on a node, a call runs 10 to 20 ms after it is due, or later if more than 32 are waiting.
+// The build of an index takes one step every 10 ms.
 func (h *Harness) Advance(duration time.Duration) error {
 	if duration < 0 {
 		return errors.New("the log time cannot decrease")
@@ -136,12 +137,18 @@ func (h *Harness) Advance(duration time.Duration) error {
 	}
 }
 
-// Upgrade switches to another plugin, and runs its migration if the state versions differ. After an error, the plugin
-// and the state are unchanged.
+// Upgrade switches to another plugin, takes the first step of building its new indexes, and runs its migration if the
+// state versions differ. [Harness.Advance] continues the build. After an error, the plugin and the state are unchanged.
 func (h *Harness) Upgrade(plugin *typed.Plugin) error {
 	err := validate(plugin)
-	if from := h.plugin.StateVersion(); err == nil && from != plugin.StateVersion() {
-		_, err = h.run(internalCall, func() ([]byte, error) { return nil, plugin.Migrate(from) })
+	if err == nil {
+		_, err = h.run(internalCall, func() ([]byte, error) {
+			err := plugin.Fire(&quorate.Context{Index: h.index, TimeMs: h.timeMs}, upgradeTimer)
+			if from := h.plugin.StateVersion(); err == nil && from != plugin.StateVersion() {
+				err = plugin.Migrate(from)
+			}
+			return nil, err
+		})
 	}
 	if err == nil {
 		h.plugin = plugin
