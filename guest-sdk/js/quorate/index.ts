@@ -1,8 +1,11 @@
 // The typed SDK. A plugin's machine.ts has the default export `machine({ ... }).command(...).query(...)`.
 
 export { Rejection } from "./typed/errors.ts";
+export { unique } from "./typed/index-definitions.ts";
+export type { IndexReader, UniqueIndexReader } from "./typed/indexes.ts";
 export { machine, type Machine } from "./typed/machine.ts";
 export { page, pageArgs } from "./typed/pages.ts";
+export type { Page, PageOptions, RangeOptions } from "./typed/scans.ts";
 export type { Input, Output, Schema } from "./typed/schema.ts";
-export { table, type Page, type PageOptions, type Table, type TableReader, type TableWriter } from "./typed/tables.ts";
+export { table, type Table, type TableReader, type TableWriter } from "./typed/tables.ts";
 export type { Caller, Context, MigrationContext, QueryContext, ScheduledContext } from "./typed/types.ts";

@@ -4,6 +4,7 @@ import { fromBytes, fromUtf8, toBytes, toUtf8 } from "./typed/binary.ts";
 import { migrationStore, undeclared } from "./typed/contexts.ts";
 import { invalidArguments, Rejection } from "./typed/errors.ts";
 import { Store } from "./typed/host.ts";
+import { UPGRADE_TIMER } from "./typed/index-builds.ts";
 import { MemoryHost } from "./typed/memory-host.ts";
 import { compile } from "./typed/plugin.ts";
 import { Runtime } from "./typed/runtime.ts";
@@ -15,7 +16,7 @@ type Part<T, K extends string> = T extends Record<K, infer V> ? V : never;
 
 const parse = (bytes: Uint8Array): unknown => JSON.parse(fromUtf8(fromBytes(bytes)));
 
-/** A group with the real codecs, tables and scheduler. It does not meter fuel, or enforce a group's limits. */
+/** A group with the real codecs, tables, indexes and scheduler. It does not meter fuel, or enforce a group's limits. */
 export class Harness<M extends Typed> {
   readonly #host = new MemoryHost();
   #runtime: Runtime;
@@ -69,6 +70,7 @@ export class Harness<M extends Typed> {
 
   /**
    * Advances the log time by `ms`, and runs scheduled calls as they become due: as on a node, at most 32 every 10 ms.
+   * A build of indexes takes one step every 10 ms.
    * If a call fails, the time stops there and its error is thrown. Advance again to reach the retry.
    */
   advance(ms: number): void {
@@ -82,12 +84,18 @@ export class Harness<M extends Typed> {
     this.#host.timeMs = untilMs;
   }
 
-  /** Switches to another version, and returns this harness with its types. A failed migration changes nothing. */
+  /**
+   * Switches to another version, and returns this harness with its types. A failed migration changes nothing. If the
+   * indexes differ, this takes the first step of their build, and `advance` takes the others.
+   */
   // eslint-disable-next-line @typescript-eslint/prefer-return-this-type -- `this` has the types of the old version.
   upgrade<Next extends Typed>(machine: Next): Harness<Next> {
     const next = new Runtime(compile(machine), this.#host);
     const from = this.#runtime.plugin.stateVersion;
-    if (from !== next.plugin.stateVersion) this.#host.transaction(undefined, () => next.migrate(from));
+    this.#host.transaction(undefined, () => {
+      next.fired(UPGRADE_TIMER, { index: this.#host.index, ordinal: 0, timeMs: this.#host.timeMs });
+      if (from !== next.plugin.stateVersion) next.migrate(from);
+    });
     this.#runtime = next;
     this.#host.events.length = 0;
     return this;

@@ -1,6 +1,7 @@
 // The probe that ../README.md specifies.
 
 import { z } from "zod";
+import { orders } from "./orders.ts";
 import { platform } from "./platform.ts";
 import { machine, page, pageArgs, table } from "./quorate/index.ts";
 import { native, Values } from "./values.ts";
@@ -13,7 +14,14 @@ const route = z.string();
 const RowKey = { route, name: z.string(), number: z.int() };
 const Run = { id: z.string(), failure: z.string().optional() };
 const Fill = { route, name: z.string(), start: z.int(), count: z.int(), value: z.string() };
-const List = { route, name: z.string().optional(), reverse: z.boolean().optional(), ...pageArgs };
+const Bound = z.object({ name: z.string(), number: z.int().optional() }).meta({ id: "Bound" });
+const Paging = { reverse: z.boolean().optional(), ...pageArgs };
+const bound = Bound.optional();
+const List = { route, name: z.string().optional(), gt: bound, gte: bound, lt: bound, lte: bound, ...Paging };
+
+function parts(bound: z.output<typeof Bound> | undefined): [string] | [string, number] | undefined {
+  return bound && (bound.number === undefined ? [bound.name] : [bound.name, bound.number]);
+}
 
 export default machine({
   stateVersion: 1,
@@ -42,9 +50,20 @@ export default machine({
   .query("get", { args: RowKey, result: Row.optional(), routingKey: "route" }, (ctx, { name, number }) =>
     ctx.db.rows.get([name, number]),
   )
-  .query("list", { args: List, result: page(rows), routingKey: "route" }, (ctx, { name, ...options }) =>
-    ctx.db.rows.page({ ...options, prefix: name === undefined ? [] : [name] }),
-  )
+  .query("list", { args: List, result: page(rows), routingKey: "route" }, (ctx, args) => {
+    const { name, gt, gte, lt, lte, reverse, after, limit } = args;
+    const prefix = name === undefined ? undefined : ([name] as const);
+    return ctx.db.rows.page({
+      prefix,
+      gt: parts(gt),
+      gte: parts(gte),
+      lt: parts(lt),
+      lte: parts(lte),
+      reverse,
+      after,
+      limit,
+    });
+  })
   .scheduled("run", { args: Run }, (ctx, { id, failure }) => {
     ctx.db.rows.put([id, ctx.attempt], { value: "ran" });
     ctx.emit("ran", { id, attempt: ctx.attempt });
@@ -62,4 +81,5 @@ export default machine({
     throw new Error("probe crashed");
   })
   .migrate({ from: 0 }, (ctx) => ctx.convert("rows", Row, ({ value }) => ({ value: `${value}!` })))
+  .include(orders)
   .include(platform);

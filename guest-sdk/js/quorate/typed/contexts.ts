@@ -3,8 +3,10 @@
 import { type Binary, fromBytes, toBytes, toUtf8 } from "./binary.ts";
 import { expected, invalid, Rejection } from "./errors.ts";
 import { type Host, prefixEnd, Store } from "./host.ts";
-import { decodeRoute, DUE_INDEX, encodeRoute, ROUTES, text, textEnd } from "./keys.ts";
-import type { Plugin } from "./plugin.ts";
+import { IndexStates } from "./index-state.ts";
+import { indexedTable } from "./indexes.ts";
+import { decodeRoute, DUE_INDEX, encodeRoute, ENTRY, ROUTES, ROW, text, textEnd } from "./keys.ts";
+import type { Plugin, PluginTable } from "./plugin.ts";
 import { serialize } from "./requests.ts";
 import { TIME_MS_MAX } from "./scalars.ts";
 import type { Scheduler } from "./scheduler.ts";
@@ -30,14 +32,20 @@ function environment(host: Host) {
   return { log: Object.fromEntries(log), group: host.group, random: host.random };
 }
 
-function tables(plugin: Plugin, store: Store, scope: Scope) {
-  return Object.fromEntries(Array.from(plugin.tables, ([name, table]) => [name, new TableAccess(table, store, scope)]));
+function access(table: PluginTable, store: Store, states: IndexStates, scope: Scope) {
+  const { indexes } = table;
+  return indexes.length ? indexedTable(table, indexes, store, states, scope) : new TableAccess(table, store, scope);
+}
+
+function tables(plugin: Plugin, store: Store, states: IndexStates, scope: Scope) {
+  return Object.fromEntries(Array.from(plugin.tables, ([name, table]) => [name, access(table, store, states, scope)]));
 }
 
 function queryParts(plugin: Plugin, host: Host, current: Current) {
+  const store = new Store(host.store);
   return {
     ...environment(host),
-    db: tables(plugin, new Store(host.store), current),
+    db: tables(plugin, store, new IndexStates(store, plugin.indexes), current),
     caller: host.caller,
     reject: (code: string, ...details: unknown[]): never => {
       const { description, data } = plugin.rejections.get(code) ?? undeclared("rejection", code);
@@ -137,15 +145,18 @@ export function migrationStore(store: Store): MigrationStore {
 
 export function migrationContext(plugin: Plugin, host: Host) {
   const store = new Store(host.store);
+  const states = new IndexStates(store, plugin.indexes);
   const scope = (routingKey: string) => ({ route: encodeRoute(host.range, routingKey), writable: true });
-  const under = (routingKey: string) => tables(plugin, store, scope(routingKey));
+  const under = (routingKey: string) => tables(plugin, store, states, scope(routingKey));
 
   function* routingKeys() {
     let key = store.firstKey(ROUTES, DUE_INDEX);
     while (key) {
       const route = key.slice(ROUTES.length, textEnd(key, ROUTES.length));
-      yield decodeRoute(host.range, route);
-      key = store.firstKey(ROUTES + route + "\xff", DUE_INDEX);
+      // A route can have only the entries of a dropped index, until the build removes them.
+      const isEntry = key[ROUTES.length + route.length] === ENTRY;
+      if (!isEntry) yield decodeRoute(host.range, route);
+      key = store.firstKey(ROUTES + route + (isEntry ? ROW : "\xff"), DUE_INDEX);
     }
   }
 
@@ -154,7 +165,7 @@ export function migrationContext(plugin: Plugin, host: Host) {
     const oldTable = { ...table, row: plugin.codecs.stored(old) };
     for (const routingKey of routingKeys()) {
       const source = new TableAccess(oldTable, store, scope(routingKey));
-      const target = new TableAccess(table, store, scope(routingKey));
+      const target = access(table, store, states, scope(routingKey));
       for (const { key, value } of source.entries()) target.put(key, change(value, key, routingKey));
     }
   }

@@ -78,6 +78,12 @@ export class Store {
     }
   }
 
+  /** Replaces a bound of more than `KEY_BYTES_MAX`, which the host could refuse, with one that selects the same keys. */
+  shortBound(bound: Binary): Binary {
+    const head = bound.slice(0, KEY_BYTES_MAX);
+    return head === bound || this.isExtended(head) ? bound : successor(head);
+  }
+
   /** Whether a longer key starts with `key`. Raw keys can exceed `KEY_BYTES_MAX` in a group with a higher limit. */
   private isExtended(key: Binary): boolean {
     const end = prefixEnd(key);

@@ -12,9 +12,15 @@ export const ROUTES = "\xfe\x01";
 export const DUE_INDEX = "\xfe\x02";
 export const SLOTS = "\xfe\x03";
 export const DISPATCH_TIME = "\xfe\x04";
+export const INDEX_STATE = "\xfe\x05";
 /** Tags that follow a route. */
+export const ENTRY = "\0";
 export const ROW = "\x01";
 export const CALL = "\x02";
+/** Follows the name of an index, in place of an entry's values. */
+export const VIOLATION = "\xff";
+/** Greater than the tag of every key part. */
+export const AFTER_ALL_PARTS = "\xff";
 
 const INTEGER_PART = "\x01";
 const INTEGER_PART_BYTES = 9;
@@ -40,6 +46,15 @@ export function readText(key: Binary, start: number, end = textEnd(key, start)):
   return encodeURIComponent(encoded) === encoded ? encoded : fromUtf8(encoded.replaceAll("\0\xff", "\0"));
 }
 
+/** Like `text`, for bytes. */
+export function encodeBinary(binary: Binary): Binary {
+  return binary.replaceAll("\0", "\0\xff") + TERMINATOR;
+}
+
+export function readBinary(key: Binary, start: number, end: number): Binary {
+  return key.slice(start, end - TERMINATOR.length).replaceAll("\0\xff", "\0");
+}
+
 export function encodePosition(position: Uint8Array): Binary {
   return position.length ? fromBytes(position).replaceAll("\0", "\0\xff") + TERMINATOR : TERMINATOR;
 }
@@ -54,7 +69,7 @@ export function decodeRoute(range: Range, route: Binary): string {
   return fromUtf8(route.slice(0, -TERMINATOR.length).replaceAll("\0\xff", "\0").slice(hashBytes));
 }
 
-function encodePart(part: string | number | bigint): Binary {
+export function encodePart(part: string | number | bigint): Binary {
   if (typeof part === "string") return TEXT_PART + text(part);
   if (typeof part === "number") return INTEGER_PART + u32(Math.floor(part / HIGH_WORD) + SIGN_BIT) + u32(part);
   return INTEGER_PART + u32(Number(part >> 32n) + SIGN_BIT) + u32(Number(BigInt.asUintN(32, part)));
@@ -113,6 +128,12 @@ export class KeyCodec {
   show(key: Binary): string {
     const parts = this.split(key).map((part) => (typeof part === "string" ? JSON.stringify(part) : String(part)));
     return parts.length > 1 ? `[${parts.join(", ")}]` : parts.join();
+  }
+
+  /** Returns the JSON text of any key, even one of another type. */
+  json(key: Binary): string {
+    const parts = this.split(key).map((part) => (typeof part === "bigint" ? String(part) : part));
+    return JSON.stringify(this.checkScalar && parts.length === 1 ? parts[0] : parts);
   }
 
   private split(key: Binary): (string | number | bigint)[] {

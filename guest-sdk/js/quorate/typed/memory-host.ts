@@ -49,7 +49,7 @@ export class MemoryHost implements Host {
 
   /** The step from the dispatcher to a call takes no time, so advancing to a call's due time runs it. */
   setTimer = (id: number, atMs: number) => {
-    this.timers.set(id, Math.max(atMs, this.timeMs + (id === DISPATCHER ? TIMER_DELAY_MS_MIN : 0)));
+    this.timers.set(id, Math.max(atMs, this.timeMs + (id >= DISPATCHER ? TIMER_DELAY_MS_MIN : 0)));
   };
 
   /** SplitMix64. */

@@ -1,7 +1,8 @@
 // The schemas and limits of pages.
 
+import type { Page } from "./scans.ts";
 import { BuiltIn, type Output, type Schema } from "./schema.ts";
-import type { Page, Table } from "./tables.ts";
+import type { Table } from "./tables.ts";
 
 export const PAGE_ROWS_DEFAULT = 100;
 export const PAGE_ROWS_MAX = 1000;

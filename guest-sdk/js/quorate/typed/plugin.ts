@@ -2,9 +2,11 @@
 
 import { Codecs, type WritingCodec } from "./codecs.ts";
 import { definitionError, requireSynchronous } from "./errors.ts";
+import { type CompiledIndex, compileIndex } from "./index-definitions.ts";
+import { INDEX_REJECTIONS } from "./indexes.ts";
 import { type Definition, type Kind, Machine, type MethodDefinition } from "./machine.ts";
 import { isPlainObject } from "./schema.ts";
-import { compileTable } from "./tables.ts";
+import { type CompiledTable, compileTable, type Table } from "./tables.ts";
 import type { Declarations } from "./types.ts";
 
 const NAME = /^[A-Za-z]\w{0,63}$/;
@@ -74,6 +76,37 @@ function compileMethod({ kind, name, signature, run }: MethodDefinition, codecs:
   return { kind, name, description, routingKey, args, result, run: run as (ctx: object, args: unknown) => unknown };
 }
 
+function compileIndexes(table: CompiledTable, { options = {} }: Table, codecs: Codecs): CompiledIndex[] {
+  const subject = `table \`${table.name}\``;
+  const declared = define(subject, () => {
+    requireOptions(options, ["indexes"]);
+    const { indexes = {} } = options;
+    if (!isPlainObject(indexes)) throw new Error('expected indexes by name, such as { byStatus: ["status"] }');
+    return Object.entries(indexes);
+  });
+  let position = 0;
+  const compile = (index: unknown, name: string) => compileIndex(table, name, index, position++, codecs);
+  const compiled = [...section(`${subject}: index`, declared, compile).values()];
+  // A write reports the first index that refuses the row, which must be the same in every SDK.
+  return compiled.sort((one, other) => (one.name < other.name ? -1 : 1));
+}
+
+function compileTables(tables: [string, Table][], codecs: Codecs) {
+  const compiled = section("table", tables, (table, name) => [compileTable(name, table, codecs), table] as const);
+  const indexed = Array.from(compiled.values(), ([table, declared]) => ({
+    ...table,
+    indexes: compileIndexes(table, declared, codecs),
+  }));
+  return new Map(indexed.map((table) => [table.name, table]));
+}
+
+/** Only a plugin with an index reserves these codes. Any other may declare them itself. */
+function indexRejections({ subject }: CompiledIndex, declared: [string, unknown][]) {
+  const [code] = declared.find(([name]) => Object.hasOwn(INDEX_REJECTIONS, name)) ?? [];
+  if (code === undefined) return Object.entries(INDEX_REJECTIONS);
+  throw definitionError(`rejection \`${code}\`: the SDK reserves this code for ${subject}; rename the rejection`);
+}
+
 function compileVersions(parts: Definition[]) {
   const [stateVersion = 0, ...others] = new Set(parts.flatMap(({ declarations }) => declarations.stateVersion ?? []));
   define("stateVersion", () => {
@@ -109,10 +142,15 @@ export function compile(machine: unknown) {
   const methods = parts.flatMap((part) => part.methods.map((one): [string, MethodDefinition] => [one.name, one]));
 
   const codecs = new Codecs();
+  const versions = compileVersions(parts);
+  const compiledTables = compileTables(tables, codecs);
+  const indexes = [...compiledTables.values()].flatMap((table) => table.indexes);
+  if (indexes[0]) rejections.push(...indexRejections(indexes[0], rejections));
   return {
     codecs,
-    ...compileVersions(parts),
-    tables: section("table", tables, (table, name) => compileTable(name, table, codecs)),
+    ...versions,
+    tables: compiledTables,
+    indexes,
     events: section("event", events, (payload) => codecs.outgoing(payload)),
     methods: section("method", methods, (method) => compileMethod(method, codecs)),
     rejections: section("rejection", rejections, (rejection, code) => {
@@ -125,7 +163,16 @@ export function compile(machine: unknown) {
 }
 
 export type Plugin = ReturnType<typeof compile>;
+export type PluginTable = CompiledTable & { indexes: CompiledIndex[] };
 export type Method = ReturnType<typeof compileMethod>;
+
+function describeIndexes(indexes: CompiledIndex[]): object | undefined {
+  const render = ({ fields, isUnique }: CompiledIndex) => ({
+    fields: fields.map(({ name, type }) => ({ name, type })),
+    unique: isUnique,
+  });
+  return indexes.length ? Object.fromEntries(indexes.map((index) => [index.name, render(index)])) : undefined;
+}
 
 /** The reply to `$describe`. */
 export function describe(plugin: Plugin): string {
@@ -149,7 +196,11 @@ export function describe(plugin: Plugin): string {
     scheduled: methods("scheduled method"),
     events: each(plugin.events, ({ json }) => ({ description: json.description, payload: json })),
     rejections: each(plugin.rejections, ({ description, data }) => ({ description, data: data?.json })),
-    tables: each(plugin.tables, ({ keyJson, row }) => ({ key: keyJson, row: row.json })),
+    tables: each(plugin.tables, ({ keyJson, row, indexes }) => ({
+      key: keyJson,
+      row: row.json,
+      indexes: describeIndexes(indexes),
+    })),
     $defs: Object.fromEntries(plugin.codecs.schemas.definitions),
   };
   return JSON.stringify(document, (key, value: unknown) =>

@@ -1,8 +1,8 @@
-// Moves the rows and scheduled calls of whole routing keys between ranges.
+// Moves the rows, index entries and scheduled calls of whole routing keys between ranges.
 
 import { adoptPairs, bounds, KeySpace, releasePairs } from "../ranges.ts";
-import { type Data, Rejection, type Store, storeResharding } from "../store.js";
-import { toBytes } from "./binary.ts";
+import { type Data, join, Rejection, type Store, storeResharding } from "../store.js";
+import { fromBytes, toBytes } from "./binary.ts";
 import { DUE_INDEX, ROUTES } from "./keys.ts";
 import type { Runtime } from "./runtime.ts";
 
@@ -17,17 +17,20 @@ function hasStrayKeys(store: Store): boolean {
 }
 
 /** Returns the component's export `resharding`. */
-export function resharding({ isRouted, scheduler }: Runtime): object {
+export function resharding({ isRouted, scheduler, indexBuilder }: Runtime): object {
   return storeResharding({
     release(_, store, floor, size) {
       if (!isRouted) throw new Rejection("no method of the plugin has a routing key");
       if (hasStrayKeys(store)) {
         throw new Rejection("the store has untyped keys or rows of other ranges; remove them in a migration");
       }
-      return releasePairs(store, [ROUTED], floor, size, (pair) => scheduler.released(pair));
+      const { border, slice } = releasePairs(store, [ROUTED], floor, size, (pair) => scheduler.released(pair));
+      const state = indexBuilder.released();
+      return { border, slice: state ? join(slice, toBytes(state)) : slice };
     },
     adopt({ timeMs }, store, slice) {
-      adoptPairs(store, slice, (pair) => scheduler.adopted(pair, timeMs));
+      const state = adoptPairs(store, slice, (pair) => scheduler.adopted(pair, timeMs));
+      indexBuilder.adopted(fromBytes(state), timeMs);
     },
   });
 }

@@ -4,6 +4,7 @@ import { type Binary, fromBytes, toBytes, toUtf8 } from "./binary.ts";
 import { commandContexts, type Current, migrationContext, queryContexts, undeclared } from "./contexts.ts";
 import { excerpt, invalid, invalidArguments, Mismatch, Rejection } from "./errors.ts";
 import { type Host, type Range, Store } from "./host.ts";
+import { BUILD_TIMER, IndexBuilder, UPGRADE_TIMER } from "./index-builds.ts";
 import { decodeRoute, encodePosition, encodeRoute, readText } from "./keys.ts";
 import { BUILT_IN_CODES, describe, type Method, type Plugin } from "./plugin.ts";
 import { parseRequest, serialize } from "./requests.ts";
@@ -41,8 +42,10 @@ export class Runtime {
     lastTable: undefined,
     lastKey: undefined,
     lastStoreKey: undefined,
+    indexState: undefined,
   };
   readonly scheduler;
+  readonly indexBuilder;
   /** Whether any method has a routing key. */
   readonly isRouted;
   readonly #queryContext;
@@ -55,6 +58,7 @@ export class Runtime {
   ) {
     this.isRouted = [...plugin.methods.values()].some((method) => method.routingKey !== undefined);
     this.scheduler = new Scheduler(new Store(host.store), host);
+    this.indexBuilder = new IndexBuilder(host, plugin.indexes);
     this.#queryContext = queryContexts(plugin, host, this.#current);
     this.#commandContext = commandContexts(plugin, host, this.#current, this.scheduler);
     this.#description = toBytes(toUtf8(describe(plugin)));
@@ -82,6 +86,10 @@ export class Runtime {
   }
 
   fired(timer: number, position: Position): void {
+    if (timer >= BUILD_TIMER && timer <= UPGRADE_TIMER) {
+      this.indexBuilder.fired(timer, position.timeMs);
+      return;
+    }
     const call = this.scheduler.fired(timer, position.timeMs);
     if (!call) return;
     const subject = () => `scheduled call ${JSON.stringify(readText(call.id, 0))}`;
@@ -134,7 +142,7 @@ export class Runtime {
     const current = this.#current;
     current.route = route;
     current.writable = position !== undefined;
-    current.lastTable = undefined;
+    current.lastTable = current.indexState = undefined;
     current.timeMs = position?.timeMs ?? 0;
     current.unsentEventKey = routingKey;
     return position ? this.#commandContext(routingKey, position) : this.#queryContext(routingKey);

@@ -15,7 +15,8 @@ export const NATIVES = {
   bytes: { type: "string", contentEncoding: "base64", "x-native": "bytes" },
 };
 
-const INTEGER = /^(?:0|-?[1-9]\d{0,19})$/;
+/** The form of a 64-bit integer, whose range needs a separate check. */
+export const INTEGER = /^(?:0|-?[1-9]\d{0,19})$/;
 const DECIMAL = /^-?(?:0|[1-9]\d*)(?:\.\d+)?$/;
 const DECIMAL_CHARACTERS_MAX = 100;
 const TIME = /^(\d{4}-\d\d-(\d\d)T\d\d:\d\d:[0-5]\d)(?:\.(\d+))?(Z|[+-](?:[01]\d|2[0-3]):[0-5]\d)$/;

@@ -1,41 +1,37 @@
-import { type Binary, fromBytes, fromUtf8, isShortAscii, parseBase64, toBytes } from "./binary.ts";
+import { type Binary, fromBytes, fromUtf8, isShortAscii, toBytes } from "./binary.ts";
 import type { Codecs } from "./codecs.ts";
-import { invalid, invalidArguments, Mismatch } from "./errors.ts";
-import { KEY_BYTES_MAX, type Pair, type Store, successor } from "./host.ts";
+import { invalid, Mismatch } from "./errors.ts";
+import type { Pair, Store } from "./host.ts";
+import type { Index } from "./index-definitions.ts";
+import type { IndexState } from "./index-state.ts";
 import { KeyCodec, ROUTES, ROW, text } from "./keys.ts";
-import { PAGE_ROWS_DEFAULT, PAGE_ROWS_MAX, PAGE_VALUE_BYTES_MAX } from "./pages.ts";
-import { rewrites, type Schema, unchanged, validator } from "./schema.ts";
+import { type Page, type PageOptions, type RangeOptions, readPage, type Rows, scanRange } from "./scans.ts";
+import { type Output, rewrites, type Schema, unchanged, validator } from "./schema.ts";
 
 /** The declaration of a table. Methods reach its rows through `ctx.db`. */
-export interface Table<K extends Schema = Schema, R extends Schema = Schema> {
+export interface Table<K extends Schema = Schema, R extends Schema = Schema, I = Record<string, Index>> {
   readonly key: K;
   readonly row: R;
+  readonly options?: TableOptions<I> | undefined;
 }
+
+export interface TableOptions<I> {
+  /** At most 8, by name. Each lists 1 to 8 fields of the row, which are strings, integers, booleans or times. */
+  readonly indexes?: I;
+}
+
+type Indexable = string | number | bigint | boolean | Date | null | undefined;
+type IndexableField<R> = R extends object
+  ? { [N in keyof R]-?: R[N] extends Indexable ? N : never }[keyof R] & string
+  : never;
 
 /** Declares a table. A key is a string, an integer, or a tuple of these. Strings are ordered by their UTF-8 bytes. */
-export function table<K extends Schema, R extends Schema>(key: K, row: R): Table<K, R> {
-  return { key, row };
-}
-
-type Prefix<K> = K extends readonly [...infer Head, unknown] ? Readonly<K> | Prefix<Head> : readonly [];
-
-export interface RangeOptions<K> {
-  /** Whole leading parts of a tuple key. */
-  prefix?: Prefix<K> | undefined;
-  reverse?: boolean | undefined;
-}
-
-export interface PageOptions<K> extends RangeOptions<K> {
-  /** The `next` cursor of the previous page. No cursor leads outside the table, routing key or prefix. */
-  after?: string | undefined;
-  /** From 1 to 1,000 rows. The default is 100. */
-  limit?: number | undefined;
-}
-
-export interface Page<K, R> {
-  rows: { key: K; value: R }[];
-  /** Present exactly if more rows follow. */
-  next?: string | undefined;
+export function table<
+  K extends Schema,
+  R extends Schema,
+  const I extends Record<string, Index<IndexableField<Output<R>>>> = Record<string, never>,
+>(key: K, row: R, options?: TableOptions<I>): Table<K, R, NoInfer<I>> {
+  return options === undefined ? { key, row } : { key, row, options };
 }
 
 /** The rows of a table under the call's routing key. Reading a row that no longer fits its schema traps. */
@@ -49,7 +45,10 @@ export interface TableReader<K, R> {
 }
 
 export interface TableWriter<K, R, I = R> extends TableReader<K, R> {
-  /** Inserts or replaces a row. Traps if the key or row violates its schema. */
+  /**
+   * Inserts or replaces a row. Traps if the key or row violates its schema. If an index cannot hold the row, it changes
+   * nothing, and throws a Rejection with the code `DUPLICATE` or `INDEX_KEY_TOO_LONG`.
+   */
   put(key: K, row: I): void;
   /** Does nothing if the row does not exist. */
   delete(key: K): void;
@@ -64,12 +63,9 @@ export interface Scope {
   lastTable?: CompiledTable | undefined;
   lastKey?: unknown;
   lastStoreKey?: Uint8Array | undefined;
+  /** Undefined until this call uses an index. */
+  indexState?: IndexState | undefined;
 }
-
-/** Greater than the tag of every key part. */
-const AFTER_ALL_PARTS = "\xff";
-/** Large rows end a page early, so fetching a whole page at once could waste much fuel. */
-const PAGE_BATCH_ROWS_MAX = 128;
 
 const KEY_CHANGED =
   "a key's schema cannot change the key, as .trim(), .toLowerCase() or a default would; " +
@@ -79,7 +75,7 @@ function sameKey(a: unknown, b: unknown): boolean {
   return Array.isArray(a) && Array.isArray(b) ? a.every((part, at) => part === b[at]) : a === b;
 }
 
-function parseRow(bytes: Uint8Array): unknown {
+export function parseRow(bytes: Uint8Array): unknown {
   return JSON.parse(isShortAscii(bytes) ? fromBytes(bytes) : fromUtf8(fromBytes(bytes)));
 }
 
@@ -87,12 +83,13 @@ export function compileTable(name: string, { key, row }: Table, codecs: Codecs) 
   const keyJson = codecs.stored(key).json;
   const keys = new KeyCodec(keyJson, codecs);
   if (rewrites(key, false)) throw new Error(KEY_CHANGED);
-  return { name, tag: ROW + text(name), keyJson, keys, validateKey: validator(key), row: codecs.stored(row) };
+  const [subject, tag] = [`table ${name}`, ROW + text(name)];
+  return { name, subject, tag, keyJson, keys, validateKey: validator(key), row: codecs.stored(row) };
 }
 
 export type CompiledTable = ReturnType<typeof compileTable>;
 
-export class TableAccess implements TableWriter<unknown, unknown> {
+export class TableAccess implements TableWriter<unknown, unknown>, Rows<Pair> {
   constructor(
     private readonly table: CompiledTable,
     private readonly store: Store,
@@ -126,54 +123,22 @@ export class TableAccess implements TableWriter<unknown, unknown> {
   }
 
   *entries(options: RangeOptions<unknown> = {}): Generator<{ key: unknown; value: unknown }, void> {
-    const baseBytes = this.base().length;
-    for (const pairs of this.scan(options)) for (const pair of pairs) yield this.decode(pair, baseBytes);
+    const base = this.base();
+    const baseBytes = base.length;
+    for (const pairs of this.scan(base, options)) for (const pair of pairs) yield this.decode(pair, baseBytes);
   }
 
   page(options: PageOptions<unknown> = {}): Page<unknown, unknown> {
-    const { after, limit = PAGE_ROWS_DEFAULT } = options;
-    if (!Number.isInteger(limit) || limit < 1 || limit > PAGE_ROWS_MAX) {
-      throw invalidArguments(new Mismatch(`expected an integer from 1 to ${PAGE_ROWS_MAX}`, ["limit"]));
-    }
-    const baseBytes = this.base().length;
-    const cursor = parseBase64(after);
-    if (after !== undefined && (cursor === undefined || baseBytes + cursor.length > KEY_BYTES_MAX)) {
-      throw invalidArguments(new Mismatch("expected the `next` cursor of a page", ["after"]));
-    }
-    const rows = [];
-    let last: Pair | undefined;
-    let valueBytes = 0;
-    for (const pairs of this.scan(options, cursor, Math.min(limit + 1, PAGE_BATCH_ROWS_MAX))) {
-      for (const pair of pairs) {
-        valueBytes += pair.value.length;
-        if (last && (rows.length === limit || valueBytes > PAGE_VALUE_BYTES_MAX)) {
-          return { rows, next: btoa(fromBytes(last.key).slice(baseBytes)) };
-        }
-        rows.push(this.decode(pair, baseBytes));
-        last = pair;
-      }
-    }
-    return { rows };
+    return readPage(this, this.base(), options);
   }
 
-  private base(): Binary {
+  /** The common prefix of the rows' store keys. */
+  base(): Binary {
     return ROUTES + this.scope.route + this.table.tag;
   }
 
-  private scan({ prefix = [], reverse = false }: RangeOptions<unknown>, cursor?: Binary, batch?: number) {
-    let start;
-    try {
-      start = this.base() + this.table.keys.encodePrefix(prefix);
-    } catch (error) {
-      throw invalid(`prefix for table ${this.table.name}`, error);
-    }
-    let end = start + AFTER_ALL_PARTS;
-    if (cursor !== undefined) {
-      const key = this.base() + cursor;
-      if (reverse && key < end) end = key;
-      if (!reverse && key >= start) start = successor(key);
-    }
-    return this.store.batches(start, end, reverse, batch);
+  scan(base: Binary, options: RangeOptions<unknown>, cursor?: Binary, batch?: number): Iterable<Pair[]> {
+    return scanRange(this.store, this.table, base, options, cursor, batch);
   }
 
   private validateKey(key: unknown): void {
@@ -201,7 +166,7 @@ export class TableAccess implements TableWriter<unknown, unknown> {
     return scope.lastStoreKey;
   }
 
-  private decode(pair: Pair, baseBytes: number) {
+  decode(pair: Pair, baseBytes: number): { key: unknown; value: unknown } {
     const { keys, row } = this.table;
     const key = fromBytes(pair.key).slice(baseBytes);
     try {

@@ -1,6 +1,8 @@
 // The contexts of methods. `M` is the type of a machine, as in `Context<typeof base>`.
 
 import type { Pair } from "./host.ts";
+import type { Unique } from "./index-definitions.ts";
+import type { IndexReader, UniqueIndexReader } from "./indexes.ts";
 import type { Input, Output, Schema } from "./schema.ts";
 import type { Table, TableReader, TableWriter } from "./tables.ts";
 
@@ -28,8 +30,20 @@ type RowSchema<M extends Typed, N> = Get<Get<Tables<M>, N>, "row">;
 type Scheduled<M extends Typed> = M["~types"]["scheduled"];
 type Rejections<M extends Typed> = Get<M["~types"]["declarations"], "rejections">;
 type Details<R> = R extends { data: infer S } ? [data: Input<S>, message?: string] : [message?: string];
+type Value<R, F> = R extends unknown ? (F extends keyof R ? NonNullable<R[F]> : never) : never;
+type Values<R, F> = { -readonly [P in keyof F]: Value<R, F[P]> };
+type Lookups<I, K, R> = string extends keyof I
+  ? unknown
+  : {
+      readonly [N in keyof I]: I[N] extends Unique<infer F>
+        ? UniqueIndexReader<Values<R, F>, K, R>
+        : IndexReader<Values<R, I[N]>, K, R>;
+    };
+type Indexes<M extends Typed, N> =
+  Get<Tables<M>, N> extends Table<Schema, Schema, infer I> ? Lookups<I, Key<M, N>, Output<RowSchema<M, N>>> : unknown;
 type Writers<M extends Typed> = {
-  readonly [N in keyof Tables<M>]: TableWriter<Key<M, N>, Output<RowSchema<M, N>>, Input<RowSchema<M, N>>>;
+  readonly [N in keyof Tables<M>]: TableWriter<Key<M, N>, Output<RowSchema<M, N>>, Input<RowSchema<M, N>>> &
+    Indexes<M, N>;
 };
 
 export type Events<M extends Typed> = Get<M["~types"]["declarations"], "events">;
@@ -76,7 +90,7 @@ interface MethodContext<M extends Typed> extends Environment {
 
 /** The context of a query, which cannot change anything. */
 export interface QueryContext<M extends Typed> extends MethodContext<M> {
-  readonly db: { readonly [N in keyof Tables<M>]: TableReader<Key<M, N>, Output<RowSchema<M, N>>> };
+  readonly db: { readonly [N in keyof Tables<M>]: TableReader<Key<M, N>, Output<RowSchema<M, N>>> & Indexes<M, N> };
 }
 
 /** The context of a command. A rejection or trap undoes everything but its log lines. */

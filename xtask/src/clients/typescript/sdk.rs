@@ -12,6 +12,7 @@ const TEMPLATE: &str = "guest-sdk/js/template/typed";
 const ROOT: &str = "guest-sdk/js/tests/workspace";
 /// The sources to copy. They keep their paths, so that relative imports work.
 const SOURCES: [&str; 3] = ["guest-sdk/js", "tests/typed/typescript", "examples/booking/seats"];
+const INDEX_VECTORS: &str = "tests/typed/indexes.json";
 
 pub(super) fn check(workspace: &Workspace) -> Result<()> {
     let copy = prepare(workspace)?;
@@ -34,8 +35,10 @@ pub(super) fn prepare(workspace: &Workspace) -> Result<PathBuf> {
     }
     SOURCES.iter().try_for_each(|source| workspace::mirror(&checkout.join(source), &copy.join(source)))?;
     workspace::mirror(&checkout.join(SDK), &copy.join(TEMPLATE).join("quorate"))?;
-    let vectors = fs::read(checkout.join(VECTORS)).with_context(|| format!("cannot read {VECTORS}"))?;
-    workspace::write(&copy.join(VECTORS), vectors)?;
+    for file in [VECTORS, INDEX_VECTORS] {
+        let vectors = fs::read(checkout.join(file)).with_context(|| format!("cannot read {file}"))?;
+        workspace::write(&copy.join(file), vectors)?;
+    }
 
     share_tools(workspace, &workspace.cache.join("sdk"))?;
     workspace.run_if_changed("sdk-tools", &[checkout.join(ROOT)], || download(&mut npm(&copy, &["ci"])))?;

@@ -1,0 +1,118 @@
+// Bounds and pages, which tables and indexes share.
+
+import { type Binary, fromBytes, parseBase64 } from "./binary.ts";
+import { invalid, invalidArguments, Mismatch } from "./errors.ts";
+import { KEY_BYTES_MAX, type Pair, type Store, successor } from "./host.ts";
+import { AFTER_ALL_PARTS } from "./keys.ts";
+import { PAGE_ROWS_DEFAULT, PAGE_ROWS_MAX, PAGE_VALUE_BYTES_MAX } from "./pages.ts";
+
+type Prefix<K> = K extends readonly [...infer Head, unknown] ? Readonly<K> | Prefix<Head> : readonly [];
+/** A whole key, or its leading parts. A single part needs no brackets. */
+type Bound<K> = K extends readonly unknown[] ? Prefix<K> | K[0] : K;
+
+/** A row must satisfy every option. A bound compares only the parts that it has, and does not depend on `reverse`. */
+export interface RangeOptions<K> {
+  /** Whole leading parts of a tuple key. */
+  prefix?: Prefix<K> | undefined;
+  gt?: Bound<K> | undefined;
+  gte?: Bound<K> | undefined;
+  lt?: Bound<K> | undefined;
+  lte?: Bound<K> | undefined;
+  reverse?: boolean | undefined;
+}
+
+export interface PageOptions<K> extends RangeOptions<K> {
+  /** The `next` cursor of the previous page. No cursor leads outside the table, routing key, prefix or bounds. */
+  after?: string | undefined;
+  /** From 1 to 1,000 rows. The default is 100. */
+  limit?: number | undefined;
+}
+
+export interface Page<K, R> {
+  rows: { key: K; value: R }[];
+  /** Present exactly if more rows follow. */
+  next?: string | undefined;
+}
+
+/** The order of a table or an index. */
+export interface Order {
+  /** For error messages, as in `table seats`. */
+  subject: string;
+  /** Throws a Mismatch. */
+  keys: { encodePrefix(parts: unknown): Binary };
+}
+
+function encodeOption({ subject, keys }: Order, option: string, value: unknown): Binary {
+  try {
+    return keys.encodePrefix(option === "prefix" || Array.isArray(value) ? value : [value]);
+  } catch (error) {
+    throw invalid(`${option} for ${subject}`, error);
+  }
+}
+
+const higher = (one: Binary, other: Binary) => (one > other ? one : other);
+const lower = (one: Binary, other: Binary) => (one < other ? one : other);
+
+/** Yields batches of the pairs under `base` that satisfy `options` and follow `cursor`. */
+export function scanRange(
+  store: Store,
+  order: Order,
+  base: Binary,
+  { prefix, gt, gte, lt, lte, reverse = false }: RangeOptions<unknown>,
+  cursor?: Binary,
+  batch?: number,
+): Generator<Pair[], void> {
+  let start = prefix === undefined ? base : base + encodeOption(order, "prefix", prefix);
+  let end = start + AFTER_ALL_PARTS;
+  if (gt !== undefined) start = higher(start, base + encodeOption(order, "gt", gt) + AFTER_ALL_PARTS);
+  if (gte !== undefined) start = higher(start, base + encodeOption(order, "gte", gte));
+  if (lt !== undefined) end = lower(end, base + encodeOption(order, "lt", lt));
+  if (lte !== undefined) end = lower(end, base + encodeOption(order, "lte", lte) + AFTER_ALL_PARTS);
+  if (cursor !== undefined) {
+    const key = base + cursor;
+    if (reverse && key < end) end = key;
+    if (!reverse && key >= start) start = successor(key);
+  }
+  if (start.length > KEY_BYTES_MAX) start = store.shortBound(start);
+  if (end.length > KEY_BYTES_MAX) end = store.shortBound(end);
+  return store.batches(start, end, reverse, batch);
+}
+
+/** A table or an index under one routing key. A pair's key determines its order, and its value is the stored row. */
+export interface Rows<P extends Pair> {
+  scan(base: Binary, options: RangeOptions<unknown>, cursor?: Binary, batch?: number): Iterable<P[]>;
+  decode(pair: P, baseBytes: number): { key: unknown; value: unknown };
+}
+
+/** Large rows end a page early, so fetching a whole page at once could waste much fuel. */
+const PAGE_BATCH_ROWS_MAX = 128;
+
+export function readPage<P extends Pair>(
+  source: Rows<P>,
+  base: Binary,
+  options: PageOptions<unknown>,
+): Page<unknown, unknown> {
+  const { after, limit = PAGE_ROWS_DEFAULT } = options;
+  if (!Number.isInteger(limit) || limit < 1 || limit > PAGE_ROWS_MAX) {
+    throw invalidArguments(new Mismatch(`expected an integer from 1 to ${PAGE_ROWS_MAX}`, ["limit"]));
+  }
+  const baseBytes = base.length;
+  const cursor = parseBase64(after);
+  if (after !== undefined && (cursor === undefined || baseBytes + cursor.length > KEY_BYTES_MAX)) {
+    throw invalidArguments(new Mismatch("expected the `next` cursor of a page", ["after"]));
+  }
+  const rows = [];
+  let last: Pair | undefined;
+  let valueBytes = 0;
+  for (const pairs of source.scan(base, options, cursor, Math.min(limit + 1, PAGE_BATCH_ROWS_MAX))) {
+    for (const pair of pairs) {
+      valueBytes += pair.value.length;
+      if (last && (rows.length === limit || valueBytes > PAGE_VALUE_BYTES_MAX)) {
+        return { rows, next: btoa(fromBytes(last.key).slice(baseBytes)) };
+      }
+      rows.push(source.decode(pair, baseBytes));
+      last = pair;
+    }
+  }
+  return { rows };
+}
