@@ -27,3 +27,7 @@ def test_the_manual_s_plugin_runs_and_migrates() -> None:
     group.call(scope["Seats"].hold, "hamlet", "A1")
     group.upgrade(scope["NamedSeats"])
     assert any(b'"customer":"unknown"' in row for row in group.store.values())
+    shop, order = scope["Shop"], scope["Order"]("open", 100, "c")
+    group = Harness(shop)
+    group.call(shop.save, 1, order)
+    assert group.call(shop.large).rows[0].value == group.call(shop.find, "c") == order

@@ -1,5 +1,6 @@
 """The probe in Python. ../README.md specifies its methods."""
 
+import math
 import struct
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -12,6 +13,7 @@ from quorate.typed import (
     Caller,
     Context,
     Event,
+    Index,
     Int64,
     Migration,
     Page,
@@ -20,6 +22,7 @@ from quorate.typed import (
     ScheduledContext,
     Table,
     Uint64,
+    UniqueIndex,
     command,
     query,
     scheduled,
@@ -62,6 +65,20 @@ class Values:
 @dataclass
 class Entry:
     value: str
+
+
+@dataclass
+class Bound:
+    name: str
+    number: int | None = None
+
+
+@dataclass
+class Order:
+    status: str
+    total: Int64
+    paid: bool
+    code: str | None = None
 
 
 @dataclass
@@ -111,10 +128,20 @@ def native_text(value: object) -> str:
     return ""
 
 
+def parts_of(bound: Bound | None) -> tuple[str] | tuple[str, int] | None:
+    if bound is None:
+        return None
+    return (bound.name,) if bound.number is None else (bound.name, bound.number)
+
+
 class Probe(Library):
     state_version = 1
     rows = Table[tuple[str, int], Entry]("rows")
     counters = Table[str, int]("counters")
+    orders = Table[int, Order]("orders")
+    by_status = Index("byStatus", orders, lambda order: (order.status, order.total))
+    by_code = UniqueIndex("byCode", orders, lambda order: order.code)
+    by_paid = Index("byPaid", orders, lambda order: order.paid)
     echoed = Event[Values]("echoed")
     added = Event[Added]("added")
     ran = Event[Ran]("ran")
@@ -163,8 +190,82 @@ class Probe(Library):
         reverse: bool = False,
         after: str | None = None,
         limit: int | None = None,
+        gt: Bound | None = None,
+        gte: Bound | None = None,
+        lt: Bound | None = None,
+        lte: Bound | None = None,
     ) -> Page[tuple[str, int], Entry]:
-        return self.rows.page(ctx, after, limit, prefix=() if name is None else (name,), reverse=reverse)
+        return self.rows.page(
+            ctx,
+            after,
+            limit,
+            prefix=() if name is None else (name,),
+            gt=parts_of(gt),
+            gte=parts_of(gte),
+            lt=parts_of(lt),
+            lte=parts_of(lte),
+            reverse=reverse,
+        )
+
+    @command(name="putOrder", routing_key="route")
+    def put_order(self, ctx: Context, route: str, id: int, order: Order) -> None:
+        self.orders.put(ctx, id, order)
+
+    @command(name="deleteOrder", routing_key="route")
+    def delete_order(self, ctx: Context, route: str, id: int) -> None:
+        self.orders.delete(ctx, id)
+
+    @command(name="fillOrders", routing_key="route")
+    def fill_orders(self, ctx: Context, route: str, start: int, count: int) -> None:
+        for id in range(start, start + count):
+            # Unlike `%`, `fmod` keeps the sign of a negative ID, as the other languages do.
+            self.orders.put(ctx, id, Order(f"s{int(math.fmod(id, 10))}", id, id % 2 == 0, f"c{id}"))
+
+    @query(name="orders", routing_key="route")
+    def list_orders(
+        self, ctx: QueryContext, route: str, after: str | None = None, limit: int | None = None
+    ) -> Page[int, Order]:
+        return self.orders.page(ctx, after, limit)
+
+    @query(name="ordersByStatus", routing_key="route")
+    def orders_by_status(
+        self,
+        ctx: QueryContext,
+        route: str,
+        status: str | None = None,
+        gt: Int64 | None = None,
+        gte: Int64 | None = None,
+        lt: Int64 | None = None,
+        lte: Int64 | None = None,
+        reverse: bool = False,
+        after: str | None = None,
+        limit: int | None = None,
+    ) -> Page[int, Order]:
+        def bound(total: int | None) -> tuple[str, int] | None:
+            return None if total is None else (status or "", total)
+
+        return self.by_status.page(
+            ctx,
+            after,
+            limit,
+            prefix=() if status is None else (status,),
+            gt=bound(gt),
+            gte=bound(gte),
+            lt=bound(lt),
+            lte=bound(lte),
+            reverse=reverse,
+        )
+
+    @query(name="ordersByPaid", routing_key="route")
+    def orders_by_paid(
+        self, ctx: QueryContext, route: str, paid: bool, after: str | None = None, limit: int | None = None
+    ) -> Page[int, Order]:
+        return self.by_paid.page(ctx, after, limit, prefix=(paid,))
+
+    @query(name="orderByCode", routing_key="route")
+    def order_by_code(self, ctx: QueryContext, route: str, code: str) -> Order | None:
+        row = self.by_code.get(ctx, code)
+        return row.value if row else None
 
     @command(routing_key="route")
     def plan(self, ctx: Context, route: str, id: str, at: datetime, failure: str | None = None) -> None:

@@ -16,14 +16,22 @@ from .. import Caller
 from ._codec import Arguments, Int64, Uint64
 from ._context import Context, Migration, QueryContext, ScheduledContext
 from ._declarations import Event, InvalidArguments, Rejection, command, query, scheduled
+from ._entries import Duplicate, IndexKeyTooLong
+from ._indexes import Index, IndexBuilding, IndexViolated, UniqueIndex
 from ._machine import Machine
-from ._table import Page, Row, Table
+from ._scans import Page, Row
+from ._table import Table
 
 __all__ = [
     "Arguments",
     "Caller",
     "Context",
+    "Duplicate",
     "Event",
+    "Index",
+    "IndexBuilding",
+    "IndexKeyTooLong",
+    "IndexViolated",
     "Int64",
     "InvalidArguments",
     "Machine",
@@ -35,6 +43,7 @@ __all__ = [
     "ScheduledContext",
     "Table",
     "Uint64",
+    "UniqueIndex",
     "command",
     "query",
     "scheduled",

@@ -34,6 +34,15 @@ class Codec:
     parts: list["Codec"] = dataclasses.field(default_factory=list)
     has_post_init: bool = False
 
+    def resolved_schema(self) -> Schema:
+        schema: Schema = self.schema["$ref"].schema if "$ref" in self.schema else self.schema
+        return schema
+
+    def form(self) -> tuple[str | None, str | None]:
+        """Returns the JSON type, and the format or encoding of a string."""
+        schema = self.resolved_schema()
+        return schema.get("type"), schema.get("format") or schema.get("contentEncoding")
+
     def dump(self, value: object, what: str) -> bytes:
         try:
             return _json.dump(self.encode(value))

@@ -10,12 +10,14 @@ from .._host import event_key, host
 from ..store import Store
 from . import _json, _keys, _scheduler
 from ._declarations import Event, Method
+from ._index_state import State
 from ._untyped import UntypedStore
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
 _NO_ROUTE: tuple[object, bytes] = (object(), b"")
+_UNREAD: State | None = None
 
 
 @dataclass
@@ -27,6 +29,8 @@ class QueryContext(Host):
 
     # Caches the routing key and its store prefix, which takes a host call. Not annotated, so not a field.
     _route = _NO_ROUTE
+    # Caches the index state. A context lasts for one call, so a rollback cannot leave this outdated.
+    _index_state = _UNREAD
 
 
 @dataclass
@@ -107,5 +111,5 @@ class Migration(QueryContext):
         return Migration(routing_key, self.from_version)
 
     def routing_keys(self) -> list[str]:
-        """Returns the routing keys that have data, including "" for methods without a routing key."""
+        """Returns the routing keys that have rows or scheduled calls, including "" for methods without one."""
         return list(_keys.routes())

@@ -10,14 +10,18 @@ from ._json import Mismatch
 
 STORE = Store()
 ROUTES = b"\xfe\x01"
-#: All rows and scheduled calls, by the position of their routing key.
+#: All index entries, rows and scheduled calls, by the position of their routing key.
 ROUTED = KeySpace(ROUTES, nested=True)
+#: The kinds of pairs, which follow the route in a store key.
+ENTRIES, ROWS, CALLS = b"\x00", b"\x01", b"\x02"
 #: A position within another key.
 POSITION = KeySpace(b"", nested=True)
+#: Sorts after every key part, so that appending it to leading parts skips all keys that start with them.
+AFTER_PARTS = b"\xff"
 _TERMINATOR = b"\x00\x01"
-_INTEGER, _STRING = b"\x01", b"\x02"
-_STRING_PART = _STRING + b"%b" + _TERMINATOR
-_SIGN_BIT = 1 << 63
+INTEGER, STRING = b"\x01", b"\x02"
+_STRING_PART = STRING + b"%b" + _TERMINATOR
+SIGN_BIT = 1 << 63
 _OTHER_TYPE = "the key has another type"
 
 #: Encodes one part of a key, and decodes the part at an offset, returning the offset after it.
@@ -33,6 +37,26 @@ def read_text(source: bytes, start: int) -> tuple[str, int]:
     end = source.index(_TERMINATOR, start)
     escaped = source[start:end]
     return (escaped.replace(b"\x00\xff", b"\x00") if 0 in escaped else escaped).decode(), end + len(_TERMINATOR)
+
+
+def escape(value: bytes) -> bytes:
+    """Like `text`, for bytes."""
+    return value.replace(b"\x00", b"\x00\xff") + _TERMINATOR
+
+
+def unescape(source: bytes, start: int) -> tuple[bytes, int]:
+    """Like `read_text`, for bytes."""
+    end = source.index(_TERMINATOR, start)
+    return source[start:end].replace(b"\x00\xff", b"\x00"), end + len(_TERMINATOR)
+
+
+def skip_texts(source: bytes, at: int, count: int) -> int:
+    """Returns the offset after `count` texts, or the length of `source` if it has fewer."""
+    for _ in range(count):
+        if (end := source.find(_TERMINATOR, at)) < 0:
+            return len(source)
+        at = end + len(_TERMINATOR)
+    return at
 
 
 def encode_route(route: str) -> bytes:
@@ -53,12 +77,15 @@ def end_of(prefix: bytes) -> bytes:
 
 
 def routes() -> Iterator[str]:
-    """Yields every routing key that has data, with one scan for each."""
+    """Yields every routing key that has rows or scheduled calls, with at most two scans for each."""
     start = ROUTES
     while pair := next(STORE.range(start, end_of(ROUTES), page=1), None):
         route, end = read_route(pair[0], len(ROUTES))
-        yield route
-        start = end_of(pair[0][:end])
+        if pair[0].startswith(ENTRIES, end):
+            start = pair[0][:end] + ROWS
+        else:
+            yield route
+            start = end_of(pair[0][:end])
 
 
 def has_stray_keys() -> bool:
@@ -76,7 +103,7 @@ def _string_part(check: Convert, load: Convert) -> _Part:
         return _STRING_PART % (encoded.replace(b"\x00", b"\x00\xff") if 0 in encoded else encoded)
 
     def decode(source: bytes, at: int) -> tuple[object, int]:
-        if not source.startswith(_STRING, at):
+        if not source.startswith(STRING, at):
             raise Mismatch(_OTHER_TYPE)
         string, end = read_text(source, at + 1)
         return load(string), end
@@ -86,19 +113,18 @@ def _string_part(check: Convert, load: Convert) -> _Part:
 
 def _integer_part(check: Convert, load: Convert) -> _Part:
     def encode(value: object) -> bytes:
-        return _INTEGER + (int(check(value)) + _SIGN_BIT).to_bytes(8)
+        return INTEGER + (int(check(value)) + SIGN_BIT).to_bytes(8)
 
     def decode(source: bytes, at: int) -> tuple[object, int]:
-        if not source.startswith(_INTEGER, at):
+        if not source.startswith(INTEGER, at):
             raise Mismatch(_OTHER_TYPE)
-        return load(int.from_bytes(source[at + 1 : at + 9]) - _SIGN_BIT), at + 9
+        return load(int.from_bytes(source[at + 1 : at + 9]) - SIGN_BIT), at + 9
 
     return encode, decode
 
 
 def _part(codec: Codec) -> _Part:
-    schema = codec.schema["$ref"].schema if "$ref" in codec.schema else codec.schema
-    match schema.get("type"), schema.get("format") or schema.get("contentEncoding"):
+    match codec.form():
         case "string", None:
             return _string_part(codec.encode, codec.load)
         case "integer", None:
@@ -108,16 +134,12 @@ def _part(codec: Codec) -> _Part:
     raise TypeError("a key must be a str, an int, an Int64, an Enum or Literal of strings, or a tuple of these")
 
 
-class KeyCodec:
-    """Converts the keys of one table."""
+class PartsEncoder:
+    """Encodes a value or a tuple, with one function for each part."""
 
-    def __init__(self, hint: Any) -> None:
-        hint = unalias(hint)
-        self.schema = derive(hint).schema
-        self._is_tuple = get_origin(hint) is tuple
-        parts = [_part(derive(part)) for part in (get_args(hint) if self._is_tuple else [hint])]
-        self._encoders, self._decoders = [encode for encode, _ in parts], [decode for _, decode in parts]
-        self._only_encoder = self._encoders[0] if len(parts) == 1 else None
+    def __init__(self, encoders: list[Callable[[object], bytes]]) -> None:
+        self._encoders = encoders
+        self._only_encoder = encoders[0] if len(encoders) == 1 else None
 
     def encode(self, key: object, is_prefix: bool = False) -> bytes:
         if type(key) is str or not isinstance(key, tuple):
@@ -130,6 +152,18 @@ class KeyCodec:
         for index, value in enumerate(key):
             encoded += self._encoders[index](value)
         return encoded
+
+
+class KeyCodec(PartsEncoder):
+    """Converts the keys of one table."""
+
+    def __init__(self, hint: Any) -> None:
+        hint = unalias(hint)
+        self.codec = derive(hint)
+        self._is_tuple = get_origin(hint) is tuple
+        parts = [_part(derive(part)) for part in (get_args(hint) if self._is_tuple else [hint])]
+        super().__init__([encode for encode, _ in parts])
+        self._decoders = [decode for _, decode in parts]
 
     def decode(self, source: bytes, at: int) -> Any:
         """Raises `ValueError` unless the bytes from `at` onwards are exactly one key."""

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from .. import _check_result, ranges
 from .. import store as raw
 from .._host import key_range
-from . import _json, _scheduler
+from . import _builds, _indexes, _json, _scheduler
 from ._codec import Definition, Schema, defining, documented
 from ._context import Context, Migration, QueryContext, ScheduledContext
 from ._declarations import (
@@ -22,8 +22,11 @@ from ._declarations import (
     encode_rejection,
     rejection_data,
 )
+from ._index_state import IndexSet
+from ._indexes import INDEX_REJECTIONS, Index
 from ._json import Mismatch
 from ._keys import ROUTED, has_stray_keys
+from ._table import Table
 
 ROUTING_KEY_BYTES_MAX = 1024
 _CONTEXTS = {"commands": Context, "queries": QueryContext, "scheduled": ScheduledContext}
@@ -31,7 +34,7 @@ _KINDS = {"commands": "command", "queries": "query", "scheduled": "scheduled met
 
 
 class Machine:
-    """The base class of a typed plugin. Declare tables and events as class attributes, and decorate methods."""
+    """The base class of a typed plugin. Its tables, indexes and events are class attributes."""
 
     #: The version of the stored data. Increase it when existing rows need `migrate`.
     state_version: ClassVar[int] = 0
@@ -52,7 +55,8 @@ class Machine:
 
     @classmethod
     def _quorate_dispatcher(cls) -> "Dispatcher":
-        return Dispatcher(cls, (each for each in REJECTIONS if each not in (UnknownMethod, InvalidArguments)))
+        built_in = (UnknownMethod, InvalidArguments, *INDEX_REJECTIONS)
+        return Dispatcher(cls, (each for each in REJECTIONS if each not in built_in))
 
 
 class Dispatcher(raw.StoreMachine):
@@ -68,6 +72,7 @@ class Dispatcher(raw.StoreMachine):
         self._machine = cls()
         self._methods: dict[str, Method] = {}
         sections: dict[str, Schema] = {}
+        tables: dict[Table[Any, Any], Schema] = {}
 
         def declare(section: str, name: str, description: Schema, taken: Iterable[str] = ()) -> None:
             if name in sections.setdefault(section, {}) or name in taken:
@@ -77,7 +82,9 @@ class Dispatcher(raw.StoreMachine):
         for attribute, member in inspect.getmembers(cls):
             with defining(f"{cls.__name__}.{attribute}"):
                 if isinstance(member, Declaration):
-                    declare(member._section, member.name, member._define())
+                    declare(member._section, member.name, description := member._define())
+                    if isinstance(member, Table):
+                        tables[member] = description
                 elif method := Method.of(member):
                     check_synchronous(member)
                     declare(
@@ -85,6 +92,10 @@ class Dispatcher(raw.StoreMachine):
                     )
                     self._methods[method.name] = method
         self._is_routed = any(method.routing_key for method in self._methods.values())
+        self._tables, self._indexes = list(tables), _define_indexes(cls, tables)
+        self.bind_tables()
+        if self._indexes.layouts:
+            rejections = _with_index_rejections(rejections, self._indexes)
         for rejection in rejections:
             data = rejection_data(rejection)
             description = documented(rejection) | ({"data": data.schema} if data else {})
@@ -94,6 +105,11 @@ class Dispatcher(raw.StoreMachine):
         rejection_data(UnknownMethod)
         rejection_data(InvalidArguments)
         self._description = _json.dump(_link({"format": 1, "stateVersion": cls.state_version, **sections}))
+
+    def bind_tables(self) -> None:
+        """Gives each table this machine's indexes. In unit tests, machines with other indexes may share the table."""
+        for table in self._tables:
+            table._bind(self._indexes)
 
     def apply(self, context: raw.Context, store: raw.Store, command: bytes) -> bytes:
         return self.run_command(context.index, context.ordinal, context.time_ms, command)
@@ -108,9 +124,11 @@ class Dispatcher(raw.StoreMachine):
         return self._call("queries", QueryContext(""), request)
 
     def fired(self, context: raw.Context, store: raw.Store, id: int) -> None:
-        # Higher timers can only be left over from an untyped version of the plugin.
+        # Other timers can only be left over from an untyped version of the plugin.
         if id == _scheduler.DISPATCHER_TIMER:
             _scheduler.dispatch(context.time_ms)
+        elif id in _builds.TIMERS:
+            _builds.fired(self._indexes, context, id)
         elif id < _scheduler.SLOTS and (call := _scheduler.take(id)):
             route, name, attempt, request = call
             ctx = ScheduledContext(route, context.index, context.ordinal, context.time_ms, attempt)
@@ -131,10 +149,12 @@ class Dispatcher(raw.StoreMachine):
             raise raw.Rejection("no method of the plugin has a routing key")
         if has_stray_keys():
             raise raw.Rejection("the store has untyped keys or rows of other ranges; remove them in a migration")
-        return ranges.release_pairs(store, [ROUTED], floor, size, _scheduler.released)
+        border, pairs = ranges.release_pairs(store, [ROUTED], floor, size, _scheduler.released)
+        return border, pairs + self._indexes.read().encode()
 
     def adopt(self, context: raw.Context, store: raw.Store, data: bytes) -> None:
-        ranges.adopt_pairs(store, data, lambda key, value: _scheduler.adopted(key, value, context.time_ms))
+        state = ranges.adopt_pairs(store, data, lambda key, value: _scheduler.adopted(key, value, context.time_ms))
+        _builds.adopted(self._indexes, state, context.time_ms)
 
     def _call(self, section: str, ctx: QueryContext, request: bytes) -> bytes:
         try:
@@ -165,6 +185,25 @@ class Dispatcher(raw.StoreMachine):
             known = ", ".join(other.name for other in self._methods.values() if other.section == section)
             return UnknownMethod(f"unknown {_KINDS[section]} {name!r:.80}; the plugin has {known or 'none'}")
         return UnknownMethod(f"{name!r} is a {_KINDS[method.section]}, not a {_KINDS[section]}")
+
+
+def _define_indexes(cls: type[Machine], tables: dict[Table[Any, Any], Schema]) -> IndexSet:
+    layouts = []
+    for attribute, index in inspect.getmembers(cls, lambda member: isinstance(member, Index)):
+        with defining(f"{cls.__name__}.{attribute}"):
+            layouts.append(_indexes.define(index, tables))
+    return IndexSet(layouts)
+
+
+def _with_index_rejections(declared: Iterable[type[Rejection]], indexes: IndexSet) -> list[type[Rejection]]:
+    rejections = list(declared)
+    for rejection in rejections:
+        if any(rejection.code == reserved.code for reserved in INDEX_REJECTIONS):
+            raise TypeError(
+                f"{rejection.__name__}: {indexes.layouts[0]} reserves the code {rejection.code}; rename the class, "
+                'or pass code="..." after its base class'
+            )
+    return [*rejections, *INDEX_REJECTIONS]
 
 
 def _route(ctx: QueryContext, field: str | None, args: dict[str, Any]) -> None:

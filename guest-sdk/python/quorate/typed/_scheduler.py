@@ -9,7 +9,7 @@ from itertools import islice
 
 from .. import from_ordered, ordered
 from .._host import host
-from ._keys import POSITION, ROUTED, ROUTES, STORE, encode_route, read_route, read_text, text
+from ._keys import CALLS, POSITION, ROUTED, ROUTES, STORE, encode_route, read_route, read_text, text
 
 SLOTS = 32
 DISPATCHER_TIMER = SLOTS
@@ -18,7 +18,6 @@ OVERDUE_MS_MAX = 60_000
 BACKOFF_MS_MAX = 3_600_000
 
 _INDEX, _SLOT, _DISPATCHER = b"\xfe\x02", b"\xfe\x03", b"\xfe\x04"
-_CALL = b"\x02"
 #: A call's due time and attempts, which precede its request.
 _HEADER = struct.Struct(">QI")
 
@@ -47,7 +46,7 @@ def adopted(key: bytes, value: bytes, now_ms: int) -> None:
 
 def _index_key_of(key: bytes, value: bytes) -> bytes | None:
     position, rest = ROUTED.split(key)
-    return _INDEX + value[:8] + POSITION.key(position) + rest[1:] if rest.startswith(_CALL) else None
+    return _INDEX + value[:8] + POSITION.key(position) + rest[1:] if rest.startswith(CALLS) else None
 
 
 def _dispatch_by(due_ms: int, now_ms: int) -> None:
@@ -98,7 +97,7 @@ def take(slot: int) -> tuple[str, str, int, bytes] | None:
 
 
 def _call_key(route: str, id: str) -> bytes:
-    return ROUTES + encode_route(route) + _CALL + text(id)
+    return ROUTES + encode_route(route) + CALLS + text(id)
 
 
 def _index_key(route: str, id: str, due_ms: int) -> bytes:

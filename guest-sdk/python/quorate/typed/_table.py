@@ -1,47 +1,27 @@
 """Typed, ordered tables over the group's store."""
 
 from collections.abc import Callable, Iterator
-from contextlib import suppress
-from dataclasses import dataclass
 from enum import Enum
 from typing import Any, Generic, TypeVar
 
 from .._host import store
 from ..ranges import position_of
-from ..store import KEY_BYTES_MAX
-from . import _json, _keys
+from ..store import PAGE_PAIRS
+from . import _entries, _json, _keys
 from ._codec import Codec, Schema, derive, stored_form
 from ._context import Context, Migration, QueryContext
-from ._declarations import Declaration, InvalidArguments
+from ._declarations import Declaration
+from ._index_state import IndexSet, State
 from ._json import Mismatch
 from ._keys import STORE
+from ._scans import PAGE_BYTES_MAX, Page, Row, interval, narrow, page_limit, scan
 
 K = TypeVar("K")
 V = TypeVar("V")
 Old = TypeVar("Old")
 Prefix = tuple[str | int | Enum, ...]
 
-PAGE_ROWS_DEFAULT = 100
-PAGE_ROWS_MAX = 1000
-PAGE_BYTES_MAX = 64 << 10
-
 _WRITERS = (Context, Migration)
-
-
-@dataclass
-class Row(Generic[K, V]):
-    """A key and its value."""
-
-    key: K
-    value: V
-
-
-@dataclass
-class Page(Generic[K, V]):
-    """Consecutive rows. If more follow, pass `next` as `after` to get them."""
-
-    rows: list[Row[K, V]]
-    next: str | None = None
 
 
 class Table(Declaration, Generic[K, V]):
@@ -52,6 +32,7 @@ class Table(Declaration, Generic[K, V]):
     """
 
     _section = "tables"
+    _layouts: tuple[_entries.Layout, ...] = ()
 
     def get(self, ctx: QueryContext, key: K) -> V | None:
         """Returns a row, or None if it does not exist."""
@@ -59,24 +40,49 @@ class Table(Declaration, Generic[K, V]):
         return None if stored is None else self._load(self._row, key, stored)
 
     def put(self, ctx: Context | Migration, key: K, value: V) -> None:
-        """Inserts or replaces a row."""
+        """Inserts or replaces a row.
+
+        Raises:
+            Duplicate: Another row has the same values in a unique index. Nothing has changed.
+            IndexKeyTooLong: The row's entry in an index would exceed 4 KiB. Nothing has changed.
+        """
         if not isinstance(ctx, _WRITERS):
             raise self._read_only()
-        store().put(self._locate(ctx, key), self._row.dump(value, self._row_label))
+        if self._layouts:
+            self._write_indexed(ctx, self._locate(ctx, key), self._row.dump(value, self._row_label))
+        else:
+            store().put(self._locate(ctx, key), self._row.dump(value, self._row_label))
 
     def delete(self, ctx: Context | Migration, key: K) -> None:
         """Deletes a row, if it exists."""
         if not isinstance(ctx, _WRITERS):
             raise self._read_only()
-        store().delete(self._locate(ctx, key))
+        if self._layouts:
+            self._write_indexed(ctx, self._locate(ctx, key), None)
+        else:
+            store().delete(self._locate(ctx, key))
 
-    def items(self, ctx: QueryContext, *, prefix: Prefix = (), reverse: bool = False) -> Iterator[tuple[K, V]]:
-        """Yields the rows whose keys start with the whole parts in `prefix`.
+    def items(
+        self,
+        ctx: QueryContext,
+        *,
+        prefix: Prefix = (),
+        gt: K | Prefix | None = None,
+        gte: K | Prefix | None = None,
+        lt: K | Prefix | None = None,
+        lte: K | Prefix | None = None,
+        reverse: bool = False,
+    ) -> Iterator[tuple[K, V]]:
+        """Yields the rows whose keys start with the whole parts in `prefix`, and lie within all given bounds.
+
+        A bound is a whole key, or its leading parts. Only as many parts of a key are compared as the bound has.
 
         Rows are fetched in batches. The loop may change the current row, but may not see its changes to later ones.
         """
-        offset = len(self._base(ctx))
-        for location, stored in STORE.prefix(self._locate(ctx, prefix, is_prefix=True), reverse=reverse):
+        base = self._base(ctx)
+        start, end = interval(base, self._encode_leading, prefix, gt, gte, lt, lte)
+        offset = len(base)
+        for location, stored in scan(start, end, reverse, PAGE_PAIRS):
             key = self._load_key(location, offset)
             yield key, self._load(self._row, key, stored)
 
@@ -87,25 +93,24 @@ class Table(Declaration, Generic[K, V]):
         limit: int | None = None,
         *,
         prefix: Prefix = (),
+        gt: K | Prefix | None = None,
+        gte: K | Prefix | None = None,
+        lt: K | Prefix | None = None,
+        lte: K | Prefix | None = None,
         reverse: bool = False,
     ) -> Page[K, V]:
-        """Returns up to `limit` rows (100 by default) after a cursor, or fewer if they would exceed 64 KiB.
+        """Returns up to `limit` rows of `items` (100 by default) after a cursor, or fewer if they would exceed 64 KiB.
 
         Raises:
             InvalidArguments: `after` is not a cursor, or `limit` is not 1 to 1,000.
         """
-        limit = PAGE_ROWS_DEFAULT if limit is None else limit
-        if not 1 <= limit <= PAGE_ROWS_MAX:
-            raise InvalidArguments(f"limit: expected 1 to {PAGE_ROWS_MAX}", field="limit")
-        base, start = self._base(ctx), self._locate(ctx, prefix, is_prefix=True)
-        end = _keys.end_of(start)
+        limit, base = page_limit(limit), self._base(ctx)
+        start, end = interval(base, self._encode_leading, prefix, gt, gte, lt, lte)
         if after is not None:
-            cursor = _cursor(base, after)
-            successor = cursor + b"\0" if len(cursor) < KEY_BYTES_MAX else _keys.end_of(cursor)
-            start, end = (start, min(end, cursor)) if reverse else (max(start, successor), end)
+            start, end = narrow(base, start, end, after, reverse)
         rows: list[Row[K, V]] = []
         size, offset = 0, len(base)
-        for location, stored in STORE.range(start, end, reverse=reverse, page=limit + 1) if start < end else ():
+        for location, stored in scan(start, end, reverse, limit + 1):
             size += len(stored)
             if len(rows) == limit or (rows and size > PAGE_BYTES_MAX):
                 return Page(rows, _json.encode_bytes(self._key.encode(rows[-1].key)))
@@ -119,16 +124,44 @@ class Table(Declaration, Generic[K, V]):
             raise TypeError("`convert` is available only in `migrate`")
         codec = derive(old)
         for route in _keys.routes():
-            base = self._base(ctx.under(route))
+            scoped = ctx.under(route)
+            base = self._base(scoped)
             for location, stored in STORE.prefix(base):
                 row = function(self._load(codec, self._load_key(location, len(base)), stored))
-                STORE.put(location, self._row.dump(row, self._row_label))
+                if self._layouts:
+                    self._write_indexed(scoped, location, self._row.dump(row, self._row_label))
+                else:
+                    STORE.put(location, self._row.dump(row, self._row_label))
 
     def _derive(self, types: tuple[Any, ...]) -> Schema:
         self._key, self._row = _keys.KeyCodec(types[0]), stored_form(derive(types[1]))
-        self._infix = b"\x01" + _keys.text(self.name)
+        self._infix = _keys.ROWS + _keys.text(self.name)
         self._row_label = f"row for the table `{self.name}`"
-        return {"key": self._key.schema, "row": self._row.schema}
+        return {"key": self._key.codec.schema, "row": self._row.schema}
+
+    def _bind(self, indexes: IndexSet) -> None:
+        self._indexes = indexes
+        self._layouts = tuple(layout for layout in indexes.layouts if layout.table == self.name)
+
+    def _state(self, ctx: QueryContext) -> State:
+        if ctx._index_state is None:
+            ctx._index_state = self._indexes.read()
+        return ctx._index_state
+
+    def _write_indexed(self, ctx: QueryContext, location: bytes, row: bytes | None) -> None:
+        """Stores a row, or deletes it if it is None. `location` must have been computed from `ctx`."""
+        pairs, route, state = store(), ctx._route[1], self._state(ctx)
+        layouts = self._layouts
+        if state is not self._indexes.complete:
+            layouts = tuple(each for each in layouts if state.is_maintained(each, route))
+        _entries.update(layouts, route, location[len(route) + len(self._infix) :], pairs.get(location), row)
+        if row is None:
+            pairs.delete(location)
+            return
+        pairs.put(location, row)
+        if state is self._indexes.absent:
+            state.save()
+            ctx._index_state = self._indexes.complete
 
     def _read_only(self) -> TypeError:
         return TypeError(f"a query cannot change the table `{self.name}`; use @command")
@@ -136,18 +169,26 @@ class Table(Declaration, Generic[K, V]):
     def _base(self, ctx: QueryContext) -> bytes:
         if not self._is_defined:
             raise self._undefined()
-        route = ctx.routing_key
         cached_route, prefix = ctx._route
-        if route is not cached_route:
-            prefix = _keys.ROUTED.key(position_of(route))
-            ctx._route = route, prefix
+        if ctx.routing_key is not cached_route:
+            prefix = _keys.ROUTED.key(position_of(ctx.routing_key))
+            ctx._route = ctx.routing_key, prefix
         return prefix + self._infix
 
-    def _locate(self, ctx: QueryContext, key: object, is_prefix: bool = False) -> bytes:
+    def _locate(self, ctx: QueryContext, key: object) -> bytes:
         try:
-            return self._base(ctx) + self._key.encode(key, is_prefix)
+            return self._base(ctx) + self._key.encode(key)
         except Mismatch as error:
-            raise TypeError(f"invalid key {key!r} for the table `{self.name}`: {error}") from None
+            raise self._invalid_key(key, error) from None
+
+    def _encode_leading(self, parts: object) -> bytes:
+        try:
+            return b"" if parts == () else self._key.encode(parts, True)
+        except Mismatch as error:
+            raise self._invalid_key(parts, error) from None
+
+    def _invalid_key(self, key: object, error: Mismatch) -> TypeError:
+        return TypeError(f"invalid key {key!r} for the table `{self.name}`: {error}")
 
     def _load_key(self, location: bytes, offset: int) -> Any:
         try:
@@ -166,10 +207,3 @@ class Table(Declaration, Generic[K, V]):
             f"the stored row {key!r} of the table `{self.name}` does not fit its type: {error}; give new fields a "
             "default, or increase `state_version` and convert the rows in `migrate`"
         )
-
-
-def _cursor(base: bytes, after: str) -> bytes:
-    with suppress(Mismatch):
-        if len(key := base + _json.decode_bytes(after)) <= KEY_BYTES_MAX:
-            return key
-    raise InvalidArguments("after: expected the `next` of an earlier page", field="after")

@@ -13,17 +13,20 @@ from types import SimpleNamespace
 from .. import store as raw
 from ._context import Context, QueryContext, ScheduledContext
 from ._declarations import Event, command, query, scheduled
+from ._indexes import Index, UniqueIndex
 from ._machine import Dispatcher, Machine
-from ._table import Page, Table
+from ._scans import Page
+from ._table import Table
 
 _ROUNDS = 8
 _COMMANDS = [
     b'{"method":"count","args":{"name":"a"}}',
     b'{"method":"save","args":{"route":"r","item":{"name":"a","count":1000}}}',
+    b'{"method":"move","args":{"route":"r","item":{"name":"a","count":1000}}}',
     b'{"method":"plan","args":{"at":"2026-01-01T00:00:00Z"}}',
 ]
 _INVALID_COMMAND = b'{"method":"count","args":{}}'
-_QUERY = b'{"method":"counts","args":{}}'
+_QUERIES = [b'{"method":"counts","args":{}}', b'{"method":"find","args":{"route":"r","name":"a"}}']
 
 
 @dataclass
@@ -35,6 +38,9 @@ class _Item:
 class _Sample(Machine):
     totals = Table[str, int]("totals")
     items = Table[tuple[str, int], _Item]("items")
+    stock = Table[str, _Item]("stock")
+    by_count = Index("byCount", stock, lambda item: item.count)
+    by_name = UniqueIndex("byName", stock, lambda item: item.name)
     counted = Event[_Item]("counted")
 
     @command
@@ -49,6 +55,11 @@ class _Sample(Machine):
         self.items.put(ctx, (item.name, item.count), item)
         return self.items.get(ctx, (item.name, item.count))
 
+    @command(routing_key="route")
+    def move(self, ctx: Context, route: str, item: _Item) -> None:
+        self.stock.delete(ctx, item.name)
+        self.stock.put(ctx, item.name, item)
+
     @command
     def plan(self, ctx: Context, at: datetime) -> None:
         ctx.schedule("a", at, self.expire, "a")
@@ -60,6 +71,11 @@ class _Sample(Machine):
     def counts(self, ctx: QueryContext, after: str | None = None) -> Page[str, int]:
         return self.totals.page(ctx, after)
 
+    @query(routing_key="route")
+    def find(self, ctx: QueryContext, route: str, name: str) -> Page[str, _Item]:
+        self.by_name.get(ctx, name)
+        return self.by_count.page(ctx, gte=0)
+
 
 def _interfaces() -> dict[str, SimpleNamespace]:
     """Returns substitutes for the host's interfaces, which cannot be called during the build."""
@@ -68,9 +84,12 @@ def _interfaces() -> dict[str, SimpleNamespace]:
     def scan(start: bytes, end: bytes, limit: int, reverse: bool) -> list[SimpleNamespace]:
         return [SimpleNamespace(key=key, value=value) for key, value in pairs.items() if start <= key < end]
 
+    def delete(key: bytes) -> None:
+        pairs.pop(key, None)
+
     return {
         "_host": SimpleNamespace(emit=lambda topic, payload: None, set_timer=lambda id, at_ms: None),
-        "_store": SimpleNamespace(get=pairs.get, put=pairs.__setitem__, delete=pairs.pop, scan=scan),
+        "_store": SimpleNamespace(get=pairs.get, put=pairs.__setitem__, delete=delete, scan=scan),
         "_range": SimpleNamespace(key=lambda: None, position=lambda key: key, bounds=lambda: (b"", None)),
     }
 
@@ -86,6 +105,7 @@ def warm_up() -> None:
                 dispatcher.run_command(index, 0, 0, request)
             with suppress(raw.Rejection):
                 dispatcher.run_command(index, 0, 0, _INVALID_COMMAND)
-            dispatcher.run_query(_QUERY)
+            for request in _QUERIES:
+                dispatcher.run_query(request)
     finally:
         host.update(originals)

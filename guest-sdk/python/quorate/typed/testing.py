@@ -13,11 +13,12 @@ from .. import Caller, Group
 from .. import store as raw
 from ..store import KEY_BYTES_MAX
 from . import _json
+from ._builds import UPGRADE_TIMER
 from ._context import Context
 from ._declarations import Event, Method
 from ._keys import STORE
 from ._machine import Dispatcher, Machine
-from ._scheduler import DISPATCHER_TIMER
+from ._scheduler import SLOTS
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -29,7 +30,7 @@ _UNSHARDED = SimpleNamespace(key=lambda: None, position=lambda key: key, bounds=
 
 
 class Harness:
-    """One group in memory, with the SDK's real codecs, tables and scheduler.
+    """One group in memory, with the SDK's real codecs, tables, indexes and scheduler.
 
     A call that raises an exception is rolled back, and the exception propagates. Fuel and most group limits are not
     enforced. Harnesses are independent, but only one thread may use them.
@@ -85,6 +86,8 @@ class Harness:
     def advance(self, duration: timedelta) -> None:
         """Advances the log time, and runs the scheduled calls that become due, up to 32 per 10 ms.
 
+        A build of indexes takes one step per 10 ms.
+
         If a call raises an exception, time stops there and the exception propagates. Advance again for the retry.
         """
         if duration < timedelta():
@@ -98,10 +101,14 @@ class Harness:
         self._time_ms = end_ms
 
     def upgrade(self, machine: type[Machine]) -> None:
-        """Switches to another machine. Runs its `migrate` if the state versions differ."""
+        """Switches to another machine. Runs its `migrate` if the state versions differ.
+
+        If the indexes differ, this takes the first step of their build, and `advance` takes the others.
+        """
         dispatcher = Dispatcher(machine)
-        if dispatcher.state_version != self._dispatcher.state_version:
-            with self._transaction(None):
+        with self._transaction(None, dispatcher):
+            dispatcher.fired(raw.Context(self._index, 0, self._time_ms), STORE, UPGRADE_TIMER)
+            if dispatcher.state_version != self._dispatcher.state_version:
                 dispatcher.migrate(STORE, self._dispatcher.state_version)
         self._dispatcher = dispatcher
 
@@ -110,12 +117,13 @@ class Harness:
         return raw.Context(self._index, 0, self._time_ms)
 
     @contextmanager
-    def _transaction(self, caller: Caller | None) -> Iterator[None]:
+    def _transaction(self, caller: Caller | None, dispatcher: Dispatcher | None = None) -> Iterator[None]:
+        (dispatcher or self._dispatcher).bind_tables()
         store, timers, events = _Store(self.store), dict(self._timers), list(self._events)
 
         def set_timer(id: int, at_ms: int) -> None:
             # Slots fire without the minimum delay, so that advancing exactly to a call's time runs it.
-            timers[id] = max(at_ms, self._time_ms + (_TIMER_DELAY_MS if id == DISPATCHER_TIMER else 0))
+            timers[id] = max(at_ms, self._time_ms + (_TIMER_DELAY_MS if id >= SLOTS else 0))
 
         host = SimpleNamespace(
             Level={level: level for level in ("TRACE", "DEBUG", "INFO", "WARN", "ERROR")},
