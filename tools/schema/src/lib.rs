@@ -1,7 +1,8 @@
-//! Parses and compares the descriptions of typed plugins, and generates clients from them.
+//! Parses and compares the descriptions of typed plugins, generates clients from them, and decodes their stored tables.
 //!
 //! `docs/reference/typed.md` specifies the format. A description is untrusted input. This crate does no I/O.
 
+pub mod browse;
 mod compare;
 pub mod generate;
 pub mod json;
@@ -13,10 +14,10 @@ pub mod request;
 #[cfg(test)]
 mod tests;
 
-pub use compare::{BreakingChange, breaking_changes};
+pub use compare::{BreakingChange, IndexBuild, breaking_changes, index_builds};
 pub use model::{
-    Constraints, Description, Enum, EnumId, Event, Field, Method, MethodKind, Record, RecordId, Rejection,
-    Shape, Table, Type,
+    Constraints, Description, Enum, EnumId, Event, Field, Index, IndexField, IndexFieldKind, Method,
+    MethodKind, Record, RecordId, Rejection, Shape, Table, Type,
 };
 pub use parse::{DESCRIPTION_BYTES_MAX, ParseError};
 

@@ -73,7 +73,7 @@ impl Description {
         fields.collect::<Vec<_>>().join(", ")
     }
 
-    /// Lists the commands, queries, events and rejection codes, and the types that they mention.
+    /// Lists the commands, queries, events, rejection codes and indexes, and the types that they mention.
     #[must_use]
     pub fn listing(&self) -> String {
         let client = self.for_client(&mut Scope::default());
@@ -121,11 +121,19 @@ impl Description {
                 &[],
             )
         });
-        let sections: [(&str, String); 5] = [
+        let indexes = self.tables.iter().flat_map(|table| {
+            table.indexes.iter().map(move |index| {
+                let fields: Vec<_> = index.fields.iter().map(|field| label(&field.name)).collect();
+                let marker = if index.unique { "  [unique]" } else { "" };
+                entry(&format!("{}.{}({}){marker}", table.name, index.name, fields.join(", ")), None, &[])
+            })
+        });
+        let sections: [(&str, String); 6] = [
             ("Commands", methods(MethodKind::Command)),
             ("Queries", methods(MethodKind::Query)),
             ("Events", events.collect()),
             ("Rejection codes", rejections.collect()),
+            ("Indexes", indexes.collect()),
             ("Types", records.chain(enums).collect::<BTreeSet<_>>().into_iter().collect()),
         ];
         let sections = sections.iter().filter(|(_, entries)| !entries.is_empty());

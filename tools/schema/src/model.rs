@@ -1,11 +1,11 @@
 //! The normalized form of a description, which does not depend on the library that wrote the JSON Schemas.
 //!
-//! The names of methods, events, rejections and tables match `[A-Za-z][A-Za-z0-9_]*`, and type names match
-//! `[A-Z][A-Za-z0-9_]*`. Field names, enum values and descriptions are arbitrary text.
+//! The names of methods, events, rejections, tables and indexes match `[A-Za-z][A-Za-z0-9_]*`, and type names
+//! match `[A-Z][A-Za-z0-9_]*`. Field names, enum values and descriptions are arbitrary text.
 
 use crate::naming::Scope;
 use serde_json::Value;
-use std::{collections::BTreeMap, fmt, ops::Index};
+use std::{collections::BTreeMap, fmt, ops};
 
 /// The interface and the stored data of a typed plugin. Index it with a [`RecordId`] or an [`EnumId`].
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -65,6 +65,34 @@ pub struct Table {
     pub name: String,
     pub key: Type,
     pub row: Type,
+    /// The secondary indexes, sorted by name.
+    pub indexes: Vec<Index>,
+}
+
+/// A secondary index of a table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Index {
+    pub name: String,
+    /// One to eight distinct top-level fields of the row, in the order in which they sort.
+    pub fields: Vec<IndexField>,
+    pub unique: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IndexField {
+    /// The field's key in JSON.
+    pub name: String,
+    pub kind: IndexFieldKind,
+}
+
+/// How an index encodes a field.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IndexFieldKind {
+    /// Text, a string enum or a time.
+    String,
+    /// An integer, or a 64-bit integer.
+    Integer,
+    Boolean,
 }
 
 /// An index into [`Description::records`].
@@ -199,7 +227,7 @@ impl Record {
     }
 }
 
-impl Index<RecordId> for Description {
+impl ops::Index<RecordId> for Description {
     type Output = Record;
 
     fn index(&self, id: RecordId) -> &Record {
@@ -207,7 +235,7 @@ impl Index<RecordId> for Description {
     }
 }
 
-impl Index<EnumId> for Description {
+impl ops::Index<EnumId> for Description {
     type Output = Enum;
 
     fn index(&self, id: EnumId) -> &Enum {

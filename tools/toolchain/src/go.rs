@@ -5,11 +5,12 @@ use crate::cache::Cache;
 use crate::command::clean_command;
 use crate::component::{OptionalExport, componentize_wasi, find_definitions};
 use crate::error::{BuildError, ToolchainError};
-use crate::language::{BuildOutput, compile, read_component};
+use crate::language::{BuildOutput, compile, compile_error, read_component};
 use crate::plugin_manifest::PluginManifest;
 use crate::programs::{capture_stdout, path_directories};
 use crate::progress::Progress;
 use crate::staging::StagingDirectory;
+use crate::upgrade_timer;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -40,6 +41,8 @@ pub(crate) const OPTIONAL_EXPORTS: [OptionalExport; 2] = [
         remedy: "call `upgrade.Export(VERSION, migrate)` in an init function",
     },
 ];
+/// A template for `go list` that prints the directory of the typed SDK, and nothing for other packages.
+const TYPED_SDK_TEMPLATE: &str = r#"{{if eq .ImportPath "quorate/typed"}}{{.Dir}}{{end}}"#;
 const NO_MACHINE_REMEDY: &str =
     "call `store.Export(...)` or `memory.Export(...)` in an init function of package main";
 
@@ -86,6 +89,26 @@ impl Go {
             }
         }
     }
+
+    /// Creates a `go` command for the plugin in `directory`, which targets WASI.
+    fn plugin_command(&self, directory: &Path, cache: &Cache) -> std::process::Command {
+        let mut command = go_command(&self.path);
+        command
+            .current_dir(directory)
+            .env("GOOS", "wasip1")
+            .env("GOARCH", "wasm")
+            .env("CGO_ENABLED", "0")
+            .env("GOCACHE", cache.directory("go-build"));
+        command
+    }
+
+    /// Whether the plugin in `directory` imports a typed SDK that handles the upgrade timer. The SDK of release
+    /// 0.3.0 does not.
+    fn handles_upgrade_timer(&self, directory: &Path, cache: &Cache) -> Result<bool, String> {
+        let arguments = ["list", "-buildvcs=false", "-deps", "-f", TYPED_SDK_TEMPLATE, "."];
+        let sdk = capture_stdout(self.plugin_command(directory, cache).args(arguments))?;
+        Ok(!sdk.is_empty() && Path::new(&sdk).join("index.go").is_file())
+    }
 }
 
 /// Creates a `go` command that uses the installed toolchain, and never downloads the version that a go.mod
@@ -122,16 +145,11 @@ pub(crate) fn build(
     let staged = StagingDirectory::from_plugin(plugin)?;
     progress(Progress::Compiling);
     let out = staged.path().join(".module.wasm");
-    let mut command = go_command(&go.path);
+    let mut command = go.plugin_command(staged.path(), cache);
     command
-        .current_dir(staged.path())
         .args(["build", "-buildmode=c-shared", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o"])
         .arg(&out)
-        .arg(".")
-        .env("GOOS", "wasip1")
-        .env("GOARCH", "wasm")
-        .env("CGO_ENABLED", "0")
-        .env("GOCACHE", cache.directory("go-build"));
+        .arg(".");
     compile(&mut command, plugin, &go.version, str::to_owned)?;
     progress(Progress::Componentizing);
     let module = read_component(&out)?;
@@ -141,14 +159,40 @@ pub(crate) fn build(
         name.ends_with(".go") && !name.ends_with("_test.go")
     });
     let definitions = sources.flat_map(|source| find_definitions(&source, &OPTIONAL_EXPORTS));
-    let component = componentize_wasi(module, NO_MACHINE_REMEDY, definitions)
+    let mut component = componentize_wasi(module, NO_MACHINE_REMEDY, definitions)
         .map_err(|source| BuildError::Component { package: plugin.name.clone(), source })?;
+    let handles_upgrade_timer = go.handles_upgrade_timer(staged.path(), cache);
+    if handles_upgrade_timer.map_err(|output| compile_error(&output, plugin, &go.version, str::to_owned))? {
+        upgrade_timer::append_section(&mut component);
+    }
     Ok(BuildOutput { package: plugin.name.clone(), component, compiler: go.version })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_plugin_that_imports_a_typed_sdk_with_indexes_handles_the_upgrade_timer() {
+        let go = match Go::find() {
+            Ok(go) => go,
+            Err(error) => return quorate_skip::report_skipped("plugins in Go", &error.to_string()),
+        };
+        let directory = tempfile::tempdir().unwrap();
+        let cache = Cache::open_at(directory.path().join("cache")).unwrap();
+        let write = |name: &str, text: &str| fs::write(directory.path().join(name), text).unwrap();
+        let is_handled = || go.handles_upgrade_timer(directory.path(), &cache).unwrap();
+        fs::create_dir_all(directory.path().join("sdk/typed")).unwrap();
+        write("go.mod", "module p\ngo 1.24\nrequire quorate v0.0.0\nreplace quorate => ./sdk\n");
+        write("sdk/go.mod", "module quorate\ngo 1.24\n");
+        write("sdk/typed/plugin.go", "package typed\n");
+        write("machine.go", "package main\nimport _ \"quorate/typed\"\n");
+        assert!(!is_handled(), "the SDK has no indexes");
+        write("sdk/typed/index.go", "package typed\n");
+        assert!(is_handled());
+        write("machine.go", "package main\n");
+        assert!(!is_handled(), "the plugin is raw");
+    }
 
     #[test]
     fn go_minor_version_is_parsed() {

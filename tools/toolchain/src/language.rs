@@ -5,7 +5,7 @@ use crate::error::{BuildError, ComponentError};
 use crate::plugin_manifest::{self, Language, PluginManifest};
 use crate::programs::run_with_input;
 use crate::progress::Progress;
-use crate::{c, go, javascript, python, rust, timer_retries};
+use crate::{c, go, javascript, python, rust, timer_retries, upgrade_timer};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -32,9 +32,21 @@ pub(crate) fn build(
     if !directory.is_dir() {
         return Err(BuildError::NoDirectory { directory: directory.to_path_buf() });
     }
-    if directory.join(rust::MANIFEST).is_file() {
-        return rust::build(directory, cache, progress);
-    }
+    let mut built = if directory.join(rust::MANIFEST).is_file() {
+        rust::build(directory, cache, progress)
+    } else {
+        build_from_plugin_manifest(directory, cache, progress)
+    }?;
+    upgrade_timer::exclude_older_hosts(&mut built.component)
+        .map_err(|source| BuildError::Component { package: built.package.clone(), source })?;
+    Ok(built)
+}
+
+fn build_from_plugin_manifest(
+    directory: &Path,
+    cache: &Cache,
+    progress: &mut dyn FnMut(Progress<'_>),
+) -> Result<BuildOutput, BuildError> {
     if !directory.join(plugin_manifest::FILE_NAME).is_file() {
         return Err(BuildError::NoManifest { directory: directory.to_path_buf() });
     }
@@ -47,6 +59,9 @@ pub(crate) fn build(
     }?;
     if plugin.retry_timers {
         timer_retries::append_section(&mut built.component);
+    }
+    if upgrade_timer::is_handled_by_sdk(&plugin) {
+        upgrade_timer::append_section(&mut built.component);
     }
     Ok(built)
 }

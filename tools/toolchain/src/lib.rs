@@ -39,6 +39,7 @@ pub mod rust;
 mod staging;
 mod text;
 mod timer_retries;
+mod upgrade_timer;
 mod world;
 
 pub use cache::cache_directory;

@@ -1,7 +1,10 @@
 //! Finds the changes between two versions that break existing clients or stored data.
 
 mod constraints;
+mod indexes;
 mod values;
+
+pub use indexes::{IndexBuild, index_builds};
 
 use crate::{Description, Method, MethodKind, Type, listing::label};
 use std::fmt;

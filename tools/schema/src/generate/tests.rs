@@ -4,8 +4,7 @@ use super::{Language, Options, generate};
 use crate::Description;
 use std::{env, fs, path::Path};
 
-/// The generated clients that the client libraries' tests compile and run, as (name, package, file). The name
-/// also selects the description in `tests/typed`.
+/// The generated clients that the client libraries' tests compile and run, as (name, package, file).
 const CLIENTS: &[(&str, Option<&str>, &str)] = &[
     ("Probe", None, "tests/clients/rust/generated/probe.rs"),
     ("Awkward", None, "tests/clients/rust/generated/awkward.rs"),
@@ -24,7 +23,9 @@ fn checked_in_clients_are_up_to_date() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut stale = Vec::new();
     for &(name, package, file) in CLIENTS {
-        let json = fs::read(root.join(format!("tests/typed/{}.json", name.to_lowercase()))).unwrap();
+        // The compatibility tests compare these clients' API with the released one, so only the generator may change it.
+        let source = if name == "Probe" { "compatibility/released/probe.json" } else { "typed/awkward.json" };
+        let json = fs::read(root.join("tests").join(source)).unwrap();
         let language = file.rsplit('.').next().unwrap().parse().unwrap();
         let options = Options { name: name.to_owned(), package: package.map(str::to_owned) };
         let source = generate(&Description::parse(&json).unwrap(), language, &options).unwrap();
@@ -40,6 +41,17 @@ fn checked_in_clients_are_up_to_date() {
         }
     }
     assert!(stale.is_empty(), "run `QUORATE_WRITE_DOCS=1 cargo test -p quorate-schema` to update {stale:?}");
+}
+
+#[test]
+fn clients_of_a_plugin_with_indexes_know_their_rejections() {
+    let description = Description::parse(include_bytes!("../../../../tests/typed/probe.json")).unwrap();
+    for &(name, package, file) in CLIENTS.iter().filter(|(name, ..)| *name == "Probe") {
+        let options = Options { name: name.to_owned(), package: package.map(str::to_owned) };
+        let source =
+            generate(&description, file.rsplit('.').next().unwrap().parse().unwrap(), &options).unwrap();
+        assert!(source.contains("INDEX_BUILDING") && source.contains("NEGATIVE"), "{file}");
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Parses the sections of a description.
 
 mod constraints;
+mod indexes;
 mod opaque;
 mod records;
 mod types;
@@ -86,7 +87,7 @@ fn parse_sections(root: &Value) -> Result<Description, String> {
     let tables = section(root, "tables", |name, entry| {
         let key = types.parse(required(entry, "key")?, &(pascal_case(name) + "Key"))?;
         let row = types.parse(required(entry, "row")?, &(pascal_case(name) + "Row"))?;
-        Ok(Table { name: name.to_owned(), key, row })
+        Ok(Table { name: name.to_owned(), key, row, indexes: indexes::parse(entry)? })
     })?;
     let mut names = BTreeSet::new();
     if let Some(method) = methods.iter().chain(&scheduled).find(|method| !names.insert(&method.name)) {

@@ -1,6 +1,7 @@
 //! Unit tests of the crate, and their helpers for building schemas.
 
 mod compare;
+mod indexes;
 mod parse;
 mod request;
 mod text;

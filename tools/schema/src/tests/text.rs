@@ -27,6 +27,31 @@ fn reformatting_keeps_numbers_strings_and_key_order() {
 }
 
 #[test]
+fn reformatting_accepts_exactly_the_json_that_parses_into_values() {
+    let nested = |depth: usize| ["[".repeat(depth), "]".repeat(depth)].concat().into_bytes();
+    let (deepest, too_deep) = (nested(127), nested(128));
+    let inputs: [(&[u8], bool); 11] = [
+        (br#"{"a": [null, true, -1, 1, 1.5, "\n", {}], "a": 18446744073709551617}"#, true),
+        (&deepest, true),
+        (&too_deep, false),
+        (b"[\"\xff\"]", false),
+        (b"{\"\xff\": 1}", false),
+        (br#""\ud800""#, false),
+        (b"1e999", false),
+        (b"{1: 2}", false),
+        (b"[1,]", false),
+        (b"1 2", false),
+        (b"", false),
+    ];
+    for (input, is_valid) in inputs {
+        let error = compact(input).err().map(|error| error.to_string());
+        assert_eq!(error.is_none(), is_valid, "{}", input.escape_ascii());
+        let parsed = serde_json::from_slice::<Value>(input);
+        assert_eq!(error, parsed.err().map(|error| error.to_string()));
+    }
+}
+
+#[test]
 fn method_listing_shows_only_public_types_and_contains_no_terminal_control_characters() {
     let listing = Description::parse(AWKWARD_DESCRIPTION).unwrap().listing();
     for line in
