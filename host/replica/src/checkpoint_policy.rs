@@ -112,6 +112,13 @@ impl CheckpointPolicy {
                     && self.exceeds_thresholds(growth, self.scale_for_state(state_bytes()), retained_bytes)))
     }
 
+    /// Returns the policy for a group with `stored_bytes` of events and idempotency keys on disk. They can be so
+    /// large that the threshold for entries must grow beyond `scale_max`. That for bytes still bounds the log.
+    pub(crate) fn for_rows_on_disk(self, stored_bytes: u64) -> Self {
+        let scale = stored_bytes / RETAINED_BYTES_PER_SCALE_STEP / self.scale_max.max(1);
+        Self { entries_max: self.entries_max.saturating_mul(scale.max(1)), ..self }
+    }
+
     fn exceeds_thresholds(&self, growth: &LogGrowth, scale: u64, retained_bytes: u64) -> bool {
         // Without this scaling, rewriting the retained events would cost more than running small commands.
         let counts_scale = (retained_bytes / RETAINED_BYTES_PER_SCALE_STEP).min(self.scale_max).max(scale);
@@ -170,6 +177,15 @@ mod tests {
         assert!(!is_due(299, 0, 3) && is_due(300, 0, 3));
         assert!(is_due(400, 0, 100), "at most `stretch_max` times");
         assert!(is_due(1, 10_000, 3));
+    }
+
+    #[test]
+    fn rows_on_disk_raise_the_entry_threshold_without_a_cap() {
+        let bytes = 100 * RETAINED_BYTES_PER_SCALE_STEP;
+        let policy = POLICY.for_rows_on_disk(bytes);
+        let is_due = |entries| policy.is_due(&LogGrowth { entries, ..LogGrowth::default() }, bytes, || 0);
+        assert!(!is_due(9_999) && is_due(10_000));
+        assert_eq!(POLICY.for_rows_on_disk(0), POLICY);
     }
 
     /// Returns the effective thresholds for bytes, entries and commands, for a state of this size.

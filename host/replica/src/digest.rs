@@ -3,7 +3,7 @@
 use crate::hasher::Hasher;
 use crate::{
     ports::{Call, Outcome, StateDigest, StoreChanges, TrapKind},
-    tables::{OpenedSession, SessionAnswer, TableRows},
+    tables::{OpenedSession, SessionAnswer, TableRows, Tables},
 };
 use quorate_types::{ExecutionVersion, Position, RangeRefusal, RangeState, Verdict};
 
@@ -44,6 +44,7 @@ mod tag {
     pub(super) const RANGE: u8 = 26;
     pub(super) const RELEASED: u8 = 27;
     pub(super) const SLICE_ROW: u8 = 28;
+    pub(super) const ON_DISK: u8 = 29;
 }
 
 impl EntryDigest {
@@ -83,7 +84,17 @@ impl EntryDigest {
         }
     }
 
-    pub(crate) fn add_rows(&mut self, rows: &TableRows, execution: ExecutionVersion) {
+    /// Hashes the entry's changes to the host's tables. `tables` is their state after the entry.
+    pub(crate) fn add_tables(&mut self, tables: &Tables, rows: &TableRows, execution: ExecutionVersion) {
+        // The rows on disk follow from the log and the outcomes, so their totals suffice to reveal a lost one.
+        if tables.is_on_disk() {
+            let events = tables.events.as_ref();
+            let events = events.map(|events| [events.count(), events.bytes(), events.acknowledged()]);
+            self.0.update(&[tag::ON_DISK]);
+            for total in [tables.keys.count(), tables.keys.bytes()].iter().chain(events.iter().flatten()) {
+                self.0.update(&total.to_le_bytes());
+            }
+        }
         for (key, value) in rows.iter() {
             match value {
                 // Hash only the key. The value, a slice of state that is moving between key ranges, is large

@@ -61,6 +61,10 @@ impl<I: Interceptor> Plugin for InterceptedPlugin<I> {
         self.plugin.has_timers()
     }
 
+    fn requests_upgrade_timer(&self) -> bool {
+        self.plugin.requests_upgrade_timer()
+    }
+
     fn imports_caller(&self) -> bool {
         self.plugin.imports_caller()
     }

@@ -17,6 +17,7 @@ mod execution;
 mod fault;
 mod group_schedule;
 mod hasher;
+mod host_keys;
 pub mod in_memory;
 pub mod interception;
 mod observer;
@@ -47,6 +48,7 @@ pub use attestations::{Attestations, Finding};
 pub use checkpoint_policy::CheckpointPolicy;
 pub use fault::ReplicaFault;
 pub use group_schedule::GroupSchedule;
+pub use host_keys::HOST_KEY_PREFIX;
 pub use observer::{Observer, ReadPoint};
 pub use overlay::{Overlay, StoreError};
 pub use quorate_proto::entry::{
@@ -56,7 +58,8 @@ pub use quorate_proto::entry::{
 pub use random::Random;
 pub use range::KeySample;
 pub use replica::{
-    BackgroundCheckpoint, CheckpointResult, EntryResult, PreparedCheckpoint, Replica, ReplicaStart, StateSync,
+    BackgroundCheckpoint, CheckpointResult, EntryResult, FIRST_UPGRADE_TIMER, PreparedCheckpoint,
+    REPEATED_UPGRADE_TIMER, Replica, ReplicaStart, StateSync, fire_upgrade_timer,
 };
 
 #[cfg(any(test, fuzzing))]

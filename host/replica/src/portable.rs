@@ -84,18 +84,17 @@ pub fn decode_header(bytes: Bytes) -> Result<SnapshotHeader, HostFault> {
 }
 
 /// Returns the limits that imported events and idempotency keys exceed, each with the lowest value that
-/// admits them. Reads every event.
+/// admits them. Reads every event that is in memory.
 #[must_use]
 pub fn exceeded_limits(tables: &Tables, limits: &GroupLimits) -> Vec<(&'static str, u64)> {
-    let events = tables.events.iter().flat_map(|events| events.after(events.oldest())).flatten();
-    let largest_event = events.map(|event| (event.topic.len() + event.payload.len()) as u64).max();
+    let largest_event = tables.events.as_ref().map_or(0, EventStream::largest_event_in_memory);
     let events_bytes = tables.events.as_ref().map_or(0, EventStream::bytes);
     let route_bytes = if tables.keys.has_routes() { ROUTE_BYTES_MAX } else { 0 };
     let has_keys = tables.events.as_ref().is_some_and(EventStream::has_keys);
     // Each page of the last command repeats its routing key.
     let key_bytes = if has_keys { limits.events_per_command_max * ROUTE_BYTES_MAX } else { 0 };
     let mut needed = vec![
-        ("event_bytes_max", largest_event.unwrap_or(0)),
+        ("event_bytes_max", largest_event),
         ("event_retention_bytes_max", events_bytes.saturating_sub(last_events_bytes_max(limits) + key_bytes)),
         ("idempotency_keys_max", tables.keys.count()),
         (

@@ -1,7 +1,7 @@
 //! Defines the resource limits of a group, with their defaults and allowed ranges.
 
-use crate::Level;
-use std::ops::RangeInclusive;
+use crate::{Level, MachineKind};
+use std::{collections::BTreeMap, ops::RangeInclusive};
 
 /// A limit's value is outside its allowed range.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,6 +25,7 @@ pub const COMMAND_BYTES_MAX: u32 = 16 << 20;
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
+const TIB: u64 = 1 << 40;
 
 /// One row of the table in `docs/reference/limits.md`.
 #[cfg(test)]
@@ -69,7 +70,7 @@ macro_rules! limits {
         }
 
         impl GroupLimits {
-            /// The name and allowed range of every limit.
+            /// The name and widest range of every limit. See also [`Self::bounds_for`].
             pub const BOUNDS: &[(&str, RangeInclusive<u64>)] = &[$((stringify!($name), $min..=$max)),*];
 
             /// Returns the value of the limit `name`, or `None` if there is no such limit.
@@ -86,16 +87,6 @@ macro_rules! limits {
                     $(stringify!($name) => Some(&mut self.$name),)*
                     _ => None,
                 }
-            }
-
-            /// Checks that every limit is within its allowed range.
-            pub fn validate(&self) -> Result<(), LimitError> {
-                $(if !($min..=$max).contains(&self.$name) {
-                    return Err(LimitError {
-                        name: stringify!($name), value: self.$name, min: $min, max: $max,
-                    });
-                })*
-                Ok(())
             }
         }
     };
@@ -166,16 +157,44 @@ limits! {
     /// Time for which events are retained; 0 disables retention.
     event_retention_ms: 0, 0, 315_360_000_000;
     /// Size of the retained events; beyond it, the oldest acknowledged events are removed early.
-    event_retention_bytes_max: KIB, 64 * MIB, 256 * MIB;
+    event_retention_bytes_max: KIB, 64 * MIB, 16 * TIB;
     /// Time for which an idempotency key and its outcome are retained.
     idempotency_retention_ms: 1_000, 86_400_000, 2_592_000_000;
     /// Retained idempotency keys.
-    idempotency_keys_max: 0, 100_000, 1_000_000;
+    idempotency_keys_max: 0, 100_000, 10_000_000_000;
     /// Size of the retained idempotency keys and their outcomes; the last one may exceed the limit.
-    idempotency_bytes_max: 1, 64 * MIB, 256 * MIB;
+    idempotency_bytes_max: 1, 64 * MIB, 16 * TIB;
 }
 
 impl GroupLimits {
+    /// Checks that every limit is within [`Self::BOUNDS`].
+    pub fn validate(&self) -> Result<(), LimitError> {
+        self.validate_for(MachineKind::Store, Level::SUPPORTED_MAX)
+    }
+
+    /// Checks that every limit is within [`Self::bounds_for`].
+    pub fn validate_for(&self, kind: MachineKind, level: Level) -> Result<(), LimitError> {
+        for (name, bounds) in Self::bounds_for(kind, level) {
+            if let Some(value) = self.get(name).filter(|value| !bounds.contains(value)) {
+                return Err(LimitError { name, value, min: *bounds.start(), max: *bounds.end() });
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the name and allowed range of every limit, for this kind of machine in a cluster at `level`.
+    /// Below level 17 they are those of release 0.3.0, because the catalog's refusals are replicated.
+    pub fn bounds_for(
+        kind: MachineKind,
+        level: Level,
+    ) -> impl Iterator<Item = (&'static str, RangeInclusive<u64>)> {
+        let has_disk = kind == MachineKind::Store && level >= Level::RELEASE_0_4;
+        Self::BOUNDS.iter().map(move |(name, bounds)| {
+            let max = Self::in_memory_max(name).filter(|_| !has_disk).unwrap_or(*bounds.end());
+            (*name, *bounds.start()..=max)
+        })
+    }
+
     /// Returns these limits with the key size, value size and timer count raised to their upper bounds. An
     /// existing state can exceed those three limits, because lowering them removes no data.
     #[must_use]
@@ -188,6 +207,52 @@ impl GroupLimits {
     }
 
     const STATE_LIMITS: [&str; 3] = ["key_bytes_max", "value_bytes_max", "timers_max"];
+
+    /// The highest limits under which retained events and idempotency keys stay in memory. They are the upper
+    /// bounds for a memory machine, and for every group before level 17.
+    pub const IN_MEMORY_MAX: [(&str, u64); 3] = [
+        ("event_retention_bytes_max", 256 * MIB),
+        ("idempotency_keys_max", 1_000_000),
+        ("idempotency_bytes_max", 256 * MIB),
+    ];
+
+    /// The limits that a new store machine gets instead of the defaults, from level 17 on. 1,000 new
+    /// idempotency keys a second for 24 hours stay below a quarter of them, above which ranges are not merged.
+    pub const STORE_DEFAULTS: [(&str, u64); 3] = [
+        ("event_retention_bytes_max", 16 * GIB),
+        ("idempotency_keys_max", 400_000_000),
+        ("idempotency_bytes_max", 256 * GIB),
+    ];
+
+    fn in_memory_max(name: &str) -> Option<u64> {
+        Self::IN_MEMORY_MAX.into_iter().find(|(known, _)| *known == name).map(|(_, max)| max)
+    }
+
+    /// Returns whether the limit `name` is among [`Self::STORE_DEFAULTS`].
+    #[must_use]
+    pub fn has_store_default(name: &str) -> bool {
+        Self::STORE_DEFAULTS.iter().any(|(known, _)| *known == name)
+    }
+
+    /// Sets those of the `omitted` limits that are among [`Self::STORE_DEFAULTS`], each to at most its value in
+    /// `caps`.
+    pub fn apply_store_defaults(&mut self, omitted: &[&str], caps: &BTreeMap<String, u64>) {
+        for (name, default) in Self::STORE_DEFAULTS {
+            if let Some(limit) = self.get_mut(name).filter(|_| omitted.contains(&name)) {
+                *limit = caps.get(name).map_or(default, |cap| default.min(*cap));
+            }
+        }
+    }
+
+    /// Whether a limit exceeds [`Self::IN_MEMORY_MAX`]. A store machine then moves its retained events and
+    /// idempotency keys to disk, where they stay even if the limit is lowered again.
+    #[must_use]
+    pub fn needs_disk(&self) -> bool {
+        let [(_, event_bytes), (_, keys), (_, key_bytes)] = Self::IN_MEMORY_MAX;
+        self.event_retention_bytes_max > event_bytes
+            || self.idempotency_keys_max > keys
+            || self.idempotency_bytes_max > key_bytes
+    }
 
     /// The default of `timer_retry_ms_max` for a plugin that requests timer retries.
     pub const REQUESTED_TIMER_RETRY_MS: u64 = 60_000;
@@ -206,81 +271,26 @@ impl GroupLimits {
         }
     }
 
+    /// Returns the protocol version that a node must support to set the limit `name` to `value`.
+    #[must_use]
+    pub fn value_level(name: &str, value: u64) -> Level {
+        if Self::in_memory_max(name).is_some_and(|max| value > max) {
+            Level::RELEASE_0_4
+        } else {
+            Self::required_level(name)
+        }
+    }
+
     /// Returns the protocol version that a node must support to understand every limit that differs from its
     /// default.
     #[must_use]
     pub fn level(&self) -> Level {
         let defaults = Self::default();
         let changed = Self::BOUNDS.iter().filter(|(name, _)| self.get(name) != defaults.get(name));
-        changed.map(|(name, _)| Self::required_level(name)).fold(Level::FIRST, Level::max)
+        let levels = changed.filter_map(|(name, _)| Some(Self::value_level(name, self.get(name)?)));
+        levels.fold(Level::FIRST, Level::max)
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use std::{env, fs, path::Path};
-
-    const TABLE_HEAD: &str =
-        "| Name | Description | Default | Minimum | Maximum |\n| --- | --- | ---: | ---: | ---: |\n";
-
-    fn with_separators(number: u64) -> String {
-        match number {
-            0..1_000 => number.to_string(),
-            _ => format!("{},{:03}", with_separators(number / 1_000), number % 1_000),
-        }
-    }
-
-    /// Formats a limit's value for the documentation, such as `4 MiB` or `60,000`.
-    fn format_value(name: &str, number: u64) -> String {
-        let units = [(GIB, "GiB"), (MIB, "MiB"), (KIB, "KiB")];
-        let unit = units.into_iter().find(|(size, _)| number >= *size && number.is_multiple_of(*size));
-        match unit.filter(|_| name.contains("bytes")) {
-            Some((size, unit)) => format!("{} {unit}", number / size),
-            None => with_separators(number),
-        }
-    }
-
-    fn format_row(LimitRow { name, meaning, min, default, max }: &LimitRow) -> String {
-        let meaning = meaning.trim_end_matches('.');
-        let [default, min, max] = [default, min, max].map(|number| format_value(name, *number));
-        format!("| `{name}` | {meaning} | {default} | {min} | {max} |\n")
-    }
-
-    #[test]
-    fn generated_page_lists_every_limit() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/limits.md");
-        let page = fs::read_to_string(&path).expect("the page exists");
-        let (before, rest) = page.split_once(TABLE_HEAD).expect("the page has the table");
-        let after = rest.split_once("\n\n").map_or("", |(_, after)| after);
-        let rows: String = ROWS.iter().map(format_row).collect();
-        let expected = format!("{before}{TABLE_HEAD}{rows}\n{after}");
-        if env::var_os("QUORATE_WRITE_DOCS").is_some() {
-            fs::write(&path, &expected).expect("the page can be written");
-        } else {
-            assert!(
-                page == expected,
-                "{} is outdated; regenerate it with QUORATE_WRITE_DOCS=1 cargo test -p quorate-types",
-                path.display()
-            );
-        }
-    }
-
-    #[test]
-    fn defaults_are_valid() {
-        assert_eq!(GroupLimits::default().validate(), Ok(()));
-    }
-
-    #[test]
-    fn out_of_range_limit_is_named_in_the_error() {
-        let limits = GroupLimits { memory_bytes_max: 5 * GIB, ..GroupLimits::default() };
-        let error = limits.validate().expect_err("more than a component can address");
-        assert_eq!((error.name, error.value, error.max), ("memory_bytes_max", 5 * GIB, 4 * GIB));
-        let elements = u64::from(TABLE_ELEMENTS_MAX);
-        let limits = GroupLimits { table_elements_max: elements + 1, ..GroupLimits::default() };
-        let error = limits.validate().expect_err("more than the engine reserves");
-        assert_eq!((error.name, error.max), ("table_elements_max", elements));
-        let limits = GroupLimits { fuel_per_command: 0, ..GroupLimits::default() };
-        assert_eq!(limits.validate().expect_err("no fuel at all").name, "fuel_per_command");
-    }
-}
+mod tests;

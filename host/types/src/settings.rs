@@ -53,7 +53,8 @@ impl SettingsEdit {
     /// The level that a node needs to apply the edit.
     #[must_use]
     pub fn level(&self) -> Level {
-        self.limits.keys().map(|name| GroupLimits::required_level(name)).fold(Level::EXECUTION, Level::max)
+        let levels = self.limits.iter().map(|(name, value)| GroupLimits::value_level(name, *value));
+        levels.fold(Level::EXECUTION, Level::max)
     }
 
     /// Returns whether the edit changes nothing.

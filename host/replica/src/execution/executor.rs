@@ -1,6 +1,8 @@
 //! The first execution of an entry, which determines the outcome of each command.
 
-use super::{Admission, EntryTables, EntryTasks, Execution, Task, execute, output::EntryOutput};
+use super::{
+    Admission, EntryTables, EntryTasks, Execution, Task, execute, output::EntryOutput, tables::tables_fault,
+};
 use crate::{
     ReplicaFault, ReplicaStart,
     ports::{AppliedPoint, Call, Outcome, PendingTimers, Poison},
@@ -73,33 +75,34 @@ impl<'a, M: EntryMachine> EntryExecutor<'a, M> {
 }
 
 impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
-    fn admit(&mut self, task: &Task, position: Position) -> Admission {
+    fn admit(&mut self, task: &Task, position: Position) -> Result<Admission, ReplicaFault> {
         // The host's tables, such as sessions, are checked first, so that a duplicate gets its cached result
         // even if the group now refuses new commands.
-        if let Some(result) = self.entry_tables.answer(self.tables, &self.start.limits, task, position) {
+        let answer = self.entry_tables.answer(self.tables, &self.start.limits, task, position);
+        if let Some(result) = answer.map_err(tables_fault)? {
             // Host tasks need not be recorded as skipped, because a replay always skips them.
             if !matches!(task, Task::Host(_)) {
                 self.machine.skip(position);
             }
             self.calls.push(result);
-            return Admission::Answered;
+            return Ok(Admission::Answered);
         }
         let is_timer_held = matches!(task, Task::Timer(_))
             && (self.machine.holds_timers() || self.entry_tables.holds_timers());
         let refusal = match self.refusal() {
             Some(refusal) => refusal,
             None if is_timer_held => Call::from_outcome(Outcome::Full),
-            None => return Admission::Call,
+            None => return Ok(Admission::Call),
         };
         self.machine.skip_from(position);
-        match task {
+        Ok(match task {
             // The remaining timers stay pending, and the leader proposes another timer entry.
             Task::Timer(_) => Admission::End,
             Task::Command(..) | Task::SessionCommand(..) | Task::Keyed(_) | Task::Host(_) => {
                 self.calls.push(refusal);
                 Admission::Refused
             }
-        }
+        })
     }
 
     fn call(
@@ -125,7 +128,7 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
         timers.apply_changes(&call.timers, position.time_ms, &self.start.limits);
         self.output.add(&call, changed_bytes);
         self.poison.record_outcome(position.index, &call.outcome);
-        self.entry_tables.record(self.tables, self.start, task, position, &call);
+        self.entry_tables.record(self.tables, self.start, task, position, &call).map_err(tables_fault)?;
         self.calls.push(call);
         Ok(())
     }

@@ -41,7 +41,7 @@ enum Admission {
 trait Execution {
     /// Decides how to handle a task. `position` is the log position that the task gets unless it is refused
     /// or skipped.
-    fn admit(&mut self, task: &Task, position: Position) -> Admission;
+    fn admit(&mut self, task: &Task, position: Position) -> Result<Admission, ReplicaFault>;
 
     /// Calls the plugin for an admitted task.
     fn call(
@@ -62,7 +62,7 @@ fn execute(
     let mut ordinal = 0;
     for task in tasks {
         let position = Position { index: *index, ordinal, time_ms: *time_ms };
-        match execution.admit(task, position) {
+        match execution.admit(task, position)? {
             Admission::Call => {
                 // A timer that an earlier call has canceled or rescheduled does not fire, and consumes no
                 // ordinal.

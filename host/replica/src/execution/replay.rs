@@ -163,10 +163,10 @@ struct EntryReplay<'a> {
 }
 
 impl Execution for EntryReplay<'_> {
-    fn admit(&mut self, _task: &Task, position: Position) -> Admission {
+    fn admit(&mut self, _task: &Task, position: Position) -> Result<Admission, ReplicaFault> {
         let is_finished =
             self.has_trapped || position.ordinal >= self.end_ordinal || self.skipped.is_past_end(position);
-        if is_finished { Admission::End } else { Admission::Call }
+        Ok(if is_finished { Admission::End } else { Admission::Call })
     }
 
     fn call(

@@ -1,56 +1,69 @@
 //! The changes that one entry makes to sessions, retained events and idempotency keys.
 
 use super::Task;
-use crate::{ReplicaStart, range::RangeGate};
 use crate::{
-    ports::{AppliedPoint, Call, GroupLimits, Outcome},
+    ReplicaFault, ReplicaStart,
+    ports::{AppliedPoint, Call, GroupLimits, HostFault, Outcome},
+    range::RangeGate,
     tables::{
-        CachedReply, EntryId, EventStream, OpenPage, RetentionAnswer, RetentionRefusal, SessionAnswer,
-        SessionDecision, SessionRefusal, TableRows, Tables,
+        CachedReply, EntryId, EventStream, KeyDecision, OpenPage, RetentionAnswer, RetentionRefusal,
+        SessionAnswer, SessionDecision, SessionRefusal, TableWriter, Tables,
     },
 };
 use bytes::Bytes;
 use quorate_proto::entry::{Command, ConsumerChange, ConsumerCommand, Routing};
-use quorate_types::{GroupId, Position};
+use quorate_types::{MachineKind, Position};
 
 /// Applies one entry to the host's tables (sessions, events and idempotency keys), and collects the changed
 /// rows.
 pub(crate) struct EntryTables {
     entry: EntryId,
     gate: RangeGate,
-    rows: TableRows,
+    writer: TableWriter,
     page: OpenPage,
+    /// The size of the event stream before the entry.
+    bytes_before: u64,
     /// The free space in the event stream, not counting `page`.
     free_bytes: u64,
 }
 
+pub(super) fn tables_fault(fault: HostFault) -> ReplicaFault {
+    ReplicaFault::context("updating the retained events and idempotency keys")(fault)
+}
+
 impl EntryTables {
-    /// Begins an entry: expires sessions and idempotency keys, and starts or ends event retention as `limits`
+    /// Begins an entry: expires sessions and idempotency keys, and starts or ends event retention as the limits
     /// require.
-    pub(crate) fn begin(group: GroupId, limits: &GroupLimits, point: &mut AppliedPoint) -> Self {
-        let mut this = Self::begin_reconfiguration(group, limits, point);
-        point.tables.sessions.expire(point.time_ms, &mut this.rows);
-        point.tables.keys.expire(point.time_ms, &mut this.rows);
-        this
+    pub(crate) fn begin(start: &ReplicaStart, point: &mut AppliedPoint) -> Result<Self, ReplicaFault> {
+        let mut this = Self::begin_reconfiguration(start, &start.limits, point)?;
+        point.tables.sessions.expire(point.time_ms, &mut this.writer.rows);
+        point.tables.keys.expire(point.time_ms, &mut this.writer).map_err(tables_fault)?;
+        Ok(this)
     }
 
-    /// Like `begin`, but only starts or ends event retention. Expiring sessions here would change the results
-    /// of existing logs.
+    /// Like `begin`, but only adapts the events and keys to `limits`. Expiring sessions here would change the
+    /// results of existing logs.
     pub(crate) fn begin_reconfiguration(
-        group: GroupId,
+        start: &ReplicaStart,
         limits: &GroupLimits,
         point: &mut AppliedPoint,
-    ) -> Self {
-        let entry = EntryId { group, term: point.term, index: point.index, time_ms: point.time_ms };
-        let (events, mut rows) = (&mut point.tables.events, TableRows::default());
-        let mut free_bytes = u64::MAX;
-        if limits.event_retention_ms > 0 {
-            free_bytes =
-                events.get_or_insert_with(|| EventStream::start(entry, &mut rows)).free_bytes(limits);
-        } else if let Some(events) = events.take() {
-            events.discard(&mut rows);
+    ) -> Result<Self, ReplicaFault> {
+        let entry =
+            EntryId { group: start.group.id, term: point.term, index: point.index, time_ms: point.time_ms };
+        let (tables, mut writer) = (&mut point.tables, TableWriter::new(start.state.clone()));
+        if limits.needs_disk() && start.plugin.kind() == MachineKind::Store {
+            tables.move_to_disk(&mut writer).map_err(tables_fault)?;
         }
-        Self { entry, gate: RangeGate::from_point(point), rows, page: OpenPage::default(), free_bytes }
+        let (mut bytes_before, mut free_bytes, is_on_disk) = (0, u64::MAX, tables.is_on_disk());
+        if limits.event_retention_ms > 0 {
+            let events =
+                tables.events.get_or_insert_with(|| EventStream::start(entry, is_on_disk, &mut writer));
+            (bytes_before, free_bytes) = (events.bytes(), events.free_bytes(limits));
+        } else if let Some(events) = tables.events.take() {
+            events.discard(&mut writer).map_err(tables_fault)?;
+        }
+        let (gate, page) = (RangeGate::from_point(point), OpenPage::default());
+        Ok(Self { entry, gate, writer, page, bytes_before, free_bytes })
     }
 
     /// Returns whether the next call may emit events. Its events may exceed the limit, so that any command
@@ -64,8 +77,8 @@ impl EntryTables {
         !self.may_emit() || self.gate.is_fenced()
     }
 
-    pub(crate) fn rows(&mut self) -> &mut TableRows {
-        &mut self.rows
+    pub(crate) fn writer(&mut self) -> &mut TableWriter {
+        &mut self.writer
     }
 
     /// Returns the result of a task that the host answers itself, or `None` if the plugin must run it.
@@ -75,7 +88,7 @@ impl EntryTables {
         limits: &GroupLimits,
         task: &Task,
         position: Position,
-    ) -> Option<Call> {
+    ) -> Result<Option<Call>, HostFault> {
         let gate = &self.gate;
         let out_of_range =
             |routing| gate.refuse_command(routing).map(|refusal| Call::from_outcome(Outcome::Range(refusal)));
@@ -85,19 +98,25 @@ impl EntryTables {
         };
         let refuse = |refusal| Call::from_outcome(Outcome::Session(SessionAnswer::Refused(refusal)));
         let time_ms = self.entry.time_ms;
-        match task {
+        Ok(match task {
             Task::Timer(_) => None,
             Task::Command(.., routing) => out_of_range(routing),
-            Task::Host(command) => self.run_host_command(tables, limits, command).map(Call::from_outcome),
+            Task::Host(command) => self.run_host_command(tables, limits, command)?.map(Call::from_outcome),
             // The session is checked before the range's bounds: a command that was applied before its routing
             // key moved must not be forwarded to the new owner.
             Task::SessionCommand(ticket, command, caller, routing) => {
-                match tables.sessions.begin(ticket, fingerprint(command), time_ms, limits, &mut self.rows) {
+                match tables.sessions.begin(
+                    ticket,
+                    fingerprint(command),
+                    time_ms,
+                    limits,
+                    &mut self.writer.rows,
+                ) {
                     SessionDecision::Apply => out_of_range(routing).inspect(|refused| {
                         if let Some(cached) =
                             CachedReply::from_outcome(position, fingerprint(command), &refused.outcome)
                         {
-                            tables.sessions.cache_reply(ticket, cached, &mut self.rows);
+                            tables.sessions.cache_reply(ticket, cached, &mut self.writer.rows);
                         }
                     }),
                     SessionDecision::Duplicate(cached) if cached.is_visible_to(*caller) => {
@@ -108,13 +127,21 @@ impl EntryTables {
                 }
             }
             // The bounds are checked first here, because an idempotency record moves with its routing key.
-            Task::Keyed(command) => out_of_range(&command.routing).or_else(|| {
-                match tables.keys.begin(command, gate.partitioning(), time_ms, limits, &mut self.rows) {
-                    Ok(cached) => cached.map(duplicate),
-                    Err(refusal) => Some(Call::from_outcome(refusal.into())),
-                }
-            }),
-        }
+            Task::Keyed(command) => match out_of_range(&command.routing) {
+                Some(refusal) => Some(refusal),
+                None => match tables.keys.begin(
+                    command,
+                    gate.partitioning(),
+                    time_ms,
+                    limits,
+                    &mut self.writer,
+                )? {
+                    KeyDecision::Apply => None,
+                    KeyDecision::Duplicate(cached) => Some(duplicate(cached)),
+                    KeyDecision::Refused(refusal) => Some(Call::from_outcome(refusal.into())),
+                },
+            },
+        })
     }
 
     fn run_host_command(
@@ -122,9 +149,9 @@ impl EntryTables {
         tables: &mut Tables,
         limits: &GroupLimits,
         command: &Command,
-    ) -> Option<Outcome> {
-        let (EntryId { term, time_ms, .. }, rows) = (self.entry, &mut self.rows);
-        Some(match command {
+    ) -> Result<Option<Outcome>, HostFault> {
+        let (EntryId { term, time_ms, .. }, rows) = (self.entry, &mut self.writer.rows);
+        Ok(Some(match command {
             Command::OpenSession { timeout_ms, scope } => {
                 let term = term.wrapping_add(u64::from(*scope) << u32::BITS);
                 Outcome::Session(tables.sessions.open((term, time_ms), *timeout_ms, limits, rows))
@@ -133,9 +160,9 @@ impl EntryTables {
                 Outcome::Session(tables.sessions.keep_alive(*session, *answered_below, time_ms, rows))
             }
             Command::CloseSession { session } => Outcome::Session(tables.sessions.close(*session, rows)),
-            Command::Consumer(command) => Outcome::Retention(self.change_consumer(tables, limits, command)),
-            Command::Apply { .. } | Command::ApplyKeyed(_) => return None,
-        })
+            Command::Consumer(command) => Outcome::Retention(self.change_consumer(tables, limits, command)?),
+            Command::Apply { .. } | Command::ApplyKeyed(_) => return Ok(None),
+        }))
     }
 
     fn change_consumer(
@@ -143,18 +170,18 @@ impl EntryTables {
         tables: &mut Tables,
         limits: &GroupLimits,
         command: &ConsumerCommand,
-    ) -> RetentionAnswer {
+    ) -> Result<RetentionAnswer, HostFault> {
         let Some(events) = &mut tables.events else {
-            return match command.change {
+            return Ok(match command.change {
                 ConsumerChange::Delete => RetentionAnswer::Unchanged,
                 _ => RetentionAnswer::Refused(RetentionRefusal::NotRetained),
-            };
+            });
         };
         // A new consumer starts after the events of earlier commands in this entry.
-        events.append(self.entry, &mut self.page, &mut self.rows);
-        let answer = events.change_consumer(command, &mut self.rows);
+        events.append(self.entry, &mut self.page, &mut self.writer)?;
+        let answer = events.change_consumer(command, &mut self.writer)?;
         self.free_bytes = events.free_bytes(limits);
-        answer.unwrap_or_else(RetentionAnswer::Refused)
+        Ok(answer)
     }
 
     /// Records the outcome and the events of a call into the plugin.
@@ -165,7 +192,7 @@ impl EntryTables {
         task: &Task,
         position: Position,
         call: &Call,
-    ) {
+    ) -> Result<(), HostFault> {
         let limits = &start.limits;
         // A plugin that cannot see its caller answers all callers alike, so any token may retry its commands.
         let owner = task.caller().filter(|_| start.plugin.imports_caller());
@@ -173,7 +200,7 @@ impl EntryTables {
             Task::SessionCommand(ticket, command, ..) => {
                 if let Some(cached) = CachedReply::from_outcome(position, fingerprint(command), &call.outcome)
                 {
-                    tables.sessions.cache_reply(ticket, cached.owned_by(owner), &mut self.rows);
+                    tables.sessions.cache_reply(ticket, cached.owned_by(owner), &mut self.writer.rows);
                 }
             }
             Task::Keyed(command) => {
@@ -184,30 +211,37 @@ impl EntryTables {
                         self.gate.partitioning(),
                         cached.owned_by(owner),
                         limits,
-                        &mut self.rows,
-                    );
+                        &mut self.writer,
+                    )?;
                 }
             }
             Task::Command(..) | Task::Host(_) | Task::Timer(_) => {}
         }
-        let Some(events) = &mut tables.events else { return };
+        let Some(events) = &mut tables.events else { return Ok(()) };
         let key = task.routing().and_then(Routing::retained_key).or(call.event_key.as_ref());
         for event in &call.events {
             self.page.push(position.ordinal, key, event);
             if self.page.is_complete(limits) {
-                events.append(self.entry, &mut self.page, &mut self.rows);
+                events.append(self.entry, &mut self.page, &mut self.writer)?;
                 self.free_bytes = events.free_bytes(limits);
             }
         }
+        Ok(())
     }
 
-    /// Ends the entry, and returns the rows that changed.
-    pub(crate) fn finish(mut self, tables: &mut Tables, limits: &GroupLimits) -> TableRows {
+    /// Ends the entry, and returns its changes.
+    pub(crate) fn finish(
+        mut self,
+        tables: &mut Tables,
+        limits: &GroupLimits,
+    ) -> Result<TableWriter, ReplicaFault> {
         if let Some(events) = &mut tables.events {
-            events.append(self.entry, &mut self.page, &mut self.rows);
-            events.trim(self.entry.time_ms, limits, &mut self.rows);
+            events.append(self.entry, &mut self.page, &mut self.writer).map_err(tables_fault)?;
+            events
+                .trim(self.entry.time_ms, self.bytes_before, limits, &mut self.writer)
+                .map_err(tables_fault)?;
         }
-        self.rows
+        Ok(self.writer)
     }
 }
 

@@ -100,7 +100,7 @@ impl EmptyRangeCache {
 }
 
 /// Returns the part of `range` that comes after `key` in scan order.
-pub(super) fn after(key: &Bytes, range: &KeyRange, reverse: bool) -> KeyRange {
+pub(crate) fn after(key: &Bytes, range: &KeyRange, reverse: bool) -> KeyRange {
     if reverse {
         KeyRange { start: range.start.clone(), end: Some(key.clone()) }
     } else {

@@ -7,11 +7,14 @@ mod scan;
 #[cfg(test)]
 mod tests;
 
-use crate::ports::{
-    EmptyView, GroupLimits, HostFault, KeyRange, SCAN_BYTES_MAX, ScanRange, StoreChanges, StoreView,
+use crate::{
+    host_keys::{around_host_keys, is_host_key},
+    ports::{
+        EmptyView, GroupLimits, HostFault, KeyRange, SCAN_BYTES_MAX, ScanRange, StoreChanges, StoreView,
+    },
 };
 use bytes::{BufMut, Bytes, BytesMut};
-pub(crate) use empty_ranges::EmptyRangeCache;
+pub(crate) use empty_ranges::{EmptyRangeCache, after};
 use ranges::RangeSet;
 use std::{cell::RefCell, collections::BTreeMap, fmt, iter, mem, ops::Bound, sync::Arc};
 
@@ -28,8 +31,21 @@ pub enum StoreError {
         /// The limit in bytes.
         max: u64,
     },
+    /// The plugin wrote a key that belongs to the host, and traps with `LimitExceeded` and this message.
+    #[error("a key must not start with the 12 bytes that the host reserves for events and idempotency keys")]
+    ReservedKey,
     #[error(transparent)]
     Host(#[from] HostFault),
+}
+
+/// For the host's own use of an overlay, to which no limit applies.
+impl From<StoreError> for HostFault {
+    fn from(error: StoreError) -> Self {
+        match error {
+            StoreError::Host(fault) => fault,
+            other => Self::new("accessing the store", other),
+        }
+    }
 }
 
 /// The changes of one entry, layered over a view of the store: those of earlier commands, which are final,
@@ -106,6 +122,18 @@ impl Overlay {
         Self::with_change_limit(view, limits, limits.changed_bytes_per_migration_max)
     }
 
+    /// Creates an overlay without limits, for the host's own rows.
+    pub(crate) fn for_host(view: Arc<dyn StoreView>) -> Self {
+        let limits = GroupLimits { key_bytes_max: u64::MAX, ..GroupLimits::default() };
+        Self::with_change_limit(view, &limits, u64::MAX)
+    }
+
+    /// Sets or deletes one of the host's keys, which is never rolled back.
+    pub(crate) fn write_for_host(&mut self, key: Bytes, value: Option<Bytes>) {
+        self.0.empty_ranges.get_mut().mark_written(&key);
+        self.0.entry.keys.insert(key, value);
+    }
+
     fn with_change_limit(view: Arc<dyn StoreView>, limits: &GroupLimits, changed_bytes_max: u64) -> Self {
         let limits = StoreLimits {
             key_bytes_max: limits.key_bytes_max,
@@ -120,6 +148,11 @@ impl Overlay {
             command_bytes: 0,
             empty_ranges: RefCell::default(),
         }))
+    }
+
+    /// Replaces the limit on the bytes that one call may change.
+    pub(crate) fn set_change_limit(&mut self, changed_bytes_max: u64) {
+        self.0.limits.changed_bytes_max = changed_bytes_max;
     }
 
     /// Adds a cache of the ranges that are known to be empty in the view.
@@ -146,6 +179,9 @@ impl Overlay {
     /// Sets the value of a key.
     pub fn put(&mut self, key: Bytes, value: Bytes) -> Result<(), StoreError> {
         self.check_key(&key)?;
+        if self.is_reserved(&key) {
+            return Err(StoreError::ReservedKey);
+        }
         let bytes = length(&value);
         let max = self.0.limits.value_bytes_max;
         if bytes > max {
@@ -161,7 +197,9 @@ impl Overlay {
     pub fn delete(&mut self, key: Bytes) -> Result<(), StoreError> {
         self.check_key(&key)?;
         self.charge(length(&key))?;
-        self.0.command.keys.insert(key, None);
+        if !self.is_reserved(&key) {
+            self.0.command.keys.insert(key, None);
+        }
         Ok(())
     }
 
@@ -172,7 +210,12 @@ impl Overlay {
             return Ok(());
         }
         self.charge(length(&range.start) + range.end.as_deref().map_or(0, length))?;
-        self.0.command.remove_range(range);
+        if self.0.view.hides_host_keys() {
+            let parts = around_host_keys(&range).into_iter().filter(|part| !part.is_empty());
+            parts.for_each(|part| self.0.command.remove_range(part));
+        } else {
+            self.0.command.remove_range(range);
+        }
         Ok(())
     }
 
@@ -229,6 +272,10 @@ impl Overlay {
         }
         self.0.command_bytes = bytes;
         Ok(())
+    }
+
+    fn is_reserved(&self, key: &[u8]) -> bool {
+        is_host_key(key) && self.0.view.hides_host_keys()
     }
 
     fn check_key(&self, key: &[u8]) -> Result<(), StoreError> {

@@ -7,6 +7,10 @@ const GROWTH_PER_PAIR_MAX: i64 = 64;
 /// `1 / RESERVE_DIVISOR` of its size, but at least `RESERVE_BYTES_MIN`.
 const RESERVE_DIVISOR: i64 = 4;
 const RESERVE_BYTES_MIN: i64 = 1 << 20;
+/// After the reserve is used up, a command may still retain this many bytes for each pair that it deletes, and for
+/// each byte that it frees, which can appear in its outcome and in an event.
+const RETAINED_PER_DELETED_PAIR_BYTES: u64 = 4 << 10;
+const RETAINED_PER_FREED_BYTE: u64 = 2;
 
 /// The state of a full group: one whose tenant has reached its quota, and which accepts only commands that do
 /// not grow it. Like all of [`AppliedPoint`], it is replicated.
@@ -62,6 +66,22 @@ impl QuotaFull {
             self.growth_bytes = self.growth_bytes.saturating_add(growth.bytes);
         }
         is_admitted
+    }
+
+    /// Returns whether a command with this effect on the store may add an outcome or events of `bytes` on disk. A
+    /// full tenant must be able to delete data, so even without a reserve, a command may report what it has removed.
+    pub(crate) fn admits_retained(&self, growth: &StoreGrowth, bytes: usize) -> bool {
+        let freed = |change: i64| change.min(0).unsigned_abs();
+        let allowance = freed(growth.pairs)
+            .saturating_mul(RETAINED_PER_DELETED_PAIR_BYTES)
+            .saturating_add(freed(growth.bytes).saturating_mul(RETAINED_PER_FREED_BYTE));
+        !self.is_exhausted() || bytes as u64 <= allowance
+    }
+
+    /// Accounts for a change in the size of the events and idempotency keys on disk.
+    pub(crate) fn add_retained(&mut self, bytes_before: u64, bytes_after: u64) {
+        self.growth_bytes =
+            self.growth_bytes.saturating_add(bytes_after.wrapping_sub(bytes_before).cast_signed());
     }
 
     /// Returns whether to keep a call that changed a memory machine's linear memory from `before` to `after`

@@ -30,6 +30,12 @@ pub trait Plugin: Send + Sync {
         false
     }
 
+    /// Returns whether an upgrade to this plugin [fires a timer](crate::fire_upgrade_timer) in its log entry.
+    /// Only a store machine that [has timers](Plugin::has_timers) may return `true`.
+    fn requests_upgrade_timer(&self) -> bool {
+        false
+    }
+
     /// Returns whether the plugin can read the identity of the client that calls it. If so, a cached outcome
     /// is returned only to the original caller.
     fn imports_caller(&self) -> bool {

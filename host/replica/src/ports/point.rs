@@ -1,7 +1,7 @@
 //! The applied point, which is a replica's replicated metadata at one log index, and its stored encoding.
 
 use super::{ActivationRecord, ActivePlugin, GroupLimits, HostFault, PendingTimers, Poison, QuotaFull};
-use crate::tables::{Sessions, Tables};
+use crate::tables::{DiskSummary, Sessions, Tables};
 use prost::Message;
 use quorate_proto::{
     catalog::v1 as settings_wire, entry::Configuration, log::v1 as wire, settings::SettingsError,
@@ -71,6 +71,9 @@ pub struct Attested {
 
 /// The version of the encoding of [`AppliedPoint`].
 const FORMAT: u32 = 1;
+/// The version of a point whose events and idempotency keys are on disk. Earlier releases must refuse it, because
+/// they would take those rows for the plugin's.
+const ON_DISK_FORMAT: u32 = 2;
 
 impl AppliedPoint {
     /// The index and the term at which every group's log begins. No entry has this index.
@@ -132,7 +135,7 @@ impl AppliedPoint {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         StoredPoint {
-            format: FORMAT,
+            format: if self.tables.is_on_disk() { ON_DISK_FORMAT } else { FORMAT },
             index: self.index,
             term: self.term,
             time_ms: self.time_ms,
@@ -158,18 +161,19 @@ impl AppliedPoint {
             sessions_opened: self.tables.sessions.opened(),
             settings: self.settings.as_deref().map(Into::into),
             range: self.range.as_deref().map(Into::into),
+            on_disk: self.tables.summary(),
         }
         .encode_to_vec()
     }
 
-    /// Decodes the result of [`AppliedPoint::encode`]. The tables are empty.
+    /// Decodes the result of [`AppliedPoint::encode`]. The tables have no rows.
     pub fn decode(bytes: &[u8]) -> Result<Self, HostFault> {
         let stored = StoredPoint::decode(bytes)
             .map_err(|error| HostFault::corruption("decoding an applied point, which is damaged", error))?;
-        if stored.format != FORMAT {
+        if !(FORMAT..=ON_DISK_FORMAT).contains(&stored.format) {
             return Err(HostFault::from_message(format!(
-                "an applied point has format {}, and this version of Quorate reads format {FORMAT}: run the \
-                version that wrote it",
+                "an applied point has format {}, and this version of Quorate reads formats {FORMAT} and \
+                {ON_DISK_FORMAT}: run the version that wrote it",
                 stored.format
             )));
         }
@@ -188,6 +192,8 @@ impl AppliedPoint {
         };
         let timers: PendingTimers = stored.timers.iter().map(|timer| (timer.id, timer.at_ms)).collect();
         let activation = stored.activation.map(ActivationRecord::try_from).transpose()?;
+        let mut tables = Tables::from(Sessions::empty(stored.sessions_opened));
+        stored.on_disk.map_or(Ok(()), |summary| tables.load_summary(summary))?;
         Ok(Self {
             index: stored.index,
             term: stored.term,
@@ -195,7 +201,7 @@ impl AppliedPoint {
             digest,
             configuration,
             attested: attested.transpose()?,
-            tables: Sessions::empty(stored.sessions_opened).into(),
+            tables,
             timers: timers.with_traps(stored.timers.iter().map(|timer| (timer.id, timer.traps))),
             active_plugin,
             settings: stored
@@ -266,6 +272,9 @@ struct StoredPoint {
     /// Written since protocol level 16.
     #[prost(message, optional, tag = "17")]
     range: Option<wire::RangeState>,
+    /// Written since protocol level 17.
+    #[prost(message, optional, tag = "18")]
+    on_disk: Option<DiskSummary>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -408,8 +417,8 @@ mod tests {
         let active = Some(StoredActive { plugin: vec![1; 31], state_version: 0 });
         let short = StoredPoint { format: FORMAT, digest: vec![1; 32], active, ..StoredPoint::default() };
         assert!(AppliedPoint::decode(&short.encode_to_vec()).is_err());
-        let newer = StoredPoint { format: FORMAT + 1, digest: vec![1; 32], ..StoredPoint::default() };
+        let newer = StoredPoint { format: ON_DISK_FORMAT + 1, digest: vec![1; 32], ..StoredPoint::default() };
         let error = AppliedPoint::decode(&newer.encode_to_vec()).expect_err("the format is too new");
-        assert!(error.to_string().contains("format 2"), "{error}");
+        assert!(error.to_string().contains("format 3"), "{error}");
     }
 }

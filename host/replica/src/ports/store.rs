@@ -74,6 +74,21 @@ pub trait StoreView: Send + Sync {
         self.scan(range)?.iter().for_each(|(key, value)| visit(key, value));
         Ok(())
     }
+
+    /// Collects the pairs of [`visit_uncached`](Self::visit_uncached).
+    fn scan_uncached(&self, range: &ScanRange) -> Result<Vec<(Bytes, Bytes)>, HostFault> {
+        let mut pairs = Vec::new();
+        self.visit_uncached(range, &mut |key, value| {
+            pairs.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+        })?;
+        Ok(pairs)
+    }
+
+    /// Whether the keys with [`HOST_KEY_PREFIX`](crate::HOST_KEY_PREFIX) belong to the host, so that the view
+    /// omits them and the plugin must not change them.
+    fn hides_host_keys(&self) -> bool {
+        false
+    }
 }
 
 /// An empty store view, used for memory machines, which have no store.
@@ -93,12 +108,12 @@ impl StoreView for EmptyView {
 /// The store changes of one log entry. The range deletions are applied first, and then the key writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoreChanges {
-    /// The key ranges to delete. They are sorted and non-empty, and neither overlap nor touch.
+    /// The key ranges to delete. They are sorted and non-empty, and do not overlap.
     pub removed_ranges: Vec<KeyRange>,
     /// The keys to set, or to delete (`None`), even if they are within a deleted range. Keys and values may
     /// share a large buffer with the rest of their entry, so copy them before retaining them.
     pub keys: BTreeMap<Bytes, Option<Bytes>>,
-    /// The changed rows of the host's tables, which the plugin cannot see.
+    /// The changed rows of the host's tables that are in memory, which the plugin cannot see.
     pub rows: TableRows,
 }
 
@@ -121,7 +136,8 @@ pub struct StateSize {
 
 impl From<&SnapshotInfo> for StateSize {
     fn from(info: &SnapshotInfo) -> Self {
-        Self { index: info.header.point.index, bytes: info.bytes, table_bytes: Some(info.table_bytes) }
+        let table_bytes = info.table_bytes + info.header.point.tables.stored_bytes();
+        Self { index: info.header.point.index, bytes: info.bytes, table_bytes: Some(table_bytes) }
     }
 }
 

@@ -7,12 +7,14 @@
 use super::{SliceCall, SliceOutput, call::plugin_failure};
 use crate::{
     ReplicaFault, ReplicaStart,
-    ports::{AppliedPoint, PendingTimers},
-    tables::{MovedRows, RowKind, TableRows},
+    ports::{AppliedPoint, HostFault},
+    tables::{MovedRows, RowKind, TableWriter},
 };
 use bytes::Bytes;
 use quorate_proto::entry::{RangeOrder, Release, SetBounds, SlicePart};
-use quorate_types::{Bounds, RangeState, ReshardingFailure, ReshardingProgress, Slice, SliceId, Verdict};
+use quorate_types::{
+    Bounds, MachineKind, RangeState, ReshardingFailure, ReshardingProgress, Slice, SliceId, Verdict,
+};
 
 /// The approximate amount of state that one `SetBounds` discards, in bytes.
 const DISCARDED_BYTES: u32 = 4 << 20;
@@ -25,7 +27,7 @@ pub(crate) trait SliceMachine {
         &mut self,
         call: SliceCall,
         range: &RangeState,
-        timers: &PendingTimers,
+        point: &AppliedPoint,
     ) -> Result<SliceOutput, ReplicaFault>;
 
     /// Keeps the changes of the call.
@@ -36,6 +38,10 @@ pub(crate) trait SliceMachine {
 /// replicas. The outer error is a fault of this host.
 type PluginResult<T> = Result<Result<T, ReshardingFailure>, ReplicaFault>;
 
+fn moving_keys(fault: HostFault) -> ReplicaFault {
+    ReplicaFault::context("moving idempotency keys")(fault)
+}
+
 /// Applies one `RangeOrder` to a range.
 pub(crate) struct RangeEntry<'a> {
     pub(crate) start: &'a ReplicaStart,
@@ -43,7 +49,7 @@ pub(crate) struct RangeEntry<'a> {
     /// The applied point of the entry, which still holds the previous range.
     pub(crate) point: &'a mut AppliedPoint,
     pub(crate) range: &'a mut RangeState,
-    pub(crate) rows: &'a mut TableRows,
+    pub(crate) writer: &'a mut TableWriter,
 }
 
 impl RangeEntry<'_> {
@@ -73,6 +79,14 @@ impl RangeEntry<'_> {
             self.close(id.resharding);
             return Ok(());
         }
+        let unrouted = if id.number == 1 { self.point.tables.keys.check_unrouted() } else { Ok(()) };
+        let floor = match unrouted.and(self.floor_for_keys(floor, release.bytes)?) {
+            Ok(floor) => floor,
+            Err(failure) => {
+                self.fail(failure);
+                return Ok(());
+            }
+        };
         let call = SliceCall::Release { floor: floor.clone(), bytes: release.bytes };
         let released = self.try_call(call, self.range.bounds.clone(), |output, range| {
             // Check the size first, because an oversized key can also make the plugin exceed its other
@@ -89,15 +103,33 @@ impl RangeEntry<'_> {
             Ok(border)
         })?;
         match released {
-            Ok((border, state)) => self.hold_outgoing(release, border, state),
+            Ok((border, state)) => self.hold_outgoing(release, border, state)?,
             Err(failure) => self.fail(failure),
         }
         Ok(())
     }
 
-    fn hold_outgoing(&mut self, release: &Release, border: Bytes, mut data: Vec<u8>) {
+    /// Raises the floor of a slice of about `bytes`, so that its idempotency keys are not much larger than that.
+    fn floor_for_keys(&mut self, floor: Bytes, bytes: u32) -> PluginResult<Bytes> {
+        let bounds = Bounds { start: floor, end: self.range.bounds.end.clone() };
+        self.point.tables.keys.slice_floor(&bounds, bytes.into(), self.writer).map_err(moving_keys)
+    }
+
+    fn hold_outgoing(
+        &mut self,
+        release: &Release,
+        border: Bytes,
+        mut data: Vec<u8>,
+    ) -> Result<(), ReplicaFault> {
         let (bounds, state_bytes) = (self.narrow(border), data.len() as u64);
-        MovedRows::release(&mut self.point.tables, &bounds, release.slice.number == 1, &mut data, self.rows);
+        MovedRows::release(
+            &mut self.point.tables,
+            &bounds,
+            release.slice.number == 1,
+            &mut data,
+            self.writer,
+        )
+        .map_err(moving_keys)?;
         self.range.outgoing = Some(Slice {
             id: release.slice,
             source: self.start.group.id,
@@ -111,7 +143,8 @@ impl RangeEntry<'_> {
             state_bytes,
             is_exempt_from_limits: release.is_exempt,
         });
-        self.point.tables.outgoing.append(RowKind::OutgoingPart, &data.into(), self.rows);
+        self.point.tables.outgoing.append(RowKind::OutgoingPart, &data.into(), &mut self.writer.rows);
+        Ok(())
     }
 
     fn adopt(&mut self, SlicePart { slice, offset, data }: &SlicePart) -> Result<(), ReplicaFault> {
@@ -130,7 +163,7 @@ impl RangeEntry<'_> {
         }
         let received = offset + data.len() as u64;
         if received < slice.bytes {
-            self.point.tables.incoming.append(RowKind::IncomingPart, data, self.rows);
+            self.point.tables.incoming.append(RowKind::IncomingPart, data, &mut self.writer.rows);
             self.range.incoming = Some((slice.id, received));
             return Ok(());
         }
@@ -189,7 +222,7 @@ impl RangeEntry<'_> {
             }
         }
         self.range.outgoing = None;
-        self.point.tables.outgoing.clear(RowKind::OutgoingPart, self.rows);
+        self.point.tables.outgoing.clear(RowKind::OutgoingPart, &mut self.writer.rows);
         if self.range.closed_through >= id.resharding {
             self.range.resized_at_index = self.point.index;
         }
@@ -203,15 +236,23 @@ impl RangeEntry<'_> {
         let Some(Ok(moved)) = is_complete.then(|| MovedRows::decode(data.split_off(state_bytes))) else {
             return Ok(Err(plugin_failure("the slice is damaged".to_owned())));
         };
+        if moved.is_from_disk()
+            && self.start.plugin.kind() == MachineKind::Store
+            && !self.point.tables.move_to_disk(self.writer).map_err(moving_keys)?
+        {
+            return Ok(Err(plugin_failure("its store has a key with the host's reserved prefix".to_owned())));
+        }
         let adopted = self.try_call(SliceCall::Adopt { state: data }, widened.clone(), |output, _| {
             output.check_adopted()
         })?;
-        Ok(adopted.map(|_| {
-            let is_new = self.range.bounds.is_empty() && self.range.outgoing.is_none();
-            moved.adopt(&mut self.point.tables, is_new, self.rows);
-            self.range.bounds = widened;
-            self.range.generation = self.range.generation.max(slice.generation).saturating_add(1);
-        }))
+        if let Err(failure) = adopted {
+            return Ok(Err(failure));
+        }
+        let is_new = self.range.bounds.is_empty() && self.range.outgoing.is_none();
+        moved.adopt(&mut self.point.tables, is_new, self.writer).map_err(moving_keys)?;
+        self.range.bounds = widened;
+        self.range.generation = self.range.generation.max(slice.generation).saturating_add(1);
+        Ok(Ok(()))
     }
 
     fn set_bounds(&mut self, set: &SetBounds) -> Result<(), ReplicaFault> {
@@ -240,6 +281,8 @@ impl RangeEntry<'_> {
     /// Discards one slice at or above `floor`. If the plugin fails, the bounds are narrowed anyway so that
     /// the range can serve again, and the discarded keys remain in the state but are unreachable.
     fn discard_above(&mut self, floor: &Bytes) -> Result<(), ReplicaFault> {
+        let raised = self.floor_for_keys(floor.clone(), DISCARDED_BYTES)?.ok();
+        let floor = raised.as_ref().unwrap_or(floor);
         let call = SliceCall::Release { floor: floor.clone(), bytes: DISCARDED_BYTES };
         let border = match self
             .try_call(call, self.range.bounds.clone(), |output, range| output.border(range, floor))?
@@ -251,8 +294,11 @@ impl RangeEntry<'_> {
             }
         };
         let discarded = self.narrow(border);
-        self.point.tables.keys.take_within(&discarded, self.rows);
-        Ok(())
+        // Idempotency keys that are too many for one entry stay until they expire.
+        if raised.is_none() {
+            return Ok(());
+        }
+        self.point.tables.keys.take_within(&discarded, self.writer, |_, _| {}).map_err(moving_keys)
     }
 
     /// Calls the plugin with `bounds` as its range, and keeps the changes if `check` passes. Returns the
@@ -267,7 +313,7 @@ impl RangeEntry<'_> {
             return Ok(Err(plugin_failure("the plugin does not export `resharding`".to_owned())));
         }
         let plugin_range = RangeState::new(self.range.partitioning, bounds);
-        let output = self.machine.call(call, &plugin_range, &self.point.timers)?;
+        let output = self.machine.call(call, &plugin_range, self.point)?;
         Ok(check(&output, self.range).map(|checked| {
             self.machine.keep(&output);
             self.point.timers.apply_changes(&output.call.timers, self.point.time_ms, &self.start.limits);
@@ -297,6 +343,6 @@ impl RangeEntry<'_> {
 
     fn drop_incoming(&mut self) {
         self.range.incoming = None;
-        self.point.tables.incoming.clear(RowKind::IncomingPart, self.rows);
+        self.point.tables.incoming.clear(RowKind::IncomingPart, &mut self.writer.rows);
     }
 }

@@ -3,8 +3,8 @@
 
 use super::{CallInput, ReplayFault, ReplayedCall, ReplayedEntry, Replayer, is_same_outcome};
 use crate::{
-    Command, CommittedEntry, ConsumerChange, ConsumerCommand, EntryBody, Order,
-    ports::{AppliedPoint, Call, Outcome},
+    Command, CommittedEntry, ConsumerChange, ConsumerCommand, EntryBody, Order, Replica,
+    ports::{Call, Outcome},
     tables::RetentionAnswer,
 };
 use quorate_types::PluginDigest;
@@ -56,22 +56,23 @@ impl ReplayedEntry {
             }
             body => body.clone(),
         };
-        self.adapt_acknowledgements(&mut body, candidate.applied());
+        self.adapt_acknowledgements(&mut body, &candidate.replica);
         CommittedEntry { body, ..self.entry }
     }
 
     /// Rewrites acknowledgements whose cursor is invalid for the candidate. A candidate that emits different
     /// events has different cursors. Its consumers must still advance, or its stream would fill up and every
     /// later command would differ.
-    pub(crate) fn adapt_acknowledgements(&self, body: &mut EntryBody, candidate: &AppliedPoint) {
-        let (EntryBody::Commands { commands, .. }, Some(events)) = (body, &candidate.tables.events) else {
+    pub(crate) fn adapt_acknowledgements(&self, body: &mut EntryBody, candidate: &Replica) {
+        let (EntryBody::Commands { commands, .. }, Some(events)) = (body, &candidate.applied().tables.events)
+        else {
             return;
         };
         for (command, recorded) in commands.iter_mut().zip(&self.calls) {
             if let Command::Consumer(ConsumerCommand { change: ConsumerChange::Acknowledge(cursor), .. }) =
                 command
                 && recorded.call.outcome == Outcome::Retention(RetentionAnswer::Changed)
-                && events.check(*cursor).is_err()
+                && events.check(*cursor, candidate.state()).is_err()
             {
                 *cursor = events.newest();
             }

@@ -9,7 +9,6 @@ use crate::{
     execution::EntryTables,
     overlay::EmptyRangeCache,
     ports::{ActivationRecord, ActivePlugin, AppliedPoint, Plugin, QuotaFull, SnapshotInfo, StoreChanges},
-    tables::TableRows,
 };
 use bytes::Bytes;
 use quorate_proto::entry::{Activation, EntryBody, Order};
@@ -186,7 +185,7 @@ impl Replica {
         let (mut after, record) = point_and_record(None);
         // The new plugin or limits may fix the cause of a timer's trap, so retry trapped timers immediately.
         after.timers.expedite_retries(time_ms);
-        let mut rows = TableRows::default();
+        let mut table_changes = None;
         let migration = match requested {
             RequestedChange::Plugin { must_read_all, .. } => {
                 let next = self.start.compiled_plugin(CodeId { plugin, ..self.code() })?;
@@ -214,21 +213,30 @@ impl Replica {
                     Err("event retention cannot be disabled while the group has consumers: delete them first"
                         .to_owned())
                 } else {
-                    let tables = EntryTables::begin_reconfiguration(self.start.group.id, limits, &mut after);
-                    rows = tables.finish(&mut after.tables, limits);
-                    after.settings = Some(settings);
-                    Ok(StateMigration::Reconfigure)
+                    let tables = EntryTables::begin_reconfiguration(&self.start, limits, &mut after)?;
+                    table_changes = Some(tables.finish(&mut after.tables, limits)?);
+                    if limits.needs_disk() && !after.tables.is_on_disk() {
+                        Err("these limits need the events and idempotency keys on disk, which is impossible for a \
+                            memory machine, and for a store that has a key with the host's reserved prefix"
+                            .to_owned())
+                    } else {
+                        after.settings = Some(settings);
+                        Ok(StateMigration::Reconfigure)
+                    }
                 }
             }
         };
         let mut result = EntryResult { index, activation: Some(record), ..EntryResult::default() };
         let migrated = match migration {
-            Ok(migration) => self.migrate(migration, &after)?,
+            Ok(migration) => self.migrate(migration, &mut after)?,
             Err(failure) => Err(failure),
         };
         match migrated {
-            Ok(MigrationOutput { next, changes, snapshot }) => {
-                self.commit(StoreChanges { rows, ..changes }, &after)?;
+            Ok(MigrationOutput { next, mut changes, snapshot }) => {
+                if let Some(table_changes) = table_changes {
+                    table_changes.add_to(&mut changes);
+                }
+                self.commit(changes, &after)?;
                 self.start = Arc::new(next);
                 self.growth = if snapshot.is_some() { LogGrowth::default() } else { self.growth };
                 result.checkpoint = snapshot.map(CheckpointResult::Taken);
@@ -250,9 +258,9 @@ impl Replica {
     pub(crate) fn activate_in_place(&mut self, plugin: PluginDigest) -> Result<Option<String>, ReplicaFault> {
         let next = self.start.compiled_plugin(CodeId { plugin, ..self.code() })?;
         let active_plugin = Some(ActivePlugin { plugin, state_version: next.state_version() });
-        let after = AppliedPoint { active_plugin, ..AppliedPoint::clone(&self.applied) };
+        let mut after = AppliedPoint { active_plugin, ..AppliedPoint::clone(&self.applied) };
         let migrated = match plan_migration(self.start.plugin.as_ref(), next.as_ref(), true) {
-            Ok(migration) => self.migrate(migration, &after)?,
+            Ok(migration) => self.migrate(migration, &mut after)?,
             Err(failure) => Err(failure),
         };
         match migrated {
@@ -273,13 +281,13 @@ impl Replica {
     fn migrate(
         &mut self,
         migration: StateMigration,
-        after: &AppliedPoint,
+        after: &mut AppliedPoint,
     ) -> Result<Result<MigrationOutput, String>, ReplicaFault> {
         let next = self.start.for_point(after)?;
         let migrated = match &mut self.machine {
             Machine::Store(empty_ranges) => {
                 *empty_ranges = EmptyRangeCache::default();
-                store::migrate(&next, migration, after)?.map(|changes| (changes, None))
+                store::migrate(&self.start, &next, migration, after)?.map(|changes| (changes, None))
             }
             Machine::Memory(machine) => {
                 let migrated = machine.migrate(&self.start, &next, migration, after, &mut self.growth)?;

@@ -74,8 +74,9 @@ impl Replica {
         // its log.
         let commands = if matches!(self.machine, Machine::Store(_)) { 0 } else { self.growth.commands };
         let growth = LogGrowth { commands, ..self.growth };
+        let policy = self.checkpoint_policy.for_rows_on_disk(self.applied.tables.stored_bytes());
         self.checkpoint_in_progress().is_none()
-            && self.checkpoint_policy.is_due(&growth, self.applied.tables.retained_bytes(), state_bytes)
+            && policy.is_due(&growth, self.applied.tables.retained_bytes(), state_bytes)
     }
 
     /// Whether enough entries were applied since the last checkpoint or snapshot to justify a periodic one.

@@ -100,7 +100,7 @@ impl Replica {
         mut digest: EntryDigest,
     ) -> Result<EntryResult, ReplicaFault> {
         let start = &self.start;
-        let mut tables = EntryTables::begin(start.group.id, &start.limits, &mut point);
+        let mut tables = EntryTables::begin(start, &mut point)?;
         let (commands, mut changes) = match &mut self.machine {
             Machine::Store(empty_ranges) => {
                 store::execute(start, entry, &mut point, &mut tables, empty_ranges)?
@@ -116,8 +116,11 @@ impl Replica {
             digest.add_call(ordinal, command, execution);
         }
         digest.add_changes(&changes);
-        changes.rows = tables.finish(&mut point.tables, &start.limits);
-        digest.add_rows(&changes.rows, execution);
+        tables.finish(&mut point.tables, &start.limits)?.add_to(&mut changes);
+        digest.add_tables(&point.tables, &changes.rows, execution);
+        if let Some(full) = point.full.as_mut().filter(|_| point.tables.is_on_disk()) {
+            full.add_retained(self.applied.tables.retained_bytes(), point.tables.retained_bytes());
+        }
         let checkpoint = match &mut self.machine {
             Machine::Store(_) => {
                 point.digest = digest.finish();

@@ -13,16 +13,18 @@ mod start;
 mod store;
 mod synced_state;
 mod undo;
+mod upgrade_timer;
 
 pub use background::{BackgroundCheckpoint, PreparedCheckpoint};
 pub use start::{CheckpointResult, EntryResult, ReplicaStart};
 pub use synced_state::StateSync;
+pub use upgrade_timer::{FIRST_UPGRADE_TIMER, REPEATED_UPGRADE_TIMER, fire_upgrade_timer};
 
 use crate::{
     Observer, ReadPoint, ReplicaFault, TimerTraps,
     checkpoint_policy::{CheckpointPolicy, LogGrowth},
     overlay::EmptyRangeCache,
-    ports::{AppliedPoint, EmptyView, GroupLimits, Plugin, StateSize},
+    ports::{AppliedPoint, EmptyView, GroupLimits, HostFault, Plugin, StateSize, StateStore, StoreView},
 };
 pub(crate) use memory::MemoryPoint;
 #[cfg(test)]
@@ -134,6 +136,12 @@ impl Replica {
         &self.timer_traps
     }
 
+    /// Returns the replica's store, from which [retained events](crate::tables::EventStream) are read.
+    #[must_use]
+    pub fn state(&self) -> &dyn StateStore {
+        self.start.state.as_ref()
+    }
+
     /// Returns the resource limits that currently apply to the plugin.
     #[must_use]
     pub fn limits(&self) -> &GroupLimits {
@@ -231,13 +239,18 @@ impl Replica {
         }
     }
 
+    /// Returns a point-in-time view of a store machine's pairs, as its plugin sees them.
+    pub fn plugin_view(&self) -> Result<Arc<dyn StoreView>, HostFault> {
+        let create = || Ok(self.start.plugin_view(&self.applied, self.start.state.view()?));
+        self.view.get_or_create(&self.applied, create)
+    }
+
     /// Captures the current state, so that queries can run against it.
     pub fn read_point(&self) -> Result<ReadPoint, ReplicaFault> {
         let applied = self.applied.clone();
         Ok(match &self.machine {
             Machine::Store(_) => {
-                let view = self.view.get_or_create(&applied, || self.start.state.view());
-                let view = view.map_err(ReplicaFault::context("taking a view of the state"))?;
+                let view = self.plugin_view().map_err(ReplicaFault::context("taking a view of the state"))?;
                 ReadPoint { start: self.start.clone(), applied, view, memory: None }
             }
             Machine::Memory(machine) => {

@@ -7,10 +7,7 @@ use crate::{
     digest::EntryDigest,
     execution::{ApplyInstance, EntryTables, LogCalls},
     overlay::EmptyRangeCache,
-    ports::{
-        AppliedPoint, GroupLimits, HostFault, Outcome, PendingTimers, QuotaFull, ScanRange, StoreChanges,
-        StoreView,
-    },
+    ports::{AppliedPoint, GroupLimits, HostFault, Outcome, QuotaFull, ScanRange, StoreChanges, StoreView},
     range::{RangeChange, RangeEntry, SliceCall, SliceMachine, SliceOutput, state_in_entry},
 };
 use bytes::Bytes;
@@ -49,7 +46,7 @@ impl Replica {
             (None, _) => return self.finish_order(point, digest),
         };
         let start = &*self.start;
-        let mut tables = EntryTables::begin(start.group.id, &start.limits, &mut point);
+        let mut tables = EntryTables::begin(start, &mut point)?;
         let mut machine = OrderMachine {
             start,
             limits: slice_limits(order, &range, &start.limits),
@@ -65,7 +62,7 @@ impl Replica {
             machine: &mut machine,
             point: &mut point,
             range: &mut range,
-            rows: tables.rows(),
+            writer: tables.writer(),
         }
         .apply(order)?;
         let (call, mut changes) = machine.finish();
@@ -91,8 +88,8 @@ impl Replica {
 
         digest.add_range(&range);
         digest.add_changes(&changes);
-        changes.rows = tables.finish(&mut point.tables, &start.limits);
-        digest.add_rows(&changes.rows, start.plugin.execution());
+        tables.finish(&mut point.tables, &start.limits)?.add_to(&mut changes);
+        digest.add_tables(&point.tables, &changes.rows, start.plugin.execution());
         point.digest = digest.finish();
         self.commit(changes, &point)?;
         self.unattested_entries += 1;
@@ -130,11 +127,7 @@ impl StoreView for UncachedView {
     }
 
     fn scan(&self, range: &ScanRange) -> Result<Vec<(Bytes, Bytes)>, HostFault> {
-        let mut pairs = Vec::new();
-        self.0.visit_uncached(range, &mut |key, value| {
-            pairs.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
-        })?;
-        Ok(pairs)
+        self.0.scan_uncached(range)
     }
 }
 
@@ -172,7 +165,7 @@ impl SliceMachine for OrderMachine<'_> {
         &mut self,
         call: SliceCall,
         range: &RangeState,
-        timers: &PendingTimers,
+        point: &AppliedPoint,
     ) -> Result<SliceOutput, ReplicaFault> {
         let (start, position) = (self.start, self.position);
         let mut fresh;
@@ -181,14 +174,15 @@ impl SliceMachine for OrderMachine<'_> {
                 let view =
                     start.state.writer_view().map_err(ReplicaFault::context("taking a view of the state"))?;
                 fresh = ApplyInstance::start(start, None)?;
-                (&mut fresh, Overlay::for_migration(Arc::new(UncachedView(view)), &self.limits))
+                let view = start.plugin_view(point, Arc::new(UncachedView(view)));
+                (&mut fresh, Overlay::for_migration(view, &self.limits))
             }
             Machine::Memory(machine) => {
                 (machine.instance_before(start, position, None, self.growth)?, Overlay::empty())
             }
         };
         instance.set_range(&Arc::new(range.clone()));
-        let performed = call.perform(start, self.limits.timers_max, instance, position, store, timers);
+        let performed = call.perform(start, self.limits.timers_max, instance, position, store, &point.timers);
         let (output, store) = performed.map_err(ReplicaFault::context("moving a slice"))?;
         if !output.call.logs.is_empty() {
             start.log_sink.write(position.index, &output.call.logs);

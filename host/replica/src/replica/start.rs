@@ -2,9 +2,10 @@
 
 use crate::{
     CheckpointPolicy, ReplicaFault,
+    host_keys::PluginView,
     ports::{
         ActivationRecord, AppliedPoint, Call, CallFailure, GroupInfo, GroupLimits, History, Instance,
-        LogSink, Plugin, Plugins, SnapshotHeader, SnapshotInfo, Snapshots, StateStore,
+        LogSink, Plugin, Plugins, SnapshotHeader, SnapshotInfo, Snapshots, StateStore, StoreView,
     },
 };
 use quorate_proto::entry::Configuration;
@@ -53,6 +54,17 @@ impl ReplicaStart {
             state_version: self.plugin.state_version(),
             tail: None,
         }
+    }
+
+    /// Whether the host's part of the store's key space is reserved at `point`. The limits reserve it even before
+    /// the first entry has moved the events and keys there.
+    pub(crate) fn reserves_host_keys(&self, point: &AppliedPoint) -> bool {
+        point.tables.is_on_disk() || self.limits.needs_disk()
+    }
+
+    /// Returns the part of the store's `view` that the plugin may see at `point`.
+    pub(crate) fn plugin_view(&self, point: &AppliedPoint, view: Arc<dyn StoreView>) -> Arc<dyn StoreView> {
+        if self.reserves_host_keys(point) { Arc::new(PluginView(view)) } else { view }
     }
 
     /// Starts an instance of the plugin.

@@ -1,17 +1,24 @@
 //! Runs a store machine. Each entry gets a fresh instance, its commands write to an overlay, and the overlay
 //! is committed once.
 
-use super::{ReplicaStart, activation::StateMigration};
+use super::{ReplicaStart, activation::StateMigration, fire_upgrade_timer};
 use crate::{
     CommittedEntry, Overlay, ReplicaFault,
     execution::{ApplyInstance, EntryExecutor, EntryMachine, EntryTables, EntryTasks, Task, refuse_events},
+    host_keys::PluginView,
     overlay::EmptyRangeCache,
-    ports::{AppliedPoint, Call, CallFailure, Outcome, PendingTimers, QuotaFull, StoreChanges},
+    ports::{
+        AppliedPoint, Call, CallFailure, GroupLimits, Outcome, PendingTimers, QuotaFull, StoreChanges,
+        StoreGrowth,
+    },
     snapshot_source::open_snapshot,
     store_snapshot::load_pairs,
 };
 use quorate_types::{Position, RangeState};
 use std::{mem, sync::Arc};
+
+/// The estimated size of an idempotency key or an event, apart from its content.
+const RETAINED_ITEM_BYTES: usize = 256;
 
 /// Opens the state on disk, or creates it from the newest snapshot or as an empty state. Returns the plugin
 /// that the state belongs to, and its applied point.
@@ -79,6 +86,7 @@ pub(super) fn execute(
         overlay: None,
         empty_ranges,
         full: point.full,
+        reserves_host_keys: start.reserves_host_keys(point),
         range: point.range.clone(),
     };
     let calls = EntryExecutor::run(start, &tasks, point, tables, &mut machine)?;
@@ -87,6 +95,19 @@ pub(super) fn execute(
     let (changes, updated_ranges) = overlay.into_changes_and_empty_ranges();
     *empty_ranges = updated_ranges;
     Ok((calls, changes))
+}
+
+/// Estimates the bytes by which a call's outcome and events grow the host's tables.
+fn retained_bytes(task: &Task, call: &Call, limits: &GroupLimits) -> usize {
+    let outcome = match (task, &call.outcome) {
+        (Task::Keyed(_), Outcome::Reply(bytes) | Outcome::Rejection(bytes)) => {
+            RETAINED_ITEM_BYTES + bytes.len()
+        }
+        (Task::Keyed(_), _) => RETAINED_ITEM_BYTES,
+        _ => 0,
+    };
+    let events = call.events.iter().filter(|_| limits.event_retention_ms > 0);
+    outcome + events.map(|event| RETAINED_ITEM_BYTES + event.topic.len() + event.payload.len()).sum::<usize>()
 }
 
 /// A store machine while it executes one entry: an instance that serves only this entry, and the changes made
@@ -103,6 +124,8 @@ struct StoreEntry<'a> {
     empty_ranges: &'a mut EmptyRangeCache,
     /// Restricts growth if the group's tenant has reached its storage quota.
     full: Option<QuotaFull>,
+    /// Whether the events and idempotency keys are on disk, where the storage quota limits them.
+    reserves_host_keys: bool,
     range: Option<Arc<RangeState>>,
 }
 
@@ -110,9 +133,13 @@ impl StoreEntry<'_> {
     /// Replaces a call's outcome with `Outcome::Full` if the call would grow a group that has reached its
     /// storage quota.
     fn enforce_quota(&mut self, task: &Task, call: Call, overlay: &Overlay) -> Result<Call, ReplicaFault> {
-        let (Some(full), Outcome::Reply(_)) = (&mut self.full, &call.outcome) else { return Ok(call) };
-        let growth = overlay.command_growth().map_err(ReplicaFault::context("measuring a command"))?;
-        if full.admit(&growth, matches!(task, Task::Timer(_))) {
+        let Some(full) = &mut self.full else { return Ok(call) };
+        let is_reply = matches!(call.outcome, Outcome::Reply(_));
+        let growth = if is_reply { overlay.command_growth() } else { Ok(StoreGrowth::default()) };
+        let growth = growth.map_err(ReplicaFault::context("measuring a command"))?;
+        let retained =
+            if self.reserves_host_keys { retained_bytes(task, &call, &self.start.limits) } else { 0 };
+        if full.admits_retained(&growth, retained) && full.admit(&growth, matches!(task, Task::Timer(_))) {
             return Ok(call);
         }
         let Call { fuel, logs, .. } = call;
@@ -131,6 +158,7 @@ impl StoreEntry<'_> {
             None => {
                 let view = start.state.writer_view();
                 let view = view.map_err(ReplicaFault::context("taking a view of the state"))?;
+                let view = if self.reserves_host_keys { Arc::new(PluginView(view)) } else { view };
                 Overlay::new(view, &start.limits).with_empty_ranges(mem::take(self.empty_ranges))
             }
         };
@@ -155,6 +183,7 @@ impl EntryMachine for StoreEntry<'_> {
             let was_fresh = !mem::replace(&mut self.is_used, true);
             let (call, mut overlay) = self.perform(task, position, timers)?;
             let call = refuse_events(call, may_emit, &self.start.limits);
+            let trap_kind = if let Outcome::Trapped(trap) = &call.outcome { Some(trap.kind) } else { None };
             let call = self.enforce_quota(task, call, &overlay)?;
             let changed_bytes = if matches!(call.outcome, Outcome::Reply(_)) {
                 overlay.commit_command()
@@ -163,13 +192,13 @@ impl EntryMachine for StoreEntry<'_> {
                 0
             };
             self.overlay = Some(overlay);
-            if let Outcome::Trapped(trap) = &call.outcome {
+            if let Some(trap_kind) = trap_kind {
                 (self.instance, self.is_used) = (None, false);
                 // Retry on a fresh instance: a command's outcome must not depend on what other commands of
                 // the entry did to the instance. From version 2 of the execution rules on, replicas may
                 // report different trap kinds, so the retry must not depend on the kind.
                 let ignores_kind = !self.start.plugin.execution().depends_on_engine();
-                if !was_fresh && (ignores_kind || trap.kind.depends_on_history()) {
+                if !was_fresh && (ignores_kind || trap_kind.depends_on_history()) {
                     continue;
                 }
             }
@@ -187,11 +216,13 @@ impl EntryMachine for StoreEntry<'_> {
     }
 }
 
-/// Migrates the state to the plugin of `next`. Returns the store changes, or the plugin's failure.
+/// Migrates the state to the plugin of `next`, after its upgrade timer, which may change the timers of `point`.
+/// Returns the store changes, or the plugin's failure.
 pub(super) fn migrate(
+    previous: &ReplicaStart,
     next: &ReplicaStart,
     migration: StateMigration,
-    point: &AppliedPoint,
+    point: &mut AppliedPoint,
 ) -> Result<Result<StoreChanges, CallFailure>, ReplicaFault> {
     // Check that the plugin can start. Otherwise the entry would succeed, and every command after it would
     // trap. Upgrades under version 1 of the execution rules have always skipped this check, and their replay
@@ -201,9 +232,16 @@ pub(super) fn migrate(
     if checks_start && let Some(trap) = next.start_instance(None)?.start_trap() {
         return Ok(Err(CallFailure::Trapped(trap.clone())));
     }
-    let StateMigration::Migrate { from } = migration else { return Ok(Ok(StoreChanges::default())) };
+    if migration == StateMigration::Reconfigure {
+        return Ok(Ok(StoreChanges::default()));
+    }
     let view = next.state.view().map_err(ReplicaFault::context("taking a view of the state"))?;
-    let overlay = Overlay::for_migration(view, &next.limits);
+    let view = next.plugin_view(point, view);
+    let overlay = match fire_upgrade_timer(next, previous.plugin.requests_upgrade_timer(), point, view)? {
+        Ok(overlay) => overlay,
+        Err(failure) => return Ok(Err(failure)),
+    };
+    let StateMigration::Migrate { from } = migration else { return Ok(Ok(overlay.into_changes())) };
     let migrated =
         ApplyInstance::start(next, point.range.as_ref())?.migrate_store(point.position(), from, overlay);
     let (migrated, mut overlay) = migrated.map_err(ReplicaFault::context("migrating the state"))?;

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use quorate_proto::entry::{EntryBody, Order};
 use quorate_types::PluginDigest;
 use snapshots::ShadowSnapshots;
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 /// The limits of a shadow run, which replays a group's log on two copies to compare a candidate plugin with
 /// the running one.
@@ -116,6 +116,7 @@ impl ShadowRun {
         if report.activation_failure.is_some() {
             return Ok(report);
         }
+        let added_timers = &timer_ids(&candidate_copy) - &timer_ids(&current_copy);
         let (mut bytes, mut fuel) = (0_u64, 0_u64);
         while report.through < self.last_index {
             let page = self.start.history.entries(report.through + 1, self.last_index, PAGE_BYTES_MAX);
@@ -133,12 +134,12 @@ impl ShadowRun {
                 }
                 let recorded = apply(&mut current_copy, self.shadow_entry(entry)?)?;
                 let mut entry = recorded.entry.clone();
-                recorded.adapt_acknowledgements(&mut entry.body, candidate_copy.replica.applied());
+                recorded.adapt_acknowledgements(&mut entry.body, &candidate_copy.replica);
                 let candidate = apply(&mut candidate_copy, entry)?;
                 let fuel_used =
                     recorded.calls.iter().chain(&candidate.calls).map(|replayed| replayed.call.fuel);
                 fuel = fuel_used.fold(fuel, u64::saturating_add);
-                report.compare(&recorded, &candidate, limits.differences_max);
+                report.compare(&recorded, &candidate, &added_timers, limits.differences_max);
             }
         }
         Ok(report)
@@ -197,6 +198,10 @@ impl ShadowRun {
     }
 }
 
+fn timer_ids(copy: &InMemoryReplica) -> BTreeSet<u64> {
+    copy.replica.applied().timers.iter().map(|(id, _)| id).collect()
+}
+
 fn apply(copy: &mut InMemoryReplica, entry: CommittedEntry) -> Result<ReplayedEntry, ReplicaFault> {
     let before = copy.replica.applied_point();
     let result = copy.apply(&entry)?;
@@ -205,8 +210,15 @@ fn apply(copy: &mut InMemoryReplica, entry: CommittedEntry) -> Result<ReplayedEn
 
 impl ShadowReport {
     /// Adds one entry's differences to the report. Only outcomes are compared, because a new version may emit
-    /// different events and set different timers.
-    fn compare(&mut self, recorded: &ReplayedEntry, candidate: &ReplayedEntry, listed_max: usize) {
+    /// different events and set different timers. `added_timers` were set by the candidate's upgrade timer, so
+    /// they have no counterpart, and differ only if they fail.
+    fn compare(
+        &mut self,
+        recorded: &ReplayedEntry,
+        candidate: &ReplayedEntry,
+        added_timers: &BTreeSet<u64>,
+        listed_max: usize,
+    ) {
         self.through = recorded.entry.index;
         self.entries += 1;
         self.commands += recorded.plugin_calls().count() as u64;
@@ -216,6 +228,10 @@ impl ShadowReport {
                 .as_ref()
                 .zip(after.as_ref())
                 .is_some_and(|(before, after)| is_same_outcome(before, after))
+            {
+                continue;
+            }
+            if matches!((&input, &before, &after), (CallInput::Timer(id), None, Some(Outcome::Reply(_))) if added_timers.contains(id))
             {
                 continue;
             }

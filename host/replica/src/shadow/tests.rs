@@ -73,6 +73,20 @@ fn identical_plugin_shows_no_differences_starting_from_log_start_or_snapshot() {
 }
 
 #[test]
+fn upgrade_timer_fires_in_the_copy_and_the_timer_that_it_sets_is_no_difference() {
+    let candidate = NativePlugin::new(MachineKind::Store).with_upgrade_timer();
+    let mut group = Group::new(MachineKind::Store);
+    group.append(EntryBody::Timers { time_ms: 60_000 });
+    let report = group.shadow(candidate, LIMITS).expect("no failure");
+    assert_eq!((report.entries, report.commands, report.differing), (1, 0, 0), "{report:?}");
+
+    group.apply(&["add fired-7 0"]);
+    let report = group.shadow(candidate, LIMITS).expect("no failure");
+    let outcomes: Vec<_> = report.differences.into_iter().map(|difference| difference.after).collect();
+    assert_eq!(outcomes, [Some(Outcome::Reply("1".into()))], "the timer has fired in the copy");
+}
+
+#[test]
 fn shadow_run_deduplicates_retried_session_commands() {
     for kind in KINDS {
         let mut group = Group::new(kind);

@@ -1,7 +1,16 @@
-//! Fuzz target for the contents of a snapshot: store blocks, sessions and log entries. See `tests/fuzz/README.md`.
+//! Fuzz target for the contents of a snapshot: store blocks, sessions, log entries, and imported events and
+//! idempotency keys. See `tests/fuzz/README.md`.
+
+mod import;
 
 use super::format::{Block, BlockReader, Encoder, StreamDecoder};
-use crate::{Command, CommittedEntry, EntryBody, execution::SkippedCalls, tables::Tables, tail};
+use crate::{
+    Command, CommittedEntry, EntryBody,
+    execution::SkippedCalls,
+    in_memory::MemoryStore,
+    tables::{EventStream, Tables},
+    tail,
+};
 use bytes::Bytes;
 use quorate_types::SessionId;
 
@@ -13,6 +22,7 @@ const STORE_WITH_REPAIRED_CHECKSUMS: u8 = 1;
 const SESSIONS: u8 = 2;
 const TAIL: u8 = 3;
 const ENTRY: u8 = 4;
+const IMPORT: u8 = 5;
 
 /// Returns valid inputs to seed the corpus.
 pub fn seeds() -> Vec<Vec<u8>> {
@@ -30,7 +40,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
         [&[STORE, 3][..], &store].concat(),
         [&[STORE_WITH_REPAIRED_CHECKSUMS, 40][..], &store].concat(),
         sessions.concat(),
-        retained_events(),
+        [&[SESSIONS][..], &retained().encode()].concat(),
+        [&[IMPORT][..], &import::seed(retained())].concat(),
     ];
     let close = Command::CloseSession { session: SessionId { term: 2, number: 1 } };
     for body in [
@@ -48,16 +59,20 @@ pub fn seeds() -> Vec<Vec<u8>> {
     seeds
 }
 
-/// Returns an input with the rows of an event stream that has one event and one consumer.
-fn retained_events() -> Vec<u8> {
-    let rows: [(&[u8], &[u8]); 3] = [
+/// Returns tables with two pages of events, one consumer, and one idempotency key of each kind.
+fn retained() -> Tables {
+    let record = [&b"\x08\x09\x12\x20"[..], &[7; 32], b"\x1a\x04\x2a\x02ok"].concat();
+    let rows: [(&[u8], &[u8]); 6] = [
         (b"\x01", b""),
         (b"\x02\0\0\0\0\0\0\0\x01", b"\x28\x01\x32\x0e\0\0\0\0\x01\0\0\0t\x01\0\0\0p"),
-        (b"\x03billing", &[0; 8]),
+        (b"\x02\0\0\0\0\0\0\0\x02", b"\x08\x02\x20\xae\x01\x28\x01\x32\x0e\0\0\0\0\x01\0\0\0t\x01\0\0\0q"),
+        (b"\x03billing", b"\0\0\0\0\0\0\0\x01"),
+        (b"\x04\0\0\0\0key", &record),
+        (b"\x05\0route\0\x01key", &record),
     ];
     let mut tables = Tables::default();
     tables.load(rows.map(|(key, value)| ([&[0; 8][..], key].concat(), value.to_vec()))).expect("valid rows");
-    [&[SESSIONS][..], &tables.encode()].concat()
+    tables
 }
 
 /// Returns whether the input was accepted. Panics if a property is violated.
@@ -72,6 +87,7 @@ pub fn run(input: &[u8]) -> bool {
         [SESSIONS, ref rows @ ..] => check_sessions(rows),
         [TAIL, ref entry @ ..] => check_tail(entry),
         [ENTRY, ref entry @ ..] => check_entry(entry),
+        [IMPORT, ref state @ ..] => import::check(state),
         _ => false,
     }
 }
@@ -146,17 +162,26 @@ fn check_store(stream: &[u8], chunk_bytes: usize) -> bool {
 }
 
 fn check_sessions(rows: &[u8]) -> bool {
-    let (mut sessions, mut decoded) = (Tables::default(), Tables::default());
+    let mut sessions = Tables::default();
     if sessions.decode(Bytes::copy_from_slice(rows)).is_err() {
         return false;
     }
+    let mut decoded = sessions.without_rows();
     decoded.decode(sessions.encode()).expect("encoded tables must decode");
     assert_eq!(decoded, sessions);
     if let Some(events) = &decoded.events {
-        assert_eq!(events.after(events.oldest()).map(|read| read.count() as u64), Ok(events.count()));
         assert_eq!(events.consumers().count() as u64, events.consumer_count());
+        if !decoded.is_on_disk() {
+            check_events(events, &MemoryStore::default());
+        }
     }
     true
+}
+
+/// Checks that a stream has all the events that it counts.
+fn check_events(events: &EventStream, store: &MemoryStore) {
+    let read = events.after(events.oldest(), store).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    assert_eq!(read.expect("an accepted stream must be readable").len() as u64, events.count());
 }
 
 fn check_tail(mut bytes: &[u8]) -> bool {

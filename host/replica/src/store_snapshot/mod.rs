@@ -11,6 +11,7 @@ mod tests;
 
 use crate::{
     ReplicaFault,
+    host_keys::PluginView,
     ports::{HostFault, SnapshotHeader, SnapshotInfo, Snapshots, StateLoader, StateSize, StoreView},
 };
 use format::BlockReader;
@@ -39,10 +40,14 @@ impl StoreSnapshot {
         StoreStream::new(self.header, self.view)
     }
 
-    /// Reads the whole state, and returns the size that its snapshot would have. Calls `progress` with the
+    /// Reads the plugin's whole state, and returns the size that a snapshot would have. Calls `progress` with the
     /// byte count so far after each chunk of about 1 MiB.
-    pub fn measure(self, mut progress: impl FnMut(u64)) -> Result<StateSize, ReplicaFault> {
-        let (index, table_bytes) = (self.header.point.index, self.header.point.tables.encode().len() as u64);
+    pub fn measure(mut self, mut progress: impl FnMut(u64)) -> Result<StateSize, ReplicaFault> {
+        let (index, tables) = (self.header.point.index, &self.header.point.tables);
+        let table_bytes = tables.encode().len() as u64 + tables.stored_bytes();
+        if tables.is_on_disk() {
+            self.view = Arc::new(PluginView(self.view));
+        }
         let mut bytes = table_bytes;
         let mut stream = self.into_stream();
         while stream.advance().map_err(ReplicaFault::context("measuring the state"))? {

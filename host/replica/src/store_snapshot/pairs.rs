@@ -6,12 +6,20 @@ use super::{
     StoreStream,
     format::{BLOCK_BYTES_MAX, BLOCK_HEADER_BYTES, Block, Encoder},
 };
-use crate::ports::{GroupLimits, HostFault, SnapshotHeader};
+use crate::{
+    host_keys::{HOST_KEY_PREFIX, is_host_key},
+    ports::{GroupLimits, HostFault, SnapshotHeader},
+    tables::{ImportedRows, Tables},
+};
 use bytes::{BufMut, Bytes, BytesMut};
 use std::{mem, ops::Range};
 
 /// The size at which a block is closed.
 const BLOCK_BYTES_TARGET: usize = 1 << 20;
+/// An upper bound for the keys of the host's rows, which contain a routing key and an idempotency key.
+const HOST_KEY_BYTES_MAX: u64 = 16 << 10;
+/// An upper bound for their values, which contain an outcome or a page of events.
+const HOST_VALUE_BYTES_MAX: u64 = 17 << 20;
 
 /// Reads a store's state as plain pairs.
 #[derive(Debug)]
@@ -60,6 +68,8 @@ pub struct PairFramer {
     last_key: Option<Vec<u8>>,
     key_bytes_max: u64,
     value_bytes_max: u64,
+    /// Checks the pairs with the host's prefix, if that is reserved.
+    host_rows: Option<ImportedRows>,
 }
 
 impl Default for PairFramer {
@@ -75,6 +85,7 @@ impl Default for PairFramer {
             last_key: None,
             key_bytes_max: BLOCK_BYTES_MAX.into(),
             value_bytes_max: BLOCK_BYTES_MAX.into(),
+            host_rows: None,
         }
     }
 }
@@ -90,10 +101,18 @@ impl PairFramer {
         }
     }
 
+    /// Also requires the pairs to hold exactly the events and idempotency keys that `tables` has on disk. `limits`
+    /// are those of the new group, and `salt` is a random number that the state's sender does not know.
+    #[must_use]
+    pub fn with_tables(self, tables: &Tables, limits: &GroupLimits, salt: u64) -> Self {
+        let is_reserved = tables.is_on_disk() || limits.needs_disk();
+        Self { host_rows: is_reserved.then(|| ImportedRows::new(tables, salt)), ..self }
+    }
+
     /// Adds input bytes, and returns the chunks of the stream for any blocks that are now complete.
     ///
     /// # Errors
-    /// Fails if the keys do not ascend, or if a key or a value is too large.
+    /// Fails if the keys do not ascend, if a key or a value is too large, or if a row of the host is invalid.
     pub fn push(&mut self, bytes: &[u8]) -> Result<Vec<Bytes>, HostFault> {
         let mut chunks = Vec::new();
         for bytes in bytes.chunks(BLOCK_BYTES_TARGET) {
@@ -109,11 +128,12 @@ impl PairFramer {
     /// Returns the rest of the stream.
     ///
     /// # Errors
-    /// If the last pair is incomplete.
+    /// If the last pair is incomplete, or rows of the host are missing.
     pub fn finish(mut self) -> Result<Vec<Bytes>, HostFault> {
         if self.validated_end < self.buffer.len() {
             return Err(HostFault::from_message("the state ends within a key or a value"));
         }
+        self.host_rows.as_ref().map_or(Ok(()), ImportedRows::finish)?;
         let mut chunks = Vec::new();
         self.close_block(&mut chunks)?;
         chunks.push(self.encoder.end());
@@ -121,18 +141,35 @@ impl PairFramer {
     }
 
     fn validate(&mut self) -> Result<(), HostFault> {
-        while let Some(key) = self.part_at(self.validated_end, "key", self.key_bytes_max)?
-            && let Some(value) = self.part_at(key.end, "value", self.value_bytes_max)?
+        while let Some((key_bytes_max, value_bytes_max)) = self.limits_of_next_pair()
+            && let Some(key) = self.part_at(self.validated_end, "key", key_bytes_max)?
+            && let Some(value) = self.part_at(key.end, "value", value_bytes_max)?
         {
             let key = &self.buffer[key];
             if self.last_key.as_deref().is_some_and(|last| last >= key) {
                 return Err(HostFault::from_message("the keys of the state are not in ascending order"));
+            }
+            if let Some(rows) = self.host_rows.as_mut().filter(|_| is_host_key(key)) {
+                rows.add(key, &self.buffer[value.clone()])?;
             }
             key.clone_into(self.last_key.get_or_insert_default());
             self.validated_end = value.end;
             self.pairs += 1;
         }
         Ok(())
+    }
+
+    /// Returns the limits for the next pair's key and value, or `None` until it is known whether the pair is the
+    /// plugin's.
+    fn limits_of_next_pair(&self) -> Option<(u64, u64)> {
+        let (length, rest) = self.buffer[self.validated_end..].split_first_chunk()?;
+        let may_be_host_key =
+            self.host_rows.is_some() && u32::from_le_bytes(*length) as usize >= HOST_KEY_PREFIX.len();
+        Some(if may_be_host_key && is_host_key(rest.get(..HOST_KEY_PREFIX.len())?) {
+            (HOST_KEY_BYTES_MAX, HOST_VALUE_BYTES_MAX)
+        } else {
+            (self.key_bytes_max, self.value_bytes_max)
+        })
     }
 
     /// Returns the byte range of the key or value whose length prefix is at `offset`, or `None` if it has not

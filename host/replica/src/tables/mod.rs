@@ -8,30 +8,46 @@
 //! key   for sessions: see `sessions::rows`
 //!       otherwise: eight zero bytes, with which no session ID starts; a `RowKind`; and a suffix
 //! ```
+//!
+//! A store machine with [high limits](GroupLimits::needs_disk) keeps its events and idempotency keys *on disk*
+//! instead. Their rows are then pairs of its store, with [another prefix](crate::HOST_KEY_PREFIX) in place of the zero
+//! bytes, and the applied point has a summary of them. The rules are the same in both places.
 
 mod events;
 mod idempotency;
+mod import;
 mod range;
 mod retention;
 mod sessions;
 mod slices;
+mod summary;
+mod writer;
 
-pub use events::{CONSUMERS_MAX, ConsumerStatus, EventStream, RetainedEvent};
+pub use events::{CONSUMERS_MAX, ConsumerStatus, EventStream, RetainedEvent, StreamError};
 pub(crate) use events::{EntryId, OpenPage};
 pub use idempotency::IdempotencyKeys;
+pub(crate) use idempotency::KeyDecision;
+pub(crate) use import::ImportedRows;
+pub use import::RowFilter;
 pub(crate) use range::MovedRows;
 pub use retention::{RetentionAnswer, RetentionRefusal};
 pub(crate) use sessions::{CachedReply, SessionDecision};
 pub use sessions::{OpenedSession, SESSION_TIMEOUT_MS_MIN, SessionAnswer, SessionRefusal, Sessions};
 pub use slices::SliceData;
+pub(crate) use summary::DiskSummary;
+pub(crate) use writer::TableWriter;
 
-use crate::ports::{GroupLimits, HostFault};
+use crate::{
+    host_keys::has_host_keys,
+    ports::{GroupLimits, HostFault},
+};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use prost::Message;
 use std::collections::BTreeMap;
 
 const PREFIX: [u8; 8] = [0; 8];
-/// The maximum size of imported tables. It exceeds the sum of the highest possible limits for events and
-/// idempotency keys, because the group's own limits may have been lowered since the data was written.
+/// The maximum size of imported tables in memory. It exceeds the sum of the highest limits for events and
+/// idempotency keys there, because the group's own limits may have been lowered since the data was written.
 const IMPORTED_BYTES_MAX: u64 = 1 << 30;
 
 /// A group's sessions, retained events and idempotency keys. Clones share their contents, so they are cheap, and a
@@ -64,11 +80,22 @@ pub(crate) enum RowKind {
     RoutedKey = 5,
     OutgoingPart = 6,
     IncomingPart = 7,
+    /// An idempotency key's entry in the index by expiry time. It is stored only on disk. This kind and the next
+    /// exist since cluster level 17.
+    Expiry = 8,
+    /// In an import, the summary of the events and keys on disk. In a slice, an empty row that marks its source's
+    /// keys as being on disk.
+    OnDisk = 9,
 }
 
 impl RowKind {
     fn key(self, suffix: &[u8]) -> Bytes {
         [&PREFIX[..], &[self as u8], suffix].concat().into()
+    }
+
+    /// Returns the lowest key above all rows of this kind.
+    fn end(self) -> Bytes {
+        [&PREFIX[..], &[self as u8 + 1]].concat().into()
     }
 
     fn split(key: &[u8]) -> Option<(Self, &[u8])> {
@@ -81,6 +108,8 @@ impl RowKind {
             Self::RoutedKey,
             Self::OutgoingPart,
             Self::IncomingPart,
+            Self::Expiry,
+            Self::OnDisk,
         ];
         Some((all.into_iter().find(|kind| *kind as u8 == *tag)?, suffix))
     }
@@ -144,20 +173,54 @@ impl Tables {
         self.events.as_ref().map_or(0, EventStream::bytes) + self.keys.bytes()
     }
 
-    /// Whether a log entry with this timestamp would remove expired events or idempotency keys.
+    /// Whether the retained events and idempotency keys are in the store rather than in memory.
+    #[must_use]
+    pub fn is_on_disk(&self) -> bool {
+        self.keys.is_on_disk()
+    }
+
+    /// The size that the events and keys on disk add to the pairs of a snapshot, in bytes.
+    #[must_use]
+    pub fn stored_bytes(&self) -> u64 {
+        self.events.as_ref().map_or(0, EventStream::stored_bytes) + self.keys.stored_bytes()
+    }
+
+    /// Moves the events and keys of a store machine to disk, unless they are there. Returns `false`, and changes
+    /// nothing, if the plugin has a key with the host's prefix.
+    pub(crate) fn move_to_disk(&mut self, writer: &mut TableWriter) -> Result<bool, HostFault> {
+        if self.is_on_disk() {
+            return Ok(true);
+        }
+        if has_host_keys(writer.state.writer_view()?.as_ref())? {
+            return Ok(false);
+        }
+        self.keys.move_to_disk(writer)?;
+        self.events.iter_mut().try_for_each(|events| events.move_to_disk(writer))?;
+        Ok(true)
+    }
+
+    /// Whether a log entry with this timestamp would remove events or idempotency keys.
     #[must_use]
     pub fn has_expired(&self, time_ms: u64, limits: &GroupLimits) -> bool {
-        let events_expiry_ms = self.events.as_ref().and_then(|events| events.next_expiry_ms(limits));
-        events_expiry_ms.into_iter().chain(self.keys.next_expiry_ms()).any(|expiry_ms| expiry_ms < time_ms)
+        self.events.as_ref().is_some_and(|events| events.has_expired(time_ms, limits))
+            || self.keys.next_expiry_ms().is_some_and(|expiry_ms| expiry_ms < time_ms)
     }
 
-    /// Returns a copy without the rows. This is the part that is encoded with an applied point.
+    /// Returns a copy without the [rows](Self::rows). This is the part that is encoded with an applied point.
     #[must_use]
     pub fn without_rows(&self) -> Self {
-        self.sessions.without_rows().into()
+        let tables = Self::from(self.sessions.without_rows());
+        if !self.is_on_disk() {
+            return tables;
+        }
+        Self {
+            events: self.events.as_ref().map(EventStream::without_cache),
+            keys: self.keys.clone(),
+            ..tables
+        }
     }
 
-    /// Returns all rows, sorted by key.
+    /// Returns all rows that are in memory, sorted by key.
     #[must_use]
     pub fn rows(&self) -> Vec<(Bytes, Bytes)> {
         self.iter_rows().collect()
@@ -166,6 +229,7 @@ impl Tables {
     fn iter_rows(&self) -> impl Iterator<Item = (Bytes, Bytes)> {
         self.events
             .iter()
+            .filter(|_| !self.is_on_disk())
             .flat_map(EventStream::rows)
             .chain(self.keys.rows())
             .chain(self.outgoing.rows(RowKind::OutgoingPart))
@@ -186,16 +250,21 @@ impl Tables {
     }
 
     fn load_row(&mut self, key: &[u8], value: &[u8]) -> Result<(), HostFault> {
+        let is_on_disk = self.is_on_disk();
         match (RowKind::split(key), &mut self.events) {
             (None, _) => self.sessions.load_row(key, value),
             (Some((RowKind::IdempotencyKey | RowKind::RoutedKey, _)), _) => self.keys.load_row(key, value),
             (Some((RowKind::OutgoingPart, suffix)), _) => self.outgoing.load_row(suffix, value),
             (Some((RowKind::IncomingPart, suffix)), _) => self.incoming.load_row(suffix, value),
+            _ if is_on_disk => Err(damaged("the events are both in memory and on disk")),
+            (Some((RowKind::OnDisk, [])), None) if self.keys.count() == 0 => {
+                self.load_summary(DiskSummary::decode(value).map_err(damaged)?)
+            }
             (Some((RowKind::StreamStart, [])), events @ None) => {
                 *events = Some(EventStream::load_start(value)?);
                 Ok(())
             }
-            (Some((RowKind::EventPage, suffix)), Some(events)) => events.load_page(suffix, value),
+            (Some((RowKind::EventPage, _)), Some(events)) => events.load_page(key, value),
             (Some((RowKind::Consumer, suffix)), Some(events)) => events.load_consumer(suffix, value),
             _ => Err(damaged("the rows of the event stream are out of order")),
         }
@@ -237,14 +306,19 @@ impl Tables {
     }
 
     /// Encodes the events and idempotency keys for [`import`](Self::import) into a new group. The result is
-    /// empty if there are none.
+    /// empty if there are none, and only a summary if they are on disk.
     #[must_use]
     pub fn export(&self, with_consumers: bool) -> Bytes {
         let events = self
             .events
             .clone()
             .map(|events| if with_consumers { events } else { events.without_consumers() });
-        Self { events, keys: self.keys.clone(), ..Self::default() }.encode()
+        let exported = Self { events, keys: self.keys.clone(), ..Self::default() };
+        let Some(summary) = exported.summary() else { return exported.encode() };
+        let mut bytes = BytesMut::new();
+        put_part(&mut bytes, &RowKind::OnDisk.key(&[]));
+        put_part(&mut bytes, &summary.encode_to_vec());
+        bytes.freeze()
     }
 
     /// Decodes the untrusted output of [`export`](Self::export), for a group whose log starts after `index`.
@@ -260,7 +334,7 @@ impl Tables {
             if !tables.outgoing.is_empty() || !tables.incoming.is_empty() {
                 return Err(HostFault::from_message("a slice in flight cannot be imported"));
             }
-            if tables.retained_bytes() > IMPORTED_BYTES_MAX {
+            if !tables.is_on_disk() && tables.retained_bytes() > IMPORTED_BYTES_MAX {
                 return Err(HostFault::from_message(format!(
                     "the events and keys exceed {IMPORTED_BYTES_MAX} bytes"
                 )));

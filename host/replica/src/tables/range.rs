@@ -1,6 +1,6 @@
 //! The range that an applied point describes, and the rows of the host's tables that move with a slice.
 
-use super::{IdempotencyKeys, RowKind, TableRows, Tables, damaged, put_part, take_part};
+use super::{IdempotencyKeys, RowKind, TableWriter, Tables, damaged, put_part, take_part};
 use crate::ports::{AppliedPoint, HostFault};
 use bytes::Bytes;
 use quorate_proto::entry::{ConsumerChange, ConsumerCommand, SlicePart};
@@ -29,6 +29,8 @@ impl AppliedPoint {
 pub(crate) struct MovedRows {
     keys: IdempotencyKeys,
     consumers: Vec<ConsumerName>,
+    /// Whether the source keeps its idempotency keys on disk.
+    is_from_disk: bool,
 }
 
 impl MovedRows {
@@ -41,21 +43,23 @@ impl MovedRows {
         bounds: &Bounds,
         is_first: bool,
         data: &mut Vec<u8>,
-        rows: &mut TableRows,
-    ) {
-        let mut moved = tables.keys.take_within(bounds, rows);
+        writer: &mut TableWriter,
+    ) -> Result<(), HostFault> {
+        let mut append = |key: &[u8], value: &[u8]| {
+            put_part(data, key);
+            put_part(data, value);
+        };
+        tables.keys.take_within(bounds, writer, &mut append)?;
         if is_first {
-            moved.extend(tables.keys.unrouted_rows());
-            let consumers = tables.events.iter().flat_map(super::EventStream::consumers);
-            moved
-                .extend(consumers.map(|consumer| {
-                    (RowKind::Consumer.key(consumer.name.as_str().as_bytes()), Bytes::new())
-                }));
+            tables.keys.visit_unrouted(writer, &mut append)?;
+            for consumer in tables.events.iter().flat_map(super::EventStream::consumers) {
+                append(&RowKind::Consumer.key(consumer.name.as_str().as_bytes()), &[]);
+            }
         }
-        for (key, value) in moved {
-            put_part(data, &key);
-            put_part(data, &value);
+        if tables.is_on_disk() {
+            append(&RowKind::OnDisk.key(&[]), &[]);
         }
+        Ok(())
     }
 
     /// Decodes the output of [`release`](Self::release).
@@ -71,21 +75,33 @@ impl MovedRows {
                 Some((RowKind::Consumer, name)) => {
                     moved.consumers.push(String::from_utf8_lossy(name).parse().map_err(damaged)?);
                 }
+                Some((RowKind::OnDisk, _)) => moved.is_from_disk = true,
                 _ => return Err(damaged("a slice contains an unknown row")),
             }
         }
         Ok(moved)
     }
 
+    /// Whether the target must be ready for more keys than fit into memory, whatever its own limits are.
+    pub(crate) fn is_from_disk(&self) -> bool {
+        self.is_from_disk
+    }
+
     /// Adds the rows, even beyond the group's limits. Only a new range adopts the consumers, because an
     /// existing range may have just deleted them.
-    pub(crate) fn adopt(self, tables: &mut Tables, is_new: bool, rows: &mut TableRows) {
-        tables.keys.merge(&self.keys, rows);
-        let Some(events) = tables.events.as_mut().filter(|_| is_new) else { return };
+    pub(crate) fn adopt(
+        self,
+        tables: &mut Tables,
+        is_new: bool,
+        writer: &mut TableWriter,
+    ) -> Result<(), HostFault> {
+        tables.keys.merge(&self.keys, writer)?;
+        let Some(events) = tables.events.as_mut().filter(|_| is_new) else { return Ok(()) };
         for name in self.consumers {
             let create = ConsumerCommand { name, change: ConsumerChange::Create { from_oldest: true } };
-            // This fails only if clients have already replaced the consumer, up to the limit that both ranges share.
-            let _ = events.change_consumer(&create, rows);
+            // This is refused only if clients have already replaced the consumer, up to the limit that both ranges share.
+            events.change_consumer(&create, writer)?;
         }
+        Ok(())
     }
 }

@@ -8,7 +8,10 @@ use quorate_replica::{
     ports::{GroupLimits, HostFault, SnapshotHeader, SnapshotWriter, Snapshots, StateStore},
 };
 use quorate_types::MachineKind;
-use std::sync::Arc;
+use std::{
+    hash::{BuildHasher, RandomState},
+    sync::Arc,
+};
 
 /// The reason why an import failed.
 #[derive(Debug, thiserror::Error)]
@@ -58,8 +61,10 @@ impl SnapshotImport {
         if !snapshots.list().is_empty() {
             return Err(ImportFailure::Invalid("the group has already received a state".to_owned()));
         }
+        let salt = RandomState::new().hash_one(header.point.index);
+        let framer = || PairFramer::with_limits(limits).with_tables(&header.point.tables, limits, salt);
         Ok(Self {
-            framer: (header.kind == MachineKind::Store).then(|| PairFramer::with_limits(limits)),
+            framer: (header.kind == MachineKind::Store).then(framer),
             sink: Sink { snapshots, state, header, target: None },
             bytes: 0,
             snapshot_bytes_max: limits.snapshot_bytes_max,

@@ -25,6 +25,7 @@ use std::{
 ///
 /// Commands are words separated by spaces:
 /// - `add NAME N` returns the sum. `remove NAME` and `clear` delete numbers.
+///   `remove-and-emit NAME` also emits an event.
 /// - `reject` and `trap` fail after writing.
 /// - `burn FUEL` consumes fuel, and `take BYTES` allocates memory permanently.
 /// - `reply BYTES`, `emit TOPIC BYTES`, `log TEXT` and `time` produce output.
@@ -32,6 +33,8 @@ use std::{
 ///   a load reports that it left input unread.
 /// - `timer ID MILLISECONDS` sets a timer with that delay, and `cancel ID` cancels it. `timer-and-reject ID`
 ///   sets a timer and then rejects.
+///
+/// In a command of a store machine, a name such as `0xff00` stands for the key with those bytes.
 ///
 /// A timer that fires increments `fired-ID`. The last digit of its ID selects what else it does: 1 rejects, 2
 /// traps, 3 reschedules itself in 100 ms, 4 cancels the next ID, and 5 runs out of fuel.
@@ -45,6 +48,7 @@ pub struct NativePlugin {
     kind: MachineKind,
     state_version: u32,
     execution: ExecutionVersion,
+    requests_upgrade_timer: bool,
 }
 
 impl NativePlugin {
@@ -65,7 +69,7 @@ impl NativePlugin {
     /// by ten. After the command `break-migrate` or `refuse-migrate`, the migration fails.
     #[must_use]
     pub fn with_state_version(kind: MachineKind, state_version: u32) -> Self {
-        Self { kind, state_version, execution: ExecutionVersion::V1 }
+        Self { kind, state_version, execution: ExecutionVersion::V1, requests_upgrade_timer: false }
     }
 
     /// Returns the same plugin under another version of the deterministic execution rules, such as fuel
@@ -73,6 +77,14 @@ impl NativePlugin {
     #[must_use]
     pub fn with_execution(self, execution: ExecutionVersion) -> Self {
         Self { execution, ..self }
+    }
+
+    /// Returns the same store machine with an upgrade timer, which increments `fired-ID`, logs a line, and
+    /// sets timer 7 for 100 ms later. Depending on the number `upgrade-flaw`, it then rejects (1), traps (2),
+    /// emits an event (3) or sets 100 more timers (4).
+    #[must_use]
+    pub fn with_upgrade_timer(self) -> Self {
+        Self { requests_upgrade_timer: true, ..self }
     }
 }
 
@@ -91,6 +103,10 @@ impl Plugin for NativePlugin {
 
     fn has_timers(&self) -> bool {
         true
+    }
+
+    fn requests_upgrade_timer(&self) -> bool {
+        self.requests_upgrade_timer
     }
 
     fn imports_caller(&self) -> bool {
@@ -168,7 +184,9 @@ enum CallError {
 impl From<StoreError> for CallError {
     fn from(error: StoreError) -> Self {
         match error {
-            StoreError::Limit { .. } => trap(TrapKind::LimitExceeded, &error.to_string()),
+            StoreError::Limit { .. } | StoreError::ReservedKey => {
+                trap(TrapKind::LimitExceeded, &error.to_string())
+            }
             StoreError::Host(fault) => Self::Fault(fault),
         }
     }
@@ -182,7 +200,7 @@ impl Numbers<'_> {
     fn get(&self, name: &str) -> Result<i64, CallError> {
         match self {
             Self::Memory(numbers) => Ok(numbers.get(name).copied().unwrap_or(0)),
-            Self::Store(overlay) => number(overlay.get(name.as_bytes())?.as_ref()),
+            Self::Store(overlay) => number(overlay.get(&store_key(name))?.as_ref()),
         }
     }
 
@@ -190,7 +208,7 @@ impl Numbers<'_> {
         match self {
             Self::Memory(numbers) => drop(numbers.insert(name.to_owned(), number)),
             Self::Store(overlay) => {
-                overlay.put(Bytes::copy_from_slice(name.as_bytes()), number.to_string().into())?;
+                overlay.put(store_key(name), number.to_string().into())?;
             }
         }
         Ok(())
@@ -199,7 +217,7 @@ impl Numbers<'_> {
     fn remove(&mut self, name: &str) -> Result<(), CallError> {
         match self {
             Self::Memory(numbers) => drop(numbers.remove(name)),
-            Self::Store(overlay) => overlay.delete(Bytes::copy_from_slice(name.as_bytes()))?,
+            Self::Store(overlay) => overlay.delete(store_key(name))?,
         }
         Ok(())
     }
@@ -211,6 +229,14 @@ impl Numbers<'_> {
         }
         Ok(())
     }
+}
+
+fn store_key(name: &str) -> Bytes {
+    let from_hex = |hex: &str| {
+        let byte = |at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
+        (0..hex.len()).step_by(2).map(byte).collect::<Option<Bytes>>()
+    };
+    name.strip_prefix("0x").and_then(from_hex).unwrap_or_else(|| Bytes::copy_from_slice(name.as_bytes()))
 }
 
 fn number(text: Option<&Bytes>) -> Result<i64, CallError> {
@@ -303,6 +329,10 @@ fn run_command(
             Ok(sum.to_string().into())
         }
         ["remove", name] => numbers.remove(name).map(|()| Bytes::new()),
+        ["remove-and-emit", name] => {
+            context.events.push(Event { topic: "removed".into(), payload: Bytes::new() });
+            numbers.remove(name).map(|()| Bytes::new())
+        }
         ["clear"] => numbers.clear().map(|()| Bytes::new()),
         ["reject"] => {
             // The host rolls back a store machine's writes, but a memory machine must not change its state

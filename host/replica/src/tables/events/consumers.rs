@@ -1,17 +1,32 @@
 //! Tracks a stream's consumers: named cursors that only advance, and that protect unacknowledged events from
 //! removal.
 
-use super::{EventStream, rows};
+use super::{EventStream, Page, PageHead, StreamError, rows};
 use crate::{
-    ports::GroupLimits,
-    tables::{RetentionAnswer, RetentionRefusal, TableRows},
+    ports::{GroupLimits, HostFault},
+    tables::{RetentionAnswer, RetentionRefusal, TableWriter},
 };
+use prost::Message;
 use quorate_proto::entry::{ConsumerChange, ConsumerCommand};
 use quorate_types::{ConsumerName, Cursor};
 use rpds::RedBlackTreeMapSync;
 
 /// The maximum number of consumers in a group. Replicas must agree on it.
 pub const CONSUMERS_MAX: usize = 64;
+
+/// The position of a consumer.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(super) struct Consumer {
+    /// The sequence number of the last acknowledged event.
+    #[prost(uint64, tag = "1")]
+    pub(super) number: u64,
+    /// The stamp of that event's cursor.
+    #[prost(fixed64, tag = "2")]
+    pub(super) stamp: u64,
+    /// The page of the first unacknowledged event, if there is one.
+    #[prost(message, optional, tag = "3")]
+    pub(super) next: Option<PageHead>,
+}
 
 /// A consumer and its backlog.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,13 +45,13 @@ impl EventStream {
     /// Returns the status of a consumer, or `None` if it does not exist.
     #[must_use]
     pub fn consumer(&self, name: &ConsumerName) -> Option<ConsumerStatus> {
-        let number = *self.consumers.get(name)?;
+        let consumer @ Consumer { number, stamp, next } = self.consumers.get(name)?;
         Some(ConsumerStatus {
             name: name.clone(),
-            cursor: self.cursor_at(number)?,
-            pending_events: self.newest().number - number,
-            pending_bytes: self.bytes_after(number),
-            oldest_pending_ms: self.page_after(number).map(|(_, page)| page.time_ms),
+            cursor: Cursor { number: *number, stamp: *stamp, ..self.start },
+            pending_events: self.newest.number - number,
+            pending_bytes: self.bytes_after(consumer),
+            oldest_pending_ms: next.map(|page| page.time_ms),
         })
     }
 
@@ -54,56 +69,88 @@ impl EventStream {
     /// Returns the backlog of the slowest consumer in bytes, or 0 without consumers.
     #[must_use]
     pub fn pending_bytes(&self) -> u64 {
-        self.slowest_consumer().map_or(0, |number| self.bytes_after(number))
+        self.slowest_consumer().map_or(0, |consumer| self.bytes_after(consumer))
     }
 
     /// Returns the number of bytes that can be added before the stream is full. Without consumers, it is
     /// never full.
     pub(crate) fn free_bytes(&self, limits: &GroupLimits) -> u64 {
-        let free = |number| limits.event_retention_bytes_max.saturating_sub(self.bytes_after(number));
+        let free = |consumer| limits.event_retention_bytes_max.saturating_sub(self.bytes_after(consumer));
         self.slowest_consumer().map_or(u64::MAX, free)
     }
 
     pub(crate) fn change_consumer(
         &mut self,
         ConsumerCommand { name, change }: &ConsumerCommand,
-        rows: &mut TableRows,
-    ) -> Result<RetentionAnswer, RetentionRefusal> {
-        let number = match (*change, self.consumers.get(name).copied()) {
+        writer: &mut TableWriter,
+    ) -> Result<RetentionAnswer, HostFault> {
+        let refused = |refusal| Ok(RetentionAnswer::Refused(refusal));
+        let state = writer.state.as_ref();
+        let cursor = match (*change, self.consumers.get(name)) {
             (ConsumerChange::Create { .. }, Some(_)) | (ConsumerChange::Delete, None) => {
                 return Ok(RetentionAnswer::Unchanged);
             }
             (ConsumerChange::Create { .. }, None) if self.consumers.size() >= CONSUMERS_MAX => {
-                return Err(RetentionRefusal::ConsumersFull);
+                return refused(RetentionRefusal::ConsumersFull);
             }
-            (ConsumerChange::Create { from_oldest: true }, None) => self.oldest().number,
-            (ConsumerChange::Create { from_oldest: false }, None) => self.newest().number,
-            (ConsumerChange::Acknowledge(_), None) => return Err(RetentionRefusal::ConsumerNotFound),
-            (ConsumerChange::Acknowledge(cursor), Some(current)) => match self.check(cursor) {
-                Ok(()) if cursor.number > current => cursor.number,
-                Ok(()) | Err(RetentionRefusal::EventsGone) => return Ok(RetentionAnswer::Unchanged),
-                Err(refusal) => return Err(refusal),
-            },
+            (ConsumerChange::Create { from_oldest: true }, None) => self.start,
+            (ConsumerChange::Create { from_oldest: false }, None) => self.newest,
+            (ConsumerChange::Acknowledge(_), None) => return refused(RetentionRefusal::ConsumerNotFound),
+            (ConsumerChange::Acknowledge(cursor), Some(current)) => {
+                match self.check(cursor, state).err().map(StreamError::into_refusal).transpose()? {
+                    None if cursor.number > current.number => cursor,
+                    None | Some(RetentionRefusal::EventsGone) => return Ok(RetentionAnswer::Unchanged),
+                    Some(refusal) => return refused(refusal),
+                }
+            }
             (ConsumerChange::Delete, Some(_)) => {
                 self.consumers.remove_mut(name);
-                rows.remove(rows::consumer_key(name));
+                if !self.is_on_disk() {
+                    writer.rows.remove(rows::consumer_key(name));
+                }
                 return Ok(RetentionAnswer::Changed);
             }
         };
-        self.consumers.insert_mut(name.clone(), number);
-        rows.set(rows::consumer_row(name, number));
+        let next = self.pages_after(cursor.number, state).next().transpose();
+        let next = next.map_err(StreamError::into_fault)?.map(|(last, page)| page.head(last));
+        self.consumers
+            .insert_mut(name.clone(), Consumer { number: cursor.number, stamp: cursor.stamp, next });
+        if !self.is_on_disk() {
+            writer.rows.set(rows::consumer_row(name, cursor.number));
+        }
         Ok(RetentionAnswer::Changed)
+    }
+
+    /// Updates the consumers whose last acknowledged or first unacknowledged event is in a page that follows all
+    /// earlier ones.
+    pub(super) fn offer_to_consumers(&mut self, last: u64, page: &Page) {
+        let is_affected = |consumer: &Consumer| consumer.next.is_none() && consumer.number <= last;
+        let affected = self.consumers.iter().filter(|(_, consumer)| is_affected(consumer));
+        for (name, mut consumer) in
+            affected.map(|(name, consumer)| (name.clone(), *consumer)).collect::<Vec<_>>()
+        {
+            if consumer.number > last - page.count {
+                consumer.stamp = page.stamp;
+            }
+            consumer.next = (consumer.number < last).then(|| page.head(last));
+            self.consumers.insert_mut(name, consumer);
+        }
     }
 
     pub(crate) fn without_consumers(self) -> Self {
         Self { consumers: RedBlackTreeMapSync::default(), ..self }
     }
 
-    pub(super) fn slowest_consumer(&self) -> Option<u64> {
-        self.consumers.values().copied().min()
+    /// Returns the sequence number up to which no consumer needs the events.
+    pub(crate) fn acknowledged(&self) -> u64 {
+        self.slowest_consumer().map_or(u64::MAX, |consumer| consumer.number)
     }
 
-    fn bytes_after(&self, number: u64) -> u64 {
-        self.page_after(number).map_or(0, |(_, page)| self.end_offset() - page.offset)
+    fn slowest_consumer(&self) -> Option<&Consumer> {
+        self.consumers.values().min_by_key(|consumer| consumer.number)
+    }
+
+    fn bytes_after(&self, consumer: &Consumer) -> u64 {
+        consumer.next.map_or(0, |page| self.end_offset - page.offset)
     }
 }

@@ -3,21 +3,26 @@
 
 mod consumers;
 mod page;
+mod reading;
 mod rows;
+mod summary;
 mod writing;
 
 pub use consumers::{CONSUMERS_MAX, ConsumerStatus};
 pub(crate) use page::OpenPage;
+pub use reading::{RetainedEvent, StreamError};
+pub(super) use summary::StreamSummary;
 pub(crate) use writing::EntryId;
 
-use super::RetentionRefusal;
-use bytes::Bytes;
-use page::{Page, StoredEvent};
-use quorate_types::{ConsumerName, Cursor, Position};
+use consumers::Consumer;
+use page::{Page, PageHead, StoredEvent};
+use quorate_types::{ConsumerName, Cursor};
 use rpds::RedBlackTreeMapSync;
 
 /// The events that a group retains, and their consumers. All replicas have the same stream at the same log index.
-#[derive(Clone, Debug, PartialEq, Eq)]
+///
+/// Only reading events can need the disk. All other methods answer from memory.
+#[derive(Clone, Debug, Eq)]
 pub struct EventStream {
     /// The position before the oldest retained event.
     start: Cursor,
@@ -25,26 +30,45 @@ pub struct EventStream {
     start_offset: u64,
     /// Every event of every entry after this log index is retained.
     start_index: u64,
-    /// The pages, keyed by the sequence number of their last event.
+    oldest: Option<PageHead>,
+    /// The position after the newest event.
+    newest: Cursor,
+    /// The log index of the newest page, or 0 if there is none.
+    newest_index: u64,
+    /// The offset of the next page.
+    end_offset: u64,
+    /// No consumer is before `start`.
+    consumers: RedBlackTreeMapSync<ConsumerName, Consumer>,
+    /// The size that the pages on disk add to a snapshot, or `None` if the stream is in memory.
+    stored_bytes: Option<u64>,
+    /// The pages in memory, keyed by the sequence number of their last event. For a stream on disk, this is a
+    /// cache of the newest pages, which differs between replicas.
     pages: RedBlackTreeMapSync<u64, Page>,
-    /// The sequence number of the last event that each consumer acknowledged. Never below that of `start`.
-    consumers: RedBlackTreeMapSync<ConsumerName, u64>,
 }
 
-/// An event read from an [`EventStream`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RetainedEvent {
-    /// The position directly after this event.
-    pub cursor: Cursor,
-    /// The position of the command or timer that emitted it.
-    pub position: Position,
-    /// The routing key of that command, if the group has stored it.
-    pub key: Option<Bytes>,
-    pub topic: String,
-    pub payload: Bytes,
+impl PartialEq for EventStream {
+    fn eq(&self, other: &Self) -> bool {
+        self.summary() == other.summary() && (self.is_on_disk() || self.pages == other.pages)
+    }
 }
 
 impl EventStream {
+    /// Creates a stream in memory that has no events after `start`.
+    fn empty(start: Cursor, start_offset: u64, start_index: u64) -> Self {
+        Self {
+            start,
+            start_offset,
+            start_index,
+            oldest: None,
+            newest: start,
+            newest_index: 0,
+            end_offset: start_offset,
+            consumers: RedBlackTreeMapSync::default(),
+            stored_bytes: None,
+            pages: RedBlackTreeMapSync::default(),
+        }
+    }
+
     /// The position before the oldest retained event.
     #[must_use]
     pub fn oldest(&self) -> Cursor {
@@ -54,106 +78,56 @@ impl EventStream {
     /// The position after the newest event.
     #[must_use]
     pub fn newest(&self) -> Cursor {
-        self.pages.last().map_or(self.start, |(last, page)| self.cursor_in(page, *last))
+        self.newest
     }
 
     /// The number of retained events.
     #[must_use]
     pub fn count(&self) -> u64 {
-        self.newest().number - self.start.number
+        self.newest.number - self.start.number
     }
 
     /// The size of the retained events, as `event_retention_bytes_max` counts it.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        self.end_offset() - self.start_offset
+        self.end_offset - self.start_offset
     }
 
-    /// Returns whether any event has a routing key, which nodes before level 17 cannot read.
+    /// Returns whether any event may have a routing key, which nodes before level 17 cannot read.
     #[must_use]
     pub fn has_keys(&self) -> bool {
-        self.pages.values().any(|page| !page.keys.is_empty())
+        self.is_on_disk() || self.pages.values().any(|page| !page.keys.is_empty())
     }
 
     /// The time of the oldest retained event, in milliseconds since the Unix epoch.
     #[must_use]
     pub fn oldest_ms(&self) -> Option<u64> {
-        self.pages.first().map(|(_, page)| page.time_ms)
+        self.oldest.map(|page| page.time_ms)
     }
 
-    /// Checks that a reader can continue after `cursor` without a gap.
-    ///
-    /// # Errors
-    /// `EventsGone` if later events were removed. `CursorUnknown` if the cursor is from another history, or is ahead of
-    /// this replica: only a replica that is known to be up to date may report that to a client.
-    pub fn check(&self, cursor: Cursor) -> Result<(), RetentionRefusal> {
-        if cursor.stream == self.start.stream && cursor.number < self.start.number {
-            Err(RetentionRefusal::EventsGone)
-        } else if self.cursor_at(cursor.number) == Some(cursor) {
-            Ok(())
-        } else {
-            Err(RetentionRefusal::CursorUnknown)
-        }
+    /// The size of the largest event of a stream in memory, as `event_bytes_max` counts it. Reads every event.
+    pub(crate) fn largest_event_in_memory(&self) -> u64 {
+        self.pages.values().filter(|_| !self.is_on_disk()).map(Page::largest_event_bytes).max().unwrap_or(0)
     }
 
-    /// Iterates lazily over the events after `cursor`.
-    ///
-    /// # Errors
-    /// As for [`check`](Self::check).
-    pub fn after(&self, cursor: Cursor) -> Result<impl Iterator<Item = RetainedEvent>, RetentionRefusal> {
-        self.check(cursor)?;
-        Ok(self.pages.range(cursor.number + 1..).flat_map(move |(last, page)| {
-            let numbered = (last - page.count + 1..).zip(page.events());
-            numbered.filter(move |(number, _)| *number > cursor.number).map(
-                move |(number, StoredEvent { ordinal, key, topic, payload })| RetainedEvent {
-                    key,
-                    cursor: self.cursor_in(page, number),
-                    position: Position { index: page.index, ordinal, time_ms: page.time_ms },
-                    topic: String::from_utf8_lossy(&topic).into_owned(),
-                    payload,
-                },
-            )
-        }))
+    /// The size that the pages on disk add to the store's pairs, or 0 if they are in memory.
+    pub(super) fn stored_bytes(&self) -> u64 {
+        self.stored_bytes.unwrap_or(0)
     }
 
-    /// The position after all events up to the log entry `index`, which the replica must have applied.
-    ///
-    /// # Errors
-    /// `EventsGone` if a later event may be missing.
-    pub fn at_index(&self, index: u64) -> Result<Cursor, RetentionRefusal> {
-        if index < self.start_index {
-            return Err(RetentionRefusal::EventsGone);
-        }
-        // Binary search: indexes do not decrease with the event number.
-        let (mut low, mut high) = (self.start, self.newest().number);
-        while low.number < high {
-            let Some((last, page)) = self.page_after(low.number.midpoint(high)) else { break };
-            if page.index <= index {
-                low = self.cursor_in(page, last);
-            } else {
-                high = last - page.count;
-            }
-        }
-        Ok(low)
-    }
-
-    /// Returns the page that holds the event after event `number`, with the number of the page's last event.
-    fn page_after(&self, number: u64) -> Option<(u64, &Page)> {
-        self.pages.range(number.saturating_add(1)..).next().map(|(last, page)| (*last, page))
-    }
-
-    fn cursor_at(&self, number: u64) -> Option<Cursor> {
-        if number <= self.start.number {
-            return (number == self.start.number).then_some(self.start);
-        }
-        self.page_after(number - 1).map(|(_, page)| self.cursor_in(page, number))
+    fn is_on_disk(&self) -> bool {
+        self.stored_bytes.is_some()
     }
 
     fn cursor_in(&self, page: &Page, number: u64) -> Cursor {
         Cursor { stream: self.start.stream, number, stamp: page.stamp }
     }
 
-    fn end_offset(&self) -> u64 {
-        self.pages.last().map_or(self.start_offset, |(_, page)| page.end())
+    /// Advances the end of the stream past a new page, without storing the page.
+    fn extend(&mut self, last: u64, page: &Page) {
+        self.oldest.get_or_insert(page.head(last));
+        self.offer_to_consumers(last, page);
+        (self.newest, self.newest_index) = (self.cursor_in(page, last), page.index);
+        self.end_offset = page.end();
     }
 }

@@ -46,7 +46,23 @@ pub(super) struct Page {
     pub(super) keys: Bytes,
 }
 
+/// The fields of a page that describe a backlog which starts with it.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(super) struct PageHead {
+    /// The sequence number of the page's last event.
+    #[prost(uint64, tag = "1")]
+    pub(super) last: u64,
+    #[prost(uint64, tag = "2")]
+    pub(super) offset: u64,
+    #[prost(uint64, tag = "3")]
+    pub(super) time_ms: u64,
+}
+
 impl Page {
+    pub(super) fn head(&self, last: u64) -> PageHead {
+        PageHead { last, offset: self.offset, time_ms: self.time_ms }
+    }
+
     /// The offset of the next page.
     pub(super) fn end(&self) -> u64 {
         self.offset + PAGE_OVERHEAD_BYTES + (self.events.len() + self.keys.len()) as u64
@@ -60,6 +76,11 @@ impl Page {
                 && (before_last as u64) < PAGE_BYTES
                 && self.keys.len() as u64 <= KEYS_BYTES_MAX
         })
+    }
+
+    /// The size of the largest event, as `event_bytes_max` counts it.
+    pub(super) fn largest_event_bytes(&self) -> u64 {
+        self.events().map(|event| (event.topic.len() + event.payload.len()) as u64).max().unwrap_or(0)
     }
 
     pub(super) fn events(&self) -> impl Iterator<Item = StoredEvent> + use<> {

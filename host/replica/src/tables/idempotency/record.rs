@@ -1,0 +1,159 @@
+//! The two rows of an idempotency key: its record, and its entry in the index by expiry time.
+
+use crate::{
+    ports::HostFault,
+    tables::{CachedReply, PREFIX, RowKind, damaged, writer::stored_bytes},
+};
+use bytes::{Buf, Bytes};
+use prost::Message;
+use quorate_proto::entry::KeyedCommand;
+use quorate_types::Partitioning;
+use ring::digest::SHA256;
+use std::iter;
+
+/// The approximate memory that a record needs in addition to its key and outcome. Replicas must agree on it.
+pub(super) const RECORD_OVERHEAD_BYTES: u64 = 256;
+/// The row key prefix of every record whose command has no routing key.
+const UNROUTED_PREFIX: [u8; 4] = [0; 4];
+/// The first byte of a routed record's location: `AT_POSITION` if it is at or just before a key position, or
+/// `LAST` if it is above all positions.
+const AT_POSITION: u8 = 0;
+const LAST: u8 = 1;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::tables) struct Record {
+    /// The expiry time. It is fixed at the key's first use, so that lowering the group's retention does not
+    /// affect retries in flight.
+    pub(super) expires_ms: u64,
+    pub(super) command_sha256: Vec<u8>,
+    pub(super) cached: CachedReply,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct RecordRow {
+    #[prost(uint64, tag = "1")]
+    expires_ms: u64,
+    #[prost(bytes = "vec", tag = "2")]
+    command_sha256: Vec<u8>,
+    #[prost(bytes = "bytes", tag = "3")]
+    kept: Bytes,
+}
+
+impl Record {
+    pub(super) fn encode(&self) -> Bytes {
+        let (expires_ms, command_sha256) = (self.expires_ms, self.command_sha256.clone());
+        RecordRow { expires_ms, command_sha256, kept: self.cached.encode() }.encode_to_vec().into()
+    }
+
+    pub(in crate::tables) fn decode(value: &[u8]) -> Result<Self, HostFault> {
+        let RecordRow { expires_ms, command_sha256, kept } = RecordRow::decode(value).map_err(damaged)?;
+        if command_sha256.len() != SHA256.output_len() {
+            return Err(damaged("an idempotency key is malformed"));
+        }
+        Ok(Self { expires_ms, command_sha256, cached: CachedReply::decode(&kept)? })
+    }
+}
+
+/// A record's entry in the index by expiry time. It has the record's sizes, so that removing an expired key
+/// needs no random read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::tables) struct Expiry {
+    pub(super) expires_ms: u64,
+    /// The record's row key.
+    pub(super) key: Bytes,
+    /// The record's size, as `idempotency_bytes_max` counts it.
+    pub(super) bytes: u64,
+    /// The length of the record's row value.
+    value_bytes: u32,
+}
+
+impl Expiry {
+    const VALUE_BYTES: usize = 8;
+
+    pub(in crate::tables) fn new(key: Bytes, record: &Record, value: &[u8]) -> Self {
+        let bytes = RECORD_OVERHEAD_BYTES + key.len() as u64 + record.cached.bytes();
+        let value_bytes = u32::try_from(value.len()).unwrap_or(u32::MAX);
+        Self { expires_ms: record.expires_ms, key, bytes, value_bytes }
+    }
+
+    /// Returns the lowest row key of the entries that expire at `time_ms` or later.
+    pub(super) fn first_key_at(time_ms: u64) -> Bytes {
+        RowKind::Expiry.key(&time_ms.to_be_bytes())
+    }
+
+    pub(in crate::tables) fn row_key(&self) -> Bytes {
+        let kind = [RowKind::Expiry as u8];
+        [&PREFIX[..], &kind, &self.expires_ms.to_be_bytes(), &self.key[PREFIX.len()..]].concat().into()
+    }
+
+    pub(in crate::tables) fn row_value(&self) -> Bytes {
+        let bytes = u32::try_from(self.bytes).unwrap_or(u32::MAX);
+        [bytes.to_le_bytes(), self.value_bytes.to_le_bytes()].concat().into()
+    }
+
+    pub(super) fn decode(key: &[u8], mut value: &[u8]) -> Result<Self, HostFault> {
+        match RowKind::split(key).and_then(|(_, suffix)| suffix.split_first_chunk()) {
+            Some((time, key)) if value.len() == Self::VALUE_BYTES => Ok(Self {
+                expires_ms: u64::from_be_bytes(*time),
+                key: [&PREFIX, key].concat().into(),
+                bytes: value.get_u32_le().into(),
+                value_bytes: value.get_u32_le(),
+            }),
+            _ => Err(damaged("the expiry time of an idempotency key is malformed")),
+        }
+    }
+
+    pub(super) fn is_unrouted(&self) -> bool {
+        self.key.get(PREFIX.len()) == Some(&(RowKind::IdempotencyKey as u8))
+    }
+
+    /// Returns the size that both rows add to a snapshot if they are on disk.
+    pub(super) fn stored_bytes(&self) -> u64 {
+        let entry_bytes = 1 + size_of::<u64>() + Self::VALUE_BYTES;
+        stored_bytes(&self.key, self.value_bytes as usize) + stored_bytes(&self.key, entry_bytes)
+    }
+}
+
+/// The row key of a command without a routing key.
+pub(super) fn unrouted_key(command: &KeyedCommand) -> Bytes {
+    RowKind::IdempotencyKey.key(&[&UNROUTED_PREFIX, command.key.as_str().as_bytes()].concat())
+}
+
+/// Returns the row key of a command's record. Records with a routing key are sorted by its location, so that
+/// the records of a slice are adjacent.
+pub(super) fn record_key(command: &KeyedCommand, partitioning: Partitioning) -> Bytes {
+    let Some(route) = command.routing.route() else { return unrouted_key(command) };
+    let location = partitioning.locate(route);
+    let mut suffix =
+        if location.is_last() { vec![LAST] } else { sort_key(&location.position(), route.before) };
+    suffix.extend_from_slice(command.key.as_str().as_bytes());
+    RowKind::RoutedKey.key(&suffix)
+}
+
+/// Returns the lowest row key of the records at or above `position`. `None` is above all records.
+pub(super) fn first_key_at(position: Option<&Bytes>) -> Bytes {
+    RowKind::RoutedKey.key(&position.map_or_else(|| vec![LAST + 1], |position| sort_key(position, false)))
+}
+
+/// Encodes a location so that its order survives any suffix: zero bytes are escaped, and a zero starts the terminator.
+fn sort_key(position: &[u8], before: bool) -> Vec<u8> {
+    let escaped = position.iter().flat_map(|&byte| iter::once(byte).chain((byte == 0).then_some(u8::MAX)));
+    iter::once(AT_POSITION).chain(escaped).chain([0, u8::from(!before)]).collect()
+}
+
+/// Returns the lowest position that is above a routed record, or `None` if the record is above all positions.
+pub(super) fn position_above(key: &[u8]) -> Option<Bytes> {
+    let mut escaped = RowKind::split(key)?.1.strip_prefix(&[AT_POSITION])?.iter();
+    let mut position = Vec::new();
+    loop {
+        match escaped.next()? {
+            0 => match escaped.next()? {
+                &u8::MAX => position.push(0),
+                // The record is just before the position.
+                0 => return Some(position.into()),
+                _ => return Some([&position[..], &[0]].concat().into()),
+            },
+            byte => position.push(*byte),
+        }
+    }
+}
