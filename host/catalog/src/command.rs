@@ -1,8 +1,8 @@
 //! Defines the commands that change the catalog, and their replies.
 
 use crate::{
-    AccessChange, CatalogError, CatalogMembers, Group, LifecycleChange, Node, NodeStatus, PlacementChange,
-    PublishedPlugin, RangeChange, Requester, Resharding, Tenant, Token, Tombstone, wire,
+    AccessChange, CatalogError, CatalogMembers, Group, LifecycleChange, NewSharded, Node, NodeStatus,
+    PlacementChange, PublishedPlugin, RangeChange, Requester, Resharding, Tenant, Token, Tombstone, wire,
 };
 use bytes::Bytes;
 use prost::Message;
@@ -191,8 +191,13 @@ impl Change {
                 Level::RELEASE_0_4
             }
             Self::Placement(_) => Level::PLACEMENT,
+            Self::Ranges(RangeChange::Create(new)) => new.level(),
+            Self::Ranges(RangeChange::BeginImport(import)) => import.sharded.level(),
             Self::Ranges(_) => Level::RANGES,
             Self::CreateGroup(new) => new.level(),
+            Self::RecordActivation { settings: Some(settings), .. } if settings.limits.needs_disk() => {
+                Level::RELEASE_0_4
+            }
             Self::RecordActivation { settings: Some(_), .. }
             | Self::RecordActivation { record: ActivationRecord { edit: Some(_), .. }, .. } => {
                 Level::EXECUTION
@@ -227,7 +232,7 @@ pub struct NewGroup {
 impl NewGroup {
     fn level(&self) -> Level {
         if self.placement != GroupPlacement::default() {
-            Level::PLACEMENT
+            self.limits.level().max(Level::PLACEMENT)
         } else if self.limits.level() > Level::EXECUTION {
             self.limits.level()
         } else if self.execution == ExecutionVersion::V2 {
@@ -235,6 +240,12 @@ impl NewGroup {
         } else {
             Level::FIRST
         }
+    }
+}
+
+impl NewSharded {
+    fn level(&self) -> Level {
+        self.ranges.iter().map(|range| range.group.level()).fold(Level::RANGES, Level::max)
     }
 }
 

@@ -155,7 +155,9 @@ impl Engine {
     /// # Errors
     /// If the bytes are not a plugin that implements this host's contract, or exceed the limits.
     pub fn check(&self, bytes: &[u8]) -> Result<CheckedPlugin, PluginRefusal> {
-        check::check(bytes, &self.inner.config.plugin)
+        let checked = check::check(bytes, &self.inner.config.plugin)?;
+        check::check_upgrade_timer(&checked)?;
+        Ok(checked)
     }
 
     /// How often instances were created and reused.

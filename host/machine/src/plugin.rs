@@ -2,7 +2,7 @@
 
 use crate::{
     CheckedPlugin, EngineConfig, PluginRefusal,
-    check::{LIFECYCLE, MACHINE, RESHARDING, SNAPSHOT, TIMERS, UPGRADE},
+    check::{LIFECYCLE, MACHINE, RESHARDING, SNAPSHOT, TIMERS, UPGRADE, check_upgrade_timer},
     instance::{Purpose, TrappedOnStart, WasmInstance},
     instance_pool::InstancePool,
     memory::MemoryByTenant,
@@ -207,6 +207,11 @@ impl Plugin for CompiledPlugin {
 
     fn has_timers(&self) -> bool {
         self.inner.checked.has_timers
+    }
+
+    fn requests_upgrade_timer(&self) -> bool {
+        let checked = &self.inner.checked;
+        checked.requests_upgrade_timer && check_upgrade_timer(checked).is_ok()
     }
 
     fn imports_caller(&self) -> bool {

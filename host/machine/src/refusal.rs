@@ -99,6 +99,14 @@ pub enum PluginRefusal {
         of them: build it for the world store-machine or memory-machine"
     )]
     TwoKinds,
+    /// The plugin requests the upgrade timer, but cannot receive it.
+    #[error(
+        "the component requests the upgrade timer with the custom section quorate:upgrade-timer, but {problem}"
+    )]
+    UnusableUpgradeTimer {
+        /// Why the timer cannot fire, such as "is a memory machine".
+        problem: &'static str,
+    },
     /// The plugin exceeds one of the complexity limits in `PluginLimits`.
     #[error(
         "the component has {found} {resource}, which exceeds the limit of {max}: make it smaller, or raise the \
@@ -136,9 +144,11 @@ impl PluginRefusal {
             Self::CoreModule => errors::PLUGIN_CORE_MODULE,
             Self::ForeignImport { .. } => errors::PLUGIN_FOREIGN_IMPORT,
             Self::WrongVersion { .. } => errors::PLUGIN_WRONG_VERSION,
-            Self::MissingExport { .. } | Self::WrongType { .. } | Self::NoKind | Self::TwoKinds => {
-                errors::PLUGIN_WRONG_WORLD
-            }
+            Self::MissingExport { .. }
+            | Self::WrongType { .. }
+            | Self::NoKind
+            | Self::TwoKinds
+            | Self::UnusableUpgradeTimer { .. } => errors::PLUGIN_WRONG_WORLD,
             Self::DoesNotCompile { .. } | Self::DoesNotStart { .. } => errors::PLUGIN_DOES_NOT_COMPILE,
         }
     }
@@ -148,6 +158,9 @@ impl PluginRefusal {
     pub fn remedy(&self) -> &'static str {
         match self {
             Self::Invalid { .. } => "rebuild it with `quorate plugin build`, without the unsupported feature",
+            Self::UnusableUpgradeTimer { .. } => {
+                "remove the section, or build a store machine that exports `timers`"
+            }
             _ => self.kind().remedy,
         }
     }

@@ -1,5 +1,6 @@
 //! Provides the in-memory replica that a script runs on.
 
+use crate::PluginUnderTest;
 use bytes::Bytes;
 use quorate_replica::in_memory::{InMemoryReplica, MemoryDisk, MemoryLog};
 use quorate_replica::interception::{CallKind, InterceptedPlugin, Interceptor};
@@ -7,7 +8,8 @@ use quorate_replica::ports::{
     Call, Callback, GroupLimits, HostFault, Instance, LifecycleEvent, LogLine, Plugin,
 };
 use quorate_replica::{
-    CheckpointResult, Command, EntryBody, EntryResult, RangeOrder, Replica, ReplicaFault, ReplicaStart,
+    Activation, CheckpointResult, Command, EntryBody, EntryResult, Order, RangeOrder, Replica, ReplicaFault,
+    ReplicaStart,
 };
 use quorate_types::{Caller, PluginDigest, Position, RangeState, Route};
 use std::collections::BTreeMap;
@@ -157,6 +159,17 @@ impl ScriptReplica {
     pub fn advance_time(&mut self, milliseconds: u64) -> Result<Vec<Call>, ReplicaFault> {
         self.time_ms = self.time_ms.saturating_add(milliseconds);
         Ok(self.append(EntryBody::Timers { time_ms: self.time_ms })?.commands)
+    }
+
+    /// Upgrades the group to another plugin, and keeps its limits. Returns the reason if the upgrade fails.
+    ///
+    /// # Errors
+    /// Fails on a host fault.
+    pub fn upgrade(&mut self, subject: &PluginUnderTest) -> Result<Option<String>, ReplicaFault> {
+        self.inner.disk.plugins.add(subject.digest, subject.plugin.clone());
+        let order = Order::Activate(Activation { number: self.inner.index(), plugin: subject.digest });
+        let result = self.append(EntryBody::Order { time_ms: self.time_ms, order })?;
+        Ok(result.activation.and_then(|record| record.failure.clone()))
     }
 
     /// Runs a query.

@@ -5,11 +5,13 @@ use crate::replica::{INITIAL_TIME_MS, ScriptReplica};
 use crate::script::ExpectedOutcome;
 use crate::{Case, CaseFailure, Expected, PreviousState, Script, Step, StepLog, typed};
 use bytes::Bytes;
-use quorate_replica::in_memory::{MemoryStore, group};
+use quorate_replica::in_memory::{MemoryDisk, MemoryLog, MemoryStore, group};
 use quorate_replica::ports::{
     AppliedPoint, Call, CallFailure, EmptyView, GroupLimits, HostFault, LogLine, Outcome, Plugin, StateStore,
 };
-use quorate_replica::{CheckpointResult, Configuration, Overlay, ReplicaFault};
+use quorate_replica::{
+    CheckpointResult, Configuration, Overlay, ReplicaFault, ReplicaStart, fire_upgrade_timer,
+};
 use quorate_types::{Caller, MachineKind, PluginDigest, Position};
 use std::fmt::Write as _;
 use std::io::Cursor;
@@ -258,7 +260,10 @@ fn migrate(
             let mut loader = store.begin_load()?;
             loader.put(pairs.clone().into_iter().collect())?;
             loader.finish(&point)?;
-            let overlay = Overlay::for_migration(store.view()?, &subject.limits);
+            let overlay = match begin_upgrade(subject, &store, lines)? {
+                Ok(overlay) => overlay,
+                Err(failure) => return Ok(failed_call(failure)),
+            };
             let migrated = instance.migrate_store(position, from, overlay);
             lines.append(&mut instance.take_logs());
             let (migrated, mut overlay) = migrated?;
@@ -271,6 +276,22 @@ fn migrate(
     };
     instance.set_caller(caller);
     query_after_load(migrated, query, |request| instance.query(position, request, store.view()?))
+}
+
+/// Fires the plugin's upgrade timer, if it has one, as after a plugin without one. Returns the overlay for the
+/// migration, and appends the timer's log lines to `lines`.
+fn begin_upgrade(
+    subject: &PluginUnderTest,
+    store: &MemoryStore,
+    lines: &mut Vec<LogLine>,
+) -> Result<Result<Overlay, CallFailure>, HostFault> {
+    let log = MemoryLog::default();
+    let start = MemoryDisk::default().start(subject.plugin.clone(), subject.digest, subject.limits.clone());
+    let start = ReplicaStart { log_sink: Arc::new(log.clone()), ..start };
+    let mut point = AppliedPoint { time_ms: INITIAL_TIME_MS, ..start.initial.clone() };
+    let fired = fire_upgrade_timer(&start, false, &mut point, store.view()?);
+    lines.append(&mut log.take());
+    fired.map_err(|fault| HostFault::from_message(fault.to_string()))
 }
 
 /// Loads `state` in a fresh instance, and then runs `query`, if any. A refused state counts as a rejection.
@@ -298,9 +319,15 @@ fn query_after_load(
     match (load_result, query) {
         (Ok(()), Some(request)) => run_query(request),
         (Ok(()), None) => Ok(Call::from_outcome(Outcome::Reply(Bytes::new()))),
-        (Err(CallFailure::Refused(reason)), _) => Ok(Call::from_outcome(Outcome::Rejection(reason.into()))),
-        (Err(CallFailure::Trapped(trap)), _) => Ok(Call::from_outcome(Outcome::Trapped(trap))),
+        (Err(failure), _) => Ok(failed_call(failure)),
     }
+}
+
+fn failed_call(failure: CallFailure) -> Call {
+    Call::from_outcome(match failure {
+        CallFailure::Refused(reason) => Outcome::Rejection(reason.into()),
+        CallFailure::Trapped(trap) => Outcome::Trapped(trap),
+    })
 }
 
 fn check_calls(expected: &Expected, calls: &[Call]) -> CheckResult {

@@ -131,6 +131,10 @@ actions! {
     ExportCatalog = "quorate.v1.Backups/ExportCatalog", Requirement::Role(Publish);
     DownloadPlugin = "quorate.v1.Backups/DownloadPlugin", Requirement::Role(Publish);
 
+    // These bypass the plugin's own checks, so they need a role that can read the same data from a backup.
+    ListTables = "quorate.v1.Tables/List", Requirement::Role(Publish);
+    ScanTable = "quorate.v1.Tables/Scan", Requirement::Role(Publish);
+
     BeginImport = "quorate.v1.Imports/Begin", Requirement::Role(Publish);
     BeginShardedImport = "quorate.v1.Imports/BeginSharded", Requirement::Role(Publish);
     UploadState = "quorate.v1.Imports/Upload", Requirement::Role(Publish);
@@ -214,6 +218,8 @@ impl Action {
             | Self::ListConsumers
             | Self::Acknowledge
             | Self::FollowLogs
+            | Self::ListTables
+            | Self::ScanTable
             | Self::UploadState
             | Self::UploadPlugin => None,
             // A flood of requests with a leaked token must not delay the revocation of that token.
@@ -261,6 +267,8 @@ impl Action {
                 | Self::FollowLogs
                 | Self::ExportCatalog
                 | Self::DownloadPlugin
+                | Self::ListTables
+                | Self::ScanTable
                 | Self::ListGroups
                 | Self::ListRanges
                 | Self::DescribeGroup

@@ -86,6 +86,7 @@ impl AccessChange {
             Self::ChangeToken { .. } | Self::RecordSecurityPersisted { .. } => return Level::ROLE_CHANGES,
             _ => return Level::TENANTS,
         };
+        // Only the names matter: every release accepts a cap above the limit's upper bound.
         let limits_level = quotas.limits_max.keys().map(|name| GroupLimits::required_level(name)).max();
         if let Some(level) = limits_level.filter(|level| *level > Level::MEMORY_QUOTAS) {
             level

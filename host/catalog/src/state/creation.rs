@@ -47,7 +47,7 @@ impl CatalogState {
         }
         check_not_range(name)?;
         let published = self.require_plugin(&new.plugin)?;
-        limits.validate()?;
+        limits.validate_for(published.kind, self.level)?;
         // Ignore the placement preferences until placement is enabled: earlier releases ignore them, and all
         // replicas must reach the same state.
         let placement =

@@ -46,7 +46,7 @@ impl CatalogState {
     pub(super) fn check_edit(&self, group: &Group, edit: &SettingsEdit) -> Result<(), CatalogError> {
         let (name, current) = (&group.name, group.settings());
         let limits = edit.applied_to(&current).limits;
-        limits.validate()?;
+        limits.validate_for(group.kind, self.level)?;
         if current.limits.event_retention_ms == 0 && limits.event_retention_ms > 0 {
             self.check_limit_quotas(
                 name,

@@ -7,6 +7,7 @@ mod fixtures;
 mod indexes;
 mod level;
 mod lifecycle;
+mod limits_on_disk;
 mod machine;
 mod members;
 mod placement;

@@ -14,7 +14,7 @@ use crate::{
 };
 use quorate_types::{Bounds, GroupId, Partitioning};
 
-fn layout(starts: &[&'static str]) -> NewSharded {
+pub(super) fn layout(starts: &[&'static str]) -> NewSharded {
     let Change::CreateGroup(group) = create_group("acme/s", "acme/kv@1", &[1]) else { unreachable!() };
     let ranges = starts.iter().enumerate().map(|(index, start)| {
         let bounds = Bounds { start: (*start).into(), end: starts.get(index + 1).map(|end| (*end).into()) };

@@ -2,11 +2,11 @@
 
 mod composition;
 mod contract;
+mod custom_sections;
 mod effort;
 mod features;
 mod limits;
 mod structure;
-mod timer_retries;
 mod type_text;
 
 #[cfg(test)]
@@ -17,9 +17,9 @@ pub(crate) use contract::{
     CALLER, EVENT_KEY, HOST, LIFECYCLE, MACHINE, RANGE, RESHARDING, SNAPSHOT, SNAPSHOT_STREAM, STORE, TIMERS,
     UPGRADE,
 };
+pub use custom_sections::requests_timer_retries;
 pub(crate) use features::FEATURES;
 pub use limits::PluginLimits;
-pub use timer_retries::requests_timer_retries;
 
 use crate::{CONTRACT_VERSION, PluginRefusal, imports::wasi, text::sanitize};
 use contract::{EXPORTS, IMPORTS, Interface, PACKAGE};
@@ -42,6 +42,8 @@ pub struct CheckedPlugin {
     pub has_lifecycle: bool,
     /// Whether the plugin exports `timers`, which is called when a timer fires.
     pub has_timers: bool,
+    /// Whether the plugin has the custom section `quorate:upgrade-timer`.
+    pub requests_upgrade_timer: bool,
     /// Whether the plugin exports `upgrade`, which migrates state that another version of the plugin wrote.
     pub has_upgrade: bool,
     /// Whether the plugin imports `caller`.
@@ -78,6 +80,7 @@ pub(crate) fn check(bytes: &[u8], limits: &PluginLimits) -> Result<CheckedPlugin
         wasi: plugin.imports.iter().filter(|name| wasi::is_supported(name)).cloned().collect(),
         has_lifecycle: plugin.exports.contains(&LIFECYCLE.full_name()),
         has_timers: plugin.exports.contains(&TIMERS.full_name()),
+        requests_upgrade_timer: custom_sections::requests_upgrade_timer(bytes),
         has_upgrade: plugin.exports.contains(&UPGRADE.full_name()),
         imports_caller: plugin.imports.contains(&CALLER.full_name()),
         imports_event_key: plugin.imports.contains(&EVENT_KEY.full_name()),
@@ -85,6 +88,18 @@ pub(crate) fn check(bytes: &[u8], limits: &PluginLimits) -> Result<CheckedPlugin
         has_resharding: plugin.exports.contains(&RESHARDING.full_name()),
         newest_execution: newest_execution_version(bytes),
     })
+}
+
+/// Checks that the upgrade timer can fire, if the plugin requests it. This is not part of [`check`], because a
+/// plugin that release 0.3.0 has published must still load.
+pub(crate) fn check_upgrade_timer(plugin: &CheckedPlugin) -> Result<(), PluginRefusal> {
+    let problem = match plugin.kind {
+        _ if !plugin.requests_upgrade_timer => return Ok(()),
+        MachineKind::Store if plugin.has_timers => return Ok(()),
+        MachineKind::Store => "does not export `timers`",
+        MachineKind::Memory => "is a memory machine",
+    };
+    Err(PluginRefusal::UnusableUpgradeTimer { problem })
 }
 
 fn check_header(bytes: &[u8]) -> Result<(), PluginRefusal> {

@@ -132,7 +132,7 @@ fn store_unavailable(context: &mut Context<'_>, function: &str) -> wasmtime::Err
 fn abort_call(context: &mut Context<'_>, error: StoreError) -> wasmtime::Error {
     match error {
         StoreError::Host(fault) => context.data_mut().fault(fault),
-        limit @ StoreError::Limit { .. } => {
+        limit @ (StoreError::Limit { .. } | StoreError::ReservedKey) => {
             context.data_mut().trap(TrapKind::LimitExceeded, limit.to_string())
         }
     }

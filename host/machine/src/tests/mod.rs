@@ -20,4 +20,5 @@ mod store;
 mod timers;
 mod traps;
 mod upgrade;
+mod upgrade_timer;
 mod wasi;

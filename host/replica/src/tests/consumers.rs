@@ -25,8 +25,7 @@ fn change(host: &mut Host, name: &str, change: ConsumerChange) -> Outcome {
 }
 
 fn pending(host: &Host, name: &str) -> Vec<String> {
-    let events = host.events();
-    topics(&events, events.consumer(&name.parse().unwrap()).unwrap().cursor)
+    topics(host, host.events().consumer(&name.parse().unwrap()).unwrap().cursor)
 }
 
 #[test]

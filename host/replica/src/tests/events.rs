@@ -2,13 +2,13 @@
 
 use super::{
     activation::assert_reproducible,
-    harness::{Host, KINDS},
+    harness::{Host, KINDS, refusal},
 };
 use crate::{
     Command,
     ports::GroupLimits,
     random::Random,
-    tables::{EventStream, RetentionRefusal, Tables},
+    tables::{RetentionRefusal, Tables},
 };
 use quorate_types::{Cursor, MachineKind};
 
@@ -18,8 +18,8 @@ pub(super) fn host_with_retention(kind: MachineKind) -> Host {
     Host::with_limits(kind, &[("event_retention_ms", 1_000), ("event_retention_bytes_max", BYTES_MAX)])
 }
 
-pub(super) fn topics(events: &EventStream, after: Cursor) -> Vec<String> {
-    events.after(after).unwrap().map(|event| event.topic).collect()
+pub(super) fn topics(host: &Host, after: Cursor) -> Vec<String> {
+    host.events_after(after).unwrap().into_iter().map(|event| event.topic).collect()
 }
 
 #[test]
@@ -28,14 +28,13 @@ fn only_events_of_successful_calls_are_retained() {
         let mut host = host_with_retention(kind);
         host.apply(&["emit a 1", "reject", "trap", "emit b 2", "timer 10 50"]);
         host.fire_timers(100);
-        let events = host.events();
-        let read: Vec<_> = events.after(events.oldest()).unwrap().collect();
+        let read = host.events_after(host.events().oldest()).unwrap();
         let found: Vec<_> = read
             .iter()
             .map(|event| (event.topic.as_str(), event.position.ordinal, event.payload.len()))
             .collect();
         assert_eq!(found, [("a", 0, 1), ("b", 3, 2), ("fired", 0, 2)]);
-        assert_eq!(topics(&events, read[0].cursor), ["b", "fired"]);
+        assert_eq!(topics(&host, read[0].cursor), ["b", "fired"]);
         assert_reproducible(&mut host);
     }
 }
@@ -57,11 +56,11 @@ fn every_cursor_and_index_gives_all_later_events_or_an_error() {
             assert!(events.bytes() <= BYTES_MAX);
             for &(index, cursor, seen) in &points {
                 if (emitted.len() - seen) as u64 <= events.count() {
-                    assert_eq!(topics(&events, cursor), emitted[seen..]);
-                    assert_eq!(events.at_index(index), Ok(cursor));
+                    assert_eq!(topics(&host, cursor), emitted[seen..]);
+                    assert_eq!(host.cursor_at(index), Ok(cursor));
                 } else {
-                    assert_eq!(events.check(cursor), Err(RetentionRefusal::EventsGone));
-                    assert_eq!(events.at_index(index), Err(RetentionRefusal::EventsGone));
+                    assert_eq!(host.check_cursor(cursor), Err(RetentionRefusal::EventsGone));
+                    assert_eq!(host.cursor_at(index), Err(RetentionRefusal::EventsGone));
                 }
             }
         }
@@ -81,7 +80,7 @@ fn events_expire_by_log_time_and_the_newest_cursor_stays_valid() {
     assert_eq!([1_100, 1_101].map(has_expired), [false, true]);
     host.apply_at(1_101, Command::new("add a 1"));
     assert_eq!((host.events().count(), host.events().bytes()), (0, 0));
-    assert_eq!(host.events().check(cursor), Ok(()));
+    assert_eq!(host.check_cursor(cursor), Ok(()));
 }
 
 #[test]
@@ -89,13 +88,12 @@ fn cursor_from_diverged_event_history_is_refused_as_unknown() {
     let [lost, kept] = [100, 101].map(|time_ms| {
         let mut host = host_with_retention(MachineKind::Store);
         host.apply_at(time_ms, Command::new("emit a 1"));
-        host.events()
+        host
     });
-    assert_eq!(kept.check(lost.oldest()), Ok(()), "the histories share their start");
-    for cursor in
-        [lost.newest(), Cursor { number: u64::MAX, ..kept.newest() }, Cursor { stream: 1, ..kept.newest() }]
-    {
-        assert_eq!(kept.check(cursor), Err(RetentionRefusal::CursorUnknown));
+    let (lost, newest) = (lost.events(), kept.events().newest());
+    assert_eq!(kept.check_cursor(lost.oldest()), Ok(()), "the histories share their start");
+    for cursor in [lost.newest(), Cursor { number: u64::MAX, ..newest }, Cursor { stream: 1, ..newest }] {
+        assert_eq!(kept.check_cursor(cursor), Err(RetentionRefusal::CursorUnknown));
     }
 }
 
@@ -110,8 +108,8 @@ fn cursors_do_not_survive_disabling_retention() {
         host.restart();
         assert_eq!(host.replica.applied().tables, Tables::default());
         host.set_limits(&[("event_retention_ms", 1_000)]);
-        assert_eq!(host.events().check(cursor), Err(RetentionRefusal::CursorUnknown));
-        assert_eq!(host.events().at_index(index), Err(RetentionRefusal::EventsGone));
+        assert_eq!(host.check_cursor(cursor), Err(RetentionRefusal::CursorUnknown));
+        assert_eq!(host.cursor_at(index), Err(RetentionRefusal::EventsGone));
     }
 }
 
@@ -123,9 +121,11 @@ fn an_import_keeps_cursors_and_refuses_inconsistent_rows() {
     host.apply(&["emit b 1"]);
     let (tables, limits) = (&host.replica.applied().tables, host.replica.limits());
     let events = Tables::import(tables.export(true), 1_000, limits).unwrap().events.unwrap();
-    assert_eq!(topics(&events, cursor), ["b"]);
-    assert_eq!(events.at_index(999), Err(RetentionRefusal::EventsGone));
-    assert_eq!(events.at_index(1_000), Ok(events.newest()));
+    let state = host.replica.state();
+    let topics: Vec<_> = events.after(cursor, state).unwrap().map(|event| event.unwrap().topic).collect();
+    assert_eq!(topics, ["b"]);
+    assert_eq!(events.at_index(999, state).map_err(refusal), Err(RetentionRefusal::EventsGone));
+    assert_eq!(events.at_index(1_000, state).unwrap(), events.newest());
 
     assert!(Tables::import(tables.export(true), 2, limits).is_err(), "events ahead of the log");
     assert!(Tables::import(tables.export(true), 1_000, &GroupLimits::default()).is_err(), "no retention");

@@ -5,11 +5,11 @@ use crate::{
     ReplicaFault, ReplicaStart,
     in_memory::{InMemoryReplica, MemoryDisk, MemoryHistory},
     ports::{AppliedPoint, Call, GroupLimits, Outcome, TrapKind},
-    tables::EventStream,
+    tables::{EventStream, RetainedEvent, RetentionRefusal, StreamError},
     testing::NativePlugin,
 };
 use bytes::Bytes;
-use quorate_types::{MachineKind, Member, MemberRole, NodeId, PluginDigest, ReplicaId, SettingsEdit};
+use quorate_types::{Cursor, MachineKind, Member, MemberRole, NodeId, PluginDigest, ReplicaId, SettingsEdit};
 use std::{
     ops::{Deref, DerefMut},
     sync::Arc,
@@ -125,6 +125,18 @@ impl Host {
         self.replica.applied().tables.events.clone().expect("the group retains events")
     }
 
+    pub(super) fn events_after(&self, cursor: Cursor) -> Result<Vec<RetainedEvent>, RetentionRefusal> {
+        self.events().after(cursor, self.replica.state()).and_then(Iterator::collect).map_err(refusal)
+    }
+
+    pub(super) fn check_cursor(&self, cursor: Cursor) -> Result<(), RetentionRefusal> {
+        self.events().check(cursor, self.replica.state()).map_err(refusal)
+    }
+
+    pub(super) fn cursor_at(&self, index: u64) -> Result<Cursor, RetentionRefusal> {
+        self.events().at_index(index, self.replica.state()).map_err(refusal)
+    }
+
     pub(super) fn apply_one(&mut self, command: &str) -> Call {
         let mut calls = self.apply(&[command]);
         calls.pop().expect("one command has one outcome")
@@ -146,6 +158,14 @@ impl Host {
 
     pub(super) fn get(&mut self, name: &str) -> String {
         reply_text(&self.query(&format!("get {name}")))
+    }
+}
+
+/// Returns the refusal of a read whose stream is as new as its store, so that it cannot fail otherwise.
+pub(super) fn refusal(error: StreamError) -> RetentionRefusal {
+    match error {
+        StreamError::Refused(refusal) => refusal,
+        other => panic!("{other:?} is not a refusal"),
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod guest;
 mod parts;
+pub mod typed_store;
 
 pub use guest::Guest;
 

@@ -89,6 +89,17 @@ fn logs_are_reported_for_each_passing_step() {
 }
 
 #[test]
+fn upgrade_timer_fires_before_a_store_is_migrated() {
+    let steps = "{ migrate-store = [], from = 1, query = 'get fired-2147483646', reply = '10' },
+        { migrate-store = [['upgrade-flaw', '1']], from = 1, rejected = 'its upgrade timer failed: as asked' }";
+    let script = Script::parse(&format!("[[case]]\nname = 'upgrades'\nsteps = [{steps}]")).unwrap();
+    let plugin = Arc::new(NativePlugin::with_state_version(MachineKind::Store, 2).with_upgrade_timer());
+    let subject =
+        PluginUnderTest { plugin, digest: PluginDigest::of(b"native"), limits: GroupLimits::default() };
+    assert_eq!(run(&subject, &script).unwrap().steps, 2);
+}
+
+#[test]
 fn logs_are_reported_for_the_failing_step() {
     let (result, logs) = run_with_logs("{ apply = 'log one', reply = '7' }, { apply = 'log two' }");
     assert_eq!(result.unwrap_err().len(), 1);

@@ -3,6 +3,7 @@
 mod durability;
 mod failures;
 mod moving;
+mod on_disk;
 
 use crate::{
     Command, EntryBody, RangeOrder, Release, ReplicaStart,
