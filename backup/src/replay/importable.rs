@@ -9,7 +9,10 @@ use crate::{
 };
 use bytes::Bytes;
 use quorate_proto::v1::ExportDescription;
-use quorate_replica::replayer::{StateReader, StateSummary};
+use quorate_replica::{
+    replayer::{StateReader, StateSummary},
+    tables::RowFilter,
+};
 use quorate_types::SettingsEdit;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::task::spawn_blocking;
@@ -27,6 +30,8 @@ pub struct ImportableState {
     pub plugin_reference: String,
     /// The size of the base's state, in bytes.
     pub bytes_estimate: u64,
+    /// Removes the events or idempotency keys on disk that the new group does not inherit.
+    pub(crate) filter: Option<RowFilter>,
     source: StateSource,
     buffer: Bytes,
 }
@@ -105,7 +110,15 @@ impl ImportableState {
             description.plugins.iter().find(|plugin| plugin.digest[..] == summary.plugin.as_bytes()[..]);
         let plugin_reference = reference.or_else(|| Some(in_base?.reference.clone())).unwrap_or_default();
         let bytes_estimate = base.stored.name.state_bytes;
-        Self { summary, description, plugin_reference, bytes_estimate, source, buffer: Bytes::new() }
+        Self {
+            summary,
+            description,
+            plugin_reference,
+            bytes_estimate,
+            filter: None,
+            source,
+            buffer: Bytes::new(),
+        }
     }
 
     /// Returns up to 1 MiB of the state, or `None` at the end. Not cancel safe.
@@ -123,8 +136,13 @@ impl ImportableState {
                     spawn_blocking(read).await?.map_err(scratch_error)?
                 }
             };
-            let Some(chunk) = next else { return Ok(None) };
-            self.buffer = chunk;
+            self.buffer = match (next, &mut self.filter) {
+                (Some(chunk), Some(filter)) => filter.push(&chunk),
+                (Some(chunk), None) => chunk,
+                (None, _) => {
+                    return Ok(self.filter.take().map(RowFilter::finish).filter(|rest| !rest.is_empty()));
+                }
+            };
         }
         Ok(Some(self.buffer.split_to(self.buffer.len().min(CHUNK_BYTES_MAX))))
     }

@@ -4,7 +4,8 @@ use super::{
     RestoreOptions, RestoreReport, RestoredGroup, Restorer,
     import::{Import, require_group},
     plugins::Plugins,
-    refused, retained,
+    refused,
+    retained::{self, Inherited},
     selection::Selection,
     settings::SourceRecord,
 };
@@ -214,10 +215,14 @@ impl Restorer {
         mut state: ImportableState,
         restored: &mut RestoredGroup,
     ) -> Result<String, BackupError> {
-        let tables = mem::take(&mut state.summary.tables);
-        let (tables, retained) =
-            retained::encode(tables, &self.options.settings, plan.with_consumers, &mut restored.warnings);
-        restored.retained.add_range(retained);
+        let Inherited { tables, filter, counts } = retained::encode(
+            &mem::take(&mut state.summary.tables),
+            &self.options.settings,
+            plan.with_consumers,
+            &mut restored.warnings,
+        );
+        restored.retained.add_range(counts);
+        state.filter = filter;
         let now_ms = import.group.created_ms;
         restored.overdue_timers +=
             state.summary.timers.iter().filter(|(_, at_ms)| *at_ms <= now_ms).count() as u64;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use quorate_replica::{
     portable::exceeded_limits,
-    tables::{EventStream, IdempotencyKeys, Tables},
+    tables::{EventStream, RowFilter, Tables},
 };
 use quorate_types::{GroupSettings, SettingsEdit};
 
@@ -24,6 +24,15 @@ impl RetainedCounts {
     }
 }
 
+/// The events, consumers and idempotency keys that a new group inherits.
+pub(super) struct Inherited {
+    /// The encoded tables.
+    pub(super) tables: Bytes,
+    /// Removes the omitted rows from the state, if they are on disk.
+    pub(super) filter: Option<RowFilter>,
+    pub(super) counts: RetainedCounts,
+}
+
 /// Returns the source's settings, with any limit raised that the stored events or keys exceed. That happens
 /// if the limit was lowered after they were stored.
 pub(super) fn raise_exceeded_limits(
@@ -41,14 +50,15 @@ pub(super) fn raise_exceeded_limits(
     SettingsEdit::new(None, raised).expect("the limit names are valid").applied_to(settings)
 }
 
-/// Encodes `tables` for an import, with a warning for everything that is omitted. Events or keys are omitted
+/// Encodes the `source` tables for an import, with a warning for everything that is omitted. Events or keys are omitted
 /// only if an override sets their limit to 0. If they exceed any other limit, the node refuses them.
 pub(super) fn encode(
-    mut tables: Tables,
+    source: &Tables,
     overrides: &SettingsEdit,
     with_consumers: bool,
     warnings: &mut Vec<String>,
-) -> (Bytes, RetainedCounts) {
+) -> Inherited {
+    let mut tables = source.clone();
     let is_disabled = |limit: &str| overrides.limits().get(limit) == Some(&0);
     let with_events = !is_disabled("event_retention_ms");
     let mut consumers: Vec<_> = tables
@@ -67,12 +77,16 @@ pub(super) fn encode(
     }
     if is_disabled("idempotency_keys_max") && tables.keys.count() > 0 {
         warnings.push("the idempotency keys were not copied, because idempotency_keys_max is 0".to_owned());
-        tables.keys = IdempotencyKeys::default();
+        tables.keys = tables.keys.emptied();
     }
     let retained = RetainedCounts {
         events: tables.events.as_ref().map_or(0, EventStream::count),
         consumers: consumers.len() as u64,
         idempotency_keys: tables.keys.count(),
     };
-    (tables.export(keeps_consumers), retained)
+    Inherited {
+        tables: tables.export(keeps_consumers),
+        filter: RowFilter::new(source, &tables),
+        counts: retained,
+    }
 }

@@ -51,8 +51,8 @@ pub struct CreateGroup {
     pub placement: GroupPlacement,
     /// The resource limits of the group's plugin.
     pub limits: GroupLimits,
-    /// Whether the request omits `timer_retry_ms_max`, so that the plugin's preference applies.
-    pub plugin_chooses_timer_retries: bool,
+    /// The names of the limits that the request omits. The plugin determines the defaults of some of them.
+    pub omitted_limits: Vec<&'static str>,
     /// The number of consecutive trapped commands that freezes the group. 0 disables freezing.
     pub freeze_after_traps: u32,
     /// How the group takes checkpoints.

@@ -1,7 +1,10 @@
 //! Keeps routine backups from displacing other records in the node's audit log.
 
-use quorate_types::TokenId;
-use std::{collections::BTreeMap, time::Duration};
+use quorate_types::{GroupId, TokenId};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 /// The period for which a caller's calls are counted.
 const PERIOD: Duration = Duration::from_secs(3_600);
@@ -20,6 +23,7 @@ pub struct AuditLimiter {
 struct Calls {
     exports: u64,
     has_followed: bool,
+    scanned_groups: BTreeSet<GroupId>,
 }
 
 impl AuditLimiter {
@@ -35,6 +39,12 @@ impl AuditLimiter {
     /// hour is audited.
     pub fn should_record_follow(&mut self, now: Duration, token: Option<TokenId>) -> bool {
         !std::mem::replace(&mut self.calls(now, token).has_followed, true)
+    }
+
+    /// Counts a page of a table, and returns whether to audit it. Only a caller's first page of each group in each
+    /// hour is audited.
+    pub fn should_record_scan(&mut self, now: Duration, token: Option<TokenId>, group: GroupId) -> bool {
+        self.calls(now, token).scanned_groups.insert(group)
     }
 
     fn calls(&mut self, now: Duration, token: Option<TokenId>) -> &mut Calls {
@@ -56,6 +66,10 @@ mod tests {
             let token = Some(TokenId(token));
             assert_eq!((0..500).filter(|_| limiter.should_record_follow(now, token)).count(), 1);
             assert_eq!((0..500).filter(|_| limiter.should_name_export(now, token)).count(), 100);
+            assert_eq!(
+                (0..500).filter(|page| limiter.should_record_scan(now, token, GroupId(page % 3))).count(),
+                3
+            );
         }
     }
 }

@@ -18,12 +18,14 @@ pub enum TransferKind {
     Catalog,
     /// A plugin, which is held in memory as a whole.
     Plugin,
+    /// One page of a table.
+    Rows,
 }
 
 impl TransferKind {
     fn per_owner_max(self) -> usize {
         match self {
-            Self::Follow | Self::Positions => 8,
+            Self::Follow | Self::Positions | Self::Rows => 8,
             Self::Export | Self::Catalog => 4,
             Self::Plugin => 1,
         }

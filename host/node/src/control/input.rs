@@ -2,7 +2,7 @@
 
 use super::ChangeId;
 use crate::opening::ReplicaOpenError;
-use quorate_types::{CodeId, DirectoryId, GroupId, Labels, NodeId, PluginDigest, ReplicaId};
+use quorate_types::{CodeId, DirectoryId, GroupId, Labels, Level, NodeId, PluginDigest, ReplicaId};
 use std::collections::BTreeSet;
 
 /// An event for the controller, usually the outcome of one of its effects.
@@ -47,8 +47,9 @@ pub enum ControlInput {
         /// Whether the plugin's file is now on this node's disk.
         is_stored: bool,
     },
-    /// The outcome of [`Compile`](super::ControlEffect::Compile).
-    Compiled { plugin: CodeId, result: Result<(), CompileError> },
+    /// The outcome of [`Compile`](super::ControlEffect::Compile). On success, it holds the level that the
+    /// cluster needs before a group is upgraded to the plugin.
+    Compiled { plugin: CodeId, result: Result<Level, CompileError> },
     /// The group's replica cannot apply entries until it has this plugin. Answered by
     /// [`ProvidePlugin`](super::ControlEffect::ProvidePlugin).
     Blocked { group: GroupId, plugin: CodeId },

@@ -4,7 +4,7 @@
 use super::{ChangeId, CompileError, ControlEffect, ControlPolicy, Pass, View, attempts::Attempts};
 use crate::planted::planted;
 use quorate_catalog::{Change, Group, plugin_sources, unused_plugins};
-use quorate_types::{CodeId, GroupId, NodeId, PluginDigest};
+use quorate_types::{CodeId, GroupId, Level, NodeId, PluginDigest};
 use std::{collections::BTreeMap, time::Duration};
 
 /// Tracks the fetching and compilation of plugins that no local replica runs yet.
@@ -25,8 +25,8 @@ pub(super) struct Plugins {
 
 #[derive(Debug)]
 struct CachedCompilation {
-    /// The engine's reason for refusing the plugin, if it did.
-    refusal: Option<String>,
+    /// The level that an upgrade to the plugin needs, or the engine's reason for refusing the plugin.
+    result: Result<Level, String>,
     /// The time until which the result stays cached if it is not used again.
     expires_at: Duration,
 }
@@ -41,18 +41,18 @@ impl Plugins {
     pub(super) fn compiled(
         &mut self,
         plugin: CodeId,
-        compiled: Result<(), CompileError>,
+        compiled: Result<Level, CompileError>,
         now: Duration,
         policy: &ControlPolicy,
     ) {
         let compiled = match compiled {
-            Ok(()) => {
+            Ok(level) => {
                 self.compilations.end(plugin, None);
-                CachedCompilation { refusal: None, expires_at: now + policy.compiled_plugin_ttl }
+                CachedCompilation { result: Ok(level), expires_at: now + policy.compiled_plugin_ttl }
             }
             Err(CompileError::Refused(reason)) => {
                 let expires_at = self.compilations.fail_with_backoff(plugin, now, policy.compiled_plugin_ttl);
-                CachedCompilation { refusal: Some(reason), expires_at }
+                CachedCompilation { result: Err(reason), expires_at }
             }
             Err(CompileError::Unreadable) if planted!(CompileWithoutBackoff) => {
                 return self.compilations.end(plugin, None);
@@ -104,13 +104,12 @@ impl Plugins {
         group: GroupId,
         plugin: CodeId,
         pass: &mut Pass<'_>,
-    ) -> Option<Result<(), String>> {
+    ) -> Option<Result<Level, String>> {
         if let Some(compiled) = self.compiled.get_mut(&plugin) {
-            if let Some(reason) = &compiled.refusal {
-                return Some(Err(reason.clone()));
+            if compiled.result.is_ok() {
+                compiled.expires_at = pass.now + pass.policy.compiled_plugin_ttl;
             }
-            compiled.expires_at = pass.now + pass.policy.compiled_plugin_ttl;
-            return Some(Ok(()));
+            return Some(compiled.result.clone());
         }
         let group = view.catalog.group(group)?;
         if self.ensure_fetched(view, group, plugin.plugin, pass) && self.compilations.may_begin(plugin) {
@@ -133,7 +132,8 @@ impl Plugins {
         if let Some(compiled) =
             capacity_error.map(Err).or_else(|| self.ensure_compiled(view, group, plugin, pass))
         {
-            let change = Change::RecordPrepared { group, number, node: view.node, failure: compiled.err() };
+            let failure = compiled.map_or_else(Some, |level| missing_level(view, group, level));
+            let change = Change::RecordPrepared { group, number, node: view.node, failure };
             pass.propose_change(ChangeId::Prepared(group), change);
         }
     }
@@ -144,13 +144,13 @@ impl Plugins {
         self.fetches.expire(pass.now);
         self.compilations.expire(pass.now);
         for (group, plugin) in self.blocked.clone() {
-            if self.ensure_compiled(view, group, plugin, pass) == Some(Ok(())) {
+            if matches!(self.ensure_compiled(view, group, plugin, pass), Some(Ok(_))) {
                 self.blocked.remove(&group);
                 pass.push(ControlEffect::ProvidePlugin { group, plugin });
             }
         }
         self.compiled.retain(|plugin, compiled| {
-            if compiled.refusal.is_none() && is_upgrade_target(view, *plugin) {
+            if compiled.result.is_ok() && is_upgrade_target(view, *plugin) {
                 compiled.expires_at = pass.now + pass.policy.compiled_plugin_ttl;
             }
             let is_retained = compiled.expires_at > pass.now;
@@ -212,6 +212,14 @@ fn exceeded_capacity(group: &Group, policy: &ControlPolicy) -> Option<String> {
     let max = policy.group_memory_bytes_max;
     (wanted > max)
         .then(|| format!("its address space limits memory_bytes_max to {max}, but {wanted} is required"))
+}
+
+/// Returns the reason, if any, why a group cannot be upgraded yet to a plugin that needs `level`. A node of an
+/// older release may have published the plugin, and its replicas would apply the upgrade differently.
+fn missing_level(view: &View<'_>, group: GroupId, level: Level) -> Option<String> {
+    let is_plugin_upgrade = view.catalog.group(group)?.pending_upgrade()?.edit.is_none();
+    (is_plugin_upgrade && view.catalog.level() < level)
+        .then(|| format!("the plugin needs level {}, so run `quorate cluster finalize` first", level.0))
 }
 
 /// Returns whether a group with a replica on this node is about to upgrade to this plugin.

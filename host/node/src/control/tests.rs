@@ -587,6 +587,23 @@ fn opening_with_a_refused_plugin_is_retried_with_backoff() {
 }
 
 #[test]
+fn node_refuses_an_upgrade_to_a_plugin_that_needs_a_higher_level() {
+    let refusal = "the plugin needs level 17, so run `quorate cluster finalize` first";
+    for (level, expected) in [(Level::FIRST, None), (Level::RELEASE_0_4, Some(refusal.to_owned()))] {
+        let mut node = Node::new(3);
+        let name = "acme/a".parse().expect("a name");
+        node.change(Change::UpgradeGroup { name, plugin: Some(plugin(2).reference) });
+        let wanted = CodeId { plugin: plugin(2).digest, execution: ExecutionVersion::V1 };
+        node.controller.handle(node.now, ControlInput::Compiled { plugin: wanted, result: Ok(level) });
+        let reported = node.decide(true).into_iter().find_map(|effect| match effect {
+            ControlEffect::Change { change: Change::RecordPrepared { failure, .. }, .. } => Some(failure),
+            _ => None,
+        });
+        assert_eq!(reported, Some(expected));
+    }
+}
+
+#[test]
 fn refused_compilation_is_retried_with_backoff() {
     let mut node = Node::new(3);
     node.decide(true);
@@ -605,7 +622,8 @@ fn refused_compilation_is_retried_with_backoff() {
         backoff *= 2;
     }
     assert_eq!(node.decide(true), [ControlEffect::Compile(wanted)]);
-    node.controller.handle(node.now, ControlInput::Compiled { plugin: wanted, result: Ok(()) });
+    node.controller
+        .handle(node.now, ControlInput::Compiled { plugin: wanted, result: Ok(Level::RELEASE_0_4) });
     assert_eq!(node.decide(true), [ControlEffect::ProvidePlugin { group: GROUP, plugin: wanted }]);
 }
 

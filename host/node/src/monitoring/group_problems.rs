@@ -1,12 +1,17 @@
 //! Provides the description and remedy for each health issue of a group.
 
 use super::{HealthIssue, LimitUsage, Problem};
-use quorate_types::GroupName;
+use quorate_types::{GroupName, Level, MachineKind};
 
 /// Describes a group's health issue. Returns `None` if it only repeats the problem of a node.
-pub(super) fn group_problem(name: &GroupName, issue: HealthIssue) -> Option<Problem> {
+pub(super) fn group_problem(
+    name: &GroupName,
+    kind: MachineKind,
+    level: Level,
+    issue: HealthIssue,
+) -> Option<Problem> {
     let (state, remedy) = match issue {
-        HealthIssue::Limit(usage) => near_limit(name, usage),
+        HealthIssue::Limit(usage) => near_limit(name, kind, level, usage),
         _ => {
             let (state, remedy) =
                 describe_replica_issue(name, issue).or_else(|| describe_application_issue(name, issue))?;
@@ -128,16 +133,19 @@ fn describe_application_issue(name: &GroupName, issue: HealthIssue) -> Option<(&
     })
 }
 
-fn near_limit(name: &GroupName, LimitUsage { limit, used, max }: LimitUsage) -> (String, String) {
+fn near_limit(name: &GroupName, kind: MachineKind, level: Level, usage: LimitUsage) -> (String, String) {
+    let LimitUsage { limit, used, max } = usage;
     let (key, effect, logical_name) = (limit.name(), limit.effect(), name.logical());
     let state = if used < max {
         format!("is close to its limit {key} ({used} of {max}), at which {effect}")
     } else {
         format!("has reached its limit {key} ({used} of {max}), so {effect}")
     };
-    let raised = used.max(max).saturating_mul(2).min(limit.upper_bound());
+    let raised = used.max(max).saturating_mul(2).min(limit.upper_bound(kind, level));
     let remedy = if raised > max {
         format!("Reduce the usage, or run `quorate group set {logical_name} --limit {key}={raised}`.")
+    } else if limit.upper_bound(kind, Level::SUPPORTED_MAX) > max {
+        "Reduce the usage, or run `quorate cluster finalize`, after which the limit can be raised.".to_owned()
     } else {
         "The limit cannot be raised. Reduce the usage, or spread it over more groups or ranges.".to_owned()
     };

@@ -5,6 +5,7 @@ use quorate_replica::{
     ports::{AppliedPoint, GroupLimits},
     tables::Tables,
 };
+use quorate_types::{Level, MachineKind};
 
 /// A group limit that usage can grow into. Limits on a single call are not among them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,9 +56,9 @@ impl Limit {
         }
     }
 
-    /// Returns the highest value to which a group can set the limit.
-    pub(super) fn upper_bound(self) -> u64 {
-        let bounds = GroupLimits::BOUNDS.iter().find(|(name, _)| *name == self.name());
+    /// Returns the highest value to which this kind of machine can set the limit, in a cluster at `level`.
+    pub(super) fn upper_bound(self, kind: MachineKind, level: Level) -> u64 {
+        let bounds = GroupLimits::bounds_for(kind, level).find(|(name, _)| *name == self.name());
         bounds.map_or(0, |(_, bounds)| *bounds.end())
     }
 }

@@ -4,7 +4,7 @@
 
 use super::{HealthIssue, group_problems::group_problem, is_nearly_full};
 use quorate_catalog::{BackupScope, Quotas};
-use quorate_types::{GroupName, NodeId, TenantShare};
+use quorate_types::{GroupName, Level, MachineKind, NodeId, TenantShare};
 use std::fmt::Display;
 
 /// An observed condition that needs attention.
@@ -28,7 +28,13 @@ pub enum Condition<'a> {
         used: u64,
         max: u64,
     },
-    Group(&'a GroupName, HealthIssue),
+    /// The kind of machine and the cluster's level determine how far a remedy can raise a limit.
+    Group {
+        name: &'a GroupName,
+        kind: MachineKind,
+        level: Level,
+        issue: HealthIssue,
+    },
     /// No Nacos gateway renews its lease in this naming group.
     NacosGatewayMissing(&'a GroupName),
 }
@@ -136,7 +142,7 @@ impl Condition<'_> {
                     ..Problem::new("quota", text, remedy)
                 }
             }
-            Self::Group(name, issue) => group_problem(name, issue)?,
+            Self::Group { name, kind, level, issue } => group_problem(name, kind, level, issue)?,
             Self::NacosGatewayMissing(name) => missing_gateway(name),
         })
     }

@@ -2,10 +2,16 @@
 
 use super::*;
 use quorate_catalog::Quotas;
-use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId, TenantShare};
+use quorate_types::{
+    GroupId, GroupName, Level, MachineKind, Member, MemberRole, NodeId, ReplicaId, TenantShare,
+};
 
 fn led_by(leader: u64, term: u64) -> ReplicaReport {
     ReplicaReport { leader: Some(NodeId(leader)), term, ..ReplicaReport::default() }
+}
+
+fn condition(name: &GroupName, issue: HealthIssue) -> Condition<'_> {
+    Condition::Group { name, kind: MachineKind::Memory, level: Level::SUPPORTED_MAX, issue }
 }
 
 /// Assesses a group on nodes 1 to 3 that retains 100 bytes of events.
@@ -46,8 +52,8 @@ fn causes_are_listed_before_their_effects_and_warnings_last() {
     let (name, node) = ("a/b".parse().unwrap(), NodeId(2));
     let quotas = Quotas { groups_max: Some(10), plugin_bytes_max: Some(100), ..Quotas::default() };
     let conditions = quota_conditions("a", &quotas, (8, 79), TenantShare::default()).chain([
-        Condition::Group(&name, HealthIssue::NoQuorum),
-        Condition::Group(&name, HealthIssue::NodeDown(node)),
+        condition(&name, HealthIssue::NoQuorum),
+        condition(&name, HealthIssue::NodeDown(node)),
         Condition::NodeUnreachable(node),
     ]);
     let mut problems: Vec<_> = conditions.filter_map(Condition::problem).collect();
@@ -79,7 +85,7 @@ fn recovery_is_advised_only_after_quorum_loss_with_a_survivor() {
     for (run_states, down, is_critical, advice) in cases {
         let reports: Vec<_> = (1..).zip(run_states.map(report_with)).collect();
         let (name, issue) = ("a/b:9".parse().unwrap(), assess(&reports, down).2[0]);
-        let problem = Condition::Group(&name, issue).problem().unwrap();
+        let problem = condition(&name, issue).problem().unwrap();
         assert!(
             problem.is_critical == is_critical && problem.remedy.contains(advice),
             "{run_states:?} {down:?}: {problem:?}"
@@ -90,9 +96,25 @@ fn recovery_is_advised_only_after_quorum_loss_with_a_survivor() {
 #[test]
 fn remedies_for_a_range_suggest_commands_for_the_whole_sharded_group() {
     let name = "a/b:9".parse().unwrap();
-    let remedy = |issue| Condition::Group(&name, issue).problem().unwrap().remedy;
+    let remedy = |issue| condition(&name, issue).problem().unwrap().remedy;
     let keys = |max| HealthIssue::Limit(LimitUsage { limit: Limit::IdempotencyKeys, used: max, max });
     assert!(remedy(HealthIssue::StreamFull).contains("`quorate consumer list a/b`"));
     assert!(remedy(keys(600_000)).contains("`quorate group set a/b --limit idempotency_keys_max=1000000`"));
     assert!(remedy(keys(1_000_000)).starts_with("The limit cannot be raised."));
+}
+
+#[test]
+fn remedy_exceeds_the_limits_of_memory_only_for_a_store_machine_in_a_finalized_cluster() {
+    let name = "a/b".parse().unwrap();
+    for (kind, level, max, expected) in [
+        (MachineKind::Store, Level::RELEASE_0_4, 1_000_000, "idempotency_keys_max=2000000`"),
+        (MachineKind::Store, Level::RELEASE_0_4, 10_000_000_000, "cannot be raised"),
+        (MachineKind::Store, Level::RANGES, 600_000, "idempotency_keys_max=1000000`"),
+        (MachineKind::Store, Level::RANGES, 1_000_000, "`quorate cluster finalize`"),
+        (MachineKind::Memory, Level::RANGES, 1_000_000, "cannot be raised"),
+    ] {
+        let issue = HealthIssue::Limit(LimitUsage { limit: Limit::IdempotencyKeys, used: max, max });
+        let remedy = Condition::Group { name: &name, kind, level, issue }.problem().unwrap().remedy;
+        assert!(remedy.contains(expected), "{kind} machine at level {level}: {remedy}");
+    }
 }

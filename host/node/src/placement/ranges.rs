@@ -54,6 +54,11 @@ struct MeasuredRange<'a> {
 }
 
 impl MeasuredRange<'_> {
+    /// An upper bound for the idempotency keys, which move with the plugin's state but are not part of its size.
+    fn table_bytes(&self) -> u64 {
+        self.facts.bytes.saturating_sub(self.report.bytes)
+    }
+
     fn load(&self) -> u64 {
         self.facts.command_load.saturating_add(self.facts.query_load)
     }
@@ -296,7 +301,8 @@ impl<'a> Planner<'a> {
         let fill_percent = self.facts.settings.disk_fill_percent;
         let nodes = range_nodes(&self.candidates(), source, bytes, fill_percent);
         let RangeNodes { voters, witnesses } = nodes?;
-        if let Some(node) = voters.iter().find(|node| !self.has_disk_space(**node, bytes)) {
+        let moved_bytes = bytes.saturating_add(range.table_bytes() / 2);
+        if let Some(node) = voters.iter().find(|node| !self.has_disk_space(**node, moved_bytes)) {
             return Err(format!(
                 "the new range needs node {node}, whose disk would be over {fill_percent}% full"
             ));
@@ -329,12 +335,13 @@ impl<'a> Planner<'a> {
             .waits
             .iter()
             .any(|wait| matches!(wait, Wait::SilentNodes(_) | Wait::UnsettledNodes(_)));
+        let moved_bytes = lower.report.bytes.saturating_add(lower.table_bytes());
         let is_possible = lower.report.can_reshard
             && self.is_free(lower)
             && self.is_free(upper)
             && self.has_slot(lower)
             && keeps_placement(lower.facts, upper.facts)
-            && upper.facts.members.iter().all(|member| self.has_disk_space(member.node, lower.report.bytes))
+            && upper.facts.members.iter().all(|member| self.has_disk_space(member.node, moved_bytes))
             && self
                 .catalog
                 .group(lower.entry.group)

@@ -13,6 +13,6 @@ pub use batches::PendingBatches;
 pub use freshness::{Consistency, Freshness};
 pub use pending::{PendingRequests, RequestOutcome};
 pub use reads::{FinalReadError, ReadAttemptFailure, ReadRetryPolicy, ReadStep};
-pub use routes::select_range;
+pub use routes::{select_range, select_range_at};
 pub use sessions::open_session;
 pub use unanswered::Unanswered;

@@ -2,8 +2,8 @@
 
 use super::{GroupEvent, Topics, WatchCursor, WatchMessage, WatchSpec};
 use quorate_replica::{
-    ports::AppliedPoint,
-    tables::{EventStream, RetainedEvent, RetentionRefusal},
+    ports::{AppliedPoint, StateStore},
+    tables::{EventStream, RetainedEvent, RetentionRefusal, StreamError},
 };
 use quorate_types::Cursor;
 use std::{mem, time::Duration};
@@ -12,6 +12,8 @@ use std::{mem, time::Duration};
 pub(super) const PAGE_EVENTS_MAX: u32 = 256;
 /// A page ends with the event that reaches this size.
 const PAGE_BYTES_MAX: usize = 256 * 1024;
+/// A page also ends once the topic filter has skipped events of this size, which bounds a read from disk.
+const SKIPPED_BYTES_MAX: usize = 1 << 20;
 /// The delay between two pages of backlog while the group is applying commands.
 pub(super) const BACKLOG_DELAY: Duration = Duration::from_millis(4);
 /// The maximum number of new events that are read without a delay. Further events count as backlog.
@@ -74,35 +76,46 @@ impl RetainedReader {
         self.cursor
     }
 
-    /// Reads the next page from the newest state of the replica on which the watch was opened.
+    /// Whether [`read`](Self::read) may have to wait for the disk.
+    #[must_use]
+    pub fn needs_disk(&self, point: &AppliedPoint) -> bool {
+        point.tables.events.as_ref().is_some_and(|stream| !stream.is_in_memory(self.cursor))
+    }
+
+    /// Reads the next page from the newest state of the replica on which the watch was opened. `state` is that
+    /// replica's store.
     ///
     /// # Errors
-    /// `EventsGone` if retention was disabled, or if unread events were removed and the watch is strict.
-    pub fn read(&mut self, point: &AppliedPoint) -> Result<EventPage, RetentionRefusal> {
+    /// `EventsGone` if retention was disabled, or if unread events were removed and the watch is strict. Also if
+    /// the store cannot provide the events. The reader's cursor then stays where it was.
+    pub fn read(&mut self, point: &AppliedPoint, state: &dyn StateStore) -> Result<EventPage, StreamError> {
         let stream = point.tables.events.as_ref().ok_or(RetentionRefusal::EventsGone)?;
         // The cursor was valid on this replica. It becomes unknown only if retention is disabled and enabled
         // again.
-        let Ok(events) = stream.after(self.cursor) else {
-            return if self.is_strict {
-                Err(RetentionRefusal::EventsGone)
-            } else {
-                Ok(self.skip_to(stream.newest()))
-            };
+        let events = match stream.after(self.cursor, state) {
+            Err(StreamError::Refused(_)) if self.is_strict => return Err(RetentionRefusal::EventsGone.into()),
+            Err(StreamError::Refused(_)) => return Ok(self.skip_to(stream.newest())),
+            events => events?,
         };
+        let (mut last, mut skipped_bytes) = (self.cursor, 0);
         let (mut messages, mut scanned, mut bytes, mut ends_with_skip) = (Vec::new(), 0, 0, false);
-        for RetainedEvent { cursor, position, key, topic, payload } in events {
-            self.cursor = cursor;
+        for event in events {
+            let RetainedEvent { cursor, position, key, topic, payload } = event?;
+            last = cursor;
             scanned += 1;
             ends_with_skip = !self.topics.matches(&topic);
-            if !ends_with_skip {
+            if ends_with_skip {
+                skipped_bytes += topic.len() + payload.len();
+            } else {
                 let event = GroupEvent { id: WatchCursor::Retained(cursor), position, key, topic, payload };
                 bytes += event.bytes();
                 messages.push(WatchMessage::Event { event, cursor: cursor.to_string(), range: None });
             }
-            if scanned == PAGE_EVENTS_MAX || bytes >= PAGE_BYTES_MAX {
+            if scanned == PAGE_EVENTS_MAX || bytes >= PAGE_BYTES_MAX || skipped_bytes >= SKIPPED_BYTES_MAX {
                 break;
             }
         }
+        self.cursor = last;
         let next = self.schedule_next_page(scanned, stream.newest().number, point.index);
         Ok(EventPage { messages, scanned, ends_with_skip, next })
     }

@@ -4,8 +4,8 @@ use super::{EventId, RetainedReader, ShardedCursor, Topics, WatchMessage};
 use crate::planted::planted;
 use bytes::Bytes;
 use quorate_replica::{
-    ports::AppliedPoint,
-    tables::{EventStream, RetentionRefusal},
+    ports::{AppliedPoint, StateStore},
+    tables::{EventStream, RetentionRefusal, StreamError},
 };
 use quorate_types::{ConsumerName, Cursor};
 use std::{fmt, str::FromStr};
@@ -105,14 +105,22 @@ pub enum Opening {
 
 impl WatchSpec {
     /// Decides how the watch starts. `is_current` means that `point` includes everything that was committed
-    /// when the request arrived. The result is then never [`Opening::Confirm`].
+    /// when the request arrived. The result is then never [`Opening::Confirm`]. `state` is the replica's store, which is read if the events are on disk.
     ///
     /// # Errors
     /// If the group cannot serve the starting point. Only a current replica refuses, because a lagging
-    /// replica cannot distinguish another group's cursor from a cursor that it has yet to reach.
-    pub fn open(&self, point: &AppliedPoint, is_current: bool) -> Result<Opening, RetentionRefusal> {
+    /// replica cannot distinguish another group's cursor from a cursor that it has yet to reach. Also if the store cannot provide the events.
+    pub fn open(
+        &self,
+        point: &AppliedPoint,
+        state: &dyn StateStore,
+        is_current: bool,
+    ) -> Result<Opening, StreamError> {
         let opening = match (&point.tables.events, &self.start) {
-            (Some(stream), _) => self.open_retained(stream, point.index),
+            (Some(stream), _) => match self.open_retained(stream, state, point.index) {
+                Err(StreamError::Refused(refusal)) => Err(refusal),
+                opening => Ok(opening?),
+            },
             (None, WatchStart::Now) => Ok(Opening::Live { last: None }),
             (None, WatchStart::After(WatchCursor::Live(last))) => Ok(Opening::Live { last: Some(*last) }),
             (None, WatchStart::After(WatchCursor::Retained(_)) | WatchStart::AfterRanges(_)) => {
@@ -131,7 +139,7 @@ impl WatchSpec {
             (Err(_), WatchStart::After(last)) if !self.is_strict || matches!(last, WatchCursor::Live(_)) => {
                 Ok(self.open_with_gap(point, *last))
             }
-            (opening, _) => opening,
+            (opening, _) => Ok(opening?),
         }
     }
 
@@ -149,34 +157,55 @@ impl WatchSpec {
         WatchMessage::Started { cursor: cursor.to_string(), retained: self.is_strict }
     }
 
-    fn open_retained(&self, stream: &EventStream, applied: u64) -> Result<Opening, RetentionRefusal> {
+    fn open_retained(
+        &self,
+        stream: &EventStream,
+        state: &dyn StateStore,
+        applied: u64,
+    ) -> Result<Opening, StreamError> {
         let cursor = match &self.start {
             WatchStart::Now => stream.newest(),
             WatchStart::Oldest => stream.oldest(),
-            WatchStart::AfterRanges(_) => return Err(RetentionRefusal::CursorUnknown),
+            WatchStart::AfterRanges(_) => return Err(RetentionRefusal::CursorUnknown.into()),
             WatchStart::Consumer(name) => {
                 stream.consumer(name).ok_or(RetentionRefusal::ConsumerNotFound)?.cursor
             }
-            WatchStart::AfterIndex(index) if *index > applied => return Err(RetentionRefusal::CursorUnknown),
+            WatchStart::AfterIndex(index) if *index > applied => {
+                return Err(RetentionRefusal::CursorUnknown.into());
+            }
             WatchStart::AfterIndex(index @ 1..) if planted!(WatchRepeatsEntry) => {
-                stream.at_index(index - 1)?
+                stream.at_index(index - 1, state)?
             }
-            WatchStart::AfterIndex(index) => stream.at_index(*index)?,
-            WatchStart::After(WatchCursor::Retained(cursor)) => stream.check(*cursor).map(|()| *cursor)?,
-            WatchStart::After(WatchCursor::Live(last)) => {
-                self.find(stream, *last).ok_or(RetentionRefusal::CursorUnknown)?
+            WatchStart::AfterIndex(index) => stream.at_index(*index, state)?,
+            WatchStart::After(WatchCursor::Retained(cursor)) => {
+                stream.check(*cursor, state).map(|()| *cursor)?
             }
+            WatchStart::After(WatchCursor::Live(last)) => self.find(stream, state, *last)?,
         };
         let first = vec![self.started(WatchCursor::Retained(cursor))];
         Ok(Opening::Retained { reader: RetainedReader::new(self, cursor, stream, applied), first })
     }
 
     /// Returns the cursor of the event with this ID, if all events of its log entry are retained.
-    fn find(&self, stream: &EventStream, id: EventId) -> Option<Cursor> {
-        let before = stream.at_index(id.index.checked_sub(1)?).ok()?;
-        let of_entry = stream.after(before).ok()?.take_while(|event| event.position.index == id.index);
-        let mut counted =
-            of_entry.filter(|event| id.is_at(event.position) && self.topics.matches(&event.topic));
-        Some(counted.nth(id.count.checked_sub(1)? as usize)?.cursor)
+    fn find(&self, stream: &EventStream, state: &dyn StateStore, id: EventId) -> Result<Cursor, StreamError> {
+        let unknown = || StreamError::from(RetentionRefusal::CursorUnknown);
+        let before = match stream.at_index(id.index.checked_sub(1).ok_or_else(unknown)?, state) {
+            Err(StreamError::Refused(_)) => return Err(unknown()),
+            before => before?,
+        };
+        let mut count = 0;
+        for event in stream.after(before, state)? {
+            let event = event?;
+            if event.position.index != id.index {
+                break;
+            }
+            if id.is_at(event.position) && self.topics.matches(&event.topic) {
+                count += 1;
+                if count == id.count {
+                    return Ok(event.cursor);
+                }
+            }
+        }
+        Err(unknown())
     }
 }

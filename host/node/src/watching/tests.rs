@@ -7,9 +7,9 @@ use super::{
 use bytes::Bytes;
 use quorate_consensus::{Command, EntryBody};
 use quorate_replica::{
-    in_memory::InMemoryReplica,
+    in_memory::{InMemoryReplica, MemoryStore},
     ports::{AppliedPoint, GroupLimits},
-    tables::RetentionRefusal,
+    tables::{RetentionRefusal, StreamError},
 };
 use quorate_replica_testing::NativePlugin;
 use quorate_types::{MachineKind, PluginDigest, Position};
@@ -19,7 +19,10 @@ const RETENTION_MS: u64 = 1_000;
 const PAGE: usize = PAGE_EVENTS_MAX as usize;
 
 fn replica(event_retention_ms: u64) -> InMemoryReplica {
-    let limits = GroupLimits { event_retention_ms, ..GroupLimits::default() };
+    replica_with(GroupLimits { event_retention_ms, ..GroupLimits::default() })
+}
+
+fn replica_with(limits: GroupLimits) -> InMemoryReplica {
     InMemoryReplica::open(
         Arc::new(NativePlugin::new(MachineKind::Store)),
         PluginDigest::of(b"plugin"),
@@ -39,19 +42,34 @@ fn spec(start: WatchStart) -> WatchSpec {
     WatchSpec { start, is_strict: true, ..WatchSpec::default() }
 }
 
+/// Opens a watch of events in memory, which must not need the store.
+fn opening(spec: &WatchSpec, point: &AppliedPoint, is_current: bool) -> Result<Opening, StreamError> {
+    spec.open(point, &MemoryStore::default(), is_current)
+}
+
+/// Reads events in memory, which must not need the store.
+fn read(reader: &mut RetainedReader, point: &AppliedPoint) -> Result<EventPage, StreamError> {
+    assert!(!reader.needs_disk(point));
+    reader.read(point, &MemoryStore::default())
+}
+
 fn open(spec: &WatchSpec, point: &AppliedPoint) -> (RetainedReader, Vec<WatchMessage>) {
-    match spec.open(point, true) {
+    match opening(spec, point, true) {
         Ok(Opening::Retained { reader, first }) => (reader, first),
         other => panic!("{other:?}"),
     }
 }
 
 fn read_topics(reader: &mut RetainedReader, point: &AppliedPoint) -> Vec<String> {
+    topics_of(read(reader, point).unwrap())
+}
+
+fn topics_of(page: EventPage) -> Vec<String> {
     let topic = |message| match message {
         WatchMessage::Event { event, .. } => event.topic,
         other => panic!("{other:?}"),
     };
-    reader.read(point).unwrap().messages.into_iter().map(topic).collect()
+    page.messages.into_iter().map(topic).collect()
 }
 
 #[test]
@@ -61,10 +79,11 @@ fn lagging_replica_refuses_unknown_cursor_only_after_linearizable_read() {
     let (behind, current) = (emit(&mut replica, 1, &["a"]), emit(&mut replica, 2, &["b"]));
     let newest = WatchCursor::Retained(current.tables.events.as_ref().unwrap().newest());
     for spec in [WatchStart::After(newest), WatchStart::AfterIndex(current.index)].map(spec) {
-        assert!(matches!(spec.open(&before_retention, false), Ok(Opening::Confirm)));
-        assert!(matches!(spec.open(&behind, false), Ok(Opening::Confirm)));
-        assert_eq!(spec.open(&behind, true).unwrap_err(), RetentionRefusal::CursorUnknown);
-        assert!(matches!(spec.open(&current, false), Ok(Opening::Retained { .. })));
+        assert!(matches!(opening(&spec, &before_retention, false), Ok(Opening::Confirm)));
+        assert!(matches!(opening(&spec, &behind, false), Ok(Opening::Confirm)));
+        let refused = opening(&spec, &behind, true);
+        assert!(matches!(refused, Err(StreamError::Refused(RetentionRefusal::CursorUnknown))));
+        assert!(matches!(opening(&spec, &current, false), Ok(Opening::Retained { .. })));
     }
 }
 
@@ -74,8 +93,8 @@ fn only_a_strict_watch_needs_a_quorum_to_start() {
     for (retention_ms, start) in [(0, WatchStart::Now), (0, resume), (RETENTION_MS, WatchStart::Now)] {
         let point = emit(&mut replica(retention_ms), 1, &["a"]);
         for is_strict in [false, true] {
-            let opening = WatchSpec { is_strict, ..spec(start.clone()) }.open(&point, false);
-            assert_eq!(matches!(opening, Ok(Opening::Confirm)), is_strict, "{start:?}");
+            let opened = opening(&WatchSpec { is_strict, ..spec(start.clone()) }, &point, false);
+            assert_eq!(matches!(opened, Ok(Opening::Confirm)), is_strict, "{start:?}");
         }
     }
 }
@@ -110,7 +129,7 @@ fn reader_continues_across_snapshot_install_and_fails_when_unread_events_expire(
 
     let expired = emit(&mut leader, 2 * RETENTION_MS, &["d"]);
     assert_eq!(read_topics(&mut reader, &expired), ["d"]);
-    assert_eq!(slow.read(&expired).unwrap_err(), RetentionRefusal::EventsGone);
+    assert!(matches!(read(&mut slow, &expired), Err(StreamError::Refused(RetentionRefusal::EventsGone))));
 }
 
 #[test]
@@ -119,14 +138,14 @@ fn backlog_reading_is_delayed_only_under_load_and_new_events_are_not_delayed() {
     let point = emit(&mut replica, 1, &["a"; 3 * PAGE]);
     let topics = Topics::from_iter(["other".to_owned()]);
     let (mut reader, _) = open(&WatchSpec { topics, ..spec(WatchStart::Oldest) }, &point);
-    let page = reader.read(&point).unwrap();
+    let page = read(&mut reader, &point).unwrap();
     assert_eq!((page.scanned, page.messages.len(), page.ends_with_skip), (PAGE_EVENTS_MAX, 0, true));
     assert_eq!(page.next, NextPage::Backlog { delay: Duration::ZERO });
 
     let point = emit(&mut replica, 2, &["a"; 2 * PAGE]);
     for next in [NextPage::Now, NextPage::Now, NextPage::Backlog { delay: BACKLOG_DELAY }, NextPage::OnChange]
     {
-        assert_eq!(reader.read(&point).unwrap().next, next);
+        assert_eq!(read(&mut reader, &point).unwrap().next, next);
     }
 }
 
@@ -157,9 +176,63 @@ fn a_client_of_an_earlier_release_continues_after_expired_events() {
     let start = WatchStart::After(WatchCursor::Retained(slow.cursor()));
     emit(&mut replica, 2, &["b"]);
     let expired = emit(&mut replica, 2 * RETENTION_MS, &["c"]);
-    assert_eq!(slow.read(&expired).unwrap().messages, [WatchMessage::Missed { count: 2 }]);
+    assert_eq!(read(&mut slow, &expired).unwrap().messages, [WatchMessage::Missed { count: 2 }]);
     let (mut resumed, first) = open(&WatchSpec { start, ..WatchSpec::default() }, &expired);
     assert_eq!(first[1..], [WatchMessage::Missed { count: 0 }]);
     let point = emit(&mut replica, 2 * RETENTION_MS, &["d"]);
     assert_eq!([read_topics(&mut slow, &point), read_topics(&mut resumed, &point)], [["d"], ["d"]]);
+}
+
+/// Returns a replica that has emitted `a` at 1 ms, and `b` and `c` at 500 ms, and has them only on disk.
+fn replica_on_disk() -> InMemoryReplica {
+    let mut replica = replica_with(GroupLimits {
+        event_retention_ms: RETENTION_MS,
+        event_retention_bytes_max: 1 << 30,
+        ..GroupLimits::default()
+    });
+    emit(&mut replica, 1, &["a"]);
+    emit(&mut replica, 500, &["b", "c"]);
+    replica.reopen().unwrap();
+    replica
+}
+
+fn open_on_disk(spec: &WatchSpec, replica: &InMemoryReplica) -> RetainedReader {
+    match spec.open(replica.replica.applied(), replica.replica.state(), true) {
+        Ok(Opening::Retained { reader, first }) if first.len() == 1 => reader,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn watch_catches_up_from_disk_and_then_follows_from_memory() {
+    let index = replica_on_disk().index();
+    for (start, expected) in [
+        (WatchStart::Oldest, &["a", "b", "c", "d"][..]),
+        (WatchStart::AfterIndex(index - 1), &["b", "c", "d"][..]),
+        (WatchStart::After(format!("{index}.0.1.500").parse().unwrap()), &["c", "d"][..]),
+    ] {
+        let mut replica = replica_on_disk();
+        let mut reader = open_on_disk(&spec(start), &replica);
+        let point = emit(&mut replica, 501, &["d"]);
+        assert!(reader.needs_disk(&point));
+        assert_eq!(topics_of(reader.read(&point, replica.replica.state()).unwrap()), expected);
+        assert_eq!(read_topics(&mut reader, &emit(&mut replica, 502, &["e"])), ["e"]);
+    }
+}
+
+#[test]
+fn store_that_is_ahead_of_the_point_causes_no_gap_and_moves_no_cursor() {
+    for is_strict in [false, true] {
+        let mut replica = replica_on_disk();
+        let spec = WatchSpec { is_strict, ..spec(WatchStart::Oldest) };
+        let (mut reader, old) = (open_on_disk(&spec, &replica), replica.replica.applied_point());
+        let cursor = reader.cursor();
+        emit(&mut replica, RETENTION_MS + 2, &["d"]);
+        let state = replica.replica.state();
+        assert!(matches!(reader.read(&old, state), Err(StreamError::Outdated)));
+        assert_eq!(reader.cursor(), cursor);
+        let after_first = WatchStart::After(format!("{}.0.1.1", old.index - 1).parse().unwrap());
+        let opened = WatchSpec { start: after_first, ..spec }.open(&old, state, true);
+        assert!(matches!(opened, Err(StreamError::Outdated)), "{opened:?}");
+    }
 }

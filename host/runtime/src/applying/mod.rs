@@ -24,7 +24,7 @@ use crate::{
     health::StorageHealth,
     inbox::RaftInbox,
     pool::{Mailbox, Worker, Workers},
-    replicas::{ApplyQueue, ApplyWork, Caller, ReplicaShared},
+    replicas::{ApplyQueue, ApplyWork, Caller, ReplicaShared, StoreState},
     traces::Traces,
     waiters::Waiters,
 };
@@ -175,6 +175,13 @@ impl Worker for ApplyWorker {
             ApplyWork::PluginReady { code, plugin } => {
                 self.pinned_plugin = Some(plugin);
                 self.handle_input(ApplyInput::PluginReady(code));
+            }
+            ApplyWork::ViewStore(reply) => {
+                if let Some(replica) = self.applier.replica().filter(|_| !reply.is_closed()) {
+                    let point = replica.applied_point();
+                    // The caller may have stopped waiting.
+                    let _ = reply.send(replica.plugin_view().map(|view| StoreState { point, view }));
+                }
             }
             ApplyWork::Close(done) => {
                 self.handle_input(ApplyInput::Close);

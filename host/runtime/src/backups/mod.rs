@@ -1,4 +1,5 @@
-//! Serves backup clients: exports of groups, their logs, and the plugins that they run.
+//! Serves backup clients: exports of groups, their logs, and the plugins that they run. Also reads stores for the
+//! data browser.
 //!
 //! Each stream is an iterator that may block on the disk. A [`Transfer`] runs it on the background threads.
 
@@ -6,6 +7,7 @@ mod export;
 mod follow;
 mod holds;
 mod log;
+mod store;
 mod transfer;
 
 pub use export::{ExportDescription, ExportPart};
@@ -13,6 +15,7 @@ pub use follow::{FollowCursor, FollowPart};
 pub(crate) use holds::Holds;
 pub use log::{EntryBatch, LogPosition};
 pub use quorate_node::backup::{Cursor, Gap, PluginIdentity, TransferKind};
+pub use store::StoreReader;
 pub use transfer::{Transfer, TransferPermit, TransferPool};
 
 use crate::{
@@ -116,6 +119,11 @@ impl Backups {
     /// Counts a poll for log entries, and returns whether it gets an audit record.
     pub fn should_audit_follow(&self, caller: Principal) -> bool {
         lock(&self.audit).should_record_follow(clock::monotonic(), token_of(caller))
+    }
+
+    /// Counts a page of one of the group's tables, and returns whether it gets an audit record.
+    pub fn should_audit_scan(&self, caller: Principal, group: GroupId) -> bool {
+        lock(&self.audit).should_record_scan(clock::monotonic(), token_of(caller), group)
     }
 }
 

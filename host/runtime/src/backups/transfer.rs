@@ -38,7 +38,11 @@ impl TransferPool {
         owner: Option<&TenantName>,
     ) -> Result<TransferPermit, RequestError> {
         if !lock(&self.running).begin(kind, owner) {
-            return Err(RequestError::Overloaded { queue: "the pool of backup streams" });
+            let queue = match kind {
+                TransferKind::Rows => "the pool of table readers",
+                _ => "the pool of backup streams",
+            };
+            return Err(RequestError::Overloaded { queue });
         }
         Ok(TransferPermit { pool: self.clone(), kind, owner: owner.cloned() })
     }
@@ -93,7 +97,7 @@ impl<T: Send + 'static> Transfer<T> {
             TransferKind::Export | TransferKind::Plugin => Some(&pool.bulk_throttle),
             TransferKind::Follow => Some(&pool.log_throttle),
             // These responses are small, and a client considers the node down if they wait behind a backlog.
-            TransferKind::Positions | TransferKind::Catalog => None,
+            TransferKind::Positions | TransferKind::Catalog | TransferKind::Rows => None,
         };
         // The permit moves into the task, so that the read still counts as in progress if its caller cancels.
         let (batch, rest) = pool.run(move || Ok((self.read()?, self))).await?;

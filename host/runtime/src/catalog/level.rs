@@ -2,7 +2,7 @@
 
 use super::Catalog;
 use crate::{Deadline, RequestError};
-use quorate_types::{Level, NodeId};
+use quorate_types::{GroupLimits, Level, MachineKind, NodeId};
 use std::time::Duration;
 
 /// The longest wait for the catalog to record a required protocol level.
@@ -18,6 +18,31 @@ impl Catalog {
         deadline: Deadline,
     ) -> Result<(), RequestError> {
         self.requests.require_finalized(level, feature, deadline).await
+    }
+
+    /// Refuses limits that need retained events and idempotency keys on disk, except for a store machine in a
+    /// finalized cluster. The catalog refuses them too, but cannot state the remedy.
+    pub(crate) async fn require_disk_for(
+        &self,
+        limits: &GroupLimits,
+        kind: MachineKind,
+        deadline: Deadline,
+    ) -> Result<(), RequestError> {
+        if !limits.needs_disk() {
+            return Ok(());
+        }
+        if kind == MachineKind::Memory {
+            limits.validate_for(kind, Level::SUPPORTED_MAX).map_err(|error| {
+                let detail = format!(
+                    "{error} for a memory machine, which keeps its retained events and idempotency keys in \
+                     memory: choose a lower value, or use a store machine"
+                );
+                RequestError::InvalidArgument { argument: "a limit of the group", detail }
+            })?;
+        }
+        let feature =
+            "a limit above 1,000,000 idempotency keys, or above 256 MiB of keys or retained events,";
+        self.require_finalized(Level::RELEASE_0_4, feature, deadline).await
     }
 
     /// Fails unless the cluster's finalized protocol level supports sharded groups. A new cluster is given

@@ -9,7 +9,7 @@ use crate::{
 use quorate_node::control::{CompileError, ControlInput};
 use quorate_replica::ports::Plugin;
 use quorate_storage::StorageError;
-use quorate_types::{CodeId, GroupId, NodeId, PluginDigest};
+use quorate_types::{CodeId, GroupId, Level, NodeId, PluginDigest};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -49,8 +49,10 @@ impl PluginManager {
     pub(super) async fn compile(&self, plugin: CodeId) {
         let result = match self.cache.get(plugin).await {
             Ok(compiled_plugin) => {
+                let level =
+                    if compiled_plugin.requests_upgrade_timer() { Level::RELEASE_0_4 } else { Level::FIRST };
                 self.compiled().insert(plugin, compiled_plugin);
-                Ok(())
+                Ok(level)
             }
             Err(error) => {
                 tracing::warn!(%plugin, %error, "failed to compile plugin");

@@ -1,5 +1,6 @@
 //! Creates, describes, lists and deletes groups.
 
+mod default_limits;
 mod deletion;
 mod execution_selector;
 mod node_selector;
@@ -62,8 +63,15 @@ impl Groups {
     ///
     /// # Errors
     /// If the name is taken, the plugin is not published, or there are not enough nodes.
-    pub async fn create(&self, request: CreateGroup, deadline: Deadline) -> Result<GroupView, RequestError> {
-        self.find_plugin(&request.plugin, deadline).await?;
+    pub async fn create(
+        &self,
+        mut request: CreateGroup,
+        deadline: Deadline,
+    ) -> Result<GroupView, RequestError> {
+        let (kind, _) = self.find_plugin(&request.plugin, deadline).await?;
+        if kind == MachineKind::Store {
+            self.apply_store_defaults(&mut request, deadline).await?;
+        }
         if let Some(sharding) = &request.sharding {
             return self.create_sharded(&request, sharding, deadline).await;
         }
@@ -120,7 +128,7 @@ impl Groups {
             witness_nodes,
             mut placement,
             mut limits,
-            plugin_chooses_timer_retries,
+            omitted_limits,
             checkpoints,
             freeze_after_traps,
             sharding: _,
@@ -156,12 +164,13 @@ impl Groups {
         };
         let PluginPreferences { execution, retries_timers } =
             self.execution_selector.select(digest, deadline).await?;
-        if plugin_chooses_timer_retries && retries_timers {
+        if retries_timers && omitted_limits.contains(&default_limits::TIMER_RETRY_LIMIT) {
             limits.timer_retry_ms_max = GroupLimits::REQUESTED_TIMER_RETRY_MS;
         }
         if limits.timer_retry_ms_max > 0 {
             self.catalog.require_finalized(Level::SAFEGUARDS, "retrying timers", deadline).await?;
         }
+        self.catalog.require_disk_for(&limits, kind, deadline).await?;
         self.catalog
             .require_finalized(limits.level(), "retaining events or idempotency keys", deadline)
             .await?;
@@ -358,14 +367,10 @@ fn matches_request(group: &Group, request: &CreateGroup) -> bool {
             nodes == named.iter().copied().collect()
         }
     };
-    let mut limits = request.limits.clone();
-    if request.plugin_chooses_timer_retries {
-        limits.timer_retry_ms_max = group.limits.timer_retry_ms_max;
-    }
     group.plugin == request.plugin
         && group.placement.spread == request.placement.spread
         && group.placement.leader_label == request.placement.leader_label
-        && group.limits == limits
+        && default_limits::limits_match(group, request)
         && group.checkpoints == request.checkpoints
         && group.freeze_after_traps == request.freeze_after_traps
         && members_match(false, request.replicas, &request.nodes)

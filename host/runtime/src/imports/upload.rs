@@ -7,7 +7,7 @@ use quorate_catalog::{Change, Group, LifecycleChange, limits::IMPORT_STALL_MS_MA
 use quorate_node::importing::{check_tables_size, first_snapshot, imported_tables, state_limits};
 use quorate_replica::{ports::HostFault, tables::Tables};
 use quorate_storage::{ImportFailure, SnapshotImport};
-use quorate_types::{GroupId, GroupName, Level, ReplicaId};
+use quorate_types::{GroupId, GroupName, Level, MachineKind, ReplicaId};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError, Weak},
@@ -45,7 +45,7 @@ pub struct StateUpload<'a> {
     chunks: mpsc::Sender<Option<Bytes>>,
     writer: JoinHandle<Result<(), ImportFailure>>,
     bytes: u64,
-    /// The storage that the events and keys occupy.
+    /// The storage that the events and keys occupy apart from the state.
     retained_bytes: u64,
     quota: Option<StorageQuota>,
 }
@@ -122,14 +122,23 @@ impl Imports {
                 })??;
             header.point.tables = self.decode_tables(&group, header.point.index, encoded).await?;
         }
-        let retained_bytes = header.point.tables.retained_bytes();
-        quota.map_or(Ok(()), |quota| quota.check(&name, retained_bytes))?;
+        let tables = &header.point.tables;
+        quota.map_or(Ok(()), |quota| quota.check(&name, tables.retained_bytes()))?;
+        // Rows on disk arrive as part of the state, and are counted there.
+        let retained_bytes = if tables.is_on_disk() { 0 } else { tables.retained_bytes() };
         let deadline = Deadline::after(STEP_TIMEOUT);
-        if header.point.tables.events.as_ref().is_some_and(quorate_replica::tables::EventStream::has_keys) {
+        if tables.is_on_disk() {
+            if group.kind != MachineKind::Store {
+                return Err(invalid(&name, &"a memory machine cannot have events or keys on disk").into());
+            }
+            let feature = "restoring a group that keeps its events and idempotency keys on disk";
+            self.catalog.require_finalized(Level::RELEASE_0_4, feature, deadline).await?;
+        }
+        if tables.events.as_ref().is_some_and(quorate_replica::tables::EventStream::has_keys) {
             let feature = "restoring retained events that have a routing key";
             self.catalog.require_finalized(Level::RELEASE_0_4, feature, deadline).await?;
         }
-        if header.point.tables.keys.has_routes() {
+        if tables.keys.has_routes() {
             self.catalog
                 .require_finalized(
                     Level::RANGES,
@@ -138,7 +147,7 @@ impl Imports {
                 )
                 .await?;
         }
-        if header.point.tables.keys.has_owners() {
+        if tables.keys.has_owners() {
             self.catalog
                 .require_finalized(Level::CALLERS, "restoring idempotency keys that have a caller", deadline)
                 .await?;

@@ -23,7 +23,7 @@ pub(super) fn families(replicas: &[Arc<LocalReplica>], groups_max: usize) -> Vec
     vec![
         Family::gauge(
             "quorate_retained_bytes",
-            "Size of the retained events and idempotency keys that this node holds in memory.",
+            "Size of the retained events and idempotency keys that this node holds, in memory or on disk.",
             groups.iter().map(|(_, point)| point.tables.retained_bytes()).sum::<u64>(),
         ),
         Family::gauges(

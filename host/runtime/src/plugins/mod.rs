@@ -99,6 +99,10 @@ impl PublishedPlugins {
                 )
                 .await?;
         }
+        if checked.requests_upgrade_timer {
+            let feature = "uploading a plugin that requests the upgrade timer, such as a typed plugin";
+            self.catalog.require_finalized(Level::RELEASE_0_4, feature, deadline).await?;
+        }
         if checked.imports_event_key {
             let feature =
                 "uploading a plugin that imports `event-key`, such as a typed plugin that emits events";

@@ -2,7 +2,7 @@
 
 use super::Caller;
 use quorate_node::applying::ApplyInput;
-use quorate_replica::ports::Plugin;
+use quorate_replica::ports::{AppliedPoint, HostFault, Plugin, StoreView};
 use quorate_types::CodeId;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -15,8 +15,16 @@ pub(crate) enum ApplyWork {
     /// A plugin that the replica may be waiting for has been compiled. `plugin` keeps it alive until the
     /// replica has been notified.
     PluginReady { code: CodeId, plugin: Arc<dyn Plugin> },
+    /// Takes a view of the store between two entries. The sender is dropped if the replica has stopped.
+    ViewStore(oneshot::Sender<Result<StoreState, HostFault>>),
     /// Closes the replica. The sender is notified once all of the replica's resources are released.
     Close(oneshot::Sender<()>),
+}
+
+/// A point-in-time view of a replica's store, with the applied point to which it belongs.
+pub(crate) struct StoreState {
+    pub(crate) point: Arc<AppliedPoint>,
+    pub(crate) view: Arc<dyn StoreView>,
 }
 
 impl From<ApplyInput<Caller>> for ApplyWork {

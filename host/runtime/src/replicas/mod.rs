@@ -14,7 +14,7 @@ mod schedule;
 mod views;
 mod witness;
 
-pub(crate) use apply_queue::{ApplyQueue, ApplyWork};
+pub(crate) use apply_queue::{ApplyQueue, ApplyWork, StoreState};
 pub(crate) use callers::Caller;
 pub(crate) use events::{EVENT_DELIVERY_COST, StreamChanges};
 pub use events::{EventReceiver, WatchItem};

@@ -230,7 +230,7 @@ fn refuse_catalog(group: GroupId) -> Result<(), RequestError> {
     Ok(())
 }
 
-fn rate_exceeded(replica: &ReplicaShared, exceeded: RateExceeded) -> RequestError {
+pub(crate) fn rate_exceeded(replica: &ReplicaShared, exceeded: RateExceeded) -> RequestError {
     RequestError::RateExceeded { tenant: replica.info.name.tenant().to_owned(), exceeded }
 }
 

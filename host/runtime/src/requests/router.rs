@@ -123,7 +123,7 @@ impl Router {
 
     /// Returns the error for a request that a range (one shard of a sharded group) refused without running
     /// its plugin.
-    pub(super) fn range_error(&self, group: GroupId, refusal: RangeRefusal) -> RequestError {
+    pub(crate) fn range_error(&self, group: GroupId, refusal: RangeRefusal) -> RequestError {
         match self.cluster.catalog_state().group(group) {
             // The catalog may not know yet that the group has been sharded.
             Some(record) => RequestError::RangeRefused { name: record.name.range(group), refusal },

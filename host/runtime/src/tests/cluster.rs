@@ -368,7 +368,7 @@ pub(super) fn create_request(group: &str, plugin: &PluginReference) -> CreateGro
         witness_nodes: Vec::new(),
         placement: GroupPlacement::default(),
         limits: GroupLimits::default(),
-        plugin_chooses_timer_retries: true,
+        omitted_limits: GroupLimits::BOUNDS.iter().map(|(name, _)| *name).collect(),
         freeze_after_traps: 0,
         checkpoints: CheckpointMode::Inline,
     }

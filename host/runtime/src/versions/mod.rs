@@ -18,7 +18,7 @@ use crate::{
 use quorate_catalog::Change;
 use quorate_replica::CheckpointPolicy;
 use quorate_transport::Background;
-use quorate_types::{GroupName, PluginReference, SettingsEdit};
+use quorate_types::{GroupName, GroupSettings, PluginReference, SettingsEdit};
 use std::sync::Arc;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
@@ -66,7 +66,9 @@ impl Versions {
         edit: SettingsEdit,
         deadline: Deadline,
     ) -> Result<GroupView, RequestError> {
-        self.catalog.find_record(name, deadline).await?;
+        let kind = self.catalog.find_record(name, deadline).await?.kind;
+        let requested = edit.applied_to(&GroupSettings::default()).limits;
+        self.catalog.require_disk_for(&requested, kind, deadline).await?;
         self.catalog.require_finalized(edit.level(), "reconfiguring a group", deadline).await?;
         self.catalog.change_group(Change::ReconfigureGroup { name: name.clone(), edit }, deadline).await
     }

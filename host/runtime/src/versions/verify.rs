@@ -199,7 +199,8 @@ impl Versions {
         let state_bytes = base.as_ref().map(|base| base.bytes).or(shared.progress().state_bytes);
         if let Some(bytes) = state_bytes.filter(|bytes| *bytes > SHADOW_SNAPSHOT_BYTES_MAX) {
             return Err(format!(
-                "the group's state is {bytes} bytes, but at most {SHADOW_SNAPSHOT_BYTES_MAX} can be copied into memory"
+                "the group's state is {bytes} bytes with its events and idempotency keys, but at most \
+                {SHADOW_SNAPSHOT_BYTES_MAX} can be copied into memory"
             ));
         }
         if base.is_none() && shared.progress().durable_index > 0 {

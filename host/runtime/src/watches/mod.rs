@@ -12,17 +12,24 @@ use live::LiveSource;
 use quorate_node::watching::{
     EventId, GroupEvent, LiveReader, Opening, WatchCursor, WatchMessage, WatchSpec, WatchStart,
 };
+use quorate_replica::tables::StreamError;
 use quorate_transport::Background;
 use quorate_types::{GroupId, GroupName, Level};
 use retained::RetainedSource;
 use sharded::MergedSource;
 use std::{mem, sync::Arc, time::Duration};
-use tokio::time::{Instant, timeout_at};
+use tokio::{
+    task::spawn_blocking,
+    time::{Instant, sleep, timeout_at},
+};
 
 /// A watcher that asked for progress receives a message at least this often.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// Progress past filtered events is reported at most this often, so that a filter still saves traffic.
 const SKIP_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The delay before events on disk are read again, after the store was ahead of the replica's published state.
+const OUTDATED_RETRY_DELAY: Duration = Duration::from_millis(4);
 
 /// Opens watches.
 #[derive(Clone)]
@@ -75,21 +82,42 @@ impl Watches {
         loop {
             let replica = router.replica(group)?.shared.clone();
             let point = replica.applied_point();
-            let opening = spec.open(&point, is_current);
+            let (requested, at, state) = (spec.clone(), point.clone(), replica.state.clone());
+            let open = move || {
+                let mut opening = requested.open(&at, state.as_ref(), is_current)?;
+                // Read the first page from this state, because a newer one may have dropped the oldest events.
+                let page = match &mut opening {
+                    Opening::Retained { reader, .. } => Some(reader.read(&at, state.as_ref())?),
+                    Opening::Confirm | Opening::Live { .. } => None,
+                };
+                Ok((opening, page))
+            };
+            let needs_disk = point.tables.is_on_disk() && point.tables.events.is_some();
+            let opened = if needs_disk && spec.start != WatchStart::Now {
+                spawn_blocking(open).await.map_err(|_| watch_ended(group))?
+            } else {
+                open()
+            };
             // Fail if the replica was reopened in the meantime, because the read barrier does not cover the
             // new one.
             changes.has_changed().map_err(|_| watch_ended(group))?;
-            match opening.map_err(|refusal| router.retention_error(group, refusal))? {
-                Opening::Confirm => {}
-                Opening::Live { last } => return self.open_live(group, spec, last, batch_delay),
-                Opening::Retained { reader, mut first } => {
+            match opened {
+                Ok((Opening::Confirm, _)) => {}
+                Ok((Opening::Live { last }, _)) => return self.open_live(group, spec, last, batch_delay),
+                Ok((Opening::Retained { reader, mut first }, page)) => {
                     let mut source =
                         RetainedSource::new(&replica, reader, changes, batch_delay, self.background.clone());
-                    // Read the first page from this state, because a newer one may have dropped the oldest
-                    // events.
-                    first.append(&mut source.read(&point)?);
+                    if let Some(page) = page {
+                        first.append(&mut source.accept_page(Ok(page))?);
+                    }
                     return Ok(Watch::new(Source::Retained(source), first, spec));
                 }
+                Err(StreamError::Refused(refusal)) => return Err(router.retention_error(group, refusal)),
+                Err(StreamError::Outdated) if !deadline.remaining().is_zero() => {
+                    sleep(OUTDATED_RETRY_DELAY).await;
+                    continue;
+                }
+                Err(error) => return Err(unreadable(group, &error)),
             }
             if point.tables.events.is_none() && matches!(spec.start, WatchStart::After(WatchCursor::Live(_)))
             {
@@ -241,4 +269,12 @@ pub fn watch_ended(group: GroupId) -> RequestError {
     let detail =
         "the group was replaced or sharded, or its replica on this node was closed or has lost its leader";
     RequestError::GroupNotReady { group, detail: detail.to_owned() }
+}
+
+/// Returns the error with which a client resumes its watch, possibly on another node.
+fn unreadable(group: GroupId, error: &StreamError) -> RequestError {
+    RequestError::GroupNotReady {
+        group,
+        detail: format!("this node cannot read the retained events: {error}"),
+    }
 }

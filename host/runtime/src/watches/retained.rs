@@ -1,6 +1,6 @@
 //! Feeds a watch from the retained events in the replica's newest state.
 
-use super::watch_ended;
+use super::{OUTDATED_RETRY_DELAY, unreadable, watch_ended};
 use crate::{
     RequestError,
     replicas::{EVENT_DELIVERY_COST, ReplicaShared, StreamChanges},
@@ -9,17 +9,17 @@ use quorate_node::{
     quotas::Meter,
     watching::{EventPage, NextPage, RetainedReader, WatchMessage},
 };
-use quorate_replica::{
-    ports::{AppliedPoint, GroupInfo},
-    tables::RetentionRefusal,
-};
-use quorate_transport::Background;
+use quorate_replica::{ports::GroupInfo, tables::StreamError};
+use quorate_transport::{Background, spawn_blocking_on};
 use quorate_types::Cursor;
 use std::{
     sync::{Arc, Weak},
     time::Duration,
 };
 use tokio::{task::yield_now, time::sleep};
+
+/// A watch ends after this many consecutive reads have found the store ahead of the replica's published state.
+const OUTDATED_READS_MAX: u32 = 1_000;
 
 pub(super) struct RetainedSource {
     group: GroupInfo,
@@ -32,6 +32,7 @@ pub(super) struct RetainedSource {
     reader: RetainedReader,
     next: NextPage,
     has_skipped: bool,
+    outdated_reads: u32,
 }
 
 impl RetainedSource {
@@ -52,6 +53,7 @@ impl RetainedSource {
             reader,
             next: NextPage::Now,
             has_skipped: false,
+            outdated_reads: 0,
         }
     }
 
@@ -72,15 +74,28 @@ impl RetainedSource {
             NextPage::OnChange => {
                 sleep_if_nonzero(self.batch_delay).await;
                 self.changes.changed().await.map_err(|_| watch_ended(self.group.id))?;
+                // The change must not be forgotten if the call is canceled while it waits for the disk.
+                self.next = NextPage::Now;
             }
             NextPage::Now => yield_now().await,
             NextPage::Backlog { delay } => {
                 sleep_if_nonzero(delay).await;
-                return self.read_in_background().await;
             }
         }
-        let point = self.point()?;
-        self.read(&point)
+        let replica = self.replica()?;
+        // The read advances a copy of the reader, so a canceled call skips nothing.
+        let (mut reader, point, state) =
+            (self.reader.clone(), replica.applied_point(), replica.state.clone());
+        let needs_disk = reader.needs_disk(&point);
+        let read = move || (reader.read(&point, state.as_ref()), reader);
+        let result = match self.next {
+            _ if needs_disk => spawn_blocking_on(&self.background.handle(), read).await,
+            NextPage::Backlog { .. } => self.background.handle().spawn(async move { read() }).await,
+            NextPage::OnChange | NextPage::Now => Ok(read()),
+        };
+        let (page, reader) = result.map_err(|_| watch_ended(self.group.id))?;
+        self.reader = reader;
+        self.accept_page(page)
     }
 
     /// The next matching events in the replica's newest state; empty if there are none.
@@ -96,46 +111,34 @@ impl RetainedSource {
         }
     }
 
-    /// Reads one page on the calling thread.
-    pub(super) fn read(&mut self, point: &AppliedPoint) -> Result<Vec<WatchMessage>, RequestError> {
-        let page = self.reader.read(point);
-        self.accept_page(page)
-    }
-
-    async fn read_in_background(&mut self) -> Result<Vec<WatchMessage>, RequestError> {
-        // The task advances a copy of the reader, so a canceled call skips nothing.
-        let (mut reader, point) = (self.reader.clone(), self.point()?);
-        let reading = self.background.handle().spawn(async move { (reader.read(&point), reader) });
-        let (page, reader) = reading.await.map_err(|_| watch_ended(self.group.id))?;
-        self.reader = reader;
-        self.accept_page(page)
-    }
-
-    fn point(&self) -> Result<Arc<AppliedPoint>, RequestError> {
+    fn replica(&self) -> Result<Arc<ReplicaShared>, RequestError> {
         let is_open = self.changes.has_changed().is_ok();
-        Ok(self
-            .replica
-            .upgrade()
-            .filter(|_| is_open)
-            .ok_or_else(|| watch_ended(self.group.id))?
-            .applied_point())
+        self.replica.upgrade().filter(|_| is_open).ok_or_else(|| watch_ended(self.group.id))
     }
 
-    fn accept_page(
+    /// Returns the messages of a page that this source's reader has read.
+    pub(super) fn accept_page(
         &mut self,
-        page: Result<EventPage, RetentionRefusal>,
+        page: Result<EventPage, StreamError>,
     ) -> Result<Vec<WatchMessage>, RequestError> {
         let page = match page {
             Ok(page) => page,
             // Clients of earlier releases reconnect after this error, and then receive a gap.
-            Err(_) if !self.reader.is_strict() => {
+            Err(StreamError::Refused(_)) if !self.reader.is_strict() => {
                 let detail = "event retention was disabled, so the watch must be reopened".to_owned();
                 return Err(RequestError::GroupNotReady { group: self.group.id, detail });
             }
-            Err(refusal) => {
+            Err(StreamError::Refused(refusal)) => {
                 return Err(RequestError::RetentionRefused { name: self.group.name.to_string(), refusal });
             }
+            Err(StreamError::Outdated) if self.outdated_reads < OUTDATED_READS_MAX => {
+                self.outdated_reads += 1;
+                self.next = NextPage::Backlog { delay: OUTDATED_RETRY_DELAY };
+                return Ok(Vec::new());
+            }
+            Err(error) => return Err(unreadable(self.group.id, &error)),
         };
+        self.outdated_reads = 0;
         self.meter.load().record_work(EVENT_DELIVERY_COST * page.scanned);
         self.next = page.next;
         if page.scanned > 0 {
