@@ -15,7 +15,7 @@ use quorate_proto::v1::{
     access_client::AccessClient, batched_answer::Result as Answer, commands_client::CommandsClient,
     consumers_client::ConsumersClient, forks_client::ForksClient, groups_client::GroupsClient,
     monitor_client::MonitorClient, nodes_client::NodesClient, placement_client::PlacementClient,
-    plugins_client::PluginsClient,
+    plugins_client::PluginsClient, tables_client::TablesClient,
 };
 use quorate_types::{TRACEPARENT, TRACESTATE, TraceContext};
 use std::{
@@ -160,6 +160,11 @@ impl Attempt {
 
     pub(crate) fn plugins(&self) -> PluginsClient<AuthenticatedChannel> {
         PluginsClient::new(self.connection.channel.clone())
+            .max_decoding_message_size(self.config.answer_bytes_max)
+    }
+
+    pub(crate) fn tables(&self) -> TablesClient<AuthenticatedChannel> {
+        TablesClient::new(self.connection.channel.clone())
             .max_decoding_message_size(self.config.answer_bytes_max)
     }
 }

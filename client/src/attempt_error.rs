@@ -55,7 +55,7 @@ impl AttemptError {
         }
     }
 
-    /// Like [`AttemptError::from_status`], for a method that nodes before release 0.3.0 lack.
+    /// Like [`AttemptError::from_status`], for a method that nodes of earlier releases lack.
     pub(crate) fn from_feature_status(address: &str, status: &Status, feature: &str) -> Self {
         match Self::from_status(address, status) {
             Self::Reported(_) if status.code() == Code::Unimplemented => {

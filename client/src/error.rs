@@ -185,7 +185,7 @@ impl ClientError {
     pub(crate) fn unsupported(address: &str, feature: &str) -> Self {
         Self::new(errors::NOT_FINALIZED, format!("the node at {address} does not support {feature}"))
             .with_explanation(
-                "the node runs a release before 0.3.0",
+                "the node runs an earlier release",
                 "upgrade all nodes, and then run `quorate cluster finalize`",
             )
     }

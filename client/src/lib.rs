@@ -81,6 +81,7 @@ mod ranges;
 mod recovery;
 mod retry;
 mod session;
+mod tables;
 mod transfer;
 pub mod typed;
 mod upgrade;
@@ -141,6 +142,8 @@ pub use quorate_proto::v1::{
 pub use quorate_proto::v1::{
     ConfigChange, Consumer, ListConsumersResponse, ReloadNodeResponse, RetainedEvents,
 };
+/// A type of the calls that read tables, re-exported unchanged from the gRPC API.
+pub use quorate_proto::v1::{ScanTableRequest, ScanTableResponse, Table, TableIndex, TableRow};
 pub use quorate_types::mask_tokens;
 pub use ranges::RangeMap;
 pub use session::{OnceCommand, Session};

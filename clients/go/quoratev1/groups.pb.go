@@ -4020,6 +4020,9 @@ func (x *Member) GetRole() MemberRole {
 // The limits of a group's plugin. They are replicated, so every replica enforces them identically. When a group is
 // created, absent limits take their defaults, which `docs/reference/limits.md` lists. In a returned `Group`, all limits
 // are set.
+//
+// A store machine has higher defaults and upper bounds than a memory machine for `event_retention_bytes_max`,
+// `idempotency_keys_max` and `idempotency_bytes_max`, once the cluster is finalized at 0.4.0.
 type GroupLimits struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The fuel budget of one command.

@@ -7,7 +7,7 @@ use quorate_proto::{
     reason, v1,
 };
 use quorate_runtime::{LeaderHint, ReloadError, RequestError};
-use quorate_types::{NameError, RangeRefusal, mask_tokens};
+use quorate_types::{GroupName, NameError, RangeRefusal, mask_tokens};
 use std::{collections::HashMap, time::Duration};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
@@ -69,6 +69,22 @@ pub enum ApiError {
     /// The request arrived without TLS on a node that requires it.
     #[error("this node requires TLS")]
     TlsRequired,
+    /// The layout of the group's data is unknown, so it cannot be read as tables.
+    #[error("group {name} has no tables: {detail}")]
+    NoTables {
+        /// The group.
+        name: GroupName,
+        /// The reason why its layout is unknown.
+        detail: String,
+    },
+    /// The group has no such table or index.
+    #[error("group {name} has no {missing}")]
+    TableNotFound {
+        /// The group.
+        name: GroupName,
+        /// The requested table or index, such as `table orders`.
+        missing: String,
+    },
     /// An upload does not match its header.
     #[error("invalid upload: {detail}")]
     InvalidUpload {
@@ -99,6 +115,8 @@ impl ApiError {
             Self::NoLeader { .. } => errors::NO_QUORUM,
             Self::OriginRefused { .. } => errors::ORIGIN_REFUSED,
             Self::TlsRequired => errors::TLS_REQUIRED,
+            Self::NoTables { .. } => errors::NO_TABLES,
+            Self::TableNotFound { .. } => errors::TABLE_NOT_FOUND,
             Self::InvalidUpload { .. } => errors::UPLOAD_BROKEN,
         }
     }
@@ -131,6 +149,9 @@ impl ApiError {
         match self {
             Self::Request(error) => error.remedy(),
             Self::MessageTooLarge { .. } => "send smaller messages".to_owned(),
+            Self::NoTables { name, .. } | Self::TableNotFound { name, .. } => {
+                self.kind().remedy.replace("GROUP", &name.to_string())
+            }
             _ => self.kind().remedy.to_owned(),
         }
     }

@@ -34,6 +34,7 @@ mod redact;
 mod reload;
 mod serve;
 mod submit_stream;
+mod tables;
 mod tenancy;
 mod trace;
 mod upload;

@@ -100,6 +100,7 @@ impl ApiServer {
             .add_service(with_size_limit!(v1::consumers_server::ConsumersServer::new(api.clone())))
             .add_service(with_size_limit!(v1::access_server::AccessServer::new(api.clone())))
             .add_service(with_size_limit!(v1::backups_server::BackupsServer::new(api.clone())))
+            .add_service(with_size_limit!(v1::tables_server::TablesServer::new(api.clone())))
             .add_service(with_size_limit!(v1::imports_server::ImportsServer::new(api.clone())))
             .add_service(with_size_limit!(v1::monitor_server::MonitorServer::new(api.clone())))
             .add_service(with_size_limit!(v1::forks_server::ForksServer::new(api.clone())))

@@ -202,7 +202,9 @@ pub(super) fn create_group(request: &v1::CreateGroupRequest) -> Result<CreateGro
             return Err(invalid("nodes", detail));
         }
     }
-    let limits = GroupLimits::from(request.limits.unwrap_or_default());
+    let requested = request.limits.unwrap_or_default();
+    let omitted = named_limits(&requested).into_iter().filter(|(_, value)| value.is_none());
+    let limits = GroupLimits::from(requested);
     limits.validate().map_err(|error| invalid("limits", error.to_string()))?;
     let checkpoints = checkpoints(request.checkpoints)?;
     let (nodes, witness_nodes) = (nodes.into_iter().collect(), witness_nodes.into_iter().collect());
@@ -215,12 +217,20 @@ pub(super) fn create_group(request: &v1::CreateGroupRequest) -> Result<CreateGro
         witnesses,
         witness_nodes,
         limits,
-        plugin_chooses_timer_retries: request.limits.is_none_or(|limits| limits.timer_retry_ms_max.is_none()),
+        omitted_limits: omitted.map(|(name, _)| name).collect(),
         checkpoints,
         freeze_after_traps,
         placement: placement::requests::preferences(request)?,
         sharding: request.sharding.as_ref().map(crate::ranges::requests::sharding).transpose()?,
     })
+}
+
+/// Returns the name of every limit, with its value if the message sets it.
+fn named_limits(limits: &v1::GroupLimits) -> Vec<(&'static str, Option<u64>)> {
+    macro_rules! named {
+        ($($name:ident),*) => { vec![$((stringify!($name), limits.$name)),*] };
+    }
+    quorate_types::with_group_limits!(named)
 }
 
 fn node_set(field: &'static str, ids: &[u64]) -> Result<BTreeSet<NodeId>, ApiError> {
@@ -341,12 +351,8 @@ pub(super) fn settings_edit(request: &v1::ReconfigureGroupRequest) -> Result<Set
     let execution = execution.map_err(|error| invalid("execution", error.to_string()))?;
     let requested = request.limits.unwrap_or_default();
     GroupLimits::from(requested).validate().map_err(|error| invalid("limits", error.to_string()))?;
-    macro_rules! named_limits {
-        ($($name:ident),*) => { [$(requested.$name.map(|value| (stringify!($name), value))),*] };
-    }
-    let edit =
-        SettingsEdit::new(execution, quorate_types::with_group_limits!(named_limits).into_iter().flatten());
-    let edit = edit.map_err(|error| invalid("limits", error.to_string()))?;
+    let limits = named_limits(&requested).into_iter().filter_map(|(name, value)| Some((name, value?)));
+    let edit = SettingsEdit::new(execution, limits).map_err(|error| invalid("limits", error.to_string()))?;
     if edit.is_empty() {
         return Err(invalid("execution", "the request has neither an execution version nor a limit"));
     }

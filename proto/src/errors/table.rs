@@ -412,6 +412,12 @@ errors! {
         cause: "half or more of the group's replicas cannot be reached",
         remedy: "bring back the group's nodes until a majority of its replicas is running",
     }
+    /// The group's data cannot be read as tables.
+    NO_TABLES {
+        code: FAILED_PRECONDITION,
+        cause: "only typed plugins and `kv` store their data in a layout that Quorate knows",
+        remedy: "use the plugin's own queries, with `quorate query GROUP REQUEST`",
+    }
     /// The group has no upgrade in progress.
     NO_UPGRADE {
         code: FAILED_PRECONDITION,
@@ -659,6 +665,12 @@ errors! {
         cause: "with stale permissions, the node would accept revoked tokens indefinitely",
         remedy: "try another node, and bring the catalog's voters back online",
     }
+    /// The table has no row with this key.
+    ROW_NOT_FOUND {
+        cause: "the row does not exist, or belongs to another routing key",
+        remedy: "pass the row's routing key with `--key`, or search all routing keys with `quorate table scan \
+            GROUP TABLE --prefix KEY`",
+    }
     /// The sequence number was already used for a different command in this session.
     SEQUENCE_REUSED {
         code: INVALID_ARGUMENT,
@@ -734,6 +746,12 @@ errors! {
         cause: "unacknowledged events are never removed, and they have reached `event_retention_bytes_max`",
         remedy: "find the slow consumer with `quorate consumer list`, and let it catch up, skip its events or \
             delete it",
+    }
+    /// The table or index does not exist.
+    TABLE_NOT_FOUND {
+        code: NOT_FOUND,
+        cause: "the group's current plugin does not declare it",
+        remedy: "list the tables and indexes with `quorate table list GROUP`",
     }
     /// The tenant cannot be deleted, because a group belongs to it or runs one of its plugins.
     TENANT_IN_USE {

@@ -39,7 +39,8 @@ pub(super) async fn list(
     }
     for group in state.groups().filter(|group| matches_tenant(group.name.tenant(), &request.tenant)) {
         let issues = observations.status(group).issues;
-        conditions.extend(issues.into_iter().map(|issue| Condition::Group(&group.name, issue)));
+        let (name, kind, level) = (&group.name, group.kind, state.level());
+        conditions.extend(issues.into_iter().map(|issue| Condition::Group { name, kind, level, issue }));
     }
     conditions.extend(nacos::missing_gateways(
         &state,

@@ -52,6 +52,8 @@ fn examples() -> Vec<ApiError> {
         ApiError::NoLeader { waited: Duration::from_secs(1) },
         ApiError::OriginRefused { subject: text() },
         ApiError::InvalidUpload { detail: text() },
+        ApiError::NoTables { name: "a/b".parse().expect("a name"), detail: text() },
+        ApiError::TableNotFound { name: "a/b".parse().expect("a name"), missing: text() },
     ]);
     examples
 }

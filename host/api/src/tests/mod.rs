@@ -11,6 +11,7 @@ mod grpc;
 mod http;
 mod http_events;
 mod idempotency;
+mod limits_on_disk;
 mod members;
 mod metrics;
 mod placement;

@@ -42,12 +42,14 @@ const HTTP_ONLY_ROUTES: [&str; 4] = ["/metrics", "/healthz", "/readyz", "/openap
 
 /// The actions that the backup role permits beyond those of any token. Repeated here, so that widening the
 /// role fails a test.
-const BACKUP_ACTIONS: [Action; 17] = [
+const BACKUP_ACTIONS: [Action; 19] = [
     Action::ListRanges,
     Action::ExportGroup,
     Action::FollowLogs,
     Action::ExportCatalog,
     Action::DownloadPlugin,
+    Action::ListTables,
+    Action::ScanTable,
     Action::ListGroups,
     Action::DescribeGroup,
     Action::ListPlugins,

@@ -30,6 +30,8 @@ fn omitted_group_fields_get_defaults() {
     let group = validate::create_group(&request).expect("a valid request");
     assert_eq!((group.replicas, group.nodes), (Some(2), vec![NodeId(1), NodeId(3)]));
     assert_eq!(group.limits.events_per_command_max, 0);
+    let omitted = ["events_per_command_max", "timers_max"].map(|name| group.omitted_limits.contains(&name));
+    assert_eq!(omitted, [false, true]);
 }
 
 #[test]

@@ -18,6 +18,7 @@ use super::{
     security::ClusterCommand,
     start::ServeArguments,
     submit::SubmitArguments,
+    table::TableCommand,
     tenants::TenantCommand,
     tokens::TokenCommand,
     typed::{call::CallArguments, generate::ClientCommand},
@@ -132,6 +133,9 @@ pub(crate) enum Command {
     /// Manage consumers: named positions in a group's retained events.
     #[command(subcommand, after_help = super::consumers::HELP)]
     Consumer(ConsumerCommand),
+    /// Browse and export the tables of a typed plugin or of kv.
+    #[command(subcommand, after_help = super::table::HELP)]
+    Table(TableCommand),
     /// Replay a group's archived history offline: list, query, bisect, or test a plugin.
     Replay(Box<ReplayArguments>),
     /// Inspect, label, reload, drain and remove nodes.

@@ -51,6 +51,7 @@ mod stop;
 mod submit;
 mod submit_lines;
 mod systemd;
+mod table;
 mod tenants;
 mod tokens;
 mod typed;
@@ -175,6 +176,7 @@ async fn dispatch(command: Command, output: Output) -> Result<Exit, Failure> {
         Command::Client(command) => typed::generate::run(&command, output).await?,
         Command::Watch(arguments) => watch::run(arguments, output).await?,
         Command::Consumer(command) => consumers::run(command, output).await?,
+        Command::Table(command) => table::run(command, output).await?,
         Command::Backup(command) => return backup::run(*command, output).await,
         Command::Replay(arguments) => return replay::run(&arguments, output).await,
         Command::Tenant(command) => return tenants::run(command, output).await,

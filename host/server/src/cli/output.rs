@@ -105,7 +105,8 @@ pub(super) fn write(parts: &[&[u8]]) -> Result<(), Failure> {
     write_if_open(parts).map(drop)
 }
 
-fn write_if_open(parts: &[&[u8]]) -> Result<bool, Failure> {
+/// Like [`write()`], but returns `false` if the reader has closed standard output.
+pub(super) fn write_if_open(parts: &[&[u8]]) -> Result<bool, Failure> {
     let mut out = io::stdout().lock();
     match parts.iter().try_for_each(|part| out.write_all(part)).and_then(|()| out.flush()) {
         // The reader has closed the pipe, as `head` does. This is not an error.

@@ -158,6 +158,9 @@ pub(super) fn constraints(message: &str, field: &str) -> Constraints {
         }
         ("ForkGroupRequest", "source") => constraints("DeleteGroupRequest", "name"),
         ("ForkGroupRequest", "name") => constraints("CreateGroupRequest", "name"),
+        ("ListTablesRequest" | "ScanTableRequest", "group") => Constraints::required()
+            .with_keywords(pattern(format!("^{0}/{0}(~(0|[1-9][0-9]{{0,18}}))?$", name_part_pattern()))),
+        ("ScanTableRequest", "table") => Constraints::required(),
         ("GetMetricsRequest", "names") => Constraints::from_keywords(json!({ "maxItems": METRIC_NAMES_MAX })),
         ("GetGroupLogsRequest", "count") => Constraints::range(0..=number(PAGE_SIZE_MAX)),
         ("AcknowledgeRequest", "cursor") => Constraints::required().with_keywords(json!({ "minLength": 1 })),

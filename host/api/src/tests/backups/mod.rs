@@ -3,6 +3,7 @@
 mod exports;
 mod isolation;
 mod logs;
+mod tables;
 
 use super::test_server::{TEST_TIMEOUT, TestServer, serve_with};
 use bytes::Bytes;

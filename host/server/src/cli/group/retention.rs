@@ -15,8 +15,10 @@ use serde::Serialize;
 use std::time::Duration;
 
 const HELP: &str = "\
-Every replica holds the retained events in memory. An event is removed when it exceeds the time or the size, but only \
-after all consumers have acknowledged it.
+An event is removed when it exceeds the time or the size, but only after all consumers have acknowledged it.
+
+A memory machine retains up to 256MiB, in memory. A store machine retains up to 16TiB, on disk. One that still has its \
+events in memory pauses once to move them when the size exceeds 256MiB.
 
 Examples:
   quorate group keep-events acme/orders --for 24h --bytes 64MiB
@@ -40,7 +42,8 @@ pub(crate) struct KeepEventsArguments {
     /// How long to retain each event, such as 30min, 24h or 7d. [default: unchanged, or 10 years if retention was off]
     #[arg(long = "for", value_name = "TIME", value_parser = parse_time_ms)]
     time_ms: Option<u64>,
-    /// The total size of the retained events, from 1KiB to 256MiB. [default: unchanged, initially 64MiB]
+    /// The total size of the retained events, at least 1KiB. [default: unchanged, initially 16GiB for a store machine
+    /// and 64MiB for a memory machine]
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     bytes: Option<u64>,
     /// Disable retention, and discard the retained events. Fails while the group has consumers.
@@ -59,15 +62,17 @@ fn parse_time_ms(text: &str) -> Result<u64, String> {
 }
 
 pub(super) fn parse_size(text: &str) -> Result<u64, String> {
-    const UNITS: [(&str, u64); 8] = [
+    const UNITS: [(&str, u64); 10] = [
         ("", 1),
         ("B", 1),
         ("kB", 1_000),
         ("MB", 1_000_000),
         ("GB", 1_000_000_000),
+        ("TB", 1_000_000_000_000),
         ("KiB", 1 << 10),
         ("MiB", 1 << 20),
         ("GiB", 1 << 30),
+        ("TiB", 1 << 40),
     ];
     let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
     let number = number.trim().replace('_', "").parse::<u64>().ok();
@@ -135,7 +140,9 @@ mod tests {
 
     #[test]
     fn sizes_have_binary_or_decimal_units() {
-        for (text, bytes) in [("4_096", 4_096), ("64MiB", 64 << 20), ("2 kib", 2_048), ("5MB", 5_000_000)] {
+        for (text, bytes) in
+            [("4_096", 4_096), ("64MiB", 64 << 20), ("2 kib", 2_048), ("5MB", 5_000_000), ("16TiB", 16 << 40)]
+        {
             assert_eq!(parse_size(text), Ok(bytes), "{text}");
         }
         for text in ["", "MiB", "1.5MiB", "-1", "64M", "1é", "99999999999999GiB"] {

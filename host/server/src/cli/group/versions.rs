@@ -143,7 +143,7 @@ async fn verify(
     }
     let outcomes = count(report.differing(), "outcome", "outcomes");
     let message = match compatibility {
-        Compatibility::Compared(changes) if !changes.is_empty() => {
+        Compatibility::Compared { changes, .. } if !changes.is_empty() => {
             let changes = count(changes.len() as u64, "breaking change", "breaking changes");
             format!("{plugin} has {changes} for {name}")
         }

@@ -36,6 +36,9 @@ pub(crate) struct VerificationReport {
     /// compared.
     #[serde(skip_serializing_if = "Option::is_none")]
     breaking_changes: Option<Vec<ChangeRow>>,
+    /// Consequences of the upgrade that break nothing, such as the indexes that it builds.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<String>,
     /// Why the schemas of the two plugin versions could not be compared.
     #[serde(skip_serializing_if = "Option::is_none")]
     comparison_failure: Option<String>,
@@ -133,6 +136,7 @@ impl VerificationReport {
             activation_failure: response.activation_failure,
             stopped: response.stopped,
             breaking_changes: None,
+            notes: Vec::new(),
             comparison_failure: None,
         }
     }
@@ -141,7 +145,8 @@ impl VerificationReport {
     pub(crate) fn with_compatibility(mut self, compatibility: &Compatibility) -> Self {
         match compatibility {
             Compatibility::Untyped => {}
-            Compatibility::Compared(changes) => {
+            Compatibility::Compared { changes, builds } => {
+                self.notes = builds.iter().map(ToString::to_string).collect();
                 self.breaking_changes = Some(changes.iter().map(ChangeRow::from).collect());
             }
             Compatibility::Skipped(failure) | Compatibility::Failed(failure) => {
@@ -210,6 +215,7 @@ impl Report for VerificationReport {
             lines.push(count(changes.len() as u64, "breaking change", "breaking changes"));
             lines.extend(changes.iter().map(|change| format!("  {}", change.line)));
         }
+        lines.extend(self.notes.iter().map(|note| format!("note: {note}")));
         if let Some(reason) = &self.comparison_failure {
             lines.push(format!("warning: not checked for breaking changes: {reason}"));
         }

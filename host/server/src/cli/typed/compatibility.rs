@@ -7,7 +7,7 @@ use super::describe;
 use crate::cli::failure::Failure;
 use quorate_client::{Client, Consistency, MachineKind, Outcome};
 use quorate_proto::reason;
-use quorate_schema::{BreakingChange, Description, breaking_changes};
+use quorate_schema::{BreakingChange, Description, IndexBuild, breaking_changes, index_builds};
 use quorate_types::{GroupName, PluginReference};
 
 /// The result of comparing two versions' descriptions.
@@ -15,7 +15,10 @@ use quorate_types::{GroupName, PluginReference};
 pub(crate) enum Compatibility {
     /// The running version is untyped, so there is nothing to compare.
     Untyped,
-    Compared(Vec<BreakingChange>),
+    Compared {
+        changes: Vec<BreakingChange>,
+        builds: Vec<IndexBuild>,
+    },
     /// The comparison was skipped, because it is unknown whether the running version is typed.
     Skipped(Failure),
     /// The running version is typed, but one of the descriptions is unavailable.
@@ -26,7 +29,10 @@ pub(crate) async fn compare(client: &Client, group: &GroupName, plugin: &PluginR
     match running(client, group).await {
         Ok(None) => Compatibility::Untyped,
         Ok(Some(old)) => match candidate(client, group, plugin).await {
-            Ok(new) => Compatibility::Compared(breaking_changes(&old, new.as_ref())),
+            Ok(new) => Compatibility::Compared {
+                changes: breaking_changes(&old, new.as_ref()),
+                builds: new.map(|new| index_builds(&old, &new)).unwrap_or_default(),
+            },
             Err(failure) => Compatibility::Failed(failure),
         },
         Err(failure) if failure.reason == reason::DESCRIPTION_INVALID => Compatibility::Failed(failure),
