@@ -9,7 +9,7 @@ import { after, before, describe, test } from "node:test";
 import type { Browser, Page } from "playwright-core";
 import { bundle } from "../scripts/bundle";
 import type { Problem } from "../src/api/types";
-import { button, launch, noBrowser, open, row, sees, TYPES, visit } from "./support/browser";
+import { button, launch, MARKUP, noBrowser, open, row, sees, TYPES, visit } from "./support/browser";
 import { HOST } from "./support/cluster";
 
 const MONITORING = "../host/node/src/monitoring";
@@ -34,7 +34,7 @@ describe("the console, with a mocked server", { skip: noBrowser }, () => {
   after(() => browser?.close());
 
   async function withResponses(given: Responses, steps: (page: Page) => Promise<unknown>) {
-    const methods = ["Commands/Query", "Monitor/Groups"].map((name) => ({
+    const methods = ["Commands/Query", "Monitor/Groups", "Tables/Scan"].map((name) => ({
       method: `quorate.v1.${name}`,
       allowed: true,
     }));
@@ -91,6 +91,32 @@ describe("the console, with a mocked server", { skip: noBrowser }, () => {
       }
     });
   });
+
+  test("joins short pages of data, and shows unbuilt indexes, violations and undecoded rows", () => {
+    const list = ({ pageToken }: Record<string, string>) => {
+      const index = { name: "byCode", fields: ["code"], violations: "2", building: !!pageToken };
+      return { tables: [{ name: "orders", indexes: [index] }], nextPageToken: pageToken ? undefined : "second" };
+    };
+    const scan = ({ pageToken, violations }: Record<string, string>) => {
+      if (violations) return { rows: [{ key: "7", value: "18446744073709551617" }], indexBuilding: true };
+      const rows = [{ key: "1", value: JSON.stringify(MARKUP), error: "the row is not valid JSON" }];
+      return pageToken ? { rows } : { nextPageToken: "second" };
+    };
+    return withResponses({ "Tables/List": list, "Tables/Scan": scan }, async (page) => {
+      await open(page, "groups/acme/shop/data");
+      await sees(row(page, "<img id=injected"), "Not decoded");
+      await sees(row(page, "byCode"), /^Building$/);
+      await page.getByRole("link", { name: "4", exact: true }).click();
+      await sees(page, /^18446744073709551617$/);
+      await sees(page, "The index is still being built");
+    });
+  });
+
+  test("explains a typed plugin without tables", () =>
+    withResponses({ "Tables/List": () => ({}) }, async (page) => {
+      await open(page, "groups/acme/shop/data");
+      await sees(page, "The plugin declares no tables.");
+    }));
 
   /** A service with one instance at each of the gateways `live` and `lost`. */
   const registry: Responses = {

@@ -8,6 +8,7 @@ import { t } from "../i18n";
 import { listHref } from "../router";
 import { Badge, groupHref, Loaded, Notice, Page, Prose, Requires, Tabs } from "../ui";
 import { GroupConsumers } from "./consumers";
+import { Data } from "./data";
 import { Events } from "./events";
 import { DetachedActions, GroupActions } from "./lifecycle";
 import { Logs } from "./logs";
@@ -29,6 +30,8 @@ export function GroupScreen({ name, tab = "overview" }: { name: string; tab?: st
   const tabs = {
     overview: t("Overview"),
     playground: t("Playground"),
+    // A table spans all ranges.
+    ...(!range && { data: t("Data") }),
     events: t("Events"),
     logs: t("Logs"),
     versions: t("Versions"),
@@ -81,6 +84,12 @@ function Tab({
       return (
         <Requires method="Commands/Query">
           <Playground group={group} />
+        </Requires>
+      );
+    case "data":
+      return (
+        <Requires method="Tables/Scan">
+          <Data name={name} />
         </Requires>
       );
     case "events": {

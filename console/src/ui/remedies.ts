@@ -67,6 +67,7 @@ export function placeOf(command: string, shown: string[]): Place | undefined {
     ["placement resume", t("Resume"), ["placement"]],
     ["plugin list", t("Plugins"), ["plugins"]],
     ["plugin upload", t("Upload plugin"), ["plugins"]],
+    ["table list", t("Data"), group("data")],
     ["tenant create", t("Create tenant"), ["tenants"]],
     ["tenant describe", t("Usage and quotas"), tenant],
     ["tenant list", t("Tenants"), ["tenants"]],

@@ -80,11 +80,16 @@ export function Pager({
 export function usePages<T extends { nextPageToken?: string }>(
   read: (page: { pageSize: number; pageToken?: string }, signal: AbortSignal) => Promise<T>,
   filters: unknown[],
+  refreshMs?: number,
 ): [Load<T>, VNode] {
   const key = JSON.stringify(filters);
   const [visited, setVisited] = useState({ key, tokens: [] as string[] });
   const tokens = visited.key === key ? visited.tokens : [];
-  const load = useLoad((signal) => read({ pageSize: PAGE_ROWS, pageToken: tokens.at(-1) }, signal), [key, tokens]);
+  const load = useLoad(
+    (signal) => read({ pageSize: PAGE_ROWS, pageToken: tokens.at(-1) }, signal),
+    [key, tokens],
+    refreshMs,
+  );
   const next = load.data?.nextPageToken ?? "";
   const onPage = (page: number): void => setVisited({ key, tokens: [...tokens, next].slice(0, page) });
   return [load, <Pager page={tokens.length} hasNext={!!next} onPage={onPage} />];

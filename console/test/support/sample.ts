@@ -6,7 +6,9 @@ import { BINARY, type Cluster } from "./cluster";
 export const SCREENS = [
   ...["overview", "nodes", "nodes/2", "placement", "backups", "plugins", "consumers"],
   ...["groups", "groups?show=troubled", "groups?show=deleted", "groups/acme/carts"],
-  ...["overview", "playground", "events", "logs", "versions", "settings"].map((tab) => `groups/acme/orders/${tab}`),
+  ...["overview", "playground", "data", "events", "logs", "versions", "settings"].map(
+    (tab) => `groups/acme/orders/${tab}`,
+  ),
   ...["configurations", "services", "namespaces"].map((screen) => `nacos/${screen}`),
   ...["tenants", "tenants/acme", "tokens", "audit", "audit?show=local"],
 ];
