@@ -21,6 +21,11 @@ const BACKUPS_PER_MILLE: u64 = 500;
 /// The share of runs in which groups store their events, and clients use event consumers and idempotency
 /// keys.
 const RETENTION_PER_MILLE: u64 = 350;
+/// The share of runs in which groups may keep their events and idempotency keys on disk.
+const DISK_TABLES_PER_MILLE: u64 = 250;
+/// An `idempotency_bytes_max` that moves a store machine's events and keys to disk. The other limits stay low
+/// enough for a run to reach them.
+pub(crate) const DISK_KEY_BYTES_MAX: u64 = 1 << 30;
 
 /// The settings of a run with backups.
 #[derive(Clone, Copy, Debug)]
@@ -82,6 +87,9 @@ pub(crate) struct Plan {
     pub(crate) backups: Option<BackupPlan>,
     /// Whether groups retain events, and clients use consumers and idempotency keys.
     pub(crate) uses_retention: bool,
+    /// Whether groups may keep their events and keys on disk. All groups are then store machines, and use
+    /// retention regardless of `uses_retention`.
+    pub(crate) uses_disk_tables: bool,
     raft_worker: RaftWorkerConfig,
 }
 
@@ -160,6 +168,8 @@ impl Plan {
             backups: BackupPlan::draw(seed).filter(|_| catalog_manages_members && !starts_on_old_release),
             uses_retention: Random::new(mix(&[seed, 84]), crate::random::RandomStream::Plan)
                 .chance(RETENTION_PER_MILLE),
+            uses_disk_tables: Random::new(mix(&[seed, 1_201]), crate::random::RandomStream::Plan)
+                .chance(DISK_TABLES_PER_MILLE),
             raft_worker,
         }
     }

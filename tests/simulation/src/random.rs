@@ -41,6 +41,7 @@ pub(crate) enum RandomStream {
     States,
     Placement,
     Ranges,
+    DiskTables,
 }
 
 /// A deterministic pseudorandom number generator.
@@ -104,6 +105,7 @@ pub(crate) struct RandomStreams {
     pub(crate) retention: Random,
     pub(crate) states: Random,
     pub(crate) placement: Random,
+    pub(crate) disk_tables: Random,
 }
 
 impl RandomStreams {
@@ -133,6 +135,7 @@ impl RandomStreams {
             retention: Random::new(seed, RandomStream::Retention),
             states: Random::new(seed, RandomStream::States),
             placement: Random::new(seed, RandomStream::Placement),
+            disk_tables: Random::new(seed, RandomStream::DiskTables),
         }
     }
 }

@@ -219,6 +219,20 @@ coverage! {
     keys_reused = "idempotency keys reused";
     /// Commands that failed with `IDEMPOTENCY_KEYS_FULL`.
     keys_full = "idempotency keys over the limit";
+    /// Entries that moved existing events or idempotency keys to disk, on any replica.
+    tables_moved = "tables moved to disk";
+    /// Comparisons of the events and keys on disk with their summary.
+    summaries_checked = "tables on disk checked";
+    /// Reads of watchers that needed events from the disk.
+    disk_reads = "event reads from disk";
+    /// Reads of watchers whose events the store had removed in the meantime.
+    disk_reads_outdated = "event reads overtaken by the store";
+    /// Commands that received the outcome of an idempotency key on disk, on any replica.
+    keys_repeated_from_disk = "keyed commands repeated from disk";
+    /// Installed snapshots whose events and keys are on disk.
+    snapshots_with_disk_tables = "snapshots installed with tables on disk";
+    /// Uploaded states of restores and forks whose events and keys are on disk.
+    imports_with_disk_tables = "imports with tables on disk";
     /// Session tickets of deleted groups that a new group of the same name refused.
     old_tickets_refused = "tickets of deleted groups refused";
     /// Reads of the audit log by a tenant that has the same name as a deleted tenant.
@@ -412,6 +426,12 @@ coverage! {
     requests_paused = "ranges: requests paused";
     /// Events that a watcher of the sharded group received.
     events_merged = "ranges: events merged";
+    /// Entries that moved a range's existing events or idempotency keys to disk, on any replica.
+    range_tables_moved = "ranges: tables moved to disk";
+    /// Idempotency keys that slices added to the disk of a range, on any replica.
+    keys_adopted_on_disk = "ranges: keys adopted on disk";
+    /// Reads of the sharded group's watcher that needed events from the disk.
+    range_disk_reads = "ranges: event reads from disk";
     /// Restores that had to leave out entries, because the archived logs of two ranges disagreed about a move
     /// of keys between them.
     restores_truncated = "ranges: restores truncated";

@@ -25,6 +25,8 @@ fn simulation_runs_with_many_seeds_violate_no_invariant() {
         .map(|(settings, outcome)| format!("{}: {:?}", settings.command(), outcome.violation))
         .collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));
+    let coverage = campaign.coverage;
+    assert!(coverage.summaries_checked > 0 && coverage.disk_reads > 0, "no tables were on disk:\n{coverage}");
 }
 
 #[test]

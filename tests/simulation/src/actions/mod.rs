@@ -433,7 +433,8 @@ impl Simulation {
             return;
         };
         self.groups_created += 1;
-        let kind = if self.random.actions.chance(500) { MachineKind::Memory } else { MachineKind::Store };
+        let is_memory = self.random.actions.chance(500) && !self.plan.uses_disk_tables;
+        let kind = if is_memory { MachineKind::Memory } else { MachineKind::Store };
         let freeze_after_traps = self.draw_freeze_threshold();
         let execution = if catalog.level() >= Level::EXECUTION {
             self.random_execution_version()

@@ -3,11 +3,12 @@
 use crate::{
     checks::{Invariant, ModelCursor},
     cluster::Simulation,
+    node::{EventSource, LocalReplica},
 };
 use quorate_node::watching::{
     GroupEvent, NextPage, Opening, RetainedReader, Topics, WatchCursor, WatchMessage, WatchSpec, WatchStart,
 };
-use quorate_replica::{ports::AppliedPoint, tables::RetentionRefusal};
+use quorate_replica::tables::{RetentionRefusal, StreamError};
 use quorate_types::{ConsumerName, Cursor, GroupId, GroupName, NodeId};
 use std::collections::BTreeMap;
 
@@ -20,6 +21,10 @@ const RESTARTS_PER_MILLE: u64 = 200;
 const FOREIGN_CURSORS_PER_MILLE: u64 = 150;
 /// How far before the newest entry a watch from an index may start.
 const INDEXES_BEHIND_MAX: u64 = 8;
+/// The share of steps in which the events on disk are not cached.
+const UNCACHED_PER_MILLE: u64 = 500;
+/// The share of uncached reads during which the replica applies further entries.
+const OVERTAKEN_PER_MILLE: u64 = 500;
 /// The topic of watchers with a filter.
 const TOPIC: &str = "orders";
 
@@ -112,21 +117,38 @@ impl Simulation {
         mut connection: Connection,
     ) -> Result<(), String> {
         let Connection { node, group, barrier, applied, .. } = connection;
-        let point = self.local_replica(node, group).map(|local| local.applied().clone());
-        let Some(point) =
-            point.filter(|point| point.index >= applied && !self.is_exempt_from_checks(node, group))
+        let source = self.local_replica(node, group).as_deref().map(LocalReplica::event_source);
+        let Some(source) =
+            source.filter(|source| source.point.index >= applied && !self.is_exempt_from_checks(node, group))
         else {
             return Ok(());
         };
+        let source = self.vary_source(source, &connection);
         let stays_open = match &mut connection.stage {
-            Stage::Confirming if point.index < barrier => true,
-            Stage::Requested | Stage::Confirming => self.open_watch(watcher, &mut connection, &point)?,
+            Stage::Confirming if source.point.index < barrier => true,
+            Stage::Requested | Stage::Confirming => self.open_watch(watcher, &mut connection, &source)?,
             Stage::Reading(reader) => {
-                self.read_page(watcher, group, reader, &connection.spec.topics, &point)?
+                self.read_page(watcher, group, reader, &connection.spec.topics, &source)?
             }
         };
-        watcher.connection = stays_open.then_some(Connection { applied: point.index, ..connection });
+        watcher.connection = stays_open.then_some(Connection { applied: source.point.index, ..connection });
         Ok(())
+    }
+
+    /// Sometimes makes a watcher read events from the disk, and sometimes at an earlier point than the store's, as
+    /// when the read runs on another thread.
+    fn vary_source(&mut self, mut source: EventSource, connection: &Connection) -> EventSource {
+        let random = &mut self.random.disk_tables;
+        if !source.point.tables.is_on_disk() || !random.chance(UNCACHED_PER_MILLE) {
+            return source;
+        }
+        if matches!(connection.stage, Stage::Reading(_)) && random.chance(OVERTAKEN_PER_MILLE) {
+            let index = random.between(connection.applied, source.point.index);
+            if let Some(earlier) = self.checks.point_at(connection.group, index) {
+                source.point.clone_from(earlier);
+            }
+        }
+        source.without_cache()
     }
 
     /// Compares the start of a watch with the model. Returns whether the connection stays open.
@@ -134,10 +156,10 @@ impl Simulation {
         &mut self,
         watcher: &mut RetainedWatcher,
         connection: &mut Connection,
-        point: &AppliedPoint,
+        EventSource { point, state }: &EventSource,
     ) -> Result<bool, String> {
         let (start, is_current) = (&connection.spec.start, matches!(connection.stage, Stage::Confirming));
-        let opened = match connection.spec.open(point, is_current) {
+        let opened = match connection.spec.open(point, state, is_current) {
             Ok(Opening::Confirm) if is_current => {
                 return Err("a current replica does not start the watch".to_owned());
             }
@@ -148,7 +170,8 @@ impl Simulation {
             }
             Ok(Opening::Retained { reader, .. }) => Ok(reader),
             Ok(Opening::Live { .. }) => Err(RetentionRefusal::NotRetained),
-            Err(refusal) => Err(refusal),
+            Err(StreamError::Refused(refusal)) => Err(refusal),
+            Err(error) => return Err(format!("{start:?} cannot be read: {error}")),
         };
         // A lagging replica may serve a position that it has, but its lag justifies no error and no earlier start.
         let may_lag = opened.is_ok() && !matches!(start, WatchStart::Now | WatchStart::Consumer(_));
@@ -199,14 +222,21 @@ impl Simulation {
         group: GroupId,
         reader: &mut RetainedReader,
         topics: &Topics,
-        point: &AppliedPoint,
+        source: &EventSource,
     ) -> Result<bool, String> {
+        let EventSource { point, state } = source;
+        self.coverage.disk_reads += u64::from(reader.needs_disk(point));
+        let page = reader.read(point, state);
+        if matches!(page, Err(StreamError::Outdated)) && source.is_outdated() {
+            self.coverage.disk_reads_outdated += 1;
+            return Ok(true);
+        }
         let (_, mut model_cursor) = watcher.position.take().expect("a watch that has started has a position");
         let stream =
             self.checks.stream_at(group, point.index).filter(|stream| stream.resume(model_cursor).is_ok());
-        let (page, stream) = match (reader.read(point), stream) {
+        let (page, stream) = match (page, stream) {
             (Ok(page), Some(stream)) => (page, stream),
-            (Err(RetentionRefusal::EventsGone), None) => {
+            (Err(StreamError::Refused(RetentionRefusal::EventsGone)), None) => {
                 self.coverage.events_gone += 1;
                 return Ok(false);
             }

@@ -1,6 +1,10 @@
 //! Clients that emit events, use idempotency keys and manage consumers, and operators who change the retention.
 
-use crate::{cluster::Simulation, faults::FaultKind, plan::Plan};
+use crate::{
+    cluster::Simulation,
+    faults::FaultKind,
+    plan::{DISK_KEY_BYTES_MAX, Plan},
+};
 use quorate_catalog::{Change, Phase};
 use quorate_node::applying::{Answer, AppliedCommand};
 use quorate_replica::{
@@ -19,19 +23,32 @@ const KEYS: u64 = 8;
 
 impl Simulation {
     fn uses_retention(&self) -> bool {
-        self.plan.uses_retention && self.catalog().level() >= Level::RETENTION
+        (self.plan.uses_retention || self.plan.uses_disk_tables) && self.catalog().level() >= Level::RETENTION
+    }
+
+    /// Draws an `idempotency_bytes_max`. In a run with tables on disk, half of the values move a group's events and
+    /// keys there. The others must not move them back.
+    pub(crate) fn draw_key_bytes_max(&mut self) -> u64 {
+        let may_use_disk = self.plan.uses_disk_tables && self.catalog().level() >= Level::RELEASE_0_4;
+        if may_use_disk && self.random.disk_tables.chance(500) {
+            DISK_KEY_BYTES_MAX
+        } else {
+            Plan::limits().idempotency_bytes_max
+        }
     }
 
     pub(super) fn new_group_limits(&mut self) -> GroupLimits {
         if !self.uses_retention() {
             return Plan::limits();
         }
+        let idempotency_bytes_max = self.draw_key_bytes_max();
         let random = &mut self.random.retention;
         GroupLimits {
             event_retention_ms: random.pick(&EVENT_RETENTIONS_MS).unwrap_or_default(),
             event_retention_bytes_max: random.pick(&EVENT_RETENTIONS_BYTES).unwrap_or_default(),
             idempotency_retention_ms: random.between(1_000, 5_000),
             idempotency_keys_max: random.between(KEYS / 2, KEYS),
+            idempotency_bytes_max,
             ..Plan::limits()
         }
     }
@@ -86,7 +103,9 @@ impl Simulation {
             ("event_retention_bytes_max", limits.event_retention_bytes_max),
             ("idempotency_retention_ms", limits.idempotency_retention_ms),
         ];
-        let edit = SettingsEdit::new(None, changes).expect("the limits exist");
+        let key_bytes =
+            self.plan.uses_disk_tables.then_some(("idempotency_bytes_max", limits.idempotency_bytes_max));
+        let edit = SettingsEdit::new(None, changes.into_iter().chain(key_bytes)).expect("the limits exist");
         self.change_catalog(Change::ReconfigureGroup { name, edit });
     }
 

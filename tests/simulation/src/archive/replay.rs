@@ -2,7 +2,7 @@
 
 use super::{Archive, Object};
 use crate::{
-    checks::{Checks, Counters, exported_counters},
+    checks::{Checks, Counters, compare_exported_pairs, exported_counters},
     machine::PluginVersions,
 };
 use bytes::Bytes;
@@ -81,6 +81,7 @@ impl Archive {
         }
         let counters = exported_counters(summary.kind, &bytes).ok_or("the state is malformed")?;
         checks.compare_replayed(group, &point, Some(&counters))?;
+        compare_exported_pairs(&summary.tables, &bytes)?;
         Ok(Some(State { summary, bytes: bytes.into(), counters, with_consumers: true }))
     }
 

@@ -11,6 +11,9 @@ use std::collections::BTreeSet;
 
 /// The chunk size. It is small, so that a state has several chunks, some of which the next base reuses.
 const CHUNK_BYTES: usize = 48;
+/// The chunk size of a state above twice this size, such as one with events on disk. With small chunks, its backup
+/// would take most of a run.
+const LARGE_CHUNK_BYTES: usize = 512;
 
 impl Write {
     /// The log object with the entries that follow `after`, and its end. `None` if there are no entries.
@@ -56,7 +59,9 @@ impl Archive {
                     chunk
                 })
         };
-        let chunks = state.as_ref().map(|state| state.chunks(CHUNK_BYTES).map(store).collect());
+        let is_large = state.as_ref().is_some_and(|state| state.len() > 2 * LARGE_CHUNK_BYTES);
+        let chunk_bytes = if is_large { LARGE_CHUNK_BYTES } else { CHUNK_BYTES };
+        let chunks = state.as_ref().map(|state| state.chunks(chunk_bytes).map(store).collect());
         writes.extend(Write::log(start, entries, Some(taken_ms)).map(|(write, _)| write));
         let state_bytes = state.map_or(0, |state| state.len() as u64);
         let name =

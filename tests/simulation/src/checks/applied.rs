@@ -288,6 +288,11 @@ impl Checks {
             .map(|applied| &applied.point)
     }
 
+    /// Returns the log position and metadata after the group's entry `index`, if any replica has applied it.
+    pub(crate) fn point_at(&self, group: GroupId, index: u64) -> Option<&AppliedPoint> {
+        Some(&self.groups.get(&group)?.reference.at(index)?.point)
+    }
+
     /// Returns a hash of the group's last applied index and digest, for the trace.
     pub(crate) fn digest(&self, group: GroupId) -> u64 {
         let last = self.groups.get(&group).and_then(|checks| checks.reference.applied.last());

@@ -1,7 +1,7 @@
 //! Compares archived entries, replayed states and imported groups with the history that the cluster committed.
 
 use super::{
-    Checks, Counters, Invariant,
+    Checks, Counters, Invariant, is_host_key,
     model::{Model, counters_fingerprint},
 };
 use crate::{archive::State, machine::find_by_digest};
@@ -11,21 +11,27 @@ use quorate_consensus::{LogEntry, LogPoint};
 use quorate_replica::ports::AppliedPoint;
 use quorate_types::{GroupId, MachineKind};
 
-/// Parses a state in the format of an export, without the product's code.
+/// Parses the counters of a state in the format of an export, without the product's code.
 pub(crate) fn exported_counters(kind: MachineKind, mut bytes: &[u8]) -> Option<Counters> {
-    let mut fields = Vec::new();
+    let mut fields: Vec<&[u8]> = Vec::new();
     match kind {
-        MachineKind::Memory => fields.extend(str::from_utf8(bytes).ok()?.split_whitespace()),
+        MachineKind::Memory => {
+            fields.extend(str::from_utf8(bytes).ok()?.split_whitespace().map(str::as_bytes));
+        }
         MachineKind::Store => {
             while !bytes.is_empty() {
                 let (length, rest) = bytes.split_first_chunk()?;
                 let (field, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
-                fields.push(str::from_utf8(field).ok()?);
+                fields.push(field);
                 bytes = rest;
             }
         }
     }
-    fields.chunks(2).map(|pair| Some((pair[0].to_owned(), pair.get(1)?.parse().ok()?))).collect()
+    let counters = fields.chunks(2).filter(|pair| !is_host_key(pair[0])).map(|pair| {
+        let (name, number) = (str::from_utf8(pair[0]).ok()?, str::from_utf8(pair.get(1)?).ok()?);
+        Some((name.to_owned(), number.parse().ok()?))
+    });
+    counters.collect()
 }
 
 impl Checks {

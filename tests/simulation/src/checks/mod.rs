@@ -4,6 +4,7 @@ mod applied;
 mod backups;
 mod committed;
 mod corruption;
+mod host_pairs;
 mod key_model;
 mod leaders;
 mod lifecycle;
@@ -20,6 +21,7 @@ pub(crate) use applied::parse_number;
 pub(crate) use backups::exported_counters;
 use committed::CommittedLog;
 use corruption::Corruption;
+pub(crate) use host_pairs::{compare_exported_pairs, compare_host_pairs, is_host_key};
 use leaders::Leaders;
 use lifecycle::Lifecycles;
 pub(crate) use model::{Counters, pairs_fingerprint};
@@ -96,6 +98,10 @@ invariants! {
     Unacknowledged = "no unacknowledged event is removed";
     /// A command with an idempotency key is applied once, and has one outcome, until the key expires.
     KeyedOnce = "keyed commands are applied once";
+    /// A group's events and idempotency keys move to disk when its limits require it, and stay there.
+    TablesOnDisk = "tables move to disk once";
+    /// The host's pairs in a store are exactly the events and keys that the applied point summarizes.
+    PairsMatchSummary = "the host's pairs match the summary";
     /// A node that is cut off from its group ends its watches.
     IsolatedWatchesEnd = "isolated nodes end their watches";
     /// A re-created group or tenant accepts no session of its predecessor, and shows none of its audit records.

@@ -1,6 +1,6 @@
 //! A reference model of a group's counters. It applies the commands independently of the code under test.
 
-use super::{session_model::SessionModel, version_model::VersionModel};
+use super::{is_host_key, session_model::SessionModel, version_model::VersionModel};
 use crate::{random::mix, trace::fingerprint};
 use bytes::Bytes;
 use quorate_consensus::{Activation, EntryBody, Order};
@@ -31,7 +31,7 @@ pub(super) fn counters_fingerprint<'a>(counters: impl IntoIterator<Item = (&'a s
 
 /// Returns the fingerprint of the counters in a store machine's key-value pairs.
 pub(crate) fn pairs_fingerprint(pairs: &BTreeMap<Bytes, Bytes>) -> Option<u64> {
-    let pairs = pairs.iter().map(|(name, value)| {
+    let pairs = pairs.iter().filter(|(name, _)| !is_host_key(name)).map(|(name, value)| {
         let value = std::str::from_utf8(value).ok()?.parse().ok()?;
         Some((std::str::from_utf8(name).ok()?, value))
     });

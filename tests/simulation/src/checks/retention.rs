@@ -18,6 +18,7 @@ use quorate_types::{GroupId, Position};
 pub(super) struct RetentionModel {
     stream: Option<StreamModel>,
     keys: KeyModel,
+    is_on_disk: bool,
 }
 
 impl RetentionModel {
@@ -37,6 +38,11 @@ impl RetentionModel {
     ) -> Result<(), (Invariant, String)> {
         let AppliedPoint { index, term, time_ms, ref tables, .. } = *point;
         let entry = EntryId { group, term, index };
+        self.is_on_disk |= limits.needs_disk();
+        if tables.is_on_disk() != self.is_on_disk {
+            let place = if self.is_on_disk { "on disk" } else { "in memory" };
+            return Err((Invariant::TablesOnDisk, format!("the events and keys must be {place}")));
+        }
         if limits.event_retention_ms > 0 {
             self.stream.get_or_insert_with(|| StreamModel::new(entry));
         } else if self.stream.take().is_some_and(|stream| !stream.consumers.is_empty()) {

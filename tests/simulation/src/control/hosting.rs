@@ -11,7 +11,7 @@ use quorate_node::{
     opening::{ReplicaOpenError, new_log},
 };
 use quorate_replica::{ReplicaFault, ports::HostFault};
-use quorate_types::{CodeId, GroupId, NodeId, PluginDigest, ReplicaId};
+use quorate_types::{CodeId, GroupId, Level, NodeId, PluginDigest, ReplicaId};
 use std::time::Duration;
 
 /// The longest time that compiling a plugin takes.
@@ -232,7 +232,7 @@ impl Simulation {
             Err(CompileError::Refused("it does not compile here".to_owned()))
         } else {
             self.record_compiled(id, plugin);
-            Ok(())
+            Ok(Level::FIRST)
         };
         self.notify_controller(id, ControlInput::Compiled { plugin, result });
     }

@@ -2,7 +2,7 @@
 //! last flush.
 
 use super::lock;
-use crate::{planted::Bug, random::Random};
+use crate::{checks::is_host_key, planted::Bug, random::Random};
 use bytes::Bytes;
 use quorate_replica::{
     in_memory::MemoryStore,
@@ -89,6 +89,23 @@ impl StateDatabase {
             *commits += 1;
         }
         self.store.commit(changes, point)
+    }
+
+    /// Applies the planted bugs that lose changes to the events and idempotency keys on disk.
+    fn drop_host_changes(&self, changes: &mut StoreChanges, point: &AppliedPoint) {
+        let generation = |point: &AppliedPoint| point.range.as_ref().map(|range| range.generation);
+        let changes_bounds = || {
+            self.store.applied().ok().flatten().is_some_and(|before| generation(&before) != generation(point))
+        };
+        match self.bug {
+            Some(Bug::KeepDeletedHostPairs) => {
+                changes.keys.retain(|key, value| value.is_some() || !is_host_key(key));
+            }
+            Some(Bug::AdoptWithoutHostPairs) if changes_bounds() => {
+                changes.keys.retain(|key, value| value.is_none() || !is_host_key(key));
+            }
+            _ => {}
+        }
     }
 
     pub(crate) fn pairs(&self) -> BTreeMap<Bytes, Bytes> {
@@ -183,7 +200,7 @@ impl StateStore for StateDatabase {
         }
     }
 
-    fn commit(&self, changes: StoreChanges, point: &AppliedPoint) -> Result<(), HostFault> {
+    fn commit(&self, mut changes: StoreChanges, point: &AppliedPoint) -> Result<(), HostFault> {
         if self.has_failed() {
             return Err(HostFault::from_message("the disk fails"));
         }
@@ -195,6 +212,7 @@ impl StateStore for StateDatabase {
                 points.0.pop_front();
             }
         }
+        self.drop_host_changes(&mut changes, point);
         self.write(changes, point)
     }
 
@@ -216,7 +234,11 @@ impl StateStore for StateDatabase {
 
     fn begin_load(&self) -> Result<Box<dyn StateLoader>, HostFault> {
         self.forget_commits();
-        Ok(Box::new(Loader { inner: self.store.begin_load()?, durable_index: self.durable_index.clone() }))
+        Ok(Box::new(Loader {
+            inner: self.store.begin_load()?,
+            durable_index: self.durable_index.clone(),
+            bug: self.bug,
+        }))
     }
 }
 
@@ -224,10 +246,14 @@ impl StateStore for StateDatabase {
 struct Loader {
     inner: Box<dyn StateLoader>,
     durable_index: Arc<AtomicU64>,
+    bug: Option<Bug>,
 }
 
 impl StateLoader for Loader {
-    fn put(&mut self, pairs: Vec<(Bytes, Bytes)>) -> Result<(), HostFault> {
+    fn put(&mut self, mut pairs: Vec<(Bytes, Bytes)>) -> Result<(), HostFault> {
+        if self.bug == Some(Bug::LoadWithoutHostPairs) {
+            pairs.retain(|(key, _)| !is_host_key(key));
+        }
         self.inner.put(pairs)
     }
 

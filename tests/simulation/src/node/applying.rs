@@ -223,6 +223,7 @@ impl Simulation {
                 &point,
                 &limits,
             );
+            self.check_applied_tables(id, group, &applied, &point);
         }
         if let Some(record) = &applied.result.activation {
             let coverage = &mut self.coverage;
@@ -443,6 +444,8 @@ impl Simulation {
             if kind == MachineKind::Store { pairs_fingerprint(&state.pairs()) } else { None };
         if !self.is_exempt_from_checks(id, group) {
             self.checks.check_loaded_state(group, &format!("node {id}"), &applied, state_fingerprint);
+            self.check_host_pairs(id, group);
+            self.coverage.snapshots_with_disk_tables += u64::from(applied.tables.is_on_disk());
         }
     }
 

@@ -144,6 +144,7 @@ impl Simulation {
             snapshot.info.header.point.tables.events = None;
         }
         let point = snapshot.info.header.point.clone();
+        self.coverage.imports_with_disk_tables += u64::from(point.tables.is_on_disk());
         snapshot.info.header.tail = tail.cloned().map(|mut tail| {
             tail.saved.index += point.index - state.summary.index;
             Box::new(tail)
@@ -202,7 +203,9 @@ fn imported_snapshot(group: &Group, state: &State) -> Result<WrittenSnapshot, Bo
     header.point.tables = imported_tables(tables, header.point.index, &group.limits)?;
     let mut content = state.bytes.clone();
     if group.kind == MachineKind::Store {
-        let (mut framer, mut chunks) = (PairFramer::with_limits(&group.limits), Vec::new());
+        let mut framer =
+            PairFramer::with_limits(&group.limits).with_tables(&header.point.tables, &group.limits, 0);
+        let mut chunks = Vec::new();
         for chunk in content.chunks(UPLOAD_CHUNK_BYTES) {
             chunks.extend(framer.push(chunk)?);
         }

@@ -18,7 +18,7 @@ impl Simulation {
         let changes = if group.is_catalog() { changes(body) } else { Vec::new() };
         let needed = match body {
             EntryBody::Order { order: Order::ActivateWhole(_), .. } => Level::CLUSTER_ID,
-            EntryBody::Order { order: Order::Reconfigure { .. }, .. } => Level::EXECUTION,
+            EntryBody::Order { order: Order::Reconfigure { edit, .. }, .. } => edit.level(),
             EntryBody::Commands { commands, .. }
                 if commands.iter().any(|command| command.caller().is_some()) =>
             {

@@ -14,6 +14,7 @@ mod opening;
 mod raft_workers;
 mod snapshots;
 mod syncing;
+mod tables;
 mod transfers;
 mod witness;
 
@@ -23,6 +24,7 @@ pub(crate) use log_terms::LogTerms;
 pub(crate) use observing::ObserveWork;
 pub(crate) use raft_workers::RaftWorkers;
 pub(crate) use syncing::draw_snapshot_settings;
+pub(crate) use tables::EventSource;
 pub(crate) use transfers::Transfers;
 pub(crate) use witness::LocalWitness;
 

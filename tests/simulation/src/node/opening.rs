@@ -166,6 +166,7 @@ impl Simulation {
         }
         if !self.is_exempt_from_checks(id, group) {
             self.checks.check_loaded_state(group, &format!("node {id}"), &applied, state_fingerprint);
+            self.check_host_pairs(id, group);
         }
         self.notify_raft(id, inputs);
         Ok(())

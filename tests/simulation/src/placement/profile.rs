@@ -74,6 +74,7 @@ impl Profile {
         (plan.catalog_manages_members, plan.control.finalizes_upgrades) = (true, true);
         (plan.lists_all_nodes, plan.starts_on_old_release, plan.removes_nodes, plan.backups) =
             (false, false, false, None);
+        plan.uses_disk_tables = false;
         plan.action_interval_us_max = random.between(100_000, 600_000);
         plan.fault_interval_us_max = random.between(1_000_000, 6_000_000);
     }

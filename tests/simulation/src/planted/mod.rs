@@ -62,6 +62,10 @@ bugs! {
     SnapshotWithoutEvents = "snapshot-without-events";
     /// Snapshots do not include the idempotency keys.
     SnapshotWithoutKeys = "snapshot-without-keys";
+    /// Loading a snapshot skips the host's pairs, which hold the events and idempotency keys on disk.
+    LoadWithoutHostPairs = "load-without-host-pairs";
+    /// Commits leave out the deletions of the events and idempotency keys on disk.
+    KeepDeletedHostPairs = "keep-deleted-host-pairs";
     /// Commands with an idempotency key are not deduplicated.
     SkipKeyTable = "skip-key-table";
     /// A new consumer that asks for the oldest stored event starts after the newest, so events that it has
@@ -251,6 +255,8 @@ bugs! {
     AdoptTwice = "adopt-twice";
     /// Snapshots do not include the state that the range is moving to another range.
     SnapshotWithoutOutgoing = "snapshot-without-outgoing";
+    /// A range that receives keys from another range does not write their idempotency keys to disk.
+    AdoptWithoutHostPairs = "adopt-without-host-pairs";
     /// A late request to give keys to another range takes effect although its split or merge has already
     /// ended.
     ReleaseAfterClose = "release-after-close";
@@ -288,6 +294,7 @@ impl Bug {
             | Self::BoundsBeforeReadIndex
             | Self::AdoptTwice
             | Self::SnapshotWithoutOutgoing
+            | Self::AdoptWithoutHostPairs
             | Self::ReleaseAfterClose
             | Self::BoundsBeforeSession
             | Self::RedirectNotStored

@@ -1,4 +1,4 @@
-//! Creates the sharded group, and requests splits, merges, upgrades and snapshots.
+//! Creates the sharded group, and requests splits, merges, upgrades, reconfigurations and snapshots.
 
 use super::{KEYS, calls::RangeEvent, key};
 use crate::{
@@ -17,12 +17,14 @@ use quorate_catalog::{
 use quorate_replica::{EntryBody, Order, RangeOrder, ports::GroupLimits};
 use quorate_types::{
     Bounds, CheckpointMode, ExecutionVersion, GroupId, GroupPlacement, Level, MachineKind, NodeId,
-    Partitioning,
+    Partitioning, SettingsEdit,
 };
 use std::time::Duration;
 
 /// The share of ticks at which the operator acts.
 const ACTIONS_PER_MILLE: u64 = 400;
+/// The share of actions that request a reconfiguration, in a run with tables on disk.
+const RECONFIGURATIONS_PER_MILLE: u64 = 30;
 const RANGES_MAX: usize = 4;
 /// The event retention, short enough that retired ranges are deleted within a run.
 const EVENT_RETENTION_MS: u64 = 8_000;
@@ -34,7 +36,7 @@ impl Simulation {
             return;
         }
         let change = if let Some(sharded) = self.ranges.sharded() {
-            self.random_sharded_change(&sharded)
+            self.random_reconfiguration(&sharded).or_else(|| self.random_sharded_change(&sharded))
         } else if let Some(group) = catalog.groups().next() {
             Some(Change::Ranges(RangeChange::Shard {
                 name: group.name.clone(),
@@ -56,14 +58,20 @@ impl Simulation {
     /// Returns a change that creates either a sharded group with two ranges, or a plain group that is sharded
     /// later.
     fn random_creation(&mut self) -> Option<Change> {
+        let idempotency_bytes_max = self.draw_key_bytes_max();
         let (nodes, random) = (self.pick_three_nodes(), &mut self.ranges.random);
+        let kind = random.pick(&[MachineKind::Memory, MachineKind::Store])?;
         let group = NewGroup {
             name: "acme/counters".parse().expect("a name"),
-            plugin: reference(random.pick(&[MachineKind::Memory, MachineKind::Store])?, 1),
+            plugin: reference(if self.plan.uses_disk_tables { MachineKind::Store } else { kind }, 1),
             nodes,
             witnesses: Vec::new(),
             execution: random.pick(&ExecutionVersion::ALL)?,
-            limits: GroupLimits { event_retention_ms: EVENT_RETENTION_MS, ..Plan::limits() },
+            limits: GroupLimits {
+                event_retention_ms: EVENT_RETENTION_MS,
+                idempotency_bytes_max,
+                ..Plan::limits()
+            },
             freeze_after_traps: 0,
             checkpoints: random.pick(&[CheckpointMode::Inline, CheckpointMode::Background])?,
             placement: GroupPlacement::default(),
@@ -87,6 +95,19 @@ impl Simulation {
             policy: RangePolicy::default(),
             ranges: ranges.into(),
         })))
+    }
+
+    /// Occasionally returns a change that raises or lowers a limit. After it is lowered, new ranges start with their
+    /// tables in memory, and adopt slices from disk.
+    fn random_reconfiguration(&mut self, sharded: &ShardedGroup) -> Option<Change> {
+        let is_due = self.plan.uses_disk_tables
+            && self.faults.is_enabled(FaultKind::Versions)
+            && self.random.disk_tables.chance(RECONFIGURATIONS_PER_MILLE);
+        is_due.then(|| {
+            let limit = ("idempotency_bytes_max", self.draw_key_bytes_max());
+            let edit = SettingsEdit::new(None, [limit]).expect("the limit exists");
+            Change::ReconfigureGroup { name: sharded.record.name.clone(), edit }
+        })
     }
 
     /// Returns a random change of the sharded group, which the catalog may refuse.

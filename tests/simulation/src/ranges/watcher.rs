@@ -5,14 +5,16 @@ use super::{KEYS, key, model::Model};
 use crate::{
     checks::{Invariant, parse_number},
     cluster::Simulation,
+    disk::StateDatabase,
+    node::{EventSource, Node},
 };
 use quorate_catalog::ShardedGroup;
 use quorate_node::watching::{
     FeedPage, Merge, MergeEffect, NextPage, Opening, RangeSet, RetainedReader, Topics, WatchMessage,
     WatchSpec, WatchStart,
 };
-use quorate_replica::tables::RetentionRefusal;
-use quorate_types::GroupId;
+use quorate_replica::tables::StreamError;
+use quorate_types::{GroupId, NodeId};
 use std::{collections::BTreeMap, mem};
 
 /// The chance that a pending read completes at a tick.
@@ -32,6 +34,27 @@ pub(super) struct Watcher {
     /// The counts when the watch was first confirmed. Its feeds open at different times, so only later events
     /// are guaranteed.
     confirmed: Option<BTreeMap<String, i64>>,
+}
+
+/// The states from which the feeds read.
+struct Sources<'a> {
+    model: &'a Model,
+    nodes: &'a BTreeMap<NodeId, Node>,
+    /// The number of reads that needed the disk.
+    disk_reads: u64,
+}
+
+impl Sources<'_> {
+    /// Returns a range's newest state. Events on disk are read from there, and so only while a replica has that state.
+    fn newest(&self, range: GroupId) -> Option<EventSource> {
+        let point = self.model.point(range)?;
+        if !point.tables.is_on_disk() {
+            return Some(EventSource { point: point.clone(), state: StateDatabase::new(None) });
+        }
+        let mut replicas = self.nodes.values().filter_map(|node| node.running.as_ref()?.replicas.get(&range));
+        let current = replicas.find(|local| local.applied().digest == point.digest)?;
+        Some(current.event_source().without_cache())
+    }
 }
 
 fn spec(start: WatchStart) -> WatchSpec {
@@ -61,18 +84,18 @@ impl Watcher {
         })
     }
 
-    /// Completes the work that `is_ready` selects, and returns the messages. An error is a reported gap.
+    /// Completes the work that `is_ready` selects, and returns the messages. A refusal is a reported gap.
     fn advance(
         &mut self,
-        model: &Model,
+        sources: &mut Sources<'_>,
         set: &RangeSet,
         mut is_ready: impl FnMut(GroupId) -> bool,
-    ) -> Result<Vec<WatchMessage>, RetentionRefusal> {
+    ) -> Result<Vec<WatchMessage>, StreamError> {
         if is_ready(GroupId::CATALOG) {
             self.merge.update_ranges(set, 0)?;
         }
         for (group, effect) in mem::take(&mut self.pending) {
-            if !is_ready(group) || !self.complete_effect(model, set, group, &effect)? {
+            if !is_ready(group) || !self.complete_effect(sources, set, group, &effect)? {
                 self.pending.insert(group, effect);
             }
         }
@@ -89,27 +112,32 @@ impl Watcher {
     /// Completes a range's pending work. Returns `false` if the range cannot respond yet.
     fn complete_effect(
         &mut self,
-        model: &Model,
+        sources: &mut Sources<'_>,
         set: &RangeSet,
         range: GroupId,
         effect: &MergeEffect,
-    ) -> Result<bool, RetentionRefusal> {
-        let (point, messages, round) = match (effect, model.point(range)) {
+    ) -> Result<bool, StreamError> {
+        let source = sources.newest(range);
+        let (point, messages, round) = match (effect, &source) {
             (MergeEffect::ReadCatalog { round }, _) => {
-                return self.merge.update_ranges(set, *round).map(|()| true);
+                self.merge.update_ranges(set, *round)?;
+                return Ok(true);
             }
             (MergeEffect::Close { .. }, _) => return Ok(true),
             (_, None) => return Ok(false),
-            (MergeEffect::Open { start, .. }, Some(point)) => {
-                let Opening::Retained { reader, first } = spec(start.resolve(point)).open(point, true)?
+            (MergeEffect::Open { start, .. }, Some(EventSource { point, state })) => {
+                let Opening::Retained { reader, first } =
+                    spec(start.resolve(point)).open(point, state, true)?
                 else {
                     return Ok(false);
                 };
                 self.feeds.insert(range, reader);
                 (point, first, 0)
             }
-            (MergeEffect::Read { round, .. }, Some(point)) => {
-                let page = self.feeds.get_mut(&range).expect("the feed is open").read(point)?;
+            (MergeEffect::Read { round, .. }, Some(EventSource { point, state })) => {
+                let reader = self.feeds.get_mut(&range).expect("the feed is open");
+                sources.disk_reads += u64::from(reader.needs_disk(point));
+                let page = reader.read(point, state)?;
                 (point, page.messages, if page.next == NextPage::OnChange { *round } else { 0 })
             }
         };
@@ -137,9 +165,17 @@ impl Simulation {
         let period = self.now.as_secs() / STALL_SECONDS;
         let is_ready =
             |group: GroupId| !(group.0 + period).is_multiple_of(3) && ranges.random.chance(READS_PER_MILLE);
-        let Ok(messages) = watcher.advance(&ranges.model, &set, is_ready) else {
-            return;
+        let mut sources = Sources { model: &ranges.model, nodes: &self.nodes, disk_reads: 0 };
+        let messages = match watcher.advance(&mut sources, &set, is_ready) {
+            Ok(messages) => messages,
+            Err(StreamError::Refused(_)) => return,
+            Err(error) => {
+                return self
+                    .checks
+                    .violate(Invariant::WatchedOnce, format!("a feed cannot be read: {error}"));
+            }
         };
+        self.coverage.range_disk_reads += sources.disk_reads;
         for message in messages {
             match message {
                 WatchMessage::Event { event, cursor, .. } => {
