@@ -19,5 +19,6 @@ mod plugin_files;
 mod plugin_states;
 mod released_nodes;
 mod restored_plugins;
+mod retained;
 mod rolling_upgrade;
 mod synced_states;

@@ -50,12 +50,23 @@ def make_consistent(operation, body):
             body["maxStalenessMs"] = body.get("maxStalenessMs") or 1
         case "Groups.Create":
             body |= {"nodes": [int(NODE)], "replicas": 1, "witnesses": 0, "witnessNodes": []}
+            # The schema has the upper bounds of a store machine, but the plugin is a memory machine.
+            for name in ["eventRetentionBytesMax", "idempotencyKeysMax", "idempotencyBytesMax"]:
+                (body.get("limits") or {}).pop(name, None)
             if sharding := body.get("sharding"):
                 body["sharding"] = {"partitioning": sharding["partitioning"]}
         case "Groups.Shard":
             # The other operations need their group unsharded. A size must be 0 or above a minimum.
             body["name"] = f"{TENANT}/lost-range"
             (body.get("policy") or {}).pop("splitBytes", None)
+        case "Tables.List" | "Tables.Scan":
+            # Only this group has tables. Page tokens, and keys that start with a quote, have their own syntax.
+            body["group"] = f"{TENANT}/lost-range"
+            for field, value in list(body.items()):
+                if field in ["pageToken", "violations"] or str(value).startswith('"'):
+                    del body[field]
+            if operation == "Tables.Scan":
+                body["table"] = "pairs"
         case "Groups.Reconfigure":
             # An empty request is refused, and arbitrary limits would break the other operations on this group.
             body["execution"] = 2

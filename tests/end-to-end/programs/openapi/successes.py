@@ -150,6 +150,9 @@ for method in ["Groups.Split", "Groups.Merge"]:
     json(method, name=sharded, at="bQ==")
     wait_until("the keys have moved", lambda: "reshardings" not in json("Groups.Ranges", name=sharded, statistics=True))
 json("Groups.StopResharding", name=sharded)
+call("submit", b"put a 1", {"tenant": "test", "group": "lost-range"}, {"key": "a"})
+assert json("Tables.List", group=sharded)["tables"][0]["name"] == "pairs"
+assert json("Tables.Scan", group=sharded, table="pairs")["rows"] == [{"key": '"a"', "value": '"1"'}]
 
 # The lost node can never prepare this upgrade, so it stays pending.
 json("Groups.Upgrade", name="test/wide", plugin="test/counter@next")

@@ -7,7 +7,9 @@
 //! `workload`.
 
 mod command_line;
+mod cursors;
 mod faults;
+mod indexes;
 mod model;
 mod operator;
 mod restores;

@@ -4,7 +4,13 @@
 //! state is known exactly: the value of a key is the number of its acknowledged writes.
 
 use quorate_client::{Event, Position};
-use std::{collections::BTreeMap, ops::RangeInclusive};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ops::RangeInclusive,
+};
+
+/// The number of bookmarks that are kept. They span a few minutes, far less than the retention period.
+const BOOKMARKS_MAX: usize = 256;
 
 /// An acknowledged increment of a key.
 #[derive(Clone, Debug)]
@@ -20,6 +26,29 @@ pub(super) struct Delivery {
     pub(super) key_filter: Option<usize>,
     pub(super) events: Vec<Event>,
     pub(super) is_acknowledged: bool,
+}
+
+/// The cursor of a write's event, which a watch without a filter has delivered.
+#[derive(Clone, Debug)]
+pub(super) struct Bookmark {
+    pub(super) cursor: String,
+    /// The key of the write.
+    key: usize,
+    /// For each key, the number of writes whose events precede the cursor. It is exact for `key`.
+    next: Vec<RangeInclusive<usize>>,
+    is_sharded: bool,
+}
+
+impl Bookmark {
+    /// Whether the cursor is valid in a fork or a restored group whose keys have these `values`.
+    pub(super) fn is_inherited(&self, values: &[usize], is_sharded: bool) -> bool {
+        !is_sharded && !self.is_sharded && *self.next[self.key].end() <= values[self.key]
+    }
+
+    /// Whether the cursor may be past the writes that gave the keys these `values`.
+    pub(super) fn has_reached(&self, values: &[usize]) -> bool {
+        self.next.iter().zip(values).all(|(next, value)| next.end() >= value)
+    }
 }
 
 #[derive(Debug)]
@@ -40,6 +69,7 @@ pub(super) struct Model {
     /// The watches' deliveries. They are checked only when no write is in flight, because an event can arrive
     /// before its write's acknowledgment.
     pub(super) deliveries: Vec<Delivery>,
+    bookmarks: VecDeque<Bookmark>,
 }
 
 impl Model {
@@ -50,6 +80,18 @@ impl Model {
 
     pub(super) fn writes(&self, key: usize) -> &[Write] {
         &self.keys[key].writes
+    }
+
+    /// Returns the bookmarks of the checked deliveries, oldest first.
+    pub(super) fn bookmarks(&self) -> Vec<Bookmark> {
+        self.bookmarks.iter().cloned().collect()
+    }
+
+    /// Checks that a write's event is the next one after `bookmark`, and moves the bookmark there.
+    pub(super) fn advance(&mut self, group: &str, bookmark: &mut Bookmark, event: &Event) {
+        bookmark.key = self.check_write(group, event, &mut bookmark.next);
+        bookmark.cursor.clone_from(&event.cursor);
+        bookmark.is_sharded = event.range.is_some();
     }
 
     pub(super) fn add_write(&mut self, key: usize, write: Write) {
@@ -69,7 +111,8 @@ impl Model {
 
     /// Resets the model to the values of a restored state. That state's timers may fire again, so they are no
     /// longer tracked.
-    pub(super) fn rewind(&mut self, values: &[usize]) {
+    pub(super) fn rewind(&mut self, values: &[usize], is_sharded: bool) {
+        self.bookmarks.retain(|bookmark| bookmark.is_inherited(values, is_sharded));
         for (key, value) in self.keys.iter_mut().zip(values) {
             key.writes.truncate(*value);
             key.consumed = 0..=*key.consumed.end().min(value);
@@ -89,7 +132,8 @@ impl Model {
     /// `timer_of` names the timer of an event, if a timer emitted it.
     pub(super) fn check_deliveries(&mut self, group: &str, timer_of: impl Fn(&Event) -> Option<String>) {
         for Delivery { key_filter, events, is_acknowledged } in std::mem::take(&mut self.deliveries) {
-            let mut next: Vec<_> = self.keys.iter().map(|key| key.consumed.clone()).collect();
+            let next = self.keys.iter().map(|key| key.consumed.clone()).collect();
+            let mut bookmark = Bookmark { cursor: String::new(), key: 0, next, is_sharded: false };
             for event in &events {
                 let is_selected = |key_filter: usize| {
                     event.key.as_ref().is_none_or(|key| key == self.keys[key_filter].name)
@@ -100,11 +144,17 @@ impl Model {
                 );
                 match timer_of(event) {
                     Some(timer) => self.check_timer(group, &timer, event),
-                    None => self.check_write(group, event, &mut next),
+                    None => self.advance(group, &mut bookmark, event),
                 }
             }
             if is_acknowledged {
-                self.keys.iter_mut().zip(next).for_each(|(key, next)| key.consumed = next);
+                self.keys.iter_mut().zip(&bookmark.next).for_each(|(key, next)| key.consumed = next.clone());
+            }
+            if key_filter.is_none() && !bookmark.cursor.is_empty() {
+                if self.bookmarks.len() == BOOKMARKS_MAX {
+                    self.bookmarks.pop_front();
+                }
+                self.bookmarks.push_back(bookmark);
             }
         }
     }
@@ -120,7 +170,8 @@ impl Model {
         );
     }
 
-    fn check_write(&mut self, group: &str, event: &Event, next: &mut [RangeInclusive<usize>]) {
+    /// Returns the key of the write that emitted the event.
+    fn check_write(&mut self, group: &str, event: &Event, next: &mut [RangeInclusive<usize>]) -> usize {
         let key = self.keys.iter().position(|key| event.key.as_ref().is_some_and(|own| own == key.name));
         let key = key.unwrap_or_else(|| panic!("{group}: an event has an unknown key: {event:?}"));
         let number = self.writes(key).iter().position(|write| Some(write.position) == event.position);
@@ -140,6 +191,7 @@ impl Model {
             );
             self.event_ids.insert((key, number), event.id.clone());
         }
+        key
     }
 
     /// Returns an error that describes an event that the consumer has yet to receive and acknowledge, if

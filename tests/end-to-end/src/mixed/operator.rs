@@ -3,11 +3,12 @@
 use super::{
     INITIAL_NODES, MixedRun, NODES,
     model::Model,
-    workload::{CONSUMER, KEYS, Plugin, TrackedGroup, now_ms},
+    workload::{CONSUMER, KEYS, MOVING_GROUP, Plugin, TrackedGroup, now_ms},
 };
 use crate::wait;
 use fastrand::Rng;
 use quorate_proto::reason;
+use quorate_types::GroupLimits;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -16,6 +17,7 @@ enum Action {
     Upgrade,
     Rollback,
     Reconfigure,
+    MoveToDisk,
     Resize,
     Split,
     Merge,
@@ -27,19 +29,22 @@ enum Action {
     Fork,
     Restore,
     Replace,
+    Resume,
     Audit,
 }
 
 use Action::{
-    AddNode, Audit, Drain, Fork, Merge, Pause, Reconfigure, Recreate, Replace, Resize, Restore, Rollback,
-    Split, Undelete, Upgrade,
+    AddNode, Audit, Drain, Fork, Merge, MoveToDisk, Pause, Reconfigure, Recreate, Replace, Resize, Restore,
+    Resume, Rollback, Split, Undelete, Upgrade,
 };
 
 /// Actions are drawn from this deck without replacement, so that even a short run has many kinds.
-const DECK: [Action; 19] = [
+const DECK: [Action; 23] = [
     Upgrade,
     Rollback,
     Reconfigure,
+    MoveToDisk,
+    MoveToDisk,
     Resize,
     Split,
     Split,
@@ -55,6 +60,8 @@ const DECK: [Action; 19] = [
     Restore,
     Replace,
     Replace,
+    Resume,
+    Resume,
     Audit,
 ];
 /// The error reasons returned when an earlier attempt has already started the change.
@@ -69,8 +76,10 @@ impl MixedRun {
                 random.shuffle(&mut deck);
             }
             let Some(action) = deck.pop() else { break };
-            let is_suitable = |tracked: &&TrackedGroup| {
-                ![Split, Merge].contains(&action) || tracked.plugin != Plugin::Counter
+            let is_suitable = |tracked: &&TrackedGroup| match action {
+                Split | Merge => tracked.plugin != Plugin::Counter,
+                MoveToDisk => tracked.name == MOVING_GROUP,
+                _ => true,
             };
             let candidates: Vec<_> = self.tracked_groups.iter().filter(is_suitable).collect();
             let tracked = candidates[random.usize(..candidates.len())];
@@ -97,16 +106,9 @@ impl MixedRun {
             }
             Rollback => self.roll_back(tracked).await,
             Reconfigure => {
-                let fuel = random.u64(100_000_000..300_000_000);
-                admin
-                    .retry(
-                        &format!("group set {name} --limit fuel_per_command={fuel}"),
-                        &IN_PROGRESS_REASONS,
-                        &[],
-                    )
-                    .await;
-                self.await_described(name, "/limits/fuel_per_command", fuel.into()).await;
+                self.set_limit(name, "fuel_per_command", random.u64(100_000_000..300_000_000)).await;
             }
+            MoveToDisk => self.move_to_disk(tracked, random).await,
             Resize => self.resize(name, random.usize(3..=4)).await,
             Split | Merge => self.reshard(name, action == Split, random).await,
             Drain => self.drain(random).await,
@@ -138,6 +140,7 @@ impl MixedRun {
             Fork => self.fork(tracked).await,
             Restore => self.restore_copy(tracked, random).await,
             Replace => self.restore_in_place(tracked, random).await,
+            Resume => self.check_cursors(tracked).await,
             Audit => self.audit(tracked).await,
         }
     }
@@ -163,6 +166,25 @@ impl MixedRun {
             if described.pointer(pointer) == Some(&expected) { Ok(()) } else { Err(described.to_string()) }
         })
         .await;
+    }
+
+    async fn set_limit(&self, name: &str, limit: &str, value: u64) {
+        self.admin
+            .retry(&format!("group set {name} --limit {limit}={value}"), &IN_PROGRESS_REASONS, &[])
+            .await;
+        self.await_described(name, &format!("/limits/{limit}"), value.into()).await;
+    }
+
+    /// Raises a limit above what fits into memory. Sometimes lowers it again, which leaves the events and keys on
+    /// disk. The group is back in memory after it is re-created, or restored to an earlier time.
+    async fn move_to_disk(&self, tracked: &TrackedGroup, random: &mut Rng) {
+        let limits = GroupLimits::IN_MEMORY_MAX;
+        let (limit, in_memory_max) = limits[random.usize(..limits.len())];
+        self.set_limit(tracked.name, limit, in_memory_max + 1).await;
+        if random.bool() {
+            self.set_limit(tracked.name, limit, in_memory_max).await;
+        }
+        self.check_cursors(tracked).await;
     }
 
     async fn roll_back(&self, tracked: &TrackedGroup) {

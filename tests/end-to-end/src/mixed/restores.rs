@@ -22,13 +22,10 @@ impl MixedRun {
     /// Forks a group, and checks that the fork has every write acknowledged before it began, and at most the
     /// write in flight when it ended.
     pub(super) async fn fork(&self, tracked: &TrackedGroup) {
-        let values = || {
-            (0..tracked.keys.len()).map(|key| tracked.model.borrow().writes(key).len()).collect::<Vec<_>>()
-        };
-        let before = values();
+        let before = tracked.values();
         self.admin.ok(&format!("group fork {} {COPY_NAME} --replace", tracked.name)).await;
         drop(self.quiesce(tracked).await);
-        let expected = before.into_iter().zip(values()).map(|(least, most)| least..=most);
+        let expected = before.into_iter().zip(tracked.values()).map(|(least, most)| least..=most);
         self.check_state(tracked, COPY_NAME, expected).await;
         self.delete(COPY_NAME, "--purge").await;
     }
@@ -48,7 +45,8 @@ impl MixedRun {
         let (period, report) = self.restore(tracked, tracked.name, random).await;
         tracked.identity.set((report["id"].as_u64().expect("an ID"), now_ms()));
         let values = self.check_state(tracked, tracked.name, tracked.values_in(&period)).await;
-        tracked.model.borrow_mut().rewind(&values);
+        let is_sharded = self.is_sharded(tracked.name).await;
+        tracked.model.borrow_mut().rewind(&values, is_sharded);
         // The archive can lack a range that a merge has emptied, and the restore must then report that.
         if report["stderr"].to_string().contains("lacks range") {
             self.record("re-create the consumer", &report["stderr"].to_string());
@@ -123,7 +121,8 @@ impl MixedRun {
         .await;
     }
 
-    /// Checks the values of a new group, and that it recognizes each key's last command. Returns the values.
+    /// Checks the values and indexes of a new group, and that it recognizes old commands and cursors. Returns the
+    /// values.
     async fn check_state(
         &self,
         tracked: &TrackedGroup,
@@ -139,10 +138,14 @@ impl MixedRun {
                 tracked.name
             );
             if let Some(last) = value.checked_sub(1) {
-                self.resend(tracked, group, key, last).await;
+                for index in [0, last / 2, last] {
+                    self.resend(tracked, group, key, index).await;
+                }
             }
             values.push(value);
         }
+        self.check_inherited_cursors(tracked, group, &values).await;
+        self.check_indexes(tracked, group).await;
         values
     }
 }

@@ -33,6 +33,11 @@ const NEXT_EVENT_WAIT: Duration = Duration::from_millis(150);
 const DELIVERY_EVENTS_MAX: usize = 500;
 /// The size of a `kv` value. The values of all keys together exceed the split size.
 const VALUE_BYTES: usize = 5_000;
+/// The group whose limits keep its events and idempotency keys in memory, until the operator raises one. The other
+/// store machines have them on disk from the start.
+pub(super) const MOVING_GROUP: &str = "test/plain";
+const IN_MEMORY_OPTIONS: &str = "--limit idempotency_keys_max=100000 --limit idempotency_bytes_max=67108864 \
+    --limit event_retention_bytes_max=67108864";
 /// The keys of `kv`'s counters and of all timers, which are also the boundaries of manual splits.
 pub(super) const KEYS: [&str; 5] = ["b", "g", "m", "r", "w"];
 
@@ -65,7 +70,7 @@ impl Plugin {
     }
 
     /// The name of the timer that emitted an event.
-    fn timer_of(self, event: &Event) -> Option<String> {
+    pub(super) fn timer_of(self, event: &Event) -> Option<String> {
         match (self, event.topic.as_str()) {
             // Setting a deadline emits an event too. The empty name makes the model ignore it, because no
             // timer has that name.
@@ -106,7 +111,7 @@ impl TrackedGroup {
         };
         vec![
             new("test/ranges", Plugin::Kv, "--ordered --split-size 16KiB --merge-after 10s", &KEYS[..]),
-            new("test/plain", Plugin::Kv, "", &KEYS[1..3]),
+            new(MOVING_GROUP, Plugin::Kv, IN_MEMORY_OPTIONS, &KEYS[1..3]),
             // The `add` method of `probe-rust` has no routing key, and so uses the empty key.
             new("test/typed", Plugin::Typed, "--hashed 2", &[""]),
             new("test/memory", Plugin::Counter, "", &["n"]),
@@ -154,7 +159,8 @@ impl MixedRun {
             match random.u8(..10) {
                 0 if value > 0 => self.resend(tracked, tracked.name, key, random.usize(..value)).await,
                 1 if tracked.plugin != Plugin::Counter => self.set_timer(tracked, &mut random).await,
-                2 | 3 if tracked.plugin != Plugin::Typed => {
+                2 | 3 if tracked.plugin == Plugin::Typed => self.change_order(tracked, &mut random).await,
+                2 | 3 => {
                     assert_eq!(
                         self.read(tracked, tracked.name, key).await,
                         value,
@@ -167,14 +173,20 @@ impl MixedRun {
         }
     }
 
-    async fn submit(&self, group: &str, key: &str, idempotency_key: &str, command: &str) -> Submitted {
+    pub(super) async fn submit(
+        &self,
+        group: &str,
+        key: &str,
+        idempotency_key: &str,
+        command: &str,
+    ) -> Submitted {
         let range = self.client.group(group).for_key(key.to_owned());
         let description = format!("{group} applies {idempotency_key}");
         retry(&description, async || range.submit_with_key(idempotency_key, command.to_owned()).await).await
     }
 
     /// Returns a name that no other command of the run has.
-    fn unique_name(&self, prefix: &str) -> String {
+    pub(super) fn unique_name(&self, prefix: &str) -> String {
         let commands = &mut self.totals.borrow_mut().commands;
         *commands += 1;
         format!("{prefix}-{commands}")
@@ -224,9 +236,13 @@ impl MixedRun {
                 return total.unwrap_or_else(|| panic!("expected a total: {rejection}"));
             }
         };
-        let range = self.client.group(group).for_key(name);
-        let query = async || range.query(request.clone(), Consistency::Linearizable).await;
-        parse_number(&retry(&format!("{group} answers {request}"), query).await.outcome)
+        parse_number(&self.query(group, name, &request).await)
+    }
+
+    pub(super) async fn query(&self, group: &str, key: &str, request: &str) -> Outcome {
+        let range = self.client.group(group).for_key(key.to_owned());
+        let query = async || range.query(request.to_owned(), Consistency::Linearizable).await;
+        retry(&format!("{group} answers {request}"), query).await.outcome
     }
 
     async fn set_timer(&self, tracked: &TrackedGroup, random: &mut Rng) {
@@ -257,8 +273,24 @@ impl MixedRun {
         let (name, group) = (tracked.name, self.client.group(tracked.name));
         let options = WatchOptions::default().start(WatchStart::Consumer(CONSUMER.to_owned()));
         let options = key_filter.into_iter().fold(options, |options, key| options.key(tracked.keys[key]));
-        let mut watch =
-            retry(&format!("{name} is watched"), async || group.watch(options.clone()).await).await;
+        let events = self.receive(name, options).await.unwrap_or_else(|error| panic!("{name}: {error:?}"));
+        let last = events.last().filter(|_| acknowledges);
+        if let Some(last) = last {
+            let acknowledge = async || group.acknowledge(CONSUMER, &last.cursor).await;
+            retry(&format!("{name} accepts an acknowledgment"), acknowledge).await;
+        }
+        let delivery = Delivery { key_filter, is_acknowledged: last.is_some(), events };
+        tracked.model.borrow_mut().deliveries.push(delivery);
+    }
+
+    /// Opens a watch, and returns its events until they pause or a fault interrupts it. Fails only on a permanent error.
+    pub(super) async fn receive(&self, name: &str, options: WatchOptions) -> Result<Vec<Event>, ClientError> {
+        let group = self.client.group(name);
+        let open = async || match group.watch(options.clone()).await {
+            Err(error) if is_retryable(&error) => Err(error),
+            opened => Ok(opened),
+        };
+        let mut watch = retry(&format!("{name} is watched"), open).await?;
         let mut events = Vec::new();
         while events.len() < DELIVERY_EVENTS_MAX {
             match timeout(if events.is_empty() { FIRST_EVENT_WAIT } else { NEXT_EVENT_WAIT }, watch.next())
@@ -266,18 +298,13 @@ impl MixedRun {
             {
                 Ok(Some(Ok(WatchItem::Event(event)))) => events.push(event),
                 Ok(Some(Err(error))) if is_retryable(&error) => break,
+                Ok(Some(Err(error))) => return Err(error),
                 Ok(other) => panic!("{name}: expected an event: {other:?}"),
                 Err(_) => break,
             }
         }
-        let last = events.last().filter(|_| acknowledges);
-        if let Some(last) = last {
-            let acknowledge = async || group.acknowledge(CONSUMER, &last.cursor).await;
-            retry(&format!("{name} accepts an acknowledgment"), acknowledge).await;
-        }
         self.totals.borrow_mut().events += events.len() as u64;
-        let delivery = Delivery { key_filter, is_acknowledged: last.is_some(), events };
-        tracked.model.borrow_mut().deliveries.push(delivery);
+        Ok(events)
     }
 
     /// Pauses the group's clients until the guard is dropped, and checks the events that they have received.
@@ -287,9 +314,11 @@ impl MixedRun {
         exclusive
     }
 
-    /// Checks that no value, event or timer is missing.
+    /// Checks that no value, event, timer or index entry is missing.
     pub(super) async fn audit(&self, tracked: &TrackedGroup) {
+        self.check_cursors(tracked).await;
         let _exclusive = self.quiesce(tracked).await;
+        self.check_indexes(tracked, tracked.name).await;
         // Write each key once more. The new event shows how far the consumer has come, and the reply shows
         // the key's value.
         for key in 0..tracked.keys.len() {
@@ -313,6 +342,11 @@ impl MixedRun {
 }
 
 impl TrackedGroup {
+    /// Returns the value of each key after its acknowledged writes.
+    pub(super) fn values(&self) -> Vec<usize> {
+        (0..self.keys.len()).map(|key| self.model.borrow().writes(key).len()).collect()
+    }
+
     fn check_deliveries(&self) {
         self.model.borrow_mut().check_deliveries(self.name, |event| self.plugin.timer_of(event));
     }

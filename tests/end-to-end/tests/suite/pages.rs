@@ -47,12 +47,13 @@ const SKIPPED_COMMANDS: [(&str, &str); 8] = [
     ("quorate plugin build", "`cargo xtask test` has built the same; `first_plugins` builds others"),
 ];
 /// Pages whose commands are not run here, each with the reason.
-const PAGES_TESTED_ELSEWHERE: [(&str, &str); 14] = [
+const PAGES_TESTED_ELSEWHERE: [(&str, &str); 15] = [
     ("docs/sharding.md", "`ranges` follows it"),
     ("docs/plugins/calling.md", "`typed_commands` follows it"),
     ("docs/tutorial.md", "`tutorial.test.ts` of the TypeScript client follows it"),
     ("docs/operate/backup.md", "`backups::manual` follows it"),
     ("docs/operate/disaster-recovery.md", "`backups::manual` causes each disaster, and follows it"),
+    ("docs/operate/data.md", "`cli::tables` follows it"),
     ("docs/operate/replay.md", "`backups::replay` follows it"),
     ("docs/operate/upgrade.md", "`rolling_upgrade` in tests/compatibility follows it"),
     ("docs/operate/configure.md", "it needs a changed file; `configuration` reloads one"),

@@ -9,6 +9,7 @@ mod unfinalized;
 pub(crate) use archive::Release;
 pub(crate) use cluster::{ADDRESSES, ReleasedCluster, cluster_id};
 
+use crate::retained::{self, Backlog};
 use cluster::Snapshots;
 use prost::Message;
 use quorate_end_to_end::wait;
@@ -204,8 +205,8 @@ async fn assert_gets_cluster_id(released: &ReleasedCluster, cluster: &str) {
 
 /// Runs the recorded `quorate` commands, and asserts that they give the recorded results. They cover
 /// idempotency keys, sharded groups, event consumers and the backup archive.
-fn assert_calls(released: &ReleasedCluster, cluster: &str, expected: &Expected) {
-    for Call { arguments, output } in &expected.calls {
+fn assert_calls<'a>(released: &ReleasedCluster, cluster: &str, calls: impl IntoIterator<Item = &'a Call>) {
+    for Call { arguments, output } in calls {
         let found =
             released.quorate_in_node(cluster, &[arguments, &["--timeout=2min".to_owned()][..]].concat());
         assert_eq!(found.code, 0, "{arguments:?}: {found:?}");
@@ -227,6 +228,30 @@ async fn assert_finalizes(released: &ReleasedCluster) {
         (&17.into(), &12.into()),
         "{version}"
     );
+}
+
+/// Asserts that the released events and idempotency keys can move to disk only after finalization, and that they
+/// are intact there, also after a restart.
+async fn assert_finalizes_and_moves_to_disk(
+    released: &mut ReleasedCluster,
+    cluster: &str,
+    expected: &Expected,
+) {
+    let backlog = Backlog::read(&|arguments| released.quorate(arguments), "shop/tally");
+    retained::assert_raising_is_refused(&|arguments| released.quorate(arguments), "shop/tally");
+    assert_finalizes(released).await;
+    for group in ["shop/tally", "shop/ordered"] {
+        retained::raise_limits(&|arguments| released.quorate(arguments), group);
+    }
+    let assert_intact = |released: &ReleasedCluster| {
+        // The calls repeat the idempotency keys, and then query the totals. A restore cannot be repeated.
+        assert_calls(released, cluster, expected.calls.iter().filter(|call| call.arguments[0] != "backup"));
+        backlog.assert_unchanged(&|arguments| released.quorate(arguments));
+    };
+    assert_intact(released);
+    released.stop_all_but_first(0);
+    released.start(cluster, expected.time_ms_after(2 * HOUR)).await;
+    assert_intact(released);
 }
 
 async fn assert_opens(release: Release, cluster: &str) {
@@ -260,8 +285,12 @@ async fn assert_opens(release: Release, cluster: &str) {
         if timer_fire_count(&released) == 1 { Ok(()) } else { Err("the timer has not fired".to_owned()) }
     })
     .await;
-    assert_calls(&released, cluster, &expected);
-    assert_finalizes(&released).await;
+    assert_calls(&released, cluster, &expected.calls);
+    if release == Release::V0_3 {
+        assert_finalizes_and_moves_to_disk(&mut released, cluster, &expected).await;
+    } else {
+        assert_finalizes(&released).await;
+    }
     released.stop_all_but_first(0);
 
     released.start(cluster, expected.time_ms_after(31 * DAY)).await;

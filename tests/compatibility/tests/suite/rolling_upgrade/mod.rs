@@ -6,6 +6,7 @@
 mod demo;
 mod features;
 mod from_0_2;
+mod moving_to_disk;
 mod procedure;
 
 use quorate_client::{Client, ClientConfig, Outcome};

@@ -1,8 +1,8 @@
 //! Runs the procedure of `docs/operate/upgrade.md`: upgrade, roll back, upgrade again, and finalize.
 
-use super::{MACHINES, NODES, Upgrade, features};
+use super::{MACHINES, NODES, Upgrade, features, moving_to_disk::RetainingGroup};
 use crate::data::Release;
-use quorate_end_to_end::{binary, wait};
+use quorate_end_to_end::{binary, component, wait};
 use serde_json::json;
 use std::{fs, sync::atomic::Ordering::Relaxed};
 
@@ -20,6 +20,9 @@ pub(super) async fn run_procedure(release: Release) {
         fs::copy(probe, upgrade.cluster.directory().join("probe.wasm")).unwrap();
         tenants = &["mixed", "upgraded"];
     }
+    let retaining = (release != Release::V0_2).then(|| RetainingGroup::create(&upgrade, &previous));
+    let upload_typed =
+        format!("plugin upload test/typed@1 {} --timeout 2min", component("probe-rust").display());
     upgrade.end_phase().await;
 
     println!("\n== Upgrade, one node at a time");
@@ -39,12 +42,18 @@ pub(super) async fn run_procedure(release: Release) {
     if let [_, upgraded] = tenants {
         features::write(&upgrade, &new, upgraded).await;
         upgrade.assert_refused("group placement test/counter --replicas 3", "NOT_FINALIZED");
+        // The previous release accepts a cap above the limit's upper bound too.
+        upgrade.run(&format!("tenant quota {upgraded} --update --limit idempotency_keys_max=1000001"));
+        assert!(upgrade.assert_refused(&upload_typed, "NOT_FINALIZED").contains("upgrade timer"));
     } else {
         upgrade.assert_refused("group set test/counter --execution 2", "NOT_FINALIZED");
         upgrade.assert_refused(
             "group create test/retries --plugin test/counter@1 --limit timer_retry_ms_max=1000",
             "NOT_FINALIZED",
         );
+    }
+    if let Some(retaining) = &retaining {
+        retaining.check_unfinalized(&upgrade);
     }
     upgrade.run("group create test/later --plugin test/counter@1 --timeout 2min");
     upgrade.cluster.submit("later", "add 7").await;
@@ -70,12 +79,23 @@ pub(super) async fn run_procedure(release: Release) {
     assert_eq!(upgrade.json("cluster version")["finalized"], false);
     upgrade.run("cluster finalize --timeout 2min");
     upgrade.run("group placement test/counter --replicas 3");
+    upgrade.run(&upload_typed);
     // The command line of the previous release also works with a finalized cluster.
     tenants
         .iter()
         .zip([&previous, &new])
         .for_each(|(tenant, program)| features::check(&upgrade, program, tenant));
     upgrade.end_phase().await;
+
+    if let Some(retaining) = &retaining {
+        println!("\n== Move retained events and idempotency keys to disk, and restart every node");
+        retaining.move_to_disk(&upgrade);
+        for node in NODES {
+            upgrade.restart_with(node, &new).await;
+        }
+        retaining.check(&upgrade);
+        upgrade.end_phase().await;
+    }
 
     if release == Release::V0_2 {
         println!("\n== Move all groups to execution version 2");

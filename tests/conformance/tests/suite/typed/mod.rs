@@ -1,7 +1,14 @@
 //! The same tests for every typed SDK, through the probe that `tests/typed/README.md` describes.
 
+mod bounds;
+mod index_builds;
+mod index_histories;
+mod index_layout;
+mod index_model;
+mod indexes;
 mod javascript_runtime;
 mod methods;
+mod orders;
 pub(crate) mod probe;
 mod python_library;
 mod resharding;
@@ -22,6 +29,24 @@ macro_rules! languages {
                 tables::lists_ten_thousand_rows_with_the_default_fuel
                 tables::uses_the_specified_layout
                 tables::migrates_the_rows_of_every_route
+                bounds::pages_between_bounds
+                bounds::cursors_do_not_widen_bounds
+                bounds::fuel_does_not_depend_on_the_rows_before_a_bound
+                indexes::describes_its_indexes
+                indexes::uses_the_specified_layout_of_indexes
+                indexes::uses_the_specified_cursors_of_indexes
+                indexes::rejects_duplicates_without_changes
+                indexes::rejects_entries_that_are_too_long
+                indexes::fuel_of_a_lookup_does_not_depend_on_the_size_of_the_table
+                index_builds::serves_requests_during_a_build
+                index_builds::continues_the_build_of_another_language
+                index_builds::names_rows_that_violate_an_index
+                index_builds::rebuilds_indexes_after_a_rollback
+                index_builds::deletes_the_longest_entries_of_a_dropped_index
+                index_builds::keeps_built_indexes_while_it_adds_another
+                index_builds::builds_past_more_violations_than_a_step_scans
+                index_builds::ends_steps_and_pages_early_for_large_rows
+                index_histories::indexes_match_filtered_scans_in_random_histories
                 resharding::moves_rows_and_scheduled_calls
                 resharding::stores_rows_by_position
                 resharding::rejects_misrouted_requests

@@ -66,6 +66,12 @@ pub(crate) fn assert_same(found: &Value, expected: &Value) {
     assert!(same_json(found, expected), "expected {expected}, found {found}");
 }
 
+/// Asserts that `fuel` is at most a fifth above `baseline`.
+#[track_caller]
+pub(crate) fn assert_similar_fuel(fuel: u64, baseline: u64) {
+    assert!(fuel <= baseline + baseline / 5, "used {fuel} units of fuel, compared with {baseline}");
+}
+
 /// Asserts that the call was rejected because of the argument at `path`.
 #[track_caller]
 pub(crate) fn assert_invalid(call: &Call, path: &str) {

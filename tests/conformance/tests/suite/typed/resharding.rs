@@ -1,6 +1,9 @@
 //! Typed plugins in sharded groups.
 
-use super::probe::{Probe, assert_invalid, request, result};
+use super::{
+    index_layout::{INDEXES, STATE_KEY, state},
+    probe::{Probe, assert_invalid, request, result},
+};
 use crate::{components::script, resharding::assert_passes};
 use bytes::Bytes;
 use quorate_replica::{
@@ -31,7 +34,9 @@ pub(super) fn stores_rows_by_position(probe: &mut Probe) {
     // The index entry moves with its call, and only the dispatcher's time stays behind.
     sharded.split(0, &"a".into(), 1).unwrap();
     assert_eq!(Vec::from_iter(sharded.ranges()[0].pairs().into_keys()), [&b"\xfe\x04"[..]]);
-    assert_eq!(sharded.ranges()[1].pairs(), pairs);
+    let mut adopted = sharded.ranges()[1].pairs();
+    assert_eq!(adopted.remove(STATE_KEY), Some(state(&[], &INDEXES).into()));
+    assert_eq!(adopted, pairs);
 
     // A migration finds the routing key within the position.
     let (key, row) = pairs.first_key_value().unwrap();

@@ -4,7 +4,7 @@ use super::probe::{Probe, assert_invalid, assert_same, request};
 use quorate_script::{PreviousState, Script, Step};
 use serde_json::{Value, json};
 
-fn fill(probe: &mut Probe, route: &str, name: &str, start: i64, count: u32, value: &str) {
+pub(super) fn fill(probe: &mut Probe, route: &str, name: &str, start: i64, count: u32, value: &str) {
     probe.command(
         "fill",
         &json!({"route": route, "name": name, "start": start, "count": count, "value": value}),
@@ -12,7 +12,7 @@ fn fill(probe: &mut Probe, route: &str, name: &str, start: i64, count: u32, valu
 }
 
 /// Follows the cursors, and returns the keys of each page.
-fn pages(probe: &mut Probe, mut args: Value) -> Vec<Vec<Value>> {
+pub(super) fn pages(probe: &mut Probe, mut args: Value) -> Vec<Vec<Value>> {
     let mut pages = Vec::new();
     while pages.len() < 1000 {
         let page = probe.query("list", &args);

@@ -5,6 +5,7 @@ mod callers;
 mod http;
 mod http_protocol;
 mod idempotency;
+mod limits_on_disk;
 mod openapi;
 mod queries;
 mod reflection_and_health;

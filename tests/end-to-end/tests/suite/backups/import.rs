@@ -100,6 +100,30 @@ async fn invalid_tables_are_refused(fixture: &Fixture) {
     }
 }
 
+/// A client must not be able to store rows that the summary, and so the tenant's quota, does not count.
+async fn rows_on_disk_must_match_their_summary(fixture: &Fixture) {
+    let client = Client::connect(fixture.cluster.addresses()).await.expect("a client");
+    let summary = |fields: &[u8]| pairs(&[b"\0\0\0\0\0\0\0\0\x09", fields]);
+    let (empty, one_key) = (summary(b""), summary(b"\x08\x01"));
+    let index_entry = pairs(&[b"\xff\xff\xff\xffquorate\0\x08", b""]);
+    for (group, tables, state, cause) in [
+        ("test/pairs", one_key, pairs(&[b"a", b"1"]), "do not match their summary"),
+        ("test/pairs", empty.clone(), index_entry, "do not match their summary"),
+        ("test/count", empty, vec![0; 8], "a memory machine"),
+    ] {
+        let upload = async {
+            let (address, header) = begin_import(fixture, &client, group).await?;
+            let header = UploadStateHeader { tables_bytes: tables.len() as u64, ..header };
+            let mut upload = client.upload_state_at(address, header).await?;
+            upload.send_tables(tables.into()).await?;
+            upload.send(state.into()).await?;
+            upload.finish().await
+        };
+        let error = upload.await.expect_err(cause);
+        assert!(error.reason == "IMPORT_INVALID" && error.message.contains(cause), "{cause}: {error}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_invalid_state_is_refused_and_replaces_nothing() {
     let fixture = Fixture::start(3).await.with_groups().await;
@@ -119,6 +143,7 @@ async fn an_invalid_state_is_refused_and_replaces_nothing() {
         assert!(error.reason == "IMPORT_INVALID" && error.message.contains(cause), "{cause}: {error}");
     }
     invalid_tables_are_refused(&fixture).await;
+    rows_on_disk_must_match_their_summary(&fixture).await;
     // The state is large enough to be written as table files.
     let value = vec![7; 700_000];
     let large = pairs(&[b"x", &value, b"y", &value, b"z", &value]);

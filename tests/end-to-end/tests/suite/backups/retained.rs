@@ -181,12 +181,26 @@ impl<'a> History<'a> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn large_tables_are_restored_within_the_limits_or_refused() {
+async fn large_tables_in_memory_are_restored_within_the_limits_or_refused() {
+    restore_large_tables(false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_tables_on_disk_are_restored_within_the_limits_or_refused() {
+    restore_large_tables(true).await;
+}
+
+async fn restore_large_tables(is_on_disk: bool) {
     // The events exceed the size of a gRPC message, and the state is large enough for table files.
     const EVENTS: usize = 6_000;
+    const IN_MEMORY: &str = " --limit event_retention_bytes_max=67108864 --limit idempotency_keys_max=100000 \
+        --limit idempotency_bytes_max=67108864";
+    let limits = if is_on_disk { "" } else { IN_MEMORY };
     let mut fixture = Fixture::start(1).await;
     fixture.cluster.upload("kv").await;
-    fixture.ok("group create test/pairs --plugin test/kv@1 --limit event_retention_ms=86400000");
+    fixture.ok(&format!(
+        "group create test/pairs --plugin test/kv@1 --limit event_retention_ms=86400000{limits}"
+    ));
     let lines: Vec<_> = (0..EVENTS).map(|number| format!("put {:01000} x", number % 2_000)).collect();
     assert_eq!(fixture.run_with_input("submit test/pairs --lines -", &lines.join("\n")).code, 0);
     for key in 0..8 {
@@ -205,6 +219,10 @@ async fn large_tables_are_restored_within_the_limits_or_refused() {
         ("idempotency_keys_max", "7"),
         ("idempotency_bytes_max", "1 --limit reply_bytes_max=100"),
     ] {
+        // The summary of the events on disk does not have the size of the largest one.
+        if is_on_disk && limit == "event_bytes_max" {
+            continue;
+        }
         let error = fixture.fails(&format!("{restore} --limit {limit}={value}"), reason::IMPORT_INVALID);
         assert!(error.contains(limit), "{error}");
     }
@@ -229,4 +247,32 @@ async fn large_tables_are_restored_within_the_limits_or_refused() {
     );
     fixture
         .fails("submit test/copy 'put color blue' --idempotency-key order-7", reason::IDEMPOTENCY_KEY_REUSED);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn copy_of_tables_on_disk_omits_only_the_events_or_only_the_keys() {
+    let fixture = Fixture::start(1).await.with_groups().await;
+    let submit = |group: &str| fixture.json(&format!("submit {group} 'put list x' --idempotency-key once"));
+    fixture.ok("group keep-events test/pairs --for 24h");
+    submit("test/pairs");
+    let events = read(&group_handle(&fixture, "test/pairs"), WatchStart::Oldest, 1).await.expect("an event");
+    fixture.ok("backup create ARCHIVE test/pairs");
+
+    for (limit, keeps_events) in [("event_retention_ms", false), ("idempotency_keys_max", true)] {
+        let [restored, fork] = ["restored", "fork"].map(|kind| format!("test/{kind}-{keeps_events}"));
+        let restore = format!("backup restore ARCHIVE test/pairs --as {restored} --limit {limit}=0");
+        for (name, report) in [
+            (&restored, fixture.json(&restore)["groups"][0].take()),
+            (&fork, fixture.json(&format!("group fork test/pairs {fork} --limit {limit}=0"))),
+        ] {
+            assert_eq!(counts(&report), [u64::from(keeps_events), 0, u64::from(!keeps_events)]);
+            // Rows that the copy had wrongly kept would reappear now.
+            fixture.ok(&format!("group set {name} --limit {limit}=3600000"));
+            assert_eq!(submit(name)["repeated"] == true, !keeps_events);
+            fixture.ok(&format!("submit {name} 'put later x'"));
+            let oldest = read(&group_handle(&fixture, name), WatchStart::Oldest, 1).await.expect("an event");
+            assert_eq!(oldest == events, keeps_events);
+            assert_eq!(oldest[0].payload, if keeps_events { "list" } else { "later" });
+        }
+    }
 }

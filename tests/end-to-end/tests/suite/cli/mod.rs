@@ -3,4 +3,5 @@
 mod basic_workflow;
 mod command_line;
 mod demo;
+mod tables;
 mod typed_commands;

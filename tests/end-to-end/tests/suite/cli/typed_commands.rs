@@ -73,7 +73,9 @@ async fn methods_are_called_by_name() {
     }
     let answer = run(&cluster, "call demo/tally add name=7 amount=0 --output json").json();
     assert_eq!([&answer["outcome"], &answer["reply"]], [&json!("reply"), &json!(42)]);
-    assert_output(&cluster, "call demo/tally", 0, "Rejection codes:\n  NEGATIVE");
+    let listing = run(&cluster, "call demo/tally").stdout;
+    let (_, rejections) = listing.split_once("Rejection codes:").expect("a section");
+    assert!(rejections.contains("\n  NEGATIVE"), "{listing}");
     assert_output(&cluster, "call demo/kv get", 1, "PLUGIN_NOT_TYPED");
     calls_follow_a_split(&cluster);
     http_calls_need_no_routing_key(&cluster).await;

@@ -1,5 +1,6 @@
 //! Plugins on a cluster: publishing, callbacks, timers, logs and upgrades.
 
+mod index_builds;
 mod lifecycle;
 mod plugin_copies;
 mod plugin_logs;

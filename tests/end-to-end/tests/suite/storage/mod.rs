@@ -7,6 +7,7 @@ mod divergence;
 mod full_disk;
 mod large_states;
 mod power_cuts;
+mod retained;
 mod snapshots;
 mod stalled_disk;
 mod synced_states;
