@@ -83,7 +83,8 @@ enum Command {
     /// Benchmark a cluster of real processes, or compare it with other systems
     Bench {
         /// The benchmark and its arguments: load, growth, neighbour, shares, failover, density, placement, snapshot, metrics,
-        /// backup, clients, console, protection, nacos, ranges, machine or peers; add --help for its options
+        /// backup, clients, console, protection, nacos, ranges, indexes, retention, machine or peers; add
+        /// --help for its options
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },

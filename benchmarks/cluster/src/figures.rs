@@ -48,6 +48,17 @@ pub(crate) fn format_spread(values: &[f64], digits: usize) -> String {
     format!("{median:.digits$} ({min:.digits$} to {max:.digits$})")
 }
 
+/// Returns the order of the variants in a round. Every other round is reversed, which cancels a drift in the
+/// machine's speed.
+pub(crate) fn order(round: u16, variants: usize) -> impl Iterator<Item = usize> {
+    (0..variants).map(move |turn| if round.is_multiple_of(2) { turn } else { variants - 1 - turn })
+}
+
+/// Divides each round's figure by the baseline of the same round.
+pub(crate) fn ratios(figures: &[f64], baseline: &[f64]) -> Vec<f64> {
+    figures.iter().zip(baseline).map(|(figure, baseline)| figure / baseline).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

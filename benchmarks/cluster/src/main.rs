@@ -1,7 +1,7 @@
 //! The benchmark program. `cargo xtask bench load | clients | failover | density | placement | growth |
 //! snapshot | backup | threads | metrics | protection | floor | nacos | neighbour | shares | dev |
-//! ranges` and `cargo xtask endurance` run real node processes, while `machine` runs in this process. `cargo
-//! xtask dashboard` draws a picture for the manual.
+//! ranges | indexes | retention` and `cargo xtask endurance` run real node processes, while `machine` runs in this
+//! process. `cargo xtask dashboard` draws a picture for the manual.
 //!
 //! Every result is a ratio to another from the same run, or is printed next to one, because absolute times
 //! depend on the machine.
@@ -18,6 +18,7 @@ mod floor;
 mod goals;
 mod groups;
 mod growth;
+mod indexes;
 mod large_state;
 mod load;
 mod loaded_cluster;
@@ -29,6 +30,7 @@ mod placement;
 mod process;
 mod protection;
 mod ranges;
+mod retention;
 mod shares;
 mod snapshot;
 mod table;
@@ -58,6 +60,8 @@ enum Command {
     Placement(placement::Arguments),
     /// Measure sharded groups: a split under load, the cost of routing, and scaling with nodes
     Ranges(ranges::Arguments),
+    /// Measure secondary indexes: a build on a large table under load, and the fuel of lookups
+    Indexes(indexes::Arguments),
     /// Measure the time from saving a source file to the first answer of the new code in `quorate dev`
     Dev(dev::Arguments),
     /// Scale up callers, busy groups, values and states, and plot throughput and memory for the manual
@@ -77,6 +81,8 @@ enum Command {
     Snapshot(snapshot::Arguments),
     /// Measure backups and restores of a large state: time, memory, command latency and archiving lag
     Backup(backup::Arguments),
+    /// Measure many idempotency keys and retained events on disk: memory, throughput, a watcher and restarts
+    Retention(retention::Arguments),
     /// Show CPU time per command by thread
     Threads(threads::Arguments),
     /// Render the dashboard for the manual while a node crashes and restarts
@@ -106,8 +112,10 @@ async fn main() -> ExitCode {
         Command::Backup(arguments) => return backup::run(&arguments).await,
         Command::Endurance(arguments) => return endurance::run(&arguments).await,
         Command::Growth(arguments) => return growth::run(&arguments).await,
+        Command::Indexes(arguments) => return indexes::run(&arguments).await,
         Command::Placement(arguments) => return placement::run(&arguments).await,
         Command::Ranges(arguments) => return ranges::run(&arguments).await,
+        Command::Retention(arguments) => return retention::run(&arguments).await,
         Command::Load(arguments) => load::run(&arguments).await,
         Command::Clients(arguments) => clients::run(&arguments).await,
         Command::Failover(arguments) => failover::run(&arguments).await,

@@ -1,10 +1,23 @@
-//! Reads the CPU, memory and disk statistics of processes from `/proc`.
+//! Reads the CPU, memory and disk statistics of processes from `/proc`, and keeps other work from
+//! disturbing a measurement.
 
+use crate::figures::log_progress;
 pub(crate) use quorate_end_to_end::memory::{peak_bytes, resident_bytes};
 use std::{collections::BTreeMap, ffi::OsString, fs, path::Path, time::Duration};
+use tokio::{
+    runtime::{Builder, Runtime},
+    time::sleep,
+};
 
 /// The kernel reports CPU time in hundredths of a second.
 const TICKS_PER_SECOND: u64 = 100;
+/// The nodes count as idle when together they use at most this much CPU time per second.
+/// `SETTLING_SECONDS_MAX` limits the wait for that.
+const IDLE_CPU_TIME_MAX: Duration = Duration::from_millis(50);
+const SETTLING_SECONDS_MAX: u32 = 900;
+/// The watcher represents a client on another machine, so it runs at the lowest priority: its decoding must
+/// not take CPU time from the nodes.
+const WATCHER_NICENESS: i32 = 19;
 
 /// Returns the CPU time that a process has used, over all cores.
 pub(crate) fn cpu_time(process: u32) -> Duration {
@@ -102,6 +115,34 @@ pub(crate) fn written_bytes(process: u32) -> u64 {
     let written =
         io_stats.lines().find_map(|line| line.strip_prefix("write_bytes: ")).expect("a write_bytes line");
     written.parse().expect("a number")
+}
+
+/// Waits until these processes have finished the compactions and snapshots that a load caused.
+pub(crate) async fn wait_until_idle(nodes: &[u32]) {
+    let used = || nodes.iter().map(|node| cpu_time(*node)).sum::<Duration>();
+    for _ in 0..SETTLING_SECONDS_MAX {
+        let before = used();
+        sleep(Duration::from_secs(1)).await;
+        if used().saturating_sub(before) <= IDLE_CPU_TIME_MAX {
+            return;
+        }
+    }
+    log_progress("the nodes are still busy; measuring anyway");
+}
+
+/// Returns a runtime with one thread of the lowest priority.
+pub(crate) fn watcher_runtime() -> Runtime {
+    // On Linux, niceness belongs to the calling thread.
+    let lower = || {
+        rustix::process::setpriority_process(None, WATCHER_NICENESS)
+            .expect("a thread may lower its priority");
+    };
+    Builder::new_multi_thread()
+        .worker_threads(1)
+        .on_thread_start(lower)
+        .enable_all()
+        .build()
+        .expect("a thread starts")
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ mod retention;
 mod throughput;
 mod watchers;
 
+use crate::figures::{order, ratios};
 use clap::{Args, ValueEnum, value_parser};
 use quorate_client::ClientConfig;
 use quorate_end_to_end::Cluster;
@@ -64,17 +65,6 @@ pub(crate) async fn run(arguments: &Arguments) {
     if selected(Part::Watchers) {
         watchers::run(arguments).await;
     }
-}
-
-/// Returns the order of the variants in a round. Every other round is reversed, which cancels a drift in the
-/// machine's speed.
-fn order(round: u16, variants: usize) -> impl Iterator<Item = usize> {
-    (0..variants).map(move |turn| if round.is_multiple_of(2) { turn } else { variants - 1 - turn })
-}
-
-/// Divides each round's figure by the baseline of the same round.
-fn ratios(figures: &[f64], baseline: &[f64]) -> Vec<f64> {
-    figures.iter().zip(baseline).map(|(figure, baseline)| figure / baseline).collect()
 }
 
 async fn retained(cluster: &Cluster, group: &str) -> RetainedEvents {

@@ -4,15 +4,13 @@ use super::{Arguments, CALLERS, order, ratios, retained};
 use crate::{
     figures::{format_spread, log_progress, milliseconds},
     load::{Loop, Round, Subject},
+    process::watcher_runtime,
     table::Table,
 };
 use quorate_client::{Client, ClientConfig, EventStream, GroupLimits, WatchItem, WatchOptions, WatchStart};
 use quorate_end_to_end::{Cluster, Node};
 use std::{future, time::Duration};
-use tokio::{
-    runtime::{Builder, Runtime},
-    sync::oneshot,
-};
+use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 const GROUP: &str = "test/watched";
@@ -23,9 +21,6 @@ const VALUE_BYTES: usize = 256;
 /// The duration of the unmeasured load before each measurement, during which a stalled watcher's flow-control
 /// window fills.
 const SETTLING_TIME: Duration = Duration::from_millis(300);
-/// The watcher represents a client on another machine, so it runs at the lowest priority: its decoding must
-/// not take CPU time from the nodes.
-const WATCHER_NICENESS: i32 = 19;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Watcher {
@@ -92,20 +87,6 @@ async fn start(backlog: u64) -> (Cluster, Subject) {
             return (cluster, subject);
         }
     }
-}
-
-fn watcher_runtime() -> Runtime {
-    // On Linux, niceness belongs to the calling thread.
-    let lower = || {
-        rustix::process::setpriority_process(None, WATCHER_NICENESS)
-            .expect("a thread may lower its priority");
-    };
-    Builder::new_multi_thread()
-        .worker_threads(1)
-        .on_thread_start(lower)
-        .enable_all()
-        .build()
-        .expect("a thread starts")
 }
 
 impl Watcher {

@@ -10,7 +10,7 @@ use crate::{
     figures::{format_spread, log_progress, median, print_line},
     large_state,
     load::{self, Loop, WorkloadOptions},
-    process,
+    process::{self, wait_until_idle},
     table::Table,
 };
 use clap::Args;
@@ -18,13 +18,8 @@ use dimension::{Dimension, Setting};
 use quorate_end_to_end::{Node, Settings};
 use rustix::fs::{statvfs, sync};
 use std::{env, fs, path::Path, process::ExitCode, time::Duration};
-use tokio::time::sleep;
 
 const PICTURE_PATH: &str = "docs/growth.svg";
-/// The nodes count as idle when together they use at most this much CPU time per second.
-/// `SETTLING_SECONDS_MAX` limits the wait for that.
-const IDLE_CPU_TIME_MAX: Duration = Duration::from_millis(50);
-const SETTLING_SECONDS_MAX: u32 = 900;
 /// The duration of the warm-up round, which is not plotted.
 const WARM_UP: Duration = Duration::from_secs(1);
 /// A node's disk usage as a multiple of the state size: the state, a snapshot being written, the earlier
@@ -136,19 +131,6 @@ async fn measure(setting: &Setting, arguments: &Arguments) -> SettingResults {
         resident_bytes,
         peak_bytes: process::peak_bytes(leader) as f64,
     }
-}
-
-/// Waits until these processes have finished the compactions and snapshots that filling the state caused.
-async fn wait_until_idle(nodes: &[u32]) {
-    let used = || nodes.iter().map(|node| process::cpu_time(*node)).sum::<Duration>();
-    for _ in 0..SETTLING_SECONDS_MAX {
-        let before = used();
-        sleep(Duration::from_secs(1)).await;
-        if used().saturating_sub(before) <= IDLE_CPU_TIME_MAX {
-            return;
-        }
-    }
-    log_progress("the nodes are still busy; measuring anyway");
 }
 
 fn print_table(dimension: &Dimension, figures: &[SettingResults]) {

@@ -6,8 +6,7 @@ use anyhow::{Context, Result};
 use clap::ValueEnum;
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate_client::{
-    Client, ClientConfig, ClientError, Consistency, CreateGroupRequest, GroupLimits, Partitioning,
-    ShardingOptions,
+    Client, ClientConfig, ClientError, Consistency, CreateGroupRequest, Partitioning, ShardingOptions,
 };
 use quorate_cluster::{
     Cluster, Node, Settings,
@@ -20,10 +19,6 @@ const PLUGIN: &str = "peers/plugin@1";
 const DEADLINE: Duration = Duration::from_secs(300);
 /// The number of groups that are created concurrently.
 const CREATES_IN_FLIGHT: usize = 32;
-/// The highest limits on idempotency keys that a group can have. A workload would reach the default limits
-/// within seconds.
-const IDEMPOTENCY_KEYS_MAX: u64 = 1_000_000;
-const IDEMPOTENCY_BYTES_MAX: u64 = 256 << 20;
 
 /// A running Quorate cluster with the benchmark's groups.
 pub(crate) struct Quorate {
@@ -123,18 +118,12 @@ async fn create_group(
         split_at: split_keys.into_iter().map(Into::into).collect(),
         ..ShardingOptions::default()
     });
-    let limits = config.setup.has_idempotency_keys.then(|| GroupLimits {
-        idempotency_keys_max: Some(IDEMPOTENCY_KEYS_MAX),
-        idempotency_bytes_max: Some(IDEMPOTENCY_BYTES_MAX),
-        ..GroupLimits::default()
-    });
     client
         .create_group(CreateGroupRequest {
             name,
             plugin,
             replicas,
             sharding,
-            limits,
             ..CreateGroupRequest::default()
         })
         .await
