@@ -55,7 +55,7 @@ pub use idempotency::{IdempotencyKey, IdempotencyKeyError};
 pub use kind::{CheckpointMode, MachineKind};
 pub use label::{Label, LabelError, LabelKey, LabelValue, Labels};
 pub use level::Level;
-pub use limits::{COMMAND_BYTES_MAX, GroupLimits, LimitError, TABLE_ELEMENTS_MAX};
+pub use limits::{COMMAND_BYTES_MAX, EVENT_BYTES_MAX, GroupLimits, LimitError, TABLE_ELEMENTS_MAX};
 pub use member::{Member, MemberRole};
 pub use name::{
     GroupName, NAME_PART_BYTES_MAX, NameError, PluginName, PluginReference, PluginVersion, TenantName,

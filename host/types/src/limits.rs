@@ -21,6 +21,8 @@ pub struct LimitError {
 pub const TABLE_ELEMENTS_MAX: u32 = 100_000;
 /// The upper bound of `command_bytes_max`. The log and the transport are sized for it.
 pub const COMMAND_BYTES_MAX: u32 = 16 << 20;
+/// The upper bound of `event_bytes_max`. An imported stream must not contain a larger event.
+pub const EVENT_BYTES_MAX: u64 = MIB;
 
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
@@ -116,7 +118,7 @@ limits! {
     /// Size of one reply or rejection.
     reply_bytes_max: 1, 4 * MIB, 16 * MIB;
     /// Size of one event, including its topic and payload.
-    event_bytes_max: 1, 64 * KIB, MIB;
+    event_bytes_max: 1, 64 * KIB, EVENT_BYTES_MAX;
     /// Events emitted by one command.
     events_per_command_max: 0, 256, 65_536;
     /// Size of one log line; longer lines are truncated.

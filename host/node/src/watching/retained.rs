@@ -13,7 +13,7 @@ pub(super) const PAGE_EVENTS_MAX: u32 = 256;
 /// A page ends with the event that reaches this size.
 const PAGE_BYTES_MAX: usize = 256 * 1024;
 /// A page also ends once the topic filter has skipped events of this size, which bounds a read from disk.
-const SKIPPED_BYTES_MAX: usize = 1 << 20;
+pub(super) const SKIPPED_BYTES_MAX: usize = 1 << 20;
 /// The delay between two pages of backlog while the group is applying commands.
 pub(super) const BACKLOG_DELAY: Duration = Duration::from_millis(4);
 /// The maximum number of new events that are read without a delay. Further events count as backlog.

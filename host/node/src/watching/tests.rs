@@ -1,7 +1,7 @@
 //! Tests of starting, resuming and reading watches of a single group.
 
 use super::{
-    retained::{BACKLOG_DELAY, PAGE_EVENTS_MAX},
+    retained::{BACKLOG_DELAY, PAGE_EVENTS_MAX, SKIPPED_BYTES_MAX},
     *,
 };
 use bytes::Bytes;
@@ -235,4 +235,18 @@ fn store_that_is_ahead_of_the_point_causes_no_gap_and_moves_no_cursor() {
         let opened = WatchSpec { start: after_first, ..spec }.open(&old, state, true);
         assert!(matches!(opened, Err(StreamError::Outdated)), "{opened:?}");
     }
+}
+
+#[test]
+fn topic_filter_that_skips_large_events_ends_the_page_early() {
+    let mut replica = replica(RETENTION_MS);
+    let large = || Command::new(format!("emit other {}", SKIPPED_BYTES_MAX / 32));
+    let commands = std::iter::repeat_with(large).take(40).collect();
+    replica.append(EntryBody::Commands { time_ms: 1, commands }).unwrap();
+    let point = emit(&mut replica, 2, &["wanted"]);
+    let spec = WatchSpec { topics: ["wanted".to_owned()].into_iter().collect(), ..spec(WatchStart::Oldest) };
+    let (mut reader, _) = open(&spec, &point);
+    let first = read(&mut reader, &point).unwrap();
+    assert_eq!((first.scanned, first.messages.len()), (32, 0));
+    assert_eq!(read_topics(&mut reader, &point), ["wanted"]);
 }

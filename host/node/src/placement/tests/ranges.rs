@@ -143,6 +143,26 @@ fn obstacles_to_a_split_are_respected_and_explained() {
 }
 
 #[test]
+fn idempotency_keys_count_toward_the_disk_space_of_a_split_and_a_merge() {
+    let set_group_bytes = |cluster: &mut Cluster, bytes| {
+        cluster.groups.values_mut().for_each(|(_, sample)| sample.bytes = bytes);
+    };
+    let mut cluster = Cluster::with_range(2 * GIB);
+    set_group_bytes(&mut cluster, 200 * GIB);
+    assert_eq!(cluster.goals_after(2, 0), []);
+    cluster.assert_explains("full");
+    set_group_bytes(&mut cluster, 2 * GIB);
+    assert_eq!(cluster.goals_after(10, 0), [ReshardingGoal::Bytes(GIB)]);
+
+    cluster.finish(None);
+    cluster.measure(0);
+    set_group_bytes(&mut cluster, 200 * GIB);
+    assert_eq!(cluster.goals_after(40, 0), []);
+    set_group_bytes(&mut cluster, 0);
+    assert_eq!(cluster.goals_after(40, 0), [ReshardingGoal::Merge]);
+}
+
+#[test]
 fn range_with_ascending_keys_splits_near_its_end_and_never_because_of_load() {
     let mut cluster = Cluster::with_range(0);
     (cluster.report().is_ascending, cluster.report().median) = (true, Some("k".into()));

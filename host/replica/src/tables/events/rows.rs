@@ -10,12 +10,10 @@ use crate::{
 };
 use bytes::{Buf, Bytes};
 use prost::Message;
-use quorate_types::{ConsumerName, Cursor};
+use quorate_types::{ConsumerName, Cursor, EVENT_BYTES_MAX};
 
 /// The highest event number and offset that can be loaded, so that neither ever overflows.
 pub(super) const COUNTER_MAX: u64 = u64::MAX / 2;
-/// The upper bound of `event_bytes_max`.
-const EVENT_BYTES_MAX: u64 = 1 << 20;
 
 #[derive(Clone, PartialEq, Message)]
 struct StartRow {
