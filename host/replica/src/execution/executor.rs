@@ -57,6 +57,7 @@ impl<'a, M: EntryMachine> EntryExecutor<'a, M> {
         machine: &'a mut M,
     ) -> Result<Vec<Call>, ReplicaFault> {
         let AppliedPoint { timers, poison, tables, .. } = point;
+        entry_tables.prefetch(tables, &tasks.tasks).map_err(tables_fault)?;
         let (output, calls) = (EntryOutput::new(&start.limits), Vec::with_capacity(tasks.len()));
         let mut executor = Self { start, machine, tables, poison, entry_tables, output, calls };
         execute(tasks, timers, &mut executor)?;

@@ -81,6 +81,13 @@ impl EntryTables {
         &mut self.writer
     }
 
+    /// Looks up the idempotency keys of all tasks together.
+    pub(super) fn prefetch(&mut self, tables: &Tables, tasks: &[Task]) -> Result<(), HostFault> {
+        let commands =
+            tasks.iter().filter_map(|task| if let Task::Keyed(keyed) = task { Some(*keyed) } else { None });
+        tables.keys.prefetch(commands, self.gate.partitioning(), &mut self.writer)
+    }
+
     /// Returns the result of a task that the host answers itself, or `None` if the plugin must run it.
     pub(super) fn answer(
         &mut self,

@@ -134,6 +134,11 @@ impl Overlay {
         self.0.entry.keys.insert(key, value);
     }
 
+    /// Returns the value of one of the host's keys that does not exist in the view.
+    pub(crate) fn written_for_host(&self, key: &[u8]) -> Option<Bytes> {
+        self.0.entry.get(key).flatten().cloned()
+    }
+
     fn with_change_limit(view: Arc<dyn StoreView>, limits: &GroupLimits, changed_bytes_max: u64) -> Self {
         let limits = StoreLimits {
             key_bytes_max: limits.key_bytes_max,

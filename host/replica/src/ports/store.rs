@@ -61,6 +61,13 @@ pub trait StoreView: Send + Sync {
     /// Returns the value of `key`, or `None` if the key does not exist.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, HostFault>;
 
+    /// Returns those of the sorted `keys` that do not exist, in order. It serves only to save calls of `get`, so an
+    /// implementation may omit some.
+    fn absent_keys(&self, keys: Vec<Bytes>) -> Result<Vec<Bytes>, HostFault> {
+        let absent = |key: Bytes| self.get(&key).map(|value| value.is_none().then_some(key)).transpose();
+        keys.into_iter().filter_map(absent).collect()
+    }
+
     /// Returns the pairs in a range in bytewise key order, descending if `range.reverse` is set.
     fn scan(&self, range: &ScanRange) -> Result<Vec<(Bytes, Bytes)>, HostFault>;
 

@@ -11,6 +11,8 @@ use std::sync::Arc;
 
 /// The two lengths that precede a pair's key and value in a snapshot.
 const PAIR_FRAME_BYTES: usize = 8;
+/// Fewer keys are cheaper to look up one by one.
+const PREFETCHED_KEYS_MIN: usize = 2;
 
 /// Returns the store key of a row that is on disk.
 pub(super) fn store_key(row_key: &[u8]) -> Bytes {
@@ -34,11 +36,13 @@ pub(crate) struct TableWriter {
     pub(super) state: Arc<dyn StateStore>,
     /// The changes to the rows on disk. `None` until the entry needs them.
     disk: Option<Overlay>,
+    /// The sorted store keys of some rows that did not exist before this entry.
+    absent: Vec<Bytes>,
 }
 
 impl TableWriter {
     pub(crate) fn new(state: Arc<dyn StateStore>) -> Self {
-        Self { rows: TableRows::default(), state, disk: None }
+        Self { rows: TableRows::default(), state, disk: None, absent: Vec::new() }
     }
 
     fn disk(&mut self) -> Result<&mut Overlay, HostFault> {
@@ -49,9 +53,23 @@ impl TableWriter {
         Ok(self.disk.insert(disk))
     }
 
+    /// Looks up rows on disk in one batch, so that [`get`](Self::get) need not search for those that do not exist.
+    pub(super) fn prefetch(&mut self, keys: impl Iterator<Item = Bytes>) -> Result<(), HostFault> {
+        let mut keys: Vec<Bytes> = keys.map(|key| store_key(&key)).collect();
+        if keys.len() >= PREFETCHED_KEYS_MIN {
+            keys.sort_unstable();
+            self.absent = self.state.writer_view()?.absent_keys(keys)?;
+        }
+        Ok(())
+    }
+
     /// Reads a row on disk, including this entry's changes.
     pub(super) fn get(&mut self, key: &[u8]) -> Result<Option<Bytes>, HostFault> {
-        Ok(self.disk()?.get(&store_key(key))?)
+        let key = store_key(key);
+        if self.absent.binary_search(&key).is_ok() {
+            return Ok(self.disk()?.written_for_host(&key));
+        }
+        Ok(self.disk()?.get(&key)?)
     }
 
     /// Reads up to `limit` rows on disk from `start` to `end`, including this entry's changes. Only an empty

@@ -8,9 +8,12 @@ use crate::StorageError;
 use bytes::Bytes;
 use quorate_replica::ports::{HostFault, ScanRange, StoreView};
 use quorate_types::GroupId;
-use rocksdb::{ReadOptions, Snapshot};
+use rocksdb::{DEFAULT_COLUMN_FAMILY_NAME, ReadOptions, Snapshot};
 use self_cell::self_cell;
 use std::sync::{Arc, OnceLock};
+
+/// The size of RocksDB's own batches. It also bounds the values that one lookup holds in memory.
+const KEYS_PER_LOOKUP: usize = 32;
 
 self_cell!(
     /// A RocksDB snapshot that keeps its database alive.
@@ -139,6 +142,20 @@ impl StoreView for View {
         })
     }
 
+    fn absent_keys(&self, keys: Vec<Bytes>) -> Result<Vec<Bytes>, HostFault> {
+        let (db, options) = (&self.database.db, self.get_options.get_or_init(|| self.options()));
+        let family = db.cf_handle(DEFAULT_COLUMN_FAMILY_NAME).expect("the database has this column family");
+        let mut exists = Vec::with_capacity(keys.len());
+        let mut buffers: [Vec<u8>; KEYS_PER_LOOKUP] = Default::default();
+        for batch in keys.chunks(KEYS_PER_LOOKUP) {
+            let batch = buffers.iter_mut().zip(batch).map(|(buffer, key)| self.data.key_into(buffer, key));
+            for value in db.batched_multi_get_cf_opt(&family, batch, true, options) {
+                exists.push(value.map_err(|error| self.convert_error(error))?.is_some());
+            }
+        }
+        Ok(keys.into_iter().zip(exists).filter_map(|(key, exists)| (!exists).then_some(key)).collect())
+    }
+
     fn scan(&self, range: &ScanRange) -> Result<Vec<(Bytes, Bytes)>, HostFault> {
         let mut pairs = Vec::new();
         self.visit(range, false, &mut |key, value| {
@@ -166,6 +183,13 @@ impl StoreView for WriterView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, HostFault> {
         let buffered = self.handle.buffered().keys().get(key).map(|value| value.map(Bytes::copy_from_slice));
         buffered.map_or_else(|| self.written.get(key), Ok)
+    }
+
+    fn absent_keys(&self, mut keys: Vec<Bytes>) -> Result<Vec<Bytes>, HostFault> {
+        let buffered = self.handle.buffered();
+        keys.retain(|key| buffered.keys().get(key).is_none());
+        drop(buffered);
+        self.written.absent_keys(keys)
     }
 
     fn scan(&self, range: &ScanRange) -> Result<Vec<(Bytes, Bytes)>, HostFault> {

@@ -10,8 +10,7 @@ use super::{CachedReply, RetentionRefusal, RowKind, TableWriter};
 use crate::ports::{GroupLimits, HostFault};
 use quorate_proto::entry::{KeyedCommand, Routing};
 use quorate_types::Partitioning;
-use record::{Expiry, Record, record_key, unrouted_key};
-use ring::digest::{SHA256, digest};
+use record::{Expiry, Record, command_sha256, record_key, unrouted_key};
 use rows::{Place, expiries, records};
 
 /// The maximum number of expired keys that one entry removes. It bounds the latency of the first entry after
@@ -118,6 +117,19 @@ impl IdempotencyKeys {
         }
     }
 
+    /// Prepares to [`begin`](Self::begin) these commands. It affects only their cost.
+    pub(crate) fn prefetch<'a>(
+        &self,
+        commands: impl Iterator<Item = &'a KeyedCommand>,
+        partitioning: Partitioning,
+        writer: &mut TableWriter,
+    ) -> Result<(), HostFault> {
+        if !self.is_on_disk() {
+            return Ok(());
+        }
+        writer.prefetch(commands.map(|command| record_key(command, partitioning)))
+    }
+
     /// Looks up a command's key, and makes room for it if it is new.
     pub(crate) fn begin(
         &mut self,
@@ -128,7 +140,7 @@ impl IdempotencyKeys {
         writer: &mut TableWriter,
     ) -> Result<KeyDecision, HostFault> {
         let is_same = |record: &Record| {
-            record.command_sha256 == digest(&SHA256, &command.bytes).as_ref()
+            record.command_sha256 == command_sha256(command)
                 && record.cached.is_visible_to(command.caller.as_ref())
         };
         let reused = KeyDecision::Refused(RetentionRefusal::KeyReused);
@@ -175,9 +187,7 @@ impl IdempotencyKeys {
         limits: &GroupLimits,
         writer: &mut TableWriter,
     ) -> Result<(), HostFault> {
-        // Unrelated callers can choose the same key, so the command is compared by SHA-256 rather than by the
-        // short checksum that sessions use.
-        let command_sha256 = digest(&SHA256, &command.bytes).as_ref().to_vec();
+        let command_sha256 = command_sha256(command);
         let expires_ms = cached.position.time_ms.saturating_add(limits.idempotency_retention_ms);
         self.insert(record_key(command, partitioning), &Record { expires_ms, command_sha256, cached }, writer)
     }

@@ -8,7 +8,7 @@ use bytes::{Buf, Bytes};
 use prost::Message;
 use quorate_proto::entry::KeyedCommand;
 use quorate_types::Partitioning;
-use ring::digest::SHA256;
+use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 use std::iter;
 
 /// The approximate memory that a record needs in addition to its key and outcome. Replicas must agree on it.
@@ -25,7 +25,7 @@ pub(in crate::tables) struct Record {
     /// The expiry time. It is fixed at the key's first use, so that lowering the group's retention does not
     /// affect retries in flight.
     pub(super) expires_ms: u64,
-    pub(super) command_sha256: Vec<u8>,
+    pub(super) command_sha256: [u8; SHA256_OUTPUT_LEN],
     pub(super) cached: CachedReply,
 }
 
@@ -41,15 +41,14 @@ struct RecordRow {
 
 impl Record {
     pub(super) fn encode(&self) -> Bytes {
-        let (expires_ms, command_sha256) = (self.expires_ms, self.command_sha256.clone());
+        let (expires_ms, command_sha256) = (self.expires_ms, self.command_sha256.to_vec());
         RecordRow { expires_ms, command_sha256, kept: self.cached.encode() }.encode_to_vec().into()
     }
 
     pub(in crate::tables) fn decode(value: &[u8]) -> Result<Self, HostFault> {
         let RecordRow { expires_ms, command_sha256, kept } = RecordRow::decode(value).map_err(damaged)?;
-        if command_sha256.len() != SHA256.output_len() {
-            return Err(damaged("an idempotency key is malformed"));
-        }
+        let command_sha256 =
+            command_sha256.try_into().map_err(|_| damaged("an idempotency key is malformed"))?;
         Ok(Self { expires_ms, command_sha256, cached: CachedReply::decode(&kept)? })
     }
 }
@@ -114,9 +113,18 @@ impl Expiry {
     }
 }
 
+/// Unrelated callers can choose the same key, so commands are compared by SHA-256 rather than by the short
+/// checksum that sessions use.
+pub(super) fn command_sha256(command: &KeyedCommand) -> [u8; SHA256_OUTPUT_LEN] {
+    let mut hash = [0; SHA256_OUTPUT_LEN];
+    hash.copy_from_slice(digest(&SHA256, &command.bytes).as_ref());
+    hash
+}
+
 /// The row key of a command without a routing key.
 pub(super) fn unrouted_key(command: &KeyedCommand) -> Bytes {
-    RowKind::IdempotencyKey.key(&[&UNROUTED_PREFIX, command.key.as_str().as_bytes()].concat())
+    let kind = [RowKind::IdempotencyKey as u8];
+    [&PREFIX[..], &kind, &UNROUTED_PREFIX, command.key.as_str().as_bytes()].concat().into()
 }
 
 /// Returns the row key of a command's record. Records with a routing key are sorted by its location, so that

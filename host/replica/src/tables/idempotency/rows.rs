@@ -102,12 +102,13 @@ impl IdempotencyKeys {
         let value = record.encode();
         let expiry = Expiry::new(key, record, &value);
         if self.is_on_disk() {
-            writer.write(&expiry.key, Some(value.clone()))?;
+            writer.write(&expiry.key, Some(value))?;
             writer.write(&expiry.row_key(), Some(expiry.row_value()))?;
+            self.add(record, expiry, Bytes::new());
         } else {
             writer.rows.set((expiry.key.clone(), value.clone()));
+            self.add(record, expiry, value);
         }
-        self.add(record, expiry, value);
         Ok(())
     }
 

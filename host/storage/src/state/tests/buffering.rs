@@ -98,3 +98,16 @@ fn buffering_commits_does_not_change_what_read_views_see() {
         assert_eq!(all(&earlier.0), all(&earlier.1), "entry {index}");
     }
 }
+
+#[test]
+fn batched_lookup_reports_only_keys_that_are_neither_written_nor_buffered() {
+    let disk = Disk::new();
+    let state = state(&disk);
+    let names: Vec<String> = (0..100).map(|number| format!("{number:02}")).collect();
+    let every_third = |first| names.iter().skip(first).step_by(3).map(String::as_str).collect::<Vec<_>>();
+    state.commit(puts(&every_third(0)), &point(2)).unwrap();
+    state.start_buffering();
+    state.commit(puts(&every_third(1)), &point(3)).unwrap();
+    let absent = state.writer_view().unwrap().absent_keys(names.iter().map(key).collect()).unwrap();
+    assert_eq!(absent, every_third(2));
+}
