@@ -26,6 +26,7 @@ mod logging;
 mod malloc;
 mod man_pages;
 mod masking;
+mod metrics_server;
 mod nacos;
 mod new_plugin;
 mod node_label;

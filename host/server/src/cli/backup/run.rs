@@ -4,6 +4,7 @@ use super::options::{ArchiveArguments, ScopeArguments};
 use crate::cli::{
     arguments::ServerArguments,
     failure::Failure,
+    metrics_server,
     output::{Output, Report},
     server,
     stop::stop_on_signals_debounced,
@@ -12,16 +13,13 @@ use crate::cli::{
 use clap::Args;
 use humantime::{format_duration, parse_duration};
 use quorate_backup::{
-    BackupError,
     capture::{BackupService, ServiceOptions},
     plan::format_time,
 };
 use quorate_client::ClientConfig;
-use quorate_proto::errors;
 use sd_notify::NotifyState;
 use serde::Serialize;
-use std::{io::ErrorKind, net::SocketAddr, ops::RangeInclusive, time::Duration};
-use tokio::net::TcpListener;
+use std::{net::SocketAddr, ops::RangeInclusive, time::Duration};
 
 /// The bounds of `--every` and `--keep`: one second to 100 years.
 pub(super) const PERIODS: RangeInclusive<Duration> =
@@ -96,34 +94,18 @@ pub(super) async fn run(arguments: &RunArguments, output: Output) -> Result<(), 
     };
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let archive = arguments.archive.open_for_writing()?;
-    let listener = match arguments.metrics_listen {
-        Some(address) => Some(listen(address).await?),
-        None => None,
-    };
+    let listener = metrics_server::listen(arguments.metrics_listen).await?;
     let stop = stop_on_signals_debounced(SIGNAL_DEBOUNCE)?;
     let runner = BackupService::start(&client, &archive, options).await?;
     // Serve metrics only after a successful start: a service that repeatedly fails to start must have no
     // metrics, so that the alert fires.
     if let Some(listener) = listener {
-        tokio::spawn(runner.metrics().serve(listener));
+        let metrics = runner.metrics();
+        tokio::spawn(metrics_server::serve(listener, move || metrics.encode()));
     }
     notify(&[NotifyState::Ready]);
     let archived_until_ms = runner.run(stop.cancelled()).await?;
     output.print(&RunReport { archived_until_ms })
-}
-
-async fn listen(address: SocketAddr) -> Result<TcpListener, BackupError> {
-    let listener = TcpListener::bind(address).await.map_err(|error| {
-        let kind = if error.kind() == ErrorKind::AddrInUse {
-            errors::ADDRESS_IN_USE
-        } else {
-            errors::ADDRESS_UNAVAILABLE
-        };
-        BackupError::new(kind, format!("cannot serve metrics on {address}: {error}"))
-            .with_remedy("set --metrics-listen to a local address with a free port above 1023")
-    })?;
-    tracing::info!("metrics are at http://{}/metrics", listener.local_addr().unwrap_or(address));
-    Ok(listener)
 }
 
 #[derive(Debug, Serialize)]

@@ -1,0 +1,88 @@
+//! Serves `/metrics` for the services that are clients of a cluster.
+
+use super::failure::Failure;
+use hyper::{
+    Method, Response, StatusCode,
+    header::{ALLOW, CONTENT_TYPE},
+    http,
+    server::conn::http1,
+    service::service_fn,
+};
+use hyper_util::rt::TokioIo;
+use prometheus_client::encoding::prometheus_text;
+use quorate_proto::errors;
+use std::{fmt, future, io::ErrorKind, net::SocketAddr, sync::Arc, time::Duration};
+use tokio::{
+    net::TcpListener,
+    sync::Semaphore,
+    time::{sleep, timeout},
+};
+
+const CONNECTIONS_MAX: usize = 64;
+/// The lifetime of a connection, which serves one request.
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
+/// The delay after a failed `accept`, which usually means that no file descriptor is free.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// Binds the address of `--metrics-listen`, if there is one.
+pub(super) async fn listen(address: Option<SocketAddr>) -> Result<Option<TcpListener>, Failure> {
+    let Some(address) = address else { return Ok(None) };
+    let listener = TcpListener::bind(address).await.map_err(|error| {
+        let kind = if error.kind() == ErrorKind::AddrInUse {
+            errors::ADDRESS_IN_USE
+        } else {
+            errors::ADDRESS_UNAVAILABLE
+        };
+        Failure::new(kind.reason, format!("cannot serve metrics on {address}: {error}"))
+            .cause(kind.cause)
+            .remedy("set --metrics-listen to a local address with a free port above 1023")
+    })?;
+    tracing::info!("metrics are at http://{}/metrics", listener.local_addr().unwrap_or(address));
+    Ok(Some(listener))
+}
+
+/// Serves `GET /metrics`, without authentication, until the future is dropped. `encode` returns the current
+/// metrics in the Prometheus text format.
+pub(super) async fn serve<E>(listener: TcpListener, encode: E)
+where
+    E: Fn() -> Result<String, fmt::Error> + Clone + Send + Sync + 'static,
+{
+    let connections = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    while let Ok(permit) = connections.clone().acquire_owned().await {
+        let Ok((stream, _)) = listener.accept().await else {
+            sleep(ACCEPT_RETRY_DELAY).await;
+            continue;
+        };
+        let encode = encode.clone();
+        let service = service_fn(move |request| {
+            future::ready(respond(&encode, request.method(), request.uri().path()))
+        });
+        let connection =
+            http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service);
+        tokio::spawn(async move {
+            let _ = timeout(CONNECTION_TIMEOUT, connection).await;
+            drop(permit);
+        });
+    }
+}
+
+fn respond(
+    encode: impl Fn() -> Result<String, fmt::Error>,
+    method: &Method,
+    path: &str,
+) -> http::Result<Response<String>> {
+    let response = Response::builder();
+    if path != "/metrics" {
+        return response.status(StatusCode::NOT_FOUND).body("The metrics are at /metrics.\n".to_owned());
+    }
+    if method != Method::GET && method != Method::HEAD {
+        return response
+            .status(StatusCode::METHOD_NOT_ALLOWED)
+            .header(ALLOW, "GET, HEAD")
+            .body(String::new());
+    }
+    match encode() {
+        Ok(text) => response.header(CONTENT_TYPE, prometheus_text::CONTENT_TYPE).body(text),
+        Err(error) => response.status(StatusCode::INTERNAL_SERVER_ERROR).body(error.to_string()),
+    }
+}
