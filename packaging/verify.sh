@@ -67,7 +67,7 @@ inside() {
     bash -c '. /usr/share/bash-completion/completions/quorate && complete -p quorate'
 
     step "systemd-analyze"
-    for unit in quorate.service quorate-backup.service quorate-nacos.service; do
+    for unit in quorate.service quorate-backup.service quorate-gateway.service quorate-nacos.service; do
         complaints=$(systemd-analyze verify "$unit" 2>&1) && [ -z "$complaints" ] || fail "$complaints"
         # The threshold is an exposure level of 2.0 out of 10.
         systemd-analyze security --offline=true --threshold=20 "$unit" >/security.txt || fail "$(cat /security.txt)"

@@ -101,6 +101,16 @@ pub(crate) fn parse<T>(path: &Path, parser: fn(&[u8]) -> Result<T, String>) -> R
     parser(&bytes).map_err(|reason| TlsError::in_file(path, reason))
 }
 
+/// Reads a PEM file of CA certificates, and returns them in DER format, for libraries that configure TLS themselves.
+///
+/// # Errors
+/// If the file cannot be read, or contains no certificate or an invalid one.
+pub fn read_authorities(path: &Path) -> Result<Vec<Vec<u8>>, TlsError> {
+    let authorities = parse(path, certificates)?;
+    root_store(&authorities).map_err(|reason| TlsError::in_file(path, reason))?;
+    Ok(authorities.iter().map(|authority| authority.to_vec()).collect())
+}
+
 impl TlsFiles {
     pub(crate) fn read(settings: &TlsSettings) -> Result<Self, TlsError> {
         let public = settings.public.as_ref();

@@ -24,6 +24,7 @@ pub use certificates::{Certificates, ServerStream};
 pub use connection::ConnectionInfo;
 pub use connector::{Connector, Duplex, RootCertificates};
 pub use error::TlsError;
+pub use files::read_authorities;
 pub use lifetime::{Lifetime, Role};
 pub use names::{certified_names, is_valid_name};
 pub use peer_verifier::{UnexpectedNode, is_certificate_refused};

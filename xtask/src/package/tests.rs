@@ -25,6 +25,8 @@ fn assert_complete(build: &Build, top: &Path, prefix: &str) {
     }
     let unit = tree::read(&top.join("lib/systemd/system/quorate-backup.service")).unwrap();
     assert!(unit.contains(&format!("\nExecStart={prefix}/bin/quorate backup run ")), "{unit}");
+    let unit = tree::read(&top.join("lib/systemd/system/quorate-gateway.service")).unwrap();
+    assert!(unit.contains(&format!("\nExecStart={prefix}/bin/quorate gateway ")), "{unit}");
     assert!(top.join("lib/sysusers.d/quorate.conf").exists());
 }
 

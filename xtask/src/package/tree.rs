@@ -11,14 +11,16 @@ use std::{
 use tempfile::TempDir;
 
 /// The configuration files in `packaging/`, and their paths below `/etc`.
-pub(super) const CONFIGURATION: [(&str, &str); 4] = [
+pub(super) const CONFIGURATION: [(&str, &str); 6] = [
     ("config/node.toml", "quorate/node.toml"),
+    ("config/gateway.toml", "quorate/gateway.toml"),
     ("config/quorate.env", "default/quorate"),
     ("config/quorate-backup.env", "default/quorate-backup"),
+    ("config/quorate-gateway.env", "default/quorate-gateway"),
     ("config/quorate-nacos.env", "default/quorate-nacos"),
 ];
 /// The units in `packaging/systemd/`.
-const SERVICES: [&str; 3] = ["quorate", "quorate-backup", "quorate-nacos"];
+const SERVICES: [&str; 4] = ["quorate", "quorate-backup", "quorate-gateway", "quorate-nacos"];
 
 /// Where a package installs its programs and their support files.
 pub(super) struct Layout<'a> {

@@ -8,6 +8,7 @@ use super::{
     consumers::ConsumerCommand,
     demo::DemoArguments,
     dev::DevArguments,
+    gateway::GatewayArguments,
     group::GroupCommand,
     man_pages::ManPagesArguments,
     nodes::NodeCommand,
@@ -44,7 +45,7 @@ pub(crate) struct Arguments {
     #[arg(long, global = true, value_enum, default_value_t, value_name = "FORMAT")]
     pub(crate) output: OutputFormat,
     /// Filter for the log on standard error: a level (error, warn, info, debug, trace), or levels per
-    /// module, such as `warn,quorate_server=debug`. [default: info for serve and backup run, otherwise warn]
+    /// module, such as `warn,quorate_server=debug`. [default: info for serve, gateway and backup run, otherwise warn]
     #[arg(long, global = true, value_name = "FILTER")]
     pub(crate) log: Option<String>,
     /// Log format.
@@ -133,6 +134,8 @@ pub(crate) enum Command {
     /// Manage consumers: named positions in a group's retained events.
     #[command(subcommand, after_help = super::consumers::HELP)]
     Consumer(ConsumerCommand),
+    /// Deliver events to HTTP servers, as signed webhooks.
+    Gateway(GatewayArguments),
     /// Browse and export the tables of a typed plugin or of kv.
     #[command(subcommand, after_help = super::table::HELP)]
     Table(TableCommand),

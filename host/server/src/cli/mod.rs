@@ -14,6 +14,7 @@ mod drain;
 mod example_plugin;
 mod exit;
 mod failure;
+mod gateway;
 mod group;
 mod help;
 mod ineffective;
@@ -70,8 +71,8 @@ use output::Output;
 use quorate_proto::reason;
 use std::{env, process::ExitCode, time::Duration};
 
-/// The default log filter of `quorate serve` and `quorate backup run`. Interactive commands log less, to keep
-/// the terminal readable.
+/// The default log filter of `quorate serve`, `quorate gateway` and `quorate backup run`. Interactive commands
+/// log less, to keep the terminal readable.
 const NODE_LOG_FILTER: &str = "info";
 /// The default log filter of `quorate dev`: the plugin's output, and otherwise only warnings.
 const DEV_LOG_FILTER: &str = "warn,plugin=trace";
@@ -131,7 +132,7 @@ pub fn main() -> ExitCode {
 
 fn run(arguments: Arguments, output: Output, log_mode: LogMode) -> Result<Exit, Failure> {
     let log = match arguments.command {
-        Command::Serve(_) => NODE_LOG_FILTER,
+        Command::Serve(_) | Command::Gateway(_) => NODE_LOG_FILTER,
         Command::Backup(ref command) if matches!(**command, backup::BackupCommand::Run(_)) => NODE_LOG_FILTER,
         Command::Dev(_) if log_mode == LogMode::PluginDevelopment => dev::LOG_FILTER,
         Command::Dev(_) => DEV_LOG_FILTER,
@@ -177,6 +178,7 @@ async fn dispatch(command: Command, output: Output) -> Result<Exit, Failure> {
         Command::Client(command) => typed::generate::run(&command, output).await?,
         Command::Watch(arguments) => watch::run(arguments, output).await?,
         Command::Consumer(command) => consumers::run(command, output).await?,
+        Command::Gateway(arguments) => gateway::run(&arguments).await?,
         Command::Table(command) => table::run(command, output).await?,
         Command::Backup(command) => return backup::run(*command, output).await,
         Command::Replay(arguments) => return replay::run(&arguments, output).await,

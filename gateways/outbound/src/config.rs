@@ -1,0 +1,118 @@
+//! Parses and validates the gateway's configuration file.
+
+mod secrets;
+mod webhook;
+
+pub(crate) use webhook::Webhook;
+
+use quorate_types::BYTE_ORDER_MARK;
+use serde::Deserialize;
+use std::{
+    fs::File,
+    io::Read,
+    path::{Path, PathBuf},
+};
+use webhook::WebhookTable;
+
+const CONFIG_BYTES_MAX: u64 = 1024 * 1024;
+/// Each webhook holds a watch and a connection, and a process often has only 1,024 file descriptors.
+const WEBHOOKS_MAX: usize = 256;
+/// The characters that word processors substitute for straight quotes.
+const TYPOGRAPHIC_QUOTES: [char; 5] = ['\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{2019}'];
+
+/// A validated configuration, with the secrets and CA certificates that it refers to.
+pub struct Config {
+    pub(crate) webhooks: Vec<Webhook>,
+}
+
+/// An unusable configuration. The message names the line or the key, and never quotes a secret or a URL.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}: {reason}", path.display())]
+pub struct ConfigError {
+    path: PathBuf,
+    reason: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ConfigFile {
+    #[serde(default)]
+    webhook: Vec<WebhookTable>,
+}
+
+impl Config {
+    /// Reads a configuration file, and the files and environment variables that it names. Relative paths start at
+    /// its directory. Connects to nothing.
+    ///
+    /// # Errors
+    /// If a file or variable cannot be read, or a key is unknown, missing or has an invalid value.
+    pub fn load(path: &Path) -> Result<Self, ConfigError> {
+        let directory = path.parent().unwrap_or(Path::new(""));
+        read_text(path, CONFIG_BYTES_MAX)
+            .and_then(|text| Self::parse(&text, directory))
+            .map_err(|reason| ConfigError { path: path.to_owned(), reason })
+    }
+
+    fn parse(text: &str, directory: &Path) -> Result<Self, String> {
+        let file: ConfigFile = toml::from_str(text).map_err(|error| describe_toml_error(text, &error))?;
+        if !(1..=WEBHOOKS_MAX).contains(&file.webhook.len()) {
+            return Err(format!(
+                "expected 1 to {WEBHOOKS_MAX} [[webhook]] tables, but found {}",
+                file.webhook.len()
+            ));
+        }
+        let mut webhooks: Vec<Webhook> = Vec::new();
+        for (index, table) in file.webhook.into_iter().enumerate() {
+            let label = table.label(index);
+            let webhook = table.validate(directory).map_err(|reason| format!("{label}: {reason}"))?;
+            for other in &webhooks {
+                if other.name == webhook.name {
+                    return Err(format!("{label}: name: another webhook has the same name"));
+                }
+                // Each would acknowledge events that the other has not delivered.
+                if other.group == webhook.group && other.consumer == webhook.consumer {
+                    return Err(format!("{label}: consumer: webhook {} reads the same consumer", other.name));
+                }
+            }
+            webhooks.push(webhook);
+        }
+        Ok(Self { webhooks })
+    }
+}
+
+/// Describes a TOML error without its line or value, either of which may contain a misplaced secret.
+fn describe_toml_error(text: &str, error: &toml::de::Error) -> String {
+    let message = match error.message().rsplit_once(", expected ") {
+        Some((found, expected))
+            if found.starts_with("invalid type") || found.starts_with("invalid value") =>
+        {
+            format!("expected {expected}")
+        }
+        _ => error.message().to_owned(),
+    };
+    let Some(span) = error.span() else { return message };
+    let newlines = text.bytes().take(span.start).filter(|byte| *byte == b'\n').count();
+    let line = text.lines().nth(newlines).unwrap_or_default();
+    // Skip every second part: it is inside straight quotes, where any character is allowed.
+    let has_typographic_quotes = line.split('"').step_by(2).any(|part| part.contains(TYPOGRAPHIC_QUOTES));
+    let remedy =
+        if has_typographic_quotes { "; typographic quotes are not valid; use straight quotes" } else { "" };
+    format!("line {}: {message}{remedy}", newlines + 1)
+}
+
+/// Returns a file's text without a byte order mark. An error quotes neither the path nor the content.
+fn read_text(path: &Path, bytes_max: u64) -> Result<String, String> {
+    let mut bytes = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(bytes_max + 1).read_to_end(&mut bytes));
+    if read.map_err(|error| format!("cannot read the file: {error}"))? as u64 > bytes_max {
+        return Err(format!("the file is larger than {bytes_max} bytes"));
+    }
+    if bytes.contains(&0) {
+        return Err("the file is UTF-16 or binary; save it as UTF-8".to_owned());
+    }
+    let text = str::from_utf8(&bytes).map_err(|_| "the file is not valid UTF-8".to_owned())?;
+    Ok(text.trim_start_matches(BYTE_ORDER_MARK).to_owned())
+}
+
+#[cfg(test)]
+mod tests;
