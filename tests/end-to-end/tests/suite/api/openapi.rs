@@ -1,12 +1,12 @@
 //! Tests that `/openapi.json` matches what nodes really accept and return, with requests that schemathesis
 //! generates from it.
 
+use crate::python::{install, run};
 use quorate_end_to_end::{Cluster, component, report_skipped};
 use serde_json::Value;
 use std::{
-    fs,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::Command,
 };
 
 const SCHEMATHESIS_PACKAGE: &str = "schemathesis==4.32.5";
@@ -16,29 +16,6 @@ const DEAD_NODE: u64 = 3;
 
 fn scripts_directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("programs/openapi")
-}
-
-/// Runs a command and returns its standard output, or an error with all its output if it fails.
-fn run(command: &mut Command) -> Result<String, String> {
-    let output = command.stdin(Stdio::null()).output().map_err(|error| format!("{command:?}: {error}"))?;
-    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
-    if output.status.success() {
-        return Ok(stdout);
-    }
-    Err(format!("{:?}: {stdout}{}", command.get_program(), String::from_utf8_lossy(&output.stderr)))
-}
-
-/// Installs schemathesis into a directory that is cached between runs, and returns its `bin` directory.
-/// Returns the reason if it cannot be installed.
-fn install() -> Result<PathBuf, String> {
-    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(SCHEMATHESIS_PACKAGE.replace("==", "-"));
-    let marker = directory.join("installed");
-    if !marker.exists() {
-        run(Command::new("python3").args(["-m", "venv"]).arg(&directory))?;
-        run(Command::new(directory.join("bin/pip")).args(["install", "--quiet", SCHEMATHESIS_PACKAGE]))?;
-        fs::write(marker, "").map_err(|error| error.to_string())?;
-    }
-    Ok(directory.join("bin"))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -55,7 +32,7 @@ async fn every_operation_matches_openapi_document_in_long_randomized_run() {
 /// Checks all operations. `search` holds the schemathesis options that determine how many requests it
 /// generates.
 async fn check_operations(search: &[&str]) {
-    let python_bin = match install() {
+    let python_bin = match install(SCHEMATHESIS_PACKAGE) {
         Ok(directory) => directory,
         Err(reason) => return report_skipped("schemathesis", &reason),
     };
