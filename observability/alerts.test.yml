@@ -456,3 +456,22 @@ tests:
       - { series: 'up{job="quorate",instance="one"}', values: "1x10" }
     alert_rule_test:
       - { alertname: QuorateNacosGatewaysDown, eval_time: 10m, exp_alerts: [] }
+  # One webhook keeps failing, another recovers, and a second gateway is down.
+  - interval: 1m
+    input_series:
+      - { series: 'quorate_gateway_webhook_failing{instance="one",webhook="billing"}', values: "1x20" }
+      - { series: 'quorate_gateway_webhook_failing{instance="one",webhook="audit"}', values: "1x10 0x9" }
+      - { series: 'up{job="quorate-gateway",instance="two"}', values: "0x20" }
+    alert_rule_test:
+      - { alertname: QuorateWebhooksStuck, eval_time: 14m, exp_alerts: [] }
+      - alertname: QuorateWebhooksStuck
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: one, webhook: billing }
+            exp_annotations:
+              summary: "A webhook of the gateway one is failing, or the gateway is not running"
+              runbook: docs/operate/alerts.md#quoratewebhooksstuck
+          - exp_labels: { severity: warning, job: quorate-gateway, instance: two }
+            exp_annotations:
+              summary: "A webhook of the gateway two is failing, or the gateway is not running"
+              runbook: docs/operate/alerts.md#quoratewebhooksstuck

@@ -276,3 +276,11 @@ groups:
         annotations:
           summary: "No Nacos gateway is reachable"
           runbook: docs/operate/alerts.md#quoratenacosgatewaysdown
+      - alert: QuorateWebhooksStuck
+        expr: quorate_gateway_webhook_failing == 1 or up{job="quorate-gateway"} == 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A webhook of the gateway {{ $labels.instance }} is failing, or the gateway is not running"
+          runbook: docs/operate/alerts.md#quoratewebhooksstuck

@@ -34,7 +34,7 @@ const RESERVED_HEADERS: [&str; 14] = [
     "webhook-timestamp",
 ];
 
-/// The place of a secret value. The configuration file never contains one, so it need not be kept secret.
+/// The file or environment variable that holds a secret value.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a table with the key `file` or `env`, not the secret itself")]
 pub(super) struct Source {

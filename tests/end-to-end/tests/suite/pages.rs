@@ -4,13 +4,14 @@ use quorate_end_to_end::{Cluster, Output, Settings, Walkthrough, commands_of, co
 use std::{fs, os::unix::fs::symlink, path::Path};
 
 /// Pages about a running cluster. They run on four nodes, one of which joined after bootstrap.
-const RUNNING_CLUSTER_PAGES: [&str; 9] = [
+const RUNNING_CLUSTER_PAGES: [&str; 10] = [
     "README.md",
     "docs/http.md",
     "docs/operate/watch.md",
     "docs/clients.md",
     "docs/libraries.md",
     "docs/events.md",
+    "docs/webhooks.md",
     "docs/plugins/versions.md",
     "docs/operate/nodes.md",
     "docs/operate/placement.md",
@@ -33,9 +34,10 @@ const PLUGIN_PAGES: [&str; 10] = [
     "examples/plugins/greeter/README.md",
 ];
 /// The prefixes of commands that are not run here, each with the reason.
-const SKIPPED_COMMANDS: [(&str, &str); 8] = [
+const SKIPPED_COMMANDS: [(&str, &str); 9] = [
     ("quorate cluster secure", "later commands pass no token; `tenants` covers it"),
     ("quorate dev", "it runs until it is stopped; `plugin_logs` starts it"),
+    ("quorate gateway", "it runs until it is stopped; `webhooks` starts it"),
     ("quorate node remove", "later commands need all nodes; `removed_nodes` covers it"),
     (
         "quorate tenant delete acme  ",

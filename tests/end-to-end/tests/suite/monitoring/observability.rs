@@ -76,9 +76,10 @@ async fn first_scrape_has_all_metrics_and_follows_conventions() {
     let referenced: BTreeSet<String> =
         metric_names(&expressions).union(&metric_names(&queries.join(" "))).cloned().collect();
     assert!(referenced.len() > 30, "{referenced:?}");
-    // The tests of `backup run` check the metrics of that service.
-    let missing: Vec<_> =
-        referenced.difference(&exported).filter(|name| !name.starts_with("quorate_backup_")).collect();
+    // The tests of `backup run` and `gateway` check the metrics of those services.
+    let is_of_service =
+        |name: &str| name.starts_with("quorate_backup_") || name.starts_with("quorate_gateway_");
+    let missing: Vec<_> = referenced.difference(&exported).filter(|name| !is_of_service(name)).collect();
     assert!(missing.is_empty(), "{missing:?}");
     // The viewer selects the data source, so that the dashboard works in any installation.
     let mut sources = Vec::new();
