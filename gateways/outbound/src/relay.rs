@@ -15,8 +15,8 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-/// A watch of this age is replaced after its next delivery, so that skipping a backlog also affects a receiver
-/// that is only slow.
+/// A watch of this age is replaced before its next event is handled, because a watch does not notice that its
+/// consumer was skipped, deleted or re-created. An idle watch is kept, because opening one wakes the group.
 const WATCH_AGE_MAX: Duration = Duration::from_secs(30);
 /// The minimum interval between acknowledgements of events that the topic filter skips, because each is a write.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -99,25 +99,24 @@ impl<'a> Relay<'a> {
         let opened_at = Instant::now();
         let (mut acknowledged, mut acknowledged_at) = (events.cursor().to_owned(), opened_at);
         while let Some(Some(item)) = self.stop.run_until_cancelled(events.next()).await {
-            let is_event = match item.map_err(Interruption::Cluster)? {
-                WatchItem::Event(event) => {
-                    self.deliver(&event).await?;
-                    true
-                }
+            let item = item.map_err(Interruption::Cluster)?;
+            let has_advanced = events.cursor() != acknowledged;
+            if has_advanced && opened_at.elapsed() >= WATCH_AGE_MAX {
+                break;
+            }
+            match item {
+                WatchItem::Event(event) => self.deliver(&event).await?,
                 WatchItem::Progress(_) if acknowledged_at.elapsed() < PROGRESS_INTERVAL => continue,
-                WatchItem::Progress(_) => false,
+                WatchItem::Progress(_) => {}
                 _ => return Err(Interruption::Unreliable("the watch reported a gap")),
-            };
+            }
             // An idle group gets no acknowledgements, so that it can hibernate.
-            if events.cursor() != acknowledged {
+            if has_advanced {
                 events.cursor().clone_into(&mut acknowledged);
                 self.acknowledge(&acknowledged).await?;
                 acknowledged_at = Instant::now();
             }
             self.record_success();
-            if is_event && opened_at.elapsed() >= WATCH_AGE_MAX {
-                break;
-            }
         }
         Ok(())
     }
