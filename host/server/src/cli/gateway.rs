@@ -1,19 +1,19 @@
 //! Implements `quorate gateway`.
 
 use super::{
-    arguments::ServerArguments, exit::Exit, failure::Failure, metrics_server, server,
-    stop::stop_on_signals_debounced, systemd::notify,
+    arguments::ServerArguments,
+    exit::Exit,
+    failure::Failure,
+    metrics_server, server,
+    stop::{SIGNAL_DEBOUNCE, stop_on_signals_debounced},
+    systemd::notify,
 };
 use clap::Args;
 use quorate_client::ClientConfig;
 use quorate_gateway::{Config, Metrics};
 use quorate_proto::reason;
 use sd_notify::NotifyState;
-use std::{net::SocketAddr, path::PathBuf, time::Duration};
-
-/// A second signal within this time is ignored. `timeout` signals both its child and the process group, and
-/// the duplicate must not abort the requests in flight.
-const SIGNAL_DEBOUNCE: Duration = Duration::from_secs(1);
+use std::{net::SocketAddr, path::PathBuf};
 
 const HELP: &str = r#"The gateway posts each event of a consumer with a Standard Webhooks signature, and acknowledges it after a 2xx status. It retries every failure. Its token needs the write role.
 

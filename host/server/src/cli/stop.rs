@@ -11,6 +11,10 @@ use std::{
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
+/// The debounce time of services that finish their work when they stop. `timeout` signals both its child and the
+/// process group, and the duplicate must not abort that work.
+pub(super) const SIGNAL_DEBOUNCE: Duration = Duration::from_secs(1);
+
 /// Returns a token that the first SIGTERM, SIGINT or SIGHUP cancels. A second signal exits the process
 /// immediately.
 pub(super) fn stop_on_signals() -> Result<CancellationToken, Failure> {

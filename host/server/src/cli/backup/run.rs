@@ -7,7 +7,7 @@ use crate::cli::{
     metrics_server,
     output::{Output, Report},
     server,
-    stop::stop_on_signals_debounced,
+    stop::{SIGNAL_DEBOUNCE, stop_on_signals_debounced},
     systemd::notify,
 };
 use clap::Args;
@@ -26,9 +26,6 @@ pub(super) const PERIODS: RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_secs(100 * 31_557_600);
 /// The bounds of `--poll-interval`. Nodes release their log holds after ten minutes without a poll.
 const POLL_INTERVALS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(300);
-/// A second signal within this time is ignored. `timeout` signals both its child and the process group, and
-/// the duplicate must not abort the final flush.
-const SIGNAL_DEBOUNCE: Duration = Duration::from_secs(1);
 
 const HELP: &str = "\
 The service keeps no local state, and resumes from the archive. It backs up new groups as they appear. Once started, \
