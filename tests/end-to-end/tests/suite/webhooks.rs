@@ -1,9 +1,9 @@
-//! Tests of `quorate gateway`, with a real node and receivers whose every response the test decides.
+//! Tests of `quorate gateway`, with real nodes and receivers whose every response the test decides.
 
 use crate::python;
 use quorate_end_to_end::{
     BackgroundProcess, Cluster, Settings, binary, metrics::reserved_labels, plain_http::send_request,
-    report_skipped, wait,
+    quorate_in, report_skipped, wait,
 };
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, fs, path::Path, process::Command};
@@ -88,26 +88,21 @@ impl Request {
     }
 }
 
-async fn start_node(plugin: &str) -> Cluster {
-    let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
-    cluster.upload(plugin).await;
-    cluster
-}
-
 fn run(cluster: &Cluster, line: &str) -> Value {
     let arguments: Vec<&str> = line.split(' ').chain(["--output", "json"]).collect();
     cluster.quorate(&arguments).json()
 }
 
-/// Starts a gateway that logs at every level, and whose environment names `proxy` as its HTTP proxy.
-fn start_gateway(cluster: &Cluster, config: &str, proxy: &Receiver) -> BackgroundProcess {
+/// Starts a gateway that logs at every level, and whose environment names `proxy` as its HTTP proxy. `token` may be
+/// empty.
+fn start_gateway(cluster: &Cluster, config: &str, proxy: &Receiver, token: &str) -> BackgroundProcess {
     let directory = cluster.directory();
     fs::write(directory.join("gateway.toml"), config).expect("the file is written");
     fs::write(directory.join("old.secret"), format!("{OLD_SECRET}\n")).expect("the file is written");
     let mut command = Command::new(binary());
     command.args(["gateway", "--metrics-listen", "127.0.0.1:0", "--log", "trace,h2=off,tower=off"]);
     command.arg("--config").arg(directory.join("gateway.toml"));
-    command.env("QUORATE_SERVER", cluster.addresses().join(","));
+    command.env("QUORATE_SERVER", cluster.addresses().join(",")).env("QUORATE_TOKEN", token);
     command.env("NEW_SECRET", NEW_SECRET).env("API_KEY", API_KEY);
     command.env("HTTP_PROXY", proxy.origin()).env_remove("NO_PROXY").env_remove("no_proxy");
     BackgroundProcess::spawn(&mut command, directory)
@@ -131,6 +126,18 @@ async fn wait_until_acknowledged(cluster: &Cluster, group: &str, consumer: &str)
         if is_done { Ok(()) } else { Err(list.to_string()) }
     })
     .await;
+}
+
+async fn wait_until_all_nodes_refuse(cluster: &Cluster, token: &str) {
+    fs::write(cluster.directory().join("revoked.token"), token).expect("the file is written");
+    let arguments = ["group", "list", "--token-file", "revoked.token"];
+    for node in cluster.addresses() {
+        wait::until("the node refuses the token", async || {
+            let output = quorate_in(cluster.directory(), &node, &arguments, "");
+            if output.stderr.contains("TOKEN_INVALID") { Ok(()) } else { Err(format!("{output:?}")) }
+        })
+        .await;
+    }
 }
 
 fn assert_no_secrets(text: &str) {
@@ -158,15 +165,17 @@ fn assert_library_accepts(requests: &[Request], directory: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn signed_events_arrive_in_order_across_an_error_a_kill_and_a_recreated_group() {
-    let (cluster, receiver) = (start_node("counter").await, Receiver::start().await);
+async fn signed_events_arrive_in_order_across_failures_of_the_receiver_the_gateway_and_the_cluster() {
+    let (mut cluster, receiver) = (Cluster::start().await, Receiver::start().await);
+    cluster.upload("counter").await;
+    run(&cluster, "tenant create test");
     cluster.create("sales", "counter").await;
     run(&cluster, "group keep-events test/sales --for 1h");
     for _ in 0..3 {
         cluster.submit("sales", "add 1").await;
     }
     let config = receiver.webhook("billing", "test/sales");
-    let gateway = start_gateway(&cluster, &config, &receiver);
+    let gateway = start_gateway(&cluster, &config, &receiver, "");
     logged_after(&gateway, "CONSUMER_NOT_FOUND").await;
     run(&cluster, "consumer create test/sales billing --from-oldest");
 
@@ -188,7 +197,9 @@ async fn signed_events_arrive_in_order_across_an_error_a_kill_and_a_recreated_gr
     assert_no_secrets(&page);
     assert_no_secrets(&gateway.kill().stderr);
 
-    let gateway = start_gateway(&cluster, &config, &receiver);
+    let created = run(&cluster, "token create gateway --tenant test --role write");
+    let token = created["text"].as_str().expect("the token's text");
+    let gateway = start_gateway(&cluster, &config, &receiver, token);
     requests.push(receiver.answer("200 OK").await);
     requests.push(receiver.answer("202 Accepted").await);
     wait_until_acknowledged(&cluster, "test/sales", "billing").await;
@@ -198,17 +209,43 @@ async fn signed_events_arrive_in_order_across_an_error_a_kill_and_a_recreated_gr
     run(&cluster, "group keep-events test/sales --for 1h");
     cluster.submit("sales", "add 1").await;
     run(&cluster, "consumer create test/sales billing --from-oldest");
-    requests.push(receiver.answer("200 OK").await);
-    wait_until_acknowledged(&cluster, "test/sales", "billing").await;
+
+    // A revoked token cannot acknowledge the event in flight, so the next gateway repeats it.
+    let (held, connection) = receiver.hold().await;
+    requests.push(held);
+    run(&cluster, &format!("token revoke {}", created["id"]));
+    wait_until_all_nodes_refuse(&cluster, token).await;
+    respond(connection, "200 OK").await;
+    logged_after(&gateway, "TOKEN_INVALID").await;
     let output = gateway.terminate().await;
     assert_eq!(output.code, 0, "{output:?}");
     assert_no_secrets(&output.stderr);
+    assert!(!output.stderr.contains(token), "{output:?}");
+
+    // Node 1 is the leader and the gateway's first address, so the watch and the acknowledgement both fail over.
+    cluster.transfer_leadership("sales", 1).await;
+    let gateway = start_gateway(&cluster, &config, &receiver, "");
+    let (held, connection) = receiver.hold().await;
+    requests.push(held);
+    cluster.node_mut(1).kill();
+    respond(connection, "200 OK").await;
+    cluster.submit("sales", "add 1").await;
+
+    // A stopping gateway acknowledges the event in flight.
+    let (held, connection) = receiver.hold().await;
+    requests.push(held);
+    let sent = Command::new("sh").args(["-c", &format!("kill -TERM {}", gateway.id())]).status();
+    assert!(sent.is_ok_and(|status| status.success()), "cannot send SIGTERM");
+    logged_after(&gateway, "received SIGTERM").await;
+    respond(connection, "200 OK").await;
+    assert_eq!(gateway.finish().await.code, 0);
+    wait_until_acknowledged(&cluster, "test/sales", "billing").await;
 
     let values: Vec<Value> = requests.iter().map(|request| request.message()["data"].clone()).collect();
-    assert_eq!(Value::from(values), json!([1, 1, 2, 2, 3, 1]));
+    assert_eq!(Value::from(values), json!([1, 1, 2, 2, 3, 1, 1, 2]));
     let first_with_same_id: Vec<Option<usize>> =
         requests.iter().map(|request| requests.iter().position(|other| other.id() == request.id())).collect();
-    assert_eq!(first_with_same_id, [0, 0, 2, 2, 4, 5].map(Some), "{requests:?}");
+    assert_eq!(first_with_same_id, [0, 0, 2, 2, 4, 5, 5, 7].map(Some), "{requests:?}");
     assert_eq!(requests[2].body, requests[3].body);
     assert_eq!(requests[0].message()["type"], "changed");
     assert_eq!(requests[0].headers["x-api-key"], API_KEY);
@@ -218,7 +255,8 @@ async fn signed_events_arrive_in_order_across_an_error_a_kill_and_a_recreated_gr
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn redirect_blocks_only_its_own_webhook_of_a_sharded_group_until_the_event_is_skipped() {
-    let cluster = start_node("kv").await;
+    let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
+    cluster.upload("kv").await;
     run(&cluster, "group create test/pairs --plugin test/kv@1 --ordered --split-at m");
     run(&cluster, "group keep-events test/pairs --for 1h");
     run(&cluster, "consumer create test/pairs moved");
@@ -233,7 +271,7 @@ async fn redirect_blocks_only_its_own_webhook_of_a_sharded_group_until_the_event
         moved.webhook("moved", "test/pairs"),
         puts.webhook("puts", "test/pairs")
     );
-    let gateway = start_gateway(&cluster, &config, &puts);
+    let gateway = start_gateway(&cluster, &config, &puts, "");
 
     // `hold` fails if the other receiver gets a request for this path.
     let redirect = format!("307 Temporary Redirect\r\nlocation: {}/redirected", puts.origin());
