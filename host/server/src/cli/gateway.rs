@@ -33,7 +33,7 @@ The file has one table for each webhook. Relative paths start at its directory.
 Examples:
   quorate group keep-events acme/orders --for 24h
   quorate consumer create acme/orders billing
-  echo "whsec_$(openssl rand -base64 32)" > billing.secret
+  (umask 077; echo "whsec_$(openssl rand -base64 32)" > billing.secret)
   quorate gateway --config gateway.toml"#;
 
 /// `quorate gateway`
