@@ -7,6 +7,7 @@ use super::{
     completions::CompletionsArguments,
     consumers::ConsumerCommand,
     demo::DemoArguments,
+    deploy::DeployArguments,
     dev::DevArguments,
     gateway::GatewayArguments,
     group::GroupCommand,
@@ -107,8 +108,10 @@ pub(crate) enum LogFormat {
 pub(crate) enum Command {
     /// Run a cluster node.
     Serve(ServeArguments),
-    /// Run a single-node cluster for development, and optionally redeploy a plugin on every save.
+    /// Run a single-node cluster for development, and optionally redeploy a plugin or an application on every save.
     Dev(DevArguments),
+    /// Apply an application file to a cluster, after showing the plan.
+    Deploy(DeployArguments),
     /// Demonstrate failover: start three local nodes and kill a leader.
     Demo(DemoArguments),
     /// Create, build, test and publish plugins.

@@ -19,6 +19,8 @@ mod traps;
 mod versions;
 
 pub(super) use members::wait_for_members;
+pub(super) use retention::parse_size;
+pub(super) use settings::reconfigure;
 
 use super::{
     arguments::ServerArguments,

@@ -1,6 +1,7 @@
 //! The `quorate` command line: parses the arguments, sets up logging and the async runtime, and dispatches to
 //! a subcommand.
 
+mod application;
 mod arguments;
 mod audit;
 mod backup;
@@ -9,6 +10,7 @@ mod cluster_upgrade;
 mod completions;
 mod consumers;
 mod demo;
+mod deploy;
 mod dev;
 mod drain;
 mod example_plugin;
@@ -167,6 +169,7 @@ async fn dispatch(command: Command, output: Output) -> Result<Exit, Failure> {
     match command {
         Command::Serve(arguments) => start::serve(&arguments).await?,
         Command::Dev(arguments) => dev::run(arguments, output).await?,
+        Command::Deploy(arguments) => deploy::run(&arguments, output).await?,
         Command::Demo(arguments) => return demo::run(&arguments, output).await,
         Command::Plugin(command) => plugins::run(command, output).await?,
         Command::Group(command) => group::run(command, output).await?,

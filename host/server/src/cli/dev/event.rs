@@ -14,7 +14,11 @@ use std::{
 #[derive(Serialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub(super) enum Event {
-    Building,
+    /// In this event and in `Failed`, `name` is the plugin's name if it comes from an application file.
+    Building {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        name: Option<String>,
+    },
     /// A slow step of a build, such as an installation.
     Progress {
         message: String,
@@ -24,6 +28,8 @@ pub(super) enum Event {
     Failed {
         error: Failure,
         running: Option<String>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        name: Option<String>,
     },
 }
 
@@ -33,6 +39,9 @@ pub(super) struct Deployed {
     pub(super) action: Action,
     pub(super) group: String,
     pub(super) plugin: String,
+    /// The steps other than the creation or upgrade, such as changes of limits.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) changes: Vec<String>,
     /// The generated client files whose contents changed.
     pub(super) clients: Vec<PathBuf>,
     pub(super) warnings: Vec<String>,
@@ -45,11 +54,13 @@ pub(super) enum Action {
     Created,
     Reset,
     Upgraded,
+    /// Only settings changed.
+    Changed,
     Unchanged,
 }
 
 /// Durations in milliseconds. `total` starts when the change is detected, and `upload` includes native compilation.
-#[derive(Default, Serialize)]
+#[derive(Clone, Copy, Default, Serialize)]
 pub(super) struct Elapsed {
     pub(super) build: u128,
     pub(super) upload: u128,
@@ -67,7 +78,7 @@ impl Event {
             }
         }
         match self {
-            Self::Building if !output.is_json() => {
+            Self::Building { .. } if !output.is_json() => {
                 if io::stderr().is_terminal() {
                     // No newline is written, so that the next line overwrites this one.
                     let _ = write!(io::stderr(), "{}\r", self.human());
@@ -82,11 +93,14 @@ impl Event {
 impl Report for Event {
     fn human(&self) -> String {
         match self {
-            Self::Building => "building...".to_owned(),
+            Self::Building { .. } => "building...".to_owned(),
             Self::Progress { message } => message.clone(),
             Self::Deployed(deployed) => deployed.human(),
-            Self::Failed { error, running: None } => format!("{error}\nwaiting for changes"),
-            Self::Failed { error, running: Some(plugin) } => {
+            Self::Failed { error, running: None, name: None } => format!("{error}\nwaiting for changes"),
+            Self::Failed { error, running: None, name: Some(name) } => {
+                format!("{error}\n{name} is not deployed; waiting for changes")
+            }
+            Self::Failed { error, running: Some(plugin), .. } => {
                 format!("{error}\nstill running {plugin}; waiting for changes")
             }
         }
@@ -101,10 +115,12 @@ impl Report for Deployed {
             Action::Created => "created with",
             Action::Reset => "reset and recreated with",
             Action::Upgraded => "upgraded to",
+            Action::Changed => "changed, and still runs",
             Action::Unchanged => "already runs",
         };
         let mut text = format!("{group} {action} {version} ({}.{} s)", total / 1000, total % 1000 / 100);
         text.extend(self.clients.iter().map(|file| format!(", wrote {}", file.display())));
+        text.extend(self.changes.iter().map(|change| format!("\n  {change}")));
         text.extend(self.warnings.iter().map(|warning| format!("\nwarning: {warning}")));
         text
     }

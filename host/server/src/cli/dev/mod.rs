@@ -1,10 +1,11 @@
-//! `quorate dev`: a single-node cluster, which can rebuild and upgrade a plugin on every save.
+//! `quorate dev`: a single-node cluster, which can rebuild and upgrade a plugin or an application on every save.
 
-mod build;
 mod event;
+mod history;
 mod log_format;
+mod plugin;
 mod session;
-mod target;
+mod versions;
 mod watcher;
 
 pub(super) use log_format::{CompactFormat, LOG_FILTER};
@@ -20,7 +21,7 @@ use crate::config::{Config, parse_origin};
 use clap::Args;
 use quorate_api::bind;
 use quorate_runtime::NodeConfig;
-use quorate_types::{GroupName, NodeId};
+use quorate_types::{GroupName, NodeId, TenantName};
 use serde::Serialize;
 use session::Session;
 use std::{path::PathBuf, time::Duration};
@@ -29,7 +30,8 @@ use tokio::task::JoinSet;
 const EXAMPLES: &str = "Examples:
   quorate dev
   quorate dev ./seats --client web/seats.ts
-  quorate dev ./seats --reset";
+  quorate dev ./seats --reset
+  quorate dev quorate-app.toml";
 
 /// The arguments of `quorate dev`.
 #[derive(Args, Debug)]
@@ -54,11 +56,12 @@ pub(crate) struct DevArguments {
     pub(crate) stop_with_input: bool,
 }
 
-/// The plugin under development.
+/// The plugin or application under development.
 #[derive(Args, Debug)]
 pub(crate) struct PluginArguments {
-    /// A plugin's source directory. On every save, the plugin is rebuilt and its group is upgraded.
-    #[arg(value_name = "PLUGIN_DIR")]
+    /// A plugin's source directory, or an application's .toml file (see `quorate deploy`). On every save, the plugin is rebuilt
+    /// and its groups are upgraded.
+    #[arg(value_name = "PLUGIN_DIR|FILE")]
     pub(crate) directory: Option<PathBuf>,
     /// The group that runs the plugin: tenant/name. [default: dev/PLUGIN_NAME]
     #[arg(long, value_name = "GROUP", requires = "directory")]
@@ -67,7 +70,11 @@ pub(crate) struct PluginArguments {
     /// language: .ts, .py, .rs, .go or .java.
     #[arg(long = "client", value_name = "FILE", requires = "directory")]
     clients: Vec<PathBuf>,
-    /// Delete the group with its state and recreate it, after the first successful build. Other groups are kept.
+    /// Run the application in this tenant instead of the one in its file.
+    #[arg(long, requires = "directory")]
+    tenant: Option<TenantName>,
+    /// Delete and recreate the plugin's group, or all groups of the application, after the first successful build.
+    /// Their state is lost. Other groups are kept.
     #[arg(long, requires = "directory")]
     reset: bool,
 }
@@ -137,7 +144,7 @@ struct DevReport {
     /// The address of the Nacos gateway.
     #[serde(skip_serializing_if = "Option::is_none")]
     nacos: Option<&'static str>,
-    /// The plugin's source directory.
+    /// The plugin's source directory, or the application file.
     #[serde(skip_serializing_if = "Option::is_none")]
     watching: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! Detects changes to a plugin's sources.
+//! Detects changes to a plugin's sources, or to a single file.
 //!
 //! It polls file metadata, which works on every file system, including bind mounts and network shares, and
 //! with every way in which editors save files.
@@ -37,7 +37,8 @@ struct FileStamp {
 }
 
 pub(super) struct Watcher {
-    directory: PathBuf,
+    /// The plugin's directory, or the single file.
+    path: PathBuf,
     roots: BTreeSet<PathBuf>,
     /// Files that this process writes, which would otherwise cause endless rebuilds.
     outputs: Vec<PathBuf>,
@@ -48,37 +49,51 @@ pub(super) struct Watcher {
 impl Watcher {
     /// Records the current sources. Fails if `directory` contains no plugin.
     pub(super) fn new(directory: &Path, generated: &[PathBuf]) -> Result<Self, Failure> {
+        Ok(Self::with_roots(directory, source_paths(directory)?, generated))
+    }
+
+    /// Watches one file, which need not exist yet.
+    pub(super) fn of_file(file: &Path) -> Self {
+        Self::with_roots(file, BTreeSet::from([file.to_owned()]), &[])
+    }
+
+    fn with_roots(path: &Path, roots: BTreeSet<PathBuf>, generated: &[PathBuf]) -> Self {
         let mut watcher = Self {
-            directory: directory.to_owned(),
-            roots: source_paths(directory)?,
+            path: path.to_owned(),
+            roots,
             outputs: [generated, &["/dev/stdout".into(), "/dev/stderr".into()]].concat(),
             seen: BTreeMap::new(),
             interval: POLL_INTERVAL,
         };
         watcher.seen = watcher.scan();
-        Ok(watcher)
+        watcher
     }
 
-    /// Waits for a change and the end of its burst. Returns the time at which the change was detected.
-    pub(super) async fn next_change(&mut self) -> Instant {
-        while !self.has_changed() {
-            sleep(self.interval).await;
+    /// How long to wait between calls of [`Self::take_change`].
+    pub(super) fn interval(&self) -> Duration {
+        self.interval
+    }
+
+    /// If there is a new change, waits for the end of its burst, and returns the time at which it was detected.
+    pub(super) async fn take_change(&mut self) -> Option<Instant> {
+        if !self.has_changed() {
+            return None;
         }
         let detected = Instant::now();
         loop {
             // The change may have added a dependency. While the manifest is missing, the old roots stay.
-            if let Ok(roots) = block_in_place(|| source_paths(&self.directory)) {
+            if let Ok(roots) = block_in_place(|| source_paths(&self.path)) {
                 self.roots = roots;
             }
             self.seen = self.scan();
             sleep(POLL_INTERVAL).await;
             if !self.has_changed() || detected.elapsed() >= DEBOUNCE_MAX {
-                return detected;
+                return Some(detected);
             }
         }
     }
 
-    /// Whether there is a change that [`Self::next_change`] has not returned yet.
+    /// Whether there is a change that [`Self::take_change`] has not returned yet.
     pub(super) fn has_changed(&mut self) -> bool {
         let started = Instant::now();
         let has_changed = self.scan() != self.seen;
@@ -154,7 +169,7 @@ mod tests {
         for (number, change) in changes.iter().enumerate() {
             change();
             assert!(watcher.has_changed(), "change {number}");
-            watcher.next_change().await;
+            assert!(watcher.take_change().await.is_some(), "change {number}");
             assert!(!watcher.has_changed(), "change {number}");
         }
     }

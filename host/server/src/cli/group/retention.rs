@@ -61,7 +61,7 @@ fn parse_time_ms(text: &str) -> Result<u64, String> {
     }
 }
 
-pub(super) fn parse_size(text: &str) -> Result<u64, String> {
+pub(in crate::cli) fn parse_size(text: &str) -> Result<u64, String> {
     const UNITS: [(&str, u64); 10] = [
         ("", 1),
         ("B", 1),

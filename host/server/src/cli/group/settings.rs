@@ -138,7 +138,7 @@ pub(super) async fn run(arguments: &GroupSetArguments, output: Output) -> Result
 }
 
 /// Requests the change and waits for its outcome. Returns `None` if the group already has the settings.
-pub(super) async fn reconfigure(
+pub(in crate::cli) async fn reconfigure(
     client: &Client,
     request: &ReconfigureGroupRequest,
     wait: WaitArguments,

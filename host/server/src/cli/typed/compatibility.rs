@@ -1,4 +1,4 @@
-//! Compares a group's description with that of a candidate version, for `group upgrade --verify`.
+//! Compares a group's description with that of a candidate version, for `group upgrade --verify` and `deploy`.
 //!
 //! Nodes of release 0.3 do not compare descriptions, so the candidate is downloaded and runs locally. Downloading needs
 //! the same role as upgrading.
@@ -40,7 +40,8 @@ pub(crate) async fn compare(client: &Client, group: &GroupName, plugin: &PluginR
     }
 }
 
-async fn running(client: &Client, name: &GroupName) -> Result<Option<Description>, Failure> {
+/// Returns the description of the version that a group runs, or `None` if it is untyped.
+pub(crate) async fn running(client: &Client, name: &GroupName) -> Result<Option<Description>, Failure> {
     let group = client.describe_group(&name.to_string()).await?.group.unwrap_or_default();
     if group.kind() != MachineKind::Store {
         return Ok(None);
@@ -53,6 +54,11 @@ async fn running(client: &Client, name: &GroupName) -> Result<Option<Description
             download(client, name, &group.plugin, &group.plugin_digest).await
         }
     }
+}
+
+/// Returns the description of a component, or `None` if it is untyped. Blocks while the component compiles.
+pub(crate) fn local(source: &str, component: &[u8]) -> Result<Option<Description>, Failure> {
+    if_typed(describe::component(source, component))
 }
 
 /// Converts the error for an untyped plugin to `Ok(None)`.
@@ -83,5 +89,5 @@ async fn download(
     digest: &[u8],
 ) -> Result<Option<Description>, Failure> {
     let component = client.download_plugin(group.tenant(), digest).await?;
-    if_typed(describe::component(reference, &component))
+    local(reference, &component)
 }

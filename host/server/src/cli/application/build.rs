@@ -19,12 +19,12 @@ use tokio::{
 };
 
 /// A successful build.
-#[derive(Deserialize)]
-pub(super) struct BuildOutput {
+#[derive(Clone, Deserialize)]
+pub(crate) struct BuildOutput {
     /// The name in the plugin's manifest.
-    pub(super) package: String,
+    pub(crate) package: String,
     #[serde(skip)]
-    pub(super) component: Bytes,
+    pub(crate) component: Bytes,
 }
 
 /// Kills the child's process group when dropped, unless the child has been reaped.
@@ -40,7 +40,7 @@ impl Drop for ProcessGroup {
 
 /// Builds the plugin, and passes slow steps such as installations to `progress`. Dropping the future stops the build
 /// and removes its temporary files.
-pub(super) async fn build(directory: &Path, progress: impl Fn(&str)) -> Result<BuildOutput, Failure> {
+pub(crate) async fn build(directory: &Path, progress: impl Fn(&str)) -> Result<BuildOutput, Failure> {
     let failed =
         |error: io::Error| Failure::new(reason::FILE_FAILED, format!("failed to run the build: {error}"));
     let scratch = TempDir::with_prefix("quorate-dev-").map_err(failed)?;

@@ -1,0 +1,67 @@
+//! Applications: plugins with their groups, and the code that makes a cluster match them.
+//!
+//! `quorate deploy` and `quorate dev` take the same steps for each plugin: [`build`] it, [`observe`] the cluster,
+//! [`plan`] the changes, and [`apply`] them.
+
+pub(super) mod apply;
+pub(super) mod build;
+pub(super) mod file;
+pub(super) mod observe;
+pub(super) mod plan;
+pub(super) mod step;
+
+use quorate_client::ShardingOptions;
+use quorate_types::{CheckpointMode, GroupName, PluginName};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
+
+/// The limit that enables event retention.
+const RETENTION_TIME_LIMIT: &str = "event_retention_ms";
+const RETENTION_SIZE_LIMIT: &str = "event_retention_bytes_max";
+
+/// A plugin of an application file.
+#[derive(Debug, PartialEq)]
+pub(super) struct PluginEntry {
+    pub(super) source: Source,
+    /// The generated clients that `quorate dev` keeps up to date.
+    pub(super) clients: Vec<PathBuf>,
+    pub(super) target: Target,
+}
+
+/// Where a plugin's component comes from.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    /// A source directory to build.
+    Directory(PathBuf),
+    /// A prebuilt component.
+    Component(PathBuf),
+}
+
+/// The desired state of a plugin's groups.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Target {
+    pub(super) plugin: PluginName,
+    pub(super) groups: BTreeMap<GroupName, GroupSpec>,
+}
+
+/// The desired settings of a group. Except for `sharding`, an absent setting is left as it is.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct GroupSpec {
+    pub(super) replicas: Option<u32>,
+    pub(super) checkpoints: Option<CheckpointMode>,
+    /// `None` for an unsharded group.
+    pub(super) sharding: Option<ShardingOptions>,
+    /// Whether an existing group may be sharded in another way. Without an application file, it can only be sharded
+    /// by hand.
+    pub(super) allows_any_sharding: bool,
+    pub(super) limits: BTreeMap<&'static str, u64>,
+    pub(super) consumers: BTreeSet<String>,
+}
+
+impl GroupSpec {
+    fn disables_retention(&self) -> bool {
+        self.limits.get(RETENTION_TIME_LIMIT) == Some(&0)
+    }
+}

@@ -1,0 +1,121 @@
+//! Reads the part of a cluster's state that a plan depends on.
+
+use super::Target;
+use crate::cli::failure::Failure;
+use quorate_client::{Client, DescribeGroupResponse, Group, Plugin};
+use quorate_proto::{errors, reason};
+use quorate_schema::Description;
+use quorate_types::{GroupName, PluginDigest, PluginName};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    iter,
+    time::Duration,
+};
+use tokio::time::{Instant, sleep};
+
+/// The first interval for polling an upgrade in progress. It is short because `quorate dev` waits on every save.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(200);
+/// Between those bounds, the interval is the time waited so far, divided by this number.
+const POLL_INTERVAL_DIVISOR: u32 = 50;
+
+/// What the cluster has of one plugin and its groups.
+#[derive(Debug, Default)]
+pub(crate) struct Observed {
+    /// The published versions of the plugin.
+    pub(crate) versions: Vec<Plugin>,
+    /// Those of the target's groups that exist.
+    pub(crate) groups: BTreeMap<GroupName, ObservedGroup>,
+    /// The number of nodes, if a group asks for a number of replicas.
+    pub(crate) nodes: Option<usize>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct ObservedGroup {
+    pub(crate) record: Group,
+    /// The ranges of a sharded group. After a failed rollout, their versions and limits differ from the record's.
+    pub(crate) ranges: Vec<Group>,
+    /// Empty unless the target names consumers, or disables retention.
+    pub(crate) consumers: BTreeSet<String>,
+    /// The description of the running version, if it is typed and is to be checked for breaking changes. It is not
+    /// set by [`observe`].
+    pub(crate) description: Option<Description>,
+}
+
+impl ObservedGroup {
+    /// Returns the group's record, followed by its ranges.
+    pub(super) fn parts(&self) -> impl Iterator<Item = &Group> {
+        iter::once(&self.record).chain(&self.ranges)
+    }
+
+    /// Whether the group, with all its ranges, runs this component.
+    pub(crate) fn runs(&self, digest: PluginDigest) -> bool {
+        self.parts().all(|part| part.plugin_digest[..] == digest.as_bytes()[..])
+    }
+}
+
+/// Reads the state of `target`. It first waits for upgrades and reconfigurations in progress, which an interrupted
+/// run may have left.
+///
+/// # Errors
+/// Fails if a request fails, or such a change does not end within the client's deadline.
+pub(in crate::cli) async fn observe(client: &Client, target: &Target) -> Result<Observed, Failure> {
+    let mut observed = Observed { versions: versions(client, &target.plugin).await?, ..Observed::default() };
+    for (name, spec) in &target.groups {
+        if spec.replicas.is_some() && observed.nodes.is_none() {
+            observed.nodes = Some(client.list_nodes().await?.nodes.len());
+        }
+        let text = name.to_string();
+        let record = match wait_for_changes(client, &text, 0).await {
+            Err(failure) if failure.reason == reason::GROUP_NOT_FOUND => continue,
+            described => described?.group.unwrap_or_default(),
+        };
+        let mut group = ObservedGroup { record, ..ObservedGroup::default() };
+        if group.record.sharding.is_some() {
+            group.ranges = client.list_groups_and_ranges(Some(name.tenant()), false).await?;
+            group
+                .ranges
+                .retain(|range| range.name.parse::<GroupName>().is_ok_and(|range| range.logical() == *name));
+        }
+        let retains_events =
+            group.record.limits.as_ref().is_some_and(|limits| limits.event_retention_ms() > 0);
+        if retains_events && (!spec.consumers.is_empty() || spec.disables_retention()) {
+            let listed = client.group(&text).list_consumers().await?;
+            group.consumers = listed.consumers.into_iter().map(|consumer| consumer.name).collect();
+        }
+        observed.groups.insert(name.clone(), group);
+    }
+    Ok(observed)
+}
+
+/// Lists the published versions of `plugin`.
+pub(crate) async fn versions(client: &Client, plugin: &PluginName) -> Result<Vec<Plugin>, Failure> {
+    let prefix = format!("{plugin}@");
+    let mut plugins = client.list_plugins(Some(plugin.tenant())).await?;
+    plugins.retain(|published| published.reference.starts_with(&prefix));
+    Ok(plugins)
+}
+
+/// Describes a group once the responding node knows upgrade `number`, and no upgrade or reconfiguration is in
+/// progress.
+pub(super) async fn wait_for_changes(
+    client: &Client,
+    name: &str,
+    number: u64,
+) -> Result<DescribeGroupResponse, Failure> {
+    let started = Instant::now();
+    loop {
+        let described = client.describe_group(name).await?;
+        let is_current = described.group.as_ref().is_some_and(|group| group.upgrades_asked >= number);
+        if is_current && described.upgrades.last().is_none_or(|upgrade| upgrade.outcome.is_some()) {
+            return Ok(described);
+        }
+        if started.elapsed() >= client.config().deadline {
+            let kind = errors::UPGRADE_UNDER_WAY;
+            let message =
+                format!("a change of {name} is still in progress, and continues without this command");
+            return Err(Failure::new(kind.reason, message).remedy(kind.remedy.replace("GROUP", name)));
+        }
+        sleep((started.elapsed() / POLL_INTERVAL_DIVISOR).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)).await;
+    }
+}

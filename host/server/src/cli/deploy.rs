@@ -1,0 +1,257 @@
+//! Implements `quorate deploy`, which makes a cluster match an application file.
+
+use super::{
+    application::{
+        PluginEntry, Source, Target, apply,
+        build::build,
+        file,
+        observe::{Observed, observe},
+        plan::{Candidate, Mode, PluginPlan, plan},
+    },
+    arguments::ServerArguments,
+    failure::Failure,
+    lines::read_whole,
+    local_plugin::{COMPONENT_BYTES_MAX, trial_engine},
+    output::{Output, Report, note},
+    server,
+    stop::stop_on_signals,
+    typed::compatibility,
+};
+use bytes::Bytes;
+use clap::Args;
+use quorate_api::ApiError;
+use quorate_client::{Client, ClientConfig};
+use quorate_machine::PluginRefusal;
+use quorate_proto::reason;
+use quorate_runtime::RequestError;
+use quorate_types::{MachineKind, PluginDigest, TenantName};
+use serde::Serialize;
+use std::{
+    io::{self, IsTerminal, Write},
+    path::PathBuf,
+};
+use tokio::task::spawn_blocking;
+
+pub(super) const HELP: &str = r#"No group, consumer or version is deleted, and a setting that the file omits is left as it is. An interrupted run can be repeated.
+
+Example of an application file:
+  tenant = "shop"
+
+  [plugins.orders]
+  source = "orders"    # or: component = "orders.wasm"
+
+  [groups.orders]
+  plugin = "orders"
+  replicas = 3
+  hashed = 4           # or: ordered = true
+  keep_events = { for = "24h", bytes = "64MiB" }
+  consumers = ["billing"]
+  limits = { fuel_per_command = 400_000_000 }"#;
+
+/// The arguments of `quorate deploy`.
+#[derive(Args, Debug)]
+#[command(
+    mut_arg("timeout", |timeout| timeout.default_value("2min").help("How long to wait for each step, such as 30s or 10min")),
+    after_help = HELP
+)]
+pub(crate) struct DeployArguments {
+    /// The application file, or the directory that contains it.
+    #[arg(value_name = "FILE", default_value = file::FILE_NAME)]
+    file: PathBuf,
+    /// Deploy to this tenant instead of the one in the file.
+    #[arg(long)]
+    tenant: Option<TenantName>,
+    /// Apply the plan without asking. Required without a terminal, and with --output json.
+    #[arg(long)]
+    yes: bool,
+    /// Show the plan, and change nothing.
+    #[arg(long, conflicts_with = "yes")]
+    dry_run: bool,
+    /// Upgrade a typed plugin even if it has breaking changes, or cannot be checked for them.
+    #[arg(long)]
+    accept_differences: bool,
+    #[command(flatten)]
+    server: ServerArguments,
+}
+
+/// A plugin that is ready for upload.
+struct Built {
+    target: Target,
+    component: Bytes,
+    kind: Option<MachineKind>,
+}
+
+/// The output of `quorate deploy`.
+#[derive(Serialize)]
+struct DeployReport {
+    /// Whether the plan has any steps.
+    has_changes: bool,
+    /// Whether this run executed steps.
+    applied: bool,
+    plugins: Vec<PluginPlan>,
+}
+
+impl Report for DeployReport {
+    fn human(&self) -> String {
+        let uploads = self.plugins.iter().filter_map(|plugin| plugin.upload.as_ref());
+        let mut lines: Vec<String> = uploads.map(|version| format!("upload {version}")).collect();
+        for group in self.plugins.iter().flat_map(|plugin| &plugin.groups) {
+            let name = &group.name;
+            if group.steps.is_empty() {
+                lines.push(format!("{name}: unchanged"));
+            }
+            lines.extend(group.steps.iter().map(|step| format!("{name}: {step}")));
+            lines.extend(group.warnings.iter().map(|warning| format!("{name}: warning: {warning}")));
+        }
+        lines.join("\n")
+    }
+}
+
+/// Runs `quorate deploy`.
+pub(super) async fn run(arguments: &DeployArguments, output: Output) -> Result<(), Failure> {
+    // A build has its own process group, which Ctrl-C does not reach. Dropping the future stops it.
+    let interrupted = stop_on_signals()?;
+    interrupted.run_until_cancelled(Box::pin(deploy(arguments, output))).await.unwrap_or_else(|| {
+        Err(Failure::new(reason::INTERRUPTED, "the deployment was interrupted, and may be incomplete")
+            .remedy("run it again to apply the remaining steps"))
+    })
+}
+
+async fn deploy(arguments: &DeployArguments, output: Output) -> Result<(), Failure> {
+    let entries = file::read(&file::locate(&arguments.file), arguments.tenant.as_ref())?;
+    let client = server::client(&arguments.server, ClientConfig::default())?;
+    let mut built = Vec::new();
+    for entry in entries {
+        let context = format!("plugin {}", entry.target.plugin);
+        built.push(prepare(entry, output).await.map_err(|failure| in_context(&context, failure))?);
+    }
+    let plugins = plan_all(&client, &built, arguments.accept_differences).await?;
+    let has_changes = plugins.iter().flat_map(|plugin| &plugin.groups).any(|group| !group.steps.is_empty());
+    let report = DeployReport { has_changes, applied: false, plugins };
+    if !has_changes || arguments.dry_run {
+        return output.print(&report);
+    }
+    // JSON output is one object, so it waits for the outcome if the plan is going to be applied.
+    if !output.is_json() || !arguments.yes {
+        output.print(&report)?;
+    }
+    if !arguments.yes {
+        confirm(output).await?;
+        if plan_all(&client, &built, arguments.accept_differences).await? != report.plugins {
+            let message = "the cluster has changed since the plan was shown; nothing was applied";
+            return Err(Failure::new(reason::INTERRUPTED, message).remedy("run it again to see the new plan"));
+        }
+    }
+    apply_all(&client, &built, &report.plugins, output).await?;
+    if output.is_json() { output.print(&DeployReport { applied: true, ..report }) } else { Ok(()) }
+}
+
+/// Builds or reads a plugin, and validates its structure.
+async fn prepare(entry: PluginEntry, output: Output) -> Result<Built, Failure> {
+    let component = match &entry.source {
+        Source::Directory(directory) => {
+            progress(output, &format!("building {}", directory.display()));
+            build(directory, |step: &str| progress(output, step)).await?.component
+        }
+        Source::Component(path) => read_whole(path, COMPONENT_BYTES_MAX)?,
+    };
+    let kind = match trial_engine()?.check(&component) {
+        Ok(checked) => Some(checked.kind),
+        // The nodes may be configured to accept larger plugins.
+        Err(PluginRefusal::TooLarge { .. }) => None,
+        Err(refusal) => return Err(ApiError::from(RequestError::from(refusal)).into()),
+    };
+    Ok(Built { target: entry.target, component, kind })
+}
+
+async fn plan_all(
+    client: &Client,
+    built: &[Built],
+    accepts_breaking_changes: bool,
+) -> Result<Vec<PluginPlan>, Failure> {
+    let mut plans = Vec::new();
+    for plugin in built {
+        let mut observed = observe(client, &plugin.target).await?;
+        let digest = PluginDigest::of(&plugin.component);
+        let mut candidate = Candidate { digest, kind: plugin.kind, description: None };
+        if let Err(failure) = describe(client, plugin, &mut candidate, &mut observed).await {
+            let message = format!("failed to check {} for breaking changes", plugin.target.plugin);
+            if !accepts_breaking_changes {
+                return Err(Failure::new(reason::UPGRADE_UNVERIFIED, message).cause(failure.message).remedy(
+                    "fix the cause and retry, or use --accept-differences to proceed without this check",
+                ));
+            }
+            tracing::warn!("{message}: {}", failure.message);
+            for group in observed.groups.values_mut() {
+                group.description = None;
+            }
+        }
+        plans.push(plan(&plugin.target, &candidate, &observed, Mode::Deploy { accepts_breaking_changes })?);
+    }
+    Ok(plans)
+}
+
+/// Adds the descriptions of the typed groups that need an upgrade. The candidate is compiled only if there is one.
+async fn describe(
+    client: &Client,
+    plugin: &Built,
+    candidate: &mut Candidate,
+    observed: &mut Observed,
+) -> Result<(), Failure> {
+    for (name, group) in &mut observed.groups {
+        if !group.runs(candidate.digest) {
+            group.description = compatibility::running(client, name).await?;
+        }
+    }
+    if observed.groups.values().any(|group| group.description.is_some()) {
+        candidate.description = compatibility::local(&plugin.target.plugin.to_string(), &plugin.component)?;
+    }
+    Ok(())
+}
+
+async fn confirm(output: Output) -> Result<(), Failure> {
+    let unconfirmed = "the plan was not confirmed; nothing was applied";
+    if output.is_json() || !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+        return Err(Failure::new(reason::INVALID_ARGUMENT, unconfirmed)
+            .remedy("add --yes to apply it, or --dry-run to only show it"));
+    }
+    let _ = write!(io::stderr(), "Apply this plan? [y/N] ");
+    let answer = spawn_blocking(|| io::stdin().lines().next()).await;
+    match answer {
+        Ok(Some(Ok(line))) if matches!(line.trim().to_ascii_lowercase().as_str(), "y" | "yes") => Ok(()),
+        _ => Err(Failure::new(reason::INTERRUPTED, unconfirmed).remedy("run it again, and answer y")),
+    }
+}
+
+async fn apply_all(
+    client: &Client,
+    built: &[Built],
+    plans: &[PluginPlan],
+    output: Output,
+) -> Result<(), Failure> {
+    // All uploads come first, so that no group changes if the nodes refuse a plugin.
+    for (plugin, plan) in built.iter().zip(plans) {
+        if let Some(version) = &plan.upload {
+            progress(output, &format!("uploading {version}"));
+            let uploaded = apply::upload(client, plan, &plugin.component).await;
+            uploaded.map_err(|failure| in_context(&format!("plugin {}", plan.name), failure))?;
+        }
+    }
+    for group in plans.iter().flat_map(|plan| &plan.groups).filter(|group| !group.steps.is_empty()) {
+        progress(output, &format!("deploying {}", group.name));
+        let context = format!("the deployment stopped at {}, and earlier steps stay in effect", group.name);
+        apply::group(client, group).await.map_err(|failure| in_context(&context, failure))?;
+    }
+    progress(output, "deployed");
+    Ok(())
+}
+
+fn progress(output: Output, text: &str) {
+    if !output.is_json() {
+        note(text);
+    }
+}
+
+fn in_context(context: &str, failure: Failure) -> Failure {
+    Failure { message: format!("{context}: {}", failure.message), ..failure }
+}
