@@ -1,5 +1,6 @@
-//! The tools of plugin authors: templates, builds and `quorate dev`.
+//! The tools of plugin authors: templates, builds, `quorate dev` and `quorate deploy`.
 
+mod applications;
 mod dev;
 mod dev_loop;
 mod first_plugins;
