@@ -6,6 +6,7 @@ use crate::{
     config::{ConfigError, SourceLocation},
     quotes::quotes_remedy,
 };
+use quorate_catalog::limits::{GROUP_REPLICAS_MAX, RANGES_MAX, RESHARDING_DELAY_MS_MAX, SPLIT_BYTES_MIN};
 use quorate_client::{Partitioning, ShardingOptions, ShardingPolicy};
 use quorate_proto::reason;
 use quorate_replica::tables::CONSUMERS_MAX;
@@ -15,6 +16,7 @@ use quorate_types::{
 use serde::Deserialize;
 use std::{
     collections::{BTreeMap, BTreeSet},
+    num::NonZeroU64,
     ops::{Range, RangeInclusive},
     path::{Path, PathBuf},
 };
@@ -24,18 +26,19 @@ use toml::Spanned;
 pub(crate) const FILE_NAME: &str = "quorate-app.toml";
 const FILE_BYTES_MAX: usize = 1024 * 1024;
 
-// These bounds repeat those of the nodes, so that a deployment fails before it changes anything.
-const REPLICAS: RangeInclusive<u64> = 1..=7;
-const RANGES_MAX: u64 = 1_024;
-const SPLIT_BYTES: RangeInclusive<u64> = (16 << 10)..=u64::MAX;
-const SPLIT_MILLICORES: RangeInclusive<u64> = 1..=u64::MAX / 1_000;
-const RESHARDING_DELAY_MS: RangeInclusive<u64> = 1..=365 * 24 * 3_600 * 1_000;
+const REPLICAS: RangeInclusive<u64> = 1..=GROUP_REPLICAS_MAX as u64;
+const RANGES: RangeInclusive<u64> = 1..=RANGES_MAX as u64;
+// These exclude 0, which selects the default. A node reports the default's value, so 0 would never match.
+const SPLIT_BYTES: RangeInclusive<u64> = SPLIT_BYTES_MIN..=u64::MAX;
+const RESHARDING_DELAY_MS: RangeInclusive<u64> = 1..=RESHARDING_DELAY_MS_MAX;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Document {
     tenant: TenantName,
+    #[serde(default)]
     plugins: BTreeMap<Spanned<String>, PluginTable>,
+    #[serde(default)]
     groups: BTreeMap<Spanned<String>, GroupTable>,
 }
 
@@ -60,7 +63,7 @@ struct GroupTable {
     hashed: Option<Spanned<u32>>,
     fixed: Option<bool>,
     split_size: Option<Spanned<String>>,
-    split_load: Option<Spanned<u64>>,
+    split_load: Option<NonZeroU64>,
     split_after: Option<Spanned<String>>,
     merge_after: Option<Spanned<String>>,
     keep_events: Option<RetentionTable>,
@@ -263,7 +266,7 @@ impl Parser<'_> {
             }
             Some(ranges) => {
                 options.ranges = *ranges.get_ref();
-                self.bounded("hashed", ranges.span(), u64::from(options.ranges), &(1..=RANGES_MAX))?;
+                self.bounded("hashed", ranges.span(), u64::from(options.ranges), &RANGES)?;
                 options.partitioning = Partitioning::Hashed.into();
             }
             None if table.ordered => options.partitioning = Partitioning::Ordered.into(),
@@ -282,7 +285,7 @@ impl Parser<'_> {
         }
         let has_valid_length = |key: &&String| (1..=ROUTING_KEY_BYTES_MAX).contains(&key.len());
         let valid: BTreeSet<&String> = keys.get_ref().iter().filter(has_valid_length).collect();
-        if valid.len() == keys.get_ref().len() && (valid.len() as u64) < RANGES_MAX {
+        if valid.len() == keys.get_ref().len() && valid.len() < RANGES_MAX {
             return Ok(());
         }
         let remedy =
@@ -296,10 +299,7 @@ impl Parser<'_> {
             policy.split_bytes =
                 Some(self.bounded("split_size in bytes", size.span(), self.size(size)?, &SPLIT_BYTES)?);
         }
-        if let Some(load) = &table.split_load {
-            policy.split_millicores =
-                Some(self.bounded("split_load", load.span(), *load.get_ref(), &SPLIT_MILLICORES)?);
-        }
+        policy.split_millicores = table.split_load.map(NonZeroU64::get);
         let delay_ms = |time: &Spanned<String>| {
             self.bounded("the time in milliseconds", time.span(), self.time_ms(time)?, &RESHARDING_DELAY_MS)
         };
@@ -330,7 +330,10 @@ impl Parser<'_> {
         if bounds.contains(&value) {
             return Ok(value);
         }
-        let remedy = format!("use a value from {} to {}", bounds.start(), bounds.end());
+        let remedy = match (bounds.start(), *bounds.end()) {
+            (min, u64::MAX) => format!("use at least {min}"),
+            (min, max) => format!("use a value from {min} to {max}"),
+        };
         Err(self.error(span, &format!("{name} is {value}, which is out of range"), &remedy))
     }
 }

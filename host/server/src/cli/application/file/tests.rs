@@ -83,7 +83,8 @@ fn errors_name_the_file_the_line_and_a_remedy() {
         ("split_at = ['a']", 6, "add ordered = true"),
         ("ordered = true\nsplit_at = ['a', 'a']", 7, "distinct"),
         ("fixed = true", 4, "need a sharded group"),
-        ("hashed = 2\nsplit_size = '1KiB'", 7, "from 16384"),
+        ("hashed = 2\nsplit_size = '1KiB'", 7, "at least 16384"),
+        ("hashed = 2\nsplit_load = 0", 7, "nonzero"),
         ("hashed = 2\nmerge_after = '0s'", 7, "out of range"),
         ("keep_events = { for = 'long' }", 6, "such as \"30min\""),
         ("keep_events = { for = '1h', bytes = '1.5MiB' }", 6, "whole number"),
@@ -102,7 +103,11 @@ fn errors_name_the_file_the_line_and_a_remedy() {
         assert!(failure.cure.is_some() && failure.to_string().contains(expected), "{failure}");
         assert_eq!(failure.exit, Exit::Usage);
     }
-    for (text, expected) in [("", "`tenant`"), ("tenant = 'a'\n[plugins]\n[groups]", "no plugins")] {
+    for (text, expected) in [
+        ("", "`tenant`"),
+        ("tenant = 'a'", "no plugins"),
+        ("tenant = 'a'\n[plugins.b]\nsource = 'b'", "no group runs"),
+    ] {
         assert!(parse_text(text).expect_err(text).message.contains(expected), "{text}");
     }
 }
