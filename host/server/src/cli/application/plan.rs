@@ -142,7 +142,7 @@ struct Planner<'a> {
 
 impl Planner<'_> {
     fn create(&self) -> Result<GroupPlan, Failure> {
-        self.check_limits(self.candidate.kind)?;
+        self.check_settings(self.candidate.kind)?;
         let spec = self.spec;
         let named: Vec<_> = spec.limits.iter().map(|(name, value)| (String::from(*name), *value)).collect();
         let request = Box::new(CreateGroupRequest {
@@ -183,17 +183,19 @@ impl Planner<'_> {
     fn update(&self, group: &ObservedGroup) -> Result<GroupPlan, Failure> {
         let (spec, record) = (self.spec, &group.record);
         self.check_partitioning(record)?;
-        self.check_limits(machine_kind(record.kind()))?;
+        self.check_settings(machine_kind(record.kind()))?;
         self.check_retention(group)?;
         let upgrades = !group.runs(self.candidate.digest);
         let mut warnings = if upgrades { self.check_upgrade(group)? } else { Vec::new() };
         let limits = self.limit_changes(group);
         warnings.extend(self.warnings(record, &limits));
 
-        // The new version may need a raised limit to start, and the old one may not run under a lowered limit. The
+        // The new version may need a looser limit to start, and the old one may not run under a tighter one. The
         // retention limits stay together, because the tenant's quota is checked when retention is enabled.
         let (late, early): (Vec<_>, Vec<_>) = limits.into_iter().partition(|change| {
-            upgrades && change.to < change.from && !RETENTION_LIMITS.contains(&change.name)
+            let tightens =
+                if change.name.ends_with("_min") { change.to > change.from } else { change.to < change.from };
+            upgrades && tightens && !RETENTION_LIMITS.contains(&change.name)
         });
         let mut steps = Vec::new();
         steps.extend((!early.is_empty()).then_some(Step::SetLimits { changes: early }));
@@ -289,8 +291,13 @@ impl Planner<'_> {
         }
     }
 
-    fn check_limits(&self, kind: Option<MachineKind>) -> Result<(), Failure> {
+    /// Checks the settings that depend on the kind of machine.
+    fn check_settings(&self, kind: Option<MachineKind>) -> Result<(), Failure> {
         let Some(kind) = kind else { return Ok(()) };
+        if kind == MachineKind::Store && self.spec.checkpoints.is_some() {
+            let problem = "it has a store machine, which is never checkpointed";
+            return Err(self.refuse(reason::INVALID_ARGUMENT, problem, "remove `checkpoints`"));
+        }
         for (name, bounds) in GroupLimits::bounds_for(kind, Level::SUPPORTED_MAX) {
             if let Some(value) = self.spec.limits.get(name).filter(|value| !bounds.contains(*value)) {
                 let problem = format!("{name} is {value}, which is too high for a {kind} machine");
@@ -361,7 +368,9 @@ impl Planner<'_> {
 /// Returns the number of voters with data that a group has, or that the placement driver is working towards.
 fn intended_replicas(group: &Group) -> u32 {
     let preferred = group.placement.as_ref().map(|placement| placement.replicas).filter(|count| *count > 0);
-    let voters = group.members.iter().filter(|member| member.role() == MemberRole::Voter).count();
+    // While a replica moves, the old and the new one can both be voters.
+    let members = group.change.as_ref().map_or(&group.members, |change| &change.wanted);
+    let voters = members.iter().filter(|member| member.role() == MemberRole::Voter).count();
     preferred.unwrap_or(u32::try_from(voters).unwrap_or(u32::MAX))
 }
 

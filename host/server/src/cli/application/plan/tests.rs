@@ -47,6 +47,12 @@ fn unsharded() -> ObservedGroup {
     ObservedGroup { record: record(), ..ObservedGroup::default() }
 }
 
+fn memory() -> ObservedGroup {
+    let mut group = unsharded();
+    group.record.kind = v1::MachineKind::Memory.into();
+    group
+}
+
 fn hashed() -> ObservedGroup {
     let policy =
         ShardingPolicy { fixed: Some(false), split_bytes: Some(1 << 30), ..ShardingPolicy::default() };
@@ -101,9 +107,7 @@ fn new_group_is_created_with_its_settings_and_consumers() {
 
 #[test]
 fn matching_and_unnamed_settings_change_nothing() {
-    for settings in
-        ["", "replicas = 3\ncheckpoints = 'inline'\nkeep_events.for = '1h'\nconsumers = ['audit']"]
-    {
+    for settings in ["", "replicas = 3\nkeep_events.for = '1h'\nconsumers = ['audit']"] {
         let plan = plan(&target(settings), &candidate(OLD), &cluster(retaining()), DEPLOY).expect("a plan");
         assert!(plan.upload.is_none() && plan.groups[0].steps.is_empty(), "{plan:?}");
         assert!(plan.groups[0].warnings.is_empty(), "{plan:?}");
@@ -131,22 +135,22 @@ fn second_group_in_development_shares_the_running_version_and_ignores_replicas()
 }
 
 #[test]
-fn limits_are_raised_before_an_upgrade_and_lowered_after_it() {
+fn limits_are_loosened_before_an_upgrade_and_tightened_after_it() {
     let settings = "limits = { timers_max = 300, sessions_max = 5 }";
     let expected = ["change timers_max from 256 to 300", UPGRADE, "change sessions_max from 1024 to 5"];
     assert_eq!(steps(settings, NEW, unsharded()), expected);
     let expected = ["change sessions_max from 1024 to 5, timers_max from 256 to 300"];
     assert_eq!(steps(settings, OLD, unsharded()), expected);
+    let expected = ["change timer_delay_ms_min from 10 to 1", UPGRADE];
+    assert_eq!(steps("limits.timer_delay_ms_min = 1", NEW, unsharded()), expected);
 }
 
 #[test]
 fn changed_settings_become_steps() {
-    let settings = "hashed = 2\nfixed = true\nsplit_size = '1GiB'\nreplicas = 5\ncheckpoints = 'background'";
-    let expected = [
-        "change checkpoints to background",
-        "change fixed from false to true",
-        "change replicas from 3 to 5",
-    ];
+    assert_eq!(steps("checkpoints = 'background'", OLD, memory()), ["change checkpoints to background"]);
+    assert!(steps("checkpoints = 'inline'", OLD, memory()).is_empty());
+    let settings = "hashed = 2\nfixed = true\nsplit_size = '1GiB'\nreplicas = 5";
+    let expected = ["change fixed from false to true", "change replicas from 3 to 5"];
     assert_eq!(steps(settings, OLD, hashed()), expected);
     let settings = "keep_events.for = '1h'\nconsumers = ['billing']";
     assert_eq!(steps(settings, NEW, retaining()), ["create consumer billing", UPGRADE]);
@@ -154,6 +158,15 @@ fn changed_settings_become_steps() {
     let mut growing = unsharded();
     growing.record.placement = Some(v1::GroupPlacement { replicas: 5, ..v1::GroupPlacement::default() });
     assert!(steps("replicas = 5", OLD, growing).is_empty());
+}
+
+#[test]
+fn moving_replica_is_not_counted_twice() {
+    let mut moving = unsharded();
+    let wanted = record().members;
+    moving.record.members.extend(record().members.pop());
+    moving.record.change = Some(v1::MembersChange { wanted, began_ms: 0 });
+    assert!(steps("replicas = 3", OLD, moving).is_empty());
 }
 
 #[test]
@@ -185,11 +198,6 @@ fn pause_lower_retention_and_more_initial_ranges_are_warned_about() {
 
 #[test]
 fn differences_that_cannot_be_applied_fail_with_a_remedy() {
-    let memory = || {
-        let mut group = unsharded();
-        group.record.kind = v1::MachineKind::Memory.into();
-        group
-    };
     for (settings, group, reason, remedy) in [
         ("hashed = 2", unsharded(), reason::RESHARDING_REFUSED, "remove `hashed`"),
         ("ordered = true", unsharded(), reason::RESHARDING_REFUSED, "quorate group shard shop/users"),
@@ -198,6 +206,7 @@ fn differences_that_cannot_be_applied_fail_with_a_remedy() {
         ("", memory(), reason::UPGRADE_REFUSED, "keep the kind"),
         ("keep_events = { for = '1h', bytes = '1GiB' }", memory(), reason::INVALID_ARGUMENT, "at most"),
         ("limits.event_retention_ms = 0", retaining(), reason::RECONFIGURATION_FAILED, "shop/users audit"),
+        ("checkpoints = 'background'", unsharded(), reason::INVALID_ARGUMENT, "remove `checkpoints`"),
         ("replicas = 7", unsharded(), reason::NOT_ENOUGH_NODES, "add nodes"),
     ] {
         let failure = plan(&target(settings), &candidate(NEW), &cluster(group), DEPLOY).expect_err(settings);
