@@ -2,8 +2,9 @@
 
 use super::Target;
 use crate::cli::failure::Failure;
-use quorate_client::{Client, DescribeGroupResponse, Group, Plugin};
+use quorate_client::{Client, DescribeGroupResponse, Group, ListConsumersResponse, Plugin};
 use quorate_proto::{errors, reason};
+use quorate_runtime::ShardedCursor;
 use quorate_schema::Description;
 use quorate_types::{GroupName, PluginDigest, PluginName};
 use std::{
@@ -81,11 +82,24 @@ pub(in crate::cli) async fn observe(client: &Client, target: &Target) -> Result<
             group.record.limits.as_ref().is_some_and(|limits| limits.event_retention_ms() > 0);
         if retains_events && (!spec.consumers.is_empty() || spec.disables_retention()) {
             let listed = client.group(&text).list_consumers().await?;
-            group.consumers = listed.consumers.into_iter().map(|consumer| consumer.name).collect();
+            group.consumers = existing_consumers(&listed, &spec.consumers);
         }
         observed.groups.insert(name.clone(), group);
     }
     Ok(observed)
+}
+
+/// Returns the names of the listed consumers. An interrupted creation can leave a consumer in only some ranges. If it
+/// is `wanted`, it counts as missing, so that its creation is repeated.
+fn existing_consumers(listed: &ListConsumersResponse, wanted: &BTreeSet<String>) -> BTreeSet<String> {
+    let ranges = |cursor: &str| cursor.parse::<ShardedCursor>().map_or(1, |cursor| cursor.ranges.len());
+    let all_ranges = ranges(&listed.newest_cursor);
+    listed
+        .consumers
+        .iter()
+        .filter(|consumer| !wanted.contains(&consumer.name) || ranges(&consumer.cursor) >= all_ranges)
+        .map(|consumer| consumer.name.clone())
+        .collect()
 }
 
 /// Lists the published versions of `plugin`.
@@ -117,5 +131,35 @@ pub(super) async fn wait_for_changes(
             return Err(Failure::new(kind.reason, message).remedy(kind.remedy.replace("GROUP", name)));
         }
         sleep((started.elapsed() / POLL_INTERVAL_DIVISOR).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_client::Consumer;
+    use quorate_runtime::WatchCursor;
+    use quorate_types::{Cursor, GroupId};
+
+    #[test]
+    fn wanted_consumer_that_some_ranges_lack_is_missing() {
+        let cursor = |count: u64| {
+            let position = WatchCursor::Retained(Cursor::default());
+            let mut cursor = ShardedCursor::from_unsharded(GroupId(1), position);
+            let part = cursor.ranges[&GroupId(1)];
+            cursor.ranges.extend((2..=count).map(|range| (GroupId(range), part)));
+            cursor.to_string()
+        };
+        let consumer = |name: &str, count: u64| Consumer {
+            name: name.to_owned(),
+            cursor: cursor(count),
+            ..Consumer::default()
+        };
+        let listed = ListConsumersResponse {
+            consumers: vec![consumer("complete", 2), consumer("partial", 1), consumer("unnamed", 1)],
+            newest_cursor: cursor(2),
+        };
+        let wanted = BTreeSet::from(["complete", "partial"].map(str::to_owned));
+        assert_eq!(Vec::from_iter(existing_consumers(&listed, &wanted)), ["complete", "unnamed"]);
     }
 }
