@@ -26,7 +26,7 @@ use quorate_schema::Description;
 use quorate_types::{GroupName, PluginDigest};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::PathBuf,
+    path::{Path, PathBuf},
     time::{Duration, Instant},
 };
 
@@ -58,20 +58,27 @@ impl DevPlugin {
         clients: &[PathBuf],
         must_reset: bool,
     ) -> Result<Self, Failure> {
-        Self::new(Source::Directory(directory), clients, Origin::Arguments { group, must_reset })
+        let watcher = Watcher::new(&directory, clients)?;
+        Self::new(Source::Directory(directory), watcher, clients, Origin::Arguments { group, must_reset })
     }
 
-    pub(super) fn of_application(entry: PluginEntry, must_reset: bool) -> Result<Self, Failure> {
-        let mut plugin = Self::new(entry.source, &entry.clients, Origin::ApplicationFile)?;
+    /// Creates a plugin of the application file `file`.
+    pub(super) fn of_application(entry: PluginEntry, file: &Path, must_reset: bool) -> Result<Self, Failure> {
+        let watcher = match &entry.source {
+            // The application file may be among the sources, but its edits need no build.
+            Source::Directory(directory) => {
+                let mut ignored = entry.clients.clone();
+                ignored.push(file.to_owned());
+                Watcher::new(directory, &ignored)?
+            }
+            Source::Component(component) => Watcher::of_file(component),
+        };
+        let mut plugin = Self::new(entry.source, watcher, &entry.clients, Origin::ApplicationFile)?;
         plugin.set_target(entry.target, must_reset);
         Ok(plugin)
     }
 
-    fn new(source: Source, clients: &[PathBuf], origin: Origin) -> Result<Self, Failure> {
-        let watcher = match &source {
-            Source::Directory(directory) => Watcher::new(directory, clients)?,
-            Source::Component(file) => Watcher::of_file(file),
-        };
+    fn new(source: Source, watcher: Watcher, clients: &[PathBuf], origin: Origin) -> Result<Self, Failure> {
         let client_files = clients.iter().map(|path| Ok((path.clone(), ClientFile::new(path)?)));
         Ok(Self {
             source,
@@ -327,4 +334,26 @@ async fn timed<T>(elapsed_ms: &mut u128, work: impl Future<Output = T>) -> T {
     let result = work.await;
     *elapsed_ms = started.elapsed().as_millis();
     result
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::application::file;
+    use std::fs;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn application_file_among_the_sources_causes_no_build() {
+        let root = tempfile::tempdir().expect("a directory");
+        let (path, manifest) = (file::locate(root.path()), root.path().join("Cargo.toml"));
+        let text = "tenant = 'shop'\nplugins.kv.source = '.'\ngroups.users.plugin = 'kv'\n";
+        fs::write(&path, text).expect("written");
+        fs::write(&manifest, "").expect("written");
+        let entry = file::read(&path, None).expect("valid").remove(0);
+        let mut plugin = DevPlugin::of_application(entry, &path, false).expect("a plugin");
+        fs::write(&path, format!("{text}# edited")).expect("written");
+        assert!(!plugin.watcher.has_changed());
+        fs::write(&manifest, "# edited").expect("written");
+        assert!(plugin.watcher.has_changed());
+    }
 }

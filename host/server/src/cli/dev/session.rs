@@ -37,7 +37,7 @@ struct ApplicationFile {
 impl ApplicationFile {
     fn load(&self, must_reset: bool) -> Result<Vec<DevPlugin>, Failure> {
         let entries = file::read(&self.path, self.tenant.as_ref())?;
-        entries.into_iter().map(|entry| DevPlugin::of_application(entry, must_reset)).collect()
+        entries.into_iter().map(|entry| DevPlugin::of_application(entry, &self.path, must_reset)).collect()
     }
 }
 

@@ -40,16 +40,16 @@ pub(super) struct Watcher {
     /// The plugin's directory, or the single file.
     path: PathBuf,
     roots: BTreeSet<PathBuf>,
-    /// Files that this process writes, which would otherwise cause endless rebuilds.
-    outputs: Vec<PathBuf>,
+    /// Files to ignore, above all those that this process writes, which would otherwise cause endless rebuilds.
+    ignored: Vec<PathBuf>,
     seen: BTreeMap<PathBuf, FileStamp>,
     interval: Duration,
 }
 
 impl Watcher {
     /// Records the current sources. Fails if `directory` contains no plugin.
-    pub(super) fn new(directory: &Path, generated: &[PathBuf]) -> Result<Self, Failure> {
-        Ok(Self::with_roots(directory, source_paths(directory)?, generated))
+    pub(super) fn new(directory: &Path, ignored: &[PathBuf]) -> Result<Self, Failure> {
+        Ok(Self::with_roots(directory, source_paths(directory)?, ignored))
     }
 
     /// Watches one file, which need not exist yet.
@@ -57,11 +57,11 @@ impl Watcher {
         Self::with_roots(file, BTreeSet::from([file.to_owned()]), &[])
     }
 
-    fn with_roots(path: &Path, roots: BTreeSet<PathBuf>, generated: &[PathBuf]) -> Self {
+    fn with_roots(path: &Path, roots: BTreeSet<PathBuf>, ignored: &[PathBuf]) -> Self {
         let mut watcher = Self {
             path: path.to_owned(),
             roots,
-            outputs: [generated, &["/dev/stdout".into(), "/dev/stderr".into()]].concat(),
+            ignored: [ignored, &["/dev/stdout".into(), "/dev/stderr".into()]].concat(),
             seen: BTreeMap::new(),
             interval: POLL_INTERVAL,
         };
@@ -104,9 +104,9 @@ impl Watcher {
     fn scan(&self) -> BTreeMap<PathBuf, FileStamp> {
         block_in_place(|| {
             let identity = |metadata: &Metadata| (metadata.dev(), metadata.ino());
-            let outputs = self.outputs.iter().flat_map(fs::metadata);
+            let ignored = self.ignored.iter().flat_map(fs::metadata);
             // Directories are added as they are visited, because symbolic links can form cycles.
-            let mut skipped: BTreeSet<_> = outputs.map(|metadata| identity(&metadata)).collect();
+            let mut skipped: BTreeSet<_> = ignored.map(|metadata| identity(&metadata)).collect();
             let (mut files, mut pending) = (BTreeMap::new(), self.roots.clone());
             while let Some(path) = pending.pop_first() {
                 let Ok(found) = fs::metadata(&path) else { continue };
