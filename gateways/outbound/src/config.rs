@@ -5,7 +5,7 @@ mod webhook;
 
 pub(crate) use webhook::Webhook;
 
-use quorate_types::BYTE_ORDER_MARK;
+use quorate_types::{BYTE_ORDER_MARK, TenantName};
 use serde::Deserialize;
 use std::{
     fs::File,
@@ -23,6 +23,17 @@ const TYPOGRAPHIC_QUOTES: [char; 5] = ['\u{201c}', '\u{201d}', '\u{201e}', '\u{2
 /// A validated configuration, with the secrets and CA certificates that it refers to.
 pub struct Config {
     pub(crate) webhooks: Vec<Webhook>,
+}
+
+/// The consumer that a webhook reads.
+#[derive(Clone, Copy, Debug)]
+pub struct Subscription<'a> {
+    /// The webhook's name.
+    pub webhook: &'a str,
+    /// The group, as `tenant/name`.
+    pub group: &'a str,
+    /// The consumer's name.
+    pub consumer: &'a str,
 }
 
 /// An unusable configuration. The message names the line or the key, and never quotes a secret or a URL.
@@ -47,13 +58,38 @@ impl Config {
     /// # Errors
     /// If a file or variable cannot be read, or a key is unknown, missing or has an invalid value.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
+        Self::read(path, None)
+    }
+
+    /// Like [`Self::load`], but a webhook of a group in the tenant `from` reads the group of that name in `to`.
+    ///
+    /// # Errors
+    /// As for [`Self::load`].
+    pub fn load_with_tenant(path: &Path, from: &TenantName, to: &TenantName) -> Result<Self, ConfigError> {
+        Self::read(path, Some((from, to)))
+    }
+
+    /// Returns what each webhook reads, in the order of the file.
+    pub fn subscriptions(&self) -> impl Iterator<Item = Subscription<'_>> {
+        self.webhooks.iter().map(|webhook| Subscription {
+            webhook: &webhook.name,
+            group: &webhook.group,
+            consumer: &webhook.consumer,
+        })
+    }
+
+    fn read(path: &Path, tenants: Option<(&TenantName, &TenantName)>) -> Result<Self, ConfigError> {
         let directory = path.parent().unwrap_or(Path::new(""));
         read_text(path, CONFIG_BYTES_MAX)
-            .and_then(|text| Self::parse(&text, directory))
+            .and_then(|text| Self::parse(&text, directory, tenants))
             .map_err(|reason| ConfigError { path: path.to_owned(), reason })
     }
 
-    fn parse(text: &str, directory: &Path) -> Result<Self, String> {
+    fn parse(
+        text: &str,
+        directory: &Path,
+        tenants: Option<(&TenantName, &TenantName)>,
+    ) -> Result<Self, String> {
         let file: ConfigFile = toml::from_str(text).map_err(|error| describe_toml_error(text, &error))?;
         if !(1..=WEBHOOKS_MAX).contains(&file.webhook.len()) {
             return Err(format!(
@@ -64,7 +100,12 @@ impl Config {
         let mut webhooks: Vec<Webhook> = Vec::new();
         for (index, table) in file.webhook.into_iter().enumerate() {
             let label = table.label(index);
-            let webhook = table.validate(directory).map_err(|reason| format!("{label}: {reason}"))?;
+            let mut webhook = table.validate(directory).map_err(|reason| format!("{label}: {reason}"))?;
+            if let Some((from, to)) = tenants
+                && let Some(name) = webhook.group.strip_prefix(&format!("{from}/"))
+            {
+                webhook.group = format!("{to}/{name}");
+            }
             for other in &webhooks {
                 if other.name == webhook.name {
                     return Err(format!("{label}: name: another webhook has the same name"));

@@ -13,7 +13,7 @@ mod relay;
 mod retry;
 mod signature;
 
-pub use config::{Config, ConfigError};
+pub use config::{Config, ConfigError, Subscription};
 pub use metrics::Metrics;
 
 use futures::future::join_all;

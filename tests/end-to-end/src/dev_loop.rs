@@ -52,9 +52,18 @@ impl DevLoop {
 
     /// Returns the next `deployed` or `failed` event, and asserts that it is of the `expected` kind.
     pub async fn expect_outcome(&mut self, expected: &str) -> Value {
+        self.expect_among(["deployed", "failed"], expected).await
+    }
+
+    /// Returns the next `gateway` or `gateway_failed` event, and asserts that it is of the `expected` kind.
+    pub async fn expect_gateway(&mut self, expected: &str) -> Value {
+        self.expect_among(["gateway", "gateway_failed"], expected).await
+    }
+
+    async fn expect_among(&mut self, kinds: [&str; 2], expected: &str) -> Value {
         loop {
             let event = next_event(&mut self.events, &self.log).await;
-            if event["event"] == "deployed" || event["event"] == "failed" {
+            if kinds.iter().any(|kind| event["event"] == *kind) {
                 assert_eq!(event["event"], expected, "{event}\n{}", self.log());
                 return event;
             }

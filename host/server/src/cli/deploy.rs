@@ -2,7 +2,7 @@
 
 use super::{
     application::{
-        PluginEntry, Source, Target, apply,
+        Application, PluginEntry, Source, Target, apply,
         build::build,
         file,
         observe::{Observed, observe},
@@ -36,6 +36,7 @@ pub(super) const HELP: &str = r#"No group, consumer or version is deleted, and a
 
 Example of an application file:
   tenant = "shop"
+  gateway = "gateway.toml"    # optional; only `quorate dev` runs it
 
   [plugins.orders]
   source = "orders"    # or: component = "orders.wasm"
@@ -89,6 +90,9 @@ struct DeployReport {
     /// Whether this run executed steps.
     applied: bool,
     plugins: Vec<PluginPlan>,
+    /// The file of the application's gateway, which a deployment neither reads nor runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    skipped_gateway: Option<String>,
 }
 
 impl Report for DeployReport {
@@ -102,6 +106,11 @@ impl Report for DeployReport {
             }
             lines.extend(group.steps.iter().map(|step| format!("{name}: {step}")));
             lines.extend(group.warnings.iter().map(|warning| format!("{name}: warning: {warning}")));
+        }
+        if let Some(file) = &self.skipped_gateway {
+            lines.push(format!(
+                "{file}: not deployed; run `quorate gateway` with this file to deliver its webhooks"
+            ));
         }
         lines.join("\n")
     }
@@ -118,7 +127,8 @@ pub(super) async fn run(arguments: &DeployArguments, output: Output) -> Result<(
 }
 
 async fn deploy(arguments: &DeployArguments, output: Output) -> Result<(), Failure> {
-    let entries = file::read(&file::locate(&arguments.file), arguments.tenant.as_ref())?;
+    let Application { plugins: entries, gateway } =
+        file::read(&file::locate(&arguments.file), arguments.tenant.as_ref())?;
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let mut built = Vec::new();
     for entry in entries {
@@ -127,7 +137,8 @@ async fn deploy(arguments: &DeployArguments, output: Output) -> Result<(), Failu
     }
     let plugins = plan_all(&client, &built, arguments.accept_differences).await?;
     let has_changes = plugins.iter().flat_map(|plugin| &plugin.groups).any(|group| !group.steps.is_empty());
-    let report = DeployReport { has_changes, applied: false, plugins };
+    let skipped_gateway = gateway.map(|gateway| gateway.file.display().to_string());
+    let report = DeployReport { has_changes, applied: false, plugins, skipped_gateway };
     if !has_changes || arguments.dry_run {
         return output.print(&report);
     }

@@ -14,22 +14,22 @@ use tokio::{
 };
 
 const LIBRARY: &str = "standardwebhooks==1.1.0";
-const OLD_SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
+pub(crate) const OLD_SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 const NEW_SECRET: &str = "whsec_bmV3IHNlY3JldCBvZiB0aGUgd2ViaG9vayB0ZXN0cyE=";
 const WRONG_SECRET: &str = "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 const API_KEY: &str = "private-header-value";
 const PATH: &str = "/private-path?private-query";
 
-struct Receiver(TcpListener);
+pub(crate) struct Receiver(TcpListener);
 
 #[derive(Debug)]
-struct Request {
+pub(crate) struct Request {
     headers: BTreeMap<String, String>,
     body: String,
 }
 
 impl Receiver {
-    async fn start() -> Self {
+    pub(crate) async fn start() -> Self {
         Self(TcpListener::bind("127.0.0.1:0").await.expect("a free port"))
     }
 
@@ -37,13 +37,17 @@ impl Receiver {
         format!("http://{}", self.0.local_addr().expect("an address"))
     }
 
+    pub(crate) fn url(&self) -> String {
+        format!("{}{PATH}", self.origin())
+    }
+
     /// Returns a `[[webhook]]` table for this receiver. Its timeout lets a test hold a request.
     fn webhook(&self, name: &str, group: &str) -> String {
         format!(
-            "[[webhook]]\nname = '{name}'\ngroup = '{group}'\nurl = '{}{PATH}'\ntimeout = '5min'\n\
+            "[[webhook]]\nname = '{name}'\ngroup = '{group}'\nurl = '{}'\ntimeout = '5min'\n\
              secrets = [{{ file = 'old.secret' }}, {{ env = 'NEW_SECRET' }}]\n\
              headers = {{ X-Api-Key = {{ env = 'API_KEY' }} }}\n",
-            self.origin()
+            self.url()
         )
     }
 
@@ -65,7 +69,7 @@ impl Receiver {
         (Request { headers, body: String::from_utf8(body).expect("UTF-8") }, stream)
     }
 
-    async fn answer(&self, status: &str) -> Request {
+    pub(crate) async fn answer(&self, status: &str) -> Request {
         let (request, stream) = self.hold().await;
         respond(stream, status).await;
         request
@@ -83,7 +87,7 @@ impl Request {
         &self.headers["webhook-id"]
     }
 
-    fn message(&self) -> Value {
+    pub(crate) fn message(&self) -> Value {
         serde_json::from_str(&self.body).expect("the body is JSON")
     }
 }

@@ -1,6 +1,9 @@
 //! Reads and validates an application file.
 
-use super::{GroupSpec, PluginEntry, RETENTION_SIZE_LIMIT, RETENTION_TIME_LIMIT, Source, Target};
+use super::{
+    Application, GatewayEntry, GroupSpec, PluginEntry, RETENTION_SIZE_LIMIT, RETENTION_TIME_LIMIT, Source,
+    Target,
+};
 use crate::{
     cli::{exit::Exit, failure::Failure, group::parse_size, lines::read_text},
     config::{ConfigError, SourceLocation},
@@ -36,6 +39,7 @@ const RESHARDING_DELAY_MS: RangeInclusive<u64> = 1..=RESHARDING_DELAY_MS_MAX;
 #[serde(deny_unknown_fields)]
 struct Document {
     tenant: TenantName,
+    gateway: Option<PathBuf>,
     #[serde(default)]
     plugins: BTreeMap<Spanned<String>, PluginTable>,
     #[serde(default)]
@@ -86,20 +90,15 @@ pub(crate) fn locate(path: &Path) -> PathBuf {
     if path.is_dir() { path.join(FILE_NAME) } else { path.to_owned() }
 }
 
-/// Reads the file's plugins, ordered by name. There is at least one, and each has at least one group. `tenant`
-/// overrides the file's tenant.
+/// Reads an application file, but none of the files that it names. `tenant` overrides the file's tenant.
 ///
 /// # Errors
 /// Fails if the file cannot be read, or is invalid. The message then shows the line.
-pub(in crate::cli) fn read(path: &Path, tenant: Option<&TenantName>) -> Result<Vec<PluginEntry>, Failure> {
+pub(in crate::cli) fn read(path: &Path, tenant: Option<&TenantName>) -> Result<Application, Failure> {
     parse(path, &read_text(path, FILE_BYTES_MAX)?, tenant)
 }
 
-pub(super) fn parse(
-    path: &Path,
-    text: &str,
-    tenant: Option<&TenantName>,
-) -> Result<Vec<PluginEntry>, Failure> {
+pub(super) fn parse(path: &Path, text: &str, tenant: Option<&TenantName>) -> Result<Application, Failure> {
     let parser = Parser { path, text };
     let document: Document = toml::from_str(text).map_err(|error| {
         let remedy = quotes_remedy(text, &error)
@@ -132,7 +131,17 @@ pub(super) fn parse(
     if plugins.is_empty() {
         return Err(parser.error(0..0, "the file has no plugins", "add a [plugins.NAME] table"));
     }
-    Ok(plugins.into_values().collect())
+    let plugins: Vec<PluginEntry> = plugins.into_values().collect();
+    let gateway = document.gateway.as_ref().map(|file| {
+        let groups = plugins.iter().flat_map(|plugin| &plugin.target.groups);
+        GatewayEntry {
+            file: parser.directory().join(file),
+            file_tenant: document.tenant.clone(),
+            tenant: tenant.clone(),
+            consumers: groups.map(|(name, group)| (name.to_string(), group.consumers.clone())).collect(),
+        }
+    });
+    Ok(Application { plugins, gateway })
 }
 
 struct Parser<'a> {
@@ -141,6 +150,11 @@ struct Parser<'a> {
 }
 
 impl Parser<'_> {
+    /// Returns the directory at which relative paths start.
+    fn directory(&self) -> &Path {
+        self.path.parent().unwrap_or(Path::new(""))
+    }
+
     fn error(&self, span: Range<usize>, message: &str, remedy: &str) -> Failure {
         let location = SourceLocation::new(self.text, span);
         let error = ConfigError::InFile { path: self.path.to_owned(), location, reason: message.to_owned() };
@@ -165,7 +179,7 @@ impl Parser<'_> {
         key: &Spanned<String>,
         table: &PluginTable,
     ) -> Result<PluginEntry, Failure> {
-        let base = self.path.parent().unwrap_or(Path::new(""));
+        let base = self.directory();
         let source = match (&table.source, &table.component) {
             (Some(directory), None) => Source::Directory(base.join(directory)),
             (None, Some(file)) => Source::Component(base.join(file)),

@@ -11,7 +11,7 @@ pub(super) mod plan;
 pub(super) mod step;
 
 use quorate_client::ShardingOptions;
-use quorate_types::{CheckpointMode, GroupName, PluginName};
+use quorate_types::{CheckpointMode, GroupName, PluginName, TenantName};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
@@ -20,6 +20,27 @@ use std::{
 /// The limit that enables event retention.
 const RETENTION_TIME_LIMIT: &str = "event_retention_ms";
 const RETENTION_SIZE_LIMIT: &str = "event_retention_bytes_max";
+
+/// The contents of an application file.
+#[derive(Debug, PartialEq)]
+pub(super) struct Application {
+    /// Ordered by name. There is at least one, and each has at least one group.
+    pub(super) plugins: Vec<PluginEntry>,
+    pub(super) gateway: Option<GatewayEntry>,
+}
+
+/// The gateway that `quorate dev` runs for an application.
+#[derive(Debug, PartialEq)]
+pub(super) struct GatewayEntry {
+    /// The gateway's configuration file, which has not been read.
+    pub(super) file: PathBuf,
+    /// The tenant in the application file, which the gateway's file also uses.
+    pub(super) file_tenant: TenantName,
+    /// The tenant in which the application runs. `--tenant` can make it differ.
+    pub(super) tenant: TenantName,
+    /// The declared consumers of every group, by the group's full name in `tenant`.
+    pub(super) consumers: BTreeMap<String, BTreeSet<String>>,
+}
 
 /// A plugin of an application file.
 #[derive(Debug, PartialEq)]

@@ -31,6 +31,16 @@ pub(super) enum Event {
         #[serde(skip_serializing_if = "Option::is_none")]
         name: Option<String>,
     },
+    /// The gateway now runs these webhooks. Without any, it has stopped.
+    Gateway {
+        webhooks: Vec<String>,
+        warnings: Vec<String>,
+    },
+    /// The gateway's file is unusable. `running` is whether the previous gateway still runs.
+    GatewayFailed {
+        error: Failure,
+        running: bool,
+    },
 }
 
 /// A successful deployment: the group now runs the saved code.
@@ -84,7 +94,9 @@ impl Event {
                     let _ = write!(io::stderr(), "{}\r", self.human());
                 }
             }
-            Self::Progress { .. } | Self::Failed { .. } if !output.is_json() => note(&self.human()),
+            Self::Progress { .. } | Self::Failed { .. } | Self::GatewayFailed { .. } if !output.is_json() => {
+                note(&self.human());
+            }
             _ => output.print(&self).unwrap_or_else(|failure| tracing::warn!("{}", failure.message)),
         }
     }
@@ -102,6 +114,18 @@ impl Report for Event {
             }
             Self::Failed { error, running: Some(plugin), .. } => {
                 format!("{error}\nstill running {plugin}; waiting for changes")
+            }
+            Self::Gateway { webhooks, .. } if webhooks.is_empty() => "gateway stopped".to_owned(),
+            Self::Gateway { webhooks, warnings } => {
+                let mut text = format!("gateway started with webhooks: {}", webhooks.join(", "));
+                text.extend(warnings.iter().map(|warning| format!("\nwarning: {warning}")));
+                text
+            }
+            Self::GatewayFailed { error, running: true } => {
+                format!("{error}\nstill running the previous gateway; waiting for changes")
+            }
+            Self::GatewayFailed { error, running: false } => {
+                format!("{error}\nthe gateway is not running; waiting for changes")
             }
         }
     }

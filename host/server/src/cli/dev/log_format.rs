@@ -7,9 +7,9 @@ use tracing_subscriber::{
     registry::LookupSpan,
 };
 
-/// Selects the node's warnings, the plugin's log, all traps, and rejected timers.
-pub(crate) const LOG_FILTER: &str =
-    "warn,plugin=trace,quorate_runtime::applying[{trap}]=debug,quorate_runtime::applying[{why}]=info";
+/// Selects the node's warnings, the plugin's log, the gateway's log, all traps, and rejected timers.
+pub(crate) const LOG_FILTER: &str = "warn,plugin=trace,quorate_gateway=info,\
+    quorate_runtime::applying[{trap}]=debug,quorate_runtime::applying[{why}]=info";
 
 /// Formats a record as `LEVEL GROUP: MESSAGE`, with a stack trace on separate lines.
 pub(crate) struct CompactFormat;
@@ -34,6 +34,7 @@ where
         let (mut source, mut text) = ("node".to_owned(), String::new());
         event.record(&mut |field: &Field, value: &dyn fmt::Debug| match field.name() {
             "group" => source = format!("{value:?}"),
+            "webhook" => source = format!("webhook {value:?}"),
             "message" => text.insert_str(0, &format!("{value:?}")),
             "trap" | "why" | "error" => text.push_str(&format!(": {value:?}")),
             "tenant" | "index" => {}

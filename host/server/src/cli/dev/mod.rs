@@ -1,6 +1,7 @@
 //! `quorate dev`: a single-node cluster, which can rebuild and upgrade a plugin or an application on every save.
 
 mod event;
+mod gateway;
 mod history;
 mod log_format;
 mod plugin;
@@ -24,8 +25,9 @@ use quorate_runtime::NodeConfig;
 use quorate_types::{GroupName, NodeId, TenantName};
 use serde::Serialize;
 use session::Session;
-use std::{path::PathBuf, time::Duration};
+use std::{convert::Infallible, future, path::PathBuf, time::Duration};
 use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
 
 const EXAMPLES: &str = "Examples:
   quorate dev
@@ -84,7 +86,7 @@ const DEV_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs `quorate dev` until it is stopped.
 pub(super) async fn run(arguments: DevArguments, output: Output) -> Result<(), Failure> {
-    let gateway = arguments.nacos.then(nacos::find).transpose()?;
+    let nacos_program = arguments.nacos.then(nacos::find).transpose()?;
     let mut gateway_process = None;
     let node = NodeId(1);
     let stop = stop_token(arguments.stop_with_input)?;
@@ -105,9 +107,22 @@ pub(super) async fn run(arguments: DevArguments, output: Output) -> Result<(), F
     config.develops_plugin = session.is_some();
     let mut tasks = JoinSet::new();
     let config = Config { node: config, listen };
-    let result = start::run(config, listener, None, stop.clone(), |config| {
+    let (ready, stop_node) = (CancellationToken::new(), CancellationToken::new());
+    let develop = async {
+        if stop.run_until_cancelled(ready.cancelled()).await.is_some()
+            && let Some(session) = session
+        {
+            tasks.spawn(session.run(stop.clone()));
+        }
+        stop.cancelled().await;
+        // The node outlives the session, whose gateway must acknowledge its last deliveries.
+        tasks.join_next().await;
+        stop_node.cancel();
+        future::pending::<Infallible>().await
+    };
+    let serve = start::run(config, listener, None, stop_node.clone(), |config| {
         let address = config.node.address.clone();
-        gateway_process = gateway.map(|program| nacos::start(&program, &address));
+        gateway_process = nacos_program.map(|program| nacos::start(&program, &address));
         if let Some(Err(error)) = &gateway_process {
             tracing::warn!("failed to start the Nacos gateway: {error}");
         }
@@ -117,11 +132,12 @@ pub(super) async fn run(arguments: DevArguments, output: Output) -> Result<(), F
         if let Err(failure) = output.print(&report) {
             tracing::warn!("{}", failure.message);
         }
-        if let Some(session) = session {
-            tasks.spawn(stop.run_until_cancelled_owned(session.run()));
-        }
-    })
-    .await;
+        ready.cancel();
+    });
+    let result = tokio::select! {
+        result = serve => result,
+        never = develop => match never {},
+    };
     tasks.shutdown().await;
     result
 }

@@ -26,7 +26,7 @@ use quorate_schema::Description;
 use quorate_types::{GroupName, PluginDigest};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::{Path, PathBuf},
+    path::PathBuf,
     time::{Duration, Instant},
 };
 
@@ -62,13 +62,16 @@ impl DevPlugin {
         Self::new(Source::Directory(directory), watcher, clients, Origin::Arguments { group, must_reset })
     }
 
-    /// Creates a plugin of the application file `file`.
-    pub(super) fn of_application(entry: PluginEntry, file: &Path, must_reset: bool) -> Result<Self, Failure> {
+    /// Creates a plugin of an application file. `settings` are that file and the gateway's.
+    pub(super) fn of_application(
+        entry: PluginEntry,
+        settings: &[PathBuf],
+        must_reset: bool,
+    ) -> Result<Self, Failure> {
         let watcher = match &entry.source {
-            // The application file may be among the sources, but its edits need no build.
+            // The settings may be among the sources, but their edits need no build.
             Source::Directory(directory) => {
-                let mut ignored = entry.clients.clone();
-                ignored.push(file.to_owned());
+                let ignored = [entry.clients.as_slice(), settings].concat();
                 Watcher::new(directory, &ignored)?
             }
             Source::Component(component) => Watcher::of_file(component),
@@ -340,7 +343,7 @@ async fn timed<T>(elapsed_ms: &mut u128, work: impl Future<Output = T>) -> T {
 mod tests {
     use super::*;
     use crate::cli::application::file;
-    use std::fs;
+    use std::{fs, slice};
 
     #[tokio::test(flavor = "multi_thread")]
     async fn application_file_among_the_sources_causes_no_build() {
@@ -349,8 +352,8 @@ mod tests {
         let text = "tenant = 'shop'\nplugins.kv.source = '.'\ngroups.users.plugin = 'kv'\n";
         fs::write(&path, text).expect("written");
         fs::write(&manifest, "").expect("written");
-        let entry = file::read(&path, None).expect("valid").remove(0);
-        let mut plugin = DevPlugin::of_application(entry, &path, false).expect("a plugin");
+        let entry = file::read(&path, None).expect("valid").plugins.remove(0);
+        let mut plugin = DevPlugin::of_application(entry, slice::from_ref(&path), false).expect("a plugin");
         fs::write(&path, format!("{text}# edited")).expect("written");
         assert!(!plugin.watcher.has_changed());
         fs::write(&manifest, "# edited").expect("written");

@@ -1,8 +1,11 @@
 //! The development loop: wait for a save, and redeploy the plugins that it affects.
 
-use super::{PluginArguments, event::Event, plugin::DevPlugin, watcher::Watcher};
+use super::{PluginArguments, event::Event, gateway::DevGateway, plugin::DevPlugin, watcher::Watcher};
 use crate::cli::{
-    application::file::{self, FILE_NAME},
+    application::{
+        Application,
+        file::{self, FILE_NAME},
+    },
     exit::Exit,
     failure::Failure,
     output::Output,
@@ -16,6 +19,7 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 
 /// The request deadline, which allows for compiling a large plugin on a slow machine.
 const REQUEST_DEADLINE: Duration = Duration::from_secs(600);
@@ -26,6 +30,7 @@ pub(super) struct Session {
     /// `None` for `quorate dev PLUGIN_DIR`.
     application: Option<ApplicationFile>,
     plugins: Vec<DevPlugin>,
+    gateway: DevGateway,
 }
 
 struct ApplicationFile {
@@ -35,9 +40,18 @@ struct ApplicationFile {
 }
 
 impl ApplicationFile {
-    fn load(&self, must_reset: bool) -> Result<Vec<DevPlugin>, Failure> {
-        let entries = file::read(&self.path, self.tenant.as_ref())?;
-        entries.into_iter().map(|entry| DevPlugin::of_application(entry, &self.path, must_reset)).collect()
+    /// Returns the file's plugins, and configures `gateway` unless that fails.
+    fn load(&self, gateway: &mut DevGateway, must_reset: bool) -> Result<Vec<DevPlugin>, Failure> {
+        let Application { plugins: entries, gateway: gateway_entry } =
+            file::read(&self.path, self.tenant.as_ref())?;
+        let mut settings = vec![self.path.clone()];
+        settings.extend(gateway_entry.as_ref().map(|entry| entry.file.clone()));
+        let mut plugins = Vec::new();
+        for entry in entries {
+            plugins.push(DevPlugin::of_application(entry, &settings, must_reset)?);
+        }
+        gateway.configure(gateway_entry);
+        Ok(plugins)
     }
 }
 
@@ -52,6 +66,7 @@ impl Session {
             return Ok(None);
         };
         let must_reset = reset && !has_restarted();
+        let mut gateway = DevGateway::default();
         let (application, plugins) = if is_application(&path) {
             if group.is_some() || !clients.is_empty() {
                 let remedy = "list the groups, and each plugin's `clients`, in the file";
@@ -59,7 +74,7 @@ impl Session {
             }
             let path = file::locate(&path);
             let application = ApplicationFile { watcher: Watcher::of_file(&path), path, tenant };
-            let plugins = application.load(must_reset)?;
+            let plugins = application.load(&mut gateway, must_reset)?;
             (Some(application), plugins)
         } else if tenant.is_some() {
             return Err(usage("--tenant applies only to an application file", "use --group TENANT/NAME"));
@@ -72,11 +87,18 @@ impl Session {
             ..ClientConfig::default()
         };
         let client = Client::lazy(vec![address.to_owned()], config)?;
-        Ok(Some(Self { client, output, application, plugins }))
+        Ok(Some(Self { client, output, application, plugins, gateway }))
+    }
+
+    /// Runs until `stop` is cancelled, and then stops the gateway.
+    pub(super) async fn run(mut self, stop: CancellationToken) {
+        stop.run_until_cancelled(self.watch()).await;
+        self.gateway.stop().await;
     }
 
     /// Runs until the future is dropped.
-    pub(super) async fn run(mut self) {
+    async fn watch(&mut self) {
+        let gateway_client = self.client.with_config(ClientConfig::default());
         let message = "building; the first build of a plugin can take a minute".to_owned();
         Event::Progress { message }.print(self.output);
         // The time at which a change that affects all plugins was detected.
@@ -87,6 +109,8 @@ impl Session {
                     plugin.deploy(&self.client, self.output, detected).await;
                 }
             }
+            // This follows the deployments, which create the consumers.
+            self.gateway.update(&gateway_client, self.output).await;
             let interval = self.plugins.iter().map(DevPlugin::poll_interval).max().unwrap_or_default();
             sleep(interval).await;
             all_changed = self.reload().await;
@@ -98,7 +122,7 @@ impl Session {
     async fn reload(&mut self) -> Option<Instant> {
         let application = self.application.as_mut()?;
         let detected = application.watcher.take_change().await?;
-        match application.load(false) {
+        match application.load(&mut self.gateway, false) {
             Ok(mut plugins) => {
                 for plugin in &mut plugins {
                     plugin.inherit(&mut self.plugins);

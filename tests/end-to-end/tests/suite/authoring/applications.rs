@@ -1,7 +1,8 @@
 //! Tests of `quorate deploy` and `quorate dev` with an application file of prebuilt components.
 
+use crate::webhooks::{OLD_SECRET, Receiver};
 use quorate_client::Outcome;
-use quorate_end_to_end::{Cluster, DevLoop, Output, Settings, component, quorate_in};
+use quorate_end_to_end::{Cluster, DevLoop, Output, Settings, component, quorate_in, wait};
 use serde_json::{Value, json};
 use std::{fs, path::Path};
 
@@ -72,6 +73,8 @@ async fn deploy_applies_only_confirmed_plans_and_a_second_run_changes_nothing() 
     assert_eq!(actions(&created, 1), ["create", "create_consumer"]);
     assert_eq!(cluster.quorate(&["submit", "shop/visits", "add 3"]).stdout.trim(), "3");
     assert_eq!(run(&cluster, "deploy").stdout, "shop/visits: unchanged\nshop/users: unchanged\n");
+    save(directory, FILE, format!("gateway = 'missing.toml'{APPLICATION}"));
+    assert!(run(&cluster, "deploy").stdout.contains("missing.toml: not deployed"));
 
     // The last plugin's error must prevent the first plugin's upload.
     save(directory, "counter.wasm", plugin("second-counter"));
@@ -142,5 +145,42 @@ async fn dev_runs_all_groups_and_applies_saves_while_one_plugin_is_broken() {
     assert_eq!(dev.expect_outcome("deployed").await["action"], "unchanged");
     let outcome = dev.client.submit("shop/visits", "add 1").await.expect("the group runs").outcome;
     assert!(matches!(&outcome, Outcome::Reply(reply) if reply == "4"), "{outcome:?}");
+    assert_gateway_follows_its_files(&mut dev, directory).await;
     dev.interrupt().await;
+}
+
+/// Adds a webhook to the running application, whose counter is at 4.
+async fn assert_gateway_follows_its_files(dev: &mut DevLoop, directory: &Path) {
+    let receiver = Receiver::start().await;
+    let application = format!("gateway = 'gateway.toml'{APPLICATION}");
+    save(directory, FILE, &application);
+    assert_eq!(dev.expect_gateway("gateway_failed").await["running"], false);
+
+    let webhook = format!(
+        "[[webhook]]\nname = 'audit'\ngroup = 'shop/visits'\nurl = '{}'\ntimeout = '5min'\n\
+         secrets = [{{ file = 'audit.secret' }}]\n",
+        receiver.url()
+    );
+    save(directory, "audit.secret", OLD_SECRET);
+    save(directory, "gateway.toml", webhook);
+    let started = dev.expect_gateway("gateway").await;
+    assert!(started["warnings"].to_string().contains("the consumer audit of shop/visits"), "{started}");
+
+    save(
+        directory,
+        FILE,
+        application.replace("replicas = 1", "keep_events.for = '1h'\nconsumers = ['audit']"),
+    );
+    assert_eq!(dev.expect_gateway("gateway").await["warnings"], json!([]));
+    save(directory, "gateway.toml", "invalid");
+    assert_eq!(dev.expect_gateway("gateway_failed").await["running"], true);
+
+    dev.client.submit("shop/visits", "add 1").await.expect("the group runs");
+    receiver.answer("500 Internal Server Error").await;
+    assert_eq!(receiver.answer("200 OK").await.message()["data"], 5);
+    wait::until("the failure is logged", async || {
+        let log = dev.log();
+        if log.contains("status 500") { Ok(()) } else { Err(log) }
+    })
+    .await;
 }

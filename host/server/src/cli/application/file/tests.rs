@@ -7,7 +7,7 @@ use std::fs;
 const MINIMAL: &str = "tenant = 'shop'\n[plugins.kv]\ncomponent = 'kv.wasm'\n[groups.users]\nplugin = 'kv'\n";
 
 fn parse_text(text: &str) -> Result<Vec<PluginEntry>, Failure> {
-    parse(Path::new("app/quorate-app.toml"), text, None)
+    parse(Path::new("app/quorate-app.toml"), text, None).map(|application| application.plugins)
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn all_keys_are_read_and_paths_are_relative_to_the_file() {
 #[test]
 fn tenant_argument_overrides_the_file() {
     let tenant: TenantName = "staging".parse().expect("a name");
-    let plugins = parse(Path::new(FILE_NAME), MINIMAL, Some(&tenant)).expect("valid");
+    let plugins = parse(Path::new(FILE_NAME), MINIMAL, Some(&tenant)).expect("valid").plugins;
     let Target { plugin, groups } = &plugins[0].target;
     assert_eq!(plugin.to_string(), "staging/kv");
     assert_eq!(Vec::from_iter(groups.keys().map(GroupName::tenant)), ["staging"]);

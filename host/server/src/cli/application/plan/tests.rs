@@ -14,7 +14,7 @@ const UPGRADE: &str = "upgrade from shop/kv@1 to shop/kv@222222222222";
 fn target(settings: &str) -> Target {
     let text =
         format!("tenant = 'shop'\nplugins.kv.component = 'a'\n[groups.users]\nplugin = 'kv'\n{settings}");
-    file::parse(Path::new("app.toml"), &text, None).expect("valid").remove(0).target
+    file::parse(Path::new("app.toml"), &text, None).expect("valid").plugins.remove(0).target
 }
 
 fn candidate(digest: u8) -> Candidate {
