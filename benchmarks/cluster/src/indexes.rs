@@ -39,7 +39,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 1_000_000, value_parser = value_parser!(i64).range(SMALL_ROWS..))]
     rows: i64,
     /// How long to wait for a build, in seconds
-    #[arg(long, default_value_t = 270, value_parser = value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 900, value_parser = value_parser!(u64).range(1..))]
     build_seconds_max: u64,
 }
 

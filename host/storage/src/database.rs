@@ -3,8 +3,8 @@
 
 use crate::{StorageError, torn_write};
 use rocksdb::{
-    BlockBasedOptions, Cache, ColumnFamilyDescriptor, DB, DBCompressionType, DBRecoveryMode, ErrorKind,
-    LogLevel, Options, properties,
+    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamilyDescriptor, DB, DBCompressionType,
+    DBRecoveryMode, ErrorKind, LogLevel, Options, properties,
 };
 use std::{
     path::Path,
@@ -47,6 +47,8 @@ const BYTES_PER_SYNC: u64 = 1 << 20;
 const BLOCK_BYTES: usize = 16 << 10;
 /// A Bloom filter with 10 bits per key has a false positive rate of about 1%.
 const FILTER_BITS_PER_KEY: f64 = 10.0;
+/// The size of one partition of a table file's filter or index.
+const PARTITION_BYTES: usize = 32 << 10;
 /// The size of a memtable's Bloom filter, as a fraction of the memtable's size. The filter lets most lookups
 /// skip the memtable.
 const MEMTABLE_FILTER_RATIO: f64 = 0.02;
@@ -202,6 +204,11 @@ pub(crate) fn family_options(kind: FamilyKind, cache: &Cache) -> Options {
         FamilyKind::Records => blocks.set_bloom_filter(FILTER_BITS_PER_KEY, false),
         FamilyKind::Store => {
             blocks.set_bloom_filter(FILTER_BITS_PER_KEY, false);
+            // A file with millions of small keys has a filter that is larger than a shard of the block cache.
+            // Unless it is partitioned, every lookup reads all of it again.
+            blocks.set_partition_filters(true);
+            blocks.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
+            blocks.set_metadata_block_size(PARTITION_BYTES);
             blocks.set_block_restart_interval(KEYS_PER_RESTART);
             options.set_memtable_prefix_bloom_ratio(MEMTABLE_FILTER_RATIO);
             options.set_memtable_whole_key_filtering(true);
@@ -220,6 +227,32 @@ pub(crate) fn family_options(kind: FamilyKind, cache: &Cache) -> Options {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use rocksdb::{PerfContext, PerfMetric, PerfStatsLevel, SstFileWriter, perf::set_perf_stats};
+
+    #[test]
+    fn lookup_reads_little_even_if_the_filter_of_a_file_exceeds_the_cache() {
+        const KEYS: u32 = 300_000;
+        const LOOKUPS: u32 = 100;
+        let directory = tempfile::tempdir().unwrap();
+        let budget = DatabaseBudget { cache: Cache::new_lru_cache(256 << 10), table_files_max: 64 };
+        let families = [("default", FamilyKind::Store)];
+        let db = open(directory.path(), true, WalRecovery::Prefix, &families, &budget).unwrap();
+        // An ingested file is in the last level, whose filters are not pinned.
+        let (options, path) =
+            (family_options(FamilyKind::Store, &budget.cache), directory.path().join("table"));
+        let mut writer = SstFileWriter::create(&options);
+        writer.open(&path).unwrap();
+        (0..KEYS).for_each(|key| writer.put((2 * key).to_be_bytes(), b"").unwrap());
+        writer.finish().unwrap();
+        db.ingest_external_file(vec![path]).unwrap();
+
+        set_perf_stats(PerfStatsLevel::EnableCount);
+        let mut context = PerfContext::default();
+        context.reset();
+        (0..LOOKUPS).for_each(|key| assert_eq!(db.get((2 * key + 1).to_be_bytes()).unwrap(), None));
+        let bytes = context.metric(PerfMetric::BlockReadByte);
+        assert!((1..1 << 20).contains(&bytes), "{LOOKUPS} lookups read {bytes} bytes");
+    }
 
     #[test]
     fn memtable_size_grows_with_total_size_of_sst_files() {
