@@ -102,7 +102,9 @@ async fn certificate_must_come_from_a_configured_authority() {
     let issued = authority.issue(vec!["127.0.0.1".to_owned()], Duration::from_secs(86_400)).unwrap();
     let chain = vec![CertificateDer::from_pem_slice(issued.certificate.as_bytes()).unwrap()];
     let key = PrivateKeyDer::from_pem_slice(issued.key.as_bytes()).unwrap();
-    let config = ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key).unwrap();
+    let provider = Arc::clone(tokio_rustls::rustls::crypto::CryptoProvider::get_default().unwrap());
+    let config = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
+    let config = config.with_no_client_auth().with_single_cert(chain, key).unwrap();
     let acceptor = TlsAcceptor::from(Arc::new(config));
     let (listener, url) = listen("https").await;
     tokio::spawn(async move {
