@@ -149,7 +149,7 @@ async fn dev_runs_all_groups_and_applies_saves_while_one_plugin_is_broken() {
     dev.interrupt().await;
 }
 
-/// Adds a webhook to the running application, whose counter is at 4.
+/// Adds a webhook to the running application.
 async fn assert_gateway_follows_its_files(dev: &mut DevLoop, directory: &Path) {
     let receiver = Receiver::start().await;
     let application = format!("gateway = 'gateway.toml'{APPLICATION}");
@@ -157,27 +157,24 @@ async fn assert_gateway_follows_its_files(dev: &mut DevLoop, directory: &Path) {
     assert_eq!(dev.expect_gateway("gateway_failed").await["running"], false);
 
     let webhook = format!(
-        "[[webhook]]\nname = 'audit'\ngroup = 'shop/visits'\nurl = '{}'\ntimeout = '5min'\n\
+        "[[webhook]]\nname = 'audit'\ngroup = 'shop/settings'\nurl = '{}'\ntimeout = '5min'\n\
          secrets = [{{ file = 'audit.secret' }}]\n",
         receiver.url()
     );
     save(directory, "audit.secret", OLD_SECRET);
     save(directory, "gateway.toml", webhook);
     let started = dev.expect_gateway("gateway").await;
-    assert!(started["warnings"].to_string().contains("the consumer audit of shop/visits"), "{started}");
+    assert!(started["warnings"].to_string().contains("the group shop/settings"), "{started}");
 
-    save(
-        directory,
-        FILE,
-        application.replace("replicas = 1", "keep_events.for = '1h'\nconsumers = ['audit']"),
-    );
+    let group = "[groups.settings]\nplugin = 'kv'\nkeep_events.for = '1h'\nconsumers = ['audit']\n";
+    save(directory, FILE, application + group);
     assert_eq!(dev.expect_gateway("gateway").await["warnings"], json!([]));
     save(directory, "gateway.toml", "invalid");
     assert_eq!(dev.expect_gateway("gateway_failed").await["running"], true);
 
-    dev.client.submit("shop/visits", "add 1").await.expect("the group runs");
+    dev.client.submit("shop/settings", "put color red").await.expect("the group runs");
     receiver.answer("500 Internal Server Error").await;
-    assert_eq!(receiver.answer("200 OK").await.message()["data"], 5);
+    assert_eq!(receiver.answer("200 OK").await.message()["data"], "color");
     wait::until("the failure is logged", async || {
         let log = dev.log();
         if log.contains("status 500") { Ok(()) } else { Err(log) }
