@@ -5,6 +5,7 @@ mod callers;
 mod command;
 mod configuration;
 mod encoding;
+mod messages;
 mod order;
 mod range_order;
 mod range_state;
@@ -17,6 +18,10 @@ use bytes::Bytes;
 pub use command::{Command, Ticket};
 pub use configuration::Configuration;
 pub use encoding::ENTRY_FORMAT;
+pub use messages::{
+    Cause, Delivery, Floor, MessageAction, MessageAnswer, MessageCommand, MessageOutcome, Obstacle,
+    OutcomeKind, Receipt,
+};
 pub use order::{Activation, Order};
 pub use range_order::{RangeOrder, Release, SLICE_PART_BYTES_MAX, SetBounds, SlicePart};
 pub use retention::{ConsumerChange, ConsumerCommand, KeyedCommand};

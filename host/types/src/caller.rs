@@ -1,5 +1,6 @@
 //! The identity of a client, as plugins see it.
 
+use crate::GroupName;
 use std::{fmt, sync::Arc};
 
 /// The token that authenticated a command or a query. Clones share their memory.
@@ -21,6 +22,12 @@ impl Caller {
     #[must_use]
     pub fn new(tenant: Option<&str>, name: &str, role: &str) -> Self {
         Self(Arc::new(Identity { tenant: tenant.map(Into::into), name: name.into(), role: role.into() }))
+    }
+
+    /// Returns the caller that a plugin sees for a message from the group `sender`. No token has its role.
+    #[must_use]
+    pub fn group(sender: &GroupName) -> Self {
+        Self::new(Some(sender.tenant()), &format!("group:{}", sender.name()), "group")
     }
 
     /// The token's tenant, or `None` for a token of the whole cluster.

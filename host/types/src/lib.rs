@@ -59,7 +59,7 @@ pub use limits::{COMMAND_BYTES_MAX, EVENT_BYTES_MAX, GroupLimits, LimitError, TA
 pub use member::{Member, MemberRole};
 pub use name::{
     GroupName, NAME_PART_BYTES_MAX, NameError, PluginName, PluginReference, PluginVersion, TenantName,
-    VERSION_BYTES_MAX,
+    VERSION_BYTES_MAX, check_name_part,
 };
 pub use placement::{
     GroupPlacement, PlacementAction, PlacementDecision, PlacementMode, PlacementRule, PlacementSettings,

@@ -49,7 +49,11 @@ fn excerpt(text: &str) -> String {
     short
 }
 
-fn check_part(part: &str) -> Result<(), NameError> {
+/// Validates one part of a name, such as a group's name without its tenant.
+///
+/// # Errors
+/// If the part has an invalid length or character.
+pub fn check_name_part(part: &str) -> Result<(), NameError> {
     let is_alphanumeric = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let bytes = part.as_bytes();
     let is_valid = (1..=NAME_PART_BYTES_MAX).contains(&bytes.len())
@@ -61,8 +65,8 @@ fn check_part(part: &str) -> Result<(), NameError> {
 
 fn split_tenant_and_name(text: &str, form: &'static str) -> Result<(Arc<str>, Arc<str>), NameError> {
     let (tenant, name) = text.split_once('/').ok_or_else(|| NameError::Form { text: excerpt(text), form })?;
-    check_part(tenant)?;
-    check_part(name)?;
+    check_name_part(tenant)?;
+    check_name_part(name)?;
     Ok((tenant.into(), name.into()))
 }
 
@@ -233,7 +237,7 @@ impl FromStr for TenantName {
     type Err = NameError;
 
     fn from_str(text: &str) -> Result<Self, NameError> {
-        check_part(text)?;
+        check_name_part(text)?;
         Ok(Self(text.into()))
     }
 }

@@ -1,6 +1,8 @@
 //! Defines the commands that log entries contain, and their protobuf encoding.
 
-use super::{ConsumerCommand, EntryError, KeyedCommand, Routing, callers::CALLER_FRAME_BYTES_MAX};
+use super::{
+    ConsumerCommand, EntryError, KeyedCommand, MessageCommand, Routing, callers::CALLER_FRAME_BYTES_MAX,
+};
 use crate::log::v1 as wire;
 use bytes::Bytes;
 use quorate_types::{Caller, IdempotencyKey, Level, Route, SessionId};
@@ -24,6 +26,8 @@ pub enum Command {
     ApplyKeyed(Box<KeyedCommand>),
     /// An operation on an event consumer.
     Consumer(ConsumerCommand),
+    /// A step in the delivery of messages between groups.
+    Message(Box<MessageCommand>),
     /// Opens a session.
     OpenSession {
         /// The session's idle timeout, in milliseconds of log time.
@@ -99,6 +103,7 @@ impl Command {
         match self {
             Self::Apply { caller, .. } => caller.as_ref(),
             Self::ApplyKeyed(keyed) => keyed.caller.as_ref(),
+            Self::Message(message) => message.caller.as_ref(),
             _ => None,
         }
     }
@@ -111,6 +116,7 @@ impl Command {
         match self {
             Self::Apply { caller, .. } => *caller = new,
             Self::ApplyKeyed(keyed) => keyed.caller = new,
+            Self::Message(message) => message.caller = new,
             _ => {}
         }
     }
@@ -130,6 +136,7 @@ impl Command {
         match self {
             Self::Apply { routing, .. } => routing,
             Self::ApplyKeyed(keyed) => &keyed.routing,
+            Self::Message(message) => &message.routing,
             _ => &UNROUTED,
         }
     }
@@ -145,6 +152,7 @@ impl Command {
         match self {
             Self::Apply { routing, .. } => *routing = new,
             Self::ApplyKeyed(keyed) => keyed.routing = new,
+            Self::Message(message) => message.routing = new,
             _ => {}
         }
     }
@@ -170,6 +178,7 @@ impl Command {
     #[must_use]
     pub fn level(&self) -> Level {
         match self {
+            Self::Message(_) => Level::RELEASE_0_4,
             _ if matches!(self.routing(), Routing::RetainedKey(_)) => Level::RELEASE_0_4,
             _ if !matches!(self.routing(), Routing::Unrouted) => Level::RANGES,
             Self::ApplyKeyed(_) | Self::Consumer(_) => Level::RETENTION,
@@ -184,6 +193,7 @@ impl Command {
         let content_bytes = match self {
             Self::ApplyKeyed(keyed) => keyed.bytes.len() + keyed.key.as_str().len(),
             Self::Consumer(consumer) => consumer.name.as_str().len(),
+            Self::Message(message) => message.action.encoded_len(),
             _ => self.size(),
         };
         content_bytes
@@ -191,12 +201,13 @@ impl Command {
             + self.caller().map_or(0, |caller| CALLER_FRAME_BYTES_MAX + caller.size())
     }
 
-    /// Returns the payload for the state machine, or `None` if the command manages a session or a consumer.
+    /// Returns the payload for the state machine, or `None` if the command never reaches the plugin.
     #[must_use]
     pub fn bytes(&self) -> Option<&Bytes> {
         match self {
             Self::Apply { bytes, .. } => Some(bytes),
             Self::ApplyKeyed(keyed) => Some(&keyed.bytes),
+            Self::Message(message) => message.plugin_input(),
             Self::Consumer(_)
             | Self::OpenSession { .. }
             | Self::KeepSession { .. }
@@ -217,7 +228,7 @@ impl Command {
         matches!(self, Self::KeepSession { .. } | Self::CloseSession { .. })
     }
 
-    /// Whether the command involves a session, an idempotency key or an event consumer. Its entry then needs
+    /// Whether the command involves a session, an idempotency key, a consumer or a message. Its entry then needs
     /// the larger `SessionCommands` encoding, and even a group that is frozen after repeated traps may be
     /// able to answer it.
     #[must_use]
@@ -263,6 +274,7 @@ impl From<&Command> for wire::SessionCommand {
             }
             Command::ApplyKeyed(keyed) => What::Keyed(keyed.as_ref().into()),
             Command::Consumer(consumer) => What::Consumer(consumer.into()),
+            Command::Message(message) => What::Message(message.as_ref().into()),
             Command::OpenSession { timeout_ms, scope } => {
                 What::Open(wire::OpenSession { timeout_ms: *timeout_ms, scope: *scope })
             }
@@ -288,6 +300,7 @@ impl TryFrom<wire::SessionCommand> for Command {
             What::Plain(bytes) => Self::new(bytes),
             What::Keyed(keyed) => Self::ApplyKeyed(Box::new(keyed.try_into()?)),
             What::Consumer(consumer) => Self::Consumer(consumer.try_into()?),
+            What::Message(message) => message.try_into()?,
             What::Once(wire::CommandOnce { session: id, sequence, answered_below, command: bytes }) => {
                 let ticket = Ticket { session: session(id)?, sequence, answered_below };
                 Self::ticketed(bytes, Some(ticket))

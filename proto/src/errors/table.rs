@@ -439,6 +439,12 @@ errors! {
         remedy: "correct the addresses in `[[nodes]]`; to move node NODE to this cluster, start it with an empty \
             data directory and an unused node ID",
     }
+    /// The command sends messages, and the group has too many pending ones. The command had no effect.
+    OUTBOX_FULL {
+        code: RESOURCE_EXHAUSTED,
+        cause: "a receiver has stopped, or runs messages more slowly than they are sent",
+        remedy: "retry later; `quorate group outbox` shows each receiver's backlog and its obstacle",
+    }
     /// The response to a command was lost. The command may have been applied, may be applied later, or may never be
     /// applied.
     OUTCOME_UNKNOWN {
