@@ -91,7 +91,12 @@ fn outcome(outcome: Outcome, fuel: u64) -> v1::Outcome {
     use v1::outcome::Result;
     let result = match outcome {
         // For a client's command, these outcomes have already been converted to errors.
-        Outcome::Frozen | Outcome::Full | Outcome::Session(_) | Outcome::Retention(_) | Outcome::Range(_) => {
+        Outcome::Frozen
+        | Outcome::Full
+        | Outcome::Session(_)
+        | Outcome::Retention(_)
+        | Outcome::Message(_)
+        | Outcome::Range(_) => {
             return v1::Outcome { result: None, fuel };
         }
         Outcome::Reply(bytes) => Result::Reply(bytes),

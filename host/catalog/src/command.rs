@@ -354,7 +354,11 @@ impl CatalogReply {
             Outcome::Reply(bytes) => v1::Reply::decode(bytes.clone()).map_err(wire::decode_error)?.try_into(),
             Outcome::Rejection(bytes) => Err(CatalogError::decode(bytes)),
             Outcome::Trapped(trap) => Err(CatalogError::Malformed { cause: trap.to_string() }),
-            Outcome::Frozen | Outcome::Full | Outcome::Retention(_) | Outcome::Range(_) => {
+            Outcome::Frozen
+            | Outcome::Full
+            | Outcome::Retention(_)
+            | Outcome::Message(_)
+            | Outcome::Range(_) => {
                 Err(CatalogError::Malformed { cause: "the catalog is not accepting changes".into() })
             }
             Outcome::Session(_) => {

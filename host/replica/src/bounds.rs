@@ -2,7 +2,7 @@
 //! The checks here cover every kind of plugin, including native ones.
 
 use crate::ports::{
-    Call, Callback, GroupLimits, LogLine, Outcome, PendingTimers, TimerChanges, Trap, TrapKind,
+    Call, Callback, GroupLimits, LogLine, Outcome, PendingTimers, SentMessage, TimerChanges, Trap, TrapKind,
 };
 use bytes::Bytes;
 
@@ -29,6 +29,7 @@ pub(crate) fn enforce(mut call: Call, limits: &GroupLimits, budget: u64) -> Call
     if !matches!(call.outcome, Outcome::Reply(_)) {
         call.events.clear();
         call.timers.clear();
+        call.messages.clear();
     }
     enforce_logs(&mut call.logs, limits);
     call
@@ -83,6 +84,11 @@ fn limit_violation(call: &Call, limits: &GroupLimits) -> Option<String> {
     let max = limits.reply_bytes_max;
     if bytes > max {
         return Some(format!("the response is {bytes} bytes, but the group's limit is {max}"));
+    }
+    let sent = &call.messages;
+    let total = || SentMessage::total_violation(sent.len(), sent.iter().map(SentMessage::size).sum());
+    if let Some(violation) = sent.iter().find_map(SentMessage::violation).or_else(total) {
+        return Some(violation);
     }
     let events = length(call.events.len());
     let max = limits.events_per_command_max;

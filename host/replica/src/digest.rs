@@ -5,6 +5,8 @@ use crate::{
     ports::{Call, Outcome, StateDigest, StoreChanges, TrapKind},
     tables::{OpenedSession, SessionAnswer, TableRows, Tables},
 };
+use prost::Message;
+use quorate_proto::log::v1 as wire;
 use quorate_types::{ExecutionVersion, Position, RangeRefusal, RangeState, Verdict};
 
 /// Hashes one entry's contribution to the rolling digest: its index, the outcome of each command, and the
@@ -45,6 +47,8 @@ mod tag {
     pub(super) const RELEASED: u8 = 27;
     pub(super) const SLICE_ROW: u8 = 28;
     pub(super) const ON_DISK: u8 = 29;
+    pub(super) const RECEIPT: u8 = 30;
+    pub(super) const MESSAGE: u8 = 31;
 }
 
 impl EntryDigest {
@@ -191,6 +195,12 @@ fn add_call(hash: &mut Hasher, ordinal: u32, call: &Call) {
             hash.update(&[tag::RANGE_REFUSAL, code]);
         }
         Outcome::Session(answer) => add_session_answer(hash, answer),
+        Outcome::Message(receipt) => {
+            add_bytes(hash, tag::RECEIPT, &wire::Receipt::from(receipt.clone()).encode_to_vec());
+        }
+    }
+    for message in &call.messages {
+        add_bytes(hash, tag::MESSAGE, &message.encode_to_vec());
     }
     for event in &call.events {
         add_bytes(hash, tag::EVENT, event.topic.as_bytes());

@@ -1,7 +1,7 @@
 //! A plugin wrapper that runs a hook before each call into the plugin's instances.
 
 use crate::{
-    Overlay,
+    MessageAnswer, Overlay,
     ports::{
         Call, CallFailure, Callback, GroupInfo, GroupLimits, HostFault, Instance, LifecycleEvent, LogLine,
         Plugin, StoreView, Trap,
@@ -59,6 +59,10 @@ impl<I: Interceptor> Plugin for InterceptedPlugin<I> {
 
     fn has_timers(&self) -> bool {
         self.plugin.has_timers()
+    }
+
+    fn has_answers(&self) -> bool {
+        self.plugin.has_answers()
     }
 
     fn requests_upgrade_timer(&self) -> bool {
@@ -132,6 +136,16 @@ impl<I: Interceptor> Instance for InterceptedInstance<I> {
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         let position = self.before(CallKind::Timer, position)?;
         self.instance.fired(position, id, store)
+    }
+
+    fn answered(
+        &mut self,
+        position: Position,
+        answer: &MessageAnswer,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        let position = self.before(CallKind::Command, position)?;
+        self.instance.answered(position, answer, store)
     }
 
     fn set_route(&mut self, route: &Route) {

@@ -46,14 +46,17 @@ mod timer_traps;
 
 pub use attestations::{Attestations, Finding};
 pub use checkpoint_policy::CheckpointPolicy;
+pub use execution::CLIENT_FILL_PERCENT_MAX;
 pub use fault::ReplicaFault;
 pub use group_schedule::GroupSchedule;
 pub use host_keys::HOST_KEY_PREFIX;
 pub use observer::{Observer, ReadPoint};
 pub use overlay::{Overlay, StoreError};
 pub use quorate_proto::entry::{
-    Activation, Command, CommittedEntry, Configuration, ConsumerChange, ConsumerCommand, EntryBody,
-    KeyedCommand, Order, RangeOrder, Release, Routing, SLICE_PART_BYTES_MAX, SetBounds, SlicePart, Ticket,
+    Activation, Cause, Command, CommittedEntry, Configuration, ConsumerChange, ConsumerCommand, Delivery,
+    EntryBody, Floor, KeyedCommand, MessageAction, MessageAnswer, MessageCommand, MessageOutcome, Obstacle,
+    Order, OutcomeKind, RangeOrder, Receipt, Release, Routing, SLICE_PART_BYTES_MAX, SetBounds, SlicePart,
+    Ticket,
 };
 pub use random::Random;
 pub use range::KeySample;

@@ -6,7 +6,7 @@
 pub use crate::store_snapshot::pairs::{PairFramer, PairReader};
 use crate::{
     ports::{AppliedPoint, GroupLimits, HostFault, SnapshotHeader, SnapshotTail},
-    tables::{EventStream, Tables},
+    tables::{EventStream, IMPORTED_MESSAGE_BYTES_MAX, Tables},
 };
 use bytes::Bytes;
 use prost::{
@@ -111,7 +111,12 @@ pub fn exceeded_limits(tables: &Tables, limits: &GroupLimits) -> Vec<(&'static s
 pub fn tables_bytes_max(limits: &GroupLimits) -> u64 {
     let events = limits.event_retention_bytes_max + last_events_bytes_max(limits) + CONSUMERS_BYTES_MAX;
     let event_keys = limits.events_per_command_max * ROUTE_BYTES_MAX;
-    events + event_keys + limits.idempotency_bytes_max + last_key_bytes_max(limits) + ROUTE_BYTES_MAX
+    events
+        + event_keys
+        + limits.idempotency_bytes_max
+        + last_key_bytes_max(limits)
+        + ROUTE_BYTES_MAX
+        + IMPORTED_MESSAGE_BYTES_MAX
 }
 
 /// Returns the number of bytes by which the last command's events may exceed the size limit in a running

@@ -384,6 +384,7 @@ pub(crate) fn describe_outcome(outcome: &Outcome) -> String {
         Outcome::Rejection(bytes) => format!("the rejection {}", DisplayBytes(bytes)),
         Outcome::Trapped(trap) => format!("a trap ({trap})"),
         Outcome::Frozen => "no reply (the group is frozen)".to_owned(),
+        Outcome::Message(receipt) => format!("no reply ({receipt:?})"),
         Outcome::Retention(result) => format!("no reply ({result:?})"),
         Outcome::Range(refusal) => format!("no reply ({refusal})"),
         Outcome::Full => "no reply (the group is full)".to_owned(),

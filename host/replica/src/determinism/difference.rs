@@ -86,6 +86,9 @@ pub(super) fn compare_calls(
     } else if first.timers != second.timers {
         let timers = |call: &Call| describe_count(call.timers.len(), call, "timer changes");
         Some(("the plugin made", timers(first), timers(second)))
+    } else if first.messages != second.messages {
+        let messages = |call: &Call| describe_count(call.messages.len(), call, "messages");
+        Some(("the plugin sent", messages(first), messages(second)))
     } else if with_fuel && first.fuel != second.fuel {
         Some(("the fuel used was", first.fuel.to_string(), second.fuel.to_string()))
     } else {
@@ -99,6 +102,7 @@ fn describe_outcome(call: &Call) -> String {
         Outcome::Rejection(rejection) => format!("the rejection {}", quote_bytes(rejection)),
         Outcome::Trapped(trap) => format!("a trap ({})", trap.kind),
         Outcome::Frozen => "none (the group is frozen)".to_owned(),
+        Outcome::Message(receipt) => format!("none ({receipt:?})"),
         Outcome::Retention(answer) => format!("none ({answer:?})"),
         Outcome::Full => "none (the group is full)".to_owned(),
         Outcome::Range(refusal) => format!("none ({refusal})"),

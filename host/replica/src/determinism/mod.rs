@@ -167,6 +167,7 @@ fn check_commands(
             | Outcome::Full
             | Outcome::Session(_)
             | Outcome::Retention(_)
+            | Outcome::Message(_)
             | Outcome::Range(_) => {}
         }
         report.fuel = report.fuel.saturating_add(call.fuel);

@@ -1,7 +1,7 @@
 //! The plugin instance that applies a replica's log, wrapped so that it cannot be used for anything else.
 
 use crate::{
-    Overlay, ReplicaFault, ReplicaStart,
+    MessageAnswer, Overlay, ReplicaFault, ReplicaStart,
     ports::{Call, CallFailure, GroupLimits, HostFault, Instance, LogSink},
 };
 use bytes::Bytes;
@@ -24,6 +24,14 @@ pub(crate) trait LogCalls {
 
     /// Fires a timer. See [`Instance::fired`].
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault>;
+
+    /// See [`Instance::answered`].
+    fn answered(
+        &mut self,
+        position: Position,
+        answer: &MessageAnswer,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault>;
 
     /// See [`Instance::set_route`].
     fn set_route(&mut self, route: &Route);
@@ -66,6 +74,15 @@ impl LogCalls for Box<dyn Instance> {
 
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         (**self).fired(position, id, store)
+    }
+
+    fn answered(
+        &mut self,
+        position: Position,
+        answer: &MessageAnswer,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        (**self).answered(position, answer, store)
     }
 
     fn set_route(&mut self, route: &Route) {
@@ -219,6 +236,16 @@ impl LogCalls for ApplyInstance {
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         self.advance_to(position)?;
         self.instance.fired(position, id, store)
+    }
+
+    fn answered(
+        &mut self,
+        position: Position,
+        answer: &MessageAnswer,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        self.advance_to(position)?;
+        self.instance.answered(position, answer, store)
     }
 
     fn set_route(&mut self, route: &Route) {

@@ -13,13 +13,14 @@ use quorate_types::Position;
 /// The part of executing an entry that differs between store machines and memory machines.
 pub(crate) trait EntryMachine {
     /// Calls the plugin, and keeps its changes if it replied. Returns the result, and the number of store
-    /// bytes that changed. Unless `may_emit` is set, a call that emits events is rolled back.
+    /// bytes that changed. `check_output` replaces a result that the host's tables cannot take, and that call is
+    /// rolled back.
     fn call(
         &mut self,
         task: &Task,
         position: Position,
         timers: &PendingTimers,
-        may_emit: bool,
+        check_output: impl Fn(Call) -> Call,
     ) -> Result<(Call, u64), ReplicaFault>;
 
     /// Records that the command at `position` was answered without calling the plugin.
@@ -89,7 +90,7 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
             return Ok(Admission::Answered);
         }
         let is_timer_held = matches!(task, Task::Timer(_))
-            && (self.machine.holds_timers() || self.entry_tables.holds_timers());
+            && (self.machine.holds_timers() || self.entry_tables.holds_timers(self.tables));
         let refusal = match self.refusal() {
             Some(refusal) => refusal,
             None if is_timer_held => Call::from_outcome(Outcome::Full),
@@ -99,7 +100,11 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
         Ok(match task {
             // The remaining timers stay pending, and the leader proposes another timer entry.
             Task::Timer(_) => Admission::End,
-            Task::Command(..) | Task::SessionCommand(..) | Task::Keyed(_) | Task::Host(_) => {
+            Task::Command(..)
+            | Task::SessionCommand(..)
+            | Task::Keyed(_)
+            | Task::Message(_)
+            | Task::Host(_) => {
                 self.calls.push(refusal);
                 Admission::Refused
             }
@@ -117,7 +122,9 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
                 self.machine.skip(position);
                 (trapped, 0)
             }
-            None => self.machine.call(task, position, timers, self.entry_tables.may_emit())?,
+            None => self.machine.call(task, position, timers, |call| {
+                self.entry_tables.check_output(self.tables, &self.start.limits, task, call)
+            })?,
         };
         // The client must receive the same log position for the command as its session caches for retries.
         assert_eq!(

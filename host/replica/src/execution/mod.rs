@@ -6,6 +6,7 @@
 
 mod apply_instance;
 mod executor;
+mod messages;
 mod output;
 mod replay;
 mod skipped;
@@ -16,9 +17,10 @@ mod tests;
 
 pub(crate) use apply_instance::{ApplyInstance, LogCalls};
 pub(crate) use executor::{EntryExecutor, EntryMachine};
+pub use messages::CLIENT_FILL_PERCENT_MAX;
 pub(crate) use replay::{PAGE_BYTES_MAX, Replay, ReplayBase, load_base, missing_entry_fault, rebuild};
 pub(crate) use skipped::SkippedCalls;
-pub(crate) use tables::{EntryTables, refuse_events};
+pub(crate) use tables::EntryTables;
 pub(crate) use task::{EntryTasks, Task, check_call};
 
 use crate::{ReplicaFault, ports::PendingTimers};

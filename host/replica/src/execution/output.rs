@@ -32,13 +32,18 @@ impl EntryOutput {
             | Outcome::Full
             | Outcome::Session(_)
             | Outcome::Retention(_)
+            | Outcome::Message(_)
             | Outcome::Range(_) => 0,
         };
         let key_bytes = call.event_key.as_ref().map_or(0, bytes::Bytes::len);
         let events =
             call.events.iter().map(|event| length(key_bytes + event.topic.len() + event.payload.len()));
         let logs = call.logs.iter().map(|line| length(line.message.len()));
-        let total = events.chain(logs).fold(answer.saturating_add(changed_bytes), u64::saturating_add);
+        let messages = call.messages.iter().map(|message| length(message.size()));
+        let total = events
+            .chain(logs)
+            .chain(messages)
+            .fold(answer.saturating_add(changed_bytes), u64::saturating_add);
         self.bytes = self.bytes.saturating_add(total);
     }
 

@@ -1,6 +1,6 @@
-//! The changes that one entry makes to sessions, retained events and idempotency keys.
+//! The changes that one entry makes to sessions, retained events, idempotency keys and messages.
 
-use super::Task;
+use super::{Task, messages};
 use crate::{
     ReplicaFault, ReplicaStart,
     ports::{AppliedPoint, Call, GroupLimits, HostFault, Outcome},
@@ -68,13 +68,31 @@ impl EntryTables {
 
     /// Returns whether the next call may emit events. Its events may exceed the limit, so that any command
     /// fits eventually.
-    pub(super) fn may_emit(&self) -> bool {
+    fn may_emit(&self) -> bool {
         self.page.bytes() < self.free_bytes
     }
 
     /// Returns whether due timers must stay pending instead of firing.
-    pub(super) fn holds_timers(&self) -> bool {
-        !self.may_emit() || self.gate.is_fenced()
+    pub(super) fn holds_timers(&self, tables: &Tables) -> bool {
+        !self.may_emit() || self.gate.is_fenced() || tables.messages.outbox.is_full()
+    }
+
+    /// Replaces a call's result if the tables cannot take its events or messages. The caller undoes its changes.
+    pub(super) fn check_output(
+        &self,
+        tables: &Tables,
+        limits: &GroupLimits,
+        task: &Task,
+        call: Call,
+    ) -> Call {
+        let refusal = if self.may_emit() || call.events.is_empty() {
+            messages::refuse_sends(&tables.messages.outbox, &self.gate, task, &call.messages)
+        } else {
+            Some(RetentionRefusal::StreamFull { bytes_max: limits.event_retention_bytes_max }.into())
+        };
+        let Some(refusal) = refusal else { return call };
+        let fuel = if matches!(refusal, Outcome::Trapped(_)) { limits.fuel_per_command } else { call.fuel };
+        Call { fuel, logs: call.logs, ..Call::from_outcome(refusal) }
     }
 
     pub(crate) fn writer(&mut self) -> &mut TableWriter {
@@ -108,6 +126,10 @@ impl EntryTables {
         Ok(match task {
             Task::Timer(_) => None,
             Task::Command(.., routing) => out_of_range(routing),
+            Task::Message(command) => {
+                messages::begin(&mut tables.messages, command, gate, time_ms, &mut self.writer.rows)
+                    .map(Call::from_outcome)
+            }
             Task::Host(command) => self.run_host_command(tables, limits, command)?.map(Call::from_outcome),
             // The session is checked before the range's bounds: a command that was applied before its routing
             // key moved must not be forwarded to the new owner.
@@ -168,6 +190,9 @@ impl EntryTables {
             }
             Command::CloseSession { session } => Outcome::Session(tables.sessions.close(*session, rows)),
             Command::Consumer(command) => Outcome::Retention(self.change_consumer(tables, limits, command)?),
+            Command::Message(command) => {
+                return Ok(messages::begin(&mut tables.messages, command, &self.gate, time_ms, rows));
+            }
             Command::Apply { .. } | Command::ApplyKeyed(_) => return Ok(None),
         }))
     }
@@ -191,7 +216,7 @@ impl EntryTables {
         Ok(answer)
     }
 
-    /// Records the outcome and the events of a call into the plugin.
+    /// Records the outcome, the events and the messages of a call into the plugin.
     pub(super) fn record(
         &mut self,
         tables: &mut Tables,
@@ -222,8 +247,12 @@ impl EntryTables {
                     )?;
                 }
             }
+            Task::Message(command) => {
+                messages::finish(&mut tables.messages, command, &call.outcome, &mut self.writer.rows);
+            }
             Task::Command(..) | Task::Host(_) | Task::Timer(_) => {}
         }
+        tables.messages.outbox.push(&call.messages, self.entry.time_ms, &mut self.writer.rows);
         let Some(events) = &mut tables.events else { return Ok(()) };
         let key = task.routing().and_then(Routing::retained_key).or(call.event_key.as_ref());
         for event in &call.events {
@@ -250,15 +279,6 @@ impl EntryTables {
         }
         Ok(self.writer)
     }
-}
-
-/// Replaces a call by `STREAM_FULL` if it emitted events that the stream cannot take. The caller undoes its changes.
-pub(crate) fn refuse_events(call: Call, may_emit: bool, limits: &GroupLimits) -> Call {
-    if may_emit || call.events.is_empty() {
-        return call;
-    }
-    let refusal = RetentionRefusal::StreamFull { bytes_max: limits.event_retention_bytes_max };
-    Call { fuel: call.fuel, logs: call.logs, ..Call::from_outcome(refusal.into()) }
 }
 
 /// Returns a checksum of the command, which detects a client that mistakenly gives two commands the same

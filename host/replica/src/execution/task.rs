@@ -6,7 +6,9 @@ use crate::{
     ports::{Call, GroupLimits, HostFault, Outcome, PendingTimers, Trap, TrapKind},
 };
 use bytes::Bytes;
-use quorate_proto::entry::{Command, EntryBody, KeyedCommand, Routing, Ticket};
+use quorate_proto::entry::{
+    Command, Delivery, EntryBody, KeyedCommand, MessageAction, MessageCommand, Routing, Ticket,
+};
 use quorate_types::{Caller, Position};
 
 /// One unit of work in a log entry.
@@ -18,7 +20,9 @@ pub(crate) enum Task<'a> {
     SessionCommand(&'a Ticket, &'a Bytes, Option<&'a Caller>, &'a Routing),
     /// A client's command with an idempotency key.
     Keyed(&'a KeyedCommand),
-    /// An operation on a session or on an event consumer. The host handles it without calling the plugin.
+    /// The delivery of a message, or an answer that the plugin asked for.
+    Message(&'a MessageCommand),
+    /// An operation on the host's tables, such as opening a session, which never calls the plugin.
     Host(&'a Command),
     /// The firing of the timer with this ID, unless an earlier call in the same entry cancels or reschedules
     /// it.
@@ -76,6 +80,7 @@ impl<'a> Task<'a> {
                 Self::SessionCommand(ticket, bytes, caller.as_ref(), routing)
             }
             Command::ApplyKeyed(keyed) => Self::Keyed(keyed),
+            Command::Message(message) if message.plugin_input().is_some() => Self::Message(message),
             other => Self::Host(other),
         }
     }
@@ -84,6 +89,7 @@ impl<'a> Task<'a> {
         match *self {
             Self::Command(_, caller, _) | Self::SessionCommand(_, _, caller, _) => caller,
             Self::Keyed(keyed) => keyed.caller.as_ref(),
+            Self::Message(message) => message.caller.as_ref(),
             Self::Host(_) | Self::Timer(_) => None,
         }
     }
@@ -94,6 +100,7 @@ impl<'a> Task<'a> {
         match *self {
             Self::Command(.., routing) | Self::SessionCommand(.., routing) => Some(routing),
             Self::Keyed(keyed) => Some(&keyed.routing),
+            Self::Message(message) => Some(&message.routing),
             Self::Host(_) | Self::Timer(_) => None,
         }
     }
@@ -102,7 +109,11 @@ impl<'a> Task<'a> {
     /// pending timers.
     pub(super) fn begin(&self, timers: &mut PendingTimers, time_ms: u64) -> bool {
         match self {
-            Self::Command(..) | Self::SessionCommand(..) | Self::Keyed(_) | Self::Host(_) => true,
+            Self::Command(..)
+            | Self::SessionCommand(..)
+            | Self::Keyed(_)
+            | Self::Message(_)
+            | Self::Host(_) => true,
             Self::Timer(id) => timers.fire(*id, time_ms),
         }
     }
@@ -125,13 +136,20 @@ impl<'a> Task<'a> {
 
     /// Returns the trap for a command that is too large to be passed to the plugin, or `None` if it fits.
     pub(super) fn oversized_trap(&self, start: &ReplicaStart) -> Option<Call> {
+        bounds::oversized_trap(self.command()?, &start.limits, start.limits.fuel_per_command)
+    }
+
+    /// Returns the input of the plugin's `apply` function, if the task calls it.
+    fn command(&self) -> Option<&'a Bytes> {
         match *self {
             Self::Command(command, ..)
             | Self::SessionCommand(_, command, ..)
-            | Self::Keyed(KeyedCommand { bytes: command, .. }) => {
-                bounds::oversized_trap(command, &start.limits, start.limits.fuel_per_command)
-            }
-            Self::Host(_) | Self::Timer(_) => None,
+            | Self::Keyed(KeyedCommand { bytes: command, .. })
+            | Self::Message(MessageCommand {
+                action: MessageAction::Deliver(Delivery { command, .. }),
+                ..
+            }) => Some(command),
+            Self::Message(_) | Self::Host(_) | Self::Timer(_) => None,
         }
     }
 
@@ -144,23 +162,27 @@ impl<'a> Task<'a> {
         store: Overlay,
         timers: &PendingTimers,
     ) -> Result<(Call, Overlay), HostFault> {
+        let trapped = |trap| Call::from_outcome(Outcome::Trapped(trap));
+        // A handler can be missing if the group's previous plugin set the timer or sent the message.
         let (call, store) = match *self {
-            Self::Command(command, ..)
-            | Self::SessionCommand(_, command, ..)
-            | Self::Keyed(KeyedCommand { bytes: command, .. }) => {
+            Self::Timer(id) if start.plugin.has_timers() => instance.fired(position, id, store)?,
+            Self::Timer(_) => (trapped(no_timers_trap()), store),
+            Self::Message(MessageCommand { action: MessageAction::Answer(answer), .. }) => {
+                if start.plugin.has_answers() {
+                    instance.answered(position, answer, store)?
+                } else {
+                    (trapped(no_answers_trap()), store)
+                }
+            }
+            _ => {
+                let command = self.command().ok_or_else(|| {
+                    HostFault::from_message("an operation on the host's tables cannot be passed to a plugin")
+                })?;
                 if let Some(route) = self.routing().and_then(Routing::route) {
                     instance.set_route(route);
                 }
                 instance.apply(position, command, self.caller(), store)?
             }
-            Self::Host(_) => {
-                return Err(HostFault::from_message(
-                    "a session or consumer operation cannot be passed to a plugin",
-                ));
-            }
-            Self::Timer(id) if start.plugin.has_timers() => instance.fired(position, id, store)?,
-            // This plugin has no timer handler: the timer was set by the group's previous plugin.
-            Self::Timer(_) => (Call::from_outcome(Outcome::Trapped(no_timers_trap())), store),
         };
         Ok((check_call(start, call, timers, &start.limits, start.limits.fuel_per_command)?, store))
     }
@@ -187,10 +209,19 @@ pub(crate) fn check_call(
         };
         call.outcome = trap.map_or(call.outcome, Outcome::Trapped);
     }
+    let has_tags = call.messages.iter().any(|message| !message.tag.is_empty());
+    if has_tags && matches!(call.outcome, Outcome::Reply(_)) && !start.plugin.has_answers() {
+        call.outcome = Outcome::Trapped(no_answers_trap());
+    }
     Ok(bounds::enforce(call, limits, budget))
 }
 
 fn no_timers_trap() -> Trap {
     let message = "the plugin cannot use timers because it does not export `timers`".to_owned();
+    Trap { kind: TrapKind::NotAllowed, message }
+}
+
+fn no_answers_trap() -> Trap {
+    let message = "a message has a tag, but the plugin does not export `answers`".to_owned();
     Trap { kind: TrapKind::NotAllowed, message }
 }

@@ -45,6 +45,15 @@ impl LogCalls for EndlessInstance {
 
     fn set_range(&mut self, _: &Arc<quorate_types::RangeState>) {}
 
+    fn answered(
+        &mut self,
+        at: Position,
+        _: &crate::MessageAnswer,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        self.fired(at, 0, store)
+    }
+
     fn release(
         &mut self,
         at: Position,

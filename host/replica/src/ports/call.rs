@@ -1,8 +1,9 @@
 //! The results of calls into a plugin: outcomes, traps, events, log lines and callbacks.
 
-use super::TimerChanges;
+use super::{SentMessage, TimerChanges};
 use crate::tables::{RetentionAnswer, SessionAnswer};
 use bytes::Bytes;
+use quorate_proto::entry::Receipt;
 use quorate_types::{Member, Position, RangeRefusal, ReplicaId};
 use std::{fmt, sync::Arc};
 
@@ -19,6 +20,8 @@ pub struct Call {
     pub event_key: Option<Bytes>,
     /// The call's changes to the group's timers. Empty unless the outcome is a reply.
     pub timers: TimerChanges,
+    /// The messages that the call sent. Empty unless the outcome is a reply.
+    pub messages: Vec<SentMessage>,
     /// The lines that the call logged, whatever its outcome.
     pub logs: Vec<LogLine>,
     /// For a duplicate command that got its cached outcome without a call into the plugin: the position at
@@ -31,7 +34,16 @@ impl Call {
     #[must_use]
     pub fn from_outcome(outcome: Outcome) -> Self {
         let (events, timers, logs) = (Vec::new(), TimerChanges::new(), Vec::new());
-        Self { outcome, fuel: 0, events, event_key: None, timers, logs, duplicate_of: None }
+        Self {
+            outcome,
+            fuel: 0,
+            events,
+            event_key: None,
+            timers,
+            messages: Vec::new(),
+            logs,
+            duplicate_of: None,
+        }
     }
 }
 
@@ -51,11 +63,13 @@ pub enum Outcome {
     Full,
     /// The plugin was not called: the command was a session operation, or its session refused it.
     Session(SessionAnswer),
-    /// The host's own answer: it changed an event consumer, or refused the command because of the events that
-    /// it emits or its idempotency key.
+    /// The host's own answer: it changed an event consumer, or refused the command because of its events, its
+    /// messages or its idempotency key.
     Retention(RetentionAnswer),
     /// The plugin was not called, because this range does not serve the routing key.
     Range(RangeRefusal),
+    /// The host's own answer to a message command. The plugin's state is unchanged.
+    Message(Receipt),
 }
 
 /// The abnormal end of a plugin call.

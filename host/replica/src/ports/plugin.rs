@@ -3,7 +3,7 @@
 use super::{
     Call, CallFailure, Callback, GroupInfo, GroupLimits, HostFault, LifecycleEvent, LogLine, StoreView, Trap,
 };
-use crate::Overlay;
+use crate::{MessageAnswer, Overlay};
 use bytes::Bytes;
 use quorate_types::{Caller, ExecutionVersion, MachineKind, Position, RangeState, Route};
 use std::{
@@ -27,6 +27,12 @@ pub trait Plugin: Send + Sync {
 
     /// Returns whether the plugin exports a timer handler. Without one, it cannot set timers.
     fn has_timers(&self) -> bool {
+        false
+    }
+
+    /// Returns whether the plugin exports a handler for the outcomes of messages. Without one, it cannot send
+    /// messages that have a tag.
+    fn has_answers(&self) -> bool {
         false
     }
 
@@ -116,6 +122,17 @@ pub trait Instance: Send {
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         let _ = (position, store);
         Err(HostFault::from_message(format!("timer {id} fired for a plugin that has no timers")))
+    }
+
+    /// Reports the outcome of a message, under the same rules as [`Instance::apply`], except that the call must not
+    /// send. The reply is empty. Called only if the plugin [has a handler](Plugin::has_answers).
+    fn answered(
+        &mut self,
+        _position: Position,
+        _answer: &MessageAnswer,
+        _store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        Err(HostFault::from_message("a plugin without `answers` cannot receive the outcome of a message"))
     }
 
     /// Removes a slice of the state for another key range: about `bytes` of data at the highest key

@@ -122,11 +122,12 @@ impl AppliedPoint {
 
     /// Returns whether due timers stay pending instead of firing: the group is frozen after too many traps,
     /// is a key range that serves nothing after a recovery (see `is_fenced`), or has no space for the timers'
-    /// changes or events.
+    /// changes, events or messages.
     #[must_use]
     pub fn holds_timers(&self, limits: &GroupLimits) -> bool {
         self.poison.is_frozen()
             || self.is_fenced()
+            || self.tables.messages.outbox.is_full()
             || self.full.is_some_and(|full| full.is_exhausted())
             || self.tables.events.as_ref().is_some_and(|events| events.free_bytes(limits) == 0)
     }

@@ -43,6 +43,7 @@ impl Poison {
             | Outcome::Full
             | Outcome::Session(_)
             | Outcome::Retention(_)
+            | Outcome::Message(_)
             | Outcome::Range(_) => {}
         }
     }

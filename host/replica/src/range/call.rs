@@ -100,6 +100,7 @@ impl SliceCall {
 impl SliceOutput {
     fn reply(&self, function: &str) -> Result<&Bytes, ReshardingFailure> {
         Err(plugin_failure(match &self.call.outcome {
+            _ if !self.call.messages.is_empty() => format!("`{function}` must not send messages"),
             Outcome::Reply(reply) if self.call.events.is_empty() => return Ok(reply),
             Outcome::Rejection(text) => format!("`{function}` failed: {}", String::from_utf8_lossy(text)),
             Outcome::Trapped(trap) => format!("`{function}` trapped: {trap}"),

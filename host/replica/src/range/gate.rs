@@ -1,6 +1,7 @@
 //! Decides whether a range serves a command or a query.
 
 use crate::ports::AppliedPoint;
+use bytes::Bytes;
 use quorate_proto::entry::Routing;
 use quorate_types::{Partitioning, RangeRefusal, RangeState, Route};
 use std::sync::Arc;
@@ -37,6 +38,11 @@ impl RangeGate {
             return Some(RangeRefusal::KeyRequired);
         }
         refuse(range, self.is_fenced, routing.route())
+    }
+
+    /// Returns the reason why the range does not serve a routing key, if any.
+    pub(crate) fn refuse_key(&self, key: &Bytes) -> Option<RangeRefusal> {
+        refuse(self.range.as_ref()?, self.is_fenced, Some(&Route::to(key.clone())))
     }
 
     /// Returns the reason why the range cannot serve a query, if any. A query without a route applies to all

@@ -124,6 +124,7 @@ impl RangeEntry<'_> {
         let (bounds, state_bytes) = (self.narrow(border), data.len() as u64);
         MovedRows::release(
             &mut self.point.tables,
+            self.range.partitioning,
             &bounds,
             release.slice.number == 1,
             &mut data,
@@ -294,6 +295,7 @@ impl RangeEntry<'_> {
             }
         };
         let discarded = self.narrow(border);
+        self.point.tables.messages.split_off(self.range.partitioning, &discarded, &mut self.writer.rows);
         // Idempotency keys that are too many for one entry stay until they expire.
         if raised.is_none() {
             return Ok(());

@@ -10,8 +10,8 @@ use crate::{
 use quorate_types::PluginDigest;
 use std::collections::BTreeMap;
 
-/// A command or timer whose outcome, events or timer changes differ between the recorded plugin and the
-/// candidate.
+/// A command or timer whose outcome, events, messages or timer changes differ between the recorded plugin and
+/// the candidate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
     /// The position within the entry, from 0.
@@ -112,4 +112,5 @@ fn has_same_effects(left: &Call, right: &Call) -> bool {
     is_same_outcome(&left.outcome, &right.outcome)
         && left.events == right.events
         && left.timers == right.timers
+        && left.messages == right.messages
 }

@@ -4,7 +4,7 @@
 use super::{ReplicaStart, activation::StateMigration, fire_upgrade_timer};
 use crate::{
     CommittedEntry, Overlay, ReplicaFault,
-    execution::{ApplyInstance, EntryExecutor, EntryMachine, EntryTables, EntryTasks, Task, refuse_events},
+    execution::{ApplyInstance, EntryExecutor, EntryMachine, EntryTables, EntryTasks, Task},
     host_keys::PluginView,
     overlay::EmptyRangeCache,
     ports::{
@@ -177,12 +177,12 @@ impl EntryMachine for StoreEntry<'_> {
         task: &Task,
         position: Position,
         timers: &PendingTimers,
-        may_emit: bool,
+        check_output: impl Fn(Call) -> Call,
     ) -> Result<(Call, u64), ReplicaFault> {
         loop {
             let was_fresh = !mem::replace(&mut self.is_used, true);
             let (call, mut overlay) = self.perform(task, position, timers)?;
-            let call = refuse_events(call, may_emit, &self.start.limits);
+            let call = check_output(call);
             let trap_kind = if let Outcome::Trapped(trap) = &call.outcome { Some(trap.kind) } else { None };
             let call = self.enforce_quota(task, call, &overlay)?;
             let changed_bytes = if matches!(call.outcome, Outcome::Reply(_)) {

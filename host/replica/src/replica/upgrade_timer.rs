@@ -61,9 +61,9 @@ fn failure_of(call: &Call) -> Option<CallFailure> {
             let message = format!("in its upgrade timer: {message}");
             Some(CallFailure::Trapped(Trap { kind: *kind, message }))
         }
-        _ if call.events.is_empty() => None,
+        _ if call.events.is_empty() && call.messages.is_empty() => None,
         _ => {
-            let message = "its upgrade timer must not emit events".to_owned();
+            let message = "its upgrade timer must not emit events or send messages".to_owned();
             Some(CallFailure::Trapped(Trap { kind: TrapKind::NotAllowed, message }))
         }
     }

@@ -16,6 +16,7 @@
 mod events;
 mod idempotency;
 mod import;
+mod messages;
 mod range;
 mod retention;
 mod sessions;
@@ -29,6 +30,10 @@ pub use idempotency::IdempotencyKeys;
 pub(crate) use idempotency::KeyDecision;
 pub(crate) use import::ImportedRows;
 pub use import::RowFilter;
+pub(crate) use messages::IMPORTED_MESSAGE_BYTES_MAX;
+pub use messages::{
+    Backlog, DESTINATION_BYTES_MAX, DESTINATIONS_MAX, Messages, OUTBOX_BYTES_MAX, Outbox, PendingMessage,
+};
 pub(crate) use range::MovedRows;
 pub use retention::{RetentionAnswer, RetentionRefusal};
 pub(crate) use sessions::{CachedReply, SessionDecision};
@@ -50,14 +55,15 @@ const PREFIX: [u8; 8] = [0; 8];
 /// idempotency keys there, because the group's own limits may have been lowered since the data was written.
 const IMPORTED_BYTES_MAX: u64 = 1 << 30;
 
-/// A group's sessions, retained events and idempotency keys. Clones share their contents, so they are cheap, and a
-/// reader never blocks the replica.
+/// A group's sessions, retained events, idempotency keys and messages. Clones share their contents, so they are
+/// cheap, and a reader never blocks the replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tables {
     pub sessions: Sessions,
     /// The retained events, or `None` if the group does not retain events.
     pub events: Option<EventStream>,
     pub keys: IdempotencyKeys,
+    pub messages: Messages,
     /// The data of a range's outgoing slice.
     pub outgoing: SliceData,
     /// The parts of an incoming slice that have arrived.
@@ -80,12 +86,16 @@ pub(crate) enum RowKind {
     RoutedKey = 5,
     OutgoingPart = 6,
     IncomingPart = 7,
-    /// An idempotency key's entry in the index by expiry time. It is stored only on disk. This kind and the next
-    /// exist since cluster level 17.
+    /// An idempotency key's entry in the index by expiry time. It is stored only on disk. This kind and all later
+    /// ones exist since cluster level 17.
     Expiry = 8,
     /// In an import, the summary of the events and keys on disk. In a slice, an empty row that marks its source's
     /// keys as being on disk.
     OnDisk = 9,
+    OutboxState = 10,
+    PendingMessage = 11,
+    ReceivedMessage = 12,
+    Floor = 13,
 }
 
 impl RowKind {
@@ -96,6 +106,10 @@ impl RowKind {
     /// Returns the lowest key above all rows of this kind.
     fn end(self) -> Bytes {
         [&PREFIX[..], &[self as u8 + 1]].concat().into()
+    }
+
+    fn is_for_messages(self) -> bool {
+        matches!(self, Self::OutboxState | Self::PendingMessage | Self::ReceivedMessage | Self::Floor)
     }
 
     fn split(key: &[u8]) -> Option<(Self, &[u8])> {
@@ -110,6 +124,10 @@ impl RowKind {
             Self::IncomingPart,
             Self::Expiry,
             Self::OnDisk,
+            Self::OutboxState,
+            Self::PendingMessage,
+            Self::ReceivedMessage,
+            Self::Floor,
         ];
         Some((all.into_iter().find(|kind| *kind as u8 == *tag)?, suffix))
     }
@@ -167,10 +185,10 @@ impl From<Sessions> for Tables {
 }
 
 impl Tables {
-    /// The size of the retained events and idempotency keys, in bytes.
+    /// The size of the retained events, idempotency keys and messages, in bytes.
     #[must_use]
     pub fn retained_bytes(&self) -> u64 {
-        self.events.as_ref().map_or(0, EventStream::bytes) + self.keys.bytes()
+        self.events.as_ref().map_or(0, EventStream::bytes) + self.keys.bytes() + self.messages.bytes()
     }
 
     /// Whether the retained events and idempotency keys are in the store rather than in memory.
@@ -234,6 +252,7 @@ impl Tables {
             .chain(self.keys.rows())
             .chain(self.outgoing.rows(RowKind::OutgoingPart))
             .chain(self.incoming.rows(RowKind::IncomingPart))
+            .chain(self.messages.rows())
             .chain(self.sessions.rows())
     }
 
@@ -256,6 +275,7 @@ impl Tables {
             (Some((RowKind::IdempotencyKey | RowKind::RoutedKey, _)), _) => self.keys.load_row(key, value),
             (Some((RowKind::OutgoingPart, suffix)), _) => self.outgoing.load_row(suffix, value),
             (Some((RowKind::IncomingPart, suffix)), _) => self.incoming.load_row(suffix, value),
+            (Some((kind, _)), _) if kind.is_for_messages() => self.messages.load_row(kind, key, value),
             _ if is_on_disk => Err(damaged("the events are both in memory and on disk")),
             (Some((RowKind::OnDisk, [])), None) if self.keys.count() == 0 => {
                 self.load_summary(DiskSummary::decode(value).map_err(damaged)?)
@@ -305,19 +325,21 @@ impl Tables {
         Ok(())
     }
 
-    /// Encodes the events and idempotency keys for [`import`](Self::import) into a new group. The result is
-    /// empty if there are none, and only a summary if they are on disk.
+    /// Encodes the events, idempotency keys and messages for [`import`](Self::import) into a new group. The result
+    /// is empty if there are none. It has only a summary of the events and keys that are on disk.
     #[must_use]
     pub fn export(&self, with_consumers: bool) -> Bytes {
         let events = self
             .events
             .clone()
             .map(|events| if with_consumers { events } else { events.without_consumers() });
-        let exported = Self { events, keys: self.keys.clone(), ..Self::default() };
+        let exported =
+            Self { events, keys: self.keys.clone(), messages: self.messages.clone(), ..Self::default() };
         let Some(summary) = exported.summary() else { return exported.encode() };
         let mut bytes = BytesMut::new();
         put_part(&mut bytes, &RowKind::OnDisk.key(&[]));
         put_part(&mut bytes, &summary.encode_to_vec());
+        bytes.put(exported.encode());
         bytes.freeze()
     }
 
@@ -333,6 +355,11 @@ impl Tables {
             }
             if !tables.outgoing.is_empty() || !tables.incoming.is_empty() {
                 return Err(HostFault::from_message("a slice in flight cannot be imported"));
+            }
+            if tables.messages.bytes() > IMPORTED_MESSAGE_BYTES_MAX {
+                return Err(HostFault::from_message(format!(
+                    "the messages exceed {IMPORTED_MESSAGE_BYTES_MAX} bytes"
+                )));
             }
             if !tables.is_on_disk() && tables.retained_bytes() > IMPORTED_BYTES_MAX {
                 return Err(HostFault::from_message(format!(

@@ -1,10 +1,10 @@
 //! The range that an applied point describes, and the rows of the host's tables that move with a slice.
 
-use super::{IdempotencyKeys, RowKind, TableWriter, Tables, damaged, put_part, take_part};
+use super::{IdempotencyKeys, Messages, RowKind, TableWriter, Tables, damaged, put_part, take_part};
 use crate::ports::{AppliedPoint, HostFault};
 use bytes::Bytes;
 use quorate_proto::entry::{ConsumerChange, ConsumerCommand, SlicePart};
-use quorate_types::{Bounds, ConsumerName};
+use quorate_types::{Bounds, ConsumerName, Partitioning};
 
 impl AppliedPoint {
     /// Returns whether this is a range that was recovered from quorum loss after its bounds were set. It may
@@ -28,18 +28,20 @@ impl AppliedPoint {
 #[derive(Default)]
 pub(crate) struct MovedRows {
     keys: IdempotencyKeys,
+    messages: Messages,
     consumers: Vec<ConsumerName>,
     /// Whether the source keeps its idempotency keys on disk.
     is_from_disk: bool,
 }
 
 impl MovedRows {
-    /// Removes the idempotency records within `bounds`, and appends them to `data`.
+    /// Removes the idempotency records and messages within `bounds`, and appends them to `data`.
     ///
     /// The first slice also carries copies of the rows that belong to no position: the consumers, and the records of
     /// commands without a routing key, whose retries may have one.
     pub(crate) fn release(
         tables: &mut Tables,
+        partitioning: Partitioning,
         bounds: &Bounds,
         is_first: bool,
         data: &mut Vec<u8>,
@@ -59,6 +61,8 @@ impl MovedRows {
         if tables.is_on_disk() {
             append(&RowKind::OnDisk.key(&[]), &[]);
         }
+        let messages = tables.messages.split_off(partitioning, bounds, &mut writer.rows);
+        messages.rows().for_each(|(key, value)| append(&key, &value));
         Ok(())
     }
 
@@ -76,6 +80,7 @@ impl MovedRows {
                     moved.consumers.push(String::from_utf8_lossy(name).parse().map_err(damaged)?);
                 }
                 Some((RowKind::OnDisk, _)) => moved.is_from_disk = true,
+                Some((kind, _)) if kind.is_for_messages() => moved.messages.load_row(kind, &key, &value)?,
                 _ => return Err(damaged("a slice contains an unknown row")),
             }
         }
@@ -96,6 +101,7 @@ impl MovedRows {
         writer: &mut TableWriter,
     ) -> Result<(), HostFault> {
         tables.keys.merge(&self.keys, writer)?;
+        tables.messages.merge(&self.messages, &mut writer.rows);
         let Some(events) = tables.events.as_mut().filter(|_| is_new) else { return Ok(()) };
         for name in self.consumers {
             let create = ConsumerCommand { name, change: ConsumerChange::Create { from_oldest: true } };

@@ -1,4 +1,4 @@
-//! The host's answers to commands that involve retained events, consumers or idempotency keys.
+//! The host's answers to commands that involve retained events, consumers, idempotency keys or the outbox.
 
 use crate::ports::Outcome;
 
@@ -42,6 +42,9 @@ pub enum RetentionRefusal {
     /// Reported to clients as `IDEMPOTENCY_KEYS_FULL`.
     #[error("the group cannot retain more than its {keys} idempotency keys, which use {bytes} bytes")]
     KeysFull { keys: u64, bytes: u64 },
+    /// Reported to clients as `OUTBOX_FULL`.
+    #[error("the command sends messages, and too many earlier ones are still pending")]
+    OutboxFull,
 }
 
 impl RetentionAnswer {
@@ -58,6 +61,7 @@ impl RetentionAnswer {
             Self::Refused(RetentionRefusal::StreamFull { .. }) => 8,
             Self::Refused(RetentionRefusal::KeyReused) => 9,
             Self::Refused(RetentionRefusal::KeysFull { .. }) => 10,
+            Self::Refused(RetentionRefusal::OutboxFull) => 11,
         }
     }
 }

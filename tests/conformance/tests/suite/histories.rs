@@ -233,6 +233,7 @@ fn run(label: &str, fuzz: &Fuzz, seeds: u64) -> BTreeMap<String, u64> {
                 Outcome::Trapped(trap) => trap.kind.to_string(),
                 Outcome::Range(refusal) => refusal.to_string(),
                 Outcome::Frozen => "frozen".to_owned(),
+                Outcome::Message(receipt) => format!("{receipt:?}"),
                 Outcome::Retention(answer) => format!("{answer:?}"),
                 Outcome::Full => "full".to_owned(),
                 Outcome::Session(answer) => format!("of a session: {answer:?}"),

@@ -241,7 +241,7 @@ impl EntryMachine for MemoryEntry<'_> {
         task: &Task,
         position: Position,
         timers: &PendingTimers,
-        may_emit: bool,
+        check_output: impl Fn(Call) -> Call,
     ) -> Result<(Call, u64), ReplicaFault> {
         let instance = self.machine.instance_before(self.start, position, Some(self.entry), self.growth)?;
         let store = self.store.take().unwrap_or_else(Overlay::empty);
@@ -249,18 +249,19 @@ impl EntryMachine for MemoryEntry<'_> {
         let performed = task.perform(self.start, instance, position, store, timers);
         let (call, store) = performed.map_err(ReplicaFault::context("applying a command"))?;
         self.store = Some(store);
-        let mut call = execution::refuse_events(call, may_emit, &self.start.limits);
+        let is_kept = |call: &Call| matches!(call.outcome, Outcome::Reply(_) | Outcome::Rejection(_));
+        let mut call = check_output(call);
         if let Some(full) = &mut self.full
-            && !matches!(call.outcome, Outcome::Trapped(_) | Outcome::Retention(_))
+            && is_kept(&call)
             && !full.admit_memory(bytes_before, instance.memory_bytes(), matches!(task, Task::Timer(_)))
         {
             call = Call { fuel: call.fuel, logs: call.logs, ..Call::from_outcome(Outcome::Full) };
         }
-        if matches!(call.outcome, Outcome::Trapped(_) | Outcome::Full | Outcome::Retention(_)) {
+        if is_kept(&call) {
+            self.machine.replay_digest.add(position, &call);
+        } else {
             self.machine.instance = None;
             self.skip(position);
-        } else {
-            self.machine.replay_digest.add(position, &call);
         }
         Ok((call, 0))
     }

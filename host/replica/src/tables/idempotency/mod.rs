@@ -4,6 +4,8 @@ mod moving;
 mod record;
 mod rows;
 
+pub(super) use record::sort_key;
+
 pub(super) use rows::DiskKeys;
 
 use super::{CachedReply, RetentionRefusal, RowKind, TableWriter};

@@ -144,7 +144,7 @@ pub(super) fn first_key_at(position: Option<&Bytes>) -> Bytes {
 }
 
 /// Encodes a location so that its order survives any suffix: zero bytes are escaped, and a zero starts the terminator.
-fn sort_key(position: &[u8], before: bool) -> Vec<u8> {
+pub(in crate::tables) fn sort_key(position: &[u8], before: bool) -> Vec<u8> {
     let escaped = position.iter().flat_map(|&byte| iter::once(byte).chain((byte == 0).then_some(u8::MAX)));
     iter::once(AT_POSITION).chain(escaped).chain([0, u8::from(!before)]).collect()
 }

@@ -94,7 +94,8 @@ impl CachedReply {
             | Outcome::Frozen
             | Outcome::Full
             | Outcome::Session(_)
-            | Outcome::Retention(_) => return None,
+            | Outcome::Retention(_)
+            | Outcome::Message(_) => return None,
             Outcome::Trapped(trap) => CachedOutcome::Trapped(trap.kind),
         };
         Some(Self { position, fingerprint, outcome, owner: None })

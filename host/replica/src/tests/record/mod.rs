@@ -117,6 +117,7 @@ fn call_text(call: &Call) -> String {
         Outcome::Rejection(bytes) => format!("rejection {:?}", String::from_utf8_lossy(bytes)),
         Outcome::Trapped(_) => format!("trap {:?}", trap_kind(call)),
         Outcome::Frozen => "frozen".into(),
+        Outcome::Message(receipt) => format!("{receipt:?}"),
         Outcome::Retention(answer) => format!("{answer:?}"),
         Outcome::Full => "full".into(),
         Outcome::Range(refusal) => format!("{refusal:?}"),
