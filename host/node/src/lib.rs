@@ -8,6 +8,7 @@ pub mod applying;
 pub mod backup;
 mod bootstrap;
 pub mod control;
+pub mod courier;
 mod delivery;
 pub mod finalization;
 pub mod importing;

@@ -387,6 +387,7 @@ impl RequestError {
                 RetentionRefusal::ConsumerNotFound => errors::CONSUMER_NOT_FOUND,
                 RetentionRefusal::ConsumersFull => errors::CONSUMERS_FULL,
                 RetentionRefusal::StreamFull { .. } => errors::STREAM_FULL,
+                RetentionRefusal::OutboxFull => errors::OUTBOX_FULL,
                 RetentionRefusal::KeyReused => errors::IDEMPOTENCY_KEY_REUSED,
                 RetentionRefusal::KeysFull { .. } => errors::IDEMPOTENCY_KEYS_FULL,
             },

@@ -27,6 +27,7 @@ pub mod config;
 mod control;
 mod controller;
 mod counters;
+mod couriers;
 mod deadline;
 mod error;
 mod groups;

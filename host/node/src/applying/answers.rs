@@ -89,7 +89,7 @@ impl AppliedEntry {
         let mut answers = Vec::with_capacity(requests.len());
         for (ordinal, call) in (0_u32..).zip(commands) {
             let position = Position { index, ordinal, time_ms };
-            let Call { outcome, fuel, events, event_key, logs, duplicate_of, timers: _ } = call;
+            let Call { outcome, fuel, events, event_key, logs, duplicate_of, timers: _, messages: _ } = call;
             let original_position = duplicate_of.filter(|_| !planted!(DuplicateReportedAsNew));
             if !events.is_empty() || !logs.is_empty() {
                 let key = submitted.get(ordinal as usize).and_then(|command| command.routing().event_key());

@@ -156,7 +156,12 @@ impl ApplyWorker {
             || progress.applied.configuration != previous.configuration
             || progress.applied.activation != previous.activation;
         let became_range = previous.range.is_none() && progress.applied.range.is_some();
+        let is_new_sender = !progress.applied.tables.messages.outbox.is_empty()
+            && (has_advanced || previous.tables.messages.outbox.is_empty());
         drop(progress);
+        if is_new_sender && self.shared.is_leader() {
+            self.handles.new_senders.add(self.shared.group);
+        }
         if became_range {
             // The group has become one key range of a sharded group. End its watches, which would miss the
             // events of the ranges that split off later. Clients resume them on the sharded group.

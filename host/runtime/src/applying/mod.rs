@@ -24,7 +24,7 @@ use crate::{
     health::StorageHealth,
     inbox::RaftInbox,
     pool::{Mailbox, Worker, Workers},
-    replicas::{ApplyQueue, ApplyWork, Caller, ReplicaShared, StoreState},
+    replicas::{ApplyQueue, ApplyWork, Caller, NewSenders, ReplicaShared, StoreState},
     traces::Traces,
     waiters::Waiters,
 };
@@ -49,6 +49,7 @@ pub(crate) struct ApplyHandles {
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) attestations: AttestationSender,
     pub(crate) control: Arc<ControllerHandle>,
+    pub(crate) new_senders: Arc<NewSenders>,
     pub(crate) health: Arc<StorageHealth>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) traces: Arc<Traces>,

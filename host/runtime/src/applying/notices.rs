@@ -71,6 +71,7 @@ pub(super) fn log_timers(shared: &ReplicaShared, result: &EntryResult) {
             | Outcome::Full
             | Outcome::Session(_)
             | Outcome::Retention(_)
+            | Outcome::Message(_)
             | Outcome::Range(_) => {}
             Outcome::Rejection(reason) => {
                 let reason = String::from_utf8_lossy(reason);

@@ -21,7 +21,8 @@ pub(crate) fn encode(index: u64, outcome: &Outcome) -> Option<Bytes> {
         | Outcome::Full
         | Outcome::Session(_)
         | Outcome::Range(_)
-        | Outcome::Retention(_) => return None,
+        | Outcome::Retention(_)
+        | Outcome::Message(_) => return None,
     };
     let mut bytes = BytesMut::with_capacity(HEADER_BYTES + body.len());
     bytes.put_u64_le(index);

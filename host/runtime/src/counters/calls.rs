@@ -61,7 +61,7 @@ impl CallTally {
                 Outcome::Rejection(_) => tally.rejections += 1,
                 Outcome::Trapped(trap) => tally.traps[trap_index(trap.kind)] += 1,
                 // The plugin ran, so its fuel still counts.
-                Outcome::Full | Outcome::Retention(_) => {}
+                Outcome::Full | Outcome::Retention(_) | Outcome::Message(_) => {}
                 Outcome::Frozen | Outcome::Session(_) | Outcome::Range(_) => continue,
             }
             tally.fuel += call.fuel;

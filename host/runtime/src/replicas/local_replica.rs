@@ -18,12 +18,13 @@ use quorate_node::{
     resharding::{RangeSize, Throttle, WriteAdmission},
 };
 use quorate_replica::{
-    KeySample, TimerTraps,
+    KeySample, Obstacle, TimerTraps,
     ports::{AppliedPoint, GroupInfo, GroupLimits, SnapshotInfo, StateSize},
 };
 use quorate_storage::{GroupHistory, GroupState, SnapshotStore};
 use quorate_types::{CheckpointMode, CodeId, GroupId, MachineKind, NodeId, ReplicaId};
 use std::{
+    collections::BTreeMap,
     sync::{
         Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -174,6 +175,7 @@ pub(crate) struct ReplicaShared {
     key_sample: Mutex<KeySample>,
     /// Decides whether an oversized range refuses commands. Locked before `progress`.
     throttle: Mutex<Throttle>,
+    outbox_obstacles: Mutex<BTreeMap<String, Obstacle>>,
 }
 
 impl ReplicaShared {
@@ -219,6 +221,7 @@ impl ReplicaShared {
             freshness: Mutex::default(),
             key_sample: Mutex::default(),
             throttle: Mutex::default(),
+            outbox_obstacles: Mutex::default(),
         }
     }
 
@@ -234,6 +237,11 @@ impl ReplicaShared {
     /// The routing keys of a range's recent commands and queries.
     pub(crate) fn key_sample(&self) -> MutexGuard<'_, KeySample> {
         self.key_sample.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The reasons why pending messages wait, by destination. Current only while this replica leads.
+    pub(crate) fn outbox_obstacles(&self) -> MutexGuard<'_, BTreeMap<String, Obstacle>> {
+        self.outbox_obstacles.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn throttle(&self) -> MutexGuard<'_, Throttle> {

@@ -11,6 +11,7 @@ mod recent_log;
 mod registry;
 pub(crate) mod report;
 mod schedule;
+mod senders;
 mod views;
 mod witness;
 
@@ -23,5 +24,6 @@ pub(crate) use plugin_log::PluginLog;
 pub use recent_log::LogRecord;
 pub(crate) use registry::Registry;
 pub(crate) use schedule::run_schedule;
+pub(crate) use senders::NewSenders;
 pub(crate) use views::{ReplicaViews, raft_failure_message};
 pub(crate) use witness::LocalWitness;

@@ -146,7 +146,10 @@ fn admit_each(
     let is_throttled = replica.shared.is_throttled();
     for BatchedCommand { sequence, command, deadline, span } in commands {
         let admitted = admit(&replica.shared, &command).and_then(|()| {
-            if is_throttled && matches!(command, Command::Apply { .. } | Command::ApplyKeyed(_)) {
+            if is_throttled
+                && (matches!(command, Command::Apply { .. } | Command::ApplyKeyed(_))
+                    || command.is_delivery())
+            {
                 return Err(RequestError::RangeThrottled { group: replica.shared.group });
             }
             if rate.is_ok() {
@@ -170,12 +173,14 @@ fn admit_each(
 fn admit(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError> {
     let (group, bytes) = (replica.group, command.size());
     let bytes_max = usize::try_from(replica.command_bytes_max.load(Ordering::Relaxed)).unwrap_or(usize::MAX);
-    if bytes > bytes_max {
+    // An oversized message traps when it is applied, so that its sender gets an outcome.
+    if bytes > bytes_max && command.message_action().is_none() {
         return Err(RequestError::CommandTooLarge { group, bytes, bytes_max });
     }
     // Commands that are already in flight are refused when they are applied. A command with a ticket or an
     // idempotency key may have been applied before, and consumers keep working in a frozen group.
-    if !command.has_session() && replica.frozen.load(Ordering::Relaxed) && replica.is_leader() {
+    let is_refusable = !command.has_session() || command.is_delivery();
+    if is_refusable && replica.frozen.load(Ordering::Relaxed) && replica.is_leader() {
         return Err(RequestError::GroupFrozen { name: replica.info.name.clone() });
     }
     Ok(())
@@ -184,14 +189,15 @@ fn admit(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError>
 /// Charges a command to its tenant, or refuses it if the tenant has exceeded its rate limit. Only the leader
 /// charges, because other replicas do not process the command.
 ///
-/// Session keep-alives are never refused. Neither are commands that release events, which would otherwise be
-/// starved by producers that retry on a full stream.
+/// Session keep-alives are never refused. Neither are commands that release events or messages, which
+/// would otherwise be starved by producers that retry on a full stream or outbox.
 fn meter(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError> {
     if !replica.is_leader() {
         return Ok(());
     }
     let frees_events = matches!(command, Command::Consumer(consumer) if !matches!(consumer.change, ConsumerChange::Create { .. }));
-    if command.is_sign_of_life() || frees_events {
+    let frees_messages = command.message_action().is_some() && !command.is_delivery();
+    if command.is_sign_of_life() || frees_events || frees_messages {
         replica.meter.charge_commands(1);
         return Ok(());
     }

@@ -4,6 +4,7 @@ mod admission;
 mod batches;
 mod consumers;
 mod levels;
+mod messages;
 mod reads;
 mod router;
 

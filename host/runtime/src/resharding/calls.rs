@@ -3,11 +3,13 @@
 use super::Resharders;
 use crate::{Deadline, RequestError};
 use quorate_consensus::{Order, Refusal, Request};
-use quorate_node::{applying::ApplyInput, requests::Unanswered, resharding::deletion_waits_for};
+use quorate_node::{
+    applying::ApplyInput, courier::Response, requests::Unanswered, resharding::deletion_waits_for,
+};
 use quorate_proto::peer::v1::{Inheritance, RangeReply, RangeRequest, range_request::Ask};
-use quorate_replica::RangeOrder;
+use quorate_replica::{Command, EntryBody, RangeOrder};
 use quorate_types::{GroupId, Member, NodeId};
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 impl Resharders {
     /// Tries each reachable node of the range once, the likeliest leader first. Every request is idempotent.
@@ -39,6 +41,22 @@ impl Resharders {
         }
         self.leaders().remove(&range);
         Err(RequestError::GroupNotReady { group: range, detail })
+    }
+
+    /// Submits message commands to the leader of a range or an unsharded group. `commands` must not be empty.
+    pub(crate) async fn submit_messages(
+        &self,
+        range: GroupId,
+        commands: Vec<Command>,
+        deadline: Deadline,
+    ) -> Result<Response, RequestError> {
+        let reply =
+            self.call(range, Ask::Messages(EntryBody::commands(0, commands).encode()), deadline).await?;
+        Ok(Response {
+            receipts: reply.receipts.into_iter().map(Into::into).collect(),
+            index: reply.receipts_index,
+            range: reply.state.map(|state| Arc::new(state.into())),
+        })
     }
 
     /// The range's leader according to its local replica, or else the node that answered for it last.
@@ -75,13 +93,15 @@ impl Resharders {
         deadline: Deadline,
     ) -> Result<RangeReply, RequestError> {
         let (cluster, requests) = (&self.cluster, &self.requests);
-        if cluster.catalog_state().group(range).is_none_or(|group| group.range.is_none()) {
-            return Err(RequestError::GroupNotFound { name: range.to_string() });
-        }
+        let is_range = || cluster.catalog_state().group(range).is_some_and(|group| group.range.is_some());
         let mut load = None;
         // Followers pass control entries and barriers to Raft too, which wakes a hibernating range that has
         // lost its leader.
         match operation {
+            Some(Ask::Messages(commands)) => {
+                return requests.submit_messages(range, &commands, deadline).await;
+            }
+            _ if !is_range() => return Err(RequestError::GroupNotFound { name: range.to_string() }),
             Some(Ask::Order(order)) => {
                 let order = RangeOrder::try_from(order)
                     .map_err(|error| RequestError::Internal { detail: error.to_string() })?;
@@ -99,12 +119,12 @@ impl Resharders {
         let obstacle = self.obstacles().get(&range).copied();
         let deletion = self.with_facts(&cluster.catalog_state(), &replica.shared, deletion_waits_for);
         Ok(RangeReply {
-            failure: None,
             leader: cluster.node().0,
             state: replica.shared.applied_point().range.as_deref().map(Into::into),
             bytes,
             load,
             waits_for: obstacle.or(deletion).unwrap_or_default().to_owned(),
+            ..RangeReply::default()
         })
     }
 

@@ -141,7 +141,8 @@ impl Resharders {
         catalog.sharded_groups().next().is_some()
     }
 
-    fn leading_replica(&self, range: GroupId) -> Option<Arc<ReplicaShared>> {
+    /// Returns the local replica, if it is running and leads its group.
+    pub(crate) fn leading_replica(&self, range: GroupId) -> Option<Arc<ReplicaShared>> {
         let replica = self.registry.get(range)?.shared.clone();
         (replica.is_leader() && replica.failure().is_none()).then_some(replica)
     }

@@ -16,6 +16,7 @@ use crate::{
     certificates,
     controller::ControllerHandle,
     counters::Metrics,
+    couriers::Couriers,
     inbox::RaftInbox,
     meters::Meters,
     nodes::HealthReporter,
@@ -168,6 +169,12 @@ impl RunningNode {
         tasks.spawn(stopping.clone().run_until_cancelled_owned(placement_driver));
         let resharding = node.parts.node.ranges.resharders.clone().run(shared.elected.subscribe());
         tasks.spawn(stopping.clone().run_until_cancelled_owned(resharding));
+        let couriers = Arc::new(Couriers {
+            cluster: cluster.clone(),
+            resharders: node.parts.node.ranges.resharders.clone(),
+            new_senders: shared.new_senders.clone(),
+        });
+        tasks.spawn(stopping.clone().run_until_cancelled_owned(couriers.run()));
         tasks.spawn(tick_engine(engine.clone(), stopping.clone()));
         Ok(node)
     }
@@ -220,6 +227,7 @@ impl RunningNode {
             waiters: Arc::default(),
             attesting,
             elected: Arc::default(),
+            new_senders: Arc::default(),
             control: Arc::new(control),
             health: Arc::default(),
             metrics: Arc::new(Metrics::new(config.metrics_of_requests)),

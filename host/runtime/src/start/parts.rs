@@ -80,6 +80,7 @@ impl SharedHandles {
                 inbox: self.inbox.clone(),
                 waiters: self.waiters.clone(),
                 attestations: self.attesting.clone(),
+                new_senders: self.new_senders.clone(),
                 control: self.control.clone(),
                 health: self.health.clone(),
                 metrics: self.metrics.clone(),

@@ -11,7 +11,7 @@ use crate::{
     inbox::RaftInbox,
     meters::Meters,
     pool::Workers,
-    replicas::Registry,
+    replicas::{NewSenders, Registry},
     traces::Traces,
     waiters::Waiters,
 };
@@ -40,6 +40,7 @@ pub(super) struct SharedHandles {
     pub(super) waiters: Arc<Waiters>,
     pub(super) attesting: AttestationSender,
     pub(super) elected: Arc<watch::Sender<()>>,
+    pub(super) new_senders: Arc<NewSenders>,
     pub(super) control: Arc<ControllerHandle>,
     pub(super) health: Arc<StorageHealth>,
     pub(super) metrics: Arc<Metrics>,

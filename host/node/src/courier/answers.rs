@@ -1,0 +1,127 @@
+//! Holds the outcomes that receivers have reported, until the sending range has logged them.
+
+use super::{Batch, Facts, MessageId, Response, WINDOW_MESSAGES, message_id, retry::Retry};
+use bytes::Bytes;
+use quorate_replica::{
+    Cause, Command, MessageAction, MessageAnswer, MessageOutcome, Obstacle, Receipt, tables::Outbox,
+};
+use quorate_types::Route;
+use std::{collections::BTreeMap, time::Duration};
+
+/// The size of the unlogged replies and rejections at which delivery stops, in bytes.
+const PAYLOAD_BYTES_MAX: usize = 8 << 20;
+
+/// The default is the `unknown` outcome of a dropped message.
+#[derive(Debug, Default)]
+struct KnownOutcome {
+    outcome: MessageOutcome,
+    cause: Option<Cause>,
+    retry: Retry,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Answers {
+    /// By destination.
+    known: BTreeMap<String, BTreeMap<MessageId, KnownOutcome>>,
+    is_in_flight: bool,
+}
+
+impl Answers {
+    fn outcomes(&self) -> impl Iterator<Item = &KnownOutcome> {
+        self.known.values().flat_map(BTreeMap::values)
+    }
+
+    pub(super) fn contains(&self, destination: &str, id: &MessageId) -> bool {
+        self.known.get(destination).is_some_and(|known| known.contains_key(id))
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.outcomes().map(|known| known.outcome.payload.len()).sum::<usize>() >= PAYLOAD_BYTES_MAX
+    }
+
+    pub(super) fn insert(&mut self, destination: &str, id: MessageId, outcome: MessageOutcome, cause: Cause) {
+        let known = KnownOutcome { outcome, cause: Some(cause), retry: Retry::default() };
+        self.known.entry(destination.to_owned()).or_default().entry(id).or_insert(known);
+    }
+
+    /// Forgets the outcomes of messages that have left the outbox.
+    pub(super) fn forget_answered(&mut self, outbox: &Outbox) {
+        self.known.retain(|destination, known| {
+            known.retain(|(number, origin), _| outbox.get(destination, *number, origin).is_some());
+            !known.is_empty()
+        });
+    }
+
+    pub(super) fn next_batch(&mut self, now: Duration, facts: &Facts<'_>) -> Option<Batch> {
+        if self.is_in_flight {
+            return None;
+        }
+        let outbox = facts.outbox();
+        for backlog in outbox.backlogs() {
+            let window = outbox.pending(backlog.destination).take(WINDOW_MESSAGES);
+            for dropped in window.filter(|message| message.is_dropped) {
+                self.known
+                    .entry(backlog.destination.to_owned())
+                    .or_default()
+                    .entry(message_id(dropped))
+                    .or_default();
+            }
+        }
+        let all = self
+            .known
+            .iter()
+            .flat_map(|(name, known)| known.iter().map(move |(id, known)| (name, id, known)));
+        let mut due: Vec<_> = all.filter(|(.., known)| known.retry.at <= now).collect();
+        // Oldest first, so that no destination starves.
+        due.sort_by_key(|(_, id, _)| *id);
+        let mut batch = Batch::new(facts.group);
+        for (destination, (number, origin), known) in due {
+            let Some(message) = outbox.get(destination, *number, origin) else { continue };
+            let tag = message.sent.tag.clone();
+            let answer = MessageAnswer {
+                destination: destination.clone(),
+                number: *number,
+                origin: origin.clone(),
+                kind: known.outcome.kind,
+                payload: if tag.is_empty() { Bytes::new() } else { known.outcome.payload.clone() },
+                tag,
+            };
+            // The route gives the callback's events their routing key.
+            let route =
+                (facts.applied.range.is_some() || !origin.is_empty()).then(|| Route::to(origin.clone()));
+            batch.push(Command::message(MessageAction::Answer(answer), known.cause).with_route(route));
+            if batch.is_full() {
+                break;
+            }
+        }
+        self.is_in_flight = !batch.commands.is_empty();
+        self.is_in_flight.then_some(batch)
+    }
+
+    /// Schedules a retry of each answer. Those that succeeded leave the outbox, and are forgotten before then.
+    pub(super) fn complete(&mut self, now: Duration, batch: &Batch, response: &Response) {
+        self.is_in_flight = false;
+        for (number, command) in batch.commands.iter().enumerate() {
+            let Some(MessageAction::Answer(answer)) = command.message_action() else { continue };
+            let id = (answer.number, answer.origin.clone());
+            let known = self.known.get_mut(&answer.destination).and_then(|known| known.get_mut(&id));
+            let Some(KnownOutcome { retry, .. }) = known else { continue };
+            retry.postpone(now);
+            retry.obstacle = match response.receipts.get(number) {
+                Some(Receipt::Outcome(outcome)) if !outcome.kind().is_applied() => {
+                    Some(Obstacle::AnswerFailed)
+                }
+                Some(Receipt::Outcome(_) | Receipt::Done) => None,
+                Some(Receipt::Blocked(_)) | None => Some(Obstacle::SenderBlocked),
+            };
+        }
+    }
+
+    pub(super) fn retry_times(&self) -> impl Iterator<Item = Duration> {
+        self.outcomes().map(|known| known.retry.at)
+    }
+
+    pub(super) fn obstacle(&self, destination: &str) -> Option<Obstacle> {
+        self.known.get(destination)?.values().find_map(|known| known.retry.obstacle)
+    }
+}

@@ -1,0 +1,259 @@
+//! Routes pending messages to the ranges that own their keys, with one batch in flight for each receiving range.
+
+use super::{Batch, Facts, Response, WINDOW_MESSAGES, answers::Answers, message_id, retry::Retry};
+use crate::requests::select_range_at;
+use quorate_catalog::{CatalogState, ShardedGroup};
+use quorate_replica::{
+    Cause, Command, Delivery, Floor, MessageAction, Obstacle, Receipt, tables::PendingMessage,
+};
+use quorate_types::{Caller, GroupId, GroupName, RangeState, Route};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+/// The maximum number of batches of deliveries in flight.
+const BATCHES_IN_FLIGHT_MAX: usize = 64;
+/// A floor usually travels with the next messages. It is sent alone after this long without any.
+const FLOOR_DELAY: Duration = Duration::from_secs(1);
+/// The time after which the courier gives up on a last floor. The range's records then remain until a later floor,
+/// or until they expire.
+const FLOOR_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The group that currently has a destination's name.
+pub(super) enum Receiver<'a> {
+    Unsharded(GroupId),
+    Sharded(&'a ShardedGroup),
+}
+
+pub(super) fn resolve<'a>(
+    catalog: &'a CatalogState,
+    sender: &GroupName,
+    destination: &str,
+) -> Result<Receiver<'a>, Obstacle> {
+    let name: GroupName =
+        format!("{}/{destination}", sender.tenant()).parse().map_err(|_| Obstacle::NoSuchGroup)?;
+    let receiver = match catalog.sharded_named(&name) {
+        Some(sharded) => Receiver::Sharded(sharded),
+        None => Receiver::Unsharded(catalog.group_named(&name).ok_or(Obstacle::NoSuchGroup)?.id),
+    };
+    if catalog.is_paused(&name) { Err(Obstacle::Paused) } else { Ok(receiver) }
+}
+
+/// The progress of delivery to one receiving range.
+#[derive(Debug, Default)]
+struct RangeProgress {
+    destination: String,
+    is_in_flight: bool,
+    retry: Retry,
+    /// The range's state in its last response.
+    state: Option<Arc<RangeState>>,
+    /// The last floor that the range has applied.
+    floor: Option<Floor>,
+    /// The highest number for which the range may have a record.
+    number_max: u64,
+    /// The last time at which a message with at most that number was pending.
+    active_at: Duration,
+}
+
+impl RangeProgress {
+    fn is_ready(&self, now: Duration) -> bool {
+        !self.is_in_flight && self.retry.at <= now
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Deliveries {
+    ranges: BTreeMap<GroupId, RangeProgress>,
+}
+
+/// The messages that are ready for one receiving range, in order.
+struct Selection<'a> {
+    range: GroupId,
+    is_sharded: bool,
+    messages: Vec<&'a PendingMessage>,
+}
+
+impl Deliveries {
+    pub(super) fn is_idle(&self) -> bool {
+        self.ranges.is_empty()
+    }
+
+    /// Forgets the ranges that need nothing more.
+    pub(super) fn forget_idle(&mut self, now: Duration, facts: &Facts<'_>) {
+        self.ranges.retain(|range, progress| {
+            if facts.outbox().floor(&progress.destination) <= progress.number_max {
+                progress.active_at = now;
+            }
+            let has_records = progress.floor.as_ref().is_none_or(|floor| floor.number <= progress.number_max);
+            let exists = facts.catalog.group(*range).is_some_and(|group| group.phase.is_active());
+            progress.is_in_flight || (exists && has_records && now < progress.active_at + FLOOR_TIMEOUT)
+        });
+    }
+
+    pub(super) fn next_batches(
+        &mut self,
+        now: Duration,
+        facts: &Facts<'_>,
+        sender: &GroupName,
+        answers: &Answers,
+    ) -> Vec<Batch> {
+        let mut selections = self.select(now, facts, sender, answers);
+        // Oldest first, so that no range starves.
+        selections.sort_by_key(|selection| selection.messages.first().map(|oldest| oldest.number));
+        let in_flight = self.ranges.values().filter(|progress| progress.is_in_flight).count();
+        selections.truncate(BATCHES_IN_FLIGHT_MAX.saturating_sub(in_flight));
+        selections.iter().map(|selection| self.begin_batch(now, facts, sender, selection)).collect()
+    }
+
+    /// Selects the messages for each range that can take a batch. A range that needs only a floor gets none.
+    fn select<'a>(
+        &self,
+        now: Duration,
+        facts: &Facts<'a>,
+        sender: &GroupName,
+        answers: &Answers,
+    ) -> Vec<Selection<'a>> {
+        let is_ready = |range| self.ranges.get(&range).is_none_or(|progress| progress.is_ready(now));
+        let mut selections = BTreeMap::new();
+        for destination in facts.outbox().backlogs().map(|backlog| backlog.destination) {
+            let receiver = match resolve(facts.catalog, sender, destination) {
+                Ok(Receiver::Unsharded(group)) if !is_ready(group) => continue,
+                Ok(receiver) => receiver,
+                Err(_) => continue,
+            };
+            let is_sharded = matches!(receiver, Receiver::Sharded(_));
+            for message in facts.outbox().pending(destination).take(WINDOW_MESSAGES) {
+                if message.is_dropped || answers.contains(destination, &message_id(message)) {
+                    continue;
+                }
+                let range = self.range_of(&receiver, &message.sent.key);
+                if is_ready(range) {
+                    let empty = Selection { range, is_sharded, messages: Vec::new() };
+                    selections.entry(range).or_insert(empty).messages.push(message);
+                }
+            }
+        }
+        for (&range, progress) in &self.ranges {
+            if progress.is_ready(now) && progress.active_at + FLOOR_DELAY <= now {
+                selections.entry(range).or_insert(Selection {
+                    range,
+                    is_sharded: false,
+                    messages: Vec::new(),
+                });
+            }
+        }
+        selections.into_values().collect()
+    }
+
+    fn range_of(&self, receiver: &Receiver<'_>, key: &[u8]) -> GroupId {
+        match receiver {
+            Receiver::Unsharded(group) => *group,
+            Receiver::Sharded(sharded) => {
+                let location = sharded.partitioning.locate_key(key);
+                select_range_at(sharded, &location, |range| self.ranges.get(&range)?.state.clone())
+            }
+        }
+    }
+
+    fn begin_batch(
+        &mut self,
+        now: Duration,
+        facts: &Facts<'_>,
+        sender: &GroupName,
+        selection: &Selection<'_>,
+    ) -> Batch {
+        let progress = self.ranges.entry(selection.range).or_default();
+        if let Some(message) = selection.messages.first() {
+            progress.destination.clone_from(&message.sent.destination);
+            progress.active_at = now;
+        }
+        progress.is_in_flight = true;
+        let cause = Some(Cause { group: facts.group.0, index: facts.applied.index });
+        let own = facts.applied.range.clone().unwrap_or_default();
+        // The bounds and the number come from one applied point, so the floor stays true after keys have moved.
+        let floor = Floor {
+            sender: sender.name().to_owned(),
+            start: own.bounds.start.clone(),
+            end: own.bounds.end.clone(),
+            number: facts.outbox().floor(&progress.destination),
+        };
+        let mut batch = Batch::new(selection.range);
+        if progress.floor.as_ref() != Some(&floor) {
+            batch.push(Command::message(MessageAction::Floor(floor), cause));
+        }
+        // The batch starts with the oldest message of each pair of keys that is not known to have run.
+        let (caller, mut previous) = (Caller::group(sender), BTreeMap::new());
+        for message in &selection.messages {
+            let PendingMessage { sent, number, .. } = message;
+            let delivery = Delivery {
+                sender: sender.name().to_owned(),
+                origin: own.partitioning.position(&sent.origin),
+                number: *number,
+                after: previous.insert((&sent.origin, &sent.key), *number).unwrap_or(0),
+                command: sent.command.clone(),
+            };
+            let route = (selection.is_sharded || !sent.key.is_empty()).then(|| Route::to(sent.key.clone()));
+            let command = Command::message(MessageAction::Deliver(delivery), cause);
+            batch.push(command.with_route(route).with_caller(Some(caller.clone())));
+            batch.delivered.push(message_id(message));
+            progress.number_max = progress.number_max.max(*number);
+            if batch.is_full() {
+                break;
+            }
+        }
+        batch
+    }
+
+    pub(super) fn complete(
+        &mut self,
+        now: Duration,
+        batch: Batch,
+        response: Response,
+        answers: &mut Answers,
+    ) {
+        let Some(progress) = self.ranges.get_mut(&batch.range) else { return };
+        progress.is_in_flight = false;
+        progress.state = response.range.or(progress.state.take());
+        let mut receipts = response.receipts.into_iter();
+        if let Some(MessageAction::Floor(floor)) = batch.commands.first().and_then(Command::message_action)
+            && receipts.next() == Some(Receipt::Done)
+        {
+            progress.floor = Some(floor.clone());
+        }
+        let cause = Cause { group: batch.range.0, index: response.index };
+        let (mut obstacle, mut has_advanced) = (None, false);
+        for id in batch.delivered {
+            match receipts.next() {
+                Some(Receipt::Outcome(outcome)) => {
+                    answers.insert(&progress.destination, id, outcome, cause);
+                    has_advanced = true;
+                }
+                Some(Receipt::Blocked(blocked)) => obstacle = obstacle.or(Some(blocked)),
+                Some(Receipt::Done) | None if !has_advanced => {
+                    obstacle = obstacle.or(Some(Obstacle::Unavailable));
+                }
+                Some(Receipt::Done) | None => {}
+            }
+        }
+        if has_advanced {
+            progress.retry = Retry::default();
+        } else {
+            progress.retry.postpone(now);
+        }
+        progress.retry.obstacle = obstacle;
+        if obstacle == Some(Obstacle::InboxFull) {
+            // A range that was recovered from quorum loss may have lost the floor.
+            progress.floor = None;
+        }
+    }
+
+    pub(super) fn retry_times(&self) -> impl Iterator<Item = Duration> {
+        self.ranges.values().map(|progress| progress.retry.at)
+    }
+
+    /// Returns the reason why the last attempt failed, by destination.
+    pub(super) fn obstacles(&self) -> BTreeMap<&str, Obstacle> {
+        self.ranges
+            .values()
+            .filter_map(|progress| Some((&*progress.destination, progress.retry.obstacle?)))
+            .collect()
+    }
+}
