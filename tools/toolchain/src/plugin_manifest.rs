@@ -36,6 +36,7 @@ pub(crate) enum Kind {
 pub(crate) enum Import {
     Caller,
     EventKey,
+    Outbox,
     Range,
 }
 
@@ -45,6 +46,7 @@ impl Import {
         match self {
             Self::Caller => "caller",
             Self::EventKey => "event-key",
+            Self::Outbox => "outbox",
             Self::Range => "range",
         }
     }
@@ -54,6 +56,7 @@ impl Import {
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Export {
+    Answers,
     Lifecycle,
     Resharding,
     Timers,
@@ -64,6 +67,7 @@ impl Export {
     /// Returns the interface's name in quorate.toml and in `machine.wit`.
     pub(crate) fn name(self) -> &'static str {
         match self {
+            Self::Answers => "answers",
             Self::Lifecycle => "lifecycle",
             Self::Resharding => "resharding",
             Self::Timers => "timers",
@@ -149,6 +153,11 @@ fn parse(text: &str, directory: PathBuf) -> Result<PluginManifest, String> {
                     .into(),
             );
         }
+        if imports.contains(&Import::Outbox) || exports.contains(&Export::Answers) {
+            return Err("a typed plugin cannot send messages; remove \"outbox\" from `imports` and \
+                        \"answers\" from `exports`, or use kind = \"store\""
+                .into());
+        }
         imports.extend([Import::Caller, Import::EventKey]);
         exports.extend([Export::Resharding, Export::Timers, Export::Upgrade]);
     }
@@ -191,6 +200,10 @@ mod tests {
             world("language = 'javascript'\nkind = 'store'\nimports = ['caller', 'event-key']"),
             ["caller event-key host store", "machine"]
         );
+        assert_eq!(
+            world("language = 'python'\nkind = 'store'\nimports = ['outbox']\nexports = ['answers']"),
+            ["host outbox store", "answers machine"]
+        );
     }
 
     #[test]
@@ -203,6 +216,8 @@ mod tests {
             ("name = 'b'\nlanguage = 'go'\nimports = ['caller']", "remove these keys"),
             ("name = 'b'\nlanguage = 'typescript'\nimports = ['net']", "expected one of `caller`"),
             ("name = 'b'\nlanguage = 'typescript'\nexports = ['lifecycle']", "no lifecycle callbacks"),
+            ("name = 'b'\nlanguage = 'typescript'\nimports = ['outbox']", "cannot send messages"),
+            ("name = 'b'\nlanguage = 'typescript'\nexports = ['answers']", "cannot send messages"),
             ("name = '../b'\nlanguage = 'c'", "invalid name"),
             ("name = 'b'\nlanguage = 'c'\nsources = 1", "unknown field `sources`"),
         ] {
