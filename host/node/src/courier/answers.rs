@@ -1,11 +1,7 @@
 //! Holds the outcomes that receivers have reported, until the sending range has logged them.
 
 use super::{Batch, Facts, MessageId, Response, WINDOW_MESSAGES, message_id, retry::Retry};
-use bytes::Bytes;
-use quorate_replica::{
-    Cause, Command, MessageAction, MessageAnswer, MessageOutcome, Obstacle, Receipt, tables::Outbox,
-};
-use quorate_types::Route;
+use quorate_replica::{Cause, MessageAction, MessageOutcome, Obstacle, Receipt, tables::Outbox};
 use std::{collections::BTreeMap, time::Duration};
 
 /// The size of the unlogged replies and rejections at which delivery stops, in bytes.
@@ -77,19 +73,7 @@ impl Answers {
         let mut batch = Batch::new(facts.group);
         for (destination, (number, origin), known) in due {
             let Some(message) = outbox.get(destination, *number, origin) else { continue };
-            let tag = message.sent.tag.clone();
-            let answer = MessageAnswer {
-                destination: destination.clone(),
-                number: *number,
-                origin: origin.clone(),
-                kind: known.outcome.kind,
-                payload: if tag.is_empty() { Bytes::new() } else { known.outcome.payload.clone() },
-                tag,
-            };
-            // The route gives the callback's events their routing key.
-            let route =
-                (facts.applied.range.is_some() || !origin.is_empty()).then(|| Route::to(origin.clone()));
-            batch.push(Command::message(MessageAction::Answer(answer), known.cause).with_route(route));
+            batch.push(message.answer_command(&known.outcome, facts.applied.range.is_some(), known.cause));
             if batch.is_full() {
                 break;
             }

@@ -3,10 +3,8 @@
 use super::{Batch, Facts, Response, WINDOW_MESSAGES, answers::Answers, message_id, retry::Retry};
 use crate::requests::select_range_at;
 use quorate_catalog::{CatalogState, ShardedGroup};
-use quorate_replica::{
-    Cause, Command, Delivery, Floor, MessageAction, Obstacle, Receipt, tables::PendingMessage,
-};
-use quorate_types::{Caller, GroupId, GroupName, RangeState, Route};
+use quorate_replica::{Cause, Command, Floor, MessageAction, Obstacle, Receipt, tables::PendingMessage};
+use quorate_types::{GroupId, GroupName, RangeState};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// The maximum number of batches of deliveries in flight.
@@ -168,31 +166,23 @@ impl Deliveries {
         progress.is_in_flight = true;
         let cause = Some(Cause { group: facts.group.0, index: facts.applied.index });
         let own = facts.applied.range.clone().unwrap_or_default();
-        // The bounds and the number come from one applied point, so the floor stays true after keys have moved.
-        let floor = Floor {
-            sender: sender.name().to_owned(),
-            start: own.bounds.start.clone(),
-            end: own.bounds.end.clone(),
-            number: facts.outbox().floor(&progress.destination),
-        };
+        let floor = facts.outbox().floor_within(&own.bounds, sender, &progress.destination);
         let mut batch = Batch::new(selection.range);
         if progress.floor.as_ref() != Some(&floor) {
             batch.push(Command::message(MessageAction::Floor(floor), cause));
         }
         // The batch starts with the oldest message of each pair of keys that is not known to have run.
-        let (caller, mut previous) = (Caller::group(sender), BTreeMap::new());
+        let mut previous = BTreeMap::new();
         for message in &selection.messages {
             let PendingMessage { sent, number, .. } = message;
-            let delivery = Delivery {
-                sender: sender.name().to_owned(),
-                origin: own.partitioning.position(&sent.origin),
-                number: *number,
-                after: previous.insert((&sent.origin, &sent.key), *number).unwrap_or(0),
-                command: sent.command.clone(),
-            };
-            let route = (selection.is_sharded || !sent.key.is_empty()).then(|| Route::to(sent.key.clone()));
-            let command = Command::message(MessageAction::Deliver(delivery), cause);
-            batch.push(command.with_route(route).with_caller(Some(caller.clone())));
+            let after = previous.insert((&sent.origin, &sent.key), *number).unwrap_or(0);
+            batch.push(message.delivery_command(
+                sender,
+                own.partitioning,
+                after,
+                selection.is_sharded,
+                cause,
+            ));
             batch.delivered.push(message_id(message));
             progress.number_max = progress.number_max.max(*number);
             if batch.is_full() {

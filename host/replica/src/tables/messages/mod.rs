@@ -1,6 +1,7 @@
 //! The tables for messages between groups: the outbox of a sender, and the inbox with which a receiver detects
 //! repeated deliveries. Both are in memory, and their rows move with their routing keys.
 
+mod commands;
 mod inbox;
 mod outbox;
 mod rows;

@@ -211,7 +211,8 @@ impl Outbox {
         Ok(())
     }
 
-    fn messages(&self) -> impl Iterator<Item = &PendingMessage> {
+    /// Iterates over all pending messages, by destination.
+    pub fn messages(&self) -> impl Iterator<Item = &PendingMessage> {
         self.queues.values().flat_map(RowMap::values)
     }
 
