@@ -161,8 +161,8 @@ fn check_commands(
                 report.trapped += 1;
                 report.first_trap.get_or_insert_with(|| trap.to_string());
             }
-            // These outcomes cannot occur: the check's group is never frozen by traps or at its storage
-            // quota, and has no sessions.
+            // Of these, only a full outbox can occur, because the check delivers no messages. Its group is never
+            // frozen by traps or at its storage quota, and has no sessions.
             Outcome::Frozen
             | Outcome::Full
             | Outcome::Session(_)

@@ -33,6 +33,10 @@ impl Plugin for PreviousVersion {
         self.0.has_timers()
     }
 
+    fn has_answers(&self) -> bool {
+        self.0.has_answers()
+    }
+
     fn requests_upgrade_timer(&self) -> bool {
         self.0.requests_upgrade_timer()
     }
