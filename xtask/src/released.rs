@@ -30,7 +30,7 @@ pub(crate) fn provide(commit: &str, tests: &mut Command) -> Result<()> {
     fs::create_dir_all(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
     let lock = File::create(directory.join("lock")).context("cannot create the release's build lock")?;
     lock.lock().context("cannot acquire the release's build lock")?;
-    if !directory.join("quorate").exists() {
+    if !is_runnable(&directory.join("quorate")) {
         build_server(commit, &directory)?;
     }
     if commit == PREVIOUS {
@@ -38,6 +38,12 @@ pub(crate) fn provide(commit: &str, tests: &mut Command) -> Result<()> {
     }
     tests.env(RELEASES_VARIABLE, releases);
     Ok(())
+}
+
+/// Whether a cached server starts. One that was built with `ROCKSDB_LIB_DIR` needs that shared library, which
+/// a later run may not have.
+fn is_runnable(binary: &Path) -> bool {
+    succeeds(Command::new(binary).arg("--version"))
 }
 
 /// Builds the previous release's typed test plugins (`probe`) with that release's own toolchain and SDKs.
