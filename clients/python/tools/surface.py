@@ -19,6 +19,7 @@ MODULES = [
     "generated.probe",
     "quorate",
     "quorate.memory",
+    "quorate.messages",
     "quorate.ranges",
     "quorate.store",
     "quorate.typed",

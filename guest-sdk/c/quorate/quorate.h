@@ -100,18 +100,18 @@ quorate_group quorate_this_group(void);
 bool quorate_caller(quorate_identity *caller);
 /* Writes a message to the node's log. Invalid UTF-8 is replaced with U+FFFD. */
 __attribute__((format(printf, 2, 3))) void quorate_log(quorate_level level, const char *format, ...);
-/* Emits an event to the group's watchers. Allowed only in apply and fired. The topic must be UTF-8. The event is
- * discarded if the command is rejected or traps. */
+/* Emits an event to the group's watchers. Allowed only in apply, fired and answered. The topic must be UTF-8. The
+ * event is discarded if the command is rejected or traps. */
 void quorate_emit(const char *topic, quorate_bytes payload);
 /* Sets the routing key, of at most 4,096 bytes, of all events of this call. The last key counts, and a command's own
- * routing key takes precedence. Allowed only in apply and fired. Requires a cluster finalized at 0.4.0. */
+ * routing key takes precedence. Allowed wherever quorate_emit is. Requires a cluster finalized at 0.4.0. */
 void quorate_set_event_key(quorate_bytes key);
 /* Returns the next pseudorandom number. It is the same on every replica, so do not use it for secrets. */
 uint64_t quorate_random(void);
 /* Proposes a command. Traps unless called from a lifecycle callback on the leader. */
 void quorate_propose(quorate_bytes command);
 /* Sets a timer (see QUORATE_TIMERS) for log time `at_ms`, in milliseconds since the Unix epoch. Replaces any timer
- * with the same ID. Allowed only in apply, fired, release and adopt. */
+ * with the same ID. Allowed only in apply, fired, answered, release and adopt. */
 void quorate_set_timer(uint64_t id, uint64_t at_ms);
 /* Cancels a timer. Does nothing if the timer is not set. */
 void quorate_cancel_timer(uint64_t id);

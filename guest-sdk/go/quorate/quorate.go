@@ -2,8 +2,8 @@
 //
 // Every replica applies the same committed commands in log order, so a state machine must be deterministic. Export
 // either a store machine (package store) or a memory machine (package memory) from an init function of package main.
-// If in doubt, start with a store machine. The packages timers, lifecycle, upgrade and resharding export optional
-// interfaces.
+// If in doubt, start with a store machine. The packages timers, lifecycle, upgrade, resharding and answers export
+// optional interfaces. Package outbox sends messages to other keys and groups.
 //
 // Apply and Query return the reply, or an error from [Reject] to reject the request. Any other error, or a panic,
 // fails the command with TRAPPED, leaves the state unchanged, and is written to the node's log.
@@ -89,7 +89,7 @@ func (Host) Log(level Level, format string, values ...any) {
 	log(level, toValidUTF8(fmt.Appendf(nil, format, values...)))
 }
 
-// A Context provides the log position and host functions to a command or timer.
+// A Context provides the log position and host functions to a command, timer or answer handler.
 type Context struct {
 	Host
 	// Index is the index of the log entry.
@@ -106,9 +106,9 @@ func (*Context) Emit(topic string, payload []byte) {
 	emit([]byte(topic), payload)
 }
 
-// SetEventKey sets the routing key of all events of the current command or timer, so that a watch of another key skips
-// them. The last key counts, and a command's own routing key takes precedence. It traps in other calls, and if the key
-// exceeds 4,096 bytes.
+// SetEventKey sets the routing key of all events of the current command, timer or answer, so that a watch of another key
+// skips them. The last key counts, and a command's own routing key takes precedence. It traps in other calls, and if the
+// key exceeds 4,096 bytes.
 //
 // Only a plugin that calls it imports the host's event-key interface, which requires a cluster finalized at 0.4.0.
 func SetEventKey(key []byte) {

@@ -43,7 +43,7 @@ export class Host {
   error(line: unknown): void;
 }
 
-/** The context of a command or timer. */
+/** The context of a command, timer or answer handler. */
 export interface Context extends Host {
   /** The index of the log entry. */
   readonly index: number;
@@ -95,13 +95,37 @@ export interface Resharding<P extends unknown[]> {
   adopt?(...args: [...P, slice: Uint8Array]): void;
 }
 
+/**
+ * The result of a message at its receiver.
+ *
+ * - `unknown`: it may or may not have been applied.
+ * - `reply`: it was applied.
+ * - `long-reply`: it was applied, but the reply exceeds 32 KiB and is omitted.
+ * - `rejection`, `trapped`: it was not applied, because the receiver rejected it or trapped.
+ * - `refused`: it was not applied, because it sends messages itself and the receiver's outbox is full.
+ */
+export type Outcome = "unknown" | "reply" | "long-reply" | "rejection" | "trapped" | "refused";
+
+/** The outcome of a message, with that message's origin and tag. */
+export interface Answer {
+  readonly origin: Uint8Array;
+  readonly tag: Uint8Array;
+  readonly outcome: Outcome;
+  /** The reply, or the first 32 KiB of the rejection. Empty for other outcomes. */
+  readonly payload: Uint8Array;
+  /** Whether the message was certainly applied. False for `unknown`. */
+  readonly isApplied: boolean;
+  /** Whether the message certainly had no effect. False for `unknown`. */
+  readonly isNotApplied: boolean;
+}
+
 /** A definition's own members, on `this`. Through a mapped type, TypeScript infers them before it checks the methods. */
 export type Members<T> = { [K in keyof T]: T[K] } & ThisType<{ [K in keyof T]: unknown extends T[K] ? Helper : T[K] }>;
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- A method that uses `this` cannot be inferred that early.
 type Helper = (...args: any[]) => any;
 
 /** The component's interfaces. Export `machine`, and those that quorate.toml lists. */
-export type Exports = Record<"machine" | "lifecycle" | "resharding" | "timers" | "upgrade", object>;
+export type Exports = Record<"machine" | "answers" | "lifecycle" | "resharding" | "timers" | "upgrade", object>;
 
 /** @internal Runs a call from the host. A Rejection rejects it, and any other exception is logged and traps. */
 export function answer<T>(call: () => T): T;

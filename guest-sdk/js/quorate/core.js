@@ -154,7 +154,7 @@ export class Host {
   }
 }
 
-/** The log position and host functions that are available to a command or timer. */
+/** The log position and host functions that are available to a command, timer or answer handler. */
 export class Context extends Host {
   constructor(index, ordinal, timeMs) {
     super();
@@ -279,6 +279,17 @@ export function timers(definition, state) {
   return {
     fired: (index, ordinal, timeMs, id) =>
       void answer(() => definition.fired(new Context(index, ordinal, timeMs), ...state(), fromU64(id))),
+  };
+}
+
+/** Adapts a definition to the `answers` interface. */
+export function answers(definition, state) {
+  return {
+    answered(index, ordinal, timeMs, origin, tag, outcome, payload) {
+      const isApplied = outcome === "reply" || outcome === "long-reply";
+      const received = { origin, tag, outcome, payload, isApplied, isNotApplied: !isApplied && outcome !== "unknown" };
+      answer(() => definition.answered(new Context(index, ordinal, timeMs), ...state(), received));
+    },
   };
 }
 

@@ -1,4 +1,16 @@
-import type { Callback, Context, Data, Exports, Host, Lifecycle, Members, Reply, Resharding, U64 } from "./core.js";
+import type {
+  Answer,
+  Callback,
+  Context,
+  Data,
+  Exports,
+  Host,
+  Lifecycle,
+  Members,
+  Reply,
+  Resharding,
+  U64,
+} from "./core.js";
 
 export { bytes, compare, fromOrdered, join, ordered, Rejection, text } from "./core.js";
 export type { Callback, Context, Data, Host } from "./core.js";
@@ -13,6 +25,11 @@ export interface MemoryMachine extends Lifecycle<[callback: Callback]>, Reshardi
   load(saved: Uint8Array): void;
   /** Requires `exports = ["timers"]`. */
   fired?(context: Context, id: U64): void;
+  /**
+   * Receives the outcome of a message that has a tag. It cannot send. If it throws, the call is repeated with a backoff
+   * until it succeeds. Requires `exports = ["answers"]`.
+   */
+  answered?(context: Context, answer: Answer): void;
   stateVersion?: number;
   /** Replaces `load` for a snapshot of state version `from`. Requires `exports = ["upgrade"]`. */
   migrate?(saved: Uint8Array, from: number): void;

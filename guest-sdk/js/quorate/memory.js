@@ -37,9 +37,14 @@
 //
 // Splits and merges: define `release(context, floor, size)` and `adopt(context, slice)`. Export `resharding`, and list it
 // in quorate.toml.
+//
+// Messages: send them with messages.ts. To receive their outcomes, define `answered(context, answer)`. Export
+// `answers`, and list it in quorate.toml.
 
 import * as stream from "quorate:machine/snapshot-stream@0.1.0";
-import { answer, bytes, Context, defined, Host, lifecycle, readAll, resharding, timers, upgrade, writeAll } from "./core.js";
+import {
+  answer, answers, bytes, Context, defined, Host, lifecycle, readAll, resharding, timers, upgrade, writeAll,
+} from "./core.js";
 
 export { bytes, compare, fromOrdered, join, ordered, Rejection, text } from "./core.js";
 
@@ -57,6 +62,7 @@ export function memoryMachine(definition) {
       save: () => answer(() => writeAll(stream, bytes(definition.save())), message),
       load: () => answer(() => definition.load(readAll(stream)), message),
     },
+    answers: answers(definition, () => []),
     lifecycle: lifecycle(definition, () => []),
     resharding: resharding(definition, () => [], stream),
     timers: timers(definition, () => []),

@@ -1,4 +1,5 @@
 import type {
+  Answer,
   Callback,
   Context,
   Data,
@@ -51,6 +52,11 @@ export interface StoreMachine
   query(host: Host, store: StoreView, request: Uint8Array): Reply;
   /** Requires `exports = ["timers"]`. */
   fired?(context: Context, store: Store, id: U64): void;
+  /**
+   * Receives the outcome of a message that has a tag. It cannot send. If it throws, the call is repeated with a backoff
+   * until it succeeds. Requires `exports = ["answers"]`.
+   */
+  answered?(context: Context, store: Store, answer: Answer): void;
   stateVersion?: number;
   /** Converts the store from state version `from`. Requires `exports = ["upgrade"]`. */
   migrate?(store: Store, from: number): void;

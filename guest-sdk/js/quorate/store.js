@@ -28,10 +28,15 @@
 //
 // Splits and merges: define `release(context, store, floor, size)` and `adopt(context, store, slice)`, usually with
 // ranges.ts. Export `resharding`, and list it in quorate.toml.
+//
+// Messages: send them with messages.ts. To receive their outcomes, define `answered(context, store, answer)`. Export
+// `answers`, and list it in quorate.toml.
 
 import * as stream from "quorate:machine/snapshot-stream@0.1.0";
 import * as space from "quorate:machine/store@0.1.0";
-import { answer, bytes, Context, defined, endOf, Host, join, lifecycle, resharding, timers, upgrade } from "./core.js";
+import {
+  answer, answers, bytes, Context, defined, endOf, Host, join, lifecycle, resharding, timers, upgrade,
+} from "./core.js";
 
 export { bytes, compare, fromOrdered, join, ordered, Rejection, text } from "./core.js";
 
@@ -115,6 +120,7 @@ export function storeMachine(definition) {
         answer(() => bytes(definition.apply(new Context(index, ordinal, timeMs), new Store(), command))),
       query: (request) => answer(() => bytes(definition.query(new Host(), new StoreView(), request))),
     }, definition, ["apply", "query"]),
+    answers: answers(definition, () => [new Store()]),
     lifecycle: lifecycle(definition, () => [new StoreView()]),
     resharding: storeResharding(definition),
     timers: timers(definition, () => [new Store()]),

@@ -40,6 +40,7 @@ function hostInterfaces({ imports }) {
       return { path: "./no-stream.js", external: true };
     }
     if (name === "range") return { errors: [{ text: 'to use ranges, add imports = ["range"] to quorate.toml' }] };
+    if (name === "outbox") return { errors: [{ text: 'to send messages, add imports = ["outbox"] to quorate.toml' }] };
     const text =
       "the plugin imports the SDK for a different kind of machine than quorate.toml declares; change `kind` there";
     return { errors: [{ text }] };

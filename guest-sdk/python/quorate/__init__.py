@@ -137,7 +137,7 @@ class Host:
 
 
 class Context(Host):
-    """The log position and host functions that are available to a command or timer."""
+    """The log position and host functions that are available to a command, timer or answer handler."""
 
     __slots__ = ("index", "ordinal", "time_ms")
 

@@ -13,7 +13,7 @@ def _interface(name: str) -> Any:
 
 # Imported at build time rather than at the first call.
 _host, _store, _stream, _caller = (_interface(name) for name in ("host", "store", "snapshot_stream", "caller"))
-_range, _event_key = _interface("range"), _interface("event_key")
+_range, _event_key, _outbox = _interface("range"), _interface("event_key"), _interface("outbox")
 
 #: The maximum number of bytes transferred per host call.
 CHUNK_BYTES_MAX = 1 << 20
@@ -52,6 +52,12 @@ def event_key() -> Any:
     if _host is not None and _event_key is None:
         raise RuntimeError('set_event_key() requires imports = ["event-key"] under [plugin] in quorate.toml')
     return _require(_event_key)
+
+
+def outbox() -> Any:
+    if _host is not None and _outbox is None:
+        raise RuntimeError('send() requires imports = ["outbox"] under [plugin] in quorate.toml')
+    return _require(_outbox)
 
 
 def write_stream(data: bytes) -> None:

@@ -1,5 +1,6 @@
 """Internal: adapts the machine in `machine.py` to the WIT interfaces. Plugins should not import this module."""
 
+from enum import Enum
 from typing import Any
 
 # The bindings exist only during the build.
@@ -9,6 +10,7 @@ import machine as _source
 
 from . import Callback, Context, Host, Rejection, _check_result, as_bytes
 from ._host import read_stream, write_stream
+from .messages import Answer, Outcome
 
 
 def _machine_class() -> Any:
@@ -86,6 +88,17 @@ class Timers:
     def fired(self, index: int, ordinal: int, time_ms: int, id: int) -> None:
         try:
             _check_result(_machine.fired(Context(index, ordinal, time_ms), *_machine._applying(), id))
+        except Rejection as rejection:
+            raise Err(rejection.answer) from None
+
+
+class Answers:
+    def answered(
+        self, index: int, ordinal: int, time_ms: int, origin: bytes, tag: bytes, outcome: Enum, payload: bytes
+    ) -> None:
+        answer = Answer(origin, tag, Outcome[outcome.name], payload)
+        try:
+            _check_result(_machine.answered(Context(index, ordinal, time_ms), *_machine._applying(), answer))
         except Rejection as rejection:
             raise Err(rejection.answer) from None
 

@@ -11,6 +11,7 @@ import machine as _source  # noqa: E402
 
 # The members of a machine that implement each optional interface.
 _PARTS = {
+    "answers": ("answered",),
     "lifecycle": (
         "leader_start",
         "leader_stop",
@@ -25,7 +26,7 @@ _PARTS = {
     "upgrade": ("migrate", "state_version"),
 }
 # Common names that a machine may use for its own purposes, without exporting the interface.
-_COMMON = ("error", "shutdown", "release", "adopt")
+_COMMON = ("error", "shutdown", "release", "adopt", "answered")
 # CO_GENERATOR, CO_COROUTINE and CO_ASYNC_GENERATOR. Importing `inspect` for them would enlarge every component.
 _DEFERRED_FLAGS = 0x20 | 0x80 | 0x200
 
@@ -81,13 +82,19 @@ _check([value for value in vars(_source).values() if _is_machine(value)])
 from quorate.component import Lifecycle, Machine, Snapshot, Timers, Upgrade  # noqa: E402
 
 _interfaces = [Lifecycle, Machine, Snapshot, Timers, Upgrade]
-# A project's copy of the SDK may be older than this interface.
+# A project's copy of the SDK may be older than these interfaces.
 if "resharding" in LISTED:
     try:
         from quorate.component import Resharding
     except ImportError:
         _refuse("the SDK in quorate/ does not support resharding; copy it from a project created by `quorate plugin new`")
     _interfaces.append(Resharding)
+if "answers" in LISTED:
+    try:
+        from quorate.component import Answers
+    except ImportError:
+        _refuse("the SDK in quorate/ does not support messages; copy it from a project created by `quorate plugin new`")
+    _interfaces.append(Answers)
 
 # The messages about coroutines that the current call dropped without running them.
 _never_awaited: list[str] = []

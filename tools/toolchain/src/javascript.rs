@@ -202,5 +202,9 @@ mod tests {
         assert_error_contains(&[Export::Timers], &async_timer, ["`fired` is async", "make it synchronous"]);
         let generator = machine("machine, timers", "*fired() {}");
         assert_error_contains(&[Export::Timers], &generator, ["`fired` is a generator", "never run"]);
+        for (member, word) in [("", "defines no"), ("*answered() {}", "nor a generator")] {
+            let source = machine("machine, answers", member);
+            assert_error_contains(&[Export::Answers], &source, ["`answered`", word]);
+        }
     }
 }

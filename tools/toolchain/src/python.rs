@@ -214,7 +214,9 @@ mod tests {
             let deferred = export_error(&python, &[Export::Timers], &machine(method));
             assert!(deferred.contains("`fired` is async or a generator"), "{deferred}");
         }
-        for (export, function) in [(Export::Timers, "fired"), (Export::Upgrade, "migrate")] {
+        for (export, function) in
+            [(Export::Answers, "answered"), (Export::Timers, "fired"), (Export::Upgrade, "migrate")]
+        {
             let missing = export_error(&python, &[export], &machine("pass"));
             let name = export.name();
             let is_named = missing.contains(&format!("lists \"{name}\""))

@@ -67,25 +67,35 @@ function trap([message, ...reasons]) {
   throw 0;
 }
 
+/** Adds the check to a function of up to four parameters. Spreading them would cost more fuel than the check. */
+function checked(call) {
+  return (first, second, third, fourth) => {
+    problem = undefined;
+    unfinished = 0;
+    resetCallStates();
+    try {
+      return call(first, second, third, fourth);
+    } catch (thrown) {
+      // The SDK logs the errors that it catches, but the engine would trap on any other without a message.
+      if (thrown instanceof Error && !("payload" in thrown)) logLines(`${thrown}\n${thrown.stack}`);
+      throw thrown;
+    } finally {
+      if (problem || unfinished) trap(problem ?? [UNFINISHED]);
+    }
+  };
+}
+
+function checkedVariadic(call) {
+  const withList = checked((values) => call(...values));
+  return (...values) => withList(values);
+}
+
 /** Adds the check to every function of an exported interface. */
 export function guard(exported) {
   for (const [name, call] of Object.entries(exported)) {
     if (typeof call !== "function") continue;
     const bound = call.bind(exported);
-    // No export has more than four parameters, and spreading them would cost more fuel than the rest of this function.
-    Reflect.set(exported, name, (first, second, third, fourth) => {
-      problem = undefined;
-      unfinished = 0;
-      resetCallStates();
-      try {
-        return bound(first, second, third, fourth);
-      } catch (thrown) {
-        // The SDK logs the errors that it catches, but the engine would trap on any other without a message.
-        if (thrown instanceof Error && !("payload" in thrown)) logLines(`${thrown}\n${thrown.stack}`);
-        throw thrown;
-      } finally {
-        if (problem || unfinished) trap(problem ?? [UNFINISHED]);
-      }
-    });
+    // Only `answered` has more than four parameters.
+    Reflect.set(exported, name, name === "answered" ? checkedVariadic(bound) : checked(bound));
   }
 }

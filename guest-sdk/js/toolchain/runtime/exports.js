@@ -2,6 +2,7 @@
 
 /** The members of a definition that implement each optional interface. */
 const PARTS = {
+  answers: ["answered"],
   lifecycle: [
     "leaderStart",
     "leaderStop",
@@ -16,7 +17,7 @@ const PARTS = {
   upgrade: ["migrate", "stateVersion"],
 };
 /** Common names that a definition may use for its own purposes, without exporting the interface. */
-const COMMON = ["error", "shutdown"];
+const COMMON = ["answered", "error", "shutdown"];
 
 /** Fails the build. The toolchain recognizes the error by the prefix `quorate:`. */
 function refuse(why) {
@@ -45,6 +46,10 @@ export function checkExports(plugin, listed, source) {
       const missing = has && functions.find((called) => !has.includes(called));
       if (missing && (!has.length || name === "resharding")) {
         refuse(`quorate.toml lists "${name}", but ${source} defines no \`${missing}\`; define it, or remove "${name}"`);
+      }
+      // The SDK checks the other functions, but cannot tell whether `answered` is the handler or a helper.
+      if (name === "answers" && has && Object.prototype.toString.call(definition.answered) !== "[object Function]") {
+        refuse("`answered` must be a function that is neither async nor a generator");
       }
       continue;
     }
