@@ -84,6 +84,7 @@ fn shadow_difference(difference: ShadowDifference) -> v1::UpgradeDifference {
         command: difference.command.map(truncate),
         before: difference.before.map(shortened),
         after: difference.after.map(shortened),
+        messages_differ: difference.messages_differ,
     }
 }
 

@@ -1,7 +1,7 @@
 //! The result of a replayed entry, with each outcome next to the input that caused it.
 
 use crate::{
-    CheckpointResult, Command, CommittedEntry, EntryBody, EntryResult,
+    CheckpointResult, Command, CommittedEntry, EntryBody, EntryResult, MessageAction,
     ports::{ActivationRecord, Call, LogLine, Outcome, PendingTimers},
 };
 use std::{collections::BTreeSet, sync::Arc};
@@ -58,10 +58,15 @@ impl ReplayedEntry {
         self.calls.iter().filter(|call| call.input.is_for_plugin())
     }
 
-    /// Like [`Self::plugin_calls`], but includes the commands that manage consumers.
+    /// Like [`Self::plugin_calls`], but includes the commands that manage consumers and messages. Floors are
+    /// left out, because one accompanies almost every delivery.
     pub fn listed_calls(&self) -> impl Iterator<Item = &ReplayedCall> {
-        self.calls.iter().filter(|call| {
-            call.input.is_for_plugin() || matches!(call.input, CallInput::Command(Command::Consumer(_)))
+        self.calls.iter().filter(|call| match &call.input {
+            CallInput::Command(Command::Consumer(_)) => true,
+            CallInput::Command(Command::Message(command)) => {
+                !matches!(command.action, MessageAction::Floor(_))
+            }
+            input => input.is_for_plugin(),
         })
     }
 

@@ -45,7 +45,7 @@ pub struct ShadowReport {
     pub entries: u64,
     /// The number of commands and timers that were compared.
     pub commands: u64,
-    /// The number of commands and timers whose outcomes differed.
+    /// The number of commands and timers whose outcomes or messages differed.
     pub differing: u64,
     /// The first differences, up to `differences_max`.
     pub differences: Vec<ShadowDifference>,
@@ -55,7 +55,7 @@ pub struct ShadowReport {
     pub stop_reason: Option<&'static str>,
 }
 
-/// A command or timer whose outcome differs between the running plugin and the candidate.
+/// A command or timer whose outcome or messages differ between the running plugin and the candidate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShadowDifference {
     /// The index of the entry in the group's log.
@@ -68,6 +68,8 @@ pub struct ShadowDifference {
     pub before: Option<Outcome>,
     /// The outcome with the candidate plugin, or `None` if that plugin was not called.
     pub after: Option<Outcome>,
+    /// Whether the two plugins sent different messages.
+    pub messages_differ: bool,
 }
 
 /// The inputs of a shadow run, which replays a group's log on two copies to compare a candidate plugin with
@@ -209,9 +211,9 @@ fn apply(copy: &mut InMemoryReplica, entry: CommittedEntry) -> Result<ReplayedEn
 }
 
 impl ShadowReport {
-    /// Adds one entry's differences to the report. Only outcomes are compared, because a new version may emit
-    /// different events and set different timers. `added_timers` were set by the candidate's upgrade timer, so
-    /// they have no counterpart, and differ only if they fail.
+    /// Adds one entry's differences to the report. Only outcomes and messages are compared, because a new
+    /// version may emit different events and set different timers. `added_timers` were set by the candidate's
+    /// upgrade timer, so they have no counterpart, and differ only if they fail.
     fn compare(
         &mut self,
         recorded: &ReplayedEntry,
@@ -223,11 +225,15 @@ impl ShadowReport {
         self.entries += 1;
         self.commands += recorded.plugin_calls().count() as u64;
         for Difference { ordinal, input, recorded, candidate } in recorded.differences(candidate) {
+            let sent =
+                [&recorded, &candidate].map(|call| call.as_ref().map_or(&[][..], |call| &call.messages));
+            let messages_differ = sent[0] != sent[1];
             let [before, after] = [recorded, candidate].map(|call| call.map(|call| call.outcome));
-            if before
-                .as_ref()
-                .zip(after.as_ref())
-                .is_some_and(|(before, after)| is_same_outcome(before, after))
+            if !messages_differ
+                && before
+                    .as_ref()
+                    .zip(after.as_ref())
+                    .is_some_and(|(before, after)| is_same_outcome(before, after))
             {
                 continue;
             }
@@ -248,6 +254,7 @@ impl ShadowReport {
                     command,
                     before,
                     after,
+                    messages_differ,
                 });
             }
         }

@@ -1,9 +1,10 @@
-//! Formats replayed commands and timers, and their results.
+//! Formats replayed commands, timers and messages, and their results.
 
+use super::messages::{MessageStep, SentReport};
 use crate::cli::payload::Payload;
 use quorate_backup::plan::format_time;
 use quorate_replica::{
-    Command, ConsumerChange, ConsumerCommand,
+    Command, ConsumerChange, ConsumerCommand, Receipt,
     ports::{Call, LogLine, Outcome, TrapKind},
     replayer::{CallInput, ReplayedEntry},
     tables::{RetentionAnswer, SessionAnswer},
@@ -50,6 +51,8 @@ enum Subject {
         #[serde(skip_serializing_if = "Option::is_none")]
         cursor: Option<String>,
     },
+    /// The name `message` is taken by the outcome's text.
+    MessageStep(MessageStep),
     Description(String),
 }
 
@@ -69,6 +72,7 @@ impl Heading {
     pub(super) fn from_call(entry: &ReplayedEntry, ordinal: u32, input: &CallInput) -> Self {
         let subject = match input {
             CallInput::Command(Command::Consumer(command)) => command.into(),
+            CallInput::Command(Command::Message(command)) => Subject::MessageStep((&command.action).into()),
             CallInput::Command(command) => match command.bytes() {
                 Some(bytes) => Subject::Command(Payload(bytes.clone())),
                 None => Subject::Description("session request".to_owned()),
@@ -121,6 +125,7 @@ impl Display for Heading {
                 write!(out, "consumer {name}: {}", action.replace('_', " "))?;
                 cursor.iter().try_for_each(|cursor| write!(out, " {cursor}"))
             }
+            Subject::MessageStep(step) => step.fmt(out),
             Subject::Timer(id) => write!(out, "timer {id}"),
             Subject::Description(description) => out.write_str(description),
         }
@@ -141,7 +146,7 @@ pub(super) enum OutcomeReport {
         trap: &'static str,
         message: String,
     },
-    /// A consumer was created, advanced or deleted.
+    /// The host changed a consumer or its records of messages.
     Applied,
     /// The host answered the request itself, and the plugin's state is unchanged.
     Skipped {
@@ -166,6 +171,11 @@ impl From<&Outcome> for OutcomeReport {
             Outcome::Retention(RetentionAnswer::Changed) => Self::Applied,
             Outcome::Retention(RetentionAnswer::Unchanged) => skipped("the consumer needed no change"),
             Outcome::Retention(RetentionAnswer::Refused(refusal)) => skipped(&refusal.to_string()),
+            Outcome::Message(Receipt::Done) => Self::Applied,
+            Outcome::Message(Receipt::Blocked(obstacle)) => skipped(&obstacle.to_string()),
+            Outcome::Message(Receipt::Outcome(outcome)) => {
+                skipped(&format!("the host reported the outcome `{}`", outcome.kind().name()))
+            }
         }
     }
 }
@@ -205,6 +215,8 @@ pub(super) struct Effects {
     repeated: bool,
     events: Vec<EventReport>,
     timers: Vec<TimerReport>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    sends: Vec<SentReport>,
     logs: Vec<LogReport>,
 }
 
@@ -252,6 +264,7 @@ impl From<&Call> for Effects {
             repeated: call.duplicate_of.is_some(),
             events: events.collect(),
             timers: call.timers.iter().map(|(&id, &at_ms)| TimerReport { id, at_ms }).collect(),
+            sends: call.messages.iter().map(SentReport::from).collect(),
             logs: call.logs.iter().map(LogReport::from).collect(),
         }
     }
@@ -268,6 +281,7 @@ impl Effects {
             Some(at_ms) => format!("timer {id}: set to {}", format_time(*at_ms)),
             None => format!("timer {id}: cancelled"),
         }));
+        lines.extend(self.sends.iter().map(ToString::to_string));
         lines.extend(self.logs.iter().map(ToString::to_string));
         lines
     }

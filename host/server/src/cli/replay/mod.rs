@@ -3,6 +3,7 @@
 mod arguments;
 mod call;
 mod listing;
+mod messages;
 mod report;
 
 pub(crate) use arguments::{ReplayArguments, ScratchArguments};

@@ -61,7 +61,7 @@ impl From<&BreakingChange> for ChangeRow {
     }
 }
 
-/// A command or timer whose outcome differs between the two versions.
+/// A command or timer whose outcome or messages differ between the two versions.
 #[derive(Debug, Serialize)]
 struct DifferenceRow {
     index: u64,
@@ -70,6 +70,7 @@ struct DifferenceRow {
     command: Option<Payload>,
     before: ReplayOutcome,
     after: ReplayOutcome,
+    messages_differ: bool,
 }
 
 /// The outcome of a replayed command or timer.
@@ -118,6 +119,7 @@ impl From<UpgradeDifference> for DifferenceRow {
             command: difference.command.map(Payload),
             before: difference.before.into(),
             after: difference.after.into(),
+            messages_differ: difference.messages_differ,
         }
     }
 }
@@ -201,7 +203,11 @@ impl VerificationReport {
                 row.ordinal.to_string(),
                 command,
                 row.before.to_string(),
-                row.after.to_string(),
+                format!(
+                    "{}{}",
+                    row.after,
+                    if row.messages_differ { " (sends different messages)" } else { "" }
+                ),
             ]);
         }
         format!("{text}\n{}", table_text(&rows))
