@@ -57,16 +57,17 @@ pub(super) fn export_response(part: ExportPart) -> v1::ExportResponse {
 
 pub(super) fn follow_response((group, part): (GroupId, FollowPart)) -> v1::FollowResponse {
     use v1::follow_response::Part;
+    let uses_messages = part.uses_messages();
     let is_current = matches!(part, FollowPart::Applied { is_current: true, .. });
     let is_leader = matches!(part, FollowPart::Applied { is_leader: true, .. });
     let part = match part {
-        FollowPart::Entries(batch) => Part::Entries(entries(batch)),
+        FollowPart::Entries { batch, .. } => Part::Entries(entries(batch)),
         FollowPart::Applied { position: applied, .. } => Part::Applied(position(applied)),
         FollowPart::Gap(Gap::NoReplica) => Part::Gap(v1::FollowGap::NoReplica.into()),
         FollowPart::Gap(Gap::Compacted) => Part::Gap(v1::FollowGap::Compacted.into()),
         FollowPart::Gap(Gap::HistoryChanged) => Part::Gap(v1::FollowGap::HistoryChanged.into()),
     };
-    v1::FollowResponse { group: group.0, part: Some(part), is_current, is_leader }
+    v1::FollowResponse { group: group.0, part: Some(part), is_current, is_leader, uses_messages }
 }
 
 pub(super) fn membership(sharded: &ShardedGroup, range: GroupId) -> v1::RangeMembership {
@@ -106,6 +107,7 @@ fn description(export: ExportDescription) -> v1::ExportDescription {
         initial_limits: Some((&export.initial_settings.limits).into()),
         state: Some(position(export.state)),
         has_state: export.has_state,
+        uses_messages: export.uses_messages,
         state_bytes_estimate: export.state_bytes_estimate,
         plugins: export.plugins.iter().map(plugin).collect(),
     }

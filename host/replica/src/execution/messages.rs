@@ -23,7 +23,8 @@ pub(super) fn begin(
     time_ms: u64,
     rows: &mut TableRows,
 ) -> Option<Outcome> {
-    let Messages { outbox, inbox } = messages;
+    messages.record_cause(command, time_ms, rows);
+    let Messages { outbox, inbox, .. } = messages;
     match &command.action {
         // The bounds are checked first, because a message's record moves with its key.
         MessageAction::Deliver(delivery) => {
@@ -37,7 +38,7 @@ pub(super) fn begin(
             Some(_) => return gate.refuse_key(&answer.origin).map(Outcome::Range),
             None => {}
         },
-        MessageAction::Floor(floor) => inbox.apply_floor(floor, time_ms, rows),
+        MessageAction::Floor(floor) => inbox.apply_floor(floor, rows),
         MessageAction::Hold(is_held) => outbox.set_held(*is_held, rows),
         MessageAction::Drop(destination) => outbox.drop_messages(destination, rows),
     }
@@ -85,9 +86,7 @@ pub(super) fn refuse_sends(
     match task {
         // A refused timer would be lost. Instead, no timer fires while the outbox is full.
         Task::Timer(_) => None,
-        Task::Message(MessageCommand { action: MessageAction::Answer(_), .. }) => {
-            not_allowed("`answered` must not send messages".to_owned())
-        }
+        _ if task.is_answer() => not_allowed("`answered` must not send messages".to_owned()),
         Task::Message(_) => (fill_percent >= 100).then(|| Outcome::Message(OutcomeKind::Refused.into())),
         _ => (fill_percent >= CLIENT_FILL_PERCENT_MAX).then(|| RetentionRefusal::OutboxFull.into()),
     }

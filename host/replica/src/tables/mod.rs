@@ -32,7 +32,8 @@ pub(crate) use import::ImportedRows;
 pub use import::RowFilter;
 pub(crate) use messages::IMPORTED_MESSAGE_BYTES_MAX;
 pub use messages::{
-    Backlog, DESTINATION_BYTES_MAX, DESTINATIONS_MAX, Messages, OUTBOX_BYTES_MAX, Outbox, PendingMessage,
+    Backlog, DESTINATION_BYTES_MAX, DESTINATIONS_MAX, LoggedCause, Messages, OUTBOX_BYTES_MAX, Outbox,
+    PendingMessage,
 };
 pub(crate) use range::MovedRows;
 pub use retention::{RetentionAnswer, RetentionRefusal};
@@ -96,6 +97,7 @@ pub(crate) enum RowKind {
     PendingMessage = 11,
     ReceivedMessage = 12,
     Floor = 13,
+    Cause = 14,
 }
 
 impl RowKind {
@@ -109,7 +111,10 @@ impl RowKind {
     }
 
     fn is_for_messages(self) -> bool {
-        matches!(self, Self::OutboxState | Self::PendingMessage | Self::ReceivedMessage | Self::Floor)
+        matches!(
+            self,
+            Self::OutboxState | Self::PendingMessage | Self::ReceivedMessage | Self::Floor | Self::Cause
+        )
     }
 
     fn split(key: &[u8]) -> Option<(Self, &[u8])> {
@@ -128,6 +133,7 @@ impl RowKind {
             Self::PendingMessage,
             Self::ReceivedMessage,
             Self::Floor,
+            Self::Cause,
         ];
         Some((all.into_iter().find(|kind| *kind as u8 == *tag)?, suffix))
     }
@@ -333,8 +339,12 @@ impl Tables {
             .events
             .clone()
             .map(|events| if with_consumers { events } else { events.without_consumers() });
-        let exported =
-            Self { events, keys: self.keys.clone(), messages: self.messages.clone(), ..Self::default() };
+        let exported = Self {
+            events,
+            keys: self.keys.clone(),
+            messages: self.messages.without_causes(),
+            ..Self::default()
+        };
         let Some(summary) = exported.summary() else { return exported.encode() };
         let mut bytes = BytesMut::new();
         put_part(&mut bytes, &RowKind::OnDisk.key(&[]));
@@ -355,6 +365,9 @@ impl Tables {
             }
             if !tables.outgoing.is_empty() || !tables.incoming.is_empty() {
                 return Err(HostFault::from_message("a slice in flight cannot be imported"));
+            }
+            if tables.messages.causes().next().is_some() {
+                return Err(HostFault::from_message("the causes of messages cannot be imported"));
             }
             if tables.messages.bytes() > IMPORTED_MESSAGE_BYTES_MAX {
                 return Err(HostFault::from_message(format!(

@@ -45,6 +45,8 @@ pub struct ExportDescription {
     pub state_bytes_estimate: u64,
     /// The plugins that the state and the entries need.
     pub plugins: Vec<PluginIdentity>,
+    /// Whether the group has sent or received messages.
+    pub uses_messages: bool,
 }
 
 /// One part of an export. The parts come in the order of the variants.
@@ -135,6 +137,8 @@ impl Backups {
             has_state: base.state.is_some(),
             state_bytes_estimate: base.bytes_estimate,
             plugins: base.plugins(record),
+            uses_messages: base.header.point.tables.messages.is_used()
+                || replica.shared.applied_point().tables.messages.is_used(),
         }));
         let finish = move || {
             if let (Some(hold), Some(follower)) = (hold, follower) {

@@ -27,7 +27,11 @@ pub struct FollowCursor {
 #[derive(Clone, Debug)]
 pub enum FollowPart {
     /// The next entries.
-    Entries(EntryBatch),
+    Entries {
+        batch: EntryBatch,
+        /// As in `Applied`.
+        uses_messages: bool,
+    },
     /// The end of the entries.
     Applied {
         /// The replica's applied position.
@@ -36,9 +40,19 @@ pub enum FollowPart {
         is_current: bool,
         /// Whether the replica leads, and has applied an entry of its term.
         is_leader: bool,
+        /// Whether the group has sent or received messages.
+        uses_messages: bool,
     },
     /// The replica cannot provide the entries after the cursor.
     Gap(Gap),
+}
+
+impl FollowPart {
+    /// Whether the group is known to have sent or received messages.
+    #[must_use]
+    pub fn uses_messages(&self) -> bool {
+        matches!(self, Self::Entries { uses_messages: true, .. } | Self::Applied { uses_messages: true, .. })
+    }
 }
 
 impl Backups {
@@ -95,9 +109,13 @@ impl CursorPoll {
         }
         let replica = self.router.replica(group).map_err(|_| Gap::NoReplica)?;
         let shared = &replica.shared;
-        let (position, is_running) = {
+        let (position, is_running, uses_messages) = {
             let progress = shared.progress();
-            (LogPosition::from(&*progress.applied), matches!(progress.state, ReplicaState::Running))
+            (
+                LogPosition::from(&*progress.applied),
+                matches!(progress.state, ReplicaState::Running),
+                progress.applied.tables.messages.is_used(),
+            )
         };
         // A joining replica has no state before its first snapshot.
         if position.cursor.index == 0 {
@@ -125,7 +143,11 @@ impl CursorPoll {
             && leadership.leader.is_some()
             && !shared.events.is_stalled()
             && keeps_up(&log, &position, extent.last_index);
-        Ok(CursorResponse { log, indexes, end: FollowPart::Applied { position, is_current, is_leader } })
+        Ok(CursorResponse {
+            log,
+            indexes,
+            end: FollowPart::Applied { position, is_current, is_leader, uses_messages },
+        })
     }
 }
 
@@ -153,8 +175,9 @@ impl Iterator for CursorPoll {
         let part =
             match response.indexes.as_mut().map_or(Ok(None), |indexes| response.log.next_batch(indexes)) {
                 Ok(Some(batch)) => {
+                    let uses_messages = response.end.uses_messages();
                     self.unfinished = Some(response);
-                    FollowPart::Entries(batch)
+                    FollowPart::Entries { batch, uses_messages }
                 }
                 Ok(None) => response.end,
                 Err(gap) => FollowPart::Gap(gap),

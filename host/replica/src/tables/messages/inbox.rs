@@ -17,12 +17,14 @@ use quorate_proto::entry::{Delivery, Floor, MessageOutcome, Obstacle, OutcomeKin
 use quorate_types::{POSITION_BYTES_MAX, ROUTING_KEY_BYTES_MAX};
 use std::collections::BTreeSet;
 
-/// The size of the records at which a range accepts only the oldest message of each sending range.
+/// The size of the records at which a range blocks further messages.
 const RECORDS_BYTES_MAX: u64 = 32 << 20;
+/// The records that each sending group may have regardless, so that a sender whose floor is stuck blocks no other.
+const RECORDS_PER_SENDER_MIN: usize = 64;
 /// An older message does not run, so that the rows of a sender that has disappeared can be removed.
 const MESSAGE_AGE_MS_MAX: u64 = 30 * 24 * 3_600_000;
-/// Expired rows are removed whenever a floor passes a multiple of this, which is once an hour.
-const EXPIRY_PERIOD_NUMBERS: u64 = 3_600_000 * NUMBERS_PER_MS;
+/// Expired rows are removed whenever the log time passes a multiple of this.
+const EXPIRY_PERIOD_MS: u64 = 3_600_000;
 
 /// The outcome of a message that has run.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -133,8 +135,11 @@ impl Inbox {
         if *after > latest && *after >= floor {
             return Some(Receipt::Blocked(Obstacle::OutOfOrder));
         }
+        let own_records = || self.records.range(Record::key_in(sender, &[])..Record::end_of(sender));
         // The message at the floor always runs, because only its answer lets the floor rise and free records.
-        let is_full = self.records.bytes() >= RECORDS_BYTES_MAX && *number > floor;
+        let is_full = self.records.bytes() >= RECORDS_BYTES_MAX
+            && *number > floor
+            && own_records().nth(RECORDS_PER_SENDER_MIN - 1).is_some();
         is_full.then_some(Receipt::Blocked(Obstacle::InboxFull))
     }
 
@@ -157,12 +162,9 @@ impl Inbox {
         self.records.insert(record, Some(rows));
     }
 
-    /// Applies a sender's floor at log time `time_ms`. A repeated or late one has no effect.
-    pub(crate) fn apply_floor(&mut self, floor: &Floor, time_ms: u64, rows: &mut TableRows) {
+    /// Applies a sender's floor. A repeated or late one has no effect.
+    pub(crate) fn apply_floor(&mut self, floor: &Floor, rows: &mut TableRows) {
         let Floor { sender, start, end, number } = floor;
-        if number / EXPIRY_PERIOD_NUMBERS > self.floor_at(sender, start) / EXPIRY_PERIOD_NUMBERS {
-            self.expire(unexpired_number_min(time_ms), rows);
-        }
         self.raise(sender, start, end.as_deref(), *number, rows);
     }
 
@@ -201,7 +203,12 @@ impl Inbox {
         self.records.remove_if(keys, |record| record.number < number, rows);
     }
 
-    fn expire(&mut self, number_min: u64, rows: &mut TableRows) {
+    /// Removes expired rows if that is due, as the log time advances from `previous_ms` to `time_ms`.
+    pub(crate) fn expire(&mut self, previous_ms: u64, time_ms: u64, rows: &mut TableRows) {
+        if previous_ms / EXPIRY_PERIOD_MS == time_ms / EXPIRY_PERIOD_MS {
+            return;
+        }
+        let number_min = unexpired_number_min(time_ms);
         self.records.remove_if(.., |record| record.number < number_min, rows);
         // A sender's intervals are removed together, because each one also ends the one before it.
         let current = self.floors.values().filter(|interval| interval.number >= number_min);

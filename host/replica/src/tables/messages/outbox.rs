@@ -95,6 +95,10 @@ impl Outbox {
         self.bytes
     }
 
+    pub(super) fn has_sent(&self) -> bool {
+        self.state.last_number > 0
+    }
+
     /// Whether delivery is stopped until an operator releases the outbox.
     #[must_use]
     pub fn is_held(&self) -> bool {
