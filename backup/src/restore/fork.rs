@@ -18,7 +18,8 @@ impl Restorer {
     /// may be stale.
     ///
     /// A copy has no consumers, because no client would acknowledge its events. Consumers are kept only if a
-    /// deleted group is recreated under its former name, which undoes a restore.
+    /// deleted group is recreated under its former name, which undoes a restore. The same holds for pending
+    /// messages. A copy's outbox is held, so that a trial does not affect other groups.
     ///
     /// # Errors
     /// Fails if the source cannot be exported, and like [`Restorer::restore_group`].
@@ -55,7 +56,7 @@ impl Restorer {
             .await?;
             self.plan_group(&archive, &Selector::new(source.clone(), Target::Latest), name.clone()).await
         };
-        let plan = GroupPlan { with_consumers: source.base() == name, ..self.cancellable(export).await? };
+        let plan = GroupPlan { is_forked_copy: source.base() != name, ..self.cancellable(export).await? };
         self.import_single_group(&archive, plan).await
     }
 }

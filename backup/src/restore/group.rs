@@ -3,6 +3,7 @@
 use super::{
     RestoreOptions, RestoreReport, RestoredGroup, Restorer,
     import::{Import, require_group},
+    messages,
     plugins::Plugins,
     refused,
     retained::{self, Inherited},
@@ -22,7 +23,7 @@ use quorate_proto::{
     v1::{BeginImportRequest, CreateGroupRequest, GroupSource},
 };
 use quorate_types::GroupName;
-use std::{mem, sync::Arc};
+use std::{collections::BTreeSet, mem, sync::Arc};
 
 /// How far the target cluster's clock may be behind the archive without a warning.
 const CLOCK_SKEW_MS_MAX: u64 = 1_000;
@@ -35,7 +36,10 @@ pub(super) struct GroupPlan {
     pub(super) inventory: Arc<Inventory>,
     pub(super) target: Target,
     pub(super) paused: bool,
-    pub(super) with_consumers: bool,
+    /// Whether this is a fork under another name, which inherits neither consumers nor pending messages.
+    pub(super) is_forked_copy: bool,
+    /// The names of the groups that return to the same consistent cut.
+    pub(super) restored_with: Arc<BTreeSet<String>>,
 }
 
 impl Restorer {
@@ -67,7 +71,15 @@ impl Restorer {
         let inventory = Arc::new(archive.inventory(&Scope::Group(selector.name.clone())).await?);
         let selection = self.select(archive, &inventory, selector).await?;
         let (target, paused) = (selector.target, self.options.paused);
-        Ok(GroupPlan { name, selection, inventory, target, paused, with_consumers: true })
+        Ok(GroupPlan {
+            name,
+            selection,
+            inventory,
+            target,
+            paused,
+            is_forked_copy: false,
+            restored_with: Arc::default(),
+        })
     }
 
     /// Returns a warning if the name now belongs to a newer group than the selected one. That happens if an
@@ -215,10 +227,12 @@ impl Restorer {
         mut state: ImportableState,
         restored: &mut RestoredGroup,
     ) -> Result<String, BackupError> {
+        state.summary.tables.messages =
+            self.inherit_messages(plan, point, &state.summary.tables.messages).await?;
         let Inherited { tables, filter, counts } = retained::encode(
             &mem::take(&mut state.summary.tables),
             &self.options.settings,
-            plan.with_consumers,
+            !plan.is_forked_copy,
             &mut restored.warnings,
         );
         restored.retained.add_range(counts);
@@ -270,6 +284,8 @@ impl Restorer {
         let (nodes, witness_nodes) = self.requested_nodes(Some(original).filter(|_| !is_copy), warnings);
         let preferences = original.placement.clone().unwrap_or_default();
         let plugin = self.ensure_published(plugins, archive, plan, point, state, warnings).await?;
+        let can_send = plugins.senders.contains(&summary.plugin);
+        warnings.extend(messages::warnings(plan, point, &summary.tables.messages, can_send));
         let tenants = [plan.name.tenant(), plugin.split('/').next().unwrap_or_default()];
         let previous_plugins = rollback_targets(&record.previous, tenants, &plugins.published);
         if let Some((last, _)) = record.previous.last().filter(|_| previous_plugins.is_empty() && !is_copy) {

@@ -8,6 +8,7 @@ mod counters;
 mod fork;
 mod group;
 mod import;
+mod messages;
 mod placement;
 mod plugins;
 mod report;
@@ -26,9 +27,9 @@ pub use selection::StateResolver;
 use crate::{BackupError, Progress, replay::ReplayOptions};
 use quorate_client::{Client, Node, Token, TokenRole};
 use quorate_proto::errors;
-use quorate_types::SettingsEdit;
+use quorate_types::{Level, SettingsEdit};
 use std::{fmt::Display, str::FromStr};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OnceCell};
 use tokio_util::sync::CancellationToken;
 
 /// The options of a restore, which determine how the new groups differ from their sources.
@@ -57,6 +58,8 @@ pub struct Restorer {
     /// The caller's token; `None` for an unauthenticated caller, who has all permissions.
     caller: Option<Token>,
     nodes: Vec<Node>,
+    /// The target cluster's level, which is read only if it is needed.
+    level: OnceCell<Level>,
     /// The target cluster's plugins. Locked while a state is replayed and uploaded, so that only one state
     /// uses memory at a time.
     plugins: Mutex<plugins::Plugins>,
@@ -88,6 +91,7 @@ impl Restorer {
             cancel,
             caller,
             nodes: nodes.nodes,
+            level: OnceCell::new(),
             plugins,
             snapshots: Mutex::default(),
         })

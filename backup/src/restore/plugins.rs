@@ -1,6 +1,6 @@
 //! Publishes archived plugins in the target cluster.
 
-use super::{Restorer, counters::Probe, group::GroupPlan};
+use super::{Restorer, counters::Probe, group::GroupPlan, messages::can_send};
 use crate::{
     BackupError,
     archive::{Archive, RestorePoint},
@@ -11,7 +11,7 @@ use bytes::Bytes;
 use quorate_client::{Client, Plugin};
 use quorate_proto::errors;
 use quorate_types::{CodeId, PluginDigest};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The target cluster's plugins.
 pub(super) struct Plugins {
@@ -20,13 +20,15 @@ pub(super) struct Plugins {
     pub(super) uploaded: Vec<String>,
     /// The warning, if any, about each plugin that was probed.
     probed: BTreeMap<PluginDigest, Option<String>>,
+    /// The probed plugins that can send messages.
+    pub(super) senders: BTreeSet<PluginDigest>,
 }
 
 impl Plugins {
     pub(super) fn new(published: &[Plugin]) -> Result<Self, BackupError> {
         let published = published.iter().map(|plugin| Ok((plugin.reference.clone(), digest_of(plugin)?)));
         let published = published.collect::<Result<_, BackupError>>()?;
-        Ok(Self { published, uploaded: Vec::new(), probed: BTreeMap::new() })
+        Ok(Self { published, uploaded: Vec::new(), probed: BTreeMap::new(), senders: BTreeSet::new() })
     }
 
     /// Uploads a plugin. `component` is awaited only if the cluster does not have these bytes under this name.
@@ -71,7 +73,9 @@ impl Restorer {
             Some(warning) => warning.clone(),
             None => {
                 let code = CodeId { plugin: digest, execution: state.summary.settings.execution };
-                self.probe(archive, point, code, &component().await?).await
+                let component = component().await?;
+                plugins.senders.extend(can_send(&component).then_some(digest));
+                self.probe(archive, point, code, &component).await
             }
         };
         plugins.probed.insert(digest, warning.clone());

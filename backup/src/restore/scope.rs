@@ -201,7 +201,8 @@ impl Restorer {
                         inventory,
                         target,
                         paused,
-                        with_consumers: true,
+                        is_forked_copy: false,
+                        restored_with: Arc::default(),
                     });
                 }
             }

@@ -5,7 +5,10 @@ use crate::{Deadline, RequestError};
 use bytes::Bytes;
 use quorate_catalog::{Change, Group, LifecycleChange, limits::IMPORT_STALL_MS_MAX};
 use quorate_node::importing::{check_tables_size, first_snapshot, imported_tables, state_limits};
-use quorate_replica::{ports::HostFault, tables::Tables};
+use quorate_replica::{
+    ports::HostFault,
+    tables::{Messages, Tables},
+};
 use quorate_storage::{ImportFailure, SnapshotImport};
 use quorate_types::{GroupId, GroupName, Level, MachineKind, ReplicaId};
 use std::{
@@ -125,7 +128,8 @@ impl Imports {
         let tables = &header.point.tables;
         quota.map_or(Ok(()), |quota| quota.check(&name, tables.retained_bytes()))?;
         // Rows on disk arrive as part of the state, and are counted there.
-        let retained_bytes = if tables.is_on_disk() { 0 } else { tables.retained_bytes() };
+        let retained_bytes =
+            if tables.is_on_disk() { tables.messages.bytes() } else { tables.retained_bytes() };
         let deadline = Deadline::after(STEP_TIMEOUT);
         if tables.is_on_disk() {
             if group.kind != MachineKind::Store {
@@ -136,6 +140,10 @@ impl Imports {
         }
         if tables.events.as_ref().is_some_and(quorate_replica::tables::EventStream::has_keys) {
             let feature = "restoring retained events that have a routing key";
+            self.catalog.require_finalized(Level::RELEASE_0_4, feature, deadline).await?;
+        }
+        if tables.messages != Messages::default() {
+            let feature = "restoring a group that has sent or received messages";
             self.catalog.require_finalized(Level::RELEASE_0_4, feature, deadline).await?;
         }
         if tables.keys.has_routes() {

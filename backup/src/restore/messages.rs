@@ -1,0 +1,90 @@
+//! Selects the messages that a new group inherits.
+
+use super::{Restorer, group::GroupPlan};
+use crate::{Result, archive::RestorePoint};
+use quorate_proto::v1::ExportCatalogRequest;
+use quorate_replica::tables::Messages;
+use quorate_types::Level;
+use std::collections::BTreeSet;
+
+/// A part of every component that can send messages.
+const OUTBOX_IMPORT: &[u8] = b"quorate:machine/outbox@";
+
+/// Whether a plugin appears to import the outbox. Only a warning depends on this, so a false match is harmless.
+pub(super) fn can_send(component: &[u8]) -> bool {
+    component.windows(OUTBOX_IMPORT.len()).any(|window| window == OUTBOX_IMPORT)
+}
+
+/// Returns the tables that the new group gets in place of `source`.
+fn inherited(plan: &GroupPlan, point: &RestorePoint, source: &Messages) -> Messages {
+    if plan.name == point.history.id.name.logical() {
+        source.clone()
+    } else if keeps_messages(plan, point) {
+        source.clone().held()
+    } else {
+        source.for_fork()
+    }
+}
+
+/// Messages name groups without their tenant, so they stay valid in a restore that changes only the tenant.
+fn keeps_messages(plan: &GroupPlan, point: &RestorePoint) -> bool {
+    !plan.is_forked_copy && plan.name.name() == point.history.id.name.logical().name()
+}
+
+/// Describes what the restore means for the messages of one group or range.
+pub(super) fn warnings(
+    plan: &GroupPlan,
+    point: &RestorePoint,
+    source: &Messages,
+    can_send: bool,
+) -> Vec<String> {
+    let (name, mut warnings) = (&plan.name, Vec::new());
+    if keeps_messages(plan, point) {
+        let destinations = source.outbox.backlogs().map(|backlog| backlog.destination);
+        let partners: BTreeSet<_> =
+            source.causes().map(|cause| &*cause.partner).chain(destinations).collect();
+        for partner in partners.into_iter().filter(|partner| *partner != name.name()) {
+            let partner = format!("{}/{partner}", name.tenant());
+            if !plan.restored_with.contains(&partner) {
+                warnings.push(format!(
+                    "{name} exchanges messages with {partner}, which is not restored with it; a message can have its \
+                     effect in only one of them"
+                ));
+            }
+        }
+    } else if !source.outbox.is_empty() {
+        warnings.push(
+            "the copy does not deliver the source's pending messages; they get the outcome `unknown`"
+                .to_owned(),
+        );
+    }
+    if (can_send || !source.outbox.is_empty()) && inherited(plan, point, source).outbox.is_held() {
+        warnings.push(format!(
+            "the outbox is held; to let the group send, run `quorate group outbox {name} --release`"
+        ));
+    }
+    warnings
+}
+
+impl Restorer {
+    /// Returns the tables to upload. Call it after the import has begun, when a new cluster has reached its level.
+    pub(super) async fn inherit_messages(
+        &self,
+        plan: &GroupPlan,
+        point: &RestorePoint,
+        source: &Messages,
+    ) -> Result<Messages> {
+        let messages = inherited(plan, point, source);
+        if messages.is_used() || messages == Messages::default() {
+            return Ok(messages);
+        }
+        // Only a hold remains. A cluster that is not finalized cannot store it, but its groups cannot send either.
+        let read_level = || async {
+            let request =
+                ExportCatalogRequest { tenant: plan.name.tenant().to_owned(), ..Default::default() };
+            self.client.export_catalog(request).await.map(|catalog| Level(catalog.level))
+        };
+        let level = self.level.get_or_try_init(read_level).await?;
+        Ok(if *level >= Level::RELEASE_0_4 { messages } else { Messages::default() })
+    }
+}
