@@ -18,7 +18,8 @@ pub(crate) const STORE_READ: u64 = 2_000;
 pub(crate) const STORE_WRITE: u64 = 1_000;
 /// The cost of each key-value pair that a scan returns.
 pub(crate) const STORE_PAIR: u64 = 200;
-/// The cost of a log line, an event, a proposal or a timer change, which the host processes after the call.
+/// The cost of a log line, an event, a message, a proposal or a timer change, which the host processes after
+/// the call.
 pub(crate) const EFFECT: u64 = 1_000;
 
 /// The cost of each 64-byte block that SHA-256 processes to compute a key's position in a hash-partitioned

@@ -2,7 +2,7 @@
 
 use crate::{
     CheckedPlugin, EngineConfig, PluginRefusal,
-    check::{LIFECYCLE, MACHINE, RESHARDING, SNAPSHOT, TIMERS, UPGRADE, check_upgrade_timer},
+    check::{ANSWERS, LIFECYCLE, MACHINE, RESHARDING, SNAPSHOT, TIMERS, UPGRADE, check_upgrade_timer},
     instance::{Purpose, TrappedOnStart, WasmInstance},
     instance_pool::InstancePool,
     memory::MemoryByTenant,
@@ -57,6 +57,7 @@ pub(crate) struct Exports {
     pub(crate) snapshot: Option<SnapshotExports>,
     pub(crate) lifecycle: Option<LifecycleExports>,
     pub(crate) fired: Option<ComponentExportIndex>,
+    pub(crate) answered: Option<ComponentExportIndex>,
     pub(crate) release: Option<ComponentExportIndex>,
     pub(crate) adopt: Option<ComponentExportIndex>,
     pub(crate) upgrade: Option<UpgradeExports>,
@@ -97,6 +98,7 @@ impl Exports {
             apply: find(&machine, "apply")?,
             query: find(&machine, "query")?,
             fired: find(&TIMERS.full_name(), "fired"),
+            answered: find(&ANSWERS.full_name(), "answered"),
             release: find(&RESHARDING.full_name(), "release"),
             adopt: find(&RESHARDING.full_name(), "adopt"),
             upgrade: match find(&upgrade, "migrate") {
@@ -207,6 +209,10 @@ impl Plugin for CompiledPlugin {
 
     fn has_timers(&self) -> bool {
         self.inner.checked.has_timers
+    }
+
+    fn has_answers(&self) -> bool {
+        self.inner.checked.has_answers
     }
 
     fn requests_upgrade_timer(&self) -> bool {

@@ -4,7 +4,10 @@ use crate::{byte_arena::ByteArena, memory::MemoryLimiter, random::RandomStream, 
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
-    ports::{Event, GroupInfo, GroupLimits, HostFault, LogLevel, LogLine, TimerChanges, Trap, TrapKind},
+    ports::{
+        Event, GroupInfo, GroupLimits, HostFault, LogLevel, LogLine, SentMessage, TimerChanges, Trap,
+        TrapKind,
+    },
 };
 use quorate_types::{Caller, Position, RangeState};
 use std::{
@@ -20,6 +23,8 @@ pub(crate) enum Phase {
     Start,
     /// The plugin applies a command or handles a fired timer.
     Apply,
+    /// The plugin handles the outcome of a message. It may do what a command may, except send.
+    Answer,
     Query,
     Save,
     Load,
@@ -52,6 +57,7 @@ impl Phase {
         match self {
             Self::Start => "instance initialization",
             Self::Apply => "apply",
+            Self::Answer => "answered",
             Self::Query => "query",
             Self::Save => "save",
             Self::Load => "load",
@@ -96,6 +102,7 @@ pub(crate) struct HostState {
     pub(crate) last_topic: Option<Arc<str>>,
     pub(crate) arena: ByteArena,
     pub(crate) timers: TimerChanges,
+    pub(crate) messages: Vec<SentMessage>,
     pub(crate) proposals: Vec<Bytes>,
     pub(crate) store: Option<Overlay>,
     pub(crate) sink: Option<Box<dyn Write + Send>>,
@@ -143,6 +150,7 @@ impl HostState {
             last_topic: None,
             arena: ByteArena::default(),
             timers: TimerChanges::new(),
+            messages: Vec::new(),
             proposals: Vec::new(),
             store: None,
             sink: None,
@@ -193,6 +201,7 @@ impl HostState {
         if !self.timers.is_empty() {
             self.timers.clear();
         }
+        self.messages.clear();
         self.proposals.clear();
         self.snapshot_bytes = 0;
         self.abort_reason = None;

@@ -57,6 +57,16 @@ pub(crate) const TIMERS: Interface = Interface {
     functions: &[("fired", "func(index: u64, ordinal: u32, time-ms: u64, id: u64) -> result<_, list<u8>>")],
 };
 
+pub(crate) const ANSWERS: Interface = Interface {
+    name: "answers",
+    functions: &[(
+        "answered",
+        "func(index: u64, ordinal: u32, time-ms: u64, origin: list<u8>, tag: list<u8>, \
+         outcome: enum { unknown, reply, long-reply, rejection, trapped, refused }, payload: list<u8>) \
+         -> result<_, list<u8>>",
+    )],
+};
+
 pub(crate) const UPGRADE: Interface = Interface {
     name: "upgrade",
     functions: &[
@@ -103,6 +113,14 @@ pub(crate) const CALLER: Interface = Interface {
 pub(crate) const EVENT_KEY: Interface =
     Interface { name: "event-key", functions: &[("set", "func(key: list<u8>)")] };
 
+pub(crate) const OUTBOX: Interface = Interface {
+    name: "outbox",
+    functions: &[(
+        "send",
+        "func(origin: list<u8>, to: string, key: list<u8>, command: list<u8>, tag: list<u8>)",
+    )],
+};
+
 pub(crate) const STORE: Interface = Interface {
     name: "store",
     functions: &[
@@ -123,7 +141,8 @@ pub(crate) const SNAPSHOT_STREAM: Interface = Interface {
 };
 
 /// The interfaces that the host provides.
-pub(crate) const IMPORTS: &[Interface] = &[HOST, CALLER, EVENT_KEY, RANGE, STORE, SNAPSHOT_STREAM];
+pub(crate) const IMPORTS: &[Interface] = &[HOST, CALLER, EVENT_KEY, OUTBOX, RANGE, STORE, SNAPSHOT_STREAM];
 
 /// The interfaces that a plugin may export. The host ignores other exports.
-pub(crate) const EXPORTS: &[Interface] = &[MACHINE, SNAPSHOT, LIFECYCLE, TIMERS, UPGRADE, RESHARDING];
+pub(crate) const EXPORTS: &[Interface] =
+    &[MACHINE, SNAPSHOT, LIFECYCLE, TIMERS, ANSWERS, UPGRADE, RESHARDING];

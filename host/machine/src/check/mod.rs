@@ -14,8 +14,8 @@ mod tests;
 
 pub use composition::newest_execution_version;
 pub(crate) use contract::{
-    CALLER, EVENT_KEY, HOST, LIFECYCLE, MACHINE, RANGE, RESHARDING, SNAPSHOT, SNAPSHOT_STREAM, STORE, TIMERS,
-    UPGRADE,
+    ANSWERS, CALLER, EVENT_KEY, HOST, LIFECYCLE, MACHINE, OUTBOX, RANGE, RESHARDING, SNAPSHOT,
+    SNAPSHOT_STREAM, STORE, TIMERS, UPGRADE,
 };
 pub use custom_sections::requests_timer_retries;
 pub(crate) use features::FEATURES;
@@ -42,6 +42,8 @@ pub struct CheckedPlugin {
     pub has_lifecycle: bool,
     /// Whether the plugin exports `timers`, which is called when a timer fires.
     pub has_timers: bool,
+    /// Whether the plugin exports `answers`, which receives the outcomes of its messages.
+    pub has_answers: bool,
     /// Whether the plugin has the custom section `quorate:upgrade-timer`.
     pub requests_upgrade_timer: bool,
     /// Whether the plugin exports `upgrade`, which migrates state that another version of the plugin wrote.
@@ -50,6 +52,8 @@ pub struct CheckedPlugin {
     pub imports_caller: bool,
     /// Whether the plugin imports `event-key`.
     pub imports_event_key: bool,
+    /// Whether the plugin imports `outbox`.
+    pub imports_outbox: bool,
     /// Whether the plugin imports `range`.
     pub imports_range: bool,
     /// Whether the plugin exports `resharding`, so that the key ranges of a sharded group that runs it can
@@ -80,10 +84,12 @@ pub(crate) fn check(bytes: &[u8], limits: &PluginLimits) -> Result<CheckedPlugin
         wasi: plugin.imports.iter().filter(|name| wasi::is_supported(name)).cloned().collect(),
         has_lifecycle: plugin.exports.contains(&LIFECYCLE.full_name()),
         has_timers: plugin.exports.contains(&TIMERS.full_name()),
+        has_answers: plugin.exports.contains(&ANSWERS.full_name()),
         requests_upgrade_timer: custom_sections::requests_upgrade_timer(bytes),
         has_upgrade: plugin.exports.contains(&UPGRADE.full_name()),
         imports_caller: plugin.imports.contains(&CALLER.full_name()),
         imports_event_key: plugin.imports.contains(&EVENT_KEY.full_name()),
+        imports_outbox: plugin.imports.contains(&OUTBOX.full_name()),
         imports_range: plugin.imports.contains(&RANGE.full_name()),
         has_resharding: plugin.exports.contains(&RESHARDING.full_name()),
         newest_execution: newest_execution_version(bytes),

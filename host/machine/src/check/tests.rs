@@ -411,6 +411,7 @@ fn expected_imports_and_exports_match_the_wit_file() {
                 .replace("record { id: u64, name: string }", "group-info")
                 .replace("record { tenant: option<string>, name: string, role: string }", "identity")
                 .replace("enum { trace, debug, info, warn, error }", "level")
+                .replace("enum { unknown, reply, long-reply, rejection, trapped, refused }", "outcome")
                 .replace("record { key: list<u8>, value: list<u8> }", "pair");
             assert_eq!(line, format!("{name}: {with_type_names}"));
         }

@@ -19,7 +19,7 @@ pub(super) fn add_to_linker(linker: &mut Linker<HostState>) -> Result<()> {
 }
 
 fn set(mut context: StoreContextMut<'_, HostState>, key: &WasmList<u8>) -> Result<()> {
-    if context.data().phase != Phase::Apply {
+    if !matches!(context.data().phase, Phase::Apply | Phase::Answer) {
         return Err(context.data_mut().not_allowed("event-key.set", "only in apply"));
     }
     fuel::charge(&mut context, fuel::CALL + fuel::bytes(key.len()))?;

@@ -93,7 +93,7 @@ fn log(mut context: Context<'_>, level: Level, message: &WasmStr) -> Result<()> 
 }
 
 fn emit(mut context: Context<'_>, topic: &WasmStr, payload: &WasmList<u8>) -> Result<()> {
-    if context.data().phase != Phase::Apply {
+    if !matches!(context.data().phase, Phase::Apply | Phase::Answer) {
         return Err(context.data_mut().not_allowed("host.emit", "only in apply"));
     }
     let topic = topic.to_str(&context)?;
@@ -154,7 +154,7 @@ fn propose(mut context: Context<'_>, command: &WasmList<u8>) -> Result<()> {
 /// Sets a timer, or cancels it if `at_ms` is `None`. Only the replica knows the pending timers, so it checks
 /// their total against the group's limit after the call.
 fn change_timer(mut context: Context<'_>, function: &str, id: u64, at_ms: Option<u64>) -> Result<()> {
-    if !matches!(context.data().phase, Phase::Apply | Phase::Release | Phase::Adopt) {
+    if !matches!(context.data().phase, Phase::Apply | Phase::Answer | Phase::Release | Phase::Adopt) {
         return Err(context.data_mut().not_allowed(function, "only in apply and when a timer fires"));
     }
     fuel::charge(&mut context, fuel::CALL + fuel::EFFECT)?;

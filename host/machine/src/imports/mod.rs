@@ -3,6 +3,7 @@
 mod caller;
 mod event_key;
 mod host;
+mod outbox;
 mod range;
 mod snapshot_stream;
 mod store;
@@ -22,6 +23,7 @@ pub(crate) fn linker(engine: &Engine) -> Result<Linker<HostState>> {
     host::add_to_linker(&mut linker)?;
     caller::add_to_linker(&mut linker)?;
     event_key::add_to_linker(&mut linker)?;
+    outbox::add_to_linker(&mut linker)?;
     range::add_to_linker(&mut linker)?;
     store::add_to_linker(&mut linker)?;
     snapshot_stream::add_to_linker(&mut linker)?;

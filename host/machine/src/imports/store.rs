@@ -116,7 +116,7 @@ fn write(
     let state = context.data_mut();
     if !matches!(
         state.phase,
-        Phase::Apply | Phase::Release | Phase::Adopt | Phase::Migrate(MigrationSource::Store)
+        Phase::Apply | Phase::Answer | Phase::Release | Phase::Adopt | Phase::Migrate(MigrationSource::Store)
     ) {
         return Err(state.not_allowed(function, "which cannot modify the store"));
     }

@@ -1,10 +1,10 @@
 //! Implements the `Instance` trait of the crate `replica` by calling the exports of a wasmtime instance.
 
+mod handlers;
 mod lease;
 mod lifecycle;
 mod resharding;
 mod sandbox;
-mod timers;
 mod trapped_on_start;
 mod upgrade;
 
@@ -18,7 +18,7 @@ use crate::{
 use bytes::Bytes;
 use lease::SandboxLease;
 use quorate_replica::{
-    Overlay,
+    MessageAnswer, Overlay,
     ports::{
         Call, CallFailure, Callback, GroupInfo, GroupLimits, HostFault, Instance, LifecycleEvent, LogLine,
         Outcome, StoreView, Trap, TrapKind,
@@ -161,11 +161,12 @@ impl WasmInstance {
         Ok(self.finish_call(outcome, fuel))
     }
 
-    /// Collects the outcome, logs and effects of a finished call. Events and timer changes are kept only if
-    /// the call returned a reply, not a rejection or a trap.
+    /// Collects the outcome, logs and effects of a finished call. Events, timer changes and messages are kept
+    /// only if the call returned a reply, not a rejection or a trap.
     fn finish_call(&mut self, outcome: Outcome, fuel: u64) -> Call {
         let state = self.sandbox.store.data_mut();
         let (events, timers) = (mem::take(&mut state.events), mem::take(&mut state.timers));
+        let messages = mem::take(&mut state.messages);
         let (event_key, logs) = (state.event_key.take(), state.take_logs());
         let outcome = match outcome {
             Outcome::Trapped(trap) => Outcome::Trapped(with_log_excerpt(trap, &logs)),
@@ -173,7 +174,7 @@ impl WasmInstance {
         };
         let call = Call { fuel, logs, ..Call::from_outcome(outcome) };
         if matches!(call.outcome, Outcome::Reply(_)) {
-            Call { events, event_key, timers, ..call }
+            Call { events, event_key, timers, messages, ..call }
         } else {
             call
         }
@@ -312,6 +313,15 @@ impl Instance for WasmInstance {
 
     fn fired(&mut self, position: Position, id: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
         self.fire_timer(position, id, store)
+    }
+
+    fn answered(
+        &mut self,
+        position: Position,
+        answer: &MessageAnswer,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        self.report_answer(position, answer, store)
     }
 
     fn release(

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quorate_replica::{
-    Overlay,
+    MessageAnswer, Overlay,
     ports::{Call, CallFailure, Callback, HostFault, Instance, LifecycleEvent, Outcome, StoreView, Trap},
 };
 use quorate_types::Position;
@@ -39,6 +39,15 @@ impl Instance for TrappedOnStart {
     }
 
     fn fired(&mut self, _: Position, _: u64, store: Overlay) -> Result<(Call, Overlay), HostFault> {
+        Ok((self.trapped_call(), store))
+    }
+
+    fn answered(
+        &mut self,
+        _: Position,
+        _: &MessageAnswer,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
         Ok((self.trapped_call(), store))
     }
 

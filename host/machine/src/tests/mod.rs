@@ -11,6 +11,7 @@ mod instance_pool;
 pub(crate) mod kit;
 mod lifecycle;
 mod memory;
+mod messages;
 mod resharding;
 #[cfg(target_os = "linux")]
 mod rewind;

@@ -1,7 +1,9 @@
 //! Builds a plugin component from the bodies of its functions, in the WebAssembly text format.
 
 use crate::{
-    parts::{CALLER, HOST, HOST_FUNCTIONS, LIBC, PRELUDE, RANGE, STORE, STREAM, WITH_CALLER},
+    parts::{
+        ANSWERS, CALLER, HOST, HOST_FUNCTIONS, LIBC, OUTBOX, PRELUDE, RANGE, STORE, STREAM, WITH_CALLER,
+    },
     wat,
 };
 
@@ -12,12 +14,14 @@ pub struct Guest {
     snapshot: bool,
     lifecycle: bool,
     caller: bool,
+    outbox: bool,
     apply: String,
     query: String,
     save: String,
     load: String,
     callback: String,
     fired: Option<String>,
+    answered: Option<String>,
     /// The bodies of `state-version` and `migrate`.
     upgrade: Option<(String, String)>,
     /// The bodies of `release` and `adopt`.
@@ -34,12 +38,14 @@ impl Guest {
             snapshot: !store,
             lifecycle: false,
             caller: false,
+            outbox: false,
             apply: "(call $ok (local.get $ptr) (local.get $len))".into(),
             query: "(call $ok (local.get $ptr) (local.get $len))".into(),
             save: "(call $answer (i32.const 0) (i32.const 0) (i32.const 0))".into(),
             load: "(call $answer (i32.const 0) (i32.const 0) (i32.const 0))".into(),
             callback: String::new(),
             fired: None,
+            answered: None,
             upgrade: None,
             resharding: None,
             module: String::new(),
@@ -104,6 +110,17 @@ impl Guest {
     pub fn timers(mut self, body: &str) -> Self {
         self.fired = Some(body.into());
         self
+    }
+
+    /// Imports `outbox`. `$send` takes the address and the length of each of its five arguments.
+    pub fn outbox(self) -> Self {
+        Self { outbox: true, ..self }
+    }
+
+    /// Exports `answers`, with `body` as the body of `answered`. That function has the parameters `$index $ordinal
+    /// $time $origin $origin_len $tag $tag_len $outcome $ptr $len` and returns the address of its result.
+    pub fn answers(self, body: &str) -> Self {
+        Self { answered: Some(body.into()), ..self }
     }
 
     /// Exports `upgrade`, with these bodies for `state-version` and `migrate`. `migrate` has the parameter
@@ -183,6 +200,20 @@ impl Guest {
                 (func (export "release") (param $time i64) (param $ptr i32) (param $len i32) (param $bytes i32)
                     (result i32) {release})
                 (func (export "adopt") (param $time i64) (result i32) {adopt})"#
+            );
+        }
+        if self.outbox {
+            imports += OUTBOX;
+            lowered += &lower("outbox", &["send"]);
+            with_clauses += &with_clause("outbox", &["send"]);
+            prelude =
+                format!(r#"(import "outbox" "send" (func $send (param {}))){prelude}"#, "i32 ".repeat(10));
+        }
+        if let Some(body) = &self.answered {
+            prelude += &format!(
+                r#"(func (export "answered") (param $index i64) (param $ordinal i32) (param $time i64)
+                    (param $origin i32) (param $origin_len i32) (param $tag i32) (param $tag_len i32)
+                    (param $outcome i32) (param $ptr i32) (param $len i32) (result i32) {body})"#
             );
         }
         let libc = LIBC.replace("PAGES", &self.pages.to_string());
@@ -289,6 +320,9 @@ impl Guest {
                 r#"(param "index" u64) (param "ordinal" u32) (param "time-ms" u64) (param "id" u64)"#;
             exports += &lift("fired", &format!("{position} (result (result (error (list u8))))"));
             exports += &instance("timers", &["fired"]);
+        }
+        if self.answered.is_some() {
+            exports += ANSWERS;
         }
         if self.resharding.is_some() {
             let request = r#"(param "time-ms" u64) (param "floor" (list u8)) (param "bytes" u32)"#;

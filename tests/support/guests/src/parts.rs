@@ -88,6 +88,23 @@ pub(crate) const RANGE: &str = r#"
         (export "bounds" (func (result (tuple (list u8) (option (list u8))))))))
 "#;
 
+pub(crate) const OUTBOX: &str = r#"
+    (import "quorate:machine/outbox@0.1.0" (instance $outbox
+        (export "send" (func (param "origin" (list u8)) (param "to" string) (param "key" (list u8))
+            (param "command" (list u8)) (param "tag" (list u8))))))
+"#;
+
+/// Exports the core function `answered`, together with the enum that its signature names.
+pub(crate) const ANSWERS: &str = r#"
+    (type $outcome (enum "unknown" "reply" "long-reply" "rejection" "trapped" "refused"))
+    (func $answered (param "index" u64) (param "ordinal" u32) (param "time-ms" u64) (param "origin" (list u8))
+        (param "tag" (list u8)) (param "outcome" $outcome) (param "payload" (list u8))
+        (result (result (error (list u8))))
+        (canon lift (core func $main "answered") (memory $libc "memory") (realloc (func $libc "realloc"))))
+    (instance $i-answers (export "outcome" (type $outcome)) (export "answered" (func $answered)))
+    (export "quorate:machine/answers@0.1.0" (instance $i-answers))
+"#;
+
 pub(crate) const STREAM: &str = r#"
     (import "quorate:machine/snapshot-stream@0.1.0" (instance $stream
         (export "write" (func (param "chunk" (list u8))))
