@@ -33,6 +33,8 @@ pub struct Caller {
     /// The token's name. Tokens of different tenants can share a name, so compare the tenant too.
     pub name: String,
     /// The token's role when the request was accepted, such as `read` or `write`.
+    ///
+    /// A message has the role `group`, and the name `group:` followed by its sender's name.
     pub role: String,
 }
 
@@ -69,8 +71,8 @@ impl Host {
     /// Returns the caller of the current command or query. A command has the same caller on every replica.
     ///
     /// Returns `None` if the request was not authenticated, for commands from [`Callback::propose`], and in
-    /// timers and lifecycle callbacks. Only a plugin that uses this method imports `caller`, which requires a
-    /// cluster at protocol level 13.
+    /// timers, answers and lifecycle callbacks. Only a plugin that uses this method imports `caller`, which
+    /// requires a cluster at protocol level 13.
     #[must_use]
     pub fn caller(&self) -> Option<Caller> {
         backend::caller()
@@ -110,8 +112,8 @@ impl Host {
     }
 }
 
-/// The context of a command or timer. It provides the log position, events and timers, in addition to the
-/// methods of [`Host`].
+/// The context of a command, timer or answer. It provides the log position, events, timers and messages, in
+/// addition to the methods of [`Host`].
 #[derive(Debug)]
 pub struct Context {
     host: Host,

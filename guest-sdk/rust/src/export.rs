@@ -1,12 +1,12 @@
 //! The macros that export a machine as a plugin, and the support code for their expansions.
 
 #[cfg(target_arch = "wasm32")]
-mod answers;
+mod entry_points;
 #[cfg(target_arch = "wasm32")]
 mod glue;
 
 #[cfg(target_arch = "wasm32")]
-pub use answers::{Answer, EntryPoints, Lowered, apply, query};
+pub use entry_points::{Answer, EntryPoints, Lowered, apply, query};
 #[cfg(target_arch = "wasm32")]
 pub use glue::{MemoryAdapter, MemorySlot, StoreAdapter};
 
@@ -15,21 +15,23 @@ pub use glue::{MemoryAdapter, MemorySlot, StoreAdapter};
 /// List optional interfaces after the type: `export_store_machine!(Machine, lifecycle, timers, upgrade)` also
 /// exports [`Lifecycle`](crate::Lifecycle), [`StoreTimers`](crate::StoreTimers) and
 /// [`StoreUpgrade`](crate::StoreUpgrade). `resharding` exports [`StoreResharding`](crate::StoreResharding).
+/// `answers` exports [`StoreAnswers`](crate::StoreAnswers).
 #[macro_export]
 macro_rules! export_store_machine {
     ($machine:ty $(, $part:ident)* $(,)?) => {
         #[cfg(target_arch = "wasm32")]
         const _: () = {
             type Exported = $crate::export::StoreAdapter<$machine>;
-            $crate::__export_answers!(Exported);
+            $crate::__export_entry_points!(Exported);
             $($crate::__export_part!(Exported, $part);)*
         };
         $crate::__assert_implements!($machine, $crate::StoreMachine);
-        $($crate::__assert_implements_part!($machine, StoreTimers, StoreUpgrade, StoreResharding, $part);)*
+        $($crate::__assert_implements_part!($machine, StoreTimers, StoreUpgrade, StoreResharding, StoreAnswers, $part);)*
         $crate::__assert_exported!($machine, Lifecycle, lifecycle, [$($part)*]);
         $crate::__assert_exported!($machine, StoreTimers, timers, [$($part)*]);
         $crate::__assert_exported!($machine, StoreUpgrade, upgrade, [$($part)*]);
         $crate::__assert_exported!($machine, StoreResharding, resharding, [$($part)*]);
+        $crate::__assert_exported!($machine, StoreAnswers, answers, [$($part)*]);
     };
 }
 
@@ -38,22 +40,24 @@ macro_rules! export_store_machine {
 /// List optional interfaces after the type: `export_memory_machine!(Machine, lifecycle, timers, upgrade)`
 /// also exports [`Lifecycle`](crate::Lifecycle), [`MemoryTimers`](crate::MemoryTimers) and
 /// [`MemoryUpgrade`](crate::MemoryUpgrade). `resharding` exports [`MemoryResharding`](crate::MemoryResharding).
+/// `answers` exports [`MemoryAnswers`](crate::MemoryAnswers).
 #[macro_export]
 macro_rules! export_memory_machine {
     ($machine:ty $(, $part:ident)* $(,)?) => {
         #[cfg(target_arch = "wasm32")]
         const _: () = {
             $crate::__memory_slot!($machine);
-            $crate::__export_answers!(Exported);
+            $crate::__export_entry_points!(Exported);
             $crate::bindings::snapshot::__export_snapshot!(Exported with_types_in $crate::bindings::snapshot);
             $($crate::__export_part!(Exported, $part);)*
         };
         $crate::__assert_implements!($machine, $crate::MemoryMachine);
-        $($crate::__assert_implements_part!($machine, MemoryTimers, MemoryUpgrade, MemoryResharding, $part);)*
+        $($crate::__assert_implements_part!($machine, MemoryTimers, MemoryUpgrade, MemoryResharding, MemoryAnswers, $part);)*
         $crate::__assert_exported!($machine, Lifecycle, lifecycle, [$($part)*]);
         $crate::__assert_exported!($machine, MemoryTimers, timers, [$($part)*]);
         $crate::__assert_exported!($machine, MemoryUpgrade, upgrade, [$($part)*]);
         $crate::__assert_exported!($machine, MemoryResharding, resharding, [$($part)*]);
+        $crate::__assert_exported!($machine, MemoryAnswers, answers, [$($part)*]);
     };
 }
 
@@ -65,6 +69,9 @@ macro_rules! __export_part {
     };
     ($exported:ident, timers) => {
         $crate::bindings::timers::__export_timers!($exported with_types_in $crate::bindings::timers);
+    };
+    ($exported:ident, answers) => {
+        $crate::bindings::answers::__export_answers!($exported with_types_in $crate::bindings::answers);
     };
     ($exported:ident, resharding) => {
         $crate::bindings::resharding::__export_resharding!($exported with_types_in $crate::bindings::resharding);
@@ -111,17 +118,20 @@ macro_rules! __assert_implements {
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __assert_implements_part {
-    ($machine:ty, $timers:ident, $upgrade:ident, $resharding:ident, lifecycle) => {
+    ($machine:ty, $timers:ident, $upgrade:ident, $resharding:ident, $answers:ident, lifecycle) => {
         $crate::__assert_implements!($machine, $crate::Lifecycle);
     };
-    ($machine:ty, $timers:ident, $upgrade:ident, $resharding:ident, timers) => {
+    ($machine:ty, $timers:ident, $upgrade:ident, $resharding:ident, $answers:ident, timers) => {
         $crate::__assert_implements!($machine, $crate::$timers);
     };
-    ($machine:ty, $timers:ident, $upgrade:ident, $resharding:ident, upgrade) => {
+    ($machine:ty, $timers:ident, $upgrade:ident, $resharding:ident, $answers:ident, upgrade) => {
         $crate::__assert_implements!($machine, $crate::$upgrade);
     };
-    ($machine:ty, $timers:ident, $upgrade:ident, $resharding:ident, resharding) => {
+    ($machine:ty, $timers:ident, $upgrade:ident, $resharding:ident, $answers:ident, resharding) => {
         $crate::__assert_implements!($machine, $crate::$resharding);
+    };
+    ($machine:ty, $timers:ident, $upgrade:ident, $resharding:ident, $answers:ident, answers) => {
+        $crate::__assert_implements!($machine, $crate::$answers);
     };
 }
 

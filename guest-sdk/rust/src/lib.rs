@@ -130,6 +130,10 @@
 //! Any machine can run in fixed ranges. To let ranges split and merge, implement [`StoreResharding`] or
 //! [`MemoryResharding`], and add `resharding` to the export macro.
 //!
+//! # Messages
+//! [`Context::send`] sends a command to another key or group. To receive its outcome, give the [`Message`] a tag,
+//! implement [`StoreAnswers`] or [`MemoryAnswers`], and add `answers` to the export macro.
+//!
 //! # Determinism
 //! A machine may depend only on its state, its parameters and its [`Context`], so that all replicas reach the
 //! same state and replies. The sandbox has no system clock, files or network. Do not depend on the iteration
@@ -157,6 +161,7 @@ pub mod export;
 mod key_space;
 mod lifecycle;
 mod machine;
+mod messages;
 mod outcome;
 pub mod print;
 mod range;
@@ -172,6 +177,7 @@ pub use context::{Callback, Caller, Context, Group, Host, Level, Position};
 pub use key_space::KeySpace;
 pub use lifecycle::Lifecycle;
 pub use machine::{MemoryMachine, StoreMachine};
+pub use messages::{Answer, MemoryAnswers, Message, MessageOutcome, StoreAnswers};
 pub use outcome::{Rejection, Reply};
 pub use range::Bounds;
 pub use resharding::{MemoryResharding, Release, StoreResharding};

@@ -15,7 +15,7 @@ use wit_bindgen_rust::Opts;
 
 /// The name and WIT items of each generated world. The worlds are separate, so that a plugin exports only the
 /// interfaces that it implements.
-const WORLDS: [(&str, &str); 10] = [
+const WORLDS: [(&str, &str); 12] = [
     (
         "imports",
         "import quorate:machine/host@0.1.0; import quorate:machine/snapshot-stream@0.1.0; import quorate:machine/store@0.1.0;",
@@ -23,6 +23,8 @@ const WORLDS: [(&str, &str); 10] = [
     ("caller", "import quorate:machine/caller@0.1.0;"),
     ("range", "import quorate:machine/range@0.1.0;"),
     ("event-key", "import quorate:machine/event-key@0.1.0;"),
+    ("outbox", "import quorate:machine/outbox@0.1.0;"),
+    ("answers", "export quorate:machine/answers@0.1.0;"),
     ("resharding", "export quorate:machine/resharding@0.1.0;"),
     ("machine", "export quorate:machine/machine@0.1.0;"),
     ("snapshot", "export quorate:machine/snapshot@0.1.0;"),

@@ -3,8 +3,9 @@
 use crate::bindings::caller::quorate::machine::caller;
 use crate::bindings::event_key::quorate::machine::event_key;
 use crate::bindings::imports::quorate::machine::{host, snapshot_stream, store};
+use crate::bindings::outbox::quorate::machine::outbox;
 use crate::bindings::range::quorate::machine::range;
-use crate::{Bounds, Caller, Group, Level, Pair};
+use crate::{Bounds, Caller, Group, Level, Message, Pair};
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
 
@@ -71,6 +72,10 @@ pub(crate) fn emit(topic: &str, payload: &[u8]) {
 
 pub(crate) fn set_event_key(key: &[u8]) {
     event_key::set(key);
+}
+
+pub(crate) fn send(Message { origin, to, key, command, tag }: &Message) {
+    outbox::send(origin, to, key, command, tag);
 }
 
 pub(crate) fn propose(command: &[u8]) {

@@ -138,8 +138,8 @@ pub mod quorate {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// Emits an event to the group's watchers. Allowed only in `apply` and `fired`. The event is discarded if
-            /// the call is rejected or traps.
+            /// Emits an event to the group's watchers. Allowed only in `apply`, `fired` and `answered`. The event is
+            /// discarded if the call is rejected or traps.
             #[allow(async_fn_in_trait)]
             pub fn emit(topic: &str, payload: &[u8]) -> () {
                 unsafe {
@@ -215,9 +215,9 @@ pub mod quorate {
             /// any timer with the same ID. The timer fires no sooner than the group's minimum delay (10 ms by default),
             /// even if `at-ms` is in the past.
             ///
-            /// Allowed only in `apply`, `fired`, `release` and `adopt`, in a plugin that exports `timers`. Has no effect
-            /// if the call is rejected or traps. Traps if the group's `timers_max` is exceeded. That limit is small, so
-            /// to track many deadlines, set one timer for the earliest.
+            /// Allowed only in `apply`, `fired`, `answered`, `release` and `adopt`, in a plugin that exports `timers`. Has
+            /// no effect if the call is rejected or traps. Traps if the group's `timers_max` is exceeded. That limit is
+            /// small, so to track many deadlines, set one timer for the earliest.
             #[allow(async_fn_in_trait)]
             pub fn set_timer(id: u64, at_ms: u64) -> () {
                 unsafe {

@@ -1,13 +1,14 @@
 //! Implements the component's exports by calling the traits that a plugin author implements.
 
-use super::answers::{Answer, EntryPoints};
-use crate::bindings::{lifecycle, resharding, snapshot, timers, upgrade};
+use super::entry_points::{Answer, EntryPoints};
+use crate::bindings::{answers, lifecycle, resharding, snapshot, timers, upgrade};
 use crate::resharding::{run_adopt, run_release};
 use crate::{
-    Callback, Context, Host, Level, Lifecycle, MemoryMachine, MemoryResharding, MemoryTimers, MemoryUpgrade,
-    Position, Rejection, Reply, SnapshotReader, SnapshotWriter, Store, StoreMachine, StoreResharding,
-    StoreTimers, StoreUpgrade, StoreView, backend,
+    Callback, Context, Host, Level, Lifecycle, MemoryAnswers, MemoryMachine, MemoryResharding, MemoryTimers,
+    MemoryUpgrade, MessageOutcome, Position, Rejection, Reply, SnapshotReader, SnapshotWriter, Store,
+    StoreAnswers, StoreMachine, StoreResharding, StoreTimers, StoreUpgrade, StoreView, backend,
 };
+use answers::exports::quorate::machine::answers::{Guest as AnswersGuest, Outcome};
 use lifecycle::exports::quorate::machine::lifecycle::Guest as LifecycleGuest;
 use resharding::exports::quorate::machine::resharding::Guest as ReshardingGuest;
 use snapshot::exports::quorate::machine::snapshot::Guest as SnapshotGuest;
@@ -118,6 +119,53 @@ where
     fn fired(index: u64, ordinal: u32, time_ms: u64, id: u64) -> Result<(), Vec<u8>> {
         let context = Context::new(Position { index, ordinal, time_ms });
         Self::with(|machine| machine.fired(&context, id)).map_err(Rejection::into_bytes)
+    }
+}
+
+fn message_outcome(outcome: Outcome, payload: Vec<u8>) -> MessageOutcome {
+    match outcome {
+        Outcome::Unknown => MessageOutcome::Unknown,
+        Outcome::Reply => MessageOutcome::Reply(payload),
+        Outcome::LongReply => MessageOutcome::LongReply,
+        Outcome::Rejection => MessageOutcome::Rejection(payload),
+        Outcome::Trapped => MessageOutcome::Trapped,
+        Outcome::Refused => MessageOutcome::Refused,
+    }
+}
+
+impl<Machine: StoreAnswers> AnswersGuest for StoreAdapter<Machine> {
+    fn answered(
+        index: u64,
+        ordinal: u32,
+        time_ms: u64,
+        origin: Vec<u8>,
+        tag: Vec<u8>,
+        outcome: Outcome,
+        payload: Vec<u8>,
+    ) -> Result<(), Vec<u8>> {
+        log_panics();
+        let context = Context::new(Position { index, ordinal, time_ms });
+        let answer = crate::Answer { origin, tag, outcome: message_outcome(outcome, payload) };
+        Machine::default().answered(&context, &mut Store::new(), &answer).map_err(Rejection::into_bytes)
+    }
+}
+
+impl<Slot: MemorySlot> AnswersGuest for MemoryAdapter<Slot>
+where
+    Slot::Machine: MemoryAnswers,
+{
+    fn answered(
+        index: u64,
+        ordinal: u32,
+        time_ms: u64,
+        origin: Vec<u8>,
+        tag: Vec<u8>,
+        outcome: Outcome,
+        payload: Vec<u8>,
+    ) -> Result<(), Vec<u8>> {
+        let context = Context::new(Position { index, ordinal, time_ms });
+        let answer = crate::Answer { origin, tag, outcome: message_outcome(outcome, payload) };
+        Self::with(|machine| machine.answered(&context, &answer)).map_err(Rejection::into_bytes)
     }
 }
 

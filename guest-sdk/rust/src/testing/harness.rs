@@ -1,7 +1,7 @@
 //! The state and methods that the store and memory harnesses share.
 
 use super::host::{MemoryHost, Phase, run_with_host};
-use crate::{Caller, Position};
+use crate::{Answer, Caller, Message, MessageOutcome, Position};
 
 /// The log time of the first command: a day in 2024. A realistic time exposes bugs that a start at 0 would
 /// hide.
@@ -48,6 +48,15 @@ impl Harness {
             self.host.position.ordinal += 1;
         }
         fired
+    }
+
+    /// Starts the log entry that answers `message`, and returns the answer.
+    pub(super) fn begin_answer(&mut self, message: &Message, outcome: MessageOutcome) -> Answer {
+        assert!(!message.tag.is_empty(), "a message without a tag gets no answer");
+        let position = self.host.position_of(&message.origin);
+        assert!(self.host.bounds.contains(&position), "only the range that owns the origin gets the answer");
+        self.next_entry();
+        Answer { origin: message.origin.clone(), tag: message.tag.clone(), outcome }
     }
 
     pub(super) fn next_entry(&mut self) {
@@ -118,7 +127,7 @@ macro_rules! common_methods {
         }
 
         /// Simulates one range (shard) of a sharded group, with these bounds. Unlike a node, the harness does
-        /// not enforce them.
+        /// not check the routing keys of requests against them.
         #[must_use]
         pub fn in_range(mut self, bounds: $crate::Bounds) -> Self {
             self.harness.host.bounds = bounds;
@@ -167,6 +176,13 @@ macro_rules! common_methods {
         pub fn event_key(&self, event: &Event) -> Option<&[u8]> {
             let call = (event.position.index, event.position.ordinal);
             self.harness.host.event_keys.get(&call).map(Vec::as_slice)
+        }
+
+        /// Removes and returns the messages that successful calls have sent, oldest first. The harness does
+        /// not deliver them: apply their commands to the receiver, and pass the outcomes to
+        /// [`answer`](Self::answer).
+        pub fn take_messages(&mut self) -> Vec<$crate::Message> {
+            self.harness.host.messages.drain(..).map(|(_, message)| message).collect()
         }
 
         /// Returns all logged messages.

@@ -1,6 +1,6 @@
 //! The in-memory host that a harness provides while it runs a machine.
 
-use crate::{Bounds, Caller, Group, Level, Pair, Position};
+use crate::{Bounds, Caller, Group, Level, Message, Pair, Position};
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -18,6 +18,10 @@ const SCAN_BYTES_MAX: usize = 1024 * 1024;
 
 /// The maximum length of an event's routing key, as the host function `event-key.set` enforces it.
 const EVENT_KEY_BYTES_MAX: usize = 4096;
+
+/// The maximum number and total size of the messages that one call sends.
+const MESSAGES_PER_CALL_MAX: usize = 256;
+const MESSAGE_BYTES_PER_CALL_MAX: usize = 1 << 20;
 
 /// An event that a machine emitted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,6 +49,7 @@ pub(crate) enum Phase {
     #[default]
     Query,
     Apply,
+    Answer,
     Callback {
         is_leader: bool,
     },
@@ -56,7 +61,7 @@ pub(crate) enum Phase {
 
 impl Phase {
     fn changes_state(self) -> bool {
-        matches!(self, Self::Apply | Self::Release | Self::Adopt)
+        matches!(self, Self::Apply | Self::Answer | Self::Release | Self::Adopt)
     }
 }
 
@@ -80,6 +85,8 @@ pub(crate) struct MemoryHost {
     pub(crate) event_keys: BTreeMap<(u64, u32), Vec<u8>>,
     /// The due time of each pending timer, by ID.
     pub(crate) timers: BTreeMap<u64, u64>,
+    /// The sent messages that the test has not taken yet, each with the position of its call.
+    pub(crate) messages: Vec<(Position, Message)>,
     pub(crate) logs: Vec<LogLine>,
     pub(crate) proposals: Vec<Vec<u8>>,
     pub(crate) snapshot: Vec<u8>,
@@ -101,6 +108,7 @@ impl Default for MemoryHost {
             events: Vec::new(),
             event_keys: BTreeMap::new(),
             timers: BTreeMap::new(),
+            messages: Vec::new(),
             logs: Vec::new(),
             proposals: Vec::new(),
             snapshot: Vec::new(),
@@ -194,7 +202,10 @@ pub(crate) fn log(level: Level, message: &str) {
 
 pub(crate) fn emit(topic: &str, payload: &[u8]) {
     with_current_host(|host| {
-        assert!(host.phase == Phase::Apply, "events are emitted only while a command is applied");
+        assert!(
+            matches!(host.phase, Phase::Apply | Phase::Answer),
+            "events are emitted only while a command is applied"
+        );
         let event = Event { position: host.position, topic: topic.to_owned(), payload: payload.to_vec() };
         host.events.push(event);
         if let Some(key) = &host.routing_key {
@@ -205,11 +216,35 @@ pub(crate) fn emit(topic: &str, payload: &[u8]) {
 
 pub(crate) fn set_event_key(key: &[u8]) {
     with_current_host(|host| {
-        assert!(host.phase == Phase::Apply, "only a command or timer can set an event key");
+        assert!(
+            matches!(host.phase, Phase::Apply | Phase::Answer),
+            "only a command or timer can set an event key"
+        );
         assert!(key.len() <= EVENT_KEY_BYTES_MAX, "an event key is limited to {EVENT_KEY_BYTES_MAX} bytes");
         if host.routing_key.is_none() {
             host.event_keys.insert((host.position.index, host.position.ordinal), key.to_vec());
         }
+    });
+}
+
+pub(crate) fn send(message: &Message) {
+    with_current_host(|host| {
+        assert!(host.phase == Phase::Apply, "only a command or timer can send a message");
+        message.validate().unwrap_or_else(|problem| panic!("{problem}"));
+        assert!(
+            host.bounds.contains(&host.position_of(&message.origin)),
+            "another range owns the message's origin"
+        );
+        host.messages.push((host.position, message.clone()));
+        let sent = host.messages.iter().rev().take_while(|(position, _)| *position == host.position);
+        let sizes = sent.map(|(_, Message { origin, to, key, command, tag })| {
+            origin.len() + to.len() + key.len() + command.len() + tag.len()
+        });
+        assert!(
+            sizes.clone().count() <= MESSAGES_PER_CALL_MAX
+                && sizes.sum::<usize>() <= MESSAGE_BYTES_PER_CALL_MAX,
+            "a call can send {MESSAGES_PER_CALL_MAX} messages of {MESSAGE_BYTES_PER_CALL_MAX} bytes in total"
+        );
     });
 }
 

@@ -5,8 +5,8 @@ use super::host::{MemoryHost, Phase, run_with_host};
 use super::resharding::{Slice, resharding_methods};
 use super::{Event, LifecycleEvent, LogLine, Outcome, lifecycle, outcome::migration_result};
 use crate::{
-    Context, Group, Host, Lifecycle, MemoryMachine, MemoryResharding, MemoryTimers, MemoryUpgrade, Position,
-    Rejection, Reply, SnapshotReader, SnapshotWriter,
+    Context, Group, Host, Lifecycle, MemoryAnswers, MemoryMachine, MemoryResharding, MemoryTimers,
+    MemoryUpgrade, Message, MessageOutcome, Position, Rejection, Reply, SnapshotReader, SnapshotWriter,
 };
 use std::io;
 
@@ -49,7 +49,7 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
         self.harness.run_entry(commands, |harness, command| {
             let command = command.as_ref();
             let description = format!("\"{}\"", command.escape_ascii());
-            run_call(machine, &mut harness.host, &description, |machine, context| {
+            run_call(machine, &mut harness.host, Phase::Apply, &description, |machine, context| {
                 machine.apply(context, command)
             })
         })
@@ -66,9 +66,24 @@ impl<Machine: MemoryMachine> MemoryHarness<Machine> {
     {
         let machine = &mut self.machine;
         self.harness.fire_due_timers(|harness, id| {
-            run_call(machine, &mut harness.host, &format!("timer {id}"), |machine, context| {
+            run_call(machine, &mut harness.host, Phase::Apply, &format!("timer {id}"), |machine, context| {
                 machine.fired(context, id).map(|()| Reply::empty())
             })
+        })
+    }
+
+    /// Reports the outcome of a message to the machine in its own log entry, and returns the handler's outcome.
+    ///
+    /// # Panics
+    /// Panics if the message has no tag, if another range owns its origin, or if the machine rejects the answer
+    /// but changes its state.
+    pub fn answer(&mut self, message: &Message, outcome: MessageOutcome) -> Outcome
+    where
+        Machine: MemoryAnswers,
+    {
+        let answer = self.harness.begin_answer(message, outcome);
+        run_call(&mut self.machine, &mut self.harness.host, Phase::Answer, "an answer", |machine, context| {
+            machine.answered(context, &answer).map(|()| Reply::empty())
         })
     }
 
@@ -183,22 +198,24 @@ impl<Machine: MemoryResharding> MemoryHarness<Machine> {
     }
 }
 
-/// Runs one command or timer, and rolls back its effects unless it replies. Panics if a rejected call changed
+/// Runs one command or handler, and rolls back its effects unless it replies. Panics if a rejected call changed
 /// the machine's state.
 fn run_call<Machine: MemoryMachine>(
     machine: &mut Machine,
     host: &mut MemoryHost,
+    phase: Phase,
     description: &str,
     action: impl FnOnce(&mut Machine, &Context) -> Result<Reply, Rejection>,
 ) -> Outcome {
-    let before = (save_snapshot(machine, host), host.events.len(), host.timers.clone());
+    let before = (save_snapshot(machine, host), host.events.len(), host.timers.clone(), host.messages.len());
     let context = Context::new(host.position);
-    let outcome = run_with_host(host, Phase::Apply, || Outcome::capture(|| action(machine, &context)));
+    let outcome = run_with_host(host, phase, || Outcome::capture(|| action(machine, &context)));
     if matches!(outcome, Outcome::Reply(_)) {
         return outcome;
     }
     host.events.truncate(before.1);
     host.timers = before.2;
+    host.messages.truncate(before.3);
     if matches!(outcome, Outcome::Trapped(_)) {
         *machine = load(host, before.0).expect("the machine must be able to load its own snapshot");
     } else {

@@ -5,8 +5,8 @@ use super::host::{MemoryHost, Phase, run_with_host};
 use super::resharding::{Slice, resharding_methods};
 use super::{Event, LifecycleEvent, LogLine, Outcome, lifecycle, outcome::migration_result};
 use crate::{
-    Context, Group, Host, Lifecycle, Pair, Position, Rejection, Reply, Store, StoreMachine, StoreResharding,
-    StoreTimers, StoreUpgrade, StoreView,
+    Context, Group, Host, Lifecycle, Message, MessageOutcome, Pair, Position, Rejection, Reply, Store,
+    StoreAnswers, StoreMachine, StoreResharding, StoreTimers, StoreUpgrade, StoreView,
 };
 use std::marker::PhantomData;
 
@@ -35,7 +35,7 @@ impl<Machine: StoreMachine> StoreHarness<Machine> {
         // In a cluster, an instance lives for only one entry. Create a new machine for each command, so that
         // a machine that keeps state in its fields fails its tests.
         self.harness.run_entry(commands, |harness, command| {
-            run_call(&mut harness.host, |context| {
+            run_call(&mut harness.host, Phase::Apply, |context| {
                 Machine::default().apply(context, &mut Store::new(), command.as_ref())
             })
         })
@@ -48,9 +48,23 @@ impl<Machine: StoreMachine> StoreHarness<Machine> {
         Machine: StoreTimers,
     {
         self.harness.fire_due_timers(|harness, id| {
-            run_call(&mut harness.host, |context| {
+            run_call(&mut harness.host, Phase::Apply, |context| {
                 Machine::default().fired(context, &mut Store::new(), id).map(|()| Reply::empty())
             })
+        })
+    }
+
+    /// Reports the outcome of a message to the machine in its own log entry, and returns the handler's outcome.
+    ///
+    /// # Panics
+    /// Panics if the message has no tag, or if another range owns its origin.
+    pub fn answer(&mut self, message: &Message, outcome: MessageOutcome) -> Outcome
+    where
+        Machine: StoreAnswers,
+    {
+        let answer = self.harness.begin_answer(message, outcome);
+        run_call(&mut self.harness.host, Phase::Answer, |context| {
+            Machine::default().answered(context, &mut Store::new(), &answer).map(|()| Reply::empty())
         })
     }
 
@@ -139,15 +153,20 @@ impl<Machine: StoreResharding> StoreHarness<Machine> {
     resharding_methods!();
 }
 
-/// Runs one command or timer, and rolls back its effects unless it replies.
-fn run_call(host: &mut MemoryHost, action: impl FnOnce(&Context) -> Result<Reply, Rejection>) -> Outcome {
-    let before = (host.pairs.clone(), host.events.len(), host.timers.clone());
+/// Runs one command or handler, and rolls back its effects unless it replies.
+fn run_call(
+    host: &mut MemoryHost,
+    phase: Phase,
+    action: impl FnOnce(&Context) -> Result<Reply, Rejection>,
+) -> Outcome {
+    let before = (host.pairs.clone(), host.events.len(), host.timers.clone(), host.messages.len());
     let context = Context::new(host.position);
-    let outcome = run_with_host(host, Phase::Apply, || Outcome::capture(|| action(&context)));
+    let outcome = run_with_host(host, phase, || Outcome::capture(|| action(&context)));
     if !matches!(outcome, Outcome::Reply(_)) {
         host.pairs = before.0;
         host.events.truncate(before.1);
         host.timers = before.2;
+        host.messages.truncate(before.3);
     }
     outcome
 }

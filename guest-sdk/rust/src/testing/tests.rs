@@ -2,6 +2,7 @@
 
 mod caller;
 mod event_keys;
+mod messages;
 mod resharding;
 mod timers;
 

@@ -91,7 +91,7 @@ pub unsafe fn query<Exported: EntryPoints>(request: *mut u8, length: usize) -> *
 /// Exports `apply` and `query` under the names that the WIT interface specifies.
 #[doc(hidden)]
 #[macro_export]
-macro_rules! __export_answers {
+macro_rules! __export_entry_points {
     ($exported:ident) => {
         $crate::bindings::machine::__export_machine!($exported with_types_in $crate::bindings::machine);
         const _: () = {
