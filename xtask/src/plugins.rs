@@ -8,7 +8,7 @@ use std::{
 };
 
 /// The source directory and the component name of each Rust plugin. The slowest builds come first.
-const RUST_PLUGINS: [(&str, &str); 14] = [
+const RUST_PLUGINS: [(&str, &str); 15] = [
     ("plugins/naming", "naming"),
     ("plugins/config", "config"),
     ("plugins/counter", "counter"),
@@ -22,6 +22,7 @@ const RUST_PLUGINS: [(&str, &str); 14] = [
     ("tests/support/plugins/tally-store", "tally-store"),
     ("tests/support/plugins/second-counter", "second-counter"),
     ("tests/support/plugins/second-kv", "second-kv"),
+    ("examples/plugins/bank", "bank"),
     ("examples/plugins/greeter", "greeter"),
 ];
 
@@ -87,6 +88,11 @@ pub(crate) fn build() -> Result<PathBuf> {
             TYPED_PLUGINS.into_iter().filter(|(plugin_language, ..)| *plugin_language == language.name)
         {
             language_builds.push((source.to_owned(), directory.join(format!("{name}.wasm"))));
+        }
+        // The `bank` example covers messages in Rust.
+        if language.name != "rust" {
+            let component = directory.join(format!("{}-relay.wasm", language.name));
+            language_builds.push((format!("tests/conformance/relay/{}", language.name), component));
         }
         // `tests/execution` has committed components for the other languages, but the Python component is too
         // large to commit.

@@ -12,10 +12,11 @@ use std::process::Command;
 /// The manifest of the main workspace.
 pub(crate) const MAIN: &str = "Cargo.toml";
 /// The manifests of the plugin workspaces, and of the typed Rust SDK with its test plugin, `probe`.
-pub(crate) const PLUGINS: [&str; 5] = [
+pub(crate) const PLUGINS: [&str; 6] = [
     "plugins/Cargo.toml",
     "tests/support/plugins/Cargo.toml",
     "guest-sdk/rust-typed/Cargo.toml",
+    "examples/plugins/bank/Cargo.toml",
     "examples/plugins/greeter/Cargo.toml",
     "examples/plugins/rust/Cargo.toml",
 ];
