@@ -9,11 +9,15 @@ use crate::{
 use quorate_node::courier::{Batch, Courier, Facts, Response};
 use quorate_replica::ports::AppliedPoint;
 use quorate_types::GroupId;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, iter, sync::Arc, time::Duration};
 use tokio::{task::JoinSet, time::sleep};
 
 /// The timeout after which a batch is repeated.
 const BATCH_TIMEOUT: Duration = Duration::from_secs(5);
+/// After a poll that takes at least `SLOW_POLL`, a courier pauses for this multiple of its duration. A large
+/// backlog thus cannot occupy a thread that all tenants share.
+const PAUSE_FACTOR: u32 = 9;
+const SLOW_POLL: Duration = Duration::from_millis(1);
 
 pub(crate) struct Couriers {
     pub(crate) cluster: Arc<Cluster>,
@@ -57,13 +61,18 @@ impl Couriers {
                 courier.next_poll(now, &facts)
             };
             let Some(next_poll) = next_poll else { return };
-            tokio::select! {
-                Some(completed) = in_flight.join_next() => {
-                    let Ok((batch, response)) = completed else { return };
-                    courier.complete(clock::monotonic(), batch, response);
-                }
-                () = outbox_changed(&replica, &applied) => {}
-                () = sleep(next_poll - now) => {}
+            let elapsed = clock::monotonic().saturating_sub(now);
+            if elapsed >= SLOW_POLL {
+                sleep((elapsed * PAUSE_FACTOR).min(BATCH_TIMEOUT)).await;
+            }
+            let first = tokio::select! {
+                Some(completed) = in_flight.join_next() => Some(completed),
+                () = outbox_changed(&replica, &applied) => None,
+                () = sleep(next_poll.saturating_sub(clock::monotonic())) => None,
+            };
+            for completed in first.into_iter().chain(iter::from_fn(|| in_flight.try_join_next())) {
+                let Ok((batch, response)) = completed else { return };
+                courier.complete(clock::monotonic(), batch, response);
             }
         }
     }

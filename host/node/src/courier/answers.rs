@@ -6,6 +6,9 @@ use std::{collections::BTreeMap, time::Duration};
 
 /// The size of the unlogged replies and rejections at which delivery stops, in bytes.
 const PAYLOAD_BYTES_MAX: usize = 8 << 20;
+/// The maximum number of failed answers that one batch repeats. No rate limit applies to answers, and each trap
+/// can cost a whole fuel budget.
+const REPEATS_PER_BATCH_MAX: usize = 8;
 
 /// The default is the `unknown` outcome of a dropped message.
 #[derive(Debug, Default)]
@@ -20,6 +23,8 @@ pub(super) struct Answers {
     /// By destination.
     known: BTreeMap<String, BTreeMap<MessageId, KnownOutcome>>,
     is_in_flight: bool,
+    /// The backoff that all failed answers share.
+    repeats: Retry,
 }
 
 impl Answers {
@@ -68,11 +73,18 @@ impl Answers {
             .iter()
             .flat_map(|(name, known)| known.iter().map(move |(id, known)| (name, id, known)));
         let mut due: Vec<_> = all.filter(|(.., known)| known.retry.at <= now).collect();
-        // Oldest first, so that no destination starves.
-        due.sort_by_key(|(_, id, _)| *id);
+        // New outcomes come first, by age. The failed ones take turns.
+        due.sort_by_key(|(_, id, known)| (known.retry.at, *id));
+        let mut repeats_left = if self.repeats.at <= now { REPEATS_PER_BATCH_MAX } else { 0 };
         let mut batch = Batch::new(facts.group);
         for (destination, (number, origin), known) in due {
             let Some(message) = outbox.get(destination, *number, origin) else { continue };
+            // A dropped message leaves the outbox even if its callback fails again.
+            let is_last_attempt = message.is_dropped && known.retry.obstacle == Some(Obstacle::AnswerFailed);
+            if known.retry.obstacle.is_some() && !is_last_attempt {
+                let Some(left) = repeats_left.checked_sub(1) else { continue };
+                repeats_left = left;
+            }
             batch.push(message.answer_command(&known.outcome, facts.applied.range.is_some(), known.cause));
             if batch.is_full() {
                 break;
@@ -85,11 +97,13 @@ impl Answers {
     /// Schedules a retry of each answer. Those that succeeded leave the outbox, and are forgotten before then.
     pub(super) fn complete(&mut self, now: Duration, batch: &Batch, response: &Response) {
         self.is_in_flight = false;
+        let (mut has_repeats, mut has_recovered) = (false, false);
         for (number, command) in batch.commands.iter().enumerate() {
             let Some(MessageAction::Answer(answer)) = command.message_action() else { continue };
             let id = (answer.number, answer.origin.clone());
             let known = self.known.get_mut(&answer.destination).and_then(|known| known.get_mut(&id));
             let Some(KnownOutcome { retry, .. }) = known else { continue };
+            let is_repeat = retry.obstacle.is_some();
             retry.postpone(now);
             retry.obstacle = match response.receipts.get(number) {
                 Some(Receipt::Outcome(outcome)) if !outcome.kind().is_applied() => {
@@ -98,11 +112,21 @@ impl Answers {
                 Some(Receipt::Outcome(_) | Receipt::Done) => None,
                 Some(Receipt::Blocked(_)) | None => Some(Obstacle::SenderBlocked),
             };
+            has_repeats |= is_repeat;
+            has_recovered |= is_repeat && retry.obstacle.is_none();
+        }
+        if has_repeats {
+            self.repeats.record(now, has_recovered);
         }
     }
 
     pub(super) fn retry_times(&self) -> impl Iterator<Item = Duration> {
-        self.outcomes().map(|known| known.retry.at)
+        self.outcomes().map(|known| known.retry.at).chain([self.repeats.at])
+    }
+
+    /// Returns the failure that stops delivery to all destinations, if unlogged outcomes have reached their limit.
+    pub(super) fn common_obstacle(&self) -> Option<Obstacle> {
+        self.outcomes().find_map(|known| known.retry.obstacle).filter(|_| self.is_full())
     }
 
     pub(super) fn obstacle(&self, destination: &str) -> Option<Obstacle> {

@@ -41,6 +41,9 @@ struct RangeProgress {
     destination: String,
     is_in_flight: bool,
     retry: Retry,
+    /// The batch size, once the range has taken only part of a batch. A blocked message can still cost a log write
+    /// and a plugin call.
+    messages_max: Option<usize>,
     /// The range's state in its last response.
     state: Option<Arc<RangeState>>,
     /// The last floor that the range has applied.
@@ -93,11 +96,14 @@ impl Deliveries {
         sender: &GroupName,
         answers: &Answers,
     ) -> Vec<Batch> {
+        let in_flight = self.ranges.values().filter(|progress| progress.is_in_flight).count();
+        if in_flight >= BATCHES_IN_FLIGHT_MAX {
+            return Vec::new();
+        }
         let mut selections = self.select(now, facts, sender, answers);
         // Oldest first, so that no range starves.
         selections.sort_by_key(|selection| selection.messages.first().map(|oldest| oldest.number));
-        let in_flight = self.ranges.values().filter(|progress| progress.is_in_flight).count();
-        selections.truncate(BATCHES_IN_FLIGHT_MAX.saturating_sub(in_flight));
+        selections.truncate(BATCHES_IN_FLIGHT_MAX - in_flight);
         selections.iter().map(|selection| self.begin_batch(now, facts, sender, selection)).collect()
     }
 
@@ -173,7 +179,7 @@ impl Deliveries {
         }
         // The batch starts with the oldest message of each pair of keys that is not known to have run.
         let mut previous = BTreeMap::new();
-        for message in &selection.messages {
+        for message in selection.messages.iter().take(progress.messages_max.unwrap_or(usize::MAX)) {
             let PendingMessage { sent, number, .. } = message;
             let after = previous.insert((&sent.origin, &sent.key), *number).unwrap_or(0);
             batch.push(message.delivery_command(
@@ -209,25 +215,26 @@ impl Deliveries {
             progress.floor = Some(floor.clone());
         }
         let cause = Cause { group: batch.range.0, index: response.index };
-        let (mut obstacle, mut has_advanced) = (None, false);
+        let (mut obstacle, mut outcomes, count) = (None, 0, batch.delivered.len());
         for id in batch.delivered {
             match receipts.next() {
                 Some(Receipt::Outcome(outcome)) => {
                     answers.insert(&progress.destination, id, outcome, cause);
-                    has_advanced = true;
+                    outcomes += 1;
                 }
                 Some(Receipt::Blocked(blocked)) => obstacle = obstacle.or(Some(blocked)),
-                Some(Receipt::Done) | None if !has_advanced => {
+                Some(Receipt::Done) | None if outcomes == 0 => {
                     obstacle = obstacle.or(Some(Obstacle::Unavailable));
                 }
                 Some(Receipt::Done) | None => {}
             }
         }
-        if has_advanced {
-            progress.retry = Retry::default();
-        } else {
-            progress.retry.postpone(now);
+        if outcomes == count {
+            progress.messages_max = progress.messages_max.map(|max| max.max(2 * count));
+        } else if !matches!(obstacle, Some(Obstacle::Unavailable | Obstacle::Moving)) {
+            progress.messages_max = Some(outcomes + 1);
         }
+        progress.retry.record(now, outcomes > 0);
         progress.retry.obstacle = obstacle;
         if obstacle == Some(Obstacle::InboxFull) {
             // A range that was recovered from quorum loss may have lost the floor.

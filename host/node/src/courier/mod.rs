@@ -138,12 +138,14 @@ impl Courier {
     #[must_use]
     pub fn obstacles(&self, facts: &Facts<'_>) -> BTreeMap<String, Obstacle> {
         let (sender, failures) = (facts.sender(), self.deliveries.obstacles());
+        let common = self.answers.common_obstacle();
         let obstacle = |destination: &str| match &sender {
             Err(obstacle) => Some(*obstacle),
             Ok(_) if facts.outbox().is_held() => Some(Obstacle::Held),
             Ok(sender) => (self.answers.obstacle(destination))
                 .or_else(|| deliveries::resolve(facts.catalog, sender, destination).err())
-                .or_else(|| failures.get(destination).copied()),
+                .or_else(|| failures.get(destination).copied())
+                .or(common),
         };
         let destinations = facts.outbox().backlogs().map(|backlog| backlog.destination);
         destinations

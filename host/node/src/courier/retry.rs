@@ -17,6 +17,15 @@ pub(super) struct Retry {
 }
 
 impl Retry {
+    /// Ends the backoff after an attempt that made progress, and extends it otherwise.
+    pub(super) fn record(&mut self, now: Duration, has_advanced: bool) {
+        if has_advanced {
+            *self = Self::default();
+        } else {
+            self.postpone(now);
+        }
+    }
+
     pub(super) fn postpone(&mut self, now: Duration) {
         self.delay = (self.delay * 2).clamp(DELAY_MIN, DELAY_MAX);
         self.at = now + self.delay;

@@ -135,7 +135,10 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
         task.finish(self.start, timers, position.time_ms, matches!(call.outcome, Outcome::Trapped(_)));
         timers.apply_changes(&call.timers, position.time_ms, &self.start.limits);
         self.output.add(&call, changed_bytes);
-        self.poison.record_outcome(position.index, &call.outcome);
+        // A failed answer is repeated indefinitely, so counting it would always freeze the group.
+        if !task.is_answer() {
+            self.poison.record_outcome(position.index, &call.outcome);
+        }
         self.entry_tables.record(self.tables, self.start, task, position, &call).map_err(tables_fault)?;
         self.calls.push(call);
         Ok(())

@@ -139,6 +139,11 @@ impl<'a> Task<'a> {
         bounds::oversized_trap(self.command()?, &start.limits, start.limits.fuel_per_command)
     }
 
+    /// Whether the task reports the outcome of a message.
+    pub(super) fn is_answer(&self) -> bool {
+        matches!(self, Self::Message(MessageCommand { action: MessageAction::Answer(_), .. }))
+    }
+
     /// Returns the input of the plugin's `apply` function, if the task calls it.
     fn command(&self) -> Option<&'a Bytes> {
         match *self {

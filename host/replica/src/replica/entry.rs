@@ -101,6 +101,7 @@ impl Replica {
     ) -> Result<EntryResult, ReplicaFault> {
         let start = &self.start;
         let mut tables = EntryTables::begin(start, &mut point)?;
+        point.tables.messages.inbox.expire(self.applied.time_ms, point.time_ms, &mut tables.writer().rows);
         let (commands, mut changes) = match &mut self.machine {
             Machine::Store(empty_ranges) => {
                 store::execute(start, entry, &mut point, &mut tables, empty_ranges)?
