@@ -12,6 +12,7 @@ mod harness;
 mod idempotency;
 mod instance_capacity;
 mod memory;
+mod messages;
 mod observer;
 mod on_disk;
 mod output;

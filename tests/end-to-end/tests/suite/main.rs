@@ -10,6 +10,7 @@ mod deployment;
 mod faults;
 mod groups;
 mod load;
+mod messages;
 mod monitoring;
 mod nodes;
 mod pages;

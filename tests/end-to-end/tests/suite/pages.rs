@@ -21,7 +21,8 @@ const QUORUM_LOSS_PAGES: [&str; 1] = ["docs/operate/trouble.md"];
 /// Pages about tenants. They run on one node.
 const TENANT_PAGES: [&str; 1] = ["docs/operate/tenants.md"];
 /// Pages about plugins. They run on one node.
-const PLUGIN_PAGES: [&str; 10] = [
+const PLUGIN_PAGES: [&str; 11] = [
+    "docs/messages.md",
     "docs/sofajraft.md",
     "plugins/counter/README.md",
     "plugins/kv/README.md",
@@ -127,7 +128,7 @@ async fn quorum_loss_page_works_as_written() {
 async fn plugin_pages_work_as_written() {
     let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
     let directory = cluster.directory();
-    for name in ["counter", "kv", "lock", "queue", "naming", "config", "greeter"] {
+    for name in ["counter", "kv", "lock", "queue", "naming", "config", "greeter", "bank"] {
         fs::copy(component(name), directory.join(format!("{name}.wasm"))).expect("the file is copied");
     }
     fs::copy(component("rust-balance"), directory.join("balance.wasm")).expect("the file is copied");

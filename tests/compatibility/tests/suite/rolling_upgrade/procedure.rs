@@ -23,6 +23,7 @@ pub(super) async fn run_procedure(release: Release) {
     let retaining = (release != Release::V0_2).then(|| RetainingGroup::create(&upgrade, &previous));
     let upload_typed =
         format!("plugin upload test/typed@1 {} --timeout 2min", component("probe-rust").display());
+    let upload_bank = format!("plugin upload test/bank@1 {} --timeout 2min", component("bank").display());
     upgrade.end_phase().await;
 
     println!("\n== Upgrade, one node at a time");
@@ -45,6 +46,7 @@ pub(super) async fn run_procedure(release: Release) {
         // The previous release accepts a cap above the limit's upper bound too.
         upgrade.run(&format!("tenant quota {upgraded} --update --limit idempotency_keys_max=1000001"));
         assert!(upgrade.assert_refused(&upload_typed, "NOT_FINALIZED").contains("upgrade timer"));
+        upgrade.assert_refused(&upload_bank, "NOT_FINALIZED");
     } else {
         upgrade.assert_refused("group set test/counter --execution 2", "NOT_FINALIZED");
         upgrade.assert_refused(
@@ -80,6 +82,7 @@ pub(super) async fn run_procedure(release: Release) {
     upgrade.run("cluster finalize --timeout 2min");
     upgrade.run("group placement test/counter --replicas 3");
     upgrade.run(&upload_typed);
+    upgrade.run(&upload_bank);
     // The command line of the previous release also works with a finalized cluster.
     tenants
         .iter()
