@@ -33,6 +33,9 @@ where
         }
         let (mut source, mut text) = ("node".to_owned(), String::new());
         event.record(&mut |field: &Field, value: &dyn fmt::Debug| match field.name() {
+            "group" if event.fields().any(|field| field.name() == "webhook") => {
+                text.push_str(&format!(" group={value:?}"));
+            }
             "group" => source = format!("{value:?}"),
             "webhook" => source = format!("webhook {value:?}"),
             "message" => text.insert_str(0, &format!("{value:?}")),
