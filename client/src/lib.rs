@@ -74,6 +74,7 @@ mod last_contact;
 mod leaders;
 mod monitor;
 mod nodes;
+mod outbox;
 mod pipeline;
 mod placement;
 mod plugins;
@@ -141,6 +142,10 @@ pub use quorate_proto::v1::{
 };
 pub use quorate_proto::v1::{
     ConfigChange, Consumer, ListConsumersResponse, ReloadNodeResponse, RetainedEvents,
+};
+/// A type of the calls for pending messages, re-exported unchanged from the gRPC API.
+pub use quorate_proto::v1::{
+    DropMessagesRequest, GetOutboxResponse, MessageBacklog, MessageObstacle, MissingRange,
 };
 /// A type of the calls that read tables, re-exported unchanged from the gRPC API.
 pub use quorate_proto::v1::{ScanTableRequest, ScanTableResponse, Table, TableIndex, TableRow};

@@ -2458,9 +2458,11 @@ type UpgradeDifference struct {
 	// The outcome with the current version; absent if that version was not called.
 	Before *Outcome `protobuf:"bytes,4,opt,name=before,proto3" json:"before,omitempty"`
 	// The outcome with the candidate version. Both outcomes report a `fuel` of 0.
-	After         *Outcome `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	After *Outcome `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`
+	// Whether the two versions sent different messages to other groups. The outcomes can then be equal.
+	MessagesDiffer bool `protobuf:"varint,6,opt,name=messages_differ,json=messagesDiffer,proto3" json:"messages_differ,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *UpgradeDifference) Reset() {
@@ -2526,6 +2528,13 @@ func (x *UpgradeDifference) GetAfter() *Outcome {
 		return x.After
 	}
 	return nil
+}
+
+func (x *UpgradeDifference) GetMessagesDiffer() bool {
+	if x != nil {
+		return x.MessagesDiffer
+	}
+	return false
 }
 
 // A request to roll a group back to its previous plugin version.
@@ -5063,7 +5072,7 @@ var File_quorate_v1_groups_proto protoreflect.FileDescriptor
 const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\n" +
 	"\x17quorate/v1/groups.proto\x12\n" +
-	"quorate.v1\x1a\x18quorate/v1/quorate.proto\x1a\x17quorate/v1/ranges.proto\"\xcb\x03\n" +
+	"quorate.v1\x1a\x17quorate/v1/outbox.proto\x1a\x18quorate/v1/quorate.proto\x1a\x17quorate/v1/ranges.proto\"\xcb\x03\n" +
 	"\x12CreateGroupRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06plugin\x18\x02 \x01(\tR\x06plugin\x12\x1a\n" +
@@ -5210,13 +5219,14 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\asubject\x18\x01 \x01(\tR\asubject\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12#\n" +
-	"\raffects_state\x18\x04 \x01(\bR\faffectsState\"\xc6\x01\n" +
+	"\raffects_state\x18\x04 \x01(\bR\faffectsState\"\xef\x01\n" +
 	"\x11UpgradeDifference\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
 	"\aordinal\x18\x02 \x01(\rR\aordinal\x12\x1d\n" +
 	"\acommand\x18\x03 \x01(\fH\x00R\acommand\x88\x01\x01\x12+\n" +
 	"\x06before\x18\x04 \x01(\v2\x13.quorate.v1.OutcomeR\x06before\x12)\n" +
-	"\x05after\x18\x05 \x01(\v2\x13.quorate.v1.OutcomeR\x05afterB\n" +
+	"\x05after\x18\x05 \x01(\v2\x13.quorate.v1.OutcomeR\x05after\x12'\n" +
+	"\x0fmessages_differ\x18\x06 \x01(\bR\x0emessagesDifferB\n" +
 	"\n" +
 	"\b_command\"*\n" +
 	"\x14RollbackGroupRequest\x12\x12\n" +
@@ -5492,7 +5502,7 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\x15REPLICA_ROLE_FOLLOWER\x10\x02\x12\x1a\n" +
 	"\x16REPLICA_ROLE_CANDIDATE\x10\x03\x12\x18\n" +
 	"\x14REPLICA_ROLE_LEARNER\x10\x04\x12\x18\n" +
-	"\x14REPLICA_ROLE_WITNESS\x10\x052\xd0\x10\n" +
+	"\x14REPLICA_ROLE_WITNESS\x10\x052\x8d\x13\n" +
 	"\x06Groups\x12I\n" +
 	"\x06Create\x12\x1e.quorate.v1.CreateGroupRequest\x1a\x1f.quorate.v1.CreateGroupResponse\x12E\n" +
 	"\x04List\x12\x1d.quorate.v1.ListGroupsRequest\x1a\x1e.quorate.v1.ListGroupsResponse\x12O\n" +
@@ -5519,7 +5529,12 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\x05Split\x12\x1d.quorate.v1.SplitRangeRequest\x1a\x1e.quorate.v1.SplitRangeResponse\x12H\n" +
 	"\x05Merge\x12\x1e.quorate.v1.MergeRangesRequest\x1a\x1f.quorate.v1.MergeRangesResponse\x12W\n" +
 	"\x0eStopResharding\x12!.quorate.v1.StopReshardingRequest\x1a\".quorate.v1.StopReshardingResponse\x12Q\n" +
-	"\fReplaceRange\x12\x1f.quorate.v1.ReplaceRangeRequest\x1a .quorate.v1.ReplaceRangeResponseB8\n" +
+	"\fReplaceRange\x12\x1f.quorate.v1.ReplaceRangeRequest\x1a .quorate.v1.ReplaceRangeResponse\x12E\n" +
+	"\x06Outbox\x12\x1c.quorate.v1.GetOutboxRequest\x1a\x1d.quorate.v1.GetOutboxResponse\x12K\n" +
+	"\n" +
+	"HoldOutbox\x12\x1d.quorate.v1.HoldOutboxRequest\x1a\x1e.quorate.v1.HoldOutboxResponse\x12T\n" +
+	"\rReleaseOutbox\x12 .quorate.v1.ReleaseOutboxRequest\x1a!.quorate.v1.ReleaseOutboxResponse\x12Q\n" +
+	"\fDropMessages\x12\x1f.quorate.v1.DropMessagesRequest\x1a .quorate.v1.DropMessagesResponseB8\n" +
 	"\rio.quorate.v1B\vGroupsProtoP\x01Z\x18quorate/client/quoratev1b\x06proto3"
 
 var (
@@ -5617,12 +5632,20 @@ var file_quorate_v1_groups_proto_goTypes = []any{
 	(*MergeRangesRequest)(nil),        // 77: quorate.v1.MergeRangesRequest
 	(*StopReshardingRequest)(nil),     // 78: quorate.v1.StopReshardingRequest
 	(*ReplaceRangeRequest)(nil),       // 79: quorate.v1.ReplaceRangeRequest
-	(*ListRangesResponse)(nil),        // 80: quorate.v1.ListRangesResponse
-	(*ShardGroupResponse)(nil),        // 81: quorate.v1.ShardGroupResponse
-	(*SplitRangeResponse)(nil),        // 82: quorate.v1.SplitRangeResponse
-	(*MergeRangesResponse)(nil),       // 83: quorate.v1.MergeRangesResponse
-	(*StopReshardingResponse)(nil),    // 84: quorate.v1.StopReshardingResponse
-	(*ReplaceRangeResponse)(nil),      // 85: quorate.v1.ReplaceRangeResponse
+	(*GetOutboxRequest)(nil),          // 80: quorate.v1.GetOutboxRequest
+	(*HoldOutboxRequest)(nil),         // 81: quorate.v1.HoldOutboxRequest
+	(*ReleaseOutboxRequest)(nil),      // 82: quorate.v1.ReleaseOutboxRequest
+	(*DropMessagesRequest)(nil),       // 83: quorate.v1.DropMessagesRequest
+	(*ListRangesResponse)(nil),        // 84: quorate.v1.ListRangesResponse
+	(*ShardGroupResponse)(nil),        // 85: quorate.v1.ShardGroupResponse
+	(*SplitRangeResponse)(nil),        // 86: quorate.v1.SplitRangeResponse
+	(*MergeRangesResponse)(nil),       // 87: quorate.v1.MergeRangesResponse
+	(*StopReshardingResponse)(nil),    // 88: quorate.v1.StopReshardingResponse
+	(*ReplaceRangeResponse)(nil),      // 89: quorate.v1.ReplaceRangeResponse
+	(*GetOutboxResponse)(nil),         // 90: quorate.v1.GetOutboxResponse
+	(*HoldOutboxResponse)(nil),        // 91: quorate.v1.HoldOutboxResponse
+	(*ReleaseOutboxResponse)(nil),     // 92: quorate.v1.ReleaseOutboxResponse
+	(*DropMessagesResponse)(nil),      // 93: quorate.v1.DropMessagesResponse
 }
 var file_quorate_v1_groups_proto_depIdxs = []int32{
 	61, // 0: quorate.v1.CreateGroupRequest.limits:type_name -> quorate.v1.GroupLimits
@@ -5707,34 +5730,42 @@ var file_quorate_v1_groups_proto_depIdxs = []int32{
 	77, // 79: quorate.v1.Groups.Merge:input_type -> quorate.v1.MergeRangesRequest
 	78, // 80: quorate.v1.Groups.StopResharding:input_type -> quorate.v1.StopReshardingRequest
 	79, // 81: quorate.v1.Groups.ReplaceRange:input_type -> quorate.v1.ReplaceRangeRequest
-	6,  // 82: quorate.v1.Groups.Create:output_type -> quorate.v1.CreateGroupResponse
-	8,  // 83: quorate.v1.Groups.List:output_type -> quorate.v1.ListGroupsResponse
-	10, // 84: quorate.v1.Groups.Describe:output_type -> quorate.v1.DescribeGroupResponse
-	17, // 85: quorate.v1.Groups.Delete:output_type -> quorate.v1.DeleteGroupResponse
-	19, // 86: quorate.v1.Groups.Undelete:output_type -> quorate.v1.UndeleteGroupResponse
-	21, // 87: quorate.v1.Groups.DeleteRetention:output_type -> quorate.v1.DeleteRetentionResponse
-	23, // 88: quorate.v1.Groups.Snapshot:output_type -> quorate.v1.SnapshotGroupResponse
-	26, // 89: quorate.v1.Groups.ChangeMembers:output_type -> quorate.v1.ChangeMembersResponse
-	28, // 90: quorate.v1.Groups.Transfer:output_type -> quorate.v1.TransferGroupResponse
-	30, // 91: quorate.v1.Groups.SetPriority:output_type -> quorate.v1.SetPriorityResponse
-	32, // 92: quorate.v1.Groups.Recover:output_type -> quorate.v1.RecoverGroupResponse
-	34, // 93: quorate.v1.Groups.Upgrade:output_type -> quorate.v1.UpgradeGroupResponse
-	36, // 94: quorate.v1.Groups.VerifyUpgrade:output_type -> quorate.v1.VerifyUpgradeResponse
-	40, // 95: quorate.v1.Groups.Rollback:output_type -> quorate.v1.RollbackGroupResponse
-	42, // 96: quorate.v1.Groups.CancelUpgrade:output_type -> quorate.v1.CancelUpgradeResponse
-	44, // 97: quorate.v1.Groups.Unfreeze:output_type -> quorate.v1.UnfreezeGroupResponse
-	46, // 98: quorate.v1.Groups.SetPoisonPolicy:output_type -> quorate.v1.SetPoisonPolicyResponse
-	48, // 99: quorate.v1.Groups.SetCheckpoints:output_type -> quorate.v1.SetCheckpointsResponse
-	14, // 100: quorate.v1.Groups.Reconfigure:output_type -> quorate.v1.ReconfigureGroupResponse
-	53, // 101: quorate.v1.Groups.SetPlacement:output_type -> quorate.v1.SetGroupPlacementResponse
-	80, // 102: quorate.v1.Groups.Ranges:output_type -> quorate.v1.ListRangesResponse
-	81, // 103: quorate.v1.Groups.Shard:output_type -> quorate.v1.ShardGroupResponse
-	82, // 104: quorate.v1.Groups.Split:output_type -> quorate.v1.SplitRangeResponse
-	83, // 105: quorate.v1.Groups.Merge:output_type -> quorate.v1.MergeRangesResponse
-	84, // 106: quorate.v1.Groups.StopResharding:output_type -> quorate.v1.StopReshardingResponse
-	85, // 107: quorate.v1.Groups.ReplaceRange:output_type -> quorate.v1.ReplaceRangeResponse
-	82, // [82:108] is the sub-list for method output_type
-	56, // [56:82] is the sub-list for method input_type
+	80, // 82: quorate.v1.Groups.Outbox:input_type -> quorate.v1.GetOutboxRequest
+	81, // 83: quorate.v1.Groups.HoldOutbox:input_type -> quorate.v1.HoldOutboxRequest
+	82, // 84: quorate.v1.Groups.ReleaseOutbox:input_type -> quorate.v1.ReleaseOutboxRequest
+	83, // 85: quorate.v1.Groups.DropMessages:input_type -> quorate.v1.DropMessagesRequest
+	6,  // 86: quorate.v1.Groups.Create:output_type -> quorate.v1.CreateGroupResponse
+	8,  // 87: quorate.v1.Groups.List:output_type -> quorate.v1.ListGroupsResponse
+	10, // 88: quorate.v1.Groups.Describe:output_type -> quorate.v1.DescribeGroupResponse
+	17, // 89: quorate.v1.Groups.Delete:output_type -> quorate.v1.DeleteGroupResponse
+	19, // 90: quorate.v1.Groups.Undelete:output_type -> quorate.v1.UndeleteGroupResponse
+	21, // 91: quorate.v1.Groups.DeleteRetention:output_type -> quorate.v1.DeleteRetentionResponse
+	23, // 92: quorate.v1.Groups.Snapshot:output_type -> quorate.v1.SnapshotGroupResponse
+	26, // 93: quorate.v1.Groups.ChangeMembers:output_type -> quorate.v1.ChangeMembersResponse
+	28, // 94: quorate.v1.Groups.Transfer:output_type -> quorate.v1.TransferGroupResponse
+	30, // 95: quorate.v1.Groups.SetPriority:output_type -> quorate.v1.SetPriorityResponse
+	32, // 96: quorate.v1.Groups.Recover:output_type -> quorate.v1.RecoverGroupResponse
+	34, // 97: quorate.v1.Groups.Upgrade:output_type -> quorate.v1.UpgradeGroupResponse
+	36, // 98: quorate.v1.Groups.VerifyUpgrade:output_type -> quorate.v1.VerifyUpgradeResponse
+	40, // 99: quorate.v1.Groups.Rollback:output_type -> quorate.v1.RollbackGroupResponse
+	42, // 100: quorate.v1.Groups.CancelUpgrade:output_type -> quorate.v1.CancelUpgradeResponse
+	44, // 101: quorate.v1.Groups.Unfreeze:output_type -> quorate.v1.UnfreezeGroupResponse
+	46, // 102: quorate.v1.Groups.SetPoisonPolicy:output_type -> quorate.v1.SetPoisonPolicyResponse
+	48, // 103: quorate.v1.Groups.SetCheckpoints:output_type -> quorate.v1.SetCheckpointsResponse
+	14, // 104: quorate.v1.Groups.Reconfigure:output_type -> quorate.v1.ReconfigureGroupResponse
+	53, // 105: quorate.v1.Groups.SetPlacement:output_type -> quorate.v1.SetGroupPlacementResponse
+	84, // 106: quorate.v1.Groups.Ranges:output_type -> quorate.v1.ListRangesResponse
+	85, // 107: quorate.v1.Groups.Shard:output_type -> quorate.v1.ShardGroupResponse
+	86, // 108: quorate.v1.Groups.Split:output_type -> quorate.v1.SplitRangeResponse
+	87, // 109: quorate.v1.Groups.Merge:output_type -> quorate.v1.MergeRangesResponse
+	88, // 110: quorate.v1.Groups.StopResharding:output_type -> quorate.v1.StopReshardingResponse
+	89, // 111: quorate.v1.Groups.ReplaceRange:output_type -> quorate.v1.ReplaceRangeResponse
+	90, // 112: quorate.v1.Groups.Outbox:output_type -> quorate.v1.GetOutboxResponse
+	91, // 113: quorate.v1.Groups.HoldOutbox:output_type -> quorate.v1.HoldOutboxResponse
+	92, // 114: quorate.v1.Groups.ReleaseOutbox:output_type -> quorate.v1.ReleaseOutboxResponse
+	93, // 115: quorate.v1.Groups.DropMessages:output_type -> quorate.v1.DropMessagesResponse
+	86, // [86:116] is the sub-list for method output_type
+	56, // [56:86] is the sub-list for method input_type
 	56, // [56:56] is the sub-list for extension type_name
 	56, // [56:56] is the sub-list for extension extendee
 	0,  // [0:56] is the sub-list for field type_name
@@ -5745,6 +5776,7 @@ func file_quorate_v1_groups_proto_init() {
 	if File_quorate_v1_groups_proto != nil {
 		return
 	}
+	file_quorate_v1_outbox_proto_init()
 	file_quorate_v1_quorate_proto_init()
 	file_quorate_v1_ranges_proto_init()
 	file_quorate_v1_groups_proto_msgTypes[15].OneofWrappers = []any{}

@@ -45,6 +45,10 @@ const (
 	Groups_Merge_FullMethodName           = "/quorate.v1.Groups/Merge"
 	Groups_StopResharding_FullMethodName  = "/quorate.v1.Groups/StopResharding"
 	Groups_ReplaceRange_FullMethodName    = "/quorate.v1.Groups/ReplaceRange"
+	Groups_Outbox_FullMethodName          = "/quorate.v1.Groups/Outbox"
+	Groups_HoldOutbox_FullMethodName      = "/quorate.v1.Groups/HoldOutbox"
+	Groups_ReleaseOutbox_FullMethodName   = "/quorate.v1.Groups/ReleaseOutbox"
+	Groups_DropMessages_FullMethodName    = "/quorate.v1.Groups/DropMessages"
 )
 
 // GroupsClient is the client API for Groups service.
@@ -146,6 +150,17 @@ type GroupsClient interface {
 	StopResharding(ctx context.Context, in *StopReshardingRequest, opts ...grpc.CallOption) (*StopReshardingResponse, error)
 	// Replaces a range that has no surviving replica with an empty one, so that its keys accept commands again.
 	ReplaceRange(ctx context.Context, in *ReplaceRangeRequest, opts ...grpc.CallOption) (*ReplaceRangeResponse, error)
+	// Summarizes a group's pending messages, as the leaders of its ranges report them. Does not wake idle groups. Requires
+	// a finalized cluster.
+	Outbox(ctx context.Context, in *GetOutboxRequest, opts ...grpc.CallOption) (*GetOutboxResponse, error)
+	// Stops delivering a group's messages. Those in flight may still run. Requires a finalized cluster. Fails with
+	// `OUTBOX_CHANGE_INCOMPLETE` unless every range confirms the change in time. Repeating a request is safe.
+	HoldOutbox(ctx context.Context, in *HoldOutboxRequest, opts ...grpc.CallOption) (*HoldOutboxResponse, error)
+	// Resumes delivering a group's messages, and otherwise behaves like `HoldOutbox`.
+	ReleaseOutbox(ctx context.Context, in *ReleaseOutboxRequest, opts ...grpc.CallOption) (*ReleaseOutboxResponse, error)
+	// Gives up on a group's pending messages to one destination. The sender gets the outcome `unknown`, unless the true
+	// one is already known. Messages that are sent during the call may be dropped too. Fails like `HoldOutbox`.
+	DropMessages(ctx context.Context, in *DropMessagesRequest, opts ...grpc.CallOption) (*DropMessagesResponse, error)
 }
 
 type groupsClient struct {
@@ -416,6 +431,46 @@ func (c *groupsClient) ReplaceRange(ctx context.Context, in *ReplaceRangeRequest
 	return out, nil
 }
 
+func (c *groupsClient) Outbox(ctx context.Context, in *GetOutboxRequest, opts ...grpc.CallOption) (*GetOutboxResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetOutboxResponse)
+	err := c.cc.Invoke(ctx, Groups_Outbox_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupsClient) HoldOutbox(ctx context.Context, in *HoldOutboxRequest, opts ...grpc.CallOption) (*HoldOutboxResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HoldOutboxResponse)
+	err := c.cc.Invoke(ctx, Groups_HoldOutbox_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupsClient) ReleaseOutbox(ctx context.Context, in *ReleaseOutboxRequest, opts ...grpc.CallOption) (*ReleaseOutboxResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReleaseOutboxResponse)
+	err := c.cc.Invoke(ctx, Groups_ReleaseOutbox_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupsClient) DropMessages(ctx context.Context, in *DropMessagesRequest, opts ...grpc.CallOption) (*DropMessagesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DropMessagesResponse)
+	err := c.cc.Invoke(ctx, Groups_DropMessages_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // GroupsServer is the server API for Groups service.
 // All implementations must embed UnimplementedGroupsServer
 // for forward compatibility.
@@ -515,6 +570,17 @@ type GroupsServer interface {
 	StopResharding(context.Context, *StopReshardingRequest) (*StopReshardingResponse, error)
 	// Replaces a range that has no surviving replica with an empty one, so that its keys accept commands again.
 	ReplaceRange(context.Context, *ReplaceRangeRequest) (*ReplaceRangeResponse, error)
+	// Summarizes a group's pending messages, as the leaders of its ranges report them. Does not wake idle groups. Requires
+	// a finalized cluster.
+	Outbox(context.Context, *GetOutboxRequest) (*GetOutboxResponse, error)
+	// Stops delivering a group's messages. Those in flight may still run. Requires a finalized cluster. Fails with
+	// `OUTBOX_CHANGE_INCOMPLETE` unless every range confirms the change in time. Repeating a request is safe.
+	HoldOutbox(context.Context, *HoldOutboxRequest) (*HoldOutboxResponse, error)
+	// Resumes delivering a group's messages, and otherwise behaves like `HoldOutbox`.
+	ReleaseOutbox(context.Context, *ReleaseOutboxRequest) (*ReleaseOutboxResponse, error)
+	// Gives up on a group's pending messages to one destination. The sender gets the outcome `unknown`, unless the true
+	// one is already known. Messages that are sent during the call may be dropped too. Fails like `HoldOutbox`.
+	DropMessages(context.Context, *DropMessagesRequest) (*DropMessagesResponse, error)
 	mustEmbedUnimplementedGroupsServer()
 }
 
@@ -602,6 +668,18 @@ func (UnimplementedGroupsServer) StopResharding(context.Context, *StopResharding
 }
 func (UnimplementedGroupsServer) ReplaceRange(context.Context, *ReplaceRangeRequest) (*ReplaceRangeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReplaceRange not implemented")
+}
+func (UnimplementedGroupsServer) Outbox(context.Context, *GetOutboxRequest) (*GetOutboxResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Outbox not implemented")
+}
+func (UnimplementedGroupsServer) HoldOutbox(context.Context, *HoldOutboxRequest) (*HoldOutboxResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method HoldOutbox not implemented")
+}
+func (UnimplementedGroupsServer) ReleaseOutbox(context.Context, *ReleaseOutboxRequest) (*ReleaseOutboxResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReleaseOutbox not implemented")
+}
+func (UnimplementedGroupsServer) DropMessages(context.Context, *DropMessagesRequest) (*DropMessagesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DropMessages not implemented")
 }
 func (UnimplementedGroupsServer) mustEmbedUnimplementedGroupsServer() {}
 func (UnimplementedGroupsServer) testEmbeddedByValue()                {}
@@ -1092,6 +1170,78 @@ func _Groups_ReplaceRange_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Groups_Outbox_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetOutboxRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).Outbox(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_Outbox_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).Outbox(ctx, req.(*GetOutboxRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Groups_HoldOutbox_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(HoldOutboxRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).HoldOutbox(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_HoldOutbox_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).HoldOutbox(ctx, req.(*HoldOutboxRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Groups_ReleaseOutbox_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReleaseOutboxRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).ReleaseOutbox(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_ReleaseOutbox_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).ReleaseOutbox(ctx, req.(*ReleaseOutboxRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Groups_DropMessages_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DropMessagesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).DropMessages(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_DropMessages_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).DropMessages(ctx, req.(*DropMessagesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Groups_ServiceDesc is the grpc.ServiceDesc for Groups service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1202,6 +1352,22 @@ var Groups_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReplaceRange",
 			Handler:    _Groups_ReplaceRange_Handler,
+		},
+		{
+			MethodName: "Outbox",
+			Handler:    _Groups_Outbox_Handler,
+		},
+		{
+			MethodName: "HoldOutbox",
+			Handler:    _Groups_HoldOutbox_Handler,
+		},
+		{
+			MethodName: "ReleaseOutbox",
+			Handler:    _Groups_ReleaseOutbox_Handler,
+		},
+		{
+			MethodName: "DropMessages",
+			Handler:    _Groups_DropMessages_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -57,7 +57,7 @@
             <directory>${quorate.protos}</directory>
           </sourceDirectories>
           <includes>
-            <include>quorate/v1/{quorate,commands,consumers,groups,plugins,ranges}.proto</include>
+            <include>quorate/v1/{quorate,commands,consumers,groups,outbox,plugins,ranges}.proto</include>
           </includes>
           <ignoreProjectDependencies>true</ignoreProjectDependencies>
           <embedSourcesInClassOutputs>false</embedSourcesInClassOutputs>

@@ -9,7 +9,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 PROTOS = ROOT.parents[1] / "proto/proto"
 TARGET = ROOT / "src/quorate_client/_proto"
-FILES = ["commands", "consumers", "groups", "plugins", "quorate", "ranges"]
+FILES = ["commands", "consumers", "groups", "outbox", "plugins", "quorate", "ranges"]
 
 
 def relocate(source: str, module: str) -> str:

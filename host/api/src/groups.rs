@@ -245,6 +245,34 @@ impl v1::groups_server::Groups for Api {
         self.handle(request, |request, deadline| self.replace_lost_range(request, deadline)).await
     }
 
+    async fn outbox(
+        &self,
+        request: Request<v1::GetOutboxRequest>,
+    ) -> Result<Response<v1::GetOutboxResponse>, Status> {
+        self.handle(request, |request, deadline| self.get_outbox(request, deadline)).await
+    }
+
+    async fn hold_outbox(
+        &self,
+        request: Request<v1::HoldOutboxRequest>,
+    ) -> Result<Response<v1::HoldOutboxResponse>, Status> {
+        self.handle(request, |request, deadline| self.set_outbox_held(request.name, true, deadline)).await
+    }
+
+    async fn release_outbox(
+        &self,
+        request: Request<v1::ReleaseOutboxRequest>,
+    ) -> Result<Response<v1::ReleaseOutboxResponse>, Status> {
+        self.handle(request, |request, deadline| self.set_outbox_held(request.name, false, deadline)).await
+    }
+
+    async fn drop_messages(
+        &self,
+        request: Request<v1::DropMessagesRequest>,
+    ) -> Result<Response<v1::DropMessagesResponse>, Status> {
+        self.handle(request, |request, deadline| self.drop_pending_messages(request, deadline)).await
+    }
+
     async fn recover(
         &self,
         request: Request<v1::RecoverGroupRequest>,

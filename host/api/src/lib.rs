@@ -26,6 +26,7 @@ mod imports;
 mod local_socket;
 mod monitor;
 mod nodes;
+mod outbox;
 mod placement;
 mod plugins;
 mod proxies;

@@ -196,6 +196,9 @@ pub enum RequestError {
         /// The suggested fix for the plugin's author.
         remedy: &'static str,
     },
+    /// Not every range has confirmed a hold, release or drop.
+    #[error("the change to the outbox of group {name} is incomplete: {detail}")]
+    OutboxChangeIncomplete { name: GroupName, detail: String },
     /// A part of the request is invalid.
     #[error("{argument} is not valid: {detail}")]
     InvalidArgument {
@@ -415,6 +418,7 @@ impl RequestError {
             },
             Self::KeyRequired { .. } => errors::KEY_REQUIRED,
             Self::RangeRequired { .. } => errors::RANGE_REQUIRED,
+            Self::OutboxChangeIncomplete { .. } => errors::OUTBOX_CHANGE_INCOMPLETE,
             Self::NotSharded { .. } => errors::NOT_SHARDED,
             Self::ReshardingRefused { .. } => errors::RESHARDING_REFUSED,
             Self::InvalidArgument { .. } => errors::INVALID_ARGUMENT,

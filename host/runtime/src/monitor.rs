@@ -3,8 +3,8 @@
 
 pub use crate::replicas::LogRecord;
 pub use quorate_node::monitoring::{
-    Condition, GroupStatus, Health, HealthIssue, Limit, LimitUsage, Observations, Problem, ReplicaReport,
-    ReplicaRunState, quota_conditions,
+    BacklogStatus, Condition, GroupStatus, Health, HealthIssue, Limit, LimitUsage, Observations,
+    OutboxReport, Problem, ReplicaReport, ReplicaRunState, obstacle_remedy, quota_conditions,
 };
 
 use crate::{

@@ -11,6 +11,7 @@ use crate::{
     metrics::{Family, NodeMetrics},
     monitor::Monitor,
     nodes::Nodes,
+    outboxes::Outboxes,
     placement::Placement,
     plugins::PublishedPlugins,
     quotas::TenantQuotas,
@@ -40,6 +41,8 @@ pub struct Node {
     pub groups: Arc<Groups>,
     /// Serves the calls about ranges, the shards of sharded groups.
     pub ranges: Ranges,
+    /// Serves the calls about pending messages.
+    pub outboxes: Outboxes,
     /// Creates groups by restoring a backup or by forking (copying) another group.
     pub imports: Imports,
     /// Exports of groups, logs and plugins.
@@ -80,6 +83,7 @@ crate::thread_safety::impl_send_sync!(Node {
     watches,
     groups,
     ranges,
+    outboxes,
     backups,
     imports,
     members,

@@ -127,6 +127,20 @@ impl OutcomeKind {
     }
 }
 
+impl Obstacle {
+    /// Returns the stable name that the client API uses, such as `no_such_group`.
+    #[must_use]
+    pub fn name(self) -> String {
+        self.as_str_name().trim_start_matches("OBSTACLE_").to_ascii_lowercase()
+    }
+
+    /// Parses a [`name`](Self::name). Returns `None` for an obstacle of a later release.
+    #[must_use]
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::from_str_name(&format!("OBSTACLE_{}", name.to_ascii_uppercase()))
+    }
+}
+
 impl fmt::Display for Obstacle {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {

@@ -439,6 +439,12 @@ errors! {
         remedy: "correct the addresses in `[[nodes]]`; to move node NODE to this cluster, start it with an empty \
             data directory and an unused node ID",
     }
+    /// Holding, releasing or dropping a group's messages did not finish. Some ranges may have made the change.
+    OUTBOX_CHANGE_INCOMPLETE {
+        code: FAILED_PRECONDITION,
+        cause: "a range has no reachable leader, or a split or merge is stuck",
+        remedy: "find the cause with `quorate cluster problems`, and then repeat the request",
+    }
     /// The command sends messages, and the group has too many pending ones. The command had no effect.
     OUTBOX_FULL {
         code: RESOURCE_EXHAUSTED,

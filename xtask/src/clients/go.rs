@@ -36,7 +36,7 @@ const GENERATED_PACKAGE: &str = "quoratev1";
 /// The directory of `probe`, the test plugin of the typed SDK, which also contains the SDK's tests.
 const PROBE: &str = "tests/typed/go";
 const SDK: &str = "guest-sdk/go";
-const PROTOS: [&str; 6] = ["commands", "consumers", "groups", "plugins", "quorate", "ranges"];
+const PROTOS: [&str; 7] = ["commands", "consumers", "groups", "outbox", "plugins", "quorate", "ranges"];
 
 /// Returns a command that prefers the Go from `cargo xtask setup --go`, and never downloads a toolchain.
 fn program(name: impl AsRef<OsStr>, directory: &Path) -> Command {
@@ -96,6 +96,7 @@ fn run_checks(workspace: &Workspace) -> Result<()> {
             "quorate/caller",
             "quorate/internal/...",
             "quorate/keyspace",
+            "quorate/outbox",
             "quorate/ranges",
             "quorate/typed/...",
         ],

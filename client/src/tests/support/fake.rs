@@ -25,6 +25,10 @@ use quorate_proto::v1::{
     nodes_server, plugins_server,
 };
 use quorate_proto::v1::{
+    DropMessagesRequest, DropMessagesResponse, GetOutboxRequest, GetOutboxResponse, HoldOutboxRequest,
+    HoldOutboxResponse, ReleaseOutboxRequest, ReleaseOutboxResponse,
+};
+use quorate_proto::v1::{
     ListRangesRequest, ListRangesResponse, MergeRangesRequest, MergeRangesResponse, ReloadNodeRequest,
     ReloadNodeResponse, ReplaceRangeRequest, ReplaceRangeResponse, ShardGroupRequest, ShardGroupResponse,
     SplitRangeRequest, SplitRangeResponse, StopReshardingRequest, StopReshardingResponse,
@@ -167,6 +171,10 @@ pub(in crate::tests) struct FakeHandlers {
     pub(in crate::tests) merge: FakeMethod<MergeRangesRequest, MergeRangesResponse>,
     pub(in crate::tests) stop_resharding: FakeMethod<StopReshardingRequest, StopReshardingResponse>,
     pub(in crate::tests) replace_range: FakeMethod<ReplaceRangeRequest, ReplaceRangeResponse>,
+    pub(in crate::tests) outbox: FakeMethod<GetOutboxRequest, GetOutboxResponse>,
+    pub(in crate::tests) hold_outbox: FakeMethod<HoldOutboxRequest, HoldOutboxResponse>,
+    pub(in crate::tests) release_outbox: FakeMethod<ReleaseOutboxRequest, ReleaseOutboxResponse>,
+    pub(in crate::tests) drop_messages: FakeMethod<DropMessagesRequest, DropMessagesResponse>,
     pub(in crate::tests) list_nodes: FakeMethod<ListNodesRequest, ListNodesResponse>,
     pub(in crate::tests) status: FakeMethod<NodeStatusRequest, NodeStatusResponse>,
     pub(in crate::tests) reload: FakeMethod<ReloadNodeRequest, ReloadNodeResponse>,
@@ -309,6 +317,10 @@ impl groups_server::Groups for Services {
         merge => merge: MergeRangesRequest, MergeRangesResponse;
         stop_resharding => stop_resharding: StopReshardingRequest, StopReshardingResponse;
         replace_range => replace_range: ReplaceRangeRequest, ReplaceRangeResponse;
+        outbox => outbox: GetOutboxRequest, GetOutboxResponse;
+        hold_outbox => hold_outbox: HoldOutboxRequest, HoldOutboxResponse;
+        release_outbox => release_outbox: ReleaseOutboxRequest, ReleaseOutboxResponse;
+        drop_messages => drop_messages: DropMessagesRequest, DropMessagesResponse;
         reconfigure => reconfigure: ReconfigureGroupRequest, ReconfigureGroupResponse;
     }
 }

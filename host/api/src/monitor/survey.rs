@@ -3,10 +3,10 @@
 use super::{Call, paging::count};
 use crate::{ApiError, api_request::Action, convert, validate};
 use quorate_proto::v1::{self, monitor_server::Monitor};
-use quorate_replica::tables::ConsumerStatus;
+use quorate_replica::{Obstacle, tables::ConsumerStatus};
 use quorate_runtime::{
     NodeView,
-    monitor::{Limit, LimitUsage, Observations, ReplicaReport, ReplicaRunState},
+    monitor::{Limit, LimitUsage, Observations, OutboxReport, ReplicaReport, ReplicaRunState},
 };
 use quorate_types::{GroupId, NodeId};
 use std::collections::BTreeMap;
@@ -113,6 +113,12 @@ fn to_wire(
         slice_stuck: report.has_stuck_slice,
         oversized: report.is_oversized,
         applied_time_ms,
+        outbox: report.outbox.map(|outbox| v1::OutboxReport {
+            age_ms: outbox.age_ms,
+            refuses_clients: outbox.refuses_clients,
+            holds_timers: outbox.holds_timers,
+            obstacle: outbox.obstacle.map(Obstacle::name).unwrap_or_default(),
+        }),
     }
 }
 
@@ -142,6 +148,12 @@ fn from_wire(report: &v1::ReplicaReport) -> (GroupId, ReplicaReport) {
         near_limits: report.near_limits.iter().filter_map(usage).collect(),
         has_stuck_slice: report.slice_stuck,
         is_oversized: report.oversized,
+        outbox: report.outbox.as_ref().map(|outbox| OutboxReport {
+            age_ms: outbox.age_ms,
+            refuses_clients: outbox.refuses_clients,
+            holds_timers: outbox.holds_timers,
+            obstacle: Obstacle::from_name(&outbox.obstacle),
+        }),
     };
     (GroupId(report.group), converted)
 }

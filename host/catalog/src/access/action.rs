@@ -121,6 +121,10 @@ actions! {
     MergeGroup = "quorate.v1.Groups/Merge", Requirement::RoleOrOperator(Publish);
     StopResharding = "quorate.v1.Groups/StopResharding", Requirement::RoleOrOperator(Publish);
     ReplaceRange = "quorate.v1.Groups/ReplaceRange", Requirement::Operator;
+    GetOutbox = "quorate.v1.Groups/Outbox", Requirement::RoleOrOperator(Read);
+    HoldOutbox = "quorate.v1.Groups/HoldOutbox", Requirement::Role(Admin);
+    ReleaseOutbox = "quorate.v1.Groups/ReleaseOutbox", Requirement::Role(Admin);
+    DropMessages = "quorate.v1.Groups/DropMessages", Requirement::Role(Admin);
 
     UploadPlugin = "quorate.v1.Plugins/Upload", Requirement::Role(Publish);
     ListPlugins = "quorate.v1.Plugins/List", Requirement::Role(Read);
@@ -241,6 +245,7 @@ impl Action {
             | Self::SearchAudit => None,
             Self::ListGroups
             | Self::ListRanges
+            | Self::GetOutbox
             | Self::DescribeGroup
             | Self::ListPlugins
             | Self::ExportGroup

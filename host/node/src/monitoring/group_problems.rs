@@ -1,6 +1,6 @@
 //! Provides the description and remedy for each health issue of a group.
 
-use super::{HealthIssue, LimitUsage, Problem};
+use super::{HealthIssue, LimitUsage, Problem, outbox};
 use quorate_types::{GroupName, Level, MachineKind};
 
 /// Describes a group's health issue. Returns `None` if it only repeats the problem of a node.
@@ -12,6 +12,12 @@ pub(super) fn group_problem(
 ) -> Option<Problem> {
     let (state, remedy) = match issue {
         HealthIssue::Limit(usage) => near_limit(name, kind, level, usage),
+        HealthIssue::OutboxBacklog(obstacle) => outbox::describe(name, "has overdue messages", obstacle),
+        HealthIssue::OutboxFull { holds_timers, obstacle } => {
+            let timers = if holds_timers { " fires no timers," } else { "" };
+            let state = format!("has too many pending messages,{timers} and refuses commands that send more");
+            outbox::describe(name, &state, obstacle)
+        }
         _ => {
             let (state, remedy) =
                 describe_replica_issue(name, issue).or_else(|| describe_application_issue(name, issue))?;

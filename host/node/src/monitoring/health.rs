@@ -1,7 +1,8 @@
 //! Assesses the health of a group from the reports of its replicas.
 
-use super::{LimitUsage, is_nearly_full};
+use super::{LimitUsage, OutboxReport, is_nearly_full};
 use quorate_catalog::Group;
+use quorate_replica::Obstacle;
 use quorate_types::{GroupId, Member, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,6 +40,8 @@ pub struct ReplicaReport {
     pub has_stuck_slice: bool,
     /// Whether the replica leads a range that is far above its split threshold, and is not being split.
     pub is_oversized: bool,
+    /// `None` unless the replica leads, and has pending messages.
+    pub outbox: Option<OutboxReport>,
 }
 
 impl ReplicaReport {
@@ -96,6 +99,13 @@ pub enum HealthIssue {
     Limit(LimitUsage),
     SliceStuck,
     Oversized,
+    /// A message has been pending for too long.
+    OutboxBacklog(Option<Obstacle>),
+    /// The outbox refuses the messages of clients' commands.
+    OutboxFull {
+        holds_timers: bool,
+        obstacle: Option<Obstacle>,
+    },
 }
 
 impl HealthIssue {
@@ -115,6 +125,8 @@ impl HealthIssue {
             Self::Limit(_) => "group_limit",
             Self::SliceStuck => "slice_stuck",
             Self::Oversized => "range_oversized",
+            Self::OutboxBacklog(_) => "outbox_backlog",
+            Self::OutboxFull { .. } => "outbox_full",
         }
     }
 
@@ -130,7 +142,12 @@ impl HealthIssue {
     /// Returns whether requests fail until an operator acts. A start or an election ends by itself.
     pub(super) fn is_critical(self) -> bool {
         match self {
-            Self::NoQuorum | Self::NoReplica | Self::Frozen | Self::StreamFull | Self::SliceStuck => true,
+            Self::NoQuorum
+            | Self::NoReplica
+            | Self::Frozen
+            | Self::StreamFull
+            | Self::SliceStuck
+            | Self::OutboxFull { .. } => true,
             Self::Limit(usage) => usage.used >= usage.max,
             _ => false,
         }
@@ -204,6 +221,10 @@ impl Observations {
         }
         if reports.iter().any(|(_, report)| report.is_oversized) {
             status.add(HealthIssue::Oversized);
+        }
+        let leader = reports.iter().find(|(node, _)| Some(*node) == status.leader);
+        if let Some(issue) = leader.and_then(|(_, report)| report.outbox?.issue()) {
+            status.add(issue);
         }
         if let Some((_, newest)) = reports.iter().max_by_key(|(_, report)| report.applied) {
             let is_full = newest.pending_bytes >= retention_bytes_max;

@@ -3,12 +3,14 @@
 mod group_problems;
 mod health;
 mod limits;
+mod outbox;
 mod problems;
 #[cfg(test)]
 mod tests;
 
 pub use health::{GroupStatus, Health, HealthIssue, Observations, ReplicaReport, ReplicaRunState};
 pub use limits::{Limit, LimitUsage, near_limits};
+pub use outbox::{BacklogStatus, OutboxReport, backlog_statuses, obstacle_remedy};
 pub use problems::{Condition, Problem, quota_conditions};
 
 /// The usage, in percent, from which a limit counts as nearly reached.

@@ -2,6 +2,7 @@
 
 use super::*;
 use quorate_catalog::Quotas;
+use quorate_replica::Obstacle;
 use quorate_types::{
     GroupId, GroupName, Level, MachineKind, Member, MemberRole, NodeId, ReplicaId, TenantShare,
 };
@@ -117,4 +118,38 @@ fn remedy_exceeds_the_limits_of_memory_only_for_a_store_machine_in_a_finalized_c
         let remedy = Condition::Group { name: &name, kind, level, issue }.problem().unwrap().remedy;
         assert!(remedy.contains(expected), "{kind} machine at level {level}: {remedy}");
     }
+}
+
+#[test]
+fn outbox_is_a_problem_once_its_leader_reports_it_overdue_or_full() {
+    let name = "a/b:9".parse().unwrap();
+    let problem = |term, outbox| {
+        let reports = [(1, ReplicaReport { outbox: Some(outbox), ..led_by(1, term) }), (2, led_by(2, 5))];
+        assess(&reports, &[]).2.pop().and_then(|issue| condition(&name, issue).problem())
+    };
+    let recent = OutboxReport { age_ms: 59_999, obstacle: Some(Obstacle::Held), ..OutboxReport::default() };
+    let old = OutboxReport { age_ms: 60_000, ..recent };
+    assert_eq!(problem(6, recent), None);
+    assert_eq!(problem(4, old), None, "a deposed leader's report is outdated");
+
+    let overdue = problem(6, old).unwrap();
+    assert_eq!((overdue.kind, overdue.is_critical), ("outbox_backlog", false));
+    assert_eq!(overdue.text, "Group a/b:9 has overdue messages: the outbox is held.");
+    assert!(overdue.remedy.contains("`quorate group outbox a/b --release`"));
+
+    for holds_timers in [false, true] {
+        let full = problem(6, OutboxReport { refuses_clients: true, holds_timers, ..recent }).unwrap();
+        assert_eq!((full.kind, full.is_critical), ("outbox_full", true));
+        assert_eq!(full.text.contains("fires no timers"), holds_timers);
+    }
+}
+
+#[test]
+fn merged_backlog_has_the_highest_age_and_keeps_an_obstacle() {
+    let backlog = |age_ms, obstacle| BacklogStatus { messages: 1, bytes: 10, age_ms, obstacle };
+    let mut sum = backlog(5, Some(Obstacle::Moving));
+    sum.merge(backlog(7, Some(Obstacle::Frozen)));
+    sum.merge(backlog(9, None));
+    sum.merge(backlog(1, Some(Obstacle::Throttled)));
+    assert_eq!(sum, BacklogStatus { messages: 4, bytes: 40, age_ms: 9, obstacle: Some(Obstacle::Frozen) });
 }

@@ -182,10 +182,11 @@ impl ApplyWorker {
         } else {
             notices::log_command_traps(&self.shared, &applied.result);
         }
-        if let EntryBody::Commands { commands, .. } = &applied.entry.body
-            && self.applier.replica().is_some_and(|replica| replica.applied().range.is_some())
-        {
-            self.shared.key_sample().record(commands, Command::route);
+        if let EntryBody::Commands { commands, .. } = &applied.entry.body {
+            notices::log_failed_answers(&self.shared, commands, &applied.result);
+            if self.applier.replica().is_some_and(|replica| replica.applied().range.is_some()) {
+                self.shared.key_sample().record(commands, Command::route);
+            }
         }
         // Only the group's leader updates the counters, so that the sum over all nodes counts each command
         // once.
@@ -195,6 +196,9 @@ impl ApplyWorker {
             let call_kind = if is_timers { CallKind::Timer } else { CallKind::Command };
             self.handles.metrics.record_calls(call_kind, &tally);
             self.shared.counters.record(&tally);
+            if let EntryBody::Commands { commands, .. } = &applied.entry.body {
+                self.handles.metrics.messages.record(commands, &applied.result.commands);
+            }
             // Includes duplicates and session keep-alives, because they also go through the log.
             let commands = u64::try_from(applied.result.commands.len()).unwrap_or(u64::MAX);
             self.shared.meter.record_usage(commands, tally.fuel());

@@ -2,7 +2,13 @@
 
 use crate::replicas::ReplicaShared;
 use quorate_node::applying::Notice;
-use quorate_replica::{EntryResult, ports::Outcome};
+use quorate_replica::{
+    Command, EntryResult, MessageAction,
+    ports::{LogLevel, LogLine, Outcome},
+};
+
+/// The length at which a logged error of a plugin is cut off.
+const ERROR_BYTES_MAX: usize = 1 << 10;
 
 pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
     let group = &shared.info.name;
@@ -56,6 +62,19 @@ pub(super) fn log_command_traps(shared: &ReplicaShared, result: &EntryResult) {
         if let Outcome::Trapped(trap) = &call.outcome {
             shared.log.record_trap(result.index, "command", trap);
             tracing::debug!(group = %shared.info.name, index = result.index, %trap, "command trapped");
+        }
+    }
+}
+
+/// Adds the errors that `answered` returned to the plugin's log, because no client receives them.
+pub(super) fn log_failed_answers(shared: &ReplicaShared, commands: &[Command], result: &EntryResult) {
+    for (command, call) in commands.iter().zip(&result.commands) {
+        if let (Some(MessageAction::Answer(_)), Outcome::Rejection(error)) =
+            (command.message_action(), &call.outcome)
+        {
+            let error = String::from_utf8_lossy(&error[..error.len().min(ERROR_BYTES_MAX)]);
+            let line = LogLine { level: LogLevel::Warn, message: format!("`answered` failed: {error}") };
+            shared.log.write_lines(result.index, &[line], None);
         }
     }
 }

@@ -84,9 +84,16 @@ impl Catalog {
             return Ok(Some(found));
         }
         self.requests.barrier(GroupId::CATALOG, deadline).await?;
+        self.find_reauthorized(lookup)
+    }
+
+    /// Looks something up in this node's copy of the catalog, after checking the caller again. It was authorized
+    /// against an older state, and its tenant may have been deleted and re-created since.
+    pub(crate) fn find_reauthorized<T>(
+        &self,
+        lookup: impl Fn(&CatalogState) -> Option<T>,
+    ) -> Result<Option<T>, RequestError> {
         let state = self.cluster.catalog_state();
-        // Check the caller again: it was authorized against an older catalog state, and its tenant may have
-        // been deleted and re-created since.
         if let Some(caller @ Caller { principal: Principal::Token(_), .. }) = current_caller() {
             state.grant(&caller, &AuthContext::default())?;
         }

@@ -4,6 +4,7 @@ mod activity;
 mod atomics;
 pub(crate) mod calls;
 mod family;
+mod messages;
 
 pub use family::{Distribution, Family, Labels, MetricKind, Sample, SampleValue};
 
@@ -13,6 +14,7 @@ pub(crate) use calls::{CallKind, CallTally, GroupCounters};
 pub(crate) use family::label;
 
 use calls::CallCounters;
+use messages::MessageCounters;
 use quorate_consensus::Role;
 use quorate_proto::errors;
 use std::time::{Instant, SystemTime};
@@ -24,6 +26,7 @@ pub(crate) struct Metrics {
     pub(crate) measures_requests: bool,
     pub(crate) started: SystemTime,
     pub(crate) calls: [CallCounters; CallKind::ALL.len()],
+    pub(crate) messages: MessageCounters,
     /// The number of error responses for each reason, in the order of `errors::ALL`.
     pub(crate) refusals: Vec<Counter>,
     /// The time from receiving a command to answering it. `query_latency` is the same for queries.
@@ -52,6 +55,7 @@ impl Metrics {
             measures_requests,
             started: SystemTime::now(),
             calls: Default::default(),
+            messages: MessageCounters::default(),
             refusals: errors::ALL.iter().map(|_| Counter::default()).collect(),
             command_latency: DurationHistogram::default(),
             query_latency: DurationHistogram::default(),

@@ -1,6 +1,6 @@
 //! Builds the metrics of replicas: node-wide totals, and per-group series for a bounded number of groups.
 
-use super::{Family, Labels, NodeMetrics, problems, retention};
+use super::{Family, Labels, NodeMetrics, outboxes, problems, retention};
 use crate::{
     cluster::has_lost_quorum,
     counters::label,
@@ -97,6 +97,7 @@ impl NodeMetrics {
         );
         families.extend(self.per_group(&replicas, stats));
         families.extend(retention::families(&replicas, self.config.current().metrics_groups_max));
+        families.extend(outboxes::families(&replicas, self.config.current().metrics_groups_max));
         families.extend(problems::families(&replicas, &catalog, &self.cluster.reachable()));
         families
     }

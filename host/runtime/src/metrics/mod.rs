@@ -4,6 +4,7 @@
 //! request to each Raft worker. The size of the response does not grow with the number of hibernating groups.
 
 mod groups;
+mod outboxes;
 mod placement;
 mod problems;
 mod ranges;

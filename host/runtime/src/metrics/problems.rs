@@ -52,6 +52,11 @@ pub(super) fn families(
             count(&|_, report| report.is_trapping() || report.has_trapped_timer),
         ),
         Family::gauge(
+            "quorate_groups_outbox_full",
+            "Groups led by this node that refuse commands with OUTBOX_FULL.",
+            count(&|_, report| report.outbox.is_some_and(|outbox| outbox.refuses_clients)),
+        ),
+        Family::gauge(
             "quorate_ranges_with_stuck_slice",
             "Ranges led by this node that hold a slice that no range can adopt.",
             count(&|_, report| report.has_stuck_slice),

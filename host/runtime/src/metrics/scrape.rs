@@ -92,6 +92,7 @@ impl NodeMetrics {
 
     fn families(&self, stats: Option<&RaftStats>) -> Vec<Family> {
         let mut families = calls::families(&self.metrics.calls);
+        families.push(self.metrics.messages.family());
         families.extend(self.requests());
         families.extend(self.replicas(stats));
         let busy = stats.into_iter().flat_map(|stats| &stats.busy_times).enumerate();

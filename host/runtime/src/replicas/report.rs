@@ -3,7 +3,7 @@
 use super::ReplicaShared;
 use crate::{clock, cluster::has_lost_quorum, view::ReplicaState};
 use quorate_catalog::{CatalogState, Group};
-use quorate_node::monitoring::{ReplicaReport, ReplicaRunState, near_limits};
+use quorate_node::monitoring::{OutboxReport, ReplicaReport, ReplicaRunState, near_limits};
 use quorate_replica::tables::EventStream;
 use quorate_types::{MachineKind, NodeId};
 use std::collections::BTreeSet;
@@ -31,6 +31,9 @@ pub(crate) fn report(
     let saved_bytes = if shared.kind == MachineKind::Memory { size.measured } else { 0 };
     // A hibernating leader does not notice that its quorum is gone.
     let is_isolated = is_leader && has_lost_quorum(&applied.configuration.members, reachable);
+    let (outbox, wall_ms) = (&applied.tables.messages.outbox, clock::now().wall_ms);
+    let outbox =
+        if is_leader { OutboxReport::new(outbox, &shared.outbox_obstacles(), wall_ms) } else { None };
     ReplicaReport {
         run_state: run_state(&progress.state),
         term: raft_role.term,
@@ -46,7 +49,7 @@ pub(crate) fn report(
             .max(applied.tables.retained_bytes()),
         pending_bytes: applied.tables.events.as_ref().map_or(0, EventStream::pending_bytes),
         traps_in_a_row: applied.poison.traps_in_a_row,
-        near_limits: near_limits(applied, &group.limits, saved_bytes, clock::now().wall_ms),
+        near_limits: near_limits(applied, &group.limits, saved_bytes, wall_ms),
         has_stuck_slice: applied
             .range
             .as_ref()
@@ -54,5 +57,6 @@ pub(crate) fn report(
         is_oversized: is_leader
             && progress.can_reshard
             && state.sharded_of(group).is_some_and(|sharded| size.is_oversized(sharded, group.id)),
+        outbox,
     }
 }

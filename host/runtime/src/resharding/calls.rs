@@ -1,12 +1,16 @@
 //! Sends and serves calls to the leader of a range, on this node or another.
 
 use super::Resharders;
-use crate::{Deadline, RequestError};
+use crate::{Deadline, RequestError, clock};
 use quorate_consensus::{Order, Refusal, Request};
 use quorate_node::{
-    applying::ApplyInput, courier::Response, requests::Unanswered, resharding::deletion_waits_for,
+    applying::ApplyInput,
+    courier::Response,
+    monitoring::{BacklogStatus, backlog_statuses},
+    requests::Unanswered,
+    resharding::deletion_waits_for,
 };
-use quorate_proto::peer::v1::{Inheritance, RangeReply, RangeRequest, range_request::Ask};
+use quorate_proto::peer::v1::{Backlog, Inheritance, RangeReply, RangeRequest, range_request::Ask};
 use quorate_replica::{Command, EntryBody, RangeOrder};
 use quorate_types::{GroupId, Member, NodeId};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -101,6 +105,7 @@ impl Resharders {
             Some(Ask::Messages(commands)) => {
                 return requests.submit_messages(range, &commands, deadline).await;
             }
+            Some(Ask::Outbox(_)) => return self.summarize_outbox(range),
             _ if !is_range() => return Err(RequestError::GroupNotFound { name: range.to_string() }),
             Some(Ask::Order(order)) => {
                 let order = RangeOrder::try_from(order)
@@ -126,6 +131,23 @@ impl Resharders {
             waits_for: obstacle.or(deletion).unwrap_or_default().to_owned(),
             ..RangeReply::default()
         })
+    }
+
+    fn summarize_outbox(&self, range: GroupId) -> Result<RangeReply, RequestError> {
+        let replica = self.router.leading_replica(range)?.shared.clone();
+        let applied = replica.applied_point();
+        let outbox = &applied.tables.messages.outbox;
+        let backlogs = backlog_statuses(outbox, &replica.outbox_obstacles(), clock::now().wall_ms)
+            .map(|(destination, BacklogStatus { messages, bytes, age_ms, obstacle })| Backlog {
+                destination: destination.to_owned(),
+                messages,
+                bytes,
+                age_ms,
+                obstacle: obstacle.map(Into::into),
+            })
+            .collect();
+        let state = applied.range.as_deref().map(Into::into);
+        Ok(RangeReply { state, outbox_held: outbox.is_held(), backlogs, ..RangeReply::default() })
     }
 
     async fn inherit(

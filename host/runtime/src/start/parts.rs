@@ -17,6 +17,7 @@ use crate::{
     monitor::Monitor,
     node::Node,
     nodes::{CatchUp, ClusterJoiner, Nodes},
+    outboxes::Outboxes,
     peers::PeerReceiver,
     placement::{Placement, PlacementHandles, SurveyResponder},
     plugins::{PluginCache, PluginExchange, PluginLoader, PublishedPlugins, StoredPlugins, UploadValidator},
@@ -276,6 +277,11 @@ impl SharedHandles {
                 catalog: catalog.clone(),
                 requests: requests.clone(),
                 groups: groups.clone(),
+                resharders: resharders.clone(),
+            },
+            outboxes: Outboxes {
+                catalog: catalog.clone(),
+                requests: requests.clone(),
                 resharders: resharders.clone(),
             },
             imports: Imports {

@@ -6,6 +6,7 @@ mod fork;
 mod leadership;
 mod logs;
 mod members;
+mod outbox;
 mod pause;
 mod preferences;
 mod ranges;
@@ -53,6 +54,8 @@ pub(crate) enum GroupCommand {
     Describe(GroupNameArguments),
     /// Show a group's recent plugin log lines and traps.
     Logs(logs::LogsArguments),
+    /// Show, hold, release or drop a group's pending messages to other groups.
+    Outbox(outbox::OutboxArguments),
     #[command(flatten)]
     Deletion(deletion::DeletionCommand),
     #[command(flatten)]
@@ -91,6 +94,7 @@ pub(super) async fn run(command: GroupCommand, output: Output) -> Result<(), Fai
         GroupCommand::List(arguments) => list(arguments, output).await,
         GroupCommand::Describe(arguments) => describe(&arguments, output).await,
         GroupCommand::Logs(arguments) => logs::run(arguments, output).await,
+        GroupCommand::Outbox(arguments) => outbox::run(arguments, output).await,
         GroupCommand::Deletion(command) => deletion::run(command, output).await,
         GroupCommand::Ranges(command) => ranges::run(command, output).await,
         GroupCommand::Fork(arguments) => fork::run(*arguments, output).await,

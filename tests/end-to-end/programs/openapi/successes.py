@@ -150,6 +150,10 @@ for method in ["Groups.Split", "Groups.Merge"]:
     json(method, name=sharded, at="bQ==")
     wait_until("the keys have moved", lambda: "reshardings" not in json("Groups.Ranges", name=sharded, statistics=True))
 json("Groups.StopResharding", name=sharded)
+json("Groups.HoldOutbox", name=sharded)
+assert json("Groups.Outbox", name=sharded)["heldRanges"] == 1
+json("Groups.DropMessages", name=sharded, destination="nowhere", acceptLoss=True)
+json("Groups.ReleaseOutbox", name=sharded)
 call("submit", b"put a 1", {"tenant": "test", "group": "lost-range"}, {"key": "a"})
 assert json("Tables.List", group=sharded)["tables"][0]["name"] == "pairs"
 assert json("Tables.Scan", group=sharded, table="pairs")["rows"] == [{"key": '"a"', "value": '"1"'}]

@@ -1,3 +1,4 @@
+from . import outbox_pb2 as _outbox_pb2
 from . import quorate_pb2 as _quorate_pb2
 from . import ranges_pb2 as _ranges_pb2
 from google.protobuf.internal import containers as _containers
@@ -396,18 +397,20 @@ class BreakingChange(_message.Message):
     def __init__(self, subject: _Optional[str] = ..., path: _Optional[str] = ..., message: _Optional[str] = ..., affects_state: bool = ...) -> None: ...
 
 class UpgradeDifference(_message.Message):
-    __slots__ = ("index", "ordinal", "command", "before", "after")
+    __slots__ = ("index", "ordinal", "command", "before", "after", "messages_differ")
     INDEX_FIELD_NUMBER: _ClassVar[int]
     ORDINAL_FIELD_NUMBER: _ClassVar[int]
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     BEFORE_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
+    MESSAGES_DIFFER_FIELD_NUMBER: _ClassVar[int]
     index: int
     ordinal: int
     command: bytes
     before: _quorate_pb2.Outcome
     after: _quorate_pb2.Outcome
-    def __init__(self, index: _Optional[int] = ..., ordinal: _Optional[int] = ..., command: _Optional[bytes] = ..., before: _Optional[_Union[_quorate_pb2.Outcome, _Mapping]] = ..., after: _Optional[_Union[_quorate_pb2.Outcome, _Mapping]] = ...) -> None: ...
+    messages_differ: bool
+    def __init__(self, index: _Optional[int] = ..., ordinal: _Optional[int] = ..., command: _Optional[bytes] = ..., before: _Optional[_Union[_quorate_pb2.Outcome, _Mapping]] = ..., after: _Optional[_Union[_quorate_pb2.Outcome, _Mapping]] = ..., messages_differ: bool = ...) -> None: ...
 
 class RollbackGroupRequest(_message.Message):
     __slots__ = ("name",)

@@ -177,9 +177,17 @@ pub(super) fn constraints(message: &str, field: &str) -> Constraints {
         ))),
         (_, "group") => Constraints::required()
             .with_keywords(pattern(format!("^{0}/{0}{RANGE_SUFFIX}$", name_part_pattern()))),
-        ("CreateGroupRequest", "name") => {
-            Constraints::required().with_keywords(pattern(format!("^{0}/{0}$", name_part_pattern())))
+        ("DropMessagesRequest", "destination") => {
+            Constraints::required().with_keywords(pattern(format!("^{}$", name_part_pattern())))
         }
+        (
+            "CreateGroupRequest"
+            | "GetOutboxRequest"
+            | "HoldOutboxRequest"
+            | "ReleaseOutboxRequest"
+            | "DropMessagesRequest",
+            "name",
+        ) => Constraints::required().with_keywords(pattern(format!("^{0}/{0}$", name_part_pattern()))),
         (_, "name") => Constraints::required().with_keywords(pattern(format!(
             "^{0}/{0}{RANGE_SUFFIX}(~(0|[1-9][0-9]{{0,18}}))?$",
             name_part_pattern()

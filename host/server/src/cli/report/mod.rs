@@ -9,6 +9,7 @@ mod lifecycle;
 mod local_plugin;
 mod members;
 mod node;
+pub(crate) mod outbox;
 pub(crate) mod placement;
 mod plugin;
 pub(crate) mod ranges;

@@ -19,7 +19,7 @@ struct BrokenState {
     manual_remedy: (&'static str, &'static [&'static str]),
 }
 
-const STATES: [(&str, BrokenState); 13] = [
+const STATES: [(&str, BrokenState); 14] = [
     (
         "quota",
         BrokenState {
@@ -132,6 +132,21 @@ const STATES: [(&str, BrokenState); 13] = [
         },
     ),
     (
+        "outbox",
+        BrokenState {
+            cause: &[
+                "group create GROUP --plugin test/bank@1 --ordered",
+                "group outbox GROUP --hold",
+                "!submit open key 1000",
+                "!fill-outbox",
+            ],
+            kind: "outbox_full",
+            is_critical: true,
+            alert: "QuorateOutboxFull",
+            manual_remedy: ("", &[]),
+        },
+    ),
+    (
         "large",
         BrokenState {
             // The placement driver of a test cluster runs in advise mode.
@@ -226,6 +241,16 @@ async fn perform(cluster: &mut Cluster, name: &str, step: &str) -> Option<Backgr
                     .for_key(key.clone())
                     .submit(format!("put {key} {}", "x".repeat(5_000)))
                     .await;
+            }
+        }
+        Some("fill-outbox") => {
+            let account = handle(cluster, name).for_key("key");
+            let transfer = format!("transfer key {name} {} 1", "x".repeat(4_000));
+            for _ in 0..1_000 {
+                if let Err(error) = account.submit(transfer.clone()).await {
+                    assert_eq!(error.reason, quorate_proto::reason::OUTBOX_FULL);
+                    break;
+                }
             }
         }
         Some("upload-ledgers") => {
@@ -354,6 +379,7 @@ async fn each_failure_condition_is_reported_until_its_suggested_fix_is_applied()
     let mut cluster =
         Cluster::start_with(Settings { nodes: SPARE_NODE, initial_nodes: Some(3), ..Settings::default() })
             .await;
+    cluster.upload("bank").await;
     cluster.upload("faulty").await;
     cluster.upload("kv").await;
     for (name, state) in STATES {
