@@ -435,6 +435,39 @@ tests:
             exp_annotations:
               summary: "2 ranges led by one are over twice their split size"
               runbook: docs/operate/alerts.md#quoraterangesoversized
+  - name: messages that wait or fail
+    interval: 1m
+    input_series:
+      - { series: 'quorate_outbox_age_seconds{instance="one"}', values: "0+60x30" }
+      - { series: 'quorate_outbox_age_seconds{instance="two"}', values: "59x30" }
+      - { series: 'quorate_groups_outbox_full{instance="one"}', values: "2x30" }
+      - { series: 'quorate_message_outcomes_total{instance="one",outcome="unknown"}', values: "0x4 1x25" }
+      - { series: 'quorate_message_outcomes_total{instance="one",outcome="rejection"}', values: "0+9x30" }
+    alert_rule_test:
+      - { alertname: QuorateMessagesOverdue, eval_time: 5m, exp_alerts: [] }
+      - alertname: QuorateMessagesOverdue
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: one }
+            exp_annotations:
+              summary: "A group led by one has messages that have been pending for over a minute"
+              runbook: docs/operate/alerts.md#quoratemessagesoverdue
+      - { alertname: QuorateOutboxFull, eval_time: 1m, exp_alerts: [] }
+      - alertname: QuorateOutboxFull
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: one }
+            exp_annotations:
+              summary: "2 groups led by one refuse commands that send messages"
+              runbook: docs/operate/alerts.md#quorateoutboxfull
+      - { alertname: QuorateMessagesFail, eval_time: 25m, exp_alerts: [] }
+      - alertname: QuorateMessagesFail
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { severity: warning, outcome: unknown }
+            exp_annotations:
+              summary: "Messages have ended with the outcome unknown"
+              runbook: docs/operate/alerts.md#quoratemessagesfail
   # One Nacos gateway stops, then the other, and then service discovery drops both.
   - interval: 1m
     input_series:

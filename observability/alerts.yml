@@ -161,6 +161,30 @@ groups:
         annotations:
           summary: "{{ $value }} ranges led by {{ $labels.instance }} are over twice their split size"
           runbook: docs/operate/alerts.md#quoraterangesoversized
+      - alert: QuorateMessagesOverdue
+        expr: quorate_outbox_age_seconds >= 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A group led by {{ $labels.instance }} has messages that have been pending for over a minute"
+          runbook: docs/operate/alerts.md#quoratemessagesoverdue
+      - alert: QuorateOutboxFull
+        expr: quorate_groups_outbox_full > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} groups led by {{ $labels.instance }} refuse commands that send messages"
+          runbook: docs/operate/alerts.md#quorateoutboxfull
+      - alert: QuorateMessagesFail
+        expr: sum by (outcome) (increase(quorate_message_outcomes_total{outcome=~"trapped|refused|unknown"}[10m])) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Messages have ended with the outcome {{ $labels.outcome }}"
+          runbook: docs/operate/alerts.md#quoratemessagesfail
       - alert: QuoratePluginTraps
         expr: sum by (cause) (rate(quorate_plugin_traps_total{call=~"command|timer",cause!="entry_full"}[10m])) > 0.01
         for: 15m
