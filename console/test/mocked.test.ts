@@ -9,7 +9,7 @@ import { after, before, describe, test } from "node:test";
 import type { Browser, Page } from "playwright-core";
 import { bundle } from "../scripts/bundle";
 import type { Problem } from "../src/api/types";
-import { button, launch, MARKUP, noBrowser, open, row, sees, TYPES, visit } from "./support/browser";
+import { act, button, launch, MARKUP, noBrowser, open, row, sees, TYPES, visit } from "./support/browser";
 import { HOST } from "./support/cluster";
 
 const MONITORING = "../host/node/src/monitoring";
@@ -34,7 +34,7 @@ describe("the console, with a mocked server", { skip: noBrowser }, () => {
   after(() => browser?.close());
 
   async function withResponses(given: Responses, steps: (page: Page) => Promise<unknown>) {
-    const methods = ["Commands/Query", "Monitor/Groups", "Tables/Scan"].map((name) => ({
+    const methods = ["Commands/Query", "Monitor/Groups", "Tables/Scan", ...Object.keys(given)].map((name) => ({
       method: `quorate.v1.${name}`,
       allowed: true,
     }));
@@ -117,6 +117,39 @@ describe("the console, with a mocked server", { skip: noBrowser }, () => {
       await open(page, "groups/acme/shop/data");
       await sees(page, "The plugin declares no tables.");
     }));
+
+  test("shows an outbox with its obstacles and missing ranges, and holds, releases and drops messages", () => {
+    const obstacle = { text: "the receiver is paused", remedy: "Run `quorate group resume acme/stock`." };
+    const backlogs = [{ destination: "stock", messages: "1200", bytes: "1536", ageMs: "120000", obstacle }];
+    const outbox = { ranges: 2, heldRanges: 1, backlogs, missing: [{ name: "acme/shop:9" }] };
+    const drops: unknown[] = [];
+    const change = (fields: Partial<typeof outbox>) => {
+      Object.assign(outbox, fields);
+      return {};
+    };
+    const responses: Responses = {
+      "Groups/Outbox": () => outbox,
+      "Groups/HoldOutbox": () => change({ heldRanges: 2 }),
+      "Groups/ReleaseOutbox": () => change({ heldRanges: 0 }),
+      "Groups/DropMessages": (request) => {
+        drops.push(request);
+        return change({ backlogs: [], missing: [] });
+      },
+    };
+    return withResponses(responses, async (page) => {
+      await open(page, "groups/acme/shop/outbox");
+      for (const text of ["1,200", "1.5 KiB", obstacle.text]) await sees(row(page, "stock"), text);
+      await sees(page, "The counts omit acme/shop:9");
+      await sees(page, "held in 1 of 2 ranges");
+      await act(page, "Hold");
+      await sees(page, "The outbox is held.");
+      await act(page, "Release");
+      await button(page, "Hold").waitFor();
+      await act(page, "Drop", { confirm: "stock" });
+      await sees(page, "No pending messages");
+      assert.deepEqual(drops, [{ name: "acme/shop", destination: "stock", acceptLoss: true }]);
+    });
+  });
 
   /** A service with one instance at each of the gateways `live` and `lost`. */
   const registry: Responses = {

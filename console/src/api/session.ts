@@ -13,7 +13,7 @@ const NEED_FINALIZATION =
   /^(Forks|Placement)\/|^(Nodes\/(Drain|SetLabels)|Groups\/(Reconfigure|Shard)|Consumers\/Create|Monitor\/RecordBackup)$/;
 /** Methods that work without a quorum of the catalog, because they concern only a group's own replicas. */
 const NEED_NO_CATALOG =
-  /^(Commands|Consumers|Tables)\/|^Monitor\/(?!RecordBackup)|^Groups\/(Ranges|Snapshot|Transfer|Unfreeze|VerifyUpgrade)$/;
+  /^(Commands|Consumers|Tables)\/|^Monitor\/(?!RecordBackup)|^Groups\/(Outbox|Ranges|Snapshot|Transfer|Unfreeze|VerifyUpgrade)$/;
 
 export async function loadCaller(signal?: AbortSignal): Promise<void> {
   caller.set(await call("Monitor/Permissions", {}, signal));

@@ -12,6 +12,7 @@ import { Data } from "./data";
 import { Events } from "./events";
 import { DetachedActions, GroupActions } from "./lifecycle";
 import { Logs } from "./logs";
+import { Outbox } from "./outbox";
 import { Playground } from "./playground";
 import { machineKind } from "./plugins";
 import { Ranges } from "./ranges";
@@ -33,6 +34,7 @@ export function GroupScreen({ name, tab = "overview" }: { name: string; tab?: st
     // A table spans all ranges.
     ...(!range && { data: t("Data") }),
     events: t("Events"),
+    ...(!range && { outbox: t("Outbox") }),
     logs: t("Logs"),
     versions: t("Versions"),
     settings: t("Settings"),
@@ -101,6 +103,12 @@ function Tab({
         </Requires>
       );
     }
+    case "outbox":
+      return (
+        <Requires method="Groups/Outbox">
+          <Outbox name={name} />
+        </Requires>
+      );
     case "logs":
       return (
         <Requires method="Monitor/Logs">

@@ -117,8 +117,11 @@ export const zh: Record<string, string> = {
   Deleted: "已删除",
   "Deleted {name} permanently.": "已永久删除 {name}。",
   "Deleted {name}. It can be undeleted until {time}.": "已删除 {name}。在 {time} 之前可撤销删除。",
+  "Delivery stops, but messages in flight may still run.": "投递将停止，但传输中的消息仍可能执行。",
   "Denials and node actions": "拒绝记录与节点操作",
   Descending: "降序",
+  Destination: "目标",
+  "Destinations not shown: {count}": "未显示的目标：{count}",
   Disk: "磁盘",
   "Done: {action}": "已完成：{action}",
   "Download all": "下载全部",
@@ -126,6 +129,7 @@ export const zh: Record<string, string> = {
   "Drain the node, and wait until the drain ends. Add a node first if no other can take its place.":
     "请排空该节点并等待完成。若没有其他节点可以接替，请先添加节点。",
   Draining: "排空中",
+  Drop: "丢弃",
   "Each group is a replicated state machine that runs one plugin.": "每个组都是运行一个插件的复制状态机。",
   "Each tenant has its own groups, plugins, tokens and quotas.": "每个租户拥有独立的组、插件、令牌和配额。",
   "Enable sharding": "启用分片",
@@ -159,6 +163,7 @@ export const zh: Record<string, string> = {
   Healthy: "健康",
   Hexadecimal: "十六进制",
   Hibernating: "休眠中",
+  Hold: "暂停投递",
   "If the cluster retains deleted groups, they can be undeleted here.": "若集群保留已删除的组，可在此撤销删除。",
   Importing: "导入中",
   "In progress": "进行中",
@@ -196,6 +201,8 @@ export const zh: Record<string, string> = {
   Merge: "合并",
   "Merging {source} into {target}: {size} moved.": "正在将 {source} 合并到 {target}：已迁移 {size}。",
   Message: "消息",
+  Messages: "消息数",
+  "Messages that this group sends stay here until they have an outcome.": "该组发送的消息在得到结果之前会保留在这里。",
   Method: "方法",
   Minutes: "分钟",
   Mode: "模式",
@@ -215,6 +222,7 @@ export const zh: Record<string, string> = {
   "No group replicas": "已无组副本",
   "No groups here": "暂无组",
   "No matches": "没有匹配项",
+  "No pending messages": "没有待处理的消息",
   "No plugins yet": "暂无插件",
   "No problems detected": "未发现问题",
   "No reachable replica is the leader, so replication lag is unknown.":
@@ -242,6 +250,7 @@ export const zh: Record<string, string> = {
   "Not finalized": "未完成",
   "Not found": "未找到",
   "Not healthy": "异常",
+  Obstacle: "阻碍",
   "Oldest pending": "最早待处理",
   "Only the migration was verified, because there are no commands since the last snapshot.":
     "上次快照之后没有命令，因此只验证了状态迁移。",
@@ -250,6 +259,7 @@ export const zh: Record<string, string> = {
   "Optional keys, separated by commas.": "可选的键，以英文逗号分隔。",
   Ordered: "有序",
   "Ordered by routing key, and then by {order}.": "先按路由键排序，再按 {order} 排序。",
+  Outbox: "发件箱",
   Overdue: "已逾期",
   Overview: "概览",
   "Page {number}": "第 {number} 页",
@@ -258,6 +268,8 @@ export const zh: Record<string, string> = {
   "Pause stream": "暂停事件流",
   Paused: "已暂停",
   Payload: "内容",
+  "Pending and new messages are delivered, even if this group is a fork.":
+    "待处理消息和新消息都将被投递，即使该组是克隆而来的。",
   "Pending events": "待处理事件",
   Placement: "调度",
   Planned: "已计划",
@@ -288,6 +300,7 @@ export const zh: Record<string, string> = {
   Reference: "名称与版本",
   Refresh: "刷新",
   Rejection: "拒绝",
+  Release: "恢复投递",
   Remove: "移除",
   "Replays recent commands on a copy of the group, and compares the outcomes of both versions.":
     "在组的副本上重放最近的命令，并比较两个版本的结果。",
@@ -363,6 +376,8 @@ export const zh: Record<string, string> = {
   "The cluster's servers, by zone.": "按可用区列出集群的服务器。",
   "The consumer's position is lost, and its pending events may be removed.":
     "消费者的位置将丢失，其待处理事件可能被删除。",
+  "The counts are approximate during a split or merge.": "分裂或合并期间，统计为近似值。",
+  "The counts omit {names}, which did not respond.": "{names} 未响应，未计入统计。",
   "The deletion is permanent, because this cluster does not retain deleted groups.":
     "此集群不保留已删除的组，删除后无法恢复。",
   "The drain ends, and the node accepts new replicas again.": "排空将结束，节点重新接受新副本。",
@@ -384,6 +399,10 @@ export const zh: Record<string, string> = {
   "The group returns to service under its former name.": "该组将以原名称恢复服务。",
   "The index is still being built, so the rows of some routing keys are missing.":
     "索引仍在构建中，部分路由键的行未显示。",
+  "The messages may or may not have run. The sender gets the outcome unknown.":
+    "这些消息可能已执行，也可能未执行。发送方将收到结果 unknown。",
+  "The outbox is held in {held} of {ranges} ranges.": "{ranges} 个分片中有 {held} 个已暂停投递。",
+  "The outbox is held.": "发件箱已暂停投递。",
   "The search continues on the next page.": "搜索将在下一页继续。",
   Unique: "唯一",
   Violations: "违规行",

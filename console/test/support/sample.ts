@@ -6,7 +6,7 @@ import { BINARY, type Cluster } from "./cluster";
 export const SCREENS = [
   ...["overview", "nodes", "nodes/2", "placement", "backups", "plugins", "consumers"],
   ...["groups", "groups?show=troubled", "groups?show=deleted", "groups/acme/carts"],
-  ...["overview", "playground", "data", "events", "logs", "versions", "settings"].map(
+  ...["overview", "playground", "data", "events", "outbox", "logs", "versions", "settings"].map(
     (tab) => `groups/acme/orders/${tab}`,
   ),
   ...["configurations", "services", "namespaces"].map((screen) => `nacos/${screen}`),
