@@ -6,6 +6,7 @@
 //! target has adopted a slice that the source has not released, they exist twice. In both cases one log
 //! contains an entry whose cause is missing from the other, and is truncated before that entry.
 
+pub mod joint;
 #[cfg(test)]
 mod tests;
 

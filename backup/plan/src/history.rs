@@ -17,6 +17,8 @@ pub struct History {
     /// The [marks of `--local` backups](HistoryPart::LocalMark), which do not extend a restorable range in
     /// time.
     pub(crate) local_marks: BTreeSet<Mark>,
+    /// Whether the group has sent or received messages, so that a restore must align it with its partners.
+    pub uses_messages: bool,
     /// The total size of all objects.
     pub stored_bytes: u64,
     /// The start times of the backups that uploaded chunks. There are too many chunks to track them by name.
@@ -65,6 +67,7 @@ impl History {
             logs: BTreeSet::new(),
             marks: BTreeSet::new(),
             local_marks: BTreeSet::new(),
+            uses_messages: false,
             stored_bytes: 0,
             chunk_times: BTreeSet::new(),
             has_retired_manifest: false,
@@ -82,6 +85,7 @@ impl History {
             HistoryPart::Mark(mark) => _ = self.marks.insert(mark),
             HistoryPart::LocalMark(mark) => _ = self.local_marks.insert(mark),
             HistoryPart::Chunk(chunk) => _ = self.chunk_times.insert(chunk.taken_ms),
+            HistoryPart::MessagesFlag => self.uses_messages = true,
             HistoryPart::Retired { .. } => self.has_retired_manifest = true,
         }
     }

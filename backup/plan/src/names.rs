@@ -120,6 +120,8 @@ pub enum HistoryPart {
     /// Marks the last index of a range in a `--local` backup of a sharded group. Its time only groups the
     /// ranges of that backup, because the replica may have been stale at that time.
     LocalMark(Mark),
+    /// An empty object that precedes any state or entry in which the group has sent or received a message.
+    MessagesFlag,
     /// A copy of an expired manifest. It protects chunks that a running backup may be reusing.
     Retired {
         /// The time at which the base expired.
@@ -213,6 +215,9 @@ fn numbers(text: &str) -> Option<Vec<u64>> {
 
 impl HistoryPart {
     fn parse(kind: &str, file: &str) -> Option<Self> {
+        if (kind, file) == ("flags", "messages") {
+            return Some(Self::MessagesFlag);
+        }
         // The last index must be below `u64::MAX`, so that arithmetic on index ranges cannot overflow.
         let is_valid_span = |first, last| first <= last && last < u64::MAX;
         Some(match (kind, &numbers(file)?[..]) {
@@ -244,6 +249,7 @@ impl fmt::Display for HistoryPart {
             Self::Chunk(ChunkName { taken_ms, id }) => write!(formatter, "chunks/{taken_ms}-{id}"),
             Self::Mark(Mark { index, time_ms }) => write!(formatter, "marks/{index:020}-{time_ms}"),
             Self::LocalMark(Mark { index, time_ms }) => write!(formatter, "marks/{index:020}-{time_ms}-1"),
+            Self::MessagesFlag => formatter.write_str("flags/messages"),
             Self::Retired { time_ms, id } => write!(formatter, "retired/{time_ms}-{id}"),
         }
     }

@@ -124,6 +124,7 @@ impl History {
         steps.extend(continuous.into_iter().rev().map(|log| vec![HistoryPart::Log(log)]));
         steps.push(self.bases.iter().copied().map(HistoryPart::Base).collect());
         steps.push(exported.into_iter().map(HistoryPart::Log).collect());
+        steps.extend(self.uses_messages.then(|| vec![HistoryPart::MessagesFlag]));
         steps
     }
 }

@@ -67,6 +67,7 @@ fn archive_object_names_round_trip_and_unrecognized_files_are_ignored() {
     let parts = [
         HistoryPart::Chunk(ChunkName { taken_ms: 1, id: u64::MAX }),
         HistoryPart::Retired { time_ms: 1, id: 2 },
+        HistoryPart::MessagesFlag,
     ];
     let others = [
         ObjectName::Format(id.cluster, Scope::Cluster),

@@ -77,6 +77,11 @@ impl Archive {
         self.put(&history.object(HistoryPart::Mark(mark)), BytesMut::new()).await.map(drop)
     }
 
+    /// Records that a history uses messages. Call it before storing a state or an entry that does. Idempotent.
+    pub(crate) async fn write_messages_flag(&self, history: &HistoryId) -> Result<()> {
+        self.put(&history.object(HistoryPart::MessagesFlag), BytesMut::new()).await.map(drop)
+    }
+
     /// Stores a mark that lists the IDs and creation times of a sharded group's ranges. Without that list, a
     /// restore could not detect that a backup lacks a range that has retained events but no keys.
     pub(crate) async fn write_mark_with_ranges(

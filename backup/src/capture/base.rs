@@ -104,6 +104,9 @@ impl Capture {
         let tenant = history.tenant();
         let task = self.progress.task(&group.name, Unit::Bytes, Some(description.state_bytes_estimate));
         self.store_plugins(address, &tenant, &description.plugins).await?;
+        if description.uses_messages {
+            self.flag_messages(&history).await?;
+        }
         let mut writer = self
             .archive
             .begin_base(description, taken_ms, !options.full)

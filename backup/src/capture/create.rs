@@ -8,13 +8,13 @@ use super::{
 use crate::{
     BackupError, Progress, Unit,
     archive::{Archive, logical_identity},
-    plan::{History, Inventory, Mark, Scope, follow::Poll},
+    plan::{History, HistoryId, Inventory, Mark, Scope, follow::Poll},
 };
 use futures::{StreamExt, stream};
 use quorate_client::Client;
 use quorate_proto::v1::{ExportCatalogResponse, RecordBackupRequest};
-use quorate_types::{ClusterId, GroupName};
-use std::collections::BTreeMap;
+use quorate_types::{ClusterId, GroupId, GroupName};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The options for exporting groups.
 #[derive(Clone, Copy, Debug, Default)]
@@ -80,7 +80,15 @@ pub async fn create(
     let polls = capture.poll(&groups, "").await;
 
     let task = progress.task("Backing up", Unit::Groups, Some((groups.len() + sharded.len()) as u64));
-    let backups = groups.iter().zip(&polls).map(|(&(group, _), poll)| {
+    // Groups that use messages come last, so that their common instant is later than all other bases.
+    let (has_partners, mut joint) = (!matches!(scope, Scope::Group(_)), BTreeSet::new());
+    if has_partners {
+        joint = capture.using_messages(&view, &sharded.keys().copied().collect()).await;
+        let using = groups.iter().zip(&polls).filter(|(_, poll)| poll.uses_messages);
+        joint.extend(using.map(|((group, _), _)| group.history.group));
+    }
+    let separate = groups.iter().zip(&polls).filter(|((group, _), _)| !joint.contains(&group.history.group));
+    let backups = separate.map(|(&(group, _), poll)| {
         let archived = inventory.histories.get(&group.history).filter(|_| !options.full);
         async move {
             let outcome = match capture.unchanged_index(archived, poll).await {
@@ -93,10 +101,14 @@ pub async fn create(
     });
     let backups = stream::iter(backups).buffer_unordered(SMALL_REQUESTS_MAX);
     let mut groups: BTreeMap<_, _> = backups.inspect(|_| task.advance(1)).collect().await;
-    for (id, name) in sharded {
+    for (id, name) in sharded.into_iter().filter(|(id, _)| !joint.contains(id)) {
         let ranges = capture.store_sharded(id, &inventory, *options).await;
         groups.extend(ranges.unwrap_or_else(|error| vec![(name, GroupOutcome::Failed(error))]));
         task.advance(1);
+    }
+    if has_partners {
+        groups.extend(capture.store_partners(&view, &joint, &inventory, *options).await);
+        task.advance(joint.len() as u64);
     }
     let has_failure = |groups: &BTreeMap<GroupName, GroupOutcome>| {
         groups.values().any(|outcome| matches!(outcome, GroupOutcome::Failed(_)))
@@ -166,6 +178,39 @@ pub async fn export_group(
 }
 
 impl Capture {
+    /// Backs up each tenant's groups that use messages up to a common instant. These are `known`, and any that have
+    /// begun to use messages since.
+    async fn store_partners(
+        &self,
+        view: &CatalogView,
+        known: &BTreeSet<GroupId>,
+        inventory: &Inventory,
+        options: ExportOptions,
+    ) -> Vec<(GroupName, GroupOutcome)> {
+        let mut using = known.clone();
+        using.extend(self.flagged.lock().await.iter().map(HistoryId::logical_group));
+        let mut tenants = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for group in view.groups.iter().filter(|group| !group.is_deleted) {
+            tenants.entry(group.name.tenant()).or_default().insert(group.history.logical_group(), group);
+        }
+        let mut outcomes = Vec::new();
+        for groups in tenants.into_values() {
+            let (members, candidates): (BTreeSet<_>, _) =
+                groups.keys().copied().partition(|id| using.contains(id));
+            if members.is_empty() {
+                continue;
+            }
+            for (id, result) in self.store_jointly(members, candidates, inventory, options).await {
+                outcomes.extend(
+                    result.unwrap_or_else(|error| {
+                        vec![(groups[&id].logical_name(), GroupOutcome::Failed(error))]
+                    }),
+                );
+            }
+        }
+        outcomes
+    }
+
     /// Returns the group's last index, if the newest base ends at that index and has all its objects.
     pub(super) async fn unchanged_index(
         &self,

@@ -23,6 +23,7 @@ struct Batch {
     entries: LogEntries,
     /// The replica's applied position, if the entries reach it.
     end: Option<LogPosition>,
+    uses_messages: bool,
 }
 
 impl Capture {
@@ -64,10 +65,13 @@ impl Capture {
             _ = unresponsive.wait_for(|nodes| nodes.contains(&node)) => Err(group.unreachable_error()),
             read = self.read_batch(address, group, after) => read,
         };
-        let Some(Batch { entries, end }) = read.map_err(TransferError::Node)? else {
+        let Some(Batch { entries, end, uses_messages }) = read.map_err(TransferError::Node)? else {
             return Ok(FetchResult::Gap);
         };
         self.store_plugins(address, &group.history.tenant(), &entries.plugins).await?;
+        if uses_messages && !self.flagged.lock().await.contains(&group.history) {
+            self.flag_messages(&group.history).await?;
+        }
         let fetched = if end.is_some() { FetchResult::CaughtUp } else { FetchResult::Partial };
         let digest = end.unwrap_or_default().digest;
         let stored = self
@@ -92,11 +96,13 @@ impl Capture {
         let request = FollowRequest { holder: String::new(), cursors: vec![cursor] };
         let mut stream = self.client.follow_logs_at(address, request).await?;
         let mut entries = LogEntries { first: after.index + 1, ..LogEntries::default() };
-        let mut bytes = 0;
+        let (mut bytes, mut uses_messages) = (0, false);
         while bytes < LOG_OBJECT_BYTES_TARGET {
             let last = after.index + entries.entries.len() as u64;
             // No deadline applies, because the node's rate limit can delay a response. Polls detect a stuck node.
-            match stream.next().await?.and_then(|response| response.part) {
+            let response = stream.next().await?.unwrap_or_default();
+            uses_messages |= response.uses_messages;
+            match response.part {
                 Some(Part::Entries(next)) if next.first == last + 1 => {
                     bytes += next.encoded_len();
                     entries.entries.extend(next.entries);
@@ -106,11 +112,11 @@ impl Capture {
                 Some(Part::Gap(gap)) if last == after.index && is_permanent_gap(gap) => return Ok(None),
                 _ if last == after.index => return Err(group.unreachable_error()),
                 Some(Part::Applied(end)) if end.index == last => {
-                    return Ok(Some(Batch { entries, end: Some(end) }));
+                    return Ok(Some(Batch { entries, end: Some(end), uses_messages }));
                 }
                 _ => break,
             }
         }
-        Ok(Some(Batch { entries, end: None }))
+        Ok(Some(Batch { entries, end: None, uses_messages }))
     }
 }

@@ -6,12 +6,12 @@
 mod base;
 mod catalog;
 mod create;
+mod joint;
 mod log;
 mod metrics;
 mod poll;
 mod prune;
 mod run;
-mod sharded;
 mod view;
 
 pub use base::ExportedBase;
@@ -23,7 +23,7 @@ pub use run::{BackupService, ServiceOptions};
 use crate::{
     BackupError, Progress,
     archive::Archive,
-    plan::{Scope, follow::Position},
+    plan::{HistoryId, Scope, follow::Position},
 };
 use quorate_client::Client;
 use quorate_proto::{
@@ -64,6 +64,8 @@ struct Capture {
     rewrites_plugins: bool,
     /// The plugins that this command has uploaded. Locked while a plugin is in memory.
     uploaded_plugins: Mutex<BTreeSet<(TenantName, PluginDigest)>>,
+    /// The histories that this command has flagged as using messages.
+    flagged: Mutex<BTreeSet<HistoryId>>,
 }
 
 impl Capture {
@@ -91,7 +93,14 @@ impl Capture {
             checks: Semaphore::new(SMALL_REQUESTS_MAX),
             rewrites_plugins: false,
             uploaded_plugins: Mutex::default(),
+            flagged: Mutex::default(),
         })
+    }
+
+    async fn flag_messages(&self, history: &HistoryId) -> Result<(), TransferError> {
+        self.archive.write_messages_flag(history).await.map_err(TransferError::Archive)?;
+        self.flagged.lock().await.insert(history.clone());
+        Ok(())
     }
 
     /// Reports to the cluster how far the scope is archived, for monitoring. The backup is valid even if the

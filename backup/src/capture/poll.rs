@@ -87,7 +87,8 @@ impl Capture {
 
 fn build_poll(epoch: u64, responses: Vec<(NodeId, FollowResponse)>) -> Poll {
     let mut poll = Poll::new(epoch);
-    for (node, FollowResponse { part, is_current, is_leader, .. }) in responses {
+    for (node, FollowResponse { part, is_current, is_leader, uses_messages, .. }) in responses {
+        poll.uses_messages |= uses_messages;
         match part {
             Some(Part::Applied(applied)) => {
                 poll.add(PositionReport {

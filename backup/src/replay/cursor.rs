@@ -190,7 +190,7 @@ impl<'a> Replay<'a> {
     }
 }
 
-fn decode(entry: &LogEntry) -> Result<CommittedEntry, BackupError> {
+pub(super) fn decode(entry: &LogEntry) -> Result<CommittedEntry, BackupError> {
     CommittedEntry::try_from(entry).map_err(|error| {
         let kind = match error {
             EntryError::Format { .. } | EntryError::Kind { .. } => errors::ARCHIVE_FORMAT_UNSUPPORTED,

@@ -40,6 +40,8 @@ pub(super) struct GroupPlan {
     pub(super) is_forked_copy: bool,
     /// The names of the groups that return to the same consistent cut.
     pub(super) restored_with: Arc<BTreeSet<String>>,
+    /// The warnings from planning, for the report.
+    pub(super) warnings: Vec<String>,
 }
 
 impl Restorer {
@@ -71,7 +73,7 @@ impl Restorer {
         let inventory = Arc::new(archive.inventory(&Scope::Group(selector.name.clone())).await?);
         let selection = self.select(archive, &inventory, selector).await?;
         let (target, paused) = (selector.target, self.options.paused);
-        Ok(GroupPlan {
+        let mut plan = GroupPlan {
             name,
             selection,
             inventory,
@@ -79,7 +81,10 @@ impl Restorer {
             paused,
             is_forked_copy: false,
             restored_with: Arc::default(),
-        })
+            warnings: Vec::new(),
+        };
+        Box::pin(self.align_ranges(archive, &mut plan)).await?;
+        Ok(plan)
     }
 
     /// Returns a warning if the name now belongs to a newer group than the selected one. That happens if an
@@ -145,7 +150,7 @@ impl Restorer {
         archive: &Archive,
         mut plan: GroupPlan,
     ) -> Result<RestoredGroup, BackupError> {
-        let mut warnings = Vec::new();
+        let mut warnings = mem::take(&mut plan.warnings);
         loop {
             let error = match Box::pin(self.try_import(archive, &plan)).await {
                 Ok(restored) => {

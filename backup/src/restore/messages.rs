@@ -1,7 +1,7 @@
 //! Selects the messages that a new group inherits.
 
 use super::{Restorer, group::GroupPlan};
-use crate::{Result, archive::RestorePoint};
+use crate::{Result, archive::RestorePoint, plan::HistoryPart};
 use quorate_proto::v1::ExportCatalogRequest;
 use quorate_replica::tables::Messages;
 use quorate_types::Level;
@@ -39,6 +39,12 @@ pub(super) fn warnings(
     can_send: bool,
 ) -> Vec<String> {
     let (name, mut warnings) = (&plan.name, Vec::new());
+    if source.is_used() && !point.history.uses_messages {
+        warnings.push(format!(
+            "the archive has lost {}, so the group's messages were not checked for a consistent cut",
+            point.history.id.object(HistoryPart::MessagesFlag)
+        ));
+    }
     if keeps_messages(plan, point) {
         let destinations = source.outbox.backlogs().map(|backlog| backlog.destination);
         let partners: BTreeSet<_> =

@@ -4,10 +4,12 @@
 //! failure or a cancellation, the unfinished group is deleted, and a group that was to be replaced is untouched.
 
 mod access;
+mod alignment;
 mod counters;
 mod fork;
 mod group;
 mod import;
+mod joint_start;
 mod messages;
 mod placement;
 mod plugins;

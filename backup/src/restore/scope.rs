@@ -4,6 +4,7 @@ use super::{
     RestoreReport, Restorer,
     access::AccessPlan,
     group::{GroupPlan, name_taken},
+    joint_start::{JointStart, SkippedGroup},
     parse,
     plugins::digest_of,
 };
@@ -19,7 +20,7 @@ use quorate_proto::{
 };
 use quorate_types::{ClusterId, GroupId, GroupName, PluginDigest, PluginReference, TenantName};
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
 };
 
@@ -46,6 +47,7 @@ struct ScopePlan {
     access: AccessPlan,
     plugins: Vec<(PluginReference, PluginDigest)>,
     groups: Vec<GroupPlan>,
+    starts: Vec<JointStart>,
     settings: Option<ClusterSettings>,
 }
 
@@ -54,7 +56,8 @@ impl Restorer {
     /// the call resumes the restore.
     ///
     /// Each group is restored completely or not at all. A group or plugin that fails or is canceled does not
-    /// stop the others, and is listed in [`RestoreReport::failed`].
+    /// stop the others, and is listed in [`RestoreReport::failed`]. Groups that exchange messages return to a
+    /// consistent cut, and stay paused until all of them exist.
     ///
     /// # Errors
     /// Fails without changing the cluster if a name is in use or the archive does not cover a group, unless
@@ -79,6 +82,9 @@ impl Restorer {
         }
         let concurrency = if self.options.replace && plan.access.has_group_quota { 1 } else { IMPORTS_MAX };
         self.import_all(archive, plan.groups, concurrency, &mut report).await;
+        for start in plan.starts {
+            self.start_jointly(start, &mut report).await;
+        }
         self.restore_quotas(plan.access, &mut report).await;
         if let Some(settings) = plan.settings {
             self.restore_settings(settings, &mut report).await;
@@ -115,15 +121,11 @@ impl Restorer {
             report.warnings.extend(earlier_ms.map(|_| format!("{empty}; {}", empty.remedy)));
         }
         report.warnings.extend(omitted_groups(&inventory, cluster, &catalog, request.target));
-        Ok(ScopePlan {
-            cluster,
-            settings: catalog.settings,
-            access: self.plan_access(&catalog, request.tokens, report).await?,
-            plugins: self.plan_plugins(&catalog, report).await?,
-            groups: self
-                .plan_groups(&archive.for_cluster(cluster), &inventory, &catalog, request, report)
-                .await?,
-        })
+        let access = self.plan_access(&catalog, request.tokens, report).await?;
+        let plugins = self.plan_plugins(&catalog, report).await?;
+        let (groups, starts) =
+            self.plan_groups(&archive.for_cluster(cluster), &inventory, &catalog, request, report).await?;
+        Ok(ScopePlan { cluster, access, plugins, groups, starts, settings: catalog.settings })
     }
 
     async fn plan_plugins(
@@ -155,7 +157,7 @@ impl Restorer {
         catalog: &ExportCatalogResponse,
         request: &ScopeRequest,
         report: &mut RestoreReport,
-    ) -> Result<Vec<GroupPlan>, BackupError> {
+    ) -> Result<(Vec<GroupPlan>, Vec<JointStart>), BackupError> {
         let listed = self
             .client
             .list_groups_and_ranges(request.tenant.as_ref().map(TenantName::as_str), false)
@@ -164,7 +166,55 @@ impl Restorer {
         for (group, (name, _)) in listed.iter().filter_map(|group| Some((group, logical_identity(group)?))) {
             existing.entry(name).or_default().push(group);
         }
-        let (mut plans, mut seen) = (Vec::new(), BTreeSet::new());
+        let tenants = self.select_groups(archive, inventory, catalog, request, report).await?;
+        let sending = self.tenants_using_messages(if self.options.replace { &listed } else { &[] }).await;
+        let (mut all_plans, mut starts) = (Vec::new(), Vec::new());
+        for (tenant, selected) in tenants {
+            let replaces_senders = sending.contains(&*tenant)
+                || self.options.replace && selected.iter().any(|plan| plan.selection.uses_messages());
+            let (mut plans, mut skipped) = (Vec::new(), Vec::new());
+            for plan in selected {
+                match existing.get(&*plan.name.to_string()) {
+                    Some(current)
+                        if plan.selection.points().iter().all(|point| is_restored_from(current, point)) =>
+                    {
+                        report.skipped.push(plan.name.clone());
+                        skipped
+                            .push(SkippedGroup { plan, is_paused: current.iter().any(|group| group.paused) });
+                    }
+                    Some(_) if !self.options.replace => {
+                        let error =
+                            name_taken(&plan.name).with_remedy("add --replace to replace existing groups");
+                        report.failed.push((plan.name.to_string(), error));
+                    }
+                    _ => plans.push(plan),
+                }
+            }
+            starts.push(JointStart::plan(&mut plans, &skipped, replaces_senders, &mut report.warnings));
+            all_plans.append(&mut plans);
+        }
+        report.skipped.sort();
+        if self.options.replace && !report.skipped.is_empty() {
+            report.warnings.push(
+                "skipped groups keep the changes since their restore; to discard those, restore each group by name \
+                 with --replace"
+                    .to_owned(),
+            );
+        }
+        Ok((all_plans, starts))
+    }
+
+    /// Selects a consistent state of the catalog's groups, by tenant. The result does not depend on the target cluster,
+    /// so that a repeated restore selects the same states.
+    async fn select_groups(
+        &self,
+        archive: &Archive,
+        inventory: &Arc<Inventory>,
+        catalog: &ExportCatalogResponse,
+        request: &ScopeRequest,
+        report: &mut RestoreReport,
+    ) -> Result<BTreeMap<String, Vec<GroupPlan>>, BackupError> {
+        let (mut tenants, mut seen) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
         let (cluster, target) = (parse(&catalog.cluster)?, request.target);
         for group in &catalog.groups {
             let Some((text, id)) = logical_identity(group).filter(|identity| seen.insert(*identity)) else {
@@ -180,42 +230,27 @@ impl Restorer {
                 format!("{name} is restored from group {owner}, which replaced group {id} after the catalog was archived")
             }));
             let selector = Selector::new(name.detached(successor.unwrap_or(GroupId(id))), target);
-            match (self.select(archive, inventory, &selector).await, existing.get(text)) {
-                (Err(error), _) => report.failed.push((text.to_owned(), error)),
-                (Ok(selection), Some(current))
-                    if selection.points().iter().all(|point| is_restored_from(current, point)) =>
-                {
-                    report.skipped.push(name);
-                }
-                (Ok(_), Some(_)) if !self.options.replace => {
-                    let error = name_taken(&name).with_remedy("add --replace to replace existing groups");
-                    report.failed.push((text.to_owned(), error));
-                }
-                (Ok(selection), _) => {
-                    let paused = self.options.paused
-                        || successor.is_none() && catalog.paused_groups.contains(&group.id);
-                    let inventory = inventory.clone();
-                    plans.push(GroupPlan {
-                        name,
-                        selection,
-                        inventory,
-                        target,
-                        paused,
-                        is_forked_copy: false,
-                        restored_with: Arc::default(),
-                    });
-                }
+            match self.select(archive, inventory, &selector).await {
+                Err(error) => report.failed.push((text.to_owned(), error)),
+                Ok(selection) => tenants.entry(name.tenant().to_owned()).or_default().push(GroupPlan {
+                    name,
+                    selection,
+                    inventory: inventory.clone(),
+                    target,
+                    paused: self.options.paused
+                        || successor.is_none() && catalog.paused_groups.contains(&group.id),
+                    is_forked_copy: false,
+                    restored_with: Arc::default(),
+                    warnings: Vec::new(),
+                }),
             }
         }
-        report.skipped.sort();
-        if self.options.replace && !report.skipped.is_empty() {
-            report.warnings.push(
-                "skipped groups keep the changes since their restore; to discard those, restore each group by name \
-                 with --replace"
-                    .to_owned(),
-            );
+        for plans in tenants.values_mut() {
+            while let Err((at, error)) = Box::pin(self.align(archive, plans)).await {
+                report.failed.push((plans.remove(at).name.to_string(), error));
+            }
         }
-        Ok(plans)
+        Ok(tenants)
     }
 
     async fn import_all(

@@ -6,7 +6,7 @@ use crate::{
     archive::{Archive, RestorePoint},
     plan::{
         HistoryId, Inventory, Scope, Selector, Target,
-        cut::{self, CutRange, Timeline},
+        cut::{self, Cut, CutRange, Timeline},
         format_time,
         sharded::{ArchivedRange, ShardedInstant},
     },
@@ -18,23 +18,27 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// How far before the requested time a range's log may be cut, to allow for clock skew between the leaders of
 /// neighboring ranges.
-const CLOCK_SKEW_MS_MAX: u64 = 1_000;
+pub(super) const CLOCK_SKEW_MS_MAX: u64 = 1_000;
 /// A restore warns if the archived logs of some ranges extend more than this beyond the latest time that all
 /// ranges cover.
 const RANGE_LAG_WARNING_MS: u64 = 30_000;
 
 /// The archived state from which a group is created.
+#[derive(Clone)]
 pub(super) enum Selection {
     Single(Box<RestorePoint>),
     Sharded(RangePoints),
 }
 
 /// One restore point for each range of a sharded group. Together they hold every key exactly once.
+#[derive(Clone)]
 pub(super) struct RangePoints {
     /// The ranges in key order, followed by the ranges without keys.
     pub(super) ranges: Vec<(RestorePoint, CutRange)>,
     /// Every command that was acknowledged before this time is included, unless the backup was local.
     pub(super) time_ms: u64,
+    /// The timelines from which the cut was found.
+    pub(super) timelines: BTreeMap<GroupId, Timeline>,
 }
 
 impl RangePoints {
@@ -60,6 +64,43 @@ impl Selection {
                 .filter(|(_, cut_range)| !cut_range.bounds.is_empty())
                 .map(|(point, _)| point)
                 .collect(),
+        }
+    }
+
+    /// Returns the restore points, including ranges without keys. There is at least one.
+    pub(super) fn all_points(&self) -> Vec<&RestorePoint> {
+        match self {
+            Self::Single(point) => vec![point],
+            Self::Sharded(points) => points.ranges.iter().map(|(point, _)| point).collect(),
+        }
+    }
+
+    pub(super) fn uses_messages(&self) -> bool {
+        self.all_points().iter().any(|point| point.history.uses_messages)
+    }
+
+    /// Returns the time up to which the state is complete, if it was selected for `target`.
+    pub(super) fn until_ms(&self, target: Target) -> u64 {
+        match self {
+            Self::Single(point) => point.range.until_ms.min(target.time_ms().unwrap_or(u64::MAX)),
+            Self::Sharded(points) => points.time_ms,
+        }
+    }
+
+    /// Moves the points back to a cut of the same logs, which is complete up to `time_ms`.
+    pub(super) fn shorten(&mut self, cut: &Cut, time_ms: u64) {
+        let shortened = |point: &RestorePoint| {
+            let (order, range) =
+                cut.ranges.iter().enumerate().find(|(_, range)| range.group == point.history.id.group)?;
+            let base = point.history.base_for(range.index).unwrap_or(point.base);
+            Some((order, (RestorePoint { base, index: range.index, ..point.clone() }, range.clone())))
+        };
+        let ranges: BTreeMap<_, _> = self.all_points().into_iter().filter_map(shortened).collect();
+        match self {
+            Self::Single(point) => ranges.into_values().for_each(|(shorter, _)| **point = shorter),
+            Self::Sharded(points) => {
+                (points.ranges, points.time_ms) = (ranges.into_values().collect(), time_ms)
+            }
         }
     }
 
@@ -260,9 +301,13 @@ impl StateResolver<'_> {
                 cut_range,
             ))
         };
-        Ok(cut::latest(timelines).and_then(|cut| {
+        Ok(cut::latest(timelines.clone()).and_then(|cut| {
             let time_ms = cut.omitted_from_ms.map_or(time_ms, |omitted_ms| omitted_ms.min(time_ms));
-            Some(RangePoints { ranges: cut.ranges.into_iter().map(point).collect::<Option<_>>()?, time_ms })
+            Some(RangePoints {
+                ranges: cut.ranges.into_iter().map(point).collect::<Option<_>>()?,
+                time_ms,
+                timelines,
+            })
         }))
     }
 }

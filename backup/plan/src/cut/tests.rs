@@ -1,6 +1,8 @@
 //! Tests of consistent cuts on random histories of splits and merges. One counter serves as both the time and
 //! every log's index.
 
+mod messages;
+
 use super::*;
 use std::{
     hash::{DefaultHasher, Hash, Hasher},

@@ -85,7 +85,7 @@ struct PendingFetch {
 
 impl HistoryFollower {
     /// Creates a follower for a history that is not in the archive yet. It archives the log only if
-    /// `is_continuous`.
+    /// `is_continuous`, or once the group uses messages: bases alone are not consistent with those of its partners.
     #[must_use]
     pub fn new(is_continuous: bool) -> Self {
         Self { is_continuous, ..Self::default() }
@@ -94,6 +94,7 @@ impl HistoryFollower {
     /// Creates a follower that continues an archived history. `tip` is the history's last restorable entry.
     #[must_use]
     pub fn resume(is_continuous: bool, history: &History, tip: Position) -> Self {
+        let is_continuous = is_continuous || history.uses_messages;
         // The restorable range's end time is not used, because it includes entry timestamps, which may come
         // from a clock that is ahead.
         let marks = history.marks.iter().filter(|mark| mark.index <= tip.index).map(|mark| mark.time_ms);
@@ -148,6 +149,7 @@ impl HistoryFollower {
     /// the newest base was still current at or after `due_ms`. In that case the base is checked instead,
     /// because nothing else would reveal that an idle group's base was lost.
     pub fn on_poll(&mut self, poll: &Poll, now_ms: u64, due_ms: u64) -> Vec<Action> {
+        self.is_continuous |= poll.uses_messages;
         let confirmed = poll.confirmed_index().map(|index| Mark { index, time_ms: now_ms });
         for mark in [&mut self.base, &mut self.restorable].into_iter().flatten() {
             if confirmed.is_some_and(|confirmed| confirmed.index <= mark.index) {

@@ -36,13 +36,15 @@ pub struct Poll {
     epoch: u64,
     reports: Vec<PositionReport>,
     gaps: Vec<NodeId>,
+    /// Whether a replica reported that the group has sent or received messages.
+    pub uses_messages: bool,
 }
 
 impl Poll {
     /// Starts a poll of the history with this epoch.
     #[must_use]
     pub fn new(epoch: u64) -> Self {
-        Self { epoch, reports: Vec::new(), gaps: Vec::new() }
+        Self { epoch, reports: Vec::new(), gaps: Vec::new(), uses_messages: false }
     }
 
     /// Adds a report. A report from another epoch is ignored, because its indexes identify different entries.

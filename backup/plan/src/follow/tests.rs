@@ -61,6 +61,16 @@ fn follower_replicas_are_preferred_as_backup_sources_unless_they_lag() {
 }
 
 #[test]
+fn log_is_archived_once_group_uses_messages() {
+    let (mut follower, mut poll) = (follower_with_base(false), leader_at(20));
+    assert_eq!(follower.on_poll(&poll, 200, 0), []);
+    poll.uses_messages = true;
+    assert_eq!(follower.on_poll(&poll, 300, 0), [export(true)]);
+    follower.on_export_finished(position(20), 300);
+    assert_eq!(follower.on_poll(&leader_at(30), 400, 0), [fetch(20)]);
+}
+
+#[test]
 fn existing_base_backup_of_idle_group_is_checked_instead_of_exported_again() {
     for mut follower in [follower_with_base(false), follower_with_base(true)] {
         assert_eq!(follower.on_poll(&leader_at(10), 900, 800), [Action::Check { index: 10 }]);

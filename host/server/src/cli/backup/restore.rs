@@ -26,7 +26,7 @@ A restore creates a new group, which gets its name only when it is complete. Its
 and client sessions and watches end. Retained events, consumers and idempotency keys return to the restored point.
 
 A tenant or cluster is restored with its plugins, quotas and pauses, and a cluster also with its settings. \
-Each group is consistent, but groups are not \
+Groups that exchange messages return to a consistent cut, and start together. Other groups are not \
 restored to one common instant. Existing quotas, and groups that are not in the backup, are left alone. Repeat an \
 interrupted command to resume it.
 

@@ -1,7 +1,7 @@
-//! Takes a one-off backup of a sharded group: a base of each range, and all logs up to a common instant.
+//! Takes a one-off backup of logs that depend on each other: a base of each, and then all logs up to a common instant.
 //!
-//! Keys may move between ranges while the bases are taken, so the bases alone can miss a key or contain it
-//! twice.
+//! These are the ranges of a sharded group, or a tenant's groups that use messages. Keys and messages move while the
+//! bases are taken, so the bases alone can miss one or contain it twice. Here, an unsharded group counts as one range.
 
 use super::{
     Capture, ExportOptions, GroupOutcome, SMALL_REQUESTS_MAX,
@@ -20,7 +20,7 @@ use futures::{StreamExt, stream};
 use quorate_proto::errors;
 use quorate_types::{GroupId, GroupName};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     convert::Infallible,
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -38,8 +38,10 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The outcome of each range.
 type Outcomes = Vec<(GroupName, GroupOutcome)>;
+/// A failure has one error for each group that failed.
+type RoundResult<T> = std::result::Result<T, BTreeMap<GroupId, BackupError>>;
 
-struct ShardedBackup<'a> {
+struct JointBackup<'a> {
     capture: &'a Capture,
     inventory: &'a Inventory,
     options: ExportOptions,
@@ -57,27 +59,78 @@ impl Capture {
         inventory: &Inventory,
         options: ExportOptions,
     ) -> Result<Outcomes> {
-        let holder = format!("ranges-{sharded}-{}", std::process::id());
-        let backup = ShardedBackup { capture: self, inventory, options, holder, archived: Mutex::default() };
-        let mut failing_since = None;
-        for _ in 0..ROUNDS_MAX {
-            let view =
-                self.read_view(ViewOptions { with_access_control: false, local: options.local }).await?;
-            match backup.run_round(&view, sharded).await {
-                Ok(Some(outcomes)) => return Ok(outcomes),
-                Ok(None) => failing_since = None,
-                Err(error) if failing_since.get_or_insert_with(Instant::now).elapsed() > RETRY_TIMEOUT => {
-                    return Err(error);
+        let mut results = self.store_jointly([sharded].into(), BTreeSet::new(), inventory, options).await;
+        results.remove(&sharded).unwrap_or_else(|| Err(deleted()))
+    }
+
+    /// Backs up `members`, and those of `candidates` that use messages before the common instant. Both are IDs of whole
+    /// groups. A group that keeps failing is left out, so that the others still get a backup.
+    pub(super) async fn store_jointly(
+        &self,
+        mut members: BTreeSet<GroupId>,
+        mut candidates: BTreeSet<GroupId>,
+        inventory: &Inventory,
+        options: ExportOptions,
+    ) -> BTreeMap<GroupId, Result<Outcomes>> {
+        let holder = format!("ranges-{}-{}", members.first().map_or(0, |id| id.0), std::process::id());
+        let backup = JointBackup { capture: self, inventory, options, holder, archived: Mutex::default() };
+        let (mut results, mut failing_since) = (BTreeMap::new(), None);
+        let rounds = async {
+            for _ in 0..ROUNDS_MAX {
+                let view =
+                    self.read_view(ViewOptions { with_access_control: false, local: options.local }).await?;
+                let joining = self.using_messages(&view, &candidates).await;
+                members.extend(candidates.extract_if(.., |id| joining.contains(id)));
+                match backup.run_round(&view, &members).await {
+                    Ok(Some(outcomes)) => return Ok(outcomes),
+                    Ok(None) => failing_since = None,
+                    Err(failures)
+                        if failing_since.get_or_insert_with(Instant::now).elapsed() > RETRY_TIMEOUT =>
+                    {
+                        members.retain(|id| !failures.contains_key(id));
+                        results.extend(failures.into_iter().map(|(id, error)| (id, Err(error))));
+                    }
+                    Err(_) => sleep(RETRY_DELAY).await,
                 }
-                Err(_) => sleep(RETRY_DELAY).await,
             }
-        }
-        Err(BackupError::new(errors::BACKUP_INCOMPLETE, "the group's ranges kept changing during the backup")
+            Err(BackupError::new(
+                errors::BACKUP_INCOMPLETE,
+                "the ranges of the group or of its partners kept changing during the backup",
+            )
             .with_remedy("repeat the backup, or use `quorate backup run`"))
+        };
+        match rounds.await {
+            Ok(outcomes) => results.extend(outcomes.into_iter().map(|(id, outcomes)| (id, Ok(outcomes)))),
+            Err(error) => results.extend(members.into_iter().map(|id| (id, Err(error.clone())))),
+        }
+        results
+    }
+
+    /// Returns those of `groups` in which a range has sent or received messages.
+    pub(super) async fn using_messages(
+        &self,
+        view: &CatalogView,
+        groups: &BTreeSet<GroupId>,
+    ) -> BTreeSet<GroupId> {
+        let ranges: Vec<_> = ranges_of(view, groups).into_iter().map(|range| (range, None)).collect();
+        if ranges.is_empty() {
+            return BTreeSet::new();
+        }
+        let polls = self.poll(&ranges, "").await;
+        let using = ranges.iter().zip(polls).filter(|(_, poll)| poll.uses_messages);
+        using.map(|((range, _), _)| range.history.logical_group()).collect()
     }
 }
 
-impl ShardedBackup<'_> {
+fn ranges_of<'a>(view: &'a CatalogView, groups: &BTreeSet<GroupId>) -> Vec<&'a SourceGroup> {
+    view.groups.iter().filter(|range| groups.contains(&range.history.logical_group())).collect()
+}
+
+fn deleted() -> BackupError {
+    BackupError::new(errors::GROUP_NOT_FOUND, "the group was deleted during the backup")
+}
+
+impl JointBackup<'_> {
     fn archived(&self) -> MutexGuard<'_, BTreeMap<HistoryId, (Position, GroupOutcome)>> {
         self.archived.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -89,12 +142,12 @@ impl ShardedBackup<'_> {
     /// Runs one round of the backup. Returns `None` if another round is needed, because ranges without a base
     /// were exported or a log had a gap. Once all ranges have a base, the view's time is later than all
     /// bases, so archiving the logs up to that time completes the backup.
-    async fn run_round(&self, view: &CatalogView, sharded: GroupId) -> Result<Option<Outcomes>> {
-        let ranges: Vec<_> =
-            view.groups.iter().filter(|group| group.history.sharded == Some(sharded)).collect();
-        if ranges.is_empty() {
-            return Err(BackupError::new(errors::GROUP_NOT_FOUND, "the group was deleted during the backup"));
-        }
+    async fn run_round(
+        &self,
+        view: &CatalogView,
+        members: &BTreeSet<GroupId>,
+    ) -> RoundResult<Option<BTreeMap<GroupId, Outcomes>>> {
+        let ranges = ranges_of(view, members);
         let new: Vec<_> = ranges.iter().copied().filter(|range| self.cursor(range).is_none()).collect();
         if !new.is_empty() {
             let bases =
@@ -105,11 +158,23 @@ impl ShardedBackup<'_> {
             };
         }
         self.for_each_range(&ranges, async |range, poll| self.catch_up(range, poll).await).await?;
-        let archived: Option<Vec<_>> =
-            ranges.iter().map(|range| self.archived().get(&range.history).cloned()).collect();
-        let Some(archived) = archived else { return Ok(None) };
+        if ranges.iter().any(|range| self.cursor(range).is_none()) {
+            return Ok(None);
+        }
+        let mut outcomes = BTreeMap::new();
+        for &id in members {
+            let marked = self.write_marks(view, &ranges_of(view, &[id].into())).await;
+            outcomes.insert(id, marked.map_err(|error| BTreeMap::from([(id, error)]))?);
+        }
+        Ok(Some(outcomes))
+    }
+
+    /// Completes the backup of one group, all of whose ranges are archived up to the view's time.
+    async fn write_marks(&self, view: &CatalogView, ranges: &[&SourceGroup]) -> Result<Outcomes> {
+        let is_deleted = ranges.first().ok_or_else(deleted)?.is_deleted;
+        let archived: Vec<_> = ranges.iter().map(|range| self.archived()[&range.history].clone()).collect();
         // A local export may be stale, and a deleted group's name may belong to another group by now.
-        let time_ms = if self.options.local || ranges[0].is_deleted {
+        let time_ms = if self.options.local || is_deleted {
             archived.iter().map(|(end, _)| end.time_ms).fold(0, u64::max)
         } else {
             // The final marks must be newer than all bases, even if another node's clock timed the bases.
@@ -129,7 +194,7 @@ impl ShardedBackup<'_> {
             self.capture.archive.write_mark_with_ranges(&range.history, mark, &range.ranges).await?;
             outcomes.push((range.name.clone(), outcome));
         }
-        Ok(Some(outcomes))
+        Ok(outcomes)
     }
 
     /// Polls the ranges, which renews their log holds, and runs `step` for each. A failure does not cancel the others.
@@ -137,12 +202,17 @@ impl ShardedBackup<'_> {
         &self,
         ranges: &[&SourceGroup],
         step: impl AsyncFn(&SourceGroup, &Poll) -> Result<()>,
-    ) -> Result<()> {
+    ) -> RoundResult<()> {
         let cursors: Vec<_> = ranges.iter().map(|range| (*range, self.cursor(range))).collect();
         let polls = self.capture.poll(&cursors, &self.holder).await;
-        let steps: Vec<_> = ranges.iter().zip(&polls).map(|(range, poll)| step(range, poll)).collect();
-        let results: Vec<_> = stream::iter(steps).buffer_unordered(SMALL_REQUESTS_MAX).collect().await;
-        results.into_iter().collect()
+        let step = &step;
+        let steps = ranges.iter().zip(&polls).map(|(range, poll)| async move {
+            step(range, poll).await.err().map(|error| (range.history.logical_group(), error))
+        });
+        let steps: Vec<_> = steps.collect();
+        let failures: Vec<_> = stream::iter(steps).buffer_unordered(SMALL_REQUESTS_MAX).collect().await;
+        let failures: BTreeMap<_, _> = failures.into_iter().flatten().collect();
+        if failures.is_empty() { Ok(()) } else { Err(failures) }
     }
 
     async fn follow_logs(&self, ranges: &[&SourceGroup]) -> Infallible {
@@ -192,8 +262,7 @@ impl ShardedBackup<'_> {
             self.cursor(range).filter(|cursor| goal.is_none_or(|goal| cursor.index < goal))
         {
             let sources = poll.sources_after(cursor.index);
-            let no_leader =
-                || BackupError::new(errors::NO_QUORUM, format!("range {} has no leader", range.name));
+            let no_leader = || BackupError::new(errors::NO_QUORUM, format!("{} has no leader", range.name));
             if sources.is_empty() {
                 return Err(no_leader());
             }
