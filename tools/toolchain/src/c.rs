@@ -33,7 +33,7 @@ const FLAGS: [&str; 9] = [
 ];
 /// The optional functions, by their names in the plugin guide. They are never called unless the plugin
 /// exports them.
-pub(crate) const OPTIONAL_EXPORTS: [OptionalExport; 3] = [
+pub(crate) const OPTIONAL_EXPORTS: [OptionalExport; 4] = [
     OptionalExport {
         interface: "timers",
         function: "fired",
@@ -54,6 +54,13 @@ pub(crate) const OPTIONAL_EXPORTS: [OptionalExport; 3] = [
         parameters: &["quorate_release"],
         result: "quorate_answer",
         remedy: "add `QUORATE_RESHARDING(release, adopt)` to that file",
+    },
+    OptionalExport {
+        interface: "answers",
+        function: "answered",
+        parameters: &["quorate_position", "quorate_message_answer"],
+        result: "quorate_answer",
+        remedy: "add `QUORATE_ANSWERS(answered)` to that file",
     },
 ];
 const NO_MACHINE_REMEDY: &str = "add `QUORATE_STORE_MACHINE(apply, query);` or \

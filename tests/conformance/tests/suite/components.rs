@@ -1,6 +1,6 @@
 //! Loads the example plugins that `cargo xtask test` builds, and compiles each once for all tests.
 
-use quorate_machine::{CodeCacheConfig, CompiledPlugin, Engine, EngineConfig};
+use quorate_machine::{CheckedPlugin, CodeCacheConfig, CompiledPlugin, Engine, EngineConfig};
 use quorate_replica::ports::GroupLimits;
 use quorate_script::{PluginUnderTest, Script, Step};
 use quorate_skip::report_skipped;
@@ -77,10 +77,14 @@ pub(crate) fn compiled(path: &Path) -> PluginUnderTest {
     PluginUnderTest { plugin, digest, limits: GroupLimits::default() }
 }
 
+/// Describes `LANGUAGE-NAME.wasm` without compiling it.
+pub(crate) fn checked(language: &str, name: &str) -> CheckedPlugin {
+    engine().check(&fs::read(directory().join(format!("{language}-{name}.wasm"))).unwrap()).unwrap()
+}
+
 /// Returns whether `LANGUAGE-NAME.wasm` imports `range`, and whether it exports `resharding`.
 pub(crate) fn range_interfaces(language: &str, name: &str) -> (bool, bool) {
-    let checked =
-        engine().check(&fs::read(directory().join(format!("{language}-{name}.wasm"))).unwrap()).unwrap();
+    let checked = checked(language, name);
     (checked.imports_range, checked.has_resharding)
 }
 

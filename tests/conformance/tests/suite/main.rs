@@ -6,11 +6,13 @@
 
 #![allow(clippy::unwrap_used, reason = "tests and their helpers")]
 
+mod bank;
 mod built_in;
 mod components;
 mod determinism;
 mod gateways;
 mod histories;
+mod messages;
 mod naming_expiry;
 mod random;
 mod resharding;

@@ -79,6 +79,8 @@ fn c_and_go_function_definitions_are_detected_in_any_formatting() {
     let timer =
         "static quorate_answer fired(quorate_position at,\n                            uint64_t timer) {";
     assert_eq!(defined_functions(&c::OPTIONAL_EXPORTS, timer), ["fired"]);
+    let relay = include_str!("../../../../tests/conformance/relay/c/relay.c");
+    assert_eq!(defined_functions(&c::OPTIONAL_EXPORTS, relay), ["answered"]);
 
     for source in [
         "func fired(context *quorate.Context, id uint64) error {",
