@@ -89,8 +89,7 @@ impl Restorer {
         for (at, plan) in plans.iter_mut().enumerate() {
             if plan.selection.until_ms(plan.target).saturating_sub(times[at]) > CLOCK_SKEW_MS_MAX {
                 plan.warnings.push(format!(
-                    "{} is restored only up to {}, because later messages are not archived at both ends",
-                    plan.name,
+                    "it is restored only up to {}, because later messages are not archived at both ends",
                     format_time(times[at])
                 ));
             }

@@ -53,7 +53,7 @@ pub(super) fn warnings(
             let partner = format!("{}/{partner}", name.tenant());
             if !plan.restored_with.contains(&partner) {
                 warnings.push(format!(
-                    "{name} exchanges messages with {partner}, which is not restored with it; a message can have its \
+                    "it exchanges messages with {partner}, which is not restored with it; a message can have its \
                      effect in only one of them"
                 ));
             }

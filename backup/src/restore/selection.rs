@@ -99,7 +99,7 @@ impl Selection {
         match self {
             Self::Single(point) => ranges.into_values().for_each(|(shorter, _)| **point = shorter),
             Self::Sharded(points) => {
-                (points.ranges, points.time_ms) = (ranges.into_values().collect(), time_ms)
+                (points.ranges, points.time_ms) = (ranges.into_values().collect(), time_ms);
             }
         }
     }

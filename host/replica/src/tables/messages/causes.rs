@@ -64,7 +64,7 @@ impl RowMap<LoggedCause> {
             Some(known) if known.index >= cause.index => return,
             Some(_) => {}
             None => {
-                self.remove_if(.., |old| cause.time_ms.saturating_sub(old.time_ms) > CAUSE_AGE_MS_MAX, rows)
+                self.remove_if(.., |old| cause.time_ms.saturating_sub(old.time_ms) > CAUSE_AGE_MS_MAX, rows);
             }
         }
         self.insert(cause, Some(rows));
