@@ -17,6 +17,9 @@ pub enum ScriptError {
         step: usize,
         reason: String,
     },
+    /// The `[groups]` table is invalid.
+    #[error("[groups]: {0}")]
+    Groups(String),
     /// The script has no cases.
     #[error("the script has no [[case]]")]
     Empty,

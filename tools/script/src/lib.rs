@@ -6,21 +6,30 @@
 //! state. Runs are deterministic. The group's initial entry has index 1, so a script's first entry has
 //! index 2. Log time starts at [`INITIAL_TIME_MS`], and advances by one millisecond with each entry of
 //! commands.
+//!
+//! A script can declare several groups that exchange messages. They run in [`ScriptGroups`].
 
+mod checks;
 mod data;
 mod failure;
+mod groups;
 mod replica;
 mod resharding;
 mod runner;
 mod script;
 mod step_log;
+#[cfg(test)]
+mod tests;
 mod typed;
 
 pub use data::BytesLiteral;
 pub use failure::{CaseFailure, ScriptError};
+pub use groups::{
+    GroupSetup, Message, MessageError, MessagePattern, ReshardingError, ScriptGroups, ScriptRanges,
+};
 pub use replica::{INITIAL_TIME_MS, ScriptReplica};
-pub use resharding::{ReshardingError, ScriptRanges, run_resharding};
-pub use runner::{PluginUnderTest, Summary, run, run_and_log, run_case};
-pub use script::{Case, Expected, PreviousState, Script, Step};
+pub use resharding::run_resharding;
+pub use runner::{PluginUnderTest, Summary, run, run_and_log};
+pub use script::{Case, DeclaredGroup, Expected, PluginPath, PreviousState, Script, Step};
 pub use step_log::StepLog;
 pub use typed::{MethodCall, same_json};

@@ -1,17 +1,18 @@
 //! Provides the in-memory replica that a script runs on.
 
-use crate::PluginUnderTest;
+use crate::{GroupSetup, PluginUnderTest};
 use bytes::Bytes;
-use quorate_replica::in_memory::{InMemoryReplica, MemoryDisk, MemoryLog};
+use quorate_replica::in_memory::{InMemoryReplica, MemoryDisk, MemoryLog, group};
 use quorate_replica::interception::{CallKind, InterceptedPlugin, Interceptor};
 use quorate_replica::ports::{
     Call, Callback, GroupLimits, HostFault, Instance, LifecycleEvent, LogLine, Plugin,
 };
+use quorate_replica::tables::Outbox;
 use quorate_replica::{
     Activation, CheckpointResult, Command, EntryBody, EntryResult, Order, RangeOrder, Replica, ReplicaFault,
     ReplicaStart,
 };
-use quorate_types::{Caller, PluginDigest, Position, RangeState, Route};
+use quorate_types::{Bounds, Caller, GroupId, PluginDigest, Position, RangeState, Route};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -23,7 +24,8 @@ pub struct ScriptReplica {
     inner: InMemoryReplica,
     /// Collects the lines that the plugin logs while its state is saved or loaded.
     log: MemoryLog,
-    time_ms: u64,
+    /// The clock, from which entries take their log time.
+    pub(crate) time_ms: u64,
     caller: Option<Caller>,
     route: Option<Route>,
     /// Whether a checkpoint entry is appended after each entry.
@@ -52,36 +54,26 @@ impl ScriptReplica {
         digest: PluginDigest,
         limits: GroupLimits,
     ) -> Result<Self, ReplicaFault> {
-        Self::open(plugin, digest, limits, None)
+        Self::open(&GroupSetup::new(group(), PluginUnderTest { plugin, digest, limits }), Bounds::all())
     }
 
-    /// Opens an unsharded group, or one range of a sharded group.
-    pub(crate) fn open(
-        plugin: Arc<dyn Plugin>,
-        digest: PluginDigest,
-        limits: GroupLimits,
-        range: Option<RangeState>,
-    ) -> Result<Self, ReplicaFault> {
+    /// Opens an unsharded group, or the range of a sharded group that has these bounds.
+    pub(crate) fn open(setup: &GroupSetup, bounds: Bounds) -> Result<Self, ReplicaFault> {
+        let GroupSetup { info, subject, partitioning, takes_checkpoints } = setup.clone();
+        let PluginUnderTest { mut plugin, digest, limits } = subject;
+        if takes_checkpoints {
+            plugin = Arc::new(InterceptedPlugin { plugin, interceptor: HideCheckpoints });
+        }
         let (disk, log) = (MemoryDisk::default(), MemoryLog::default());
-        let mut start =
-            ReplicaStart { log_sink: Arc::new(log.clone()), ..disk.start(plugin, digest, limits) };
-        start.initial.range = range.map(Arc::new);
+        let mut start = ReplicaStart {
+            group: info,
+            log_sink: Arc::new(log.clone()),
+            ..disk.start(plugin, digest, limits)
+        };
+        start.initial.range =
+            partitioning.map(|partitioning| Arc::new(RangeState::new(partitioning, bounds)));
         let inner = InMemoryReplica::open_on(start, disk)?;
-        Ok(Self { inner, log, time_ms: INITIAL_TIME_MS, caller: None, route: None, takes_checkpoints: false })
-    }
-
-    /// Like `new`, but the replica takes a checkpoint after each entry. A correct plugin cannot tell the
-    /// difference.
-    ///
-    /// # Errors
-    /// Fails if the host cannot start the plugin.
-    pub fn with_checkpoints(
-        plugin: Arc<dyn Plugin>,
-        digest: PluginDigest,
-        limits: GroupLimits,
-    ) -> Result<Self, ReplicaFault> {
-        let plugin = Arc::new(InterceptedPlugin { plugin, interceptor: HideCheckpoints });
-        Ok(Self { takes_checkpoints: true, ..Self::new(plugin, digest, limits)? })
+        Ok(Self { inner, log, time_ms: INITIAL_TIME_MS, caller: None, route: None, takes_checkpoints })
     }
 
     fn append(&mut self, body: EntryBody) -> Result<EntryResult, ReplicaFault> {
@@ -119,6 +111,14 @@ impl ScriptReplica {
         self.replica().applied().range.clone().unwrap_or_default()
     }
 
+    pub(crate) fn group_id(&self) -> GroupId {
+        self.inner.start.group.id
+    }
+
+    pub(crate) fn outbox(&self) -> &Outbox {
+        &self.replica().applied().tables.messages.outbox
+    }
+
     pub(crate) fn apply_order(&mut self, order: RangeOrder) -> Result<Arc<RangeState>, ReplicaFault> {
         self.append(EntryBody::Order { time_ms: self.time_ms, order: order.into() })?;
         Ok(self.range())
@@ -144,10 +144,15 @@ impl ScriptReplica {
     /// # Errors
     /// Fails on a host fault.
     pub fn apply_entry(&mut self, commands: Vec<Bytes>) -> Result<Vec<Call>, ReplicaFault> {
-        self.time_ms = self.time_ms.saturating_add(1);
         let commands = commands
             .into_iter()
             .map(|bytes| Command::new(bytes).with_caller(self.caller.clone()).with_route(self.route.clone()));
+        self.apply_commands(commands.collect())
+    }
+
+    /// Like [`apply_entry`](Self::apply_entry), for commands that have their own callers and routing keys.
+    pub(crate) fn apply_commands(&mut self, commands: Vec<Command>) -> Result<Vec<Call>, ReplicaFault> {
+        self.time_ms = self.time_ms.saturating_add(1);
         let body = EntryBody::commands(self.time_ms, commands);
         Ok(self.append(body)?.commands)
     }

@@ -1,17 +1,30 @@
 //! Defines test scripts, and parses them from TOML.
 
-use crate::{BytesLiteral, ScriptError, typed::Json};
+mod groups;
+mod lifecycle;
+mod messages;
+
+pub use groups::{DeclaredGroup, PluginPath};
+
+use crate::{BytesLiteral, MessagePattern, PluginUnderTest, ScriptError, typed::Json};
 use bytes::Bytes;
-use quorate_replica::ports::LifecycleEvent;
-use quorate_types::{Caller, Member, MemberRole, NodeId, ROUTING_KEY_BYTES_MAX, ReplicaId};
+use groups::GroupTable;
+use lifecycle::parse_event;
+use messages::{MessageTable, parse_outcome};
+use quorate_replica::{MessageOutcome, ports::LifecycleEvent};
+use quorate_types::{Caller, ROUTING_KEY_BYTES_MAX};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
 /// A test script for a plugin.
 #[derive(Clone, Debug)]
 pub struct Script {
-    /// The test cases. Each runs on a fresh replica.
+    /// The test cases. Each runs on fresh replicas.
     pub cases: Vec<Case>,
+    /// The groups, sorted by name. At least one runs the plugin under test.
+    pub groups: Vec<DeclaredGroup>,
+    /// The other plugins that the groups run. The caller must add them before it runs the script.
+    pub plugins: BTreeMap<PluginPath, PluginUnderTest>,
 }
 
 /// A named sequence of steps with their expected results.
@@ -21,6 +34,8 @@ pub struct Case {
     pub steps: Vec<(Step, Expected)>,
     /// The routing keys that the script specifies, by step index.
     pub routing_keys: BTreeMap<usize, Bytes>,
+    /// The index in [`Script::groups`] of each step's group, by step index. Steps that act on all groups have none.
+    pub groups: BTreeMap<usize, usize>,
     /// Whether [`run_resharding`](crate::run_resharding) includes the case.
     pub resharding: bool,
 }
@@ -50,6 +65,10 @@ pub enum Step {
     },
     /// Migrates the state of version `from` in a fresh instance, and then runs the query, if any.
     Migrate { state: PreviousState, from: u32, query: Option<Bytes> },
+    /// Gives an outcome to the oldest pending message that matches, without delivering it.
+    Answer { message: MessagePattern, outcome: MessageOutcome },
+    /// Delivers and answers messages until none is pending.
+    Deliver,
 }
 
 /// The state of another plugin version, as the input of a migration.
@@ -64,10 +83,12 @@ pub enum PreviousState {
 /// The expected results of a step. A field that is `None` is not checked.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Expected {
-    /// The outcome of each command or timer, or of the query or load.
+    /// The outcome of each command, timer or delivered message, or of the query, load or answer.
     pub outcomes: Option<Vec<ExpectedOutcome>>,
     /// The events of all calls, each as its topic, a space and its payload.
     pub events: Option<Vec<Bytes>>,
+    /// The messages that all calls send.
+    pub sends: Option<Vec<MessagePattern>>,
     /// The log lines of all calls, each as its level, a space and its message.
     pub logs: Option<Vec<String>>,
     /// The commands that a lifecycle callback proposes.
@@ -101,17 +122,28 @@ impl Script {
         if file.cases.is_empty() {
             return Err(ScriptError::Empty);
         }
+        let groups = groups::parse(file.groups)?;
         let cases = file.cases.into_iter().map(|CaseTable { name, steps, resharding }| {
-            let mut routing_keys = BTreeMap::new();
-            let steps = steps.into_iter().enumerate().map(|(index, step)| {
+            let (mut routing_keys, mut step_groups) = (BTreeMap::new(), BTreeMap::new());
+            let steps = steps.into_iter().enumerate().map(|(index, mut step)| {
                 let invalid = |reason| ScriptError::Step { case: name.clone(), step: index + 1, reason };
                 routing_keys.extend(step.routing_key().map_err(invalid)?.map(|key| (index, key)));
-                step.into_step().map_err(invalid)
+                let group = step.group.take();
+                let (step, expected) = step.into_step().map_err(invalid)?;
+                let group = groups::select(&groups, &step, group.as_deref()).map_err(invalid)?;
+                step_groups.extend(group.map(|group| (index, group)));
+                Ok((step, expected))
             });
-            let steps = steps.collect::<Result<_, _>>()?;
-            Ok(Case { name, steps, routing_keys, resharding: resharding.unwrap_or(true) })
+            let steps = steps.collect::<Result<_, ScriptError>>()?;
+            Ok(Case {
+                name,
+                steps,
+                routing_keys,
+                groups: step_groups,
+                resharding: resharding.unwrap_or(true),
+            })
         });
-        Ok(Self { cases: cases.collect::<Result<_, ScriptError>>()? })
+        Ok(Self { cases: cases.collect::<Result<_, ScriptError>>()?, groups, plugins: BTreeMap::new() })
     }
 }
 
@@ -120,6 +152,7 @@ impl Script {
 struct ScriptFile {
     #[serde(default, rename = "case")]
     cases: Vec<CaseTable>,
+    groups: Option<BTreeMap<String, GroupTable>>,
 }
 
 #[derive(Deserialize)]
@@ -146,6 +179,10 @@ struct StepTable {
     migrate: Option<BytesLiteral>,
     migrate_store: Option<Vec<[BytesLiteral; 2]>>,
     from: Option<u32>,
+    answer: Option<toml::Value>,
+    message: Option<MessageTable>,
+    deliver: Option<bool>,
+    group: Option<String>,
 
     reply: Option<BytesLiteral>,
     rejected: Option<BytesLiteral>,
@@ -154,6 +191,7 @@ struct StepTable {
     trapped: Option<String>,
     answers: Option<Vec<AnswerTable>>,
     events: Option<Vec<BytesLiteral>>,
+    sends: Option<Vec<MessageTable>>,
     logs: Option<Vec<String>>,
     proposals: Option<Vec<BytesLiteral>>,
     saved: Option<BytesLiteral>,
@@ -254,11 +292,18 @@ impl StepTable {
         }
         steps.extend(self.checkpoint.filter(|is_set| *is_set).map(|_| Step::Checkpoint));
         steps.extend(self.restart.filter(|is_set| *is_set).map(|_| Step::Restart));
+        steps.extend(self.deliver.filter(|is_set| *is_set).map(|_| Step::Deliver));
+        if let Some(outcome) = self.answer {
+            let message = self.message.unwrap_or_default().into_pattern()?;
+            steps.push(Step::Answer { message, outcome: parse_outcome(outcome)? });
+        } else if self.message.is_some() {
+            return Err("`message` is only for `answer`".into());
+        }
         let step = match steps.len() {
             1 => steps.remove(0),
             0 => return Err(
                 "the step has no action; set `apply`, `entry`, `query`, `pass-ms`, `tell`, `checkpoint`, \
-                 `caller`, `restart`, `load`, `migrate` or `migrate-store`"
+                 `caller`, `restart`, `load`, `migrate`, `migrate-store`, `answer` or `deliver`"
                     .into(),
             ),
             _ => return Err("the step has more than one action; split it into separate steps".into()),
@@ -281,6 +326,10 @@ impl StepTable {
         let expected = Expected {
             outcomes,
             events: self.events.map(expand_all).transpose()?,
+            sends: self
+                .sends
+                .map(|sends| sends.into_iter().map(MessageTable::into_pattern).collect())
+                .transpose()?,
             logs: self.logs,
             proposals: self.proposals.map(expand_all).transpose()?,
             saved: self.saved.map(|saved| saved.bytes()).transpose()?,
@@ -294,7 +343,8 @@ impl Expected {
     /// Refuses expectations that do not apply to this kind of step, because they would always fail or always
     /// pass.
     fn validate_for(&self, step: &Step) -> Result<(), String> {
-        let makes_calls = matches!(step, Step::Apply(_) | Step::Query(_) | Step::AdvanceTime(_));
+        let may_send = matches!(step, Step::Apply(_) | Step::AdvanceTime(_) | Step::Deliver);
+        let makes_calls = may_send || matches!(step, Step::Query(_) | Step::Answer { .. });
         for (is_set, is_allowed, name) in [
             (
                 self.outcomes.is_some(),
@@ -302,6 +352,7 @@ impl Expected {
                 "an expected outcome",
             ),
             (self.events.is_some(), makes_calls, "`events`"),
+            (self.sends.is_some(), may_send, "`sends`"),
             (self.logs.is_some(), makes_calls || matches!(step, Step::Lifecycle(_)), "`logs`"),
             (self.proposals.is_some(), matches!(step, Step::Lifecycle(_)), "`proposals`"),
             (self.saved.is_some(), matches!(step, Step::Checkpoint), "`saved`"),
@@ -312,47 +363,6 @@ impl Expected {
         }
         Ok(())
     }
-}
-
-/// Parses a lifecycle event such as `leader-start 6`.
-fn parse_event(line: &str) -> Option<LifecycleEvent> {
-    if let Some(message) = line.strip_prefix("error ") {
-        return Some(LifecycleEvent::Error { message: message.to_owned() });
-    }
-    let words: Vec<&str> = line.split_ascii_whitespace().collect();
-    let number = |word: &str| word.parse::<u64>().ok();
-    Some(match words.as_slice() {
-        ["leader-start", term] => LifecycleEvent::LeaderStart { term: number(term)? },
-        ["leader-stop", term] => LifecycleEvent::LeaderStop { term: number(term)? },
-        ["start-following", leader, term] => {
-            LifecycleEvent::StartFollowing { leader: ReplicaId(number(leader)?), term: number(term)? }
-        }
-        ["stop-following", leader, term] => {
-            LifecycleEvent::StopFollowing { leader: ReplicaId(number(leader)?), term: number(term)? }
-        }
-        ["configuration-committed", index, members @ ..] => {
-            LifecycleEvent::ConfigurationCommitted { index: number(index)?, members: parse_members(members)? }
-        }
-        ["shutdown"] => LifecycleEvent::Shutdown,
-        _ => return None,
-    })
-}
-
-/// Parses a member list such as `voters 1 2 learners 3`. Each member's node ID equals its replica ID.
-fn parse_members(words: &[&str]) -> Option<Vec<Member>> {
-    let mut role = None;
-    let mut members = Vec::new();
-    for word in words {
-        match *word {
-            "voters" => role = Some(MemberRole::Voter),
-            "learners" => role = Some(MemberRole::Learner),
-            word => {
-                let id = word.parse().ok()?;
-                members.push(Member { replica: ReplicaId(id), node: NodeId(id), role: role? });
-            }
-        }
-    }
-    Some(members)
 }
 
 #[cfg(test)]

@@ -196,7 +196,13 @@ pub(super) fn compiled_directory() -> Option<PathBuf> {
 
 /// Creates an engine with a small instance pool, for running one plugin in a few replicas.
 pub(super) fn trial_engine() -> Result<Engine, Failure> {
-    let config = EngineConfig { instances_max: TRIAL_INSTANCES, ..EngineConfig::default() };
+    trial_engine_for(1)
+}
+
+/// Like [`trial_engine`], with enough instances for this number of groups.
+pub(super) fn trial_engine_for(groups: usize) -> Result<Engine, Failure> {
+    let instances_max = TRIAL_INSTANCES.saturating_mul(u32::try_from(groups).unwrap_or(u32::MAX));
+    let config = EngineConfig { instances_max, ..EngineConfig::default() };
     // Cache compiled code, because a Python plugin takes seconds to compile and is tested and checked
     // repeatedly.
     let code_cache = compiled_directory().map(|directory| CodeCacheConfig {

@@ -3,20 +3,27 @@
 use super::{
     failure::Failure,
     lines,
-    local_plugin::{COMPONENT_BYTES_MAX, spinner, trial_engine},
+    local_plugin::{COMPONENT_BYTES_MAX, spinner, trial_engine_for},
     output::{Output, note},
     plugin_lines::PluginLines,
     report::{StepLines, TestReport},
 };
 use crate::quotes::quotes_remedy;
+use bytes::Bytes;
 use clap::Args;
+use indicatif::ProgressBar;
 use quorate_api::ApiError;
+use quorate_machine::Engine;
 use quorate_proto::reason;
 use quorate_replica::ports::GroupLimits;
 use quorate_runtime::RequestError;
-use quorate_script::{PluginUnderTest, Script, ScriptError, StepLog, Summary, run_and_log, run_resharding};
+use quorate_script::{
+    PluginPath, PluginUnderTest, Script, ScriptError, StepLog, Summary, run_and_log, run_resharding,
+};
+use quorate_toolchain::{Progress, build_plugin};
 use quorate_types::Partitioning;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use tempfile::TempDir;
 
 /// The arguments of `quorate plugin test`.
 #[derive(Args, Debug)]
@@ -44,29 +51,25 @@ const SCRIPT_BYTES_MAX: usize = 16 << 20;
 pub(super) fn run(arguments: &PluginTestArguments, output: Output) -> Result<(), Failure> {
     let bytes = lines::read_whole(&arguments.file, COMPONENT_BYTES_MAX)?;
     let script = lines::read_text(&arguments.script, SCRIPT_BYTES_MAX)?;
-    let script = Script::parse(&script).map_err(|error| {
+    let mut script = Script::parse(&script).map_err(|error| {
         let message = format!("{} is not a valid test script: {error}", arguments.script.display());
         let remedy = match &error {
             ScriptError::Syntax(syntax) => quotes_remedy(&script, syntax),
-            ScriptError::Step { .. } | ScriptError::Empty => None,
+            ScriptError::Step { .. } | ScriptError::Groups(_) | ScriptError::Empty => None,
         };
         Failure::new(reason::INVALID_ARGUMENT, message)
             .remedy(remedy.unwrap_or("see docs/plugins/testing.md for the format"))
     })?;
     let spinner = spinner();
     spinner.set_message("compiling and testing");
-    let engine = trial_engine()?;
-    let compiled = engine.compile(&bytes);
-    let plugin = compiled.map_err(|refusal| Failure::from(ApiError::from(RequestError::from(refusal))))?;
-    let digest = plugin.checked().digest;
-    let mut limits = GroupLimits::default();
-    if quorate_machine::requests_timer_retries(&bytes) {
-        limits.timer_retry_ms_max = GroupLimits::REQUESTED_TIMER_RETRY_MS;
-    }
-    let subject = PluginUnderTest { plugin, digest, limits };
+    let engine = trial_engine_for(script.groups.len())?;
+    let subject = compile(&engine, &bytes)?;
     if arguments.resharding {
         require_resharding(&subject, &script).inspect_err(|_| spinner.finish_and_clear())?;
     }
+    let directory = arguments.script.parent().unwrap_or(Path::new(""));
+    load_other_plugins(&mut script, directory, &engine, &spinner)
+        .inspect_err(|_| spinner.finish_and_clear())?;
     let mut logs = Vec::new();
     let outcome = run_and_log(&subject, &script, &mut |log: StepLog| {
         let mut lines = PluginLines::default();
@@ -93,6 +96,52 @@ pub(super) fn run(arguments: &PluginTestArguments, output: Output) -> Result<(),
         Failure::new(reason::PLUGIN_TEST_FAILED, message).remedy("fix the plugin or the script")
     })?;
     output.print(&TestReport { file: arguments.file.clone(), cases, steps, fuel, slices, logs })
+}
+
+fn compile(engine: &Engine, bytes: &[u8]) -> Result<PluginUnderTest, Failure> {
+    let compiled = engine.compile(bytes);
+    let plugin = compiled.map_err(|refusal| Failure::from(ApiError::from(RequestError::from(refusal))))?;
+    let digest = plugin.checked().digest;
+    let mut limits = GroupLimits::default();
+    if quorate_machine::requests_timer_retries(bytes) {
+        limits.timer_retry_ms_max = GroupLimits::REQUESTED_TIMER_RETRY_MS;
+    }
+    Ok(PluginUnderTest { plugin, digest, limits })
+}
+
+/// Compiles each plugin that `[groups]` names once. Their paths are relative to `directory`.
+fn load_other_plugins(
+    script: &mut Script,
+    directory: &Path,
+    engine: &Engine,
+    spinner: &ProgressBar,
+) -> Result<(), Failure> {
+    for group in &script.groups {
+        let Some(path) = group.plugin.as_ref().filter(|path| !script.plugins.contains_key(*path)) else {
+            continue;
+        };
+        let bytes = match path {
+            PluginPath::Component(file) => lines::read_whole(&directory.join(file), COMPONENT_BYTES_MAX),
+            PluginPath::Source(source) => build(&directory.join(source), spinner),
+        };
+        let plugin = bytes.and_then(|bytes| compile(engine, &bytes)).map_err(|failure| Failure {
+            message: format!("the plugin of group {}: {}", group.info.name.name(), failure.message),
+            ..failure
+        })?;
+        script.plugins.insert(path.clone(), plugin);
+    }
+    Ok(())
+}
+
+fn build(source: &Path, spinner: &ProgressBar) -> Result<Bytes, Failure> {
+    let scratch = TempDir::with_prefix("quorate-test-").map_err(|error| {
+        Failure::new(reason::FILE_FAILED, format!("failed to create a temporary directory: {error}"))
+            .remedy("set TMPDIR to a writable directory")
+    })?;
+    let (component, message) = (scratch.path().join("plugin.wasm"), spinner.message());
+    build_plugin(source, &component, &mut |step: Progress<'_>| spinner.set_message(step.to_string()))?;
+    spinner.set_message(message);
+    lines::read_whole(&component, COMPONENT_BYTES_MAX)
 }
 
 fn require_resharding(subject: &PluginUnderTest, script: &Script) -> Result<(), Failure> {

@@ -1,17 +1,16 @@
 //! Runs a script on one range and on ranges that split and merge at random, and compares the two.
 
-mod ranges;
+mod differences;
+mod messages;
 
-pub use ranges::{ReshardingError, ScriptRanges};
-
-use crate::runner::{describe_outcome, describe_step, format_logs};
-use crate::{Case, CaseFailure, PluginUnderTest, Script, ScriptReplica, Step, data::DisplayBytes};
+use crate::{Case, CaseFailure, GroupSetup, PluginUnderTest, ReshardingError, Script, ScriptGroups, Step};
+use crate::{data::DisplayBytes, groups::WHOLE_STATE_BYTES, runner::describe_step};
 use bytes::Bytes;
+use differences::{compare_calls, compare_timers};
 use quorate_replica::ports::{Call, GroupLimits, Outcome};
 use quorate_replica::{Random, ReplicaFault};
 use quorate_schema::{DESCRIBE_QUERY, Description, request::routing_key};
-use quorate_types::{Bounds, Caller, Partitioning};
-use ranges::WHOLE_STATE_BYTES;
+use quorate_types::{Caller, Partitioning};
 
 /// The number of runs of a case for each partitioning, each with a different seed.
 const SEED_COUNT: u64 = 2;
@@ -24,11 +23,11 @@ const FINAL_SLICES_MAX: usize = 16;
 const FINAL_TIMER_ROUNDS_MAX: usize = 16;
 
 /// Runs the cases with pseudo-random splits and merges, which are the same in every run. Returns the number
-/// of moved slices.
+/// of moved slices. Groups that run other plugins stay unsharded.
 ///
 /// # Errors
-/// Returns a failure for each case in which a slice could not be moved, or resharding changed an outcome or
-/// an event.
+/// Returns a failure for each case in which a slice could not be moved, or resharding changed an outcome,
+/// an event or a message.
 pub fn run_resharding(
     subject: &PluginUnderTest,
     script: &Script,
@@ -43,7 +42,7 @@ pub fn run_resharding(
         let runs = partitionings.iter().flat_map(|&partitioning| (0..SEED_COUNT).map(move |_| partitioning));
         match runs
             .zip(1..)
-            .map(|(partitioning, seed)| run(&subject, case, partitioning, seed))
+            .map(|(partitioning, seed)| run(&subject, script, case, partitioning, seed))
             .sum::<Result<usize, _>>()
         {
             Ok(moved) => slices += moved,
@@ -55,6 +54,7 @@ pub fn run_resharding(
 
 fn run(
     subject: &PluginUnderTest,
+    script: &Script,
     case: &Case,
     partitioning: Partitioning,
     seed: u64,
@@ -66,12 +66,22 @@ fn run(
         }
         ReshardingError::Host(fault) => host_failure(fault),
     };
-    let mut comparison = Comparison::new(subject, partitioning, seed).map_err(host_failure)?;
+    let mut setups = script.setups(subject).map_err(host_failure)?;
+    for (setup, declared) in setups.iter_mut().zip(&script.groups) {
+        setup.partitioning = declared.plugin.is_none().then_some(partitioning);
+    }
+    let mut comparison = Comparison::new(&setups, partitioning, seed).map_err(host_failure)?;
     for (index, (step, _)) in case.steps.iter().enumerate() {
         let result = comparison
-            .run_step(step, case.routing_keys.get(&index))
-            .and_then(|()| comparison.reshard_randomly());
-        result.map_err(|error| to_failure(format!("step {} ({})", index + 1, describe_step(step)), error))?;
+            .run_step(
+                case.groups.get(&index).copied().unwrap_or_default(),
+                step,
+                case.routing_keys.get(&index),
+            )
+            .and_then(|()| comparison.for_sharded_groups(Comparison::reshard_randomly));
+        result.map_err(|error| {
+            to_failure(format!("step {} ({})", index + 1, describe_step(&setups, case, index)), error)
+        })?;
     }
     comparison.finish().map_err(|error| to_failure("after the last step".into(), error))?;
     Ok(comparison.sharded.moved_slices())
@@ -79,6 +89,7 @@ fn run(
 
 #[derive(Clone, PartialEq)]
 struct Request {
+    group: usize,
     bytes: Bytes,
     key: Option<Bytes>,
     caller: Option<Caller>,
@@ -86,7 +97,8 @@ struct Request {
 }
 
 impl Request {
-    fn send(&self, range: &mut ScriptReplica) -> Result<Vec<Call>, ReplicaFault> {
+    fn send(&self, groups: &mut ScriptGroups) -> Result<Vec<Call>, ReplicaFault> {
+        let range = groups.owner(self.group, self.key.as_deref().unwrap_or_default());
         range.set_routing_key(self.key.clone());
         range.set_caller(self.caller.clone());
         if self.is_query {
@@ -97,11 +109,14 @@ impl Request {
     }
 }
 
-/// One run of a case, on both a reference range and a sharded group.
+/// One run of a case, on two copies of its groups.
 struct Comparison {
-    /// A range that owns all positions, and never reshards.
-    reference: ScriptReplica,
-    sharded: ScriptRanges,
+    /// The copy in which each group keeps one range.
+    reference: ScriptGroups,
+    sharded: ScriptGroups,
+    /// The indexes of the groups that run the plugin under test. Only they are sharded.
+    sharded_groups: Vec<usize>,
+    partitioning: Partitioning,
     random: Random,
     /// The plugin's description, if it is a typed plugin.
     description: Option<Description>,
@@ -111,16 +126,20 @@ struct Comparison {
 }
 
 impl Comparison {
-    fn new(subject: &PluginUnderTest, partitioning: Partitioning, seed: u64) -> Result<Self, ReplicaFault> {
-        let mut reference = ranges::open(subject, partitioning, Bounds::all())?;
-        let description = match reference.query(&Bytes::from_static(DESCRIBE_QUERY))?.outcome {
+    fn new(setups: &[GroupSetup], partitioning: Partitioning, seed: u64) -> Result<Self, ReplicaFault> {
+        let mut reference = ScriptGroups::new(setups)?;
+        let sharded_groups: Vec<_> =
+            (0..setups.len()).filter(|&group| setups[group].partitioning.is_some()).collect();
+        let described = reference.owner(sharded_groups[0], &[]).query(&Bytes::from_static(DESCRIBE_QUERY))?;
+        let description = match described.outcome {
             Outcome::Reply(json) => Description::parse(&json).ok(),
             _ => None,
         };
-        let sharded = ScriptRanges::new(subject, partitioning)?;
         Ok(Self {
             reference,
-            sharded,
+            sharded: ScriptGroups::new(setups)?,
+            sharded_groups,
+            partitioning,
             random: Random::new(seed),
             description,
             caller: None,
@@ -128,15 +147,24 @@ impl Comparison {
         })
     }
 
-    fn run_step(&mut self, step: &Step, key: Option<&Bytes>) -> Result<(), ReshardingError> {
+    fn for_sharded_groups(
+        &mut self,
+        action: fn(&mut Self, usize) -> Result<(), ReshardingError>,
+    ) -> Result<(), ReshardingError> {
+        self.sharded_groups.clone().into_iter().try_for_each(|group| action(self, group))
+    }
+
+    fn run_step(&mut self, group: usize, step: &Step, key: Option<&Bytes>) -> Result<(), ReshardingError> {
         match step {
             Step::Apply(commands) => {
-                commands.iter().try_for_each(|command| self.send_request(command, key, false))?;
+                commands.iter().try_for_each(|command| self.send_request(group, command, key, false))?;
             }
-            Step::Query(query) => self.send_request(query, key, true)?,
+            Step::Query(query) => self.send_request(group, query, key, true)?,
             Step::AdvanceTime(milliseconds) => self.advance_time(*milliseconds)?,
             Step::Caller(caller) => self.caller = Some(caller.clone()),
-            Step::Checkpoint | Step::Restart => self.restart()?,
+            Step::Checkpoint | Step::Restart => self.for_sharded_groups(Self::restart)?,
+            Step::Answer { message, outcome } => self.answer(group, message, outcome)?,
+            Step::Deliver => self.deliver_all()?,
             // These steps do not change the replica's state.
             Step::Lifecycle(_) | Step::Load { .. } | Step::Migrate { .. } => {}
         }
@@ -145,13 +173,15 @@ impl Comparison {
 
     fn send_request(
         &mut self,
+        group: usize,
         bytes: &Bytes,
         key: Option<&Bytes>,
         is_query: bool,
     ) -> Result<(), ReshardingError> {
-        let declared_key = || Some(routing_key(self.description.as_ref()?, bytes).unwrap_or_default().into());
+        let description = self.description.as_ref().filter(|_| self.sharded_groups.contains(&group));
+        let declared_key = || Some(routing_key(description?, bytes).unwrap_or_default().into());
         let key = key.cloned().or_else(declared_key);
-        let request = Request { bytes: bytes.clone(), key, caller: self.caller.clone(), is_query };
+        let request = Request { group, bytes: bytes.clone(), key, caller: self.caller.clone(), is_query };
         self.compare(&request)?;
         if !self.requests.contains(&request) {
             self.requests.push(request);
@@ -161,45 +191,20 @@ impl Comparison {
 
     fn compare(&mut self, request: &Request) -> Result<(), ReshardingError> {
         if request.key.is_none() {
-            self.sharded.merge_all()?;
+            self.sharded.group(request.group).merge_all()?;
         }
         self.align_logs()?;
-        let owner = self.sharded.owner(request.key.as_deref().unwrap_or_default());
-        let (expected, actual) =
-            (request.send(&mut self.reference)?, request.send(&mut self.sharded.ranges()[owner])?);
-        for (expected, actual) in expected.iter().zip(&actual) {
-            if expected.outcome != actual.outcome && !(has_trapped(expected) && has_trapped(actual)) {
-                return Err(ReshardingError::Plugin(format!(
-                    "{} gave {} without resharding, but {} with it{}",
-                    DisplayBytes(&request.bytes),
-                    describe_outcome(&expected.outcome),
-                    describe_outcome(&actual.outcome),
-                    format_logs(&actual.logs)
-                )));
-            }
-        }
-        compare_events("the command", &expected, &actual)
+        let (expected, actual) = (request.send(&mut self.reference)?, request.send(&mut self.sharded)?);
+        compare_calls(&DisplayBytes(&request.bytes).to_string(), &expected, &actual)
     }
 
     fn advance_time(&mut self, milliseconds: u64) -> Result<(), ReshardingError> {
         self.align_logs()?;
-        let (expected, mut actual) = (self.reference.advance_time(milliseconds)?, Vec::new());
-        for range in self.sharded.ranges() {
-            actual.extend(range.advance_time(milliseconds)?);
-        }
-        if let Some(trap) = actual.iter().find(|call| has_trapped(call))
-            && !expected.iter().any(has_trapped)
-        {
-            return Err(ReshardingError::Plugin(format!(
-                "a timer gave {} only with resharding",
-                describe_outcome(&trap.outcome)
-            )));
-        }
-        compare_events("timers", &expected, &actual)
+        compare_timers(&self.reference.advance_time(milliseconds)?, &self.sharded.advance_time(milliseconds)?)
     }
 
-    fn restart(&mut self) -> Result<(), ReshardingError> {
-        for range in self.sharded.ranges() {
+    fn restart(&mut self, group: usize) -> Result<(), ReshardingError> {
+        for range in self.sharded.group(group).ranges() {
             if !range.restart()? {
                 return Err(ReshardingError::Plugin(
                     "a range reached a different state after a restart".into(),
@@ -210,55 +215,53 @@ impl Comparison {
         Ok(())
     }
 
-    /// Gives all logs the same index and time, so that the next call draws the same random numbers in each.
+    /// Gives all logs of a group the same index and time, so that the next call draws the same random numbers in
+    /// each. The two copies of an unsharded group always have the same log.
     fn align_logs(&mut self) -> Result<(), ReplicaFault> {
-        let mut replicas: Vec<_> = self.sharded.ranges().iter_mut().chain([&mut self.reference]).collect();
-        let points = replicas.iter().map(|range| range.replica().applied());
-        let (index, time_ms) =
-            points.fold((0, 0), |last, point| (point.index.max(last.0), point.time_ms.max(last.1)));
-        replicas.iter_mut().try_for_each(|range| range.skip_to(index + 1, time_ms))
+        for &group in &self.sharded_groups {
+            let ranges = self.sharded.group(group).ranges().iter_mut();
+            let mut replicas: Vec<_> = ranges.chain(self.reference.group(group).ranges()).collect();
+            let points = replicas.iter().map(|range| range.replica().applied());
+            let (index, time_ms) =
+                points.fold((0, 0), |last, point| (point.index.max(last.0), point.time_ms.max(last.1)));
+            replicas.iter_mut().try_for_each(|range| range.skip_to(index + 1, time_ms))?;
+        }
+        Ok(())
     }
 
-    /// Returns the milliseconds until the next timer is due.
-    fn next_timer_ms(&self) -> Option<u64> {
-        let point = self.reference.replica().applied();
-        Some(point.timers.next_ms()?.saturating_sub(point.time_ms))
+    /// A group does not reshard while a timer is due: a scheduled call that moves just after its dispatch waits for
+    /// its retry, which is correct but differs from the reference.
+    fn is_timer_due(&mut self, group: usize) -> bool {
+        let range = self.reference.owner(group, &[]);
+        range.replica().applied().timers.next_ms().is_some_and(|due_ms| due_ms <= range.time_ms)
     }
 
     /// Performs a random split, merge, border shift or rolled-back release. The border is at the key of an
     /// earlier request, or is determined by the slice size.
-    fn reshard_randomly(&mut self) -> Result<(), ReshardingError> {
-        // Skip resharding while a timer is due: a scheduled call that moves just after its dispatch waits for
-        // its retry, which is correct but differs from the reference.
-        if self.next_timer_ms() == Some(0) {
+    fn reshard_randomly(&mut self, group: usize) -> Result<(), ReshardingError> {
+        if self.is_timer_due(group) {
             return Ok(());
         }
         self.align_logs()?;
-        let request = self.requests.get(self.random.below_usize(self.requests.len()));
+        let requests: Vec<_> = self.requests.iter().filter(|request| request.group == group).collect();
+        let request = requests.get(self.random.below_usize(requests.len()));
         let key = request.and_then(|request| request.key.clone()).unwrap_or_default();
-        let position = self.reference.range().partitioning.position(&key);
+        let position = self.partitioning.position(&key);
         let floor = if self.random.below(2) == 0 { position } else { Bytes::new() };
         let bytes = SLICE_BYTES[self.random.below_usize(SLICE_BYTES.len())];
-        let (source, count) = (self.sharded.owner(&key), self.sharded.ranges().len());
+        let ranges = self.sharded.group(group);
+        let (source, count) = (ranges.owner(&key), ranges.ranges().len());
         match self.random.below(5) {
-            0 | 1 if source + 1 < count => self.sharded.shift(source, &floor, bytes),
-            0..=3 if count < RANGES_MAX => self.sharded.split(source, &floor, bytes),
-            _ => self.sharded.release_and_roll_back(source, &floor, bytes),
+            0 | 1 if source + 1 < count => ranges.shift(source, &floor, bytes),
+            0..=3 if count < RANGES_MAX => ranges.split(source, &floor, bytes),
+            _ => ranges.release_and_roll_back(source, &floor, bytes),
         }
     }
 
     /// Moves all state to a new range, and repeats the queries before and after the remaining timers fire.
     fn finish(&mut self) -> Result<(), ReshardingError> {
         self.fire_timers_within(0)?;
-        self.sharded.merge_all()?;
-        self.sharded.split(0, &Bytes::new(), 1)?;
-        for _ in 0..FINAL_SLICES_MAX {
-            if self.sharded.ranges().len() > 1 {
-                self.sharded.shift(0, &Bytes::new(), 1)?;
-            }
-        }
-        self.sharded.merge_all()?;
-        self.restart()?;
+        self.for_sharded_groups(Self::move_all_state)?;
         self.repeat_queries()?;
         self.fire_timers_within(u64::MAX)?;
         self.repeat_queries().map_err(|error| match error {
@@ -269,9 +272,25 @@ impl Comparison {
         })
     }
 
+    fn move_all_state(&mut self, group: usize) -> Result<(), ReshardingError> {
+        let ranges = self.sharded.group(group);
+        ranges.merge_all()?;
+        ranges.split(0, &Bytes::new(), 1)?;
+        for _ in 0..FINAL_SLICES_MAX {
+            if ranges.ranges().len() > 1 {
+                ranges.shift(0, &Bytes::new(), 1)?;
+            }
+        }
+        ranges.merge_all()?;
+        self.restart(group)
+    }
+
     fn fire_timers_within(&mut self, wait_ms_max: u64) -> Result<(), ReshardingError> {
         for _ in 0..FINAL_TIMER_ROUNDS_MAX {
-            let Some(wait_ms) = self.next_timer_ms().filter(|wait_ms| *wait_ms <= wait_ms_max) else { break };
+            let Some(wait_ms) = self.reference.next_timer_ms().filter(|wait_ms| *wait_ms <= wait_ms_max)
+            else {
+                break;
+            };
             self.advance_time(wait_ms)?;
         }
         Ok(self.align_logs()?)
@@ -284,28 +303,4 @@ impl Comparison {
             .filter(|request| request.is_query)
             .try_for_each(|query| self.compare(query))
     }
-}
-
-fn has_trapped(call: &Call) -> bool {
-    matches!(call.outcome, Outcome::Trapped(_))
-}
-
-/// Compares the emitted events, ignoring their order, because events of different ranges are unordered.
-fn compare_events(source: &str, expected: &[Call], actual: &[Call]) -> Result<(), ReshardingError> {
-    let sorted = [expected, actual].map(|calls| {
-        let events = calls.iter().flat_map(|call| &call.events);
-        let mut events: Vec<_> =
-            events.map(|event| [event.topic.as_bytes(), b" ", &event.payload].concat()).collect();
-        events.sort_unstable();
-        events
-    });
-    if sorted[0] == sorted[1] {
-        return Ok(());
-    }
-    let [expected, actual] = sorted.map(|events| {
-        events.iter().map(|event| DisplayBytes(event).to_string()).collect::<Vec<_>>().join(", ")
-    });
-    Err(ReshardingError::Plugin(format!(
-        "{source} emitted [{expected}] without resharding, but [{actual}] with it"
-    )))
 }

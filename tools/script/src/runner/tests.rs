@@ -1,8 +1,13 @@
 //! Tests of the script runner, with plugins in native code.
 
 use super::*;
-use quorate_replica::ports::{Callback, GroupInfo, Instance, LifecycleEvent, StoreView};
+use bytes::Bytes;
+use quorate_replica::Overlay;
+use quorate_replica::ports::{
+    CallFailure, Callback, GroupInfo, HostFault, Instance, LifecycleEvent, Outcome, StoreView,
+};
 use quorate_replica_testing::NativePlugin;
+use quorate_types::Position;
 use std::io::{Read, Write};
 
 /// A faulty memory machine that counts its commands, but does not save the count.

@@ -1,6 +1,7 @@
 //! Tests of script parsing.
 
 use super::*;
+use quorate_types::MemberRole;
 
 fn parse_step(text: &str) -> Result<(Step, Expected), String> {
     let script = Script::parse(&format!("[[case]]\nname = 'c'\nsteps = [{text}]"));
@@ -64,6 +65,17 @@ fn invalid_step_is_refused_with_its_location() {
         ("{ load = 'a', migrate = 'b', from = 1 }", "more than one action"),
         ("{ aply = 'a' }", "unknown field `aply`"),
         ("{ entry = ['a'], answers = [{}] }", "an answer is empty"),
+        ("{ query = 'a', sends = [] }", "`sends` is not allowed"),
+        ("{ answer = 'unknown', sends = [] }", "`sends` is not allowed"),
+        ("{ apply = 'a', sends = ['b'] }", "a table with any of `origin`"),
+        ("{ apply = 'a', sends = [{ to = 'acme/b' }] }", "without its tenant"),
+        ("{ apply = 'a', message = {} }", "only for `answer`"),
+        ("{ apply = 'a', deliver = true }", "more than one action"),
+        ("{ answer = 'reply' }", "`answer` must be { reply = BYTES }"),
+        ("{ answer = { reply = 'a', rejection = 'b' } }", "`answer` must be"),
+        ("{ answer = { reply = { repeat = 'a', times = 32769 } } }", "at most 32768 bytes"),
+        ("{ deliver = true, group = 'seven' }", "remove `group`"),
+        ("{ apply = 'a', group = 'b' }", "no group \"b\"; set `group` to one of: seven"),
     ] {
         let error = parse_step(text).unwrap_err();
         assert!(error.contains(expected), "{text}: {error}");
@@ -84,5 +96,23 @@ fn routing_key_is_allowed_only_on_requests() {
         ("apply = 'a', key = { repeat = 'k', times = 4097 }", "at most 4096 bytes"),
     ] {
         assert!(parse(step).unwrap_err().to_string().contains(expected), "{step}");
+    }
+}
+
+#[test]
+fn invalid_groups_are_refused() {
+    let too_many: Vec<_> = (0..17).map(|number| format!("g{number} = {{}}")).collect();
+    for (groups, expected) in [
+        ("", "no group runs the plugin under test"),
+        ("a = { source = 'a' }", "no group runs the plugin under test"),
+        ("a = { source = 'a', component = 'a' }", "only one of `component` and `source`"),
+        ("a = 'a.wasm'", "{ component = FILE }"),
+        ("'acme/a' = {}", "without its tenant"),
+        ("a = {}, b = {}", "step 1: several groups run the plugin under test; set `group` to one of: a, b"),
+        (&too_many.join(","), "at most 16 groups"),
+    ] {
+        let text = format!("groups = {{ {groups} }}\n[[case]]\nname = 'c'\nsteps = [{{ apply = 'a' }}]");
+        let error = Script::parse(&text).unwrap_err().to_string();
+        assert!(error.contains(expected), "{groups}: {error}");
     }
 }

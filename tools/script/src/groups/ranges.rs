@@ -1,8 +1,8 @@
 //! Simulates a sharded group in memory. Its ranges apply the same control entries as on a node.
 
-use crate::{PluginUnderTest, ScriptReplica, data::DisplayBytes};
+use crate::{GroupSetup, PluginUnderTest, ScriptReplica, data::DisplayBytes};
 use bytes::Bytes;
-use quorate_replica::{RangeOrder, Release, ReplicaFault, SetBounds, in_memory::group};
+use quorate_replica::{RangeOrder, Release, ReplicaFault, SetBounds, in_memory::group, ports::HostFault};
 use quorate_types::{Bounds, Partitioning, RangeState, Slice, SliceId, Verdict};
 
 /// The limits on the length of the top position: a string of `FF` bytes that `has_state_from` assumes to be
@@ -10,7 +10,7 @@ use quorate_types::{Bounds, Partitioning, RangeState, Slice, SliceId, Verdict};
 const TOP_POSITION_BYTES_MIN: usize = 32;
 const TOP_POSITION_BYTES_MAX: usize = 2048;
 /// A slice size that is larger than the whole state of any test.
-pub(super) const WHOLE_STATE_BYTES: u32 = 64 << 20;
+pub(crate) const WHOLE_STATE_BYTES: u32 = 64 << 20;
 /// The number of slices of `WHOLE_STATE_BYTES` after which `release` is assumed never to reach the floor.
 const SLICES_MAX: usize = 1024;
 
@@ -26,12 +26,11 @@ pub enum ReshardingError {
 }
 
 /// The ranges of one group, each with one replica. Every moved slice is checked against the border that the
-/// plugin returned.
+/// plugin returned. An unsharded group has one range, and cannot be split.
 pub struct ScriptRanges {
-    subject: PluginUnderTest,
-    partitioning: Partitioning,
+    pub(super) setup: GroupSetup,
     /// The ranges, sorted by their bounds, which are not empty and together cover all positions.
-    ranges: Vec<ScriptReplica>,
+    pub(super) ranges: Vec<ScriptReplica>,
     /// The ID of the latest resharding operation. Each slice gets a new one.
     resharding_id: u64,
     moved_slices: usize,
@@ -43,8 +42,19 @@ impl ScriptRanges {
     /// # Errors
     /// Fails if the host cannot start the plugin.
     pub fn new(subject: &PluginUnderTest, partitioning: Partitioning) -> Result<Self, ReplicaFault> {
-        let ranges = vec![open(subject, partitioning, Bounds::all())?];
-        Ok(Self { subject: subject.clone(), partitioning, ranges, resharding_id: 0, moved_slices: 0 })
+        Self::open(GroupSetup {
+            partitioning: Some(partitioning),
+            ..GroupSetup::new(group(), subject.clone())
+        })
+    }
+
+    pub(super) fn open(setup: GroupSetup) -> Result<Self, ReplicaFault> {
+        let ranges = vec![ScriptReplica::open(&setup, Bounds::all())?];
+        Ok(Self { setup, ranges, resharding_id: 0, moved_slices: 0 })
+    }
+
+    pub(super) fn is_sharded(&self) -> bool {
+        self.setup.partitioning.is_some()
     }
 
     /// Returns the ranges, from the lowest positions to the highest.
@@ -55,12 +65,12 @@ impl ScriptRanges {
     /// Returns the index of the range that owns a routing key.
     #[must_use]
     pub fn owner(&self, key: &[u8]) -> usize {
-        let position = self.partitioning.position(key);
+        let position = self.setup.partitioning.unwrap_or_default().position(key);
         self.ranges.partition_point(|range| !range.range().bounds.ends_above(&position))
     }
 
     /// Returns the number of slices that have moved.
-    pub(super) fn moved_slices(&self) -> usize {
+    pub(crate) fn moved_slices(&self) -> usize {
         self.moved_slices
     }
 
@@ -69,14 +79,14 @@ impl ScriptRanges {
     /// # Errors
     /// Fails if the plugin fails, or if the slice does not match its border. The group is then unusable.
     pub fn split(&mut self, source: usize, floor: &Bytes, bytes: u32) -> Result<(), ReshardingError> {
-        self.ranges.insert(source + 1, open(&self.subject, self.partitioning, Bounds::empty())?);
+        self.ranges.insert(source + 1, ScriptReplica::open(&self.setup, Bounds::empty())?);
         self.shift(source, floor, bytes)
     }
 
     /// Like [`split`](Self::split), but moves the slice to the upper neighbor. Removes the source range if it
     /// becomes empty.
-    pub(super) fn shift(&mut self, source: usize, floor: &Bytes, bytes: u32) -> Result<(), ReshardingError> {
-        let mut copy = open(&self.subject, self.partitioning, Bounds::empty())?;
+    pub(crate) fn shift(&mut self, source: usize, floor: &Bytes, bytes: u32) -> Result<(), ReshardingError> {
+        let mut copy = ScriptReplica::open(&self.setup, Bounds::empty())?;
         let (lower, upper) = self.ranges.split_at_mut(source + 1);
         let (from, resharding_id) = (&mut lower[source], &mut self.resharding_id);
         let slice = release(from, resharding_id, floor, bytes)?;
@@ -104,7 +114,7 @@ impl ScriptRanges {
     }
 
     /// Releases a slice and returns it to its source, as if the target had refused it.
-    pub(super) fn release_and_roll_back(
+    pub(crate) fn release_and_roll_back(
         &mut self,
         source: usize,
         floor: &Bytes,
@@ -132,15 +142,6 @@ impl ScriptRanges {
     }
 }
 
-pub(super) fn open(
-    subject: &PluginUnderTest,
-    partitioning: Partitioning,
-    bounds: Bounds,
-) -> Result<ScriptReplica, ReplicaFault> {
-    let PluginUnderTest { plugin, digest, limits } = subject.clone();
-    ScriptReplica::open(plugin, digest, limits, Some(RangeState::new(partitioning, bounds)))
-}
-
 fn release(
     range: &mut ScriptReplica,
     resharding_id: &mut u64,
@@ -149,8 +150,9 @@ fn release(
 ) -> Result<Slice, ReshardingError> {
     *resharding_id += 1;
     let slice = SliceId { resharding: *resharding_id, number: 1 };
-    let release =
-        Release { slice, target: group().id, floor: floor.clone(), bytes, may_empty: true, is_exempt: false };
+    // All ranges of a group have its ID.
+    let target = range.group_id();
+    let release = Release { slice, target, floor: floor.clone(), bytes, may_empty: true, is_exempt: false };
     let state = range.apply_order(RangeOrder::Release(release))?;
     state.outgoing.clone().ok_or_else(|| release_error(&state))
 }
@@ -158,10 +160,15 @@ fn release(
 fn adopt(target: &mut ScriptReplica, source: &ScriptReplica, slice: &Slice) -> Result<(), ReshardingError> {
     target.skip_to(0, slice.time_ms)?;
     while let Some(part) = source.replica().applied().outgoing_part(target.range().received_bytes(slice.id)) {
+        let received_bytes = target.range().received_bytes(slice.id);
         match target.apply_order(RangeOrder::Adopt(part))?.verdict_on(slice) {
             Some(Verdict::Adopted) => break,
             Some(Verdict::Refused(reason)) => return Err(ReshardingError::Plugin(reason)),
-            None => {}
+            None if target.range().received_bytes(slice.id) > received_bytes => {}
+            None => {
+                let fault = HostFault::from_message("the target ignored a part");
+                return Err(ReplicaFault::Host { operation: "moving a slice", fault }.into());
+            }
         }
     }
     Ok(())
