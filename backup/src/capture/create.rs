@@ -133,6 +133,7 @@ pub async fn create(
     if let Ok(current_view) =
         capture.read_view(ViewOptions { with_access_control: false, local: options.local }).await
     {
+        capture.warn_of_new_partners(&view.groups, &current_view).await;
         catalog.plugins.retain(|plugin| current_view.catalog.plugins.contains(plugin));
         for (name, outcome) in &mut groups {
             if matches!(outcome, GroupOutcome::Failed(_)) && current_view.group(name).is_err() {
@@ -209,6 +210,23 @@ impl Capture {
             }
         }
         outcomes
+    }
+
+    /// Warns about groups that use messages, but are outside the cut because they are not among the `initial` groups.
+    async fn warn_of_new_partners(&self, initial: &[SourceGroup], current: &CatalogView) {
+        let live = current.groups.iter().filter(|group| !group.is_deleted);
+        let mut created: BTreeMap<_, _> =
+            live.map(|group| (group.history.logical_group(), group.logical_name())).collect();
+        for group in initial {
+            created.remove(&group.history.logical_group());
+        }
+        let ids: BTreeSet<_> = created.keys().copied().collect();
+        for id in self.using_messages(current, &ids).await {
+            self.progress.warn(format!(
+                "{} uses messages, but was created too late to be included; repeat the backup",
+                created[&id]
+            ));
+        }
     }
 
     /// Returns the group's last index, if the newest base ends at that index and has all its objects.

@@ -87,6 +87,7 @@ impl Capture {
                     Err(failures)
                         if failing_since.get_or_insert_with(Instant::now).elapsed() > RETRY_TIMEOUT =>
                     {
+                        failing_since = None;
                         members.retain(|id| !failures.contains_key(id));
                         results.extend(failures.into_iter().map(|(id, error)| (id, Err(error))));
                     }

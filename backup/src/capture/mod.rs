@@ -17,6 +17,7 @@ mod view;
 pub use base::ExportedBase;
 pub use create::{BackupResult, ExportOptions, GroupOutcome, create, export_group};
 pub use metrics::Metrics;
+pub(crate) use poll::poll_node;
 pub use prune::prune;
 pub use run::{BackupService, ServiceOptions};
 

@@ -7,7 +7,7 @@ use crate::{
     plan::follow::{Poll, Position, PositionReport},
 };
 use futures::future::join_all;
-use quorate_client::ClientError;
+use quorate_client::{Client, ClientError};
 use quorate_proto::{
     errors,
     v1::{FollowCursor, FollowGap, FollowRequest, FollowResponse, follow_response::Part},
@@ -38,7 +38,7 @@ impl Capture {
         }
         let mut calls = Vec::new();
         for ((node, address), cursors) in requests {
-            calls.push(async move { (node, self.poll_node(address, &cursors, holder).await) });
+            calls.push(async move { (node, poll_node(&self.client, address, &cursors, holder).await) });
         }
         let (mut responses, mut unresponsive) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
         for (node, result) in join_all(calls).await {
@@ -66,23 +66,24 @@ impl Capture {
         });
         polls.collect()
     }
+}
 
-    async fn poll_node(
-        &self,
-        address: &str,
-        cursors: &[FollowCursor],
-        holder: &str,
-    ) -> Result<Vec<FollowResponse>, BackupError> {
-        let mut responses = Vec::with_capacity(cursors.len());
-        for cursors in cursors.chunks(CURSORS_MAX) {
-            let request = FollowRequest { holder: holder.to_owned(), cursors: cursors.to_vec() };
-            let mut stream = with_timeout(self.client.follow_logs_at(address, request)).await?;
-            for _ in cursors {
-                responses.extend(with_timeout(stream.next()).await?);
-            }
+/// Returns one node's response for each cursor. No cursor may request entries.
+pub(crate) async fn poll_node(
+    client: &Client,
+    address: &str,
+    cursors: &[FollowCursor],
+    holder: &str,
+) -> Result<Vec<FollowResponse>, BackupError> {
+    let mut responses = Vec::with_capacity(cursors.len());
+    for cursors in cursors.chunks(CURSORS_MAX) {
+        let request = FollowRequest { holder: holder.to_owned(), cursors: cursors.to_vec() };
+        let mut stream = with_timeout(client.follow_logs_at(address, request)).await?;
+        for _ in cursors {
+            responses.extend(with_timeout(stream.next()).await?);
         }
-        Ok(responses)
     }
+    Ok(responses)
 }
 
 fn build_poll(epoch: u64, responses: Vec<(NodeId, FollowResponse)>) -> Poll {

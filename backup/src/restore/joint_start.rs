@@ -4,19 +4,22 @@
 //! restored group and one that is being replaced.
 
 use super::{RestoreReport, Restorer, group::GroupPlan};
-use crate::{BackupError, Result, nodes};
+use crate::{BackupError, Result, capture::poll_node, nodes};
 use futures::future::join_all;
-use quorate_proto::v1::{FollowCursor, FollowRequest, Group};
+use quorate_proto::v1::{FollowCursor, Group, follow_response::Part};
+use quorate_types::Level;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::Duration,
 };
-use tokio::time::timeout;
 
-/// The maximum number of groups that one request asks about.
-const POLLED_GROUPS_MAX: usize = 1_000;
-const POLL_TIMEOUT: Duration = Duration::from_secs(3);
+/// The evidence that a tenant's live groups use messages.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum MessageUse {
+    /// No replica of some group reported its state.
+    Possible,
+    Confirmed,
+}
 
 /// The groups of one tenant that start together.
 pub(super) struct JointStart {
@@ -43,13 +46,17 @@ impl JointStart {
         let is_member = |plan: &GroupPlan| replaces_senders || plan.selection.uses_messages();
         let mut members: Vec<_> = plans.iter().filter(|plan| is_member(plan)).collect();
         let has_imports = !members.is_empty();
-        for SkippedGroup { plan, is_paused } in skipped.iter().filter(|skipped| is_member(&skipped.plan)) {
+        for SkippedGroup { plan, is_paused } in skipped {
             let name = &plan.name;
-            match (has_imports, is_paused) {
+            match (has_imports && is_member(plan), is_paused) {
                 (true, true) => members.push(plan),
-                (true, false) => warnings.push(format!("{name} has run since its restore, so its messages may not match those of the groups restored now")),
-                // An operator may have paused it since.
-                (false, true) if !plan.paused => warnings.push(format!("{name} is paused; to start it, run `quorate group resume {name}`")),
+                (true, false) => warnings.push(format!(
+                    "{name} has run since its restore, so its messages may not match those of the groups restored now"
+                )),
+                // Either an earlier run or an operator paused it, so it is not resumed.
+                (false, true) if !plan.paused => warnings.push(format!(
+                    "{name} is paused; run `quorate group resume {name}`, and resume its tenant if that is paused"
+                )),
                 (false, _) => {}
             }
         }
@@ -63,11 +70,29 @@ impl JointStart {
         }
         Self { members, waiting }
     }
+
+    /// Adds the groups of `tenant` that failed in planning, so that the others do not start without them.
+    pub(super) fn add_failed(&mut self, tenant: &str, failed: &[(String, BackupError)]) {
+        let names = failed.iter().map(|(name, _)| name);
+        self.members.extend(names.filter(|name| tenant_of(name) == tenant).cloned());
+    }
+}
+
+fn tenant_of(group: &str) -> &str {
+    group.split_once('/').map_or(group, |(tenant, _)| tenant)
 }
 
 impl Restorer {
-    /// Returns the tenants in which one of the live `groups` uses messages, which its backup need not show.
-    pub(super) async fn tenants_using_messages<'a>(&self, groups: &'a [Group]) -> BTreeSet<&'a str> {
+    /// Returns the tenants in which one of the live `groups` may use messages, which its backup need not show.
+    pub(super) async fn tenants_using_messages<'a>(
+        &self,
+        groups: &'a [Group],
+    ) -> BTreeMap<&'a str, MessageUse> {
+        let mut tenants = BTreeMap::new();
+        let Some(first) = groups.first() else { return tenants };
+        if self.read_level(tenant_of(&first.name)).await.is_ok_and(|level| level < Level::RELEASE_0_4) {
+            return tenants;
+        }
         let mut hosted = BTreeMap::<_, Vec<_>>::new();
         for group in groups {
             for member in &group.members {
@@ -78,38 +103,28 @@ impl Restorer {
             }
         }
         let polls = self.nodes.iter().filter(|node| node.reachable).filter_map(|node| {
-            Some(self.poll_messages(
+            Some(poll_node(
+                &self.client,
                 nodes::address(node, &self.nodes, self.client.addresses()),
                 hosted.get(&node.id)?,
+                "",
             ))
         });
         let mut using = BTreeMap::new();
-        for (group, uses_messages) in join_all(polls).await.into_iter().flatten() {
-            *using.entry(group).or_insert(false) |= uses_messages;
-        }
-        // A group of which no node responded may use messages too.
-        let groups =
-            groups.iter().filter(|group| !group.members.is_empty() && using.get(&group.id) != Some(&false));
-        groups.filter_map(|group| group.name.split('/').next()).collect()
-    }
-
-    /// Returns whether each group uses messages, as far as the node responds.
-    async fn poll_messages(&self, address: &str, cursors: &[FollowCursor]) -> Vec<(u64, bool)> {
-        let mut using = Vec::new();
-        for cursors in cursors.chunks(POLLED_GROUPS_MAX) {
-            let poll = async {
-                let request = FollowRequest { holder: String::new(), cursors: cursors.to_vec() };
-                let mut responses = self.client.follow_logs_at(address, request).await?;
-                while let Some(response) = responses.next().await? {
-                    using.push((response.group, response.uses_messages));
-                }
-                Ok::<_, BackupError>(())
-            };
-            if !matches!(timeout(POLL_TIMEOUT, poll).await, Ok(Ok(()))) {
-                break;
+        for response in join_all(polls).await.into_iter().flat_map(Result::unwrap_or_default) {
+            if matches!(response.part, Some(Part::Applied(_))) {
+                *using.entry(response.group).or_insert(false) |= response.uses_messages;
             }
         }
-        using
+        for group in groups.iter().filter(|group| !group.members.is_empty()) {
+            let tenant = tenant_of(&group.name);
+            match using.get(&group.id) {
+                Some(true) => _ = tenants.insert(tenant, MessageUse::Confirmed),
+                Some(false) => {}
+                None => _ = tenants.entry(tenant).or_insert(MessageUse::Possible),
+            }
+        }
+        tenants
     }
 
     /// Resumes the groups, unless one of them failed. Not cancellable, because a later run would leave the rest paused.
@@ -118,14 +133,17 @@ impl Restorer {
         JointStart { members, mut waiting }: JointStart,
         report: &mut RestoreReport,
     ) {
+        for restored in &mut report.groups {
+            restored.starts_jointly |= members.contains(&restored.group.name);
+        }
         let failed: BTreeSet<_> = report.failed.iter().map(|(name, _)| name).collect();
         waiting.retain(|name| !failed.contains(name));
         if let Some(missing) = members.iter().find(|name| failed.contains(name))
             && !waiting.is_empty()
         {
             report.warnings.push(format!(
-                "these groups stay paused, because they may exchange messages with {missing}: {}; repeat the restore, \
-                 or start them with `quorate group resume`",
+                "these groups stay paused, because they may exchange messages with {missing}: {}; restore that \
+                 group, and then run `quorate group resume` for each that is still paused",
                 waiting.join(", ")
             ));
             return;

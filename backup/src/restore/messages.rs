@@ -64,6 +64,13 @@ pub(super) fn warnings(
                 .to_owned(),
         );
     }
+    if !keeps_messages(plan, point) && source.received_count() > 0 {
+        warnings.push(
+            "the copy drops the outcomes of received messages; if it later takes the source's name, a message that \
+             is still pending at its sender can run twice"
+                .to_owned(),
+        );
+    }
     if (can_send || !source.outbox.is_empty()) && inherited(plan, point, source).outbox.is_held() {
         warnings.push(format!(
             "the outbox is held; to let the group send, run `quorate group outbox {name} --release`"
@@ -85,12 +92,13 @@ impl Restorer {
             return Ok(messages);
         }
         // Only a hold remains. A cluster that is not finalized cannot store it, but its groups cannot send either.
-        let read_level = || async {
-            let request =
-                ExportCatalogRequest { tenant: plan.name.tenant().to_owned(), ..Default::default() };
-            self.client.export_catalog(request).await.map(|catalog| Level(catalog.level))
-        };
-        let level = self.level.get_or_try_init(read_level).await?;
+        let level = self.level.get_or_try_init(|| self.read_level(plan.name.tenant())).await?;
         Ok(if *level >= Level::RELEASE_0_4 { messages } else { Messages::default() })
+    }
+
+    /// Reads the target cluster's current level, through a `tenant` that the caller may access.
+    pub(super) async fn read_level(&self, tenant: &str) -> Result<Level> {
+        let request = ExportCatalogRequest { tenant: tenant.to_owned(), ..Default::default() };
+        Ok(Level(self.client.export_catalog(request).await?.level))
     }
 }

@@ -22,6 +22,8 @@ pub struct RestoredGroup {
     pub overdue_timers: u64,
     /// The name under which the replaced group is retained, if it is.
     pub replaced: Option<String>,
+    /// Whether the group was paused until its possible partners existed. An undo must do the same.
+    pub starts_jointly: bool,
     /// Warnings about risks, and about differences from the source that were not requested.
     pub warnings: Vec<String>,
 }

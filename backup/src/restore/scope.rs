@@ -4,7 +4,7 @@ use super::{
     RestoreReport, Restorer,
     access::AccessPlan,
     group::{GroupPlan, name_taken},
-    joint_start::{JointStart, SkippedGroup},
+    joint_start::{JointStart, MessageUse, SkippedGroup},
     parse,
     plugins::digest_of,
 };
@@ -166,19 +166,21 @@ impl Restorer {
         for (group, (name, _)) in listed.iter().filter_map(|group| Some((group, logical_identity(group)?))) {
             existing.entry(name).or_default().push(group);
         }
+        let earlier_failures = report.failed.len();
         let tenants = self.select_groups(archive, inventory, catalog, request, report).await?;
         let sending = self.tenants_using_messages(if self.options.replace { &listed } else { &[] }).await;
         let (mut all_plans, mut starts) = (Vec::new(), Vec::new());
         for (tenant, selected) in tenants {
-            let replaces_senders = sending.contains(&*tenant)
-                || self.options.replace && selected.iter().any(|plan| plan.selection.uses_messages());
+            let live_use = sending.get(&*tenant).copied();
+            let uses_messages = live_use == Some(MessageUse::Confirmed)
+                || selected.iter().any(|plan| plan.selection.uses_messages());
+            let replaces_senders = self.options.replace && (uses_messages || live_use.is_some());
             let (mut plans, mut skipped) = (Vec::new(), Vec::new());
             for plan in selected {
                 match existing.get(&*plan.name.to_string()) {
                     Some(current)
                         if plan.selection.points().iter().all(|point| is_restored_from(current, point)) =>
                     {
-                        report.skipped.push(plan.name.clone());
                         skipped
                             .push(SkippedGroup { plan, is_paused: current.iter().any(|group| group.paused) });
                     }
@@ -190,7 +192,16 @@ impl Restorer {
                     _ => plans.push(plan),
                 }
             }
-            starts.push(JointStart::plan(&mut plans, &skipped, replaces_senders, &mut report.warnings));
+            if self.options.replace && uses_messages && !plans.is_empty() {
+                // Since its restore, a group may have exchanged messages with one that is replaced now.
+                plans.extend(skipped.drain(..).map(|group| group.plan));
+            }
+            report.skipped.extend(skipped.iter().map(|group| group.plan.name.clone()));
+            let mut start = JointStart::plan(&mut plans, &skipped, replaces_senders, &mut report.warnings);
+            if uses_messages {
+                start.add_failed(&tenant, &report.failed[earlier_failures..]);
+            }
+            starts.push(start);
             all_plans.append(&mut plans);
         }
         report.skipped.sort();

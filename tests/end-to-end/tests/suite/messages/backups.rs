@@ -9,7 +9,7 @@ use std::{
     process::Command,
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::SystemTime,
 };
@@ -92,6 +92,24 @@ async fn base_with_missing_cause_is_replaced_by_earlier_one_or_refused() {
     assert_fails(&run(&cluster, &restore), "test/west has no consistent cut");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn second_restore_also_replaces_partner_that_is_the_same_in_both_backups() {
+    let cluster = two_banks().await;
+    let [first, second] = ["first", "second"].map(|name| archive(&cluster, name));
+    json(&cluster, &format!("backup create {first} --tenant test"));
+    submit(&cluster, "east", "credit ada 1").await;
+    json(&cluster, &format!("backup create {second} --tenant test"));
+    json(&cluster, &format!("backup restore {first} --tenant test --replace"));
+    submit(&cluster, "east", "transfer ada west bob 30").await;
+    expect_account(&cluster, "west", "bob", "30 0 0").await;
+
+    let restore = format!("backup restore {second} --tenant test --replace");
+    let output = cluster.quorate(&restore.split(' ').collect::<Vec<_>>());
+    assert!(output.stdout.contains("test/west --replace --paused`"), "{output:?}");
+    expect_account(&cluster, "east", "ada", "101 0 0").await;
+    expect_account(&cluster, "west", "bob", "0 0 0").await;
+}
+
 /// Waits until no transfer is in flight, and checks that no money is lost, doubled or unresolved.
 async fn assert_total(cluster: &Cluster) {
     let read = |(group, account): (&str, &str)| {
@@ -117,8 +135,10 @@ async fn tenant_restored_to_the_middle_of_transfers_has_the_same_total() {
     }
     let rounds = Arc::new(AtomicU64::new(0));
     let (counter, groups) = (rounds.clone(), ACCOUNTS.map(|(group, _)| handle(&cluster, group)));
+    let stop = Arc::new(AtomicBool::new(false));
+    let is_stopped = stop.clone();
     let transfers = tokio::spawn(async move {
-        loop {
+        while !is_stopped.load(Ordering::Relaxed) {
             for (at, group) in groups.iter().enumerate() {
                 let ((_, from), (bank, to)) = (ACCOUNTS[at], ACCOUNTS[(at + 1) % ACCOUNTS.len()]);
                 let command = format!("transfer {from} {bank} {to} {}", at + 1);
@@ -154,7 +174,8 @@ async fn tenant_restored_to_the_middle_of_transfers_has_the_same_total() {
     wait_for_transfers().await;
     let middle = humantime::format_rfc3339_millis(SystemTime::now());
     wait_for_transfers().await;
-    transfers.abort();
+    stop.store(true, Ordering::Relaxed);
+    transfers.await.expect("the transfers succeed");
     assert_total(&cluster).await;
     // The groups that are replaced have a backlog, which must not reach the restored groups.
     json(&cluster, "group pause test/west");

@@ -32,6 +32,8 @@ pub(crate) struct RestoredGroupReport {
     overdue_timers: u64,
     paused: bool,
     replaced: Option<String>,
+    #[serde(skip)]
+    starts_jointly: bool,
     warnings: Vec<String>,
 }
 
@@ -54,6 +56,7 @@ impl From<RestoredGroup> for RestoredGroupReport {
             retained,
             overdue_timers,
             replaced,
+            starts_jointly,
             warnings,
         }: RestoredGroup,
     ) -> Self {
@@ -79,6 +82,7 @@ impl From<RestoredGroup> for RestoredGroupReport {
             overdue_timers,
             paused: group.paused,
             replaced,
+            starts_jointly,
             warnings,
         }
     }
@@ -133,8 +137,13 @@ impl Report for RestoredGroupReport {
             ));
         }
         if let Some(replaced) = &self.replaced {
+            let (flag, next_step) = if self.starts_jointly {
+                (" --paused", ", and resume it when all groups are back")
+            } else {
+                ("", "")
+            };
             lines.push(format!(
-                "replaced the previous group; to undo: `quorate group fork {replaced} {name} --replace`"
+                "replaced the previous group; to undo: `quorate group fork {replaced} {name} --replace{flag}`{next_step}"
             ));
         }
         lines.join("\n  ")
