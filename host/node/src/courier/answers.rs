@@ -18,6 +18,12 @@ struct KnownOutcome {
     retry: Retry,
 }
 
+impl KnownOutcome {
+    fn has_failed(&self) -> bool {
+        self.retry.obstacle == Some(Obstacle::AnswerFailed)
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Answers {
     /// By destination.
@@ -73,14 +79,14 @@ impl Answers {
             .iter()
             .flat_map(|(name, known)| known.iter().map(move |(id, known)| (name, id, known)));
         let mut due: Vec<_> = all.filter(|(.., known)| known.retry.at <= now).collect();
-        // New outcomes come first, by age. The failed ones take turns.
-        due.sort_by_key(|(_, id, known)| (known.retry.at, *id));
+        // New outcomes come first, by age. The others take turns, and those whose callback fails come last.
+        due.sort_by_key(|(_, id, known)| (known.has_failed(), known.retry.at, *id));
         let mut repeats_left = if self.repeats.at <= now { REPEATS_PER_BATCH_MAX } else { 0 };
         let mut batch = Batch::new(facts.group);
         for (destination, (number, origin), known) in due {
             let Some(message) = outbox.get(destination, *number, origin) else { continue };
             // A dropped message leaves the outbox even if its callback fails again.
-            let is_last_attempt = message.is_dropped && known.retry.obstacle == Some(Obstacle::AnswerFailed);
+            let is_last_attempt = message.is_dropped && known.has_failed();
             if known.retry.obstacle.is_some() && !is_last_attempt {
                 let Some(left) = repeats_left.checked_sub(1) else { continue };
                 repeats_left = left;
@@ -110,7 +116,8 @@ impl Answers {
                     Some(Obstacle::AnswerFailed)
                 }
                 Some(Receipt::Outcome(_) | Receipt::Done) => None,
-                Some(Receipt::Blocked(_)) | None => Some(Obstacle::SenderBlocked),
+                Some(Receipt::Blocked(_)) => Some(Obstacle::SenderBlocked),
+                None => retry.obstacle.or(Some(Obstacle::SenderBlocked)),
             };
             has_repeats |= is_repeat;
             has_recovered |= is_repeat && retry.obstacle.is_none();

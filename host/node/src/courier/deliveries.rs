@@ -5,7 +5,11 @@ use crate::requests::select_range_at;
 use quorate_catalog::{CatalogState, ShardedGroup};
 use quorate_replica::{Cause, Command, Floor, MessageAction, Obstacle, Receipt, tables::PendingMessage};
 use quorate_types::{GroupId, GroupName, RangeState};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 /// The maximum number of batches of deliveries in flight.
 const BATCHES_IN_FLIGHT_MAX: usize = 64;
@@ -44,6 +48,8 @@ struct RangeProgress {
     /// The batch size, once the range has taken only part of a batch. A blocked message can still cost a log write
     /// and a plugin call.
     messages_max: Option<usize>,
+    /// The number of batches that followed one in which no message ran.
+    probes: usize,
     /// The range's state in its last response.
     state: Option<Arc<RangeState>>,
     /// The last floor that the range has applied.
@@ -57,6 +63,22 @@ struct RangeProgress {
 impl RangeProgress {
     fn is_ready(&self, now: Duration) -> bool {
         !self.is_in_flight && self.retry.at <= now
+    }
+
+    /// Chooses the messages of the next batch. While the oldest is blocked, the other pairs of keys take turns
+    /// beside it, because a quota or a full event stream refuses only some commands.
+    fn limit<'a>(&mut self, ready: &[&'a PendingMessage]) -> Vec<&'a PendingMessage> {
+        let mut chosen: Vec<_> =
+            ready.iter().copied().take(self.messages_max.unwrap_or(usize::MAX)).collect();
+        if self.messages_max == Some(1) {
+            let mut pairs = BTreeSet::new();
+            let firsts =
+                ready.iter().filter(|message| pairs.insert((&message.sent.origin, &message.sent.key)));
+            let others: Vec<_> = firsts.skip(1).copied().collect();
+            chosen.extend(self.probes.checked_rem(others.len()).map(|turn| others[turn]));
+            self.probes += 1;
+        }
+        chosen
     }
 }
 
@@ -179,7 +201,7 @@ impl Deliveries {
         }
         // The batch starts with the oldest message of each pair of keys that is not known to have run.
         let mut previous = BTreeMap::new();
-        for message in selection.messages.iter().take(progress.messages_max.unwrap_or(usize::MAX)) {
+        for message in progress.limit(&selection.messages) {
             let PendingMessage { sent, number, .. } = message;
             let after = previous.insert((&sent.origin, &sent.key), *number).unwrap_or(0);
             batch.push(message.delivery_command(
@@ -252,5 +274,37 @@ impl Deliveries {
             .values()
             .filter_map(|progress| Some((&*progress.destination, progress.retry.obstacle?)))
             .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_replica::ports::SentMessage;
+
+    #[test]
+    fn blocked_range_is_probed_with_the_first_message_of_each_key_in_turn() {
+        let message = |(number, key): (u64, &'static str)| PendingMessage {
+            sent: SentMessage { key: key.into(), ..SentMessage::default() },
+            number,
+            is_dropped: false,
+        };
+        let messages: Vec<_> = (1..).zip(["a", "a", "b", "b", "c"]).map(message).collect();
+        let (ready, range): (Vec<_>, _) = (messages.iter().collect(), GroupId(1));
+        let mut deliveries = Deliveries::default();
+        let mut attempt = |receipt: Receipt| {
+            let chosen = deliveries.ranges.entry(range).or_default().limit(&ready);
+            let batch =
+                Batch { delivered: chosen.iter().copied().map(message_id).collect(), ..Batch::new(range) };
+            let response = Response { receipts: vec![receipt; chosen.len()], ..Response::default() };
+            deliveries.complete(Duration::ZERO, batch, response, &mut Answers::default());
+            chosen.iter().map(|message| message.number).collect::<Vec<_>>()
+        };
+        for expected in [&[1, 2, 3, 4, 5][..], &[1, 3], &[1, 5]] {
+            assert_eq!(attempt(Receipt::Blocked(Obstacle::QuotaFull)), expected);
+        }
+        for expected in [&[1, 3][..], &[1, 2, 3, 4], &[1, 2, 3, 4, 5]] {
+            assert_eq!(attempt(quorate_replica::OutcomeKind::Reply.into()), expected);
+        }
     }
 }
