@@ -6,7 +6,7 @@ import type { GetPermissionsResponse } from "./types";
 /** The signed-in user's token and permissions. */
 export const caller = new Store<GetPermissionsResponse | undefined>(undefined);
 
-/** The level of a finalized release 0.3, which has every feature that the console offers. */
+/** The level of a finalized release 0.3. */
 const LEVEL_NEEDED = 16;
 /** Methods that fail until an upgrade from release 0.2 or earlier is finalized. */
 const NEED_FINALIZATION =

@@ -81,6 +81,11 @@ impl Owners {
 /// A range that did not do its part, and the cause.
 type RangeFailure = (GroupId, String);
 
+/// Allows each retry more time than the last, so that a slow range can confirm a change too.
+fn attempt_deadline(deadline: Deadline) -> Deadline {
+    deadline.at_most(CALL_TIMEOUT + deadline.elapsed())
+}
+
 /// Removes the wording of a failed call that blames this node.
 fn cause(error: RequestError) -> String {
     match error {
@@ -149,9 +154,8 @@ impl Outboxes {
         destination: &str,
         deadline: Deadline,
     ) -> Result<(), RequestError> {
-        self.change(name, &MessageAction::Drop(destination.to_owned()), deadline).await?;
-        tracing::warn!(group = %name, destination, "pending messages dropped");
-        Ok(())
+        tracing::warn!(group = %name, destination, "dropping pending messages");
+        self.change(name, &MessageAction::Drop(destination.to_owned()), deadline).await
     }
 
     fn owners(&self, name: &GroupName) -> Result<Owners, RequestError> {
@@ -220,7 +224,7 @@ impl Outboxes {
         deadline: Deadline,
     ) -> Result<(), RangeFailure> {
         loop {
-            let submit = |range| self.submit(range, action.clone(), deadline.at_most(CALL_TIMEOUT));
+            let submit = |range| self.submit(range, action.clone(), attempt_deadline(deadline));
             let results: Vec<_> =
                 stream::iter(ranges).map(submit).buffer_unordered(CALLS_MAX).collect().await;
             let failures: Vec<RangeFailure> = results.into_iter().filter_map(Result::err).collect();
@@ -250,8 +254,7 @@ impl Outboxes {
     async fn wait_for_slice(&self, source: GroupId, deadline: Deadline) -> Result<(), String> {
         let mut awaited: Option<SliceId> = None;
         loop {
-            let reply =
-                self.resharders.call(source, Ask::Barrier(true), deadline.at_most(CALL_TIMEOUT)).await;
+            let reply = self.resharders.call(source, Ask::Barrier(true), attempt_deadline(deadline)).await;
             let obstacle = match reply.map(|reply| RangeState::from(reply.state?).outgoing) {
                 Ok(Some(slice)) if *awaited.get_or_insert(slice.id) == slice.id => {
                     "some of its keys are still moving to another range".to_owned()

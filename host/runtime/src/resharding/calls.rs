@@ -136,6 +136,10 @@ impl Resharders {
     fn summarize_outbox(&self, range: GroupId) -> Result<RangeReply, RequestError> {
         let replica = self.router.leading_replica(range)?.shared.clone();
         let applied = replica.applied_point();
+        if applied.term < replica.raft_role().term {
+            let detail = "its new leader is still applying the log".to_owned();
+            return Err(RequestError::GroupNotReady { group: range, detail });
+        }
         let outbox = &applied.tables.messages.outbox;
         let backlogs = backlog_statuses(outbox, &replica.outbox_obstacles(), clock::now().wall_ms)
             .map(|(destination, BacklogStatus { messages, bytes, age_ms, obstacle })| Backlog {

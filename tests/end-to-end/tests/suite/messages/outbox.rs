@@ -24,8 +24,11 @@ async fn expect_backlog(cluster: &Cluster, messages: u64, obstacle: &str) -> Str
     })
     .await;
     let remedy = outbox["backlogs"][0]["obstacle"]["remedy"].as_str().expect("a remedy");
-    let printed = run(cluster, "group outbox test/from").stdout;
-    assert!(printed.contains(remedy), "{printed}");
+    wait::until("the text shows the remedy", async || {
+        let printed = run(cluster, "group outbox test/from").stdout;
+        if printed.contains(remedy) { Ok(()) } else { Err(printed) }
+    })
+    .await;
     remedy.rsplit('`').find_map(|part| part.strip_prefix("quorate ")).expect("a command").to_owned()
 }
 
