@@ -5,14 +5,17 @@
 //! | `add …` | Increments the counter. The new count is the reply, and an event with the key as its topic. |
 //! | `arm MS …` | Like `add`, and replaces the key's deadline. A deadline increments the counter once more. |
 //! | `pad BYTES` | Like `add`, and sets the size of the key's state. |
+//! | `transfer …`, `credit …` | Send and receive messages. See the `bank` module. |
 //! | Any other command | Is rejected. |
 //! | A query | Returns the count, or without a key the bounds that the plugin sees. |
 //!
 //! A request without a route can name its key by ending with `@KEY`.
 
+mod bank;
+
 use bytes::{Buf, BufMut, Bytes};
 use quorate_replica::{
-    Overlay,
+    MessageAnswer, Overlay,
     ports::{
         Call, CallFailure, Callback, EmptyView, Event, GroupInfo, GroupLimits, HostFault, Instance, KeyRange,
         LifecycleEvent, Outcome, Plugin, ScanRange, StoreView,
@@ -80,6 +83,10 @@ impl Plugin for CounterPlugin {
         true
     }
 
+    fn has_answers(&self) -> bool {
+        true
+    }
+
     fn state_version(&self) -> u32 {
         self.state_version
     }
@@ -112,13 +119,22 @@ impl Counter {
         Self { count: value.get_u64(), deadline_ms: value.get_u64(), padding_bytes: value.len() }
     }
 
+    fn read(state: &Overlay, key_position: &Bytes) -> Self {
+        state.get(key_position).expect("the store is readable").map(Self::decode).unwrap_or_default()
+    }
+
+    fn write(self, state: &mut Overlay, key_position: Bytes) {
+        let value =
+            [&self.count.to_be_bytes()[..], &self.deadline_ms.to_be_bytes(), &vec![0; self.padding_bytes]]
+                .concat();
+        state.put(key_position, value.into()).expect("the value is within the limits");
+    }
+
     /// Stores the incremented counter, and returns the event to emit.
     fn increment(self, state: &mut Overlay, range: &RangeState, key_position: Bytes) -> Event {
         let count = self.count + 1;
         let topic = String::from_utf8_lossy(range.partitioning.key_at(&key_position)).into();
-        let value = [&count.to_be_bytes()[..], &self.deadline_ms.to_be_bytes(), &vec![0; self.padding_bytes]]
-            .concat();
-        state.put(key_position, value.into()).expect("the value is within the limits");
+        Self { count, ..self }.write(state, key_position);
         Event { topic, payload: count.to_string().into() }
     }
 }
@@ -212,11 +228,10 @@ impl Instance for Counters {
         let (key_position, command) =
             (self.take_position(command).unwrap_or_default(), String::from_utf8_lossy(command));
         self.run_mutation(store, |state, range| {
-            let mut counter = state
-                .get(&key_position)
-                .expect("the store is readable")
-                .map(Counter::decode)
-                .unwrap_or_default();
+            if let Some(call) = bank::apply(state, range, position, &key_position, &command) {
+                return Ok(call);
+            }
+            let mut counter = Counter::read(state, &key_position);
             let mut words = command.split(' ');
             match (words.next(), words.next().and_then(|number| number.parse::<usize>().ok())) {
                 (Some("add"), _) => {}
@@ -239,6 +254,15 @@ impl Instance for Counters {
             });
             Ok(reply(Bytes::new(), events.collect()))
         })
+    }
+
+    fn answered(
+        &mut self,
+        position: Position,
+        answer: &MessageAnswer,
+        store: Overlay,
+    ) -> Result<(Call, Overlay), HostFault> {
+        self.run_mutation(store, |state, range| Ok(bank::answered(state, range, position.index, answer)))
     }
 
     fn release(
