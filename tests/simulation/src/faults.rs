@@ -96,7 +96,7 @@ fault_kinds! {
     /// Other programs fill disks.
     DiskUsage = "disk-usage";
     /// The placement driver is paused, or switched to advise mode, in which it only plans moves and drains
-    /// nodes.
+    /// nodes. In the messages scenario, groups are paused and outboxes are held.
     Pause = "pause";
     /// Labels and placement preferences change.
     Labels = "labels";

@@ -215,6 +215,11 @@ impl Plan {
         self.raft_worker.election_timeout
     }
 
+    /// Whether idle groups hibernate.
+    pub(crate) fn hibernates(&self) -> bool {
+        self.raft_worker.hibernate_after.is_some()
+    }
+
     pub(crate) fn heartbeat(&self) -> Duration {
         self.raft_worker.heartbeat_interval
     }

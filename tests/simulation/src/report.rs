@@ -435,6 +435,48 @@ coverage! {
     /// Restores that had to leave out entries, because the archived logs of two ranges disagreed about a move
     /// of keys between them.
     restores_truncated = "ranges: restores truncated";
+    /// Messages that their receivers ran.
+    deliveries_run = "messages: deliveries run";
+    /// Repeated deliveries that received the recorded outcome.
+    deliveries_repeated = "messages: deliveries repeated";
+    /// Late deliveries of messages that were already answered or dropped.
+    deliveries_outdated = "messages: deliveries outdated";
+    /// Deliveries that had to wait for an earlier message.
+    deliveries_out_of_order = "messages: deliveries out of order";
+    /// Deliveries to a range that did not serve their key.
+    deliveries_misrouted = "messages: deliveries misrouted";
+    /// Deliveries to a frozen or full group.
+    deliveries_blocked = "messages: deliveries blocked";
+    /// Answers that reported a reply.
+    transfers_confirmed = "messages: transfers confirmed";
+    /// Answers that reported a rejection or a trap.
+    transfers_refunded = "messages: transfers refunded";
+    /// Answers that reported `unknown`.
+    transfers_unknown = "messages: transfers unknown";
+    /// Calls of `answered` that trapped or returned an error.
+    answers_failed = "messages: answers failed";
+    /// Answers to messages that had left the outbox.
+    answers_repeated = "messages: answers repeated";
+    /// Adopted slices that contained pending messages.
+    outboxes_moved = "messages: slices with pending messages";
+    /// Adopted slices that contained the outcomes of received messages.
+    records_moved = "messages: slices with records";
+    /// Batches that got no response in time.
+    batches_failed = "messages: batches timed out";
+    /// Batches that a courier sent after its replica had lost the leadership.
+    batches_of_deposed_leaders = "messages: batches of deposed leaders";
+    /// Leaders that began their term with pending messages.
+    couriers_succeeded = "messages: couriers of new leaders";
+    /// Backlogs that waited for the release of their outbox, counted at every poll.
+    couriers_held = "messages: backlogs held";
+    /// Backlogs that waited for a paused group, counted at every poll.
+    couriers_paused = "messages: backlogs paused";
+    /// Couriers that ran out of work.
+    couriers_finished = "messages: couriers finished";
+    /// Groups that hibernated while their courier was waiting.
+    senders_hibernated = "messages: blocked senders hibernated";
+    /// Runs that lost no entries, and so checked the sum of all balances.
+    totals_checked = "messages: totals checked";
     /// Client histories that were checked for linearizability.
     histories = "histories checked";
     /// Client histories that were too complex for the checker to decide.

@@ -10,6 +10,8 @@ pub enum Scenario {
     Placement,
     /// Splits and merges of a sharded group.
     Ranges,
+    /// Messages between groups, one of which is split and merged.
+    Messages,
 }
 
 impl Scenario {
@@ -18,8 +20,13 @@ impl Scenario {
     pub(crate) fn events_per_step(self) -> usize {
         match self {
             Self::General => 1,
-            Self::Placement | Self::Ranges => 4,
+            Self::Placement | Self::Ranges | Self::Messages => 4,
         }
+    }
+
+    /// Whether the scenario splits and merges a sharded group.
+    pub(crate) fn has_ranges(self) -> bool {
+        matches!(self, Self::Ranges | Self::Messages)
     }
 
     /// Returns the scenario's name on the command line.
@@ -28,6 +35,7 @@ impl Scenario {
             Self::General => "general",
             Self::Placement => "placement",
             Self::Ranges => "ranges",
+            Self::Messages => "messages",
         }
     }
 

@@ -72,5 +72,6 @@ fn simulator() -> Result<()> {
     run("--seeds 500 --everywhere")?;
     run("--scenario placement --seeds 30 --everywhere")?;
     run("--scenario ranges --seeds 20 --everywhere")?;
+    run("--scenario messages --seeds 50 --everywhere")?;
     run("--planted")
 }

@@ -180,6 +180,18 @@ invariants! {
     /// The log timestamps of a key's commands never decrease, and increase when the key moves to another
     /// range of its sharded group. The key's deadlines fire once, and not early.
     KeyTime = "a key's time and deadlines move with it";
+    /// A message runs only at its receiver, at most once, and only if the call that sent it is committed.
+    MessageRunsOnce = "a message runs at most once";
+    /// Messages from one key to one key run in order, and only dropped ones are skipped.
+    MessagesOrdered = "messages keep their order";
+    /// The sender gets exactly one outcome for a message. Unless it is `unknown`, it is the receiver's result.
+    OneTrueOutcome = "a message has one true outcome";
+    /// An outcome is `unknown` only after a drop, or after a recovery that lost entries.
+    OutcomesKnown = "no outcome is needlessly unknown";
+    /// Each balance equals the model's, and transfers do not change the sum of all balances.
+    MoneyConserved = "money is conserved";
+    /// Once the faults end, outboxes become empty, couriers finish, and their groups hibernate.
+    OutboxesDrain = "outboxes drain";
     /// Once the faults end, the cluster heals and serves requests.
     Available = "a cluster without faults is available";
     /// Nothing panics.

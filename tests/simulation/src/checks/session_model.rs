@@ -40,6 +40,7 @@ impl SessionModel {
         self.open.retain(|_, open| time_ms <= open.last_used_ms + open.timeout_ms);
         match command {
             Command::Apply { ticket: None, .. } => Ok(false),
+            Command::Message(_) => Err("only the messages scenario sends messages".to_owned()),
             // The reference model of event retention, idempotency keys and consumers checks these commands.
             Command::ApplyKeyed(_) | Command::Consumer(_) => {
                 Ok(call.duplicate_of.is_some() || matches!(call.outcome, Outcome::Retention(_)))

@@ -97,7 +97,7 @@ impl Simulation {
             cluster: "simulated".to_owned(),
             configured_nodes: self.plan.configured_nodes(),
             labels: match self.settings.scenario {
-                Scenario::General | Scenario::Ranges => Labels::default(),
+                Scenario::General | Scenario::Ranges | Scenario::Messages => Labels::default(),
                 Scenario::Placement => self.placement.profile.labels(id),
             },
         };

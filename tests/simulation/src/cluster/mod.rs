@@ -111,7 +111,7 @@ impl Simulation {
             without.extend(placement.profile.excluded_faults());
         }
         let mut ranges = Ranges::new(settings.seed);
-        if settings.scenario == Scenario::Ranges {
+        if settings.scenario.has_ranges() {
             without.extend(ranges.adapt_plan(&mut plan));
         }
         let faults = Faults::draw(settings.seed, &without);
@@ -198,6 +198,9 @@ impl Simulation {
             && self.checks.violation().is_none()
         {
             self.heal();
+        }
+        if self.checks.violation().is_none() && self.has_messages() {
+            self.finish_messages();
         }
         if self.checks.violation().is_none() {
             self.checks.check_early_acks();

@@ -107,6 +107,10 @@ impl Plugin for SimulatedPlugin {
         true
     }
 
+    fn has_answers(&self) -> bool {
+        self.counters.is_some()
+    }
+
     fn imports_caller(&self) -> bool {
         true
     }

@@ -188,6 +188,7 @@ impl Simulation {
             ApplyEffect::SendAttestation { to, attestation } => self.send_attestation(id, to, attestation),
             ApplyEffect::Discard { fault, .. } => self.on_replica_fault(id, group, &fault),
             ApplyEffect::Notice(notice) => self.on_apply_notice(id, group, &notice),
+            ApplyEffect::PublishStatus if self.has_messages() => self.notify_courier(id, group),
             ApplyEffect::Query { .. }
             | ApplyEffect::Refused { .. }
             | ApplyEffect::State { .. }

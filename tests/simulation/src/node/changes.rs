@@ -20,6 +20,11 @@ impl Simulation {
             EntryBody::Order { order: Order::ActivateWhole(_), .. } => Level::CLUSTER_ID,
             EntryBody::Order { order: Order::Reconfigure { edit, .. }, .. } => edit.level(),
             EntryBody::Commands { commands, .. }
+                if commands.iter().any(|command| command.message_action().is_some()) =>
+            {
+                Level::RELEASE_0_4
+            }
+            EntryBody::Commands { commands, .. }
                 if commands.iter().any(|command| command.caller().is_some()) =>
             {
                 Level::CALLERS

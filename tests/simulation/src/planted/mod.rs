@@ -273,6 +273,24 @@ bugs! {
     /// A watch of a sharded group delivers an event without waiting for earlier events from the key's
     /// previous range.
     MergeEventsOutOfOrder = "merge-without-round";
+    /// Keys move to another range without the floors below which no message runs.
+    SliceWithoutFloors = "slice-without-floors";
+    /// Keys move to another range without the outcomes of the messages that they have received.
+    SliceWithoutRecords = "slice-without-records";
+    /// Keys move to another range without their pending messages.
+    SliceWithoutOutbox = "slice-without-outbox";
+    /// Keys move to another range without their last message number, or the log time that bounds it.
+    SliceWithoutLastNumber = "slice-without-last-number";
+    /// A delivery does not name the message that must run before it.
+    DeliveryWithoutAfter = "delivery-without-after";
+    /// A range's floor also covers the keys that it has given away.
+    FloorWithOldBounds = "floor-with-old-bounds";
+    /// A slice repeats the pending messages of the previous slice, even if they have been answered since.
+    AnswerTwice = "answer-twice";
+    /// The messages of a batch that times out are answered as refused.
+    RefuseOnTimeout = "refuse-on-timeout";
+    /// A new leader starts no courier for the messages that are already pending.
+    NewLeaderWithoutCourier = "new-leader-without-courier";
 }
 
 impl Bug {
@@ -301,6 +319,15 @@ impl Bug {
             | Self::DeleteRangeWithSessions
             | Self::AdoptWithoutAdvancingTime
             | Self::MergeEventsOutOfOrder => Scenario::Ranges,
+            Self::SliceWithoutFloors
+            | Self::SliceWithoutRecords
+            | Self::SliceWithoutOutbox
+            | Self::SliceWithoutLastNumber
+            | Self::DeliveryWithoutAfter
+            | Self::FloorWithOldBounds
+            | Self::AnswerTwice
+            | Self::RefuseOnTimeout
+            | Self::NewLeaderWithoutCourier => Scenario::Messages,
             _ => Scenario::General,
         }
     }

@@ -58,6 +58,7 @@ impl Simulation {
                     RangeEvent::Duplicate(part.slice.target, Payload::Order(RangeOrder::Adopt(part))),
                 );
             }
+            (_, Payload::Order(RangeOrder::Adopt(part))) => self.apply_bug_to_message_rows(bug, part),
             _ => {}
         }
         None

@@ -1,7 +1,7 @@
 //! Delivers calls to replicas over a network that drops and delays them, and that duplicates proposals much
 //! later.
 
-use super::{resharding::Leader, route};
+use super::{messages::MessageEvent, resharding::Leader, route};
 use crate::{
     Bug,
     cluster::Simulation,
@@ -18,8 +18,8 @@ use std::{sync::Arc, time::Duration};
 
 const CALL_TIMEOUT: Duration = Duration::from_millis(500);
 /// The share of proposals that the network delivers a second time.
-const DUPLICATED_PER_MILLE: u64 = 200;
-const DUPLICATE_DELAY_MS_MAX: u64 = 3_000;
+pub(super) const DUPLICATED_PER_MILLE: u64 = 200;
+pub(super) const DUPLICATE_DELAY_MS_MAX: u64 = 3_000;
 
 /// An event of the ranges scenario.
 #[derive(Debug)]
@@ -33,6 +33,7 @@ pub(crate) enum RangeEvent {
     Return(CallOrigin, Reply),
     Expire(RequestId),
     LoseMajority(GroupId),
+    Messages(MessageEvent),
 }
 
 #[derive(Clone, Debug)]
@@ -98,6 +99,7 @@ impl Simulation {
             }
             RangeEvent::Expire(request) => self.end_range_call(request, Reply::Failed),
             RangeEvent::LoseMajority(group) => self.lose_majority(group),
+            RangeEvent::Messages(event) => self.handle_message_event(event),
         }
     }
 
@@ -155,6 +157,7 @@ impl Simulation {
 
     /// Sends `reply` to the caller, if `request` is a call of this scenario that is still in flight.
     pub(crate) fn end_range_call(&mut self, request: RequestId, reply: Reply) {
+        self.record_receipt(request, &reply);
         if let Some(origin) = self.ranges.calls.remove(&request).and_then(|call| call.origin) {
             self.transmit(origin, RangeEvent::Return(origin, reply));
         }
@@ -200,7 +203,13 @@ impl Simulation {
         self.end_range_call(request, reply);
     }
 
-    pub(super) fn read_counter(
+    pub(super) fn read_counter_at_leader(&mut self, group: GroupId, key: &str) -> Option<Outcome> {
+        let node = self.leader_of(group)?;
+        let point = self.local_replica(node, group)?.replica().read_point().ok()?;
+        self.read_counter(node, group, &point, key)
+    }
+
+    fn read_counter(
         &mut self,
         node: NodeId,
         group: GroupId,

@@ -161,10 +161,7 @@ impl Simulation {
         (0..KEYS).map(key).find_map(|key| {
             let range = sharded.range_of(&sharded.partitioning.locate(&route(&key))).group;
             let expected = self.ranges.model.count(&key)?;
-            let found = self.leader_of(range).and_then(|node| {
-                let point = self.local_replica(node, range)?.replica().read_point().ok()?;
-                self.read_counter(node, range, &point, &key)
-            });
+            let found = self.read_counter_at_leader(range, &key);
             (found != Some(Outcome::Reply(expected.to_string().into())))
                 .then(|| format!("range {range} has {found:?} for {key}, and the model has {expected}"))
         })

@@ -7,6 +7,7 @@
 mod bugs;
 mod calls;
 mod clients;
+mod messages;
 mod model;
 mod operator;
 mod resharding;
@@ -16,7 +17,6 @@ mod watcher;
 pub(crate) use calls::{RangeEvent, Reply};
 
 use crate::{
-    Scenario,
     cluster::Simulation,
     faults::FaultKind,
     plan::Plan,
@@ -37,7 +37,7 @@ const TICK: Duration = Duration::from_millis(50);
 /// back.
 pub(crate) const PLUGIN_FLAW: Flaw = Flaw::AdoptFails(11);
 
-/// The state of the scenario. Other scenarios leave it unused.
+/// The state of the scenario. Of the other scenarios, only the messages scenario uses it.
 pub(crate) struct Ranges {
     random: Random,
     /// The newest catalog that any node has applied.
@@ -49,8 +49,9 @@ pub(crate) struct Ranges {
     resharders: BTreeMap<resharding::Leader, Resharder>,
     clients: [clients::Client; clients::CLIENTS],
     watcher: Option<watcher::Watcher>,
-    /// The previous slice sent to each target, for [`Bug::AdoptTwice`](crate::Bug::AdoptTwice).
+    /// The previous slice sent to each target, for the planted bugs that repeat a part of it.
     previous_slices: BTreeMap<GroupId, bytes::Bytes>,
+    messages: messages::Messages,
 }
 
 impl Ranges {
@@ -65,6 +66,7 @@ impl Ranges {
             clients: Default::default(),
             watcher: None,
             previous_slices: BTreeMap::new(),
+            messages: messages::Messages::default(),
         }
     }
 
@@ -104,11 +106,14 @@ fn route(key: &str) -> Route {
 
 impl Simulation {
     pub(crate) fn has_ranges(&self) -> bool {
-        self.settings.scenario == Scenario::Ranges
+        self.settings.scenario.has_ranges()
     }
 
     pub(crate) fn tick_ranges(&mut self) {
         self.push_range_event(TICK, RangeEvent::Tick);
+        if self.has_messages() {
+            return self.tick_messages();
+        }
         if !self.is_healing {
             self.run_range_action();
         }
@@ -126,6 +131,10 @@ impl Simulation {
         applied: &AppliedEntry,
         point: &AppliedPoint,
     ) {
+        self.check_bank_entry(group, applied, point);
+        if self.bank_of(group).is_some_and(|bank| bank != messages::SHARDED_BANK) {
+            return;
+        }
         let checked = if group.is_catalog() {
             self.ranges.catalog = self.node_catalog(id);
             self.ranges.model.follow_catalog(&self.ranges.catalog, &mut self.coverage)
@@ -145,6 +154,9 @@ impl Simulation {
     pub(crate) fn record_range_recovery(&mut self, group: GroupId, old_epoch: u64, has_lost_entries: bool) {
         self.ranges.model.record_recovery(group, old_epoch, has_lost_entries);
         self.ranges.watcher = None;
+        if has_lost_entries {
+            self.record_lost_bank_entries(group);
+        }
     }
 
     /// Describes the work that remains after the faults have ended. Once none remains, compares all keys with
@@ -159,6 +171,9 @@ impl Simulation {
             return Some(format!("the sharded group is still changing: {sharded:?}\n{}", model.describe()));
         }
         let unsettled = model.describe_unsettled(&sharded);
+        if self.has_messages() {
+            return unsettled;
+        }
         unsettled
             .or_else(|| clients.iter().find_map(clients::Client::describe_pending))
             .or_else(|| watcher.as_ref()?.describe_lag(model))

@@ -1,6 +1,11 @@
 //! Creates the sharded group, and requests splits, merges, upgrades, reconfigurations and snapshots.
 
-use super::{KEYS, calls::RangeEvent, key};
+use super::{
+    KEYS,
+    calls::RangeEvent,
+    key,
+    messages::{SHARDED_BANK, group_name},
+};
 use crate::{
     actions::plugins,
     cluster::Simulation,
@@ -16,7 +21,7 @@ use quorate_catalog::{
 };
 use quorate_replica::{EntryBody, Order, RangeOrder, ports::GroupLimits};
 use quorate_types::{
-    Bounds, CheckpointMode, ExecutionVersion, GroupId, GroupPlacement, Level, MachineKind, NodeId,
+    Bounds, CheckpointMode, ExecutionVersion, GroupId, GroupName, GroupPlacement, Level, MachineKind, NodeId,
     Partitioning, SettingsEdit,
 };
 use std::time::Duration;
@@ -55,14 +60,12 @@ impl Simulation {
         (first..first + 3).map(|offset| NodeId(1 + offset % self.plan.nodes)).collect()
     }
 
-    /// Returns a change that creates either a sharded group with two ranges, or a plain group that is sharded
-    /// later.
-    fn random_creation(&mut self) -> Option<Change> {
+    pub(super) fn random_new_group(&mut self, name: GroupName) -> Option<NewGroup> {
         let idempotency_bytes_max = self.draw_key_bytes_max();
         let (nodes, random) = (self.pick_three_nodes(), &mut self.ranges.random);
         let kind = random.pick(&[MachineKind::Memory, MachineKind::Store])?;
-        let group = NewGroup {
-            name: "acme/counters".parse().expect("a name"),
+        Some(NewGroup {
+            name,
             plugin: reference(if self.plan.uses_disk_tables { MachineKind::Store } else { kind }, 1),
             nodes,
             witnesses: Vec::new(),
@@ -75,9 +78,16 @@ impl Simulation {
             freeze_after_traps: 0,
             checkpoints: random.pick(&[CheckpointMode::Inline, CheckpointMode::Background])?,
             placement: GroupPlacement::default(),
-        };
+        })
+    }
+
+    /// Returns a change that creates either a sharded group with two ranges, or a plain group that is sharded
+    /// later.
+    fn random_creation(&mut self) -> Option<Change> {
+        let name = group_name(if self.has_messages() { SHARDED_BANK } else { "counters" });
+        let group = self.random_new_group(name)?;
         let Some(partitioning) =
-            random.pick(&[None, Some(Partitioning::Ordered), Some(Partitioning::Hashed)])?
+            self.ranges.random.pick(&[None, Some(Partitioning::Ordered), Some(Partitioning::Hashed)])?
         else {
             return Some(Change::CreateGroup(group));
         };

@@ -5,9 +5,9 @@ use crate::{Bug, cluster::Simulation, random::mix};
 use quorate_catalog::CatalogCommand;
 use quorate_consensus::Command;
 use quorate_node::resharding::{Facts, MoveRate, Resharder, Step, StepOutcome, has_work};
-use quorate_replica::RangeOrder;
+use quorate_replica::{RangeOrder, ports::AppliedPoint};
 use quorate_types::{GroupId, NodeId};
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 /// The slice size limits. At these sizes, a slice holds about one to four keys.
 const SLICE_BYTES: [u32; 3] = [1, 60, 130];
@@ -18,11 +18,18 @@ const HALVED_PER_MILLE: u64 = 200;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Leader {
     pub(super) node: NodeId,
-    incarnation: u64,
+    pub(super) incarnation: u64,
     pub(super) group: GroupId,
 }
 
 impl Simulation {
+    /// Returns the replica's applied point, or `None` if it no longer leads.
+    pub(super) fn leading_point(&mut self, leader: Leader) -> Option<Arc<AppliedPoint>> {
+        let is_alive = self.nodes[&leader.node].incarnation == leader.incarnation;
+        let local = self.local_replica(leader.node, leader.group)?;
+        (is_alive && local.is_leader()).then(|| local.replica().applied_point())
+    }
+
     /// Calls `decide` with the resharder's view of the replica. Returns `None` if the replica no longer
     /// leads.
     fn with_facts<T>(
@@ -30,13 +37,8 @@ impl Simulation {
         leader: Leader,
         decide: impl FnOnce(&mut Self, &Facts<'_>) -> T,
     ) -> Option<T> {
-        let Leader { node, incarnation, group } = leader;
-        let is_alive = self.nodes[&node].incarnation == incarnation;
-        let applied = self
-            .local_replica(node, group)
-            .filter(|local| is_alive && local.is_leader())?
-            .replica()
-            .applied_point();
+        let Leader { node, group, .. } = leader;
+        let applied = self.leading_point(leader)?;
         let (catalog, wall_ms) = (self.node_catalog(node), self.clocks(node).wall_ms);
         let slice_bytes = SLICE_BYTES[(mix(&[self.plan.seed, node.0]) % 3) as usize];
         let move_rate = MoveRate { slice_bytes, time_percent: 80 };
@@ -93,7 +95,10 @@ impl Simulation {
                 (GroupId::CATALOG, Payload::Command(Command::new(command.encode())))
             }
             Step::Call { group, order: Some(RangeOrder::Adopt(mut part)) } => {
-                if self.ranges.random.chance(HALVED_PER_MILLE) && self.settings.bug != Some(Bug::AdoptTwice) {
+                // The bugs that change a slice's data need it in one part.
+                let stays_whole =
+                    self.settings.bug.is_some_and(|bug| bug == Bug::AdoptTwice || self.has_messages());
+                if self.ranges.random.chance(HALVED_PER_MILLE) && !stays_whole {
                     part.data.truncate(part.data.len().div_ceil(2));
                 }
                 (group, Payload::Order(RangeOrder::Adopt(part)))

@@ -20,8 +20,11 @@ pub(super) struct RecordedEntry {
 
 impl Simulation {
     pub(crate) fn check_range_restores(&mut self) {
-        // Skips runs with a recovery, because a recovery starts a new history in the archive.
-        let Some(sharded) = self.ranges.sharded().filter(|_| self.coverage.majorities_lost == 0) else {
+        // Skips runs with a recovery, because a recovery starts a new history in the archive. The check
+        // also needs the increments of counters, which the messages scenario lacks.
+        let Some(sharded) =
+            self.ranges.sharded().filter(|_| self.coverage.majorities_lost == 0 && !self.has_messages())
+        else {
             return;
         };
         let ranges: BTreeSet<_> = self.ranges.entries.iter().map(|entry| entry.range).collect();
