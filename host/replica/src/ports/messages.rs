@@ -3,7 +3,7 @@
 use super::{Outcome, Trap, TrapKind};
 use bytes::Bytes;
 use quorate_proto::entry::{MessageOutcome, Obstacle, OutcomeKind, Receipt};
-use quorate_types::{ROUTING_KEY_BYTES_MAX, check_name_part};
+use quorate_types::{Destination, ROUTING_KEY_BYTES_MAX};
 
 /// The maximum size of a message's command, in bytes.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 10;
@@ -22,7 +22,7 @@ pub struct SentMessage {
     /// The sending key, which the range must own.
     #[prost(bytes = "bytes", tag = "1")]
     pub origin: Bytes,
-    /// The receiving group's name within the sender's tenant.
+    /// The text of a [`Destination`].
     #[prost(string, tag = "2")]
     pub destination: String,
     /// The receiving key.
@@ -45,9 +45,9 @@ impl SentMessage {
     /// Describes why the message is invalid, if it is.
     #[must_use]
     pub fn violation(&self) -> Option<String> {
-        if let Err(error) = check_name_part(&self.destination) {
+        if let Err(error) = Destination::parse(&self.destination) {
             return Some(format!(
-                "a message must name a group of the same tenant, without `tenant/`: {error}"
+                "a message's destination must be GROUP, TENANT/GROUP or endpoint:NAME: {error}"
             ));
         }
         let fields = [

@@ -6,7 +6,7 @@ use crate::{
 };
 use bytes::Bytes;
 use prost::Message;
-use quorate_types::check_name_part;
+use quorate_types::Destination;
 use rpds::RedBlackTreeMapSync;
 use std::ops::RangeBounds;
 
@@ -41,7 +41,7 @@ pub(super) trait Row: Message + Default + Clone {
     /// Decodes and validates a stored row.
     fn load(key: &[u8], value: &[u8]) -> Result<Self, HostFault> {
         let row = Self::decode(value).map_err(damaged)?;
-        let is_valid = check_name_part(row.group()).is_ok() && row.is_valid() && row.row_key() == key;
+        let is_valid = Destination::parse(row.group()).is_ok() && row.is_valid() && row.row_key() == key;
         if is_valid { Ok(row) } else { Err(damaged("the row of a message is malformed")) }
     }
 }
