@@ -73,7 +73,8 @@ impl ShiftedClock {
     }
 
     /// Like [`ahead_by`](Self::ahead_by), but makes the process's clock start at `time_ms`, in milliseconds
-    /// since the Unix epoch.
+    /// since the Unix epoch. Use one result for all nodes of a cluster: two calls can differ by a second, which
+    /// nodes treat as a wrong clock.
     ///
     /// # Panics
     /// If `time_ms` or this machine's time is out of range.

@@ -5,6 +5,7 @@ use quorate_end_to_end::{Output, ShiftedClock, binary, quorate_in, wait};
 use serde_json::Value;
 use std::{
     collections::BTreeMap,
+    ffi::OsString,
     fs::{self, File},
     net::TcpListener,
     path::{Path, PathBuf},
@@ -98,8 +99,8 @@ impl ReleasedCluster {
         newest
     }
 
-    /// Starts one node of `cluster`, with its clock starting at `time_ms`.
-    fn spawn(&self, cluster: &str, node_id: usize, time_ms: u64) -> Child {
+    /// Starts one node of `cluster`, with the environment variables that shift its clock.
+    fn spawn(&self, cluster: &str, node_id: usize, clock: &[(&str, OsString)]) -> Child {
         let directory = self.node_directory(cluster, node_id);
         let log = File::options()
             .create(true)
@@ -110,7 +111,7 @@ impl ReleasedCluster {
         // The node stops when its standard input closes, so it cannot outlive this process.
         node.args(["serve", "--stop-with-input", "--config"]).arg(directory.join("node.toml"));
         node.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
-        node.envs(self.clock.starting_at(time_ms));
+        node.envs(clock.iter().cloned());
         node.spawn().expect("the binary can be started")
     }
 
@@ -119,7 +120,8 @@ impl ReleasedCluster {
     pub(crate) async fn start(&mut self, cluster: &str, time_ms: u64) {
         let existing =
             (1..=ADDRESSES.len()).filter(|node_id| self.node_directory(cluster, *node_id).is_dir());
-        self.nodes = existing.map(|node_id| self.spawn(cluster, node_id, time_ms)).collect();
+        let clock = self.clock.starting_at(time_ms);
+        self.nodes = existing.map(|node_id| self.spawn(cluster, node_id, &clock)).collect();
         wait::until("every group has a leader", || async {
             let listed = self.quorate(&["--output", "json", "group", "list"]);
             if listed.code != 0 {
