@@ -13,7 +13,7 @@ pub struct Description {
     pub state_version: u64,
     /// The commands and then the queries, each sorted by name.
     pub methods: Vec<Method>,
-    /// The methods that only the scheduler calls.
+    /// The methods that only the scheduler calls, including callbacks.
     pub scheduled: Vec<Method>,
     pub events: Vec<Event>,
     /// The plugin's own rejection codes, without the built-in ones.
@@ -32,6 +32,8 @@ pub enum MethodKind {
     Command,
     Query,
     Scheduled,
+    /// Receives the outcome of a message.
+    Callback,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -255,6 +257,7 @@ impl fmt::Display for MethodKind {
             Self::Command => "command",
             Self::Query => "query",
             Self::Scheduled => "scheduled method",
+            Self::Callback => "callback",
         })
     }
 }

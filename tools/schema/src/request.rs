@@ -32,8 +32,8 @@ enum Node<'a> {
 /// # Errors
 /// Fails if there is none with this name, and suggests a similar one.
 pub fn find_method<'a>(description: &'a Description, name: &str) -> Result<&'a Method, String> {
-    if description.scheduled.iter().any(|method| method.name == name) {
-        return Err(format!("{name} is a scheduled method, which clients cannot call"));
+    if let Some(method) = description.scheduled.iter().find(|method| method.name == name) {
+        return Err(format!("{name} is a {}, which clients cannot call", method.kind));
     }
     let names = description.methods.iter().map(|method| &method.name);
     description

@@ -153,13 +153,8 @@ fn parse(text: &str, directory: PathBuf) -> Result<PluginManifest, String> {
                     .into(),
             );
         }
-        if imports.contains(&Import::Outbox) || exports.contains(&Export::Answers) {
-            return Err("a typed plugin cannot send messages; remove \"outbox\" from `imports` and \
-                        \"answers\" from `exports`, or use kind = \"store\""
-                .into());
-        }
-        imports.extend([Import::Caller, Import::EventKey]);
-        exports.extend([Export::Resharding, Export::Timers, Export::Upgrade]);
+        imports.extend([Import::Caller, Import::EventKey, Import::Outbox]);
+        exports.extend([Export::Answers, Export::Resharding, Export::Timers, Export::Upgrade]);
     }
     if exports.contains(&Export::Resharding) {
         imports.insert(Import::Range);
@@ -216,7 +211,6 @@ mod tests {
             ("name = 'b'\nlanguage = 'go'\nimports = ['caller']", "remove these keys"),
             ("name = 'b'\nlanguage = 'typescript'\nimports = ['net']", "expected one of `caller`"),
             ("name = 'b'\nlanguage = 'typescript'\nexports = ['lifecycle']", "no lifecycle callbacks"),
-            ("name = 'b'\nlanguage = 'typescript'\nimports = ['outbox']", "cannot send messages"),
             ("name = 'b'\nlanguage = 'typescript'\nexports = ['answers']", "cannot send messages"),
             ("name = '../b'\nlanguage = 'c'", "invalid name"),
             ("name = 'b'\nlanguage = 'c'\nsources = 1", "unknown field `sources`"),

@@ -10,10 +10,15 @@ use super::{
     walk::{Step, Walk, route_prefix, split_route},
 };
 use crate::{Description, Index, IndexFieldKind, Table, json};
+use serde_json::Value;
 use std::ops::Range;
 
 /// The name under which scheduled calls are listed. A plugin's own tables start with a letter.
 const SCHEDULED: &str = "_scheduled";
+/// The first byte of a callback's stored answer, which takes the place of a request.
+const ANSWER: u8 = 0;
+/// The cases of `answers.outcome` in the WIT package.
+const OUTCOMES: [&str; 6] = ["unknown", "reply", "long-reply", "rejection", "trapped", "refused"];
 
 /// The bytes that follow a route's prefix.
 const INDEXES: u8 = 0;
@@ -242,5 +247,14 @@ pub(super) fn values_type(index: &Index) -> KeyType {
 
 fn call_json(mut value: &[u8]) -> Option<String> {
     let (due_ms, attempts) = (u64::from_be_bytes(take(&mut value)?), u32::from_be_bytes(take(&mut value)?));
-    Some(format!(r#"{{"due_ms":{due_ms},"attempts":{attempts},"request":{}}}"#, json::compact(value).ok()?))
+    let mut answer = String::new();
+    if let Some(mut rest) = value.strip_prefix(&[ANSWER]) {
+        let outcome = OUTCOMES.get(usize::from(u8::from_be_bytes(take(&mut rest)?)))?;
+        let tag_bytes = usize::try_from(u32::from_be_bytes(take(&mut rest)?)).ok()?;
+        (value, rest) = rest.split_at_checked(tag_bytes)?;
+        answer =
+            format!(r#","outcome":"{outcome}","payload":{}"#, Value::from(String::from_utf8_lossy(rest)));
+    }
+    let request = json::compact(value).ok()?;
+    Some(format!(r#"{{"due_ms":{due_ms},"attempts":{attempts},"request":{request}{answer}}}"#))
 }

@@ -93,7 +93,10 @@ struct Comparison<'a> {
 impl Comparison<'_> {
     fn compare_method(&mut self, old: &Method) {
         let subject = format!("{} {}", old.kind, old.name);
-        let flow = if old.kind == MethodKind::Scheduled { Flow::PendingCall } else { Flow::Arguments };
+        let flow = match old.kind {
+            MethodKind::Scheduled | MethodKind::Callback => Flow::PendingCall,
+            MethodKind::Command | MethodKind::Query => Flow::Arguments,
+        };
         match self.new.methods.iter().chain(&self.new.scheduled).find(|new| new.name == old.name) {
             None => self.push_change(&subject, String::new(), flow, "was removed"),
             Some(new) if new.kind != old.kind => {

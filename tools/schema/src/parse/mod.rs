@@ -82,8 +82,10 @@ fn parse_sections(root: &Value) -> Result<Description, String> {
     rejections.retain(|rejection| !BUILT_IN_CODES.contains(&rejection.code.as_str()));
     let public_type_counts = (types.records.len(), types.enums.len());
 
-    let scheduled =
-        section(root, "scheduled", |name, entry| method(&mut types, MethodKind::Scheduled, name, entry))?;
+    let scheduled = section(root, "scheduled", |name, entry| {
+        let kind = if entry["callback"] == true { MethodKind::Callback } else { MethodKind::Scheduled };
+        method(&mut types, kind, name, entry)
+    })?;
     let tables = section(root, "tables", |name, entry| {
         let key = types.parse(required(entry, "key")?, &(pascal_case(name) + "Key"))?;
         let row = types.parse(required(entry, "row")?, &(pascal_case(name) + "Row"))?;
@@ -142,7 +144,7 @@ fn method<'a>(
 ) -> Result<Method, String> {
     let args = types.parse_arguments(required(entry, "args")?, &(pascal_case(name) + "Args"))?;
     let result = match kind {
-        MethodKind::Scheduled => Shape::Null.into(),
+        MethodKind::Scheduled | MethodKind::Callback => Shape::Null.into(),
         _ => types.parse(required(entry, "result")?, &(pascal_case(name) + "Result"))?,
     };
     let routing_key = entry["routingKey"].as_str().map(str::to_owned);

@@ -94,7 +94,7 @@ fn interface_and_table_changes_are_reported() {
         (json!({"args": {}, "result": {}}), json!({"key": type_schema("string"), "row": {}}));
     let old = json!({
         "commands": {"gone": method, "routed": method, "swapped": method},
-        "scheduled": {"expire": method},
+        "scheduled": {"expire": method, "paid": {"args": {}, "callback": true}},
         "events": {"sold": {"payload": {}}},
         "rejections": {"TAKEN": {"data": {}}, "UNUSED": {}},
         "tables": {"holds": table, "seats": table},
@@ -102,6 +102,7 @@ fn interface_and_table_changes_are_reported() {
     let mut new = json!({
         "commands": {"added": method, "routed": {"args": {}, "result": {}, "routingKey": "show"}},
         "queries": {"swapped": method},
+        "scheduled": {"paid": method},
         "rejections": {"TAKEN": {}},
         "tables": {"seats": {"key": type_schema("integer"), "row": {}}},
     });
@@ -110,6 +111,7 @@ fn interface_and_table_changes_are_reported() {
         "command routed: the routing key changed from (none) to show",
         "command swapped: is now a query",
         "scheduled method expire: was removed; pending calls may fail",
+        "callback paid: is now a scheduled method; pending calls may fail",
         "event sold: was removed",
         "rejection TAKEN: no longer has data",
         "table holds: was removed without a new state version, so its rows become unreachable",
@@ -117,7 +119,7 @@ fn interface_and_table_changes_are_reported() {
     ];
     assert_eq!(changes(old.clone(), new.clone()), expected);
     new["stateVersion"] = 1.into();
-    assert_eq!(changes(old, new), expected[..6]);
+    assert_eq!(changes(old, new), expected[..7]);
 }
 
 #[test]

@@ -114,6 +114,16 @@ fn scheduled_calls_are_listed_by_id() {
     );
 }
 
+#[test]
+fn pending_callback_shows_its_outcome() {
+    let mut group = Group::default();
+    group.put("r", &[vec![2], text(b"$answer.5.0")], [&[0; 13][..], b"\x03\0\0\0\x02{}no\n"].concat());
+    assert_eq!(
+        group.rows(&layout(), &select("_scheduled"))[0].value,
+        r#"{"due_ms":0,"attempts":0,"request":{},"outcome":"rejection","payload":"no\n"}"#
+    );
+}
+
 /// Has two orders and a violation under each of the routing keys `a`, `b` and `c`.
 fn orders() -> Group {
     let mut group = Group::default();
