@@ -53,6 +53,8 @@ struct PluginTable {
     component: Option<PathBuf>,
     #[serde(default)]
     clients: Vec<PathBuf>,
+    #[serde(default)]
+    stubs: Vec<PathBuf>,
 }
 
 #[derive(Deserialize)]
@@ -194,6 +196,7 @@ impl Parser<'_> {
         Ok(PluginEntry {
             source,
             clients: table.clients.iter().map(|file| base.join(file)).collect(),
+            stubs: table.stubs.iter().map(|file| base.join(file)).collect(),
             target: Target { plugin: self.plugin_name(tenant, key)?, groups: BTreeMap::new() },
         })
     }

@@ -48,6 +48,8 @@ pub(super) struct PluginEntry {
     pub(super) source: Source,
     /// The generated clients that `quorate dev` keeps up to date.
     pub(super) clients: Vec<PathBuf>,
+    /// The generated stubs that `quorate dev` keeps up to date. They are sources of the plugins that use them.
+    pub(super) stubs: Vec<PathBuf>,
     pub(super) target: Target,
 }
 

@@ -18,7 +18,7 @@ use crate::cli::{
     lines::read_whole,
     local_plugin::COMPONENT_BYTES_MAX,
     output::Output,
-    typed::{ClientFile, describe},
+    typed::{ClientFile, ClientKind, describe},
 };
 use quorate_client::{Client, Consistency, Group};
 use quorate_proto::reason;
@@ -59,7 +59,13 @@ impl DevPlugin {
         must_reset: bool,
     ) -> Result<Self, Failure> {
         let watcher = Watcher::new(&directory, clients)?;
-        Self::new(Source::Directory(directory), watcher, clients, Origin::Arguments { group, must_reset })
+        Self::new(
+            Source::Directory(directory),
+            watcher,
+            clients,
+            &[],
+            Origin::Arguments { group, must_reset },
+        )
     }
 
     /// Creates a plugin of an application file. `settings` are that file and the gateway's.
@@ -76,13 +82,22 @@ impl DevPlugin {
             }
             Source::Component(component) => Watcher::of_file(component),
         };
-        let mut plugin = Self::new(entry.source, watcher, &entry.clients, Origin::ApplicationFile)?;
+        let mut plugin =
+            Self::new(entry.source, watcher, &entry.clients, &entry.stubs, Origin::ApplicationFile)?;
         plugin.set_target(entry.target, must_reset);
         Ok(plugin)
     }
 
-    fn new(source: Source, watcher: Watcher, clients: &[PathBuf], origin: Origin) -> Result<Self, Failure> {
-        let client_files = clients.iter().map(|path| Ok((path.clone(), ClientFile::new(path)?)));
+    fn new(
+        source: Source,
+        watcher: Watcher,
+        clients: &[PathBuf],
+        stubs: &[PathBuf],
+        origin: Origin,
+    ) -> Result<Self, Failure> {
+        let clients = clients.iter().map(|path| (path, ClientKind::Client));
+        let files = clients.chain(stubs.iter().map(|path| (path, ClientKind::Stub)));
+        let client_files = files.map(|(path, kind)| Ok((path.clone(), ClientFile::new(path, kind)?)));
         Ok(Self {
             source,
             client_files: client_files.collect::<Result<_, Failure>>()?,

@@ -1,11 +1,11 @@
-//! Writes a generated client to a file.
+//! Writes a generated client or stub to a file.
 
 use super::usage;
 use crate::cli::failure::Failure;
 use quorate_proto::reason;
 use quorate_schema::{
     Description,
-    generate::{HEADER, Language, Options, generate},
+    generate::{HEADER, Language, Options, generate, generate_stub},
     naming::{is_identifier, pascal_case},
 };
 use std::{
@@ -21,10 +21,20 @@ const FILE_MODE: u32 = 0o666;
 /// The number of bytes at the start of a Go file that are searched for its package clause.
 const GO_PREAMBLE_BYTES_MAX: usize = 64 << 10;
 
+/// The kind of generated code.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum ClientKind {
+    /// For a program that uses a client library.
+    Client,
+    /// For a typed plugin that sends messages.
+    Stub,
+}
+
 /// The destination of a generated client, with options that are valid for its language.
 #[derive(Clone, Debug)]
 pub(crate) struct ClientFile {
     path: PathBuf,
+    kind: ClientKind,
     language: Language,
     /// The name of the client's type. If `None`, it is derived from the plugin's name.
     name: Option<String>,
@@ -33,13 +43,14 @@ pub(crate) struct ClientFile {
 
 impl ClientFile {
     /// Derives the language, the package and the name of a Java class from `path`.
-    pub(crate) fn new(path: &Path) -> Result<Self, Failure> {
-        Self::with_options(path, None, None, None)
+    pub(crate) fn new(path: &Path, kind: ClientKind) -> Result<Self, Failure> {
+        Self::with_options(path, kind, None, None, None)
     }
 
     /// Like [`Self::new`], but derives only the settings that are `None`.
     pub(super) fn with_options(
         path: &Path,
+        kind: ClientKind,
         language: Option<Language>,
         name: Option<String>,
         package: Option<String>,
@@ -57,14 +68,14 @@ impl ClientFile {
                 .remedy("rename the file"));
         }
         let package = package.or_else(|| package_of(&path, language));
-        let file = Self { path, language, name, package };
+        let file = Self { path, kind, language, name, package };
         // Report invalid options now, before a slow build or compilation.
         file.source(&Description::default(), "example")?;
         Ok(file)
     }
 
     fn source(&self, description: &Description, plugin_name: &str) -> Result<String, Failure> {
-        source(description, self.language, self.name.clone(), self.package.as_deref(), plugin_name)
+        source(description, self.kind, self.language, self.name.clone(), self.package.as_deref(), plugin_name)
     }
 
     /// Replaces the file atomically unless it is up to date, and returns whether it changed.
@@ -94,11 +105,16 @@ impl ClientFile {
 /// Generates a client, which is named after the plugin unless `name` is set.
 pub(super) fn source(
     description: &Description,
+    kind: ClientKind,
     language: Language,
     name: Option<String>,
     package: Option<&str>,
     plugin_name: &str,
 ) -> Result<String, Failure> {
+    let generate = match kind {
+        ClientKind::Client => generate,
+        ClientKind::Stub => generate_stub,
+    };
     let named =
         |name| generate(description, language, &Options { name, package: package.map(str::to_owned) });
     match name {
@@ -107,7 +123,7 @@ pub(super) fn source(
         None => named(client_name(plugin_name)).or_else(|_| named(client_name(plugin_name) + "Client")),
     }
     .map_err(|problem| {
-        usage(problem).remedy("change --name or --package, or the path from which they are derived")
+        usage(problem).remedy("change --lang, --name or --package, or the path from which they are derived")
     })
 }
 

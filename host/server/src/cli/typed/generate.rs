@@ -1,6 +1,6 @@
 //! Implements `quorate client generate`, which generates a client for a typed plugin.
 
-use super::{ClientFile, client_file, describe, usage};
+use super::{ClientFile, ClientKind, client_file, describe, usage};
 use crate::cli::{
     arguments::ServerArguments,
     failure::Failure,
@@ -20,7 +20,8 @@ const HELP: &str = "\
 Examples:
   quorate client generate seats.wasm --out web/seats.ts
   quorate client generate --group shop/seats --lang python > seats.py
-  quorate client generate seats.json --package shop --out Seats.java";
+  quorate client generate seats.json --package shop --out Seats.java
+  quorate client generate stock.wasm --for-plugin --out orders/stock.ts";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClientCommand {
@@ -39,6 +40,9 @@ pub(crate) struct GenerateArguments {
     /// Use the plugin version that this group runs: tenant/name.
     #[arg(long, value_name = "GROUP")]
     group: Option<GroupName>,
+    /// Generate a stub through which another typed plugin sends this plugin's commands as messages. Not for Java.
+    #[arg(long)]
+    for_plugin: bool,
     /// The client's language: rust, ts, python, go or java. [default: from the extension of --out]
     #[arg(long, value_name = "LANGUAGE", required_unless_present = "out")]
     lang: Option<Language>,
@@ -75,15 +79,16 @@ impl Report for Generated<'_> {
 pub(crate) async fn run(command: &ClientCommand, output: Output) -> Result<(), Failure> {
     let ClientCommand::Generate(arguments) = command;
     let (name, package) = (arguments.name.clone(), arguments.package.clone());
+    let kind = if arguments.for_plugin { ClientKind::Stub } else { ClientKind::Client };
     if let Some(out) = arguments.out.as_deref().filter(|out| *out != "-") {
-        let file = ClientFile::with_options(out, arguments.lang, name, package)?;
+        let file = ClientFile::with_options(out, kind, arguments.lang, name, package)?;
         let (description, plugin_name) = load(arguments).await?;
         let changed = file.write(&description, &plugin_name)?;
         return output.print(&Generated::File { file: out.display().to_string(), changed });
     }
     let language = arguments.lang.ok_or_else(|| usage("writing to standard output requires --lang"))?;
     let (description, plugin_name) = load(arguments).await?;
-    let source = client_file::source(&description, language, name, package.as_deref(), &plugin_name)?;
+    let source = client_file::source(&description, kind, language, name, package.as_deref(), &plugin_name)?;
     output.print(&Generated::Source { source: &source })
 }
 

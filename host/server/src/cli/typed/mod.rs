@@ -6,7 +6,7 @@ pub(super) mod compatibility;
 pub(super) mod describe;
 pub(super) mod generate;
 
-pub(super) use client_file::ClientFile;
+pub(super) use client_file::{ClientFile, ClientKind};
 
 use super::{exit::Exit, failure::Failure};
 use quorate_proto::reason;

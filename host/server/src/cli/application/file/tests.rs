@@ -17,6 +17,7 @@ fn all_keys_are_read_and_paths_are_relative_to_the_file() {
         [plugins.orders]
         source = 'orders'
         clients = ['web/orders.ts']
+        stubs = ['stock/orders.ts']
         [groups.orders]
         plugin = 'orders'
         replicas = 5
@@ -38,6 +39,7 @@ fn all_keys_are_read_and_paths_are_relative_to_the_file() {
     assert_eq!(Vec::from_iter(kv.target.groups.values()), [&GroupSpec::default()]);
     assert_eq!(orders.source, Source::Directory("app/orders".into()));
     assert_eq!(orders.clients, [PathBuf::from("app/web/orders.ts")]);
+    assert_eq!(orders.stubs, [PathBuf::from("app/stock/orders.ts")]);
     let expected = GroupSpec {
         replicas: Some(5),
         checkpoints: Some(CheckpointMode::Background),
