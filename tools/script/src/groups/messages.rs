@@ -3,10 +3,13 @@
 use super::ScriptGroups;
 use crate::checks::{describe_outcome, format_logs};
 use crate::data::DisplayBytes;
+use crate::same_json;
 use bytes::Bytes;
 use quorate_replica::ports::{Call, Outcome, SentMessage};
 use quorate_replica::tables::PendingMessage;
 use quorate_replica::{Command, MessageAction, MessageOutcome, Obstacle, Receipt, ReplicaFault};
+use quorate_types::Destination;
+use serde_json::Value;
 use std::fmt;
 
 /// The number of consecutive deliveries after which the groups are assumed to send in a loop.
@@ -42,8 +45,16 @@ impl MessagePattern {
         let actual: [&[u8]; 5] =
             [&sent.origin, sent.destination.as_bytes(), &sent.key, &sent.command, &sent.tag];
         let mut fields = self.fields().into_iter().zip(actual);
-        fields.all(|((_, expected), actual)| expected.is_none_or(|expected| expected == actual))
+        fields.all(|((_, expected), actual)| {
+            expected.is_none_or(|expected| expected == actual || is_same_request(expected, actual))
+        })
     }
+}
+
+/// Whether both are the same typed request. The order of its fields depends on the SDK.
+fn is_same_request(expected: &[u8], actual: &[u8]) -> bool {
+    let parse = |bytes| serde_json::from_slice::<Value>(bytes).ok().filter(|json| json["method"].is_string());
+    parse(expected).zip(parse(actual)).is_some_and(|(expected, actual)| same_json(&actual, &expected))
 }
 
 impl From<&SentMessage> for MessagePattern {
@@ -91,8 +102,8 @@ impl ScriptGroups {
         self.groups[sender].ranges.iter().flat_map(|range| range.outbox().messages())
     }
 
-    fn oldest(&self, sender: usize, pattern: &MessagePattern) -> Option<Message> {
-        let matching = self.pending(sender).filter(|pending| pattern.matches(&pending.sent));
+    fn oldest(&self, sender: usize, is_wanted: impl Fn(&SentMessage) -> bool) -> Option<Message> {
+        let matching = self.pending(sender).filter(|pending| is_wanted(&pending.sent));
         Some(Message { sender, pending: matching.min_by_key(|pending| pending.number)?.clone() })
     }
 
@@ -101,7 +112,7 @@ impl ScriptGroups {
     /// # Errors
     /// Fails if there is none.
     pub fn find_message(&self, sender: usize, pattern: &MessagePattern) -> Result<Message, MessageError> {
-        self.oldest(sender, pattern).ok_or_else(|| match self.oldest(sender, &MessagePattern::default()) {
+        self.oldest(sender, |sent| pattern.matches(sent)).ok_or_else(|| match self.oldest(sender, |_| true) {
             Some(oldest) => {
                 MessageError::NoMatch { pattern: pattern.to_string(), message: self.describe(&oldest) }
             }
@@ -110,12 +121,13 @@ impl ScriptGroups {
     }
 
     /// Returns the oldest pending message of all groups, for a caller that has just delivered `delivered` others.
+    /// Skips messages to endpoints and other tenants.
     ///
     /// # Errors
     /// Fails if that number suggests a loop.
     pub fn next_message(&self, delivered: usize) -> Result<Option<Message>, MessageError> {
-        let oldest =
-            (0..self.groups.len()).filter_map(|sender| self.oldest(sender, &MessagePattern::default()));
+        let oldest = (0..self.groups.len())
+            .filter_map(|sender| self.oldest(sender, |sent| self.receiver_name(sender, sent).is_some()));
         match oldest.min_by_key(|message| message.pending.number) {
             Some(next) if delivered >= DELIVERIES_MAX => {
                 Err(MessageError::Loop { message: self.describe(&next) })
@@ -124,13 +136,21 @@ impl ScriptGroups {
         }
     }
 
+    /// Returns the name of the receiving group, if it belongs to the sender's tenant.
+    fn receiver_name<'a>(&self, sender: usize, sent: &'a SentMessage) -> Option<&'a str> {
+        let Ok(Destination::Group { tenant, name }) = Destination::parse(&sent.destination) else {
+            return None;
+        };
+        tenant.is_none_or(|tenant| tenant == self.groups[sender].setup.info.name.tenant()).then_some(name)
+    }
+
     /// Returns the index of the group to which a message is addressed.
     ///
     /// # Errors
     /// Fails if no group has that name.
     pub fn receiver(&self, message: &Message) -> Result<usize, MessageError> {
-        let name = &message.pending.sent.destination;
-        let receiver = self.groups.iter().position(|group| group.setup.info.name.name() == name);
+        let name = self.receiver_name(message.sender, &message.pending.sent);
+        let receiver = self.groups.iter().position(|group| Some(group.setup.info.name.name()) == name);
         receiver.ok_or_else(|| MessageError::NoSuchGroup { message: self.describe(message) })
     }
 

@@ -3,7 +3,7 @@
 use crate::{BytesLiteral, MessagePattern};
 use bytes::Bytes;
 use quorate_replica::{MessageOutcome, OutcomeKind, ports::ANSWER_BYTES_MAX};
-use quorate_types::check_name_part;
+use quorate_types::Destination;
 use serde::Deserialize;
 
 #[derive(Default, Deserialize)]
@@ -18,8 +18,8 @@ pub(super) struct MessageTable {
 
 impl MessageTable {
     pub(super) fn into_pattern(self) -> Result<MessagePattern, String> {
-        if let Some(Err(error)) = self.to.as_deref().map(check_name_part) {
-            return Err(format!("`to` must be a group's name without its tenant: {error}"));
+        if let Some(Err(error)) = self.to.as_deref().map(Destination::parse) {
+            return Err(format!("`to` must be GROUP, TENANT/GROUP or endpoint:NAME: {error}"));
         }
         let expand = |value: Option<BytesLiteral>| value.as_ref().map(BytesLiteral::bytes).transpose();
         Ok(MessagePattern {

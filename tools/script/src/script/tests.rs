@@ -68,7 +68,7 @@ fn invalid_step_is_refused_with_its_location() {
         ("{ query = 'a', sends = [] }", "`sends` is not allowed"),
         ("{ answer = 'unknown', sends = [] }", "`sends` is not allowed"),
         ("{ apply = 'a', sends = ['b'] }", "a table with any of `origin`"),
-        ("{ apply = 'a', sends = [{ to = 'acme/b' }] }", "without its tenant"),
+        ("{ apply = 'a', sends = [{ to = 'a/b/c' }] }", "TENANT/GROUP"),
         ("{ apply = 'a', message = {} }", "only for `answer`"),
         ("{ apply = 'a', deliver = true }", "more than one action"),
         ("{ answer = 'reply' }", "`answer` must be { reply = BYTES }"),

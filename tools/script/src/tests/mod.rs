@@ -130,6 +130,22 @@ fn groups_share_the_clock_and_the_caller() {
 }
 
 #[test]
+fn deliver_leaves_messages_to_endpoints_and_other_tenants_pending() {
+    let steps = "{ key = 'a', entry = ['send endpoint:pay k a x', 'send other/seven k a x', 'send acme/seven k - add'] },
+        { deliver = true, answers = [{ reply = '1' }] },
+        { answer = 'refused', message = { to = 'other/seven' } },
+        { answer = 'unknown', message = { to = 'endpoint:pay' } }";
+    assert_passes(&script("", steps));
+}
+
+#[test]
+fn typed_requests_are_compared_as_json() {
+    let steps = r#"{ apply = 'send b k - {"method":"m","args":{"b":2,"a":1}}', sends = [{ command = { method = 'm', args = { a = 1, b = 2 } } }] }"#;
+    assert_passes(&script("", steps));
+    assert_fails(&script("", &steps.replace("a = 1", "a = 3")), "step 1");
+}
+
+#[test]
 fn deliver_explains_why_it_cannot_finish() {
     for (command, expected) in [
         ("loop", "after 1000 deliveries"),
