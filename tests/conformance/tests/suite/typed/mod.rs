@@ -7,6 +7,7 @@ mod index_layout;
 mod index_model;
 mod indexes;
 mod javascript_runtime;
+mod messages;
 mod methods;
 mod orders;
 pub(crate) mod probe;
@@ -51,6 +52,8 @@ macro_rules! languages {
                 resharding::stores_rows_by_position
                 resharding::rejects_misrouted_requests
                 resharding::refuses_to_strand_pairs
+                messages::calls_another_plugin_through_its_stub
+                messages::stores_every_outcome_and_passes_it_to_the_callback
                 scheduler::runs_more_calls_than_there_are_timers
                 scheduler::replaces_and_cancels_calls
                 scheduler::retries_failed_calls_without_blocking_others
