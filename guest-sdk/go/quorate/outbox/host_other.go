@@ -2,6 +2,8 @@
 
 package outbox
 
-func send(Message) {
-	panic("Send is available only in a component; run the plugin with `quorate plugin test`")
+import "quorate/internal/native"
+
+func send(message Message) {
+	native.Current().Send(message.Origin, message.To, message.Key, message.Command, message.Tag)
 }

@@ -2,8 +2,12 @@
 
 package ranges
 
-import "bytes"
+import (
+	"bytes"
 
-func routingKey() ([]byte, bool)  { return nil, false }
+	"quorate/internal/native"
+)
+
+func routingKey() ([]byte, bool)  { return native.RoutingKey() }
 func position(key []byte) []byte  { return bytes.Clone(key) }
 func bounds() (start, end []byte) { return nil, nil }

@@ -30,7 +30,7 @@ type QueryContext struct {
 // RoutingKey returns the key that tables and scheduled calls are scoped to, or "" if there is none.
 func (c *QueryContext) RoutingKey() string { return c.route }
 
-// Caller returns the client's identity. It is nil without authentication, and in scheduled methods and migrations.
+// Caller returns the client's identity. It is nil without authentication, and outside commands and queries.
 func (*QueryContext) Caller() *caller.Identity { return caller.Get() }
 
 func (c *QueryContext) indexes() *indexView {
@@ -40,7 +40,7 @@ func (c *QueryContext) indexes() *indexView {
 	return c.view
 }
 
-// A Context lets a command or scheduled method change tables, emit events and schedule calls.
+// A Context lets a command, scheduled method or callback change tables, emit events, schedule calls and send messages.
 type Context struct {
 	QueryContext
 	// Time is the log time in UTC. It is the same on every replica, and never decreases.
@@ -49,10 +49,11 @@ type Context struct {
 	Index uint64
 	// Ordinal is the call's zero-based position in the entry.
 	Ordinal uint32
-	// Attempt counts the attempts of a scheduled call from 1. It is 0 in a command.
+	// Attempt counts the attempts of a scheduled call or callback from 1. It is 0 in a command.
 	Attempt int
 
 	raw         *quorate.Context
+	answer      *storedAnswer // nil unless the call is a callback
 	hasEventKey bool
 }
 

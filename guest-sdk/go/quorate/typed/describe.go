@@ -20,7 +20,7 @@ func (p *Plugin) describe() ([]byte, error) {
 	for _, section := range []section{commands, queries, scheduled, events, rejections, tables} {
 		var entries codec.Object
 		for i, d := range p.definitions {
-			if d.section != section {
+			if d.section != section && (d.section != callbacks || section != scheduled) {
 				continue
 			}
 			entry, problem := d.entry(&schemas, p.definitions[:i])
@@ -28,7 +28,7 @@ func (p *Plugin) describe() ([]byte, error) {
 				problem = fmt.Sprintf("the SDK reserves this code for the %s; choose another", p.indexes[0])
 			}
 			if problem != nil {
-				return nil, fmt.Errorf("invalid definition of %q in %s: %v", d.name, section, problem)
+				return nil, fmt.Errorf("invalid definition of %q in %s: %v", d.name, d.section, problem)
 			}
 			entries = entries.With(d.name, entry)
 		}

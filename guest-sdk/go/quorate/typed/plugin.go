@@ -24,7 +24,9 @@ import (
 	"runtime"
 
 	"quorate"
+	"quorate/answers"
 	"quorate/internal/codec"
+	"quorate/outbox"
 	"quorate/resharding"
 	"quorate/store"
 	"quorate/timers"
@@ -38,14 +40,20 @@ type None = codec.None
 // value is encoded as "0". For arithmetic, use SetString and FloatString of big.Rat.
 type Decimal = codec.Decimal
 
+// JSON is the text of any JSON value, such as a union in a stub. The zero value is encoded as null.
+type JSON = codec.JSON
+
+// Tuple makes the struct that embeds it a JSON array of its other fields.
+type Tuple = codec.Tuple
+
 // An Enum is a string type with a fixed set of values.
 type Enum interface {
 	// EnumValues returns all valid values. It is called on the zero value.
 	EnumValues() []string
 }
 
-// A Plugin is a set of definitions. Its methods Apply, Query, Fire, Migrate, Release and Adopt are the host's entry
-// points.
+// A Plugin is a set of definitions. Its methods Apply, Query, Fire, Answered, Migrate, Release and Adopt are the
+// host's entry points.
 type Plugin struct {
 	definitions []definition
 	routingKeys []func() string // the field of each command and query, or ""
@@ -61,6 +69,7 @@ const (
 	commands   section = "commands"
 	queries    section = "queries"
 	scheduled  section = "scheduled"
+	callbacks  section = "callbacks" // described under scheduled
 	events     section = "events"
 	rejections section = "rejections"
 	tables     section = "tables"
@@ -92,6 +101,8 @@ func NewPlugin() *Plugin {
 func (p *Plugin) export() {
 	if runtime.GOARCH == "wasm" {
 		store.Export(p)
+		answers.Export(p.Answered)
+		runtime.KeepAlive(outbox.Send) // every typed plugin imports outbox, even if it never sends
 		resharding.Export(p.Release, p.Adopt)
 		timers.Export(p.Fire)
 		upgrade.Export(p.version, p.Migrate)
@@ -123,21 +134,24 @@ func (p *Plugin) dispatch(section section, ctx *Context, request []byte) ([]byte
 		}
 		return p.describe()
 	}
-	var known []string
-	for _, d := range p.definitions {
-		if d.section == section && d.name == name {
+	for i := range p.definitions {
+		if d := &p.definitions[i]; d.name == name && d.section == section {
 			if len(p.indexes) > 0 {
 				return runIndexed(d, ctx, args)
 			}
 			return d.run(ctx, args)
-		} else if d.section == section {
+		}
+	}
+	var known []string
+	for _, d := range p.definitions {
+		if d.section == section {
 			known = append(known, d.name)
 		}
 	}
 	return nil, &Rejection{Code: unknownMethod, Message: fmt.Sprintf("unknown method %.64q; %s: %v", name, section, known)}
 }
 
-func runIndexed(method definition, ctx *Context, args codec.Object) (_ []byte, err error) {
+func runIndexed(method *definition, ctx *Context, args codec.Object) (_ []byte, err error) {
 	defer ctx.indexes().catchAbort(&err)
 	return method.run(ctx, args)
 }

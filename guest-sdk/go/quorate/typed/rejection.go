@@ -33,7 +33,7 @@ func (r *Rejection) Error() string { return cmp.Or(r.Message, r.Code) }
 // Is makes errors.Is compare rejections by code.
 func (r *Rejection) Is(target error) bool {
 	other, ok := target.(*Rejection)
-	return ok && other.Code == r.Code
+	return ok && r != nil && other.Code == r.Code
 }
 
 // A DataRejection is a rejection code whose data has type D.
@@ -45,6 +45,9 @@ func NewDataRejection[D any](p *Plugin, code, description string) DataRejection[
 	return DataRejection[D]{code, description}
 }
 
+// NewRemoteRejection declares another plugin's rejection code with data. It is not part of this plugin's description.
+func NewRemoteRejection[D any](code string) DataRejection[D] { return DataRejection[D]{code: code} }
+
 // With returns a [Rejection] that carries data.
 func (r DataRejection[D]) With(data D) error {
 	return &Rejection{r.code, r.description, codec.Marshal(data, "the data of", r.code)}
@@ -53,7 +56,7 @@ func (r DataRejection[D]) With(data D) error {
 // Match returns the data of err, and whether err is a rejection with this code.
 func (r DataRejection[D]) Match(err error) (data D, ok bool) {
 	var rejection *Rejection
-	if !errors.As(err, &rejection) || rejection.Code != r.code {
+	if !errors.As(err, &rejection) || rejection == nil || rejection.Code != r.code {
 		return data, false
 	}
 	data, err = codec.Unmarshal[D](rejection.Data)

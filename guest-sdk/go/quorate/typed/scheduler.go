@@ -29,18 +29,26 @@ type Scheduled[A any] struct{ named }
 // NewScheduled defines a scheduled method. A must be a struct. A call that fails is undone, and retried after a delay
 // that doubles from one second to one hour.
 func NewScheduled[A any](p *Plugin, name, description string, run func(*Context, A) error) Scheduled[A] {
+	p.define(scheduledMethod(scheduled, name, description, run))
+	return Scheduled[A]{named{name}}
+}
+
+func scheduledMethod[A any](section section, name, description string, run func(*Context, A) error) definition {
 	describe := func(schemas *codec.Schemas) codec.Object {
-		return codec.Object{}.With("args", schemas.Inline(codec.Arguments[A]()))
+		entry := codec.Object{}.With("args", schemas.Inline(codec.Arguments[A]()))
+		if section == callbacks {
+			entry = entry.With("callback", true)
+		}
+		return entry
 	}
-	p.define(definition{scheduled, name, description, describe, func(ctx *Context, encoded codec.Object) ([]byte, error) {
+	return definition{section, name, description, describe, func(ctx *Context, encoded codec.Object) ([]byte, error) {
 		// Like a row, a stored call may have fields that this version no longer knows.
 		args, err := decodeArguments[A](encoded, false)
 		if err != nil {
 			return nil, err
 		}
 		return nil, run(ctx, args)
-	}})
-	return Scheduled[A]{named{name}}
+	}}
 }
 
 // Schedule calls the method at or soon after a log time, under the current routing key. It replaces any call with the
@@ -85,7 +93,7 @@ type call struct {
 	route, id string
 	due       uint64
 	attempts  uint32
-	request   []byte
+	request   []byte // or an encoded storedAnswer
 }
 
 func (c call) key() []byte {
@@ -175,7 +183,11 @@ func (p *Plugin) runSlot(raw *quorate.Context, slot uint64) error {
 	c.remove()
 	ctx := newContext(raw)
 	ctx.route, ctx.Attempt = route, int(c.attempts)
-	_, err := p.dispatch(scheduled, ctx, c.request)
+	section, request := scheduled, c.request
+	if ctx.answer = decodeAnswer(request); ctx.answer != nil {
+		section, request = callbacks, ctx.answer.tag
+	}
+	_, err := p.dispatch(section, ctx, request)
 	var rejection *Rejection
 	if errors.As(err, &rejection) {
 		ctx.Log(quorate.Warn, "scheduled call %q was rejected in attempt %d, and will be retried: %s: %v",

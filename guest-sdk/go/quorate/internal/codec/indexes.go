@@ -27,7 +27,7 @@ func (t *Type) Source() reflect.Type { return t.source }
 // Field returns the type of a record's field by its JSON name, or nil. It follows pointers to both.
 func (t *Type) Field(name string) *Type {
 	fields := t.target().fields
-	if i := slices.IndexFunc(fields, func(f field) bool { return f.name == name }); i >= 0 {
+	if i := slices.IndexFunc(fields, func(f field) bool { return f.name == name }); i >= 0 && t.target().kind == recordKind {
 		return fields[i].target()
 	}
 	return nil

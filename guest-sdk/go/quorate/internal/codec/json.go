@@ -59,10 +59,27 @@ func (o Object) HasOnly(names ...string) bool {
 
 // Parse reads a JSON value. An unpaired surrogate becomes invalid UTF-8, so that decoding can name its field.
 func Parse(text []byte) (any, error) {
-	if !utf8.Valid(text) || !json.Valid(text) {
+	if !isValid(text) {
 		return nil, errors.New("invalid JSON")
 	}
 	return (&parser{string(text)}).value(0)
+}
+
+func isValid(text []byte) bool { return utf8.Valid(text) && json.Valid(text) }
+
+// Members returns the JSON text of each member of an object, or nil if the text is no JSON object. Unlike [Parse], it
+// does not recurse, and accepts the 10,000 levels of nesting that encoding/json does.
+func Members(text []byte) map[string][]byte {
+	p := &parser{string(text)}
+	if !isValid(text) || p.peek() != '{' {
+		return nil
+	}
+	members := map[string][]byte{}
+	for p.take(1); p.peek() != '}'; {
+		name := p.text()
+		members[name] = []byte(p.skip())
+	}
+	return members
 }
 
 // A parser consumes JSON that is known to be valid.
@@ -78,6 +95,26 @@ func (p *parser) peek() byte {
 func (p *parser) take(length int) (taken string) {
 	taken, p.rest = p.rest[:length], p.rest[length:]
 	return taken
+}
+
+// skip consumes the value of an object's member, and returns its text.
+func (p *parser) skip() string {
+	p.peek()
+	for i, depth, inText := 0, 0, false; ; i++ {
+		switch c := p.rest[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			inText = !inText
+		case inText:
+		case depth == 0 && (c == ',' || c == '}' || c <= ' '):
+			return p.take(i)
+		case c == '[' || c == '{':
+			depth++
+		case c == ']' || c == '}':
+			depth--
+		}
+	}
 }
 
 func (p *parser) value(depth int) (any, error) {

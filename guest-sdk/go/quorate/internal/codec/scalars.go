@@ -85,7 +85,7 @@ func scalarOf(source reflect.Type) *scalar {
 		return integer(0, int64(min(uint64(math.MaxUint64)>>(64-source.Bits()), MaxInteger)))
 	case zero.Elem().CanFloat():
 		return &scalar{"a finite number", ofType("number"), decodeFloat, encodeFloat}
-	case kind == reflect.Slice && source.Elem().Kind() == reflect.Uint8:
+	case kind == reflect.Slice && source.Elem().Kind() == reflect.Uint8 && source != reflect.TypeFor[JSON]():
 		return &scalar{"standard base64 with padding", ofType("string").With("contentEncoding", "base64"), decodeBytes,
 			func(from reflect.Value) (any, bool) { return base64.StdEncoding.EncodeToString(from.Bytes()), true }}
 	}

@@ -16,7 +16,8 @@ type Schemas struct {
 
 // Of returns a type's schema, which is a reference for enums and named composite types.
 func (s *Schemas) Of(t *Type) Object {
-	if t.source.Name() == "" || t.kind == tupleKind || t.kind == scalarKind && t.scalar.schema.Get("enum") == nil {
+	isPlain := t.kind == anyKind || t.kind == scalarKind && t.scalar.schema.Get("enum") == nil
+	if t.source.Name() == "" || t.isDerived || isPlain {
 		return s.Inline(t)
 	}
 	i := slices.Index(s.sources, t.source)
@@ -54,6 +55,8 @@ func (s *Schemas) Inline(t *Type) Object {
 	switch t.kind {
 	case scalarKind:
 		return slices.Clone(t.scalar.schema)
+	case anyKind:
+		return nil
 	case pointerKind:
 		return Object{{"anyOf", []any{s.Of(t.item), ofType("null")}}}
 	case listKind:
@@ -71,7 +74,7 @@ func (s *Schemas) Inline(t *Type) Object {
 	var properties Object
 	var required []any
 	for _, f := range t.fields {
-		if f.kind == pointerKind {
+		if f.kind == pointerKind && f.optional {
 			f.Type = f.item
 		}
 		properties = properties.With(f.name, s.Of(f.Type).WithText("description", f.tag.Get("description")))

@@ -13,6 +13,12 @@ import (
 // None is encoded as null.
 type None struct{}
 
+// JSON is the text of any JSON value.
+type JSON []byte
+
+// Tuple makes the struct that embeds it an array of its other fields.
+type Tuple struct{}
+
 type kind int
 
 const (
@@ -22,6 +28,7 @@ const (
 	mapKind
 	recordKind
 	tupleKind
+	anyKind
 )
 
 // A Type describes the JSON form of a Go type.
@@ -32,6 +39,8 @@ type Type struct {
 	key    *Type // of a map
 	item   *Type // of a pointer, list or map
 	fields []field
+	// isDerived marks a result of AsTuple, whose source has another form.
+	isDerived bool
 }
 
 type field struct {
@@ -78,7 +87,7 @@ func (t *Type) AsTuple() *Type {
 	if t.kind != recordKind {
 		return t
 	}
-	return &Type{kind: tupleKind, source: t.source, fields: t.fields}
+	return &Type{kind: tupleKind, source: t.source, fields: t.fields, isDerived: true}
 }
 
 // RoutingKey returns the JSON name of the field that is tagged as the routing key, or "".
@@ -111,6 +120,8 @@ func (a analysis) of(source reflect.Type, path string) *Type {
 		panic(fmt.Sprintf("%s: MarshalJSON has no schema; implement MarshalText and UnmarshalText instead", path))
 	case kind == reflect.Pointer:
 		t.kind, t.item = pointerKind, a.of(source.Elem(), path)
+	case kind == reflect.Slice && source == reflect.TypeFor[JSON]():
+		t.kind = anyKind
 	case kind == reflect.Slice:
 		t.kind, t.item = listKind, a.of(source.Elem(), path)
 	case kind == reflect.Map && source.Key().Kind() == reflect.String:
@@ -133,6 +144,9 @@ func (a analysis) addFields(t *Type, source reflect.Type, parent []int, parentPa
 		switch embedded := declared.Anonymous && options[0] == ""; {
 		case tag == "-":
 			continue
+		case embedded && declared.Type == reflect.TypeFor[Tuple]():
+			t.kind = tupleKind
+			continue
 		case embedded && declared.Type.Kind() == reflect.Struct:
 			a.addFields(t, declared.Type, index, path)
 			continue
@@ -142,6 +156,11 @@ func (a analysis) addFields(t *Type, source reflect.Type, parent []int, parentPa
 			panic(path + ": an unexported field would be lost; export it, or tag it `json:\"-\"`")
 		}
 		f := field{Type: a.of(declared.Type, path), name: cmp.Or(options[0], declared.Name), index: index, tag: declared.Tag}
+		if options[0] == "" {
+			if name, ok := declared.Tag.Lookup("quorateName"); ok {
+				f.name = name
+			}
+		}
 		f.optional = declared.Type.Kind() == reflect.Pointer
 		for _, option := range append(options[1:], declared.Tag.Get("quorate")) {
 			switch option {
@@ -150,10 +169,12 @@ func (a analysis) addFields(t *Type, source reflect.Type, parent []int, parentPa
 				f.optional, f.omitEmpty = true, f.omitEmpty || option == "omitempty"
 			case "routingKey":
 				f.routing = true
+			case "required":
+				f.optional = false
 			case "tuple":
 				f.Type = f.AsTuple()
 			default:
-				panic(fmt.Sprintf("%s: unsupported tag option %q; use omitempty, omitzero or routingKey", path, option))
+				panic(fmt.Sprintf("%s: unsupported tag option %q; use omitempty, omitzero, required or routingKey", path, option))
 			}
 		}
 		if t.hasField(f.name) {

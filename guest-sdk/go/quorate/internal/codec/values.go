@@ -84,6 +84,8 @@ func (t *Type) decode(from any, to reflect.Value, strict bool) *Error {
 				return err.at(i)
 			}
 		}
+	case t.kind == anyKind:
+		to.SetBytes(Append(nil, from))
 	case !isObject:
 		return expected("an object")
 	case t.kind == mapKind:
@@ -137,6 +139,20 @@ func (t *Type) Encode(value any, role, name string) any {
 	return encoded
 }
 
+// Request returns the request for a method, and the arguments in it. It panics if they are no JSON object.
+func Request[A any](method string, args A) ([]byte, Object) {
+	// The request itself is one level of nesting.
+	encoded, err := For[A]().encode(reflect.ValueOf(args), 1)
+	object, isObject := encoded.(Object)
+	if err == nil && !isObject && encoded != nil {
+		err = expected("an object")
+	}
+	if err != nil {
+		panic(fmt.Sprintf("cannot encode the arguments of %s: %v", method, err))
+	}
+	return Append(nil, Object{{"method", method}, {"args", object}}), object
+}
+
 // Marshal is like [Type.Encode], but returns JSON text.
 func Marshal[T any](value T, role, name string) []byte {
 	return Append(nil, For[T]().Encode(value, role, name))
@@ -153,6 +169,8 @@ func (t *Type) encode(from reflect.Value, depth int) (_ any, err *Error) {
 		return nil, nil
 	case t.kind == pointerKind:
 		return t.item.encode(from.Elem(), depth)
+	case t.kind == anyKind:
+		return encodeAny(from.Bytes(), depth)
 	case depth == maxDepth:
 		return nil, &Error{Problem: tooDeep}
 	case t.kind == listKind:
@@ -175,6 +193,20 @@ func (t *Type) encode(from reflect.Value, depth int) (_ any, err *Error) {
 		return t.encodeMap(from, depth+1)
 	}
 	return t.encodeRecord(from, depth+1)
+}
+
+func encodeAny(text []byte, depth int) (any, *Error) {
+	if len(text) == 0 {
+		return nil, nil
+	}
+	if !isValid(text) {
+		return nil, expected("valid JSON")
+	}
+	value, err := (&parser{string(text)}).value(depth)
+	if err != nil {
+		return nil, &Error{Problem: err.Error()}
+	}
+	return value, nil
 }
 
 // encodeMap sorts the keys, because Go's iteration order is random.

@@ -7,12 +7,14 @@ import "sync"
 type Host interface {
 	Group() (id uint64, name string)
 	Caller() (tenant, name, role string, known bool)
+	RoutingKey() (key []byte, routed bool)
 	Random() uint64
 	Log(line string)
 	Emit(topic string, payload []byte)
 	SetEventKey(key []byte)
 	SetTimer(id, atMs uint64)
 	CancelTimer(id uint64)
+	Send(origin []byte, to string, key, command, tag []byte)
 	Get(key []byte) ([]byte, bool)
 	Put(key, value []byte)
 	DeleteRange(start, end []byte)
@@ -31,6 +33,14 @@ func Run(host Host, call func()) {
 	current = host
 	defer func() { current = nil }()
 	call()
+}
+
+// RoutingKey returns the key of the running call. There is none outside [Run].
+func RoutingKey() (key []byte, routed bool) {
+	if current == nil {
+		return nil, false
+	}
+	return current.RoutingKey()
 }
 
 // Current returns the host of the running call, and panics outside [Run].

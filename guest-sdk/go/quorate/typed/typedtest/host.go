@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"maps"
 	"slices"
+
+	"quorate/caller"
 )
 
 // minTimerDelayMs is the default of a group's timer_delay_ms_min.
@@ -15,11 +17,18 @@ const upgradeTimer = 1<<31 - 1
 // maxKeyBytes is the default of a group's key_bytes_max, which also applies to the bounds of a scan.
 const maxKeyBytes = 4 << 10
 
+// The limits on the messages of one call.
+const (
+	maxSends     = 256
+	maxSentBytes = 1 << 20
+)
+
 // state is everything that a failed call rolls back.
 type state struct {
 	pairs  [][2][]byte // sorted by key
 	timers map[uint64]uint64
 	events []event
+	outbox []*Message // pending, oldest first
 }
 
 type event struct {
@@ -28,14 +37,23 @@ type event struct {
 	key     *string // shared by the events of one call
 }
 
-func (s state) clone() state { return state{slices.Clone(s.pairs), maps.Clone(s.timers), s.events} }
+func (s state) clone() state {
+	return state{slices.Clone(s.pairs), maps.Clone(s.timers), s.events, s.outbox}
+}
 
 // A host serves the imports of one call.
 type host struct {
 	harness *Harness
 	kind    callKind
 	state
-	eventKey *string
+	eventKey  *string
+	caller    *caller.Identity
+	delivered *Message // nil unless the call runs a message
+	sentBytes int
+}
+
+func (h *Harness) newHost(kind callKind) *host {
+	return &host{harness: h, kind: kind, state: h.state.clone(), eventKey: new(string), caller: h.Caller}
 }
 
 type callKind int
@@ -43,7 +61,7 @@ type callKind int
 const (
 	commandCall callKind = iota
 	queryCall
-	internalCall // a timer or migration, which has no caller
+	internalCall // a timer, answer or migration, which has no caller
 )
 
 func (h *host) Group() (uint64, string) { return h.harness.Group.ID, h.harness.Group.Name }
@@ -60,10 +78,28 @@ func (h *host) Emit(topic string, payload []byte) {
 func (h *host) SetEventKey(key []byte) { *h.eventKey = string(key) }
 
 func (h *host) Caller() (tenant, name, role string, known bool) {
-	if c := h.harness.Caller; c != nil && h.kind != internalCall {
+	if c := h.caller; c != nil && h.kind != internalCall {
 		return c.Tenant, c.Name, c.Role, true
 	}
 	return "", "", "", false
+}
+
+func (h *host) RoutingKey() (key []byte, routed bool) {
+	if h.delivered == nil {
+		return nil, false
+	}
+	return []byte(h.delivered.Key), true
+}
+
+func (h *host) Send(origin []byte, to string, key, command, tag []byte) {
+	if h.kind == queryCall {
+		panic("a query cannot send")
+	}
+	h.outbox = append(h.outbox, &Message{string(origin), to, string(key), string(command), string(tag)})
+	h.sentBytes += len(origin) + len(to) + len(key) + len(command) + len(tag)
+	if len(h.outbox)-len(h.harness.state.outbox) > maxSends || h.sentBytes > maxSentBytes {
+		panic("a call can send at most 256 messages, and 1 MiB in total")
+	}
 }
 
 func (h *host) find(key []byte) (int, bool) {

@@ -159,7 +159,7 @@ func (h *Harness) Upgrade(plugin *typed.Plugin) error {
 // Access lets a test prepare or inspect tables and the raw store directly, as a migration can. The function must not
 // call the harness.
 func (h *Harness) Access(access func(*typed.Migration)) {
-	host := &host{h, internalCall, h.state.clone(), new(string)}
+	host := h.newHost(internalCall)
 	native.Run(host, func() { access(&typed.Migration{From: h.plugin.StateVersion()}) })
 	h.state = host.state
 }
@@ -169,8 +169,12 @@ func (h *Harness) entry() *quorate.Context {
 	return &quorate.Context{Index: h.index, TimeMs: h.timeMs}
 }
 
-// run calls the plugin on a copy of the state, and keeps the copy if the call succeeds.
-func (h *Harness) run(kind callKind, call func() ([]byte, error)) (_ string, err error) {
+func (h *Harness) run(kind callKind, call func() ([]byte, error)) (string, error) {
+	return h.runOn(h.newHost(kind), call)
+}
+
+// runOn calls the plugin on the host's copy of the state, and keeps the copy if the call succeeds.
+func (h *Harness) runOn(host *host, call func() ([]byte, error)) (_ string, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			h.t.Logf("panic: %v\n%s", cause, debug.Stack())
@@ -178,7 +182,6 @@ func (h *Harness) run(kind callKind, call func() ([]byte, error)) (_ string, err
 		}
 	}()
 	var reply []byte
-	host := &host{h, kind, h.state.clone(), new(string)}
 	native.Run(host, func() { reply, err = call() })
 	if err != nil {
 		return "", decodeError(err)
