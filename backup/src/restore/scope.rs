@@ -53,7 +53,7 @@ struct ScopePlan {
 
 impl Restorer {
     /// Restores tenants with their plugins, groups, pauses and quotas, and a cluster's settings. Repeating
-    /// the call resumes the restore.
+    /// the call resumes the restore, except that a tenant that uses messages is always replaced as a whole.
     ///
     /// Each group is restored completely or not at all. A group or plugin that fails or is canceled does not
     /// stop the others, and is listed in [`RestoreReport::failed`]. Groups that exchange messages return to a
@@ -175,11 +175,19 @@ impl Restorer {
             let uses_messages = live_use == Some(MessageUse::Confirmed)
                 || selected.iter().any(|plan| plan.selection.uses_messages());
             let replaces_senders = self.options.replace && (uses_messages || live_use.is_some());
+            // A matching source does not prove that a group is unchanged. It may come from an earlier restore, and have
+            // exchanged messages since with a partner that this run replaces, or that an interrupted run has replaced.
+            let may_skip = !(self.options.replace && uses_messages);
             let (mut plans, mut skipped) = (Vec::new(), Vec::new());
             for plan in selected {
                 match existing.get(&*plan.name.to_string()) {
                     Some(current)
-                        if plan.selection.points().iter().all(|point| is_restored_from(current, point)) =>
+                        if may_skip
+                            && plan
+                                .selection
+                                .points()
+                                .iter()
+                                .all(|point| is_restored_from(current, point)) =>
                     {
                         skipped
                             .push(SkippedGroup { plan, is_paused: current.iter().any(|group| group.paused) });
@@ -192,9 +200,11 @@ impl Restorer {
                     _ => plans.push(plan),
                 }
             }
-            if self.options.replace && uses_messages && !plans.is_empty() {
-                // Since its restore, a group may have exchanged messages with one that is replaced now.
-                plans.extend(skipped.drain(..).map(|group| group.plan));
+            if live_use == Some(MessageUse::Possible) && !skipped.is_empty() {
+                report.warnings.push(format!(
+                    "a group of {tenant} did not report whether it uses messages; if it does, the skipped groups may \
+                     not match the others, so repeat the command when all groups are available"
+                ));
             }
             report.skipped.extend(skipped.iter().map(|group| group.plan.name.clone()));
             let mut start = JointStart::plan(&mut plans, &skipped, replaces_senders, &mut report.warnings);

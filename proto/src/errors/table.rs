@@ -662,8 +662,7 @@ errors! {
     /// Some groups were not restored. Each group is restored either completely or not at all.
     RESTORE_INCOMPLETE {
         cause: "their backups cannot be read, or the cluster refused them",
-        remedy: "fix the reported problems and repeat the command, which skips the groups that are already \
-            restored",
+        remedy: "fix the reported problems and repeat the command with the same options",
     }
     /// The backup cannot be restored as requested.
     RESTORE_REFUSED {

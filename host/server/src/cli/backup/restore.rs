@@ -28,7 +28,7 @@ and client sessions and watches end. Retained events, consumers and idempotency 
 A tenant or cluster is restored with its plugins, quotas and pauses, and a cluster also with its settings. \
 Groups that exchange messages return to a consistent cut, and start together. Other groups are not \
 restored to one common instant. Existing quotas, and groups that are not in the backup, are left alone. Repeat an \
-interrupted command to resume it.
+interrupted command to resume it. With --replace, all groups of a tenant that uses messages are restored again.
 
 Examples:
   quorate backup restore /backups acme/orders --key-file backup.key
@@ -102,7 +102,7 @@ pub(super) async fn run(arguments: RestoreArguments, output: Output) -> Result<(
         Ok(())
     } else if cancel.is_cancelled() {
         let error = BackupError::new(errors::INTERRUPTED, "the restore was interrupted");
-        Err(error.with_remedy("repeat the command, which skips the groups that are already restored").into())
+        Err(error.with_remedy("repeat the command with the same options to complete the restore").into())
     } else {
         let message = format!("{failures} of the groups, plugins, quotas or settings could not be restored");
         Err(BackupError::new(errors::RESTORE_INCOMPLETE, message).into())

@@ -19,7 +19,7 @@ const OPENING_BALANCE: u64 = 1_000_000;
 const ACCOUNTS: [(&str, &str); 3] = [("east", "ada"), ("east", "zoe"), ("west", "bob")];
 
 /// Returns the arguments that select a new archive.
-fn archive(cluster: &Cluster, name: &str) -> String {
+pub(super) fn archive(cluster: &Cluster, name: &str) -> String {
     let path = cluster.directory().join(name).display().to_string();
     assert_eq!(cluster.quorate(&["backup", "key", "create", &format!("{path}.key")]).code, 0);
     format!("{path} --key-file {path}.key")
@@ -93,7 +93,7 @@ async fn base_with_missing_cause_is_replaced_by_earlier_one_or_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn second_restore_also_replaces_partner_that_is_the_same_in_both_backups() {
+async fn second_restore_replaces_partner_with_the_same_source_even_after_an_interruption() {
     let cluster = two_banks().await;
     let [first, second] = ["first", "second"].map(|name| archive(&cluster, name));
     json(&cluster, &format!("backup create {first} --tenant test"));
@@ -106,6 +106,14 @@ async fn second_restore_also_replaces_partner_that_is_the_same_in_both_backups()
     let restore = format!("backup restore {second} --tenant test --replace");
     let output = cluster.quorate(&restore.split(' ').collect::<Vec<_>>());
     assert!(output.stdout.contains("test/west --replace --paused`"), "{output:?}");
+    expect_account(&cluster, "east", "ada", "101 0 0").await;
+    expect_account(&cluster, "west", "bob", "0 0 0").await;
+
+    // A restore that is interrupted after `east` leaves both groups with the right source, and the amount in both.
+    submit(&cluster, "east", "transfer ada west bob 30").await;
+    expect_account(&cluster, "west", "bob", "30 0 0").await;
+    json(&cluster, &format!("backup restore {second} test/east --replace --paused"));
+    assert_eq!(json(&cluster, &restore)["skipped"], serde_json::json!([]));
     expect_account(&cluster, "east", "ada", "101 0 0").await;
     expect_account(&cluster, "west", "bob", "0 0 0").await;
 }
