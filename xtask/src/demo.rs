@@ -17,6 +17,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         [subject] if subject == "restore" => restore(),
         [subject] if subject == "heal" => heal(),
         [subject] if subject == "ranges" => ranges(),
+        [subject] if subject == "bank" => bank(),
         _ => cargo::run(Command::new(paths::binary()?).arg("demo").args(arguments)),
     }
 }
@@ -51,6 +52,13 @@ fn heal() -> Result<()> {
 /// Runs the end-to-end test in which a sharded group grows and shrinks, and shows its output.
 fn ranges() -> Result<()> {
     cargo::run(&mut test_command(END_TO_END, "typed_kv::demo::")?)
+}
+
+/// Runs the end-to-end test in which transfers survive splits, crashes and a restore, and shows its output.
+fn bank() -> Result<()> {
+    let mut test = test_command(END_TO_END, "messages::demo::")?;
+    plugins::build_only("bank")?;
+    cargo::run(&mut test)
 }
 
 fn test_command(package: &str, filter: &str) -> Result<Command> {

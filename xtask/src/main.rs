@@ -57,8 +57,8 @@ enum Command {
     /// Build everything and run the demo on three nodes
     Demo {
         /// `upgrade` shows a rolling upgrade from the previous release, `restore` a disaster recovery from S3, `heal`
-        /// automatic repair and balancing, `ranges` automatic splits and merges, and `nacos` Nacos clients;
-        /// anything else is passed to `quorate demo`
+        /// automatic repair and balancing, `ranges` automatic splits and merges, `bank` exactly-once transfers, and
+        /// `nacos` Nacos clients; anything else is passed to `quorate demo`
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
@@ -83,7 +83,7 @@ enum Command {
     /// Benchmark a cluster of real processes, or compare it with other systems
     Bench {
         /// The benchmark and its arguments: load, growth, neighbour, shares, failover, density, placement, snapshot, metrics,
-        /// backup, clients, console, protection, nacos, ranges, indexes, retention, machine or peers; add
+        /// backup, clients, console, protection, nacos, ranges, indexes, retention, machine, messages or peers; add
         /// --help for its options
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
@@ -132,6 +132,7 @@ fn main() -> anyhow::Result<()> {
         Command::Fuzz(arguments) => fuzz::run(arguments),
         Command::Bench { arguments } => match arguments.split_first() {
             Some((first, others)) if first == "peers" => peers::run("compare", others),
+            Some((first, others)) if first == "messages" => peers::run("messages", others),
             // Run the comparison with RheaKV even if the benchmark misses a performance goal.
             Some((first, [])) if first == "ranges" => {
                 bench::run(&arguments).and(peers::run("compare", &["--scenario=ranges".to_owned()]))

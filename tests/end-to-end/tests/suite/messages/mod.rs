@@ -2,6 +2,9 @@
 
 mod backups;
 mod delivery;
+mod demo;
+mod endpoints;
+mod grants;
 mod outbox;
 mod scripts;
 
