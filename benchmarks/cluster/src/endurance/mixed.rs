@@ -32,8 +32,9 @@ pub(super) async fn run(arguments: &Arguments) {
         let totals = mixed::run(seed, Duration::from_secs(arguments.seconds)).await;
         let actions: Vec<_> = totals.actions.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
         print_line(&format!(
-            "seed {seed}: {} commands and {} events match the model; {}",
+            "seed {seed}: {} commands, {} transfers and {} events match the model; {}",
             totals.commands,
+            totals.transfers,
             totals.events,
             actions.join(", ")
         ));

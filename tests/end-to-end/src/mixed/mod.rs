@@ -1,7 +1,7 @@
 //! Exercises all features concurrently, because most bugs lie in the interaction of features that are tested
 //! separately.
 //!
-//! Clients write, read, set timers and consume events, while an operator acts and nodes fail, all at random.
+//! Clients write, read, set timers, transfer money and consume events, while an operator acts and nodes fail at random.
 //! A model checks every answer, event and restored state. The seed determines the sequences of actions and of
 //! faults, but not their timing. To cover a new feature, add an action to `operator`, or an operation to
 //! `workload`.
@@ -13,6 +13,7 @@ mod indexes;
 mod model;
 mod operator;
 mod restores;
+mod transfers;
 mod workload;
 
 use crate::{BackgroundProcess, Cluster, Settings, component};
@@ -26,6 +27,7 @@ use std::{
     fs, thread,
     time::{Duration, Instant},
 };
+use tokio::sync::Mutex;
 use workload::{Plugin, TrackedGroup};
 
 /// The number of nodes that bootstrap the cluster. The remaining nodes, up to `NODES`, can join later.
@@ -44,6 +46,8 @@ pub struct Totals {
     pub commands: u64,
     /// The delivered events, including repeated ones.
     pub events: u64,
+    /// The acknowledged transfers, each of which sent a message.
+    pub transfers: u64,
     /// How often each action of the operator and each kind of fault took place.
     pub actions: BTreeMap<String, u64>,
 }
@@ -60,6 +64,8 @@ struct MixedRun {
     client: Client,
     backup_service: RefCell<Option<BackgroundProcess>>,
     tracked_groups: Vec<TrackedGroup>,
+    /// Locked while transfers are submitted or audited.
+    balances: Mutex<transfers::Balances>,
     is_ending: Cell<bool>,
     totals: RefCell<Totals>,
     log: RefCell<Vec<String>>,
@@ -76,7 +82,14 @@ pub async fn run(seed: u64, duration: Duration) -> Totals {
         run.tracked_groups.iter().flat_map(|tracked| (0..tracked.keys.len()).map(move |key| (tracked, key)));
     let writers = join_all(keys.map(|(tracked, key)| run.write(tracked, key, random())));
     let readers = join_all(run.tracked_groups.iter().map(|tracked| run.consume(tracked, random())));
-    join!(writers, readers, run.inject_faults(random()), run.operate(random(), duration));
+    join!(
+        writers,
+        readers,
+        run.inject_faults(random()),
+        run.operate(random(), duration),
+        run.transfer(random())
+    );
+    run.audit_banks().await;
     for tracked in &run.tracked_groups {
         run.audit(tracked).await;
     }
@@ -95,7 +108,9 @@ impl MixedRun {
         };
         let cluster = Cluster::start_with(settings).await;
         let admin = CommandLine::new(&cluster, INITIAL_NODES);
-        for plugin in [Plugin::Kv, Plugin::Counter, Plugin::Typed].map(Plugin::name) {
+        for plugin in
+            [Plugin::Kv, Plugin::Counter, Plugin::Typed].map(Plugin::name).into_iter().chain(["bank"])
+        {
             let mut bytes = fs::read(component(plugin)).expect("the component can be read");
             for version in [1, 2] {
                 fs::write(cluster.directory().join("plugin.wasm"), &bytes)
@@ -129,6 +144,7 @@ impl MixedRun {
             client,
             backup_service: RefCell::default(),
             tracked_groups: TrackedGroup::all(),
+            balances: Mutex::default(),
             is_ending: Cell::new(false),
             totals: RefCell::default(),
             log: RefCell::default(),
@@ -136,6 +152,7 @@ impl MixedRun {
         for tracked in &run.tracked_groups {
             run.create(tracked).await;
         }
+        run.create_banks().await;
         run.restart_backup_service();
         run.started_at = Instant::now();
         run

@@ -3,6 +3,7 @@
 use super::{
     INITIAL_NODES, MixedRun, NODES,
     model::Model,
+    transfers::{PLAIN_BANK, SHARDED_BANK},
     workload::{CONSUMER, KEYS, MOVING_GROUP, Plugin, TrackedGroup, now_ms},
 };
 use crate::wait;
@@ -91,6 +92,7 @@ impl MixedRun {
                 if [Drain, AddNode].contains(&action) { "" } else { tracked.name },
             );
             Box::pin(self.act(action, tracked, random)).await;
+            Box::pin(self.act_on_banks(action, random)).await;
             sleep(Duration::from_millis(random.u64(..500))).await;
         }
         self.is_ending.set(true);
@@ -113,11 +115,7 @@ impl MixedRun {
             Split | Merge => self.reshard(name, action == Split, random).await,
             Drain => self.drain(random).await,
             AddNode => self.add_node().await,
-            Pause => {
-                admin.ok(&format!("group pause {name}")).await;
-                sleep(Duration::from_millis(random.u64(..1_500))).await;
-                admin.ok(&format!("group resume {name}")).await;
-            }
+            Pause => self.pause(name, random).await,
             Undelete => {
                 let _exclusive = self.quiesce(tracked).await;
                 self.delete(name, "").await;
@@ -143,6 +141,26 @@ impl MixedRun {
             Resume => self.check_cursors(tracked).await,
             Audit => self.audit(tracked).await,
         }
+    }
+
+    /// Repeats an action on the banks, if it is one across which messages must run exactly once.
+    async fn act_on_banks(&self, action: Action, random: &mut Rng) {
+        match action {
+            Upgrade => {
+                let line = format!("group upgrade {SHARDED_BANK} test/bank@{}", random.u8(1..=2));
+                self.admin.retry(&line, &IN_PROGRESS_REASONS, &[]).await;
+            }
+            Split | Merge => self.reshard(SHARDED_BANK, action == Split, random).await,
+            Pause => self.pause(PLAIN_BANK, random).await,
+            Audit => self.audit_banks().await,
+            _ => {}
+        }
+    }
+
+    async fn pause(&self, name: &str, random: &mut Rng) {
+        self.admin.ok(&format!("group pause {name}")).await;
+        sleep(Duration::from_millis(random.u64(..1_500))).await;
+        self.admin.ok(&format!("group resume {name}")).await;
     }
 
     /// Creates the tracked group and its consumer, with an empty model.

@@ -6,5 +6,8 @@ use std::time::Duration;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn responses_events_and_restored_states_match_reference_model_under_random_faults() {
     let totals = mixed::run(1, Duration::from_secs(60)).await;
-    assert!(totals.commands > 0 && totals.events > 0 && totals.actions.len() > 1, "{totals:?}");
+    assert!(
+        totals.commands > 0 && totals.events > 0 && totals.transfers > 0 && totals.actions.len() > 1,
+        "{totals:?}"
+    );
 }
