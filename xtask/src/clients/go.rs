@@ -93,6 +93,7 @@ fn run_checks(workspace: &Workspace) -> Result<()> {
         &probe,
         &[
             ".",
+            "./stub",
             "quorate/caller",
             "quorate/internal/...",
             "quorate/keyspace",

@@ -14,19 +14,23 @@ const KEYWORDS: &str = "break case chan const continue default defer else fallth
                         interface map package range return select struct switch type var";
 const INITIALISMS: [&str; 7] = ["api", "http", "id", "ip", "uri", "url", "uuid"];
 
-pub(super) fn generate(description: &Description, options: &Options) -> Result<String, String> {
-    let client = &options.name;
-    let package = options.package.clone().unwrap_or_else(|| client.to_ascii_lowercase());
+pub(super) fn package_name(options: &Options) -> Result<String, String> {
+    let package = options.package.clone().unwrap_or_else(|| options.name.to_ascii_lowercase());
     if KEYWORDS.split(' ').any(|keyword| keyword == package) {
         return Err(format!("the package name {} is a keyword in Go", quoted(&package)));
     }
+    Ok(package)
+}
+
+pub(super) fn generate(description: &Description, options: &Options) -> Result<String, String> {
+    let (client, package) = (&options.name, package_name(options)?);
     let mut names = Scope::new([client, &format!("New{client}")]);
     let mut description = description.for_client(&mut names);
     let first_tuple = tuples::replace_with_records(&mut description, &mut names);
-    let mut file =
-        GoFile { description: &description, client, names, imports: ["context"].into(), body: String::new() };
+    let mut file = GoFile::new(&description, Library::Client, names);
+    file.imports.insert("context");
 
-    file.write_methods();
+    file.write_methods(client);
     let mut definitions = file.write_events() + &file.write_rejections();
     if !description.routing_keys().is_empty() {
         definitions += "\ttyped.FollowByKey(g)\n";
@@ -34,13 +38,8 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
     for (method, field) in description.routing_keys() {
         definitions += &format!("\ttyped.DefineRoutingKey(g, {}, {})\n", quoted(method), quoted(field));
     }
-    for (index, record) in description.records.iter().enumerate() {
-        file.write_record(record, index >= first_tuple);
-    }
-    for enum_type in &description.enums {
-        file.write_enum(enum_type);
-    }
-    let imports: String = file.imports.iter().map(|path| format!("\t\"{path}\"\n")).collect();
+    file.write_types(first_tuple);
+    let imports = file.import_lines();
     Ok(format!(
         "// {HEADER}
 
@@ -78,17 +77,32 @@ func (c *{client}) Watch(ctx context.Context, options ...quorate.WatchOption) (*
     ))
 }
 
-struct GoFile<'a> {
-    description: &'a Description,
-    client: &'a str,
-    names: Scope,
-    /// The standard library packages that the generated code uses.
-    imports: BTreeSet<&'static str>,
-    body: String,
+/// The package `typed` whose codec reads the generated types.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Library {
+    Client,
+    PluginSdk,
 }
 
-impl GoFile<'_> {
-    fn declare(&mut self, summary: &str, description: Option<&str>, code: &str) {
+pub(super) struct GoFile<'a> {
+    description: &'a Description,
+    library: Library,
+    pub(super) names: Scope,
+    /// The standard library packages that the generated code uses.
+    imports: BTreeSet<&'static str>,
+    pub(super) body: String,
+}
+
+impl<'a> GoFile<'a> {
+    pub(super) fn new(description: &'a Description, library: Library, names: Scope) -> Self {
+        Self { description, library, names, imports: BTreeSet::new(), body: String::new() }
+    }
+
+    pub(super) fn import_lines(&self) -> String {
+        self.imports.iter().map(|path| format!("\t\"{path}\"\n")).collect()
+    }
+
+    pub(super) fn declare(&mut self, summary: &str, description: Option<&str>, code: &str) {
         self.body += &format!("\n{}\n{code}\n", comment(summary, description));
     }
 
@@ -97,9 +111,12 @@ impl GoFile<'_> {
         name.to_owned()
     }
 
-    fn type_name(&mut self, ty: &Type) -> String {
+    pub(super) fn type_name(&mut self, ty: &Type) -> String {
         match &ty.shape {
-            Shape::Any | Shape::Union(_) | Shape::Tuple(_) => self.import("encoding/json", "json.RawMessage"),
+            Shape::Any | Shape::Union(_) | Shape::Tuple(_) => match self.library {
+                Library::Client => self.import("encoding/json", "json.RawMessage"),
+                Library::PluginSdk => "typed.JSON".into(),
+            },
             Shape::Null => "typed.None".into(),
             Shape::Boolean => "bool".into(),
             Shape::Integer => "int".into(),
@@ -118,19 +135,19 @@ impl GoFile<'_> {
         }
     }
 
-    fn write_methods(&mut self) {
+    fn write_methods(&mut self, client: &str) {
         let mut members = Scope::new(["Group", "Watch"]);
         let methods = &self.description.methods;
         // The plugin's own names take precedence over the derived `Follow` methods.
         let names: Vec<_> =
             methods.iter().map(|method| members.claim(&exported_name(&method.name))).collect();
         for (method, name) in methods.iter().zip(names) {
-            self.write_method(method, &name, &mut members);
+            self.write_method(client, method, &name, &mut members);
         }
     }
 
-    fn write_method(&mut self, method: &Method, name: &str, members: &mut Scope) {
-        let (client, wire, result) = (self.client, quoted(&method.name), self.type_name(&method.result));
+    fn write_method(&mut self, client: &str, method: &Method, name: &str, members: &mut Scope) {
+        let (wire, result) = (quoted(&method.name), self.type_name(&method.result));
         let (parameter, args) = match self.description.record(&method.args) {
             Some(record) if record.fields.is_empty() => (String::new(), format!("{}{{}}", record.name)),
             _ => (format!("args {}, ", self.type_name(&method.args)), "args".to_owned()),
@@ -201,13 +218,24 @@ impl GoFile<'_> {
         statements
     }
 
+    /// Declares the records, which are tuples from `first_tuple` on, and the enums.
+    pub(super) fn write_types(&mut self, first_tuple: usize) {
+        for (index, record) in self.description.records.iter().enumerate() {
+            self.write_record(record, index >= first_tuple);
+        }
+        for enum_type in &self.description.enums {
+            self.write_enum(enum_type);
+        }
+    }
+
     fn write_record(&mut self, record: &Record, is_tuple: bool) {
         let (name, mut members) = (&record.name, Scope::default());
         let mut code = format!("type {name} struct {{\n{}", if is_tuple { "\ttyped.Tuple\n\n" } else { "" });
         // `gofmt` aligns the fields from one comment to the next.
         for run in record.fields.chunk_by(|_, next| next.description.is_none()) {
             let columns = |field: &Field| {
-                [members.claim(&exported_name(&field.name)), self.field_type(field), struct_tag(field)]
+                let tag = struct_tag(field, self.library);
+                [members.claim(&exported_name(&field.name)), self.field_type(field), tag]
             };
             let rows: Vec<_> = run.iter().map(columns).collect();
             if let Some(description) = &run[0].description {
@@ -247,7 +275,7 @@ impl GoFile<'_> {
 }
 
 /// Converts `user_id` to `UserID`.
-fn exported_name(text: &str) -> String {
+pub(super) fn exported_name(text: &str) -> String {
     let capitalize = |word: &str| {
         if INITIALISMS.contains(&word) || word.starts_with(|c: char| c.is_ascii_digit()) {
             word.to_ascii_uppercase()
@@ -258,15 +286,20 @@ fn exported_name(text: &str) -> String {
     snake_case(text).split('_').map(capitalize).collect()
 }
 
-/// Returns a field's struct tag. A name that a `json` tag cannot express goes into a `quorate` tag.
-fn struct_tag(field: &Field) -> String {
+/// Returns a field's struct tag. A name that a `json` tag cannot express goes into a tag of its own.
+fn struct_tag(field: &Field, library: Library) -> String {
+    let is_sdk = library == Library::PluginSdk;
+    // The SDK would otherwise omit a nil pointer.
+    let is_nullable = matches!(field.ty.shape, Shape::Nullable(_));
+    let required = if is_sdk && is_nullable { " quorate:\"required\"" } else { "" };
     let (name, option) = (&field.name, if field.optional { ",omitzero" } else { "" });
     if !["", "-"].contains(&name.as_str())
         && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c))
     {
-        format!("`json:\"{name}{option}\"`")
+        format!("`json:\"{name}{option}\"{required}`")
     } else {
-        format!("`json:\"{option}\" quorate:{}`", quoted(name).replace('`', "\\x60"))
+        let key = if is_sdk { "quorateName" } else { "quorate" };
+        format!("`json:\"{option}\" {key}:{}{required}`", quoted(name).replace('`', "\\x60"))
     }
 }
 
