@@ -33,7 +33,7 @@ const TOOLS_VENV: &str = "dev";
 /// The environment with only the wheel, its dependencies and pytest.
 const TEST_VENV: &str = "test";
 /// The annotated parts of the guest SDK, relative to its directory.
-const SDK_SOURCES: [&str; 12] = [
+const SDK_SOURCES: [&str; 13] = [
     "quorate/_host.py",
     "quorate/component.py",
     "quorate/messages.py",
@@ -46,6 +46,7 @@ const SDK_SOURCES: [&str; 12] = [
     "tests",
     "../../tests/typed/python/library.py",
     "../../tests/typed/python/machine.py",
+    "../../tests/typed/python/probe_stub.py",
 ];
 const SDK_TEMPLATE: &str = "template/typed";
 

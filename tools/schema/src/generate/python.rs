@@ -1,5 +1,5 @@
 //! Generates a Python client on top of `quorate_client.typed`: dataclasses, a blocking class and an asyncio
-//! class.
+//! class. The stub generator shares its names and types.
 
 use super::{HEADER, Options};
 use crate::{
@@ -9,7 +9,7 @@ use crate::{
 use std::collections::BTreeSet;
 
 const LINE_CHARS_MAX: usize = 110;
-const RESERVED_TYPES: &str = "Any Decimal False Literal Never None True TypeAlias Unpack";
+pub(super) const RESERVED_TYPES: &str = "Any Decimal False Literal Never None True TypeAlias Unpack";
 /// Python's keywords, and the imports that class bodies refer to.
 const RESERVED_MEMBERS: &str = "and as assert async await break class continue def del elif else except finally for \
     from global if import in is lambda nonlocal not or pass raise return try while with yield \
@@ -26,7 +26,7 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
     }
     let (async_name, event_union) =
         (types.claim(&format!("Async{name}")), types.claim(&format!("{name}Event")));
-    let module = PythonModule::new(description, &mut types, event_union);
+    let module = PythonModule::new(description, &mut types, event_union, Target::Client);
     let mut blocks = module.render_types();
     blocks.extend([
         module.render_constants(),
@@ -35,16 +35,24 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
     ]);
     blocks.retain(|block| !block.is_empty());
     let body = blocks.join("\n\n");
-    Ok(format!("# {HEADER}\n\n{}\n\n{body}", imports(&body)))
+    Ok(format!("# {HEADER}\n\n{}\n\n{body}", imports(&body, "quorate_client")))
+}
+
+/// The library whose module `typed` the generated code uses.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Target {
+    Client,
+    Plugin,
 }
 
 /// A description with the Python name of each item, in the same order.
-struct PythonModule {
-    description: Description,
+pub(super) struct PythonModule {
+    target: Target,
+    pub(super) description: Description,
     event_union: String,
     events: Vec<String>,
     rejections: Vec<String>,
-    methods: Vec<String>,
+    pub(super) methods: Vec<String>,
     /// The name of each method's `follow_` variant. `None` for commands.
     follow_methods: Vec<Option<String>>,
     /// The names of fields and methods, which hide built-in types such as `list` in a class body.
@@ -52,12 +60,17 @@ struct PythonModule {
 }
 
 impl PythonModule {
-    fn new(description: &Description, types: &mut Scope, event_union: String) -> Self {
+    pub(super) fn new(
+        description: &Description,
+        types: &mut Scope,
+        event_union: String,
+        target: Target,
+    ) -> Self {
         let description = description.for_client(types);
         let mut class = |name: &str, suffix: &str| types.claim(&(pascal_case(name) + suffix));
         let events = description.events.iter().map(|event| class(&event.name, "Event")).collect();
         let rejections = description.rejections.iter().map(|item| class(&item.code, "Rejection")).collect();
-        let mut scope = member_scope("group watch");
+        let mut scope = member_scope(if target == Target::Client { "group watch" } else { "staticmethod" });
         let methods: Vec<_> =
             description.methods.iter().map(|item| scope.claim(&snake_case(&item.name))).collect();
         let follow_name = |method: &Method| {
@@ -67,10 +80,10 @@ impl PythonModule {
         let follow_methods = description.methods.iter().map(follow_name).collect();
         let fields = description.records.iter().flat_map(|record| field_names(record, ""));
         let members = fields.chain(methods.iter().cloned()).collect();
-        Self { description, event_union, events, rejections, methods, follow_methods, members }
+        Self { target, description, event_union, events, rejections, methods, follow_methods, members }
     }
 
-    fn type_hint(&self, ty: &Type) -> String {
+    pub(super) fn type_hint(&self, ty: &Type) -> String {
         let builtin = |name: &str| {
             if self.members.contains(name) { format!("builtins.{name}") } else { name.to_owned() }
         };
@@ -104,7 +117,12 @@ impl PythonModule {
         if field.optional { nullable(self.type_hint(&field.ty)) } else { self.type_hint(&field.ty) }
     }
 
-    fn render_types(&self) -> Vec<String> {
+    fn default_value(&self, field: &Field) -> Option<&'static str> {
+        let tracks_absence = field.nullable && self.target == Target::Client;
+        field.optional.then_some(if tracks_absence { "typed.ABSENT" } else { "None" })
+    }
+
+    pub(super) fn render_types(&self) -> Vec<String> {
         let mut blocks = Vec::new();
         for enum_type in &self.description.enums {
             let values: Vec<_> = enum_type.values.iter().map(|value| quoted(value)).collect();
@@ -121,12 +139,18 @@ impl PythonModule {
             ));
         }
         let union = if self.events.is_empty() { "Never".to_owned() } else { self.events.join(" | ") };
-        blocks.push(format!("{}: TypeAlias = {union}\n", self.event_union));
+        let base = match self.target {
+            Target::Client => {
+                blocks.push(format!("{}: TypeAlias = {union}\n", self.event_union));
+                "Rejection"
+            }
+            Target::Plugin => "RemoteRejection",
+        };
         for (rejection, name) in self.description.rejections.iter().zip(&self.rejections) {
             let data = rejection.data.as_ref().map_or("None".to_owned(), |data| self.type_hint(data));
             let body = format!("    code = {}\n", quoted(&rejection.code));
             blocks.push(class(
-                &format!("{name}(typed.Rejection[{data}])"),
+                &format!("{name}(typed.{base}[{data}])"),
                 rejection.description.as_deref(),
                 &body,
             ));
@@ -138,7 +162,7 @@ impl PythonModule {
         let mut body = String::new();
         for (field, name) in record.fields.iter().zip(field_names(record, "")) {
             let metadata = format!("metadata={{\"json\": {}}}", quoted(&field.name));
-            let value = match (name == field.name, default(field)) {
+            let value = match (name == field.name, self.default_value(field)) {
                 (true, None) => String::new(),
                 (true, Some(default)) => format!(" = {default}"),
                 (false, None) => format!(" = dataclasses.field({metadata})"),
@@ -147,7 +171,11 @@ impl PythonModule {
             body += &format!("    {name}: {}{value}\n", self.field_hint(field));
             body += &docstring("    ", field.description.as_deref());
         }
-        let base = if record.fields.iter().any(|field| field.nullable) { "(typed.Record)" } else { "" };
+        let base = match self.target {
+            Target::Plugin => "(typed.RemoteRecord)",
+            Target::Client if record.fields.iter().any(|field| field.nullable) => "(typed.Record)",
+            Target::Client => "",
+        };
         let class = class(&format!("{}{base}", record.name), record.description.as_deref(), &body);
         format!("@dataclasses.dataclass(frozen=True, kw_only=True)\n{class}")
     }
@@ -202,18 +230,21 @@ impl PythonModule {
     }
 
     /// Returns a method's parameters, and the expression that combines them into its arguments.
-    fn arguments(&self, method: &Method) -> (Vec<String>, String) {
-        let mut parameters = vec!["self".to_owned()];
+    pub(super) fn arguments(&self, method: &Method) -> (Vec<String>, String) {
+        let (mut parameters, reserved) = match self.target {
+            Target::Client => (vec!["self".to_owned()], RESERVED_PARAMETERS),
+            Target::Plugin => (Vec::new(), ""),
+        };
         let Some(record) = self.description.record(&method.args) else {
             parameters.push(format!("args: {}", self.type_hint(&method.args)));
             return (parameters, "args".to_owned());
         };
         // Keyword-only, because a compatible version of the plugin can reorder its arguments.
         parameters.extend((!record.fields.is_empty()).then(|| "*".to_owned()));
-        let names = field_names(record, "").into_iter().zip(field_names(record, RESERVED_PARAMETERS));
+        let names = field_names(record, "").into_iter().zip(field_names(record, reserved));
         let mut values = Vec::new();
         for (field, (attribute, parameter)) in record.fields.iter().zip(names) {
-            let default = default(field).map(|value| format!(" = {value}")).unwrap_or_default();
+            let default = self.default_value(field).map(|value| format!(" = {value}")).unwrap_or_default();
             parameters.push(format!("{parameter}: {}{default}", self.field_hint(field)));
             values.push(format!("{attribute}={parameter}"));
         }
@@ -230,11 +261,7 @@ fn field_names(record: &Record, reserved: &str) -> Vec<String> {
     record.fields.iter().map(|field| scope.claim(&snake_case(&field.name))).collect()
 }
 
-fn default(field: &Field) -> Option<&'static str> {
-    field.optional.then_some(if field.nullable { "typed.ABSENT" } else { "None" })
-}
-
-fn constant_name(method: &str) -> String {
+pub(super) fn constant_name(method: &str) -> String {
     format!("_{}", method.to_ascii_uppercase())
 }
 
@@ -242,7 +269,7 @@ fn nullable(hint: String) -> String {
     if hint == "Any" || hint == "None" { hint } else { hint + " | None" }
 }
 
-fn class(head: &str, description: Option<&str>, body: &str) -> String {
+pub(super) fn class(head: &str, description: Option<&str>, body: &str) -> String {
     let docstring = docstring("    ", description);
     let between = match (docstring.is_empty(), body.is_empty()) {
         (true, true) => "    pass\n",
@@ -252,7 +279,7 @@ fn class(head: &str, description: Option<&str>, body: &str) -> String {
     format!("class {head}:\n{docstring}{between}{body}")
 }
 
-fn docstring(indent: &str, text: Option<&str>) -> String {
+pub(super) fn docstring(indent: &str, text: Option<&str>) -> String {
     let lines = comment_lines(text.unwrap_or_default());
     let indented =
         |line: &String| format!("{indent}{}", line.replace('"', "\\\"")).trim_end().to_owned() + "\n";
@@ -265,7 +292,7 @@ fn docstring(indent: &str, text: Option<&str>) -> String {
 }
 
 /// Formats a bracketed list on one line if it fits, and otherwise with one item per line.
-fn wrap_list(indent: &str, open: &str, items: &[String], close: &str) -> String {
+pub(super) fn wrap_list(indent: &str, open: &str, items: &[String], close: &str) -> String {
     let line = format!("{indent}{open}{}{close}", items.join(", "));
     if line.len() <= LINE_CHARS_MAX || items.is_empty() {
         return line + "\n";
@@ -275,7 +302,7 @@ fn wrap_list(indent: &str, open: &str, items: &[String], close: &str) -> String 
 
 /// Returns the import statements. Only names that occur in `body` are imported, so that the user's linter
 /// finds no unused import.
-fn imports(body: &str) -> String {
+pub(super) fn imports(body: &str, package: &str) -> String {
     let words: BTreeSet<_> = body.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();
     let mut text = "from __future__ import annotations\n\n".to_owned();
     for (statement, names) in [
@@ -290,5 +317,5 @@ fn imports(body: &str) -> String {
             text += &format!("{statement} {}\n", used.join(", "));
         }
     }
-    text + "\nfrom quorate_client import typed\n"
+    format!("{text}\nfrom {package} import typed\n")
 }
