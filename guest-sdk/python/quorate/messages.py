@@ -1,4 +1,4 @@
-"""Messages to other keys and groups of the same tenant. They require a cluster finalized at 0.4.0.
+"""Messages to other keys, groups and endpoints. They require a cluster finalized at 0.4.0.
 
 `send` requires imports = ["outbox"] in quorate.toml. To receive the outcomes of messages that have a tag, also set
 exports = ["answers"], and define this method. That of a memory machine has no `store`.
@@ -29,7 +29,8 @@ def send(*, origin: "_Data", to: str, key: "_Data | None" = None, command: "_Dat
     one key run in order.
 
     - `origin`: the sending routing key, which this range must own. An unsharded group can use any key, including "".
-    - `to`: the receiving group's name, without its tenant. The message waits until a group has this name.
+    - `to`: `NAME` for a group of the same tenant, or `TENANT/NAME`, which needs that tenant's grant. The message waits
+      until such a group exists. `endpoint:NAME` sends an HTTP request instead: at least once, and in any order.
     - `key`: the receiving routing key, which only a sharded receiver needs.
     - `command`: what the receiver's `apply` gets.
     - `tag`: passed to `answered` with the outcome. If it is omitted or empty, no outcome is reported.
@@ -46,7 +47,7 @@ def send(*, origin: "_Data", to: str, key: "_Data | None" = None, command: "_Dat
 
 
 class Outcome(Enum):
-    """The result of a message at its receiver."""
+    """The result of a message at its receiver. The members are in the order of the WIT enum."""
 
     #: It may or may not have been applied.
     UNKNOWN = "unknown"

@@ -23,6 +23,7 @@ def test_the_manual_s_plugin_runs_and_migrates() -> None:
     scope: dict[str, Any] = {}
     exec("".join(re.findall(r"```python\n(.*?)```", page, re.DOTALL)), scope)
     scope["test_a_hold_expires"]()
+    scope["test_a_paid_order_is_confirmed"]()
     group = Harness(scope["Seats"])
     group.call(scope["Seats"].hold, "hamlet", "A1")
     group.upgrade(scope["NamedSeats"])

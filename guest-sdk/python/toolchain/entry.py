@@ -93,7 +93,15 @@ if "answers" in LISTED:
     try:
         from quorate.component import Answers
     except ImportError:
-        _refuse("the SDK in quorate/ does not support messages; copy it from a project created by `quorate plugin new`")
+        _OUTDATED = "the SDK in quorate/ does not support messages; copy it from a project created by `quorate plugin new`"
+        if KIND != "typed":
+            _refuse(_OUTDATED)
+
+        # Every typed plugin has this export, even if its SDK cannot send.
+        class Answers:
+            def answered(self, *answer: object) -> None:
+                raise RuntimeError(_OUTDATED)
+
     _interfaces.append(Answers)
 
 # The messages about coroutines that the current call dropped without running them.

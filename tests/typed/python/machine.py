@@ -2,31 +2,44 @@
 
 import math
 import struct
+from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from enum import Enum
+from typing import Any, TypeVar
 
+import probe_stub as stub
 from library import Library
 from quorate.typed import (
+    Applied,
     Arguments,
     Caller,
     Context,
     Event,
+    HttpRequest,
+    HttpResponse,
     Index,
     Int64,
+    InvalidArguments,
     Migration,
+    Outcome,
     Page,
     QueryContext,
+    Rejected,
     Rejection,
     ScheduledContext,
     Table,
     Uint64,
     UniqueIndex,
+    Unknown,
+    callback,
     command,
     query,
     scheduled,
 )
+
+T = TypeVar("T")
 
 # The fields of `Values` hide these built-in types.
 Float = float
@@ -119,13 +132,22 @@ def native_text(value: object) -> str:
             return str((value - datetime(1970, 1, 1, tzinfo=UTC)) // timedelta(milliseconds=1))
         case Color():
             return value.value
-        case Item():
+        case Item() | stub.Item():
             return f"{value.name}={value.count:d}"
         case list():
             return ",".join(map(native_text, value))
         case dict():
             return ",".join(f"{key}={item:d}" for key, item in sorted(value.items()))
     return ""
+
+
+def echo_arguments(values: Values) -> dict[str, Any]:
+    items = None if values.items is None else [stub.Item(**vars(item)) for item in values.items]
+    return vars(values) | {"color": values.color and values.color.value, "items": items}
+
+
+def echoed_text(values: stub.Values) -> str:
+    return "".join(map(native_text, (vars(values) | {"color": values.color and Color(values.color)}).values()))
 
 
 def parts_of(bound: Bound | None) -> tuple[str] | tuple[str, int] | None:
@@ -283,6 +305,70 @@ class Probe(Library):
             raise Refused()
         if ctx.attempt <= 2 and failure == "trap":
             raise RuntimeError("the scheduled call crashed")
+
+    @command(routing_key="route")
+    def forward(
+        self,
+        ctx: Context,
+        route: str,
+        id: str,
+        group: str,
+        kind: str,
+        values: Values | None = None,
+        amount: int | None = None,
+    ) -> None:
+        match kind:
+            case "add":
+                ctx.send(group, stub.Probe.add(name=id, amount=amount or 0), self.add_done, id)
+            case "echo":
+                ctx.send(group, stub.Probe.echo(**echo_arguments(values or Values())), self.echo_done, id)
+            case "crash":
+                ctx.send(group, stub.Probe.crash(), self.crash_done, id)
+            case "fill":
+                ctx.send(group, stub.Probe.fill(route=id, name="sent", start=0, count=1, value=route))
+            case _:
+                raise InvalidArguments("kind: expected add, echo, crash or fill", field="kind")
+
+    @command(routing_key="route")
+    def fetch(self, ctx: Context, route: str, id: str, endpoint: str, method: str, path: str, body: str) -> None:
+        ctx.fetch(endpoint, HttpRequest(method, path, headers={"x-probe": id}, body=body), self.fetched, id)
+
+    @callback(name="addDone")
+    def add_done(self, ctx: ScheduledContext, outcome: Outcome[int], id: str) -> None:
+        self.record(ctx, outcome, id, lambda applied: f"applied {applied.result}")
+        match outcome:
+            case Applied(1):
+                ctx.send(ctx.group().name.rpartition("/")[2], stub.Probe.add(name=id + "+", amount=1))
+            case Applied(13) if ctx.attempt == 1:
+                raise Refused()
+
+    @callback(name="echoDone")
+    def echo_done(self, ctx: ScheduledContext, outcome: Outcome[stub.Values], id: str) -> None:
+        self.record(ctx, outcome, id, lambda applied: f"applied {echoed_text(applied.result)}")
+
+    @callback(name="crashDone")
+    def crash_done(self, ctx: ScheduledContext, outcome: Outcome[None], id: str) -> None:
+        self.record(ctx, outcome, id, lambda _: "applied")
+
+    @callback
+    def fetched(self, ctx: ScheduledContext, outcome: Outcome[HttpResponse], id: str) -> None:
+        def text(applied: Applied[HttpResponse]) -> str:
+            response = applied.result
+            return f"applied {response.status} {response.headers.get('content-type', '')} {response.text()}"
+
+        self.record(ctx, outcome, id, text)
+
+    def record(self, ctx: ScheduledContext, outcome: Outcome[T], id: str, text: Callable[[Applied[T]], str]) -> None:
+        match outcome:
+            case Applied():
+                value = text(outcome)
+            case Rejected(rejection):
+                value = f"rejected {rejection.code}"
+                if negative := stub.NegativeRejection.of(rejection):
+                    value += f" {negative.data.total}"
+            case Unknown():
+                value = "unknown"
+        self.rows.put(ctx, (id, ctx.attempt), Entry(value))
 
     @command
     def sign(self, ctx: Context) -> Caller | None:

@@ -13,21 +13,28 @@ Set `kind = "typed"` in quorate.toml. `quorate.typed.testing` runs a machine in 
 """
 
 from .. import Caller
-from ._codec import Arguments, Int64, Uint64
+from ._codec import NULL, Arguments, Int64, RemoteRecord, Uint64
 from ._context import Context, Migration, QueryContext, ScheduledContext
 from ._declarations import Event, InvalidArguments, Rejection, command, query, scheduled
 from ._entries import Duplicate, IndexKeyTooLong
+from ._http import HttpRequest, HttpResponse
 from ._indexes import Index, IndexBuilding, IndexViolated, UniqueIndex
 from ._machine import Machine
+from ._messages import Message, Remote, callback
+from ._outcomes import Applied, Outcome, Rejected, RemoteRejection, Unknown
 from ._scans import Page, Row
 from ._table import Table
 
 __all__ = [
+    "NULL",
+    "Applied",
     "Arguments",
     "Caller",
     "Context",
     "Duplicate",
     "Event",
+    "HttpRequest",
+    "HttpResponse",
     "Index",
     "IndexBuilding",
     "IndexKeyTooLong",
@@ -35,15 +42,23 @@ __all__ = [
     "Int64",
     "InvalidArguments",
     "Machine",
+    "Message",
     "Migration",
+    "Outcome",
     "Page",
     "QueryContext",
+    "Rejected",
     "Rejection",
+    "Remote",
+    "RemoteRecord",
+    "RemoteRejection",
     "Row",
     "ScheduledContext",
     "Table",
     "Uint64",
     "UniqueIndex",
+    "Unknown",
+    "callback",
     "command",
     "query",
     "scheduled",

@@ -173,6 +173,7 @@ class Record:
 
     def __init__(self, cls: type[Any]) -> None:
         self._cls = cls
+        self._create: Callable[..., object] = cls
         self._fields: dict[str, Codec] = {}
         # The fields again, in the form that is cheapest for each conversion.
         self._names: set[str] = set()
@@ -255,9 +256,52 @@ class Record:
         if self._cls is SimpleNamespace:
             return values
         try:
-            return self._cls(**values)
+            return self._create(**values)
         except ValueError as error:
             raise Mismatch(str(error)) from None
+
+
+class RemoteRecord:
+    """The base class of a stub's dataclasses, whose JSON must suit a plugin in any language.
+
+    A field's `metadata={"json": KEY}` renames it. None is omitted if it is the field's default, and is otherwise sent.
+    """
+
+
+#: Sends `null` for an optional field of a `RemoteRecord`, to a receiver that tells it from an absent field.
+NULL: Any = object()
+
+
+class _RemoteFields(Record):
+    """Separate from `Record`, so that other dataclasses pay no fuel for renaming."""
+
+    def __init__(self, cls: type[Any]) -> None:
+        super().__init__(cls)
+        self._keys = {field.name: field.metadata.get("json", field.name) for field in dataclasses.fields(cls)}
+        self._optional = {field.name for field in dataclasses.fields(cls) if field.default is None}
+        self._create = lambda **values: cls(**{name: values[key] for name, key in self._keys.items()})
+
+    def add(self, name: str, codec: Codec, default: Default) -> None:
+        super().add(self._keys[name], codec, default)
+
+    def _encode(self, record: object) -> dict[str, Any]:
+        if not isinstance(record, self._cls):
+            raise Mismatch(f"expected the stub's {self._cls.__name__}, not {type(record).__name__}")
+        encoded: dict[str, Any] = {}
+        try:
+            for name, key in self._keys.items():
+                value = getattr(record, name)
+                if name not in self._optional or (value is not None and value is not NULL):
+                    encoded[key] = self._fields[key].encode(value)
+                elif value is NULL:
+                    encoded[key] = None
+        except Mismatch as error:
+            raise error.within(name) from None
+        return encoded
+
+
+def record_of(cls: type[Any]) -> Record:
+    return _RemoteFields(cls) if issubclass(cls, RemoteRecord) else Record(cls)
 
 
 _named: dict[object, Codec] = {}
@@ -271,7 +315,7 @@ def _reference(cls: type, codec: Codec, qualifier: str = "") -> Codec:
 def _dataclass(cls: type[Any], parts: list[Codec]) -> Codec:
     key = (cls, *parts)
     if key not in _named:
-        record = Record(cls)
+        record = record_of(cls)
         # `Page[str, Seat]` is named SeatPage.
         qualifier = "".join(part.schema["$ref"].name for part in parts if "$ref" in part.schema)
         # Registered before its fields are derived, because they may refer to it.

@@ -3,14 +3,17 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate, ParamSpec, TypeVar, overload
 
-from .. import Host
+from .. import Host, messages
 from .._host import event_key, host
 from ..store import Store
-from . import _json, _keys, _scheduler
+from . import _json, _keys, _messages, _scheduler
 from ._declarations import Event, Method
+from ._http import HttpRequest, HttpResponse
 from ._index_state import State
+from ._messages import Message
+from ._outcomes import Outcome
 from ._untyped import UntypedStore
 
 P = ParamSpec("P")
@@ -85,13 +88,55 @@ class Context(QueryContext):
         """Cancels the pending call with this ID under this routing key, if there is one."""
         _scheduler.cancel(self.routing_key, _json.text(id))
 
+    @overload
+    def send(self, group: str, message: Message[T], /) -> None: ...
+    @overload
+    def send(
+        self,
+        group: str,
+        message: Message[T],
+        callback: Callable[Concatenate["ScheduledContext", Outcome[T], P], None],
+        /,
+        *args: P.args,
+        **kwargs: P.kwargs,
+    ) -> None: ...
+    def send(self, group: str, message: Message[T], callback: Any = None, /, *args: Any, **kwargs: Any) -> None:
+        """Sends a stub's command to the group `NAME` or `TENANT/NAME`, if and only if this call succeeds.
+
+        A `@callback` method, such as `self.credited`, later gets the outcome and the other arguments, under this
+        routing key. Raises `ValueError` for an invalid name, a message above 64 KiB, or arguments above 4 KiB.
+        """
+        _messages.send(self.routing_key, group, message, _messages.encode_tag(callback, args, kwargs, False))
+
+    @overload
+    def fetch(self, endpoint: str, request: HttpRequest, /) -> None: ...
+    @overload
+    def fetch(
+        self,
+        endpoint: str,
+        request: HttpRequest,
+        callback: Callable[Concatenate["ScheduledContext", Outcome[HttpResponse], P], None],
+        /,
+        *args: P.args,
+        **kwargs: P.kwargs,
+    ) -> None: ...
+    def fetch(self, endpoint: str, request: HttpRequest, callback: Any = None, /, *args: Any, **kwargs: Any) -> None:
+        """Sends an HTTP request to a gateway's endpoint, if and only if this call succeeds.
+
+        The server can receive it more than once, and in any order. The callback and the limits are those of `send`.
+        """
+        _messages.fetch(self.routing_key, endpoint, request, _messages.encode_tag(callback, args, kwargs, True))
+
 
 @dataclass
 class ScheduledContext(Context):
-    """The context of a scheduled method. It has no caller."""
+    """The context of a scheduled method or a callback. It has no caller."""
 
     #: The number of this attempt, starting at 1.
     attempt: int
+
+    # A callback's outcome and payload. Not annotated, so not a field.
+    _answer = (messages.Outcome.UNKNOWN, b"")
 
 
 @dataclass

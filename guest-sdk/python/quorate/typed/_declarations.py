@@ -11,16 +11,18 @@ from types import NoneType, SimpleNamespace
 from typing import Any, ClassVar, Generic, TypeVar, dataclass_transform, get_args, get_type_hints, overload
 
 from . import _json
-from ._codec import SPREAD, Codec, Default, Record, Schema, defining, derive, documented, stored_form
+from ._codec import SPREAD, Codec, Default, Record, Schema, defining, derive, documented, record_of, stored_form
 
 F = TypeVar("F", bound=Callable[..., object])
 T = TypeVar("T")
+
+ROUTING_KEY_BYTES_MAX = 1024
 
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_]{0,63}")
 _DEFERRED_FLAGS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 
 
-def _check_name(name: str) -> str:
+def check_name(name: str) -> str:
     if not _NAME.fullmatch(name):
         raise TypeError(f"invalid name {name!r}; use an ASCII letter, then up to 63 letters, digits and underscores")
     return name
@@ -37,7 +39,7 @@ def _default_of(parameter: inspect.Parameter) -> Default:
 
 @dataclass(eq=False)
 class Method:
-    """A decorated function. `section` is its section of the description."""
+    """A decorated function. `section` is its section of the description, or "callbacks"."""
 
     section: str
     name: str
@@ -61,22 +63,28 @@ class Method:
             raise TypeError(f"the parameters must start with `self, ctx: {context.__name__}`")
         if "return" not in hints:
             raise TypeError("the result needs a type hint, such as `-> None`")
-        self._signature = inspect.Signature(parameters[2:])
-        self.args = self._define_args(parameters[2:], hints)
-        if self.section == "scheduled":
+        arguments = self._take_arguments(parameters[2:], hints)
+        self._signature = inspect.Signature(arguments)
+        self.args = self._define_args(arguments, hints)
+        self.is_public = self.section in ("commands", "queries")
+        if not self.is_public:
             self.args = stored_form(self.args)
         self.result = derive(hints["return"])
         self._result_label = f"result of `{self.name}`"
         description = {**documented(function), "args": self.args.schema}
-        if self.section != "scheduled":
+        if self.is_public:
             description["result"] = self.result.schema
         elif self.result is not derive(None) or self.routing_key is not None:
-            raise TypeError("a scheduled method returns None, and inherits its routing key")
+            raise TypeError("a scheduled method or callback returns None, and inherits its routing key")
         if (key := self.routing_key) is not None:
             if key not in self.args.schema["required"] or self._record.field(key).encode is not _json.text:
                 raise TypeError(f"the routing key `{key}` must be a required argument of type str")
             description["routingKey"] = key
         return description
+
+    def _take_arguments(self, parameters: list[inspect.Parameter], hints: dict[str, Any]) -> list[inspect.Parameter]:
+        """Returns those of the parameters after `ctx` that a request supplies."""
+        return parameters
 
     def _define_args(self, parameters: list[inspect.Parameter], hints: dict[str, Any]) -> Codec:
         notes = get_args(hints.get(parameters[0].name)) if len(parameters) == 1 else ()
@@ -84,7 +92,7 @@ class Method:
         if self._spread:
             if not (isinstance(notes[0], type) and is_dataclass(notes[0])):
                 raise TypeError("Arguments takes a dataclass")
-            self._record = Record(notes[0]).add_fields({})
+            self._record = record_of(notes[0]).add_fields({})
             return self._record.codec
         self._record = Record(SimpleNamespace)
         for parameter in parameters:
@@ -119,8 +127,9 @@ def check_synchronous(function: object) -> None:
 
 
 @dataclass(frozen=True)
-class _Decorator:
+class Decorator:
     section: str
+    kind: type[Method] = Method
 
     @overload
     def __call__(self, function: F, /) -> F: ...
@@ -138,18 +147,18 @@ class _Decorator:
             return partial(self.__call__, name=name, routing_key=routing_key)
         check_synchronous(function)
         if Method.of(function):
-            raise TypeError(f"`{function.__name__}` can have only one of @command, @query and @scheduled")
-        name = _check_name(function.__name__ if name is None else name)
-        function._quorate_method = Method(self.section, name, routing_key)
+            raise TypeError(f"`{function.__name__}` can have only one of @command, @query, @scheduled and @callback")
+        name = check_name(function.__name__ if name is None else name)
+        function._quorate_method = self.kind(self.section, name, routing_key)
         return function
 
 
 #: Decorates a method that changes the state. It takes a `Context`.
-command = _Decorator("commands")
+command = Decorator("commands")
 #: Decorates a read-only method. It takes a `QueryContext`.
-query = _Decorator("queries")
+query = Decorator("queries")
 #: Decorates a method for `Context.schedule`. It takes a `ScheduledContext`, and clients cannot call it.
-scheduled = _Decorator("scheduled")
+scheduled = Decorator("scheduled")
 
 
 class Declaration:
@@ -159,7 +168,7 @@ class Declaration:
     _is_defined = False
 
     def __init__(self, name: str, description: str = "") -> None:
-        self.name = _check_name(name)
+        self.name = check_name(name)
         self._description = {"description": description} if description else {}
 
     def _define(self) -> Schema:
@@ -207,7 +216,7 @@ class Rejection(_Message):
         words = re.sub(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])", "_", cls.__name__)
         if reserved := sorted({"args", "code", "message"} & {*vars(cls), *inspect.get_annotations(cls)}):
             raise TypeError(f"{cls.__name__}.{reserved[0]}: a Rejection reserves this name")
-        cls.code = _check_name(words.upper() if code is None else code)
+        cls.code = check_name(words.upper() if code is None else code)
         dataclass(cls, eq=False, kw_only=True)
         REJECTIONS.append(cls)
 

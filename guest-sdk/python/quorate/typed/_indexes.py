@@ -10,7 +10,7 @@ from ..store import KEY_BYTES_MAX, PAGE_PAIRS
 from . import _index_fields, _json, _keys
 from ._codec import Convert, Schema, defining
 from ._context import Context, Migration, QueryContext
-from ._declarations import Rejection, _check_name
+from ._declarations import Rejection, check_name
 from ._entries import ENCODERS, Duplicate, IndexKeyTooLong, Layout, fields_of
 from ._json import Mismatch
 from ._scans import PAGE_BYTES_MAX, Page, Row, interval, narrow, page_limit, scan
@@ -62,7 +62,7 @@ class Index(Generic[K, V, Values]):
         self._table, self._selector = table, fields
         self._label = f"the index `{name}` of the table `{table.name}`"
         with defining(self._label):
-            self.name = _check_name(name)
+            self.name = check_name(name)
         self._layout: Layout | None = None
 
     def items(

@@ -7,7 +7,8 @@ import sys
 from _json import encode_basestring, make_encoder, make_scanner
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
-from itertools import accumulate
+from itertools import accumulate, repeat
+from operator import mul
 from typing import Any, NoReturn, cast
 
 INTEGER_BITS = 53
@@ -23,6 +24,7 @@ _TIME = re.compile(r"(?ai)\d{4}-\d\d-\d\dT([01]\d|2[0-3]):\d\d:\d\d(\.\d+)?(Z|[+
 _WHITESPACE = " \t\n\r"
 _BRACKET_STEPS = bytes.maketrans(b"[{]}", b"\x01\x01\xff\xff")
 _NOT_BRACKETS = bytes(byte for byte in range(256) if byte not in b"[{]}")
+_BYTE_STEPS = bytes(_BRACKET_STEPS[byte] if byte in b"[{]}" else 0 for byte in range(256))
 
 
 class Mismatch(ValueError):
@@ -72,13 +74,33 @@ def parse(source: bytes) -> Any:
         raise Mismatch(f"invalid JSON: {error}") from None
 
 
-def check_nesting(source: bytes) -> None:
+def parse_untrusted(source: bytes) -> Any:
+    """Parses what another plugin or a server sent."""
+    check_nesting(source, "value")
+    return parse(source)
+
+
+def check_nesting(source: bytes, what: str = "request") -> None:
     """Runs before parsing, because a stack overflow in the parser would trap."""
     if len(source) > NESTING_LEVELS_MAX and source.count(b"[") + source.count(b"{") > NESTING_LEVELS_MAX:
         outside_strings = b"".join(source.replace(b"\\\\", b"").replace(b'\\"', b"").split(b'"')[::2])
         steps = memoryview(outside_strings.translate(_BRACKET_STEPS, _NOT_BRACKETS)).cast("b")
         if max(accumulate(steps), default=0) > NESTING_LEVELS_MAX:
-            raise Mismatch(f"the request nests more than {NESTING_LEVELS_MAX} arrays and objects")
+            raise Mismatch(f"the {what} nests more than {NESTING_LEVELS_MAX} arrays and objects")
+
+
+def abridge(source: bytes) -> bytes:
+    """Replaces each field of an object with `null` if it is an array or object long enough to nest too deeply."""
+    # Built-in functions do all work per byte, because a loop in Python could exhaust the fuel.
+    pieces = source.replace(b"\\\\", b"__").replace(b'\\"', b"__").split(b'"')
+    pieces[1::2] = map(mul, repeat(b"_"), map(len, pieces[1::2]))
+    depths = accumulate(memoryview(b"_".join(pieces).translate(_BYTE_STEPS)).cast("b"))
+    is_outer = bytes(map({0, 1}.__contains__, depths)) + b"\x01"
+    kept, end = [], 0
+    while (start := is_outer.find(bytes(NESTING_LEVELS_MAX), end)) >= 0:
+        kept.append(source[end:start])
+        end = is_outer.index(1, start) + 1
+    return b"null".join([*kept, source[end:]])
 
 
 def null(value: object) -> None:

@@ -8,11 +8,13 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from .. import _check_result, ranges
 from .. import store as raw
 from .._host import key_range
-from . import _builds, _indexes, _json, _scheduler
+from ..messages import Answer
+from . import _builds, _indexes, _json, _messages, _scheduler
 from ._codec import Definition, Schema, defining, documented
 from ._context import Context, Migration, QueryContext, ScheduledContext
 from ._declarations import (
     REJECTIONS,
+    ROUTING_KEY_BYTES_MAX,
     Declaration,
     InvalidArguments,
     Method,
@@ -28,9 +30,8 @@ from ._json import Mismatch
 from ._keys import ROUTED, has_stray_keys
 from ._table import Table
 
-ROUTING_KEY_BYTES_MAX = 1024
-_CONTEXTS = {"commands": Context, "queries": QueryContext, "scheduled": ScheduledContext}
-_KINDS = {"commands": "command", "queries": "query", "scheduled": "scheduled method"}
+_CONTEXTS = {"commands": Context, "queries": QueryContext, "scheduled": ScheduledContext, "callbacks": ScheduledContext}
+_KINDS = {"commands": "command", "queries": "query", "scheduled": "scheduled method", "callbacks": "callback"}
 
 
 class Machine:
@@ -55,6 +56,7 @@ class Machine:
 
     @classmethod
     def _quorate_dispatcher(cls) -> "Dispatcher":
+        _messages.define_remotes()
         built_in = (UnknownMethod, InvalidArguments, *INDEX_REJECTIONS)
         return Dispatcher(cls, (each for each in REJECTIONS if each not in built_in))
 
@@ -87,9 +89,10 @@ class Dispatcher(raw.StoreMachine):
                         tables[member] = description
                 elif method := Method.of(member):
                     check_synchronous(member)
-                    declare(
-                        method.section, method.name, method.define(member, _CONTEXTS[method.section]), self._methods
-                    )
+                    section, description = method.section, method.define(member, _CONTEXTS[method.section])
+                    if section == "callbacks":
+                        section, description = "scheduled", description | {"callback": True}
+                    declare(section, method.name, description, self._methods)
                     self._methods[method.name] = method
         self._is_routed = any(method.routing_key for method in self._methods.values())
         self._tables, self._indexes = list(tables), _define_indexes(cls, tables)
@@ -132,11 +135,19 @@ class Dispatcher(raw.StoreMachine):
         elif id < _scheduler.SLOTS and (call := _scheduler.take(id)):
             route, name, attempt, request = call
             ctx = ScheduledContext(route, context.index, context.ordinal, context.time_ms, attempt)
+            section = "scheduled"
+            if request.startswith(_messages.ANSWER):
+                section = "callbacks"
+                request, ctx._answer = _messages.decode_answer(request)
             try:
-                self._call("scheduled", ctx, request)
+                self._call(section, ctx, request)
             except raw.Rejection as rejection:
                 ctx.warn(f"the scheduled call {name!r} was rejected and will be retried: {rejection.answer.decode()}")
                 raise
+
+    def answered(self, context: raw.Context, store: raw.Store, answer: Answer) -> None:
+        stored = _messages.encode_answer(answer)
+        _scheduler.schedule_answer(answer.origin.decode(), context.index, context.ordinal, context.time_ms, stored)
 
     def migrate(self, store: raw.Store, from_version: int) -> None:
         try:
@@ -173,7 +184,7 @@ class Dispatcher(raw.StoreMachine):
                     return self._description
                 raise self._unknown(section, name)
             record = method.args.decode(args)
-            if self._is_routed and section != "scheduled":
+            if self._is_routed and method.is_public:
                 _route(ctx, method.routing_key, args)
         except Mismatch as error:
             raise InvalidArguments(str(error), field=error.field) from None

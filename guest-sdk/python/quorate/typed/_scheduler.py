@@ -19,7 +19,7 @@ BACKOFF_MS_MAX = 3_600_000
 
 _INDEX, _SLOT, _DISPATCHER = b"\xfe\x02", b"\xfe\x03", b"\xfe\x04"
 #: A call's due time and attempts, which precede its request.
-_HEADER = struct.Struct(">QI")
+HEADER = struct.Struct(">QI")
 
 
 def schedule(route: str, id: str, due_ms: int, now_ms: int, request: bytes) -> None:
@@ -29,6 +29,15 @@ def schedule(route: str, id: str, due_ms: int, now_ms: int, request: bytes) -> N
     cancel(route, id)
     _put(route, id, due_ms, 0, request)
     _dispatch_by(due_ms, now_ms)
+
+
+def schedule_answer(route: str, index: int, ordinal: int, now_ms: int, answer: bytes) -> None:
+    id = f"$answer.{index}.{ordinal}"
+    # A call that moved here from another range can have the same log position.
+    while STORE.get(_call_key(route, id)) is not None:
+        id += "+"
+    _put(route, id, now_ms, 0, answer)
+    _dispatch_by(now_ms, now_ms)
 
 
 def released(key: bytes, value: bytes) -> None:
@@ -71,8 +80,8 @@ def dispatch(now_ms: int) -> None:
         id, _end = read_text(entry, end)
         STORE.delete(entry)
         if call := STORE.get(key := _call_key(route, id)):
-            attempts = _HEADER.unpack_from(call)[1]
-            _put(route, id, now_ms + min(1000 << attempts, BACKOFF_MS_MAX), attempts + 1, call[_HEADER.size :])
+            attempts = HEADER.unpack_from(call)[1]
+            _put(route, id, now_ms + min(1000 << attempts, BACKOFF_MS_MAX), attempts + 1, call[HEADER.size :])
             STORE.put(_SLOT + bytes([slot]), key)
             host().set_timer(slot, now_ms)
     if first := next(STORE.prefix(_INDEX, page=1), None):
@@ -88,12 +97,12 @@ def take(slot: int) -> tuple[str, str, int, bytes] | None:
         return None
     STORE.delete(_SLOT + bytes([slot]))
     call = STORE.get(key)
-    if call is None or not (attempt := _HEADER.unpack_from(call)[1]):
+    if call is None or not (attempt := HEADER.unpack_from(call)[1]):
         return None
     route, end = read_route(key, len(ROUTES))
     id, _ = read_text(key, end + 1)
     cancel(route, id)
-    return route, id, attempt, call[_HEADER.size :]
+    return route, id, attempt, call[HEADER.size :]
 
 
 def _call_key(route: str, id: str) -> bytes:
@@ -105,7 +114,7 @@ def _index_key(route: str, id: str, due_ms: int) -> bytes:
 
 
 def _put(route: str, id: str, due_ms: int, attempts: int, request: bytes) -> None:
-    STORE.put(_call_key(route, id), _HEADER.pack(due_ms, attempts) + request)
+    STORE.put(_call_key(route, id), HEADER.pack(due_ms, attempts) + request)
     STORE.put(_index_key(route, id, due_ms), b"")
 
 

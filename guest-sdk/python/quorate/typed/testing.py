@@ -4,21 +4,27 @@ import random
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import is_dataclass
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 from typing import Any, Concatenate, ParamSpec, TypeVar, cast
 from unittest.mock import patch
 
-from .. import Caller, Group
+from .. import Caller, Group, messages
 from .. import store as raw
 from ..store import KEY_BYTES_MAX
 from . import _json
 from ._builds import UPGRADE_TIMER
+from ._codec import derive
 from ._context import Context
-from ._declarations import Event, Method
-from ._keys import STORE
+from ._declarations import Event, Method, Rejection, encode_rejection
+from ._keys import CALLS, ROUTED, ROUTES, STORE
 from ._machine import Dispatcher, Machine
-from ._scheduler import SLOTS
+from ._messages import ANSWER, Callback, Message
+from ._network import PAYLOAD_BYTES_MAX, TENANT, Network, Sent, encode_response
+from ._scheduler import HEADER, SLOTS
+
+__all__ = ["Harness", "Network", "Sent"]
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -49,6 +55,8 @@ class Harness:
         self.store: dict[bytes, bytes] = {}
         self._dispatcher = Dispatcher(machine)
         self._time_ms = _json.milliseconds(time)
+        self._group = Group(1, f"{TENANT}/group")
+        self._pending: list[Sent] = []
         self._index = 0
         self._random = random.Random(seed)
         self._timers: dict[int, int] = {}
@@ -112,6 +120,69 @@ class Harness:
                 dispatcher.migrate(STORE, self._dispatcher.state_version)
         self._dispatcher = dispatcher
 
+    @property
+    def pending(self) -> list[Sent]:
+        """The messages that have no outcome yet, oldest first. Answer them here, or deliver them with a `Network`."""
+        return list(self._pending)
+
+    def answer_applied(self, sent: Sent, result: object = None) -> None:
+        """Like `answer`, with a result of the type that the callback takes."""
+        method = self._dispatcher._methods.get(sent.callback or "")
+        if not isinstance(method, Callback):
+            reply = b""
+        else:
+            reply = encode_response(result) if method.is_http else method.reply.dump(result, "result")
+        self.answer(sent, messages.Outcome.REPLY, reply)
+
+    def answer_rejected(self, sent: Sent, code: str, message: str = "", data: object = None) -> None:
+        """Like `answer`, with a rejection. `data` is a dataclass or plain JSON."""
+        data = derive(type(data) if is_dataclass(data) else Any).encode(data)
+        self.answer(sent, messages.Outcome.REJECTION, _json.dump({"code": code, "message": message, "data": data}))
+
+    def answer_unknown(self, sent: Sent) -> None:
+        """Like `answer`, with the outcome unknown."""
+        self.answer(sent, messages.Outcome.UNKNOWN)
+
+    def answer(self, sent: Sent, outcome: messages.Outcome, payload: bytes = b"") -> None:
+        """Gives a pending message a raw outcome, and advances the time until its callback has run, usually 10 ms."""
+        self._record_answer(sent, outcome, payload)
+        while self._has_callbacks():
+            self._tick()
+
+    def _record_answer(self, sent: Sent, outcome: messages.Outcome, payload: bytes) -> None:
+        if sent not in self._pending:
+            raise ValueError(f"this message to {sent.to} is not pending in this group")
+        if outcome is messages.Outcome.REPLY and len(payload) > PAYLOAD_BYTES_MAX:
+            outcome, payload = messages.Outcome.LONG_REPLY, b""
+        if sent.tag:
+            answer = messages.Answer(sent.origin.encode(), sent.tag, outcome, payload[:PAYLOAD_BYTES_MAX])
+            with self._transaction(None):
+                self._dispatcher.answered(self._next_entry(), STORE, answer)
+        self._pending.remove(sent)
+
+    def _has_callbacks(self) -> bool:
+        """Returns whether a callback awaits its first attempt, or an exception has interrupted a batch of calls."""
+        return any(id < SLOTS for id in self._timers) or any(
+            value.startswith(ANSWER, HEADER.size)
+            and HEADER.unpack_from(value)[1] == 0
+            and key.startswith(ROUTES)
+            and ROUTED.split(key)[1].startswith(CALLS)
+            for key, value in self.store.items()
+        )
+
+    def _tick(self) -> None:
+        self.advance(_TIMER_DELAY_MS * _json.MILLISECOND)
+
+    def _receive(self, caller: Caller, message: Message[Any]) -> tuple[messages.Outcome, bytes]:
+        try:
+            with self._transaction(caller), patch.object(_UNSHARDED, "key", lambda: message.key or None):
+                return messages.Outcome.REPLY, self._dispatcher.apply(self._next_entry(), STORE, message.command)
+        except Rejection as rejection:
+            return messages.Outcome.REJECTION, encode_rejection(rejection)
+        except Exception as error:
+            self.logs.append(f"ERROR a message from {caller.name} trapped: {error!r}")
+            return messages.Outcome.TRAPPED, b""
+
     def _next_entry(self) -> raw.Context:
         self._index += 1
         return raw.Context(self._index, 0, self._time_ms)
@@ -120,6 +191,10 @@ class Harness:
     def _transaction(self, caller: Caller | None, dispatcher: Dispatcher | None = None) -> Iterator[None]:
         (dispatcher or self._dispatcher).bind_tables()
         store, timers, events = _Store(self.store), dict(self._timers), list(self._events)
+        sent: list[Sent] = []
+
+        def send(origin: bytes, to: str, key: bytes, command: bytes, tag: bytes) -> None:
+            sent.append(Sent(origin.decode(), to, Message(key, command), tag))
 
         def set_timer(id: int, at_ms: int) -> None:
             # Slots fire without the minimum delay, so that advancing exactly to a call's time runs it.
@@ -128,7 +203,7 @@ class Harness:
         host = SimpleNamespace(
             Level={level: level for level in ("TRACE", "DEBUG", "INFO", "WARN", "ERROR")},
             log=lambda level, line: self.logs.append(f"{level} {line}"),
-            group=lambda: Group(1, "test/group"),
+            group=lambda: self._group,
             random=lambda: self._random.getrandbits(64),
             emit=lambda topic, payload: events.append((topic, payload)),
             set_timer=set_timer,
@@ -139,6 +214,7 @@ class Harness:
                 _host=host,
                 _store=store,
                 _caller=SimpleNamespace(get=lambda: caller),
+                _outbox=SimpleNamespace(send=send),
                 _range=_UNSHARDED,
                 _event_key=SimpleNamespace(set=self._event_keys.append),
             ):
@@ -146,6 +222,7 @@ class Harness:
         except raw.Rejection as rejection:
             raise rejection.__cause__ or rejection from None
         self.store, self._timers, self._events = dict(store), timers, events
+        self._pending += sent
 
 
 class _Store(dict[bytes, bytes]):
