@@ -186,8 +186,10 @@ mod tests {
             let world = World::from_manifest(&parse_table(&format!("name = 'b'\n{text}")).unwrap());
             [world.imports, world.exports].map(|names| Vec::from_iter(names).join(" "))
         };
-        let typed =
-            ["caller event-key host range snapshot-stream store", "machine resharding timers upgrade"];
+        let typed = [
+            "caller event-key host outbox range snapshot-stream store",
+            "answers machine resharding timers upgrade",
+        ];
         assert_eq!(world("language = 'typescript'"), typed);
         assert_eq!(world("language = 'python'\nkind = 'typed'"), typed);
         assert_eq!(world("language = 'typescript'\nkind = 'store'"), ["host store", "machine"]);
@@ -211,7 +213,6 @@ mod tests {
             ("name = 'b'\nlanguage = 'go'\nimports = ['caller']", "remove these keys"),
             ("name = 'b'\nlanguage = 'typescript'\nimports = ['net']", "expected one of `caller`"),
             ("name = 'b'\nlanguage = 'typescript'\nexports = ['lifecycle']", "no lifecycle callbacks"),
-            ("name = 'b'\nlanguage = 'typescript'\nexports = ['answers']", "cannot send messages"),
             ("name = '../b'\nlanguage = 'c'", "invalid name"),
             ("name = 'b'\nlanguage = 'c'\nsources = 1", "unknown field `sources`"),
         ] {
