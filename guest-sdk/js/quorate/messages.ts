@@ -1,4 +1,4 @@
-// Messages to other keys and groups of the same tenant. This module requires `imports = ["outbox"]` in quorate.toml,
+// Messages to other keys, groups and endpoints. This module requires `imports = ["outbox"]` in quorate.toml,
 // and a cluster finalized at 0.4.0.
 
 import * as outbox from "quorate:machine/outbox@0.1.0";
@@ -10,7 +10,7 @@ export type { Answer, Outcome } from "./core.js";
 export interface Message {
   /** The sending routing key, which this range must own. An unsharded group can use any key, including `""`. */
   origin: Key;
-  /** The receiving group's name, without its tenant. The message waits until a group has this name. */
+  /** A group as `NAME` or `TENANT/NAME`, or `endpoint:NAME`. The message waits until its receiver exists. */
   to: string;
   /** The receiving routing key, which only a sharded receiver needs. */
   key?: Data;
@@ -21,16 +21,18 @@ export interface Message {
 }
 
 /**
- * Sends a message if and only if the current call succeeds. It runs at most once, and messages from one origin to one
- * key run in order. Throws a TypeError for a missing, unknown or mistyped field. Traps outside `apply` and `fired`, if
- * the message is invalid, and beyond 256 messages or 1 MiB in one call.
+ * Sends a message if and only if the current call succeeds. A group runs it at most once, and runs the messages from
+ * one origin to one key in order. An endpoint can receive it repeatedly, and in any order. Throws a TypeError for a
+ * missing, unknown or mistyped field. Traps outside `apply` and `fired`, if the message is invalid, and beyond 256
+ * messages or 1 MiB in one call.
  */
 export function send(message: Message): void {
   const { origin, to, key, command, tag, ...others } = message;
   // A misspelled `key` or `tag` would otherwise misroute the message or lose its outcome.
   for (const name in others) throw new TypeError(`a message has no field \`${name}\``);
   // The engine would trap on an invalid string without a message.
-  if (typeof to !== "string" || !to.isWellFormed()) throw new TypeError("a message's `to` must be a group's name");
+  if (typeof to !== "string" || !to.isWellFormed())
+    throw new TypeError("a message's `to` must be NAME, TENANT/NAME or endpoint:NAME");
   outbox.send(required("origin", origin), to, bytes(key), required("command", command), bytes(tag));
 }
 

@@ -1,15 +1,28 @@
 // Runs a plugin in memory, under any test runner.
 
-import { fromBytes, fromUtf8, toBytes, toUtf8 } from "./typed/binary.ts";
+import { fromBytes, fromUtf8, NO_BYTES, toBytes, toUtf8 } from "./typed/binary.ts";
 import { migrationStore, undeclared } from "./typed/contexts.ts";
 import { invalidArguments, Rejection } from "./typed/errors.ts";
 import { Store } from "./typed/host.ts";
 import { UPGRADE_TIMER } from "./typed/index-builds.ts";
-import { MemoryHost } from "./typed/memory-host.ts";
+import { MemoryHost, TIMER_DELAY_MS_MIN } from "./typed/memory-host.ts";
+import {
+  encodeOutcome,
+  limited,
+  type Pending,
+  type RawAnswer,
+  type SentMessage,
+  type TestOutcome,
+} from "./typed/memory-messages.ts";
+import type { Port } from "./typed/memory-network.ts";
+import { encodeAnswer } from "./typed/outcomes.ts";
 import { compile } from "./typed/plugin.ts";
 import { Runtime } from "./typed/runtime.ts";
 import type { Output } from "./typed/schema.ts";
 import type { Arguments, Caller, Events, Position, Typed } from "./typed/types.ts";
+
+export type { SentMessage, TestOutcome, TestRequest, TestResponse } from "./typed/memory-messages.ts";
+export { Network } from "./typed/memory-network.ts";
 
 type Methods<M extends Typed> = M["~types"]["methods"];
 type Part<T, K extends string> = T extends Record<K, infer V> ? V : never;
@@ -27,6 +40,13 @@ export class Harness<M extends Typed> {
   readonly store = migrationStore(new Store(this.#host.store));
   /** Everything written to `ctx.log`. */
   readonly logs = this.#host.logs;
+  /** @internal */
+  readonly "~port": Port = {
+    host: this.#host,
+    receive: (caller, command) => this.#receive(caller, command),
+    settle: (message, answer) => this.#settle(message, answer),
+    runDueCalls: () => this.#runDueCalls(),
+  };
 
   /** Starts an empty group at `time`, by default 2026-01-01T00:00:00Z. Throws if the definition has a mistake. */
   constructor(machine: M, { time }: { time?: Date } = {}) {
@@ -34,7 +54,7 @@ export class Harness<M extends Typed> {
     if (time) this.#host.timeMs = time.getTime();
   }
 
-  /** The log time. Only `advance` changes it. */
+  /** The log time. Only `advance` and running callbacks change it. */
   get time(): Date {
     return new Date(this.#host.timeMs);
   }
@@ -68,6 +88,21 @@ export class Harness<M extends Typed> {
     return events.map(({ payload }) => codec.decode(parse(payload)) as Output<Events<M>[N]>);
   }
 
+  /** The messages that have no outcome yet, oldest first. */
+  get outbox(): SentMessage[] {
+    return this.#host.outbox.map(({ view }) => view);
+  }
+
+  /** Gives a message of `outbox` its outcome, and runs any callback, which takes 10 ms. Throws as `advance` does. */
+  answer(message: SentMessage | undefined, outcome: TestOutcome): void {
+    const pending = this.#host.outbox.find(({ view }) => view === message);
+    if (!pending) throw new Error("the message is not in this group's outbox");
+    const name = pending.view.callback?.method;
+    const callback = name && (this.#runtime.plugin.methods.get(name)?.callback ?? undeclared("callback", name));
+    this.#settle(pending, callback ? encodeOutcome(outcome, callback.replies) : ["unknown", NO_BYTES]);
+    this.#runDueCalls();
+  }
+
   /**
    * Advances the log time by `ms`, and runs scheduled calls as they become due: as on a node, at most 32 every 10 ms.
    * A build of indexes takes one step every 10 ms.
@@ -99,6 +134,29 @@ export class Harness<M extends Typed> {
     this.#runtime = next;
     this.#host.events.length = 0;
     return this;
+  }
+
+  #receive(caller: Caller, command: Uint8Array): RawAnswer {
+    try {
+      return ["reply", this.#host.transaction(caller, () => this.#runtime.call(command, this.#nextPosition()))];
+    } catch (error) {
+      if (error instanceof Rejection) return ["rejection", this.#runtime.encodeRejection(error)];
+      this.#host.log("error", [error]);
+      return ["trapped", NO_BYTES];
+    }
+  }
+
+  #settle(message: Pending, answer: RawAnswer): void {
+    const { origin, tag } = message;
+    if (tag.length) this.#runtime.answered(this.#nextPosition(), origin, encodeAnswer(tag, ...limited(answer)));
+    this.#host.outbox.splice(this.#host.outbox.indexOf(message), 1);
+  }
+
+  #runDueCalls(): void {
+    const { timeMs } = this.#host;
+    // A failed call can leave others that are already dispatched.
+    this.advance(0);
+    while (this.#runtime.scheduler.hasCallDueBy(timeMs)) this.advance(TIMER_DELAY_MS_MIN);
   }
 
   #nextPosition(): Position {

@@ -21,9 +21,11 @@ function entry({ directory, source, typed }) {
         'or set kind = "store" or kind = "memory" in quorate.toml',
     );
   }
+  // An older copy of the SDK has no `answers`. It must not discard the outcomes of messages that another version sent.
   const contents = `import { component } from "${TYPED_SDK}";
 import definition from "./${source}";
-export const { machine, resharding, timers, upgrade } = component(definition);`;
+const answered = () => { throw new Error("the SDK in quorate/ is too old for messages; update it"); };
+export const { answers = { answered }, machine, resharding, timers, upgrade } = component(definition);`;
   return { stdin: { contents, resolveDir: directory, sourcefile: GENERATED_ENTRY } };
 }
 

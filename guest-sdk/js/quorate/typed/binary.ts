@@ -4,6 +4,8 @@
 /** A string with one character per byte. */
 export type Binary = string;
 
+export const NO_BYTES = new Uint8Array(0);
+
 const ASCII = /^[^\x80-\uffff]*$/;
 /** Enough for a UUID. The limit bounds the fuel that a failed test wastes. */
 const PLAIN_CHARACTERS_MAX = 40;

@@ -56,6 +56,12 @@ export class Codecs {
     return { json, encode: this.#strictEncoders.of(json), decode: compose(decode, validate) };
   }
 
+  /** For the arguments of a message, which its receiver validates. */
+  sent(schema: Schema): Pick<WritingCodec, "json" | "write"> {
+    const json = this.schemas.field(schema, "input");
+    return { json, write: this.#writers.of(json) };
+  }
+
   /** For results, events and the data of rejections. */
   outgoing(schema: Schema): WritingCodec {
     const json = this.schemas.of(schema, "output");

@@ -2,11 +2,13 @@
 
 import * as eventKey from "quorate:machine/event-key@0.1.0";
 import * as host from "quorate:machine/host@0.1.0";
+import * as outbox from "quorate:machine/outbox@0.1.0";
 import * as range from "quorate:machine/range@0.1.0";
 import * as store from "quorate:machine/store@0.1.0";
 import { answer, failure, Host, log } from "../core.js";
 import { owns, routingKey } from "../ranges.ts";
 import { Rejection } from "./errors.ts";
+import { encodeAnswer, type RawOutcome } from "./outcomes.ts";
 import { compile } from "./plugin.ts";
 import { resharding } from "./resharding.ts";
 import { Runtime } from "./runtime.ts";
@@ -18,6 +20,7 @@ export function component(definition: unknown) {
     store,
     range: { owns, positionOf: range.position, routingKey },
     emit: host.emit,
+    send: outbox.send,
     setEventKey: eventKey.set,
     setTimer: host.setTimer,
     log: (level, values) => log(level, ...values),
@@ -38,6 +41,23 @@ export function component(definition: unknown) {
 
   // Each export has its own `try`, because passing a closure to a shared one would cost fuel in every call.
   return {
+    answers: {
+      answered(
+        index: number,
+        ordinal: number,
+        timeMs: number,
+        origin: Uint8Array,
+        tag: Uint8Array,
+        outcome: RawOutcome,
+        payload: Uint8Array,
+      ): void {
+        try {
+          runtime.answered({ index, ordinal, timeMs }, origin, encodeAnswer(tag, outcome, payload));
+        } catch (error) {
+          throw thrownFor(error);
+        }
+      },
+    },
     machine: {
       apply(index: number, ordinal: number, timeMs: number, command: Uint8Array): Uint8Array {
         try {

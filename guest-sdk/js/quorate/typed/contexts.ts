@@ -11,6 +11,7 @@ import { serialize } from "./requests.ts";
 import { TIME_MS_MAX } from "./scalars.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { Schema } from "./schema.ts";
+import { sending } from "./sending.ts";
 import { type Scope, TableAccess } from "./tables.ts";
 import type { MigrationStore, Position } from "./types.ts";
 
@@ -19,6 +20,7 @@ const LOG_LEVELS = ["trace", "debug", "info", "warn", "error"] as const;
 /** The call in progress. The runtime resets it before each method. */
 export interface Current extends Scope {
   timeMs: number;
+  routingKey: string;
   /** The routing key until the first event passes it to the host, and otherwise "". */
   unsentEventKey: string;
 }
@@ -94,7 +96,7 @@ export function queryContexts(plugin: Plugin, host: Host, current: Current): (ro
   return (routingKey) => ({ log, group, random, db, caller, reject, routingKey });
 }
 
-/** Returns a function that creates the context of a command or scheduled method. */
+/** Returns a function that creates the context of a command, scheduled method or callback. */
 export function commandContexts(
   plugin: Plugin,
   host: Host,
@@ -107,6 +109,7 @@ export function commandContexts(
     current,
     scheduler,
   );
+  const { send, fetch } = sending(plugin, host, current);
   return (routingKey, { index, ordinal, timeMs }) => ({
     log,
     group,
@@ -117,6 +120,8 @@ export function commandContexts(
     emit,
     schedule,
     cancel,
+    send,
+    fetch,
     index,
     ordinal,
     timeMs,

@@ -44,6 +44,7 @@ export class Converters {
     if (Array.isArray(type)) return this.#union(type.map((one) => ({ ...json, type: one })));
     if (type === "array") return this.#array(json);
     if (type === "map") return this.#map(json);
+    if (type === "any-keys") return this.#anyKeys(json);
     if (json.patternProperties) throw new Error("a loose record is not supported; use an ordinary record");
     if (type === "object") return this.#object(json);
     if (!type && json.allOf) throw new Error("this intersection is not supported; merge its fields into one object");
@@ -81,6 +82,25 @@ export class Converters {
     return this.direction === "encode"
       ? (value) => (value instanceof Map ? Object.fromEntries(Array.from(value, entry)) : expected("a Map"))
       : (value) => (isObject(value) ? new Map(Object.entries(value).map(entry)) : expected("an object"));
+  }
+
+  /** An object of a stub, whose keys can be `constructor` or `__proto__`. A prefix makes them ordinary while converting. */
+  #anyKeys(json: JsonSchema): Convert {
+    const renamed = <T>(object: Record<string, T>, rename: (key: string) => string) =>
+      Object.fromEntries(Object.entries(object).map(([key, value]) => [rename(key), value]));
+    const [prefixed, original] = [(key: string) => "." + key, (key: string) => key.slice(1)];
+    const { properties, required = [] } = json;
+    const fields = properties && { properties: renamed(properties, prefixed), required: required.map(prefixed) };
+    const convert = this.#object(fields ?? json);
+    return (value) => {
+      if (!isPlainObject(value)) return expected("an object");
+      try {
+        return renamed(convert(renamed(value, prefixed)) as typeof value, original);
+      } catch (error) {
+        if (error instanceof Mismatch) error.path[0] = original(String(error.path[0]));
+        throw error;
+      }
+    };
   }
 
   #object({ properties, required = [], additionalProperties }: JsonSchema): Convert {

@@ -27,6 +27,7 @@ export interface Host {
   store: RawStore;
   range: Range;
   emit: (topic: string, payload: Uint8Array) => void;
+  send: (origin: Uint8Array, to: string, key: Uint8Array, command: Uint8Array, tag: Uint8Array) => void;
   setEventKey: (key: Uint8Array) => void;
   setTimer: (id: number, atMs: number) => void;
   log: (level: LogLevel, values: unknown[]) => void;

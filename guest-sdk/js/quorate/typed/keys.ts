@@ -1,11 +1,24 @@
 // The layout of store keys, which all typed SDKs share.
 
-import { type Binary, fromBytes, fromUtf8, HIGH_WORD, isPlainText, readU32, toBytes, toUtf8, u32 } from "./binary.ts";
+import {
+  type Binary,
+  fromBytes,
+  fromUtf8,
+  HIGH_WORD,
+  isPlainText,
+  NO_BYTES,
+  readU32,
+  toBytes,
+  toUtf8,
+  u32,
+} from "./binary.ts";
 import type { Codecs } from "./codecs.ts";
 import { expected } from "./errors.ts";
 import type { Range } from "./host.ts";
 import type { JsonSchema } from "./json-schema.ts";
 import { checkedText } from "./scalars.ts";
+
+export const ROUTING_KEY_BYTES_MAX = 1024;
 
 /** Prefixes of store keys. */
 export const ROUTES = "\xfe\x01";
@@ -27,7 +40,6 @@ const INTEGER_PART_BYTES = 9;
 const TEXT_PART = "\x02";
 const TERMINATOR = "\0\x01";
 const SIGN_BIT = 2 ** 31;
-const NO_BYTES = new Uint8Array(0);
 
 /** Encodes a string so that the order is kept, and no encoding is a prefix of another. */
 export function text(value: unknown): Binary {

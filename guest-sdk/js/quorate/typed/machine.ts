@@ -1,9 +1,10 @@
 // The builder of a plugin's definition. It is a chain of calls, because TypeScript infers each link from those before it.
 
+import type { Outcome, Receiver } from "./outcomes.ts";
 import type { BuiltIn, Input, Output, Schema } from "./schema.ts";
 import type { Context, Declarations, MigrationContext, QueryContext, ScheduledContext } from "./types.ts";
 
-export type Kind = "command" | "query" | "scheduled method";
+export type Kind = "command" | "query" | "scheduled method" | "callback";
 
 export interface Signature<A = Schema, R = Schema | undefined, K = string> {
   /** Appears in `quorate call` and in generated clients. */
@@ -19,8 +20,8 @@ export interface Signature<A = Schema, R = Schema | undefined, K = string> {
 export interface MethodDefinition {
   kind: Kind;
   name: string;
-  signature: Signature;
-  run: (ctx: never, args: never) => unknown;
+  signature: Signature & { of?: Receiver };
+  run: (ctx: never, args: never, outcome: never) => unknown;
 }
 
 /** A machine without its types. */
@@ -31,12 +32,16 @@ export interface Definition {
   readonly included: readonly Definition[];
 }
 
-type NoArgs = BuiltIn<Record<string, never>>;
+export type NoArgs = BuiltIn<Record<string, never>>;
 type TextField<T> = { [K in keyof T]-?: T[K] extends string ? K : never }[keyof T] & string;
 // eslint-disable-next-line @typescript-eslint/no-invalid-void-type -- Plain `void` would accept any result, even a promise.
 type Nothing = undefined | void;
 type Handler<C, A, R> = (ctx: C, args: Output<A>) => R extends Schema ? Input<R> : Nothing;
 type Callable<N extends string, A, R> = Record<N, { args: Input<A>; result: R extends Schema ? Output<R> : undefined }>;
+/** Joins the declarations, because a fourth type parameter would break code that names `Machine`. */
+interface Callback<N extends string, A, R, E> {
+  callbacks: Record<N, { args: Input<A>; result: R; rejection: E }>;
+}
 /** The chain so far, as a context sees it. */
 type Link<D, S> = Machine<D, unknown, S>;
 
@@ -71,6 +76,20 @@ export class Machine<D, M, S> {
     run: NoInfer<Handler<ScheduledContext<Link<D, S & Record<N, Input<A>>>>, A, undefined>>,
   ): Machine<D, M, S & Record<N, Input<A>>> {
     return new Machine(this.#with({ kind: "scheduled method", name, signature, run }));
+  }
+
+  /**
+   * Adds a method that receives the outcome of `ctx.send` or `ctx.fetch`, in itself and in the methods after it. `of` is
+   * the stub's command, or `http`. It runs under the sender's routing key, and is retried like a scheduled method.
+   */
+  callback<N extends string, R, E, A extends Schema = NoArgs>(
+    name: N,
+    signature: Pick<Signature<A>, "description" | "args"> & { of: Receiver<R, E> },
+    run: NoInfer<
+      (ctx: ScheduledContext<Link<D & Callback<N, A, R, E>, S>>, args: Output<A>, outcome: Outcome<R, E>) => Nothing
+    >,
+  ): Machine<D & Callback<N, A, R, E>, M, S> {
+    return new Machine(this.#with({ kind: "callback", name, signature, run }));
   }
 
   /** Converts state version `from` directly to `stateVersion`. An upgrade from a version without a migration fails. */

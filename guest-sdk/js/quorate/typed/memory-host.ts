@@ -2,11 +2,12 @@
 
 import { type Binary, fromBytes, toBytes } from "./binary.ts";
 import { type Host, KEY_BYTES_MAX, type Range, type RawStore } from "./host.ts";
+import { pending, type Pending } from "./memory-messages.ts";
 import { DISPATCHER } from "./scheduler.ts";
 import type { Caller, LogLevel } from "./types.ts";
 
 /** The default of the group limit `timer_delay_ms_min`. */
-const TIMER_DELAY_MS_MIN = 10;
+export const TIMER_DELAY_MS_MIN = 10;
 
 function checkedKey(key: Uint8Array): Binary {
   if (key.length > KEY_BYTES_MAX) throw new RangeError(`a store key exceeds ${KEY_BYTES_MAX} bytes`);
@@ -15,9 +16,11 @@ function checkedKey(key: Uint8Array): Binary {
 
 export class MemoryHost implements Host {
   timeMs = Date.UTC(2026, 0, 1);
+  name = "test/group";
   index = 0;
   timers = new Map<number, number>();
   readonly events: { topic: string; payload: Uint8Array }[] = [];
+  readonly outbox: Pending[] = [];
   readonly logs: { level: LogLevel; values: unknown[] }[] = [];
   readonly #pairs = new Map<Binary, Uint8Array>();
   /** The values that the current transaction has overwritten. */
@@ -41,11 +44,12 @@ export class MemoryHost implements Host {
   readonly range: Range = { routingKey: () => undefined, positionOf: (key) => key, owns: () => true };
 
   emit = (topic: string, payload: Uint8Array) => void this.events.push({ topic, payload });
+  send: Host["send"] = (...message) => void this.outbox.push(pending(...message));
   /** The harness has no watches, so nothing reads an event's key. */
   setEventKey: Host["setEventKey"] = () => undefined;
   log = (level: LogLevel, values: unknown[]) => void this.logs.push({ level, values });
   caller = () => this.#identity && { ...this.#identity };
-  group = () => ({ id: 1, name: "test/group" });
+  group = () => ({ id: 1, name: this.name });
 
   /** The step from the dispatcher to a call takes no time, so advancing to a call's due time runs it. */
   setTimer = (id: number, atMs: number) => {
@@ -62,7 +66,7 @@ export class MemoryHost implements Host {
 
   /** Runs a call with `Date` following the log time, as on a node, and undoes its effects if it throws. */
   transaction<T>(caller: Caller | undefined, call: () => T): T {
-    const before = { timers: new Map(this.timers), events: this.events.length, Date };
+    const before = { timers: new Map(this.timers), events: this.events.length, messages: this.outbox.length, Date };
     this.#undo.clear();
     this.#identity = caller;
     globalThis.Date = new Proxy(Date, {
@@ -76,6 +80,7 @@ export class MemoryHost implements Host {
       for (const [key, value] of this.#undo) this.#write(key, value);
       this.timers = before.timers;
       this.events.length = before.events;
+      this.outbox.length = before.messages;
       throw error;
     } finally {
       globalThis.Date = before.Date;

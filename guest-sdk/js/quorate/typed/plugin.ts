@@ -5,12 +5,22 @@ import { definitionError, requireSynchronous } from "./errors.ts";
 import { type CompiledIndex, compileIndex } from "./index-definitions.ts";
 import { INDEX_REJECTIONS } from "./indexes.ts";
 import { type Definition, type Kind, Machine, type MethodDefinition } from "./machine.ts";
+import type { Receiver } from "./outcomes.ts";
 import { isPlainObject } from "./schema.ts";
 import { type CompiledTable, compileTable, type Table } from "./tables.ts";
 import type { Declarations } from "./types.ts";
 
 const NAME = /^[A-Za-z]\w{0,63}$/;
 export const BUILT_IN_CODES = ["INVALID_ARGUMENTS", "UNKNOWN_METHOD"];
+/** The options of each kind of method, in addition to `description` and `args`. */
+const OPTIONS: Record<Kind, string[]> = {
+  command: ["result", "routingKey"],
+  query: ["result", "routingKey"],
+  "scheduled method": [],
+  callback: ["of"],
+};
+
+const isScheduled = (kind: Kind) => kind === "scheduled method" || kind === "callback";
 
 function noResult(value: unknown): null {
   if (value === undefined || value === null) return null;
@@ -25,7 +35,7 @@ const NO_RESULT: WritingCodec = {
 };
 
 /** Runs a step of the compilation, and names its subject in any error. */
-function define<T>(subject: string, step: () => T): T {
+export function define<T>(subject: string, step: () => T): T {
   try {
     return step();
   } catch (error) {
@@ -34,10 +44,14 @@ function define<T>(subject: string, step: () => T): T {
 }
 
 /** The build does not check types, so a misspelled option would otherwise be ignored. */
-function requireOptions(options: unknown, known: string[]): void {
+export function requireOptions(options: unknown, known: string[]): void {
   if (!isPlainObject(options)) throw new Error(`expected an object with any of ${known.join(", ")}`);
   const unknown = Object.keys(options).find((name) => !known.includes(name));
   if (unknown) throw new Error(`unknown option \`${unknown}\`; expected ${known.join(", ")}`);
+}
+
+export function requireName(name: string): void {
+  if (!NAME.test(name)) throw new Error("a name must match [A-Za-z][A-Za-z0-9_]*, with at most 64 characters");
 }
 
 function requireVersion(version: number): void {
@@ -50,7 +64,7 @@ function section<T, U>(kind: string, items: [string, T][], compile: (item: T, na
   const compiled = new Map<string, U>();
   for (const [name, item] of items) {
     define(`${kind} \`${name}\``, () => {
-      if (!NAME.test(name)) throw new Error("a name must match [A-Za-z][A-Za-z0-9_]*, with at most 64 characters");
+      requireName(name);
       if (unique.get(name) !== item) throw new Error("the name is defined twice");
       if (!compiled.has(name)) compiled.set(name, compile(item, name));
     });
@@ -58,12 +72,18 @@ function section<T, U>(kind: string, items: [string, T][], compile: (item: T, na
   return compiled;
 }
 
+function compileCallback(name: string, of: Receiver | undefined, args: WritingCodec) {
+  const replies = of?.["~replies"];
+  if (!replies) throw new Error("`of` must be a stub's command, such as Bank.credit, or `http`");
+  return { replies, tagHead: `{"method":"${name}","args":`, writeArgs: args.write };
+}
+
 function compileMethod({ kind, name, signature, run }: MethodDefinition, codecs: Codecs) {
-  const isScheduled = kind === "scheduled method";
-  requireOptions(signature, ["description", "args", ...(isScheduled ? [] : ["result", "routingKey"])]);
+  requireOptions(signature, ["description", "args", ...OPTIONS[kind]]);
   requireSynchronous(run, "the handler");
   const { description, routingKey } = signature;
-  const args = codecs[isScheduled ? "stored" : "incoming"](signature.args ?? {});
+  const stored = isScheduled(kind) ? codecs.stored(signature.args ?? {}) : undefined;
+  const args = stored ?? codecs.incoming(signature.args ?? {});
   const { type, properties, required } = codecs.schemas.resolve(args.json);
   if (type !== "object") throw new Error("`args` must describe an object, such as { seat: z.string() }");
   if (routingKey !== undefined) {
@@ -73,7 +93,9 @@ function compileMethod({ kind, name, signature, run }: MethodDefinition, codecs:
     }
   }
   const result = signature.result ? codecs.outgoing(signature.result) : NO_RESULT;
-  return { kind, name, description, routingKey, args, result, run: run as (ctx: object, args: unknown) => unknown };
+  const callback = stored && kind === "callback" ? compileCallback(name, signature.of, stored) : undefined;
+  const handler = run as (ctx: object, args: unknown, outcome?: unknown) => unknown;
+  return { kind, name, description, routingKey, args, result, callback, run: handler };
 }
 
 function compileIndexes(table: CompiledTable, { options = {} }: Table, codecs: Codecs): CompiledIndex[] {
@@ -178,14 +200,15 @@ function describeIndexes(indexes: CompiledIndex[]): object | undefined {
 export function describe(plugin: Plugin): string {
   const each = <T>(items: Map<string, T>, render: (item: T) => unknown) =>
     Object.fromEntries(Array.from(items, ([name, item]) => [name, render(item)]));
-  const methods = (wanted: Kind) =>
+  const methods = (...wanted: Kind[]) =>
     each(plugin.methods, ({ kind, description, args, result, routingKey }) => {
-      if (kind !== wanted) return undefined;
+      if (!wanted.includes(kind)) return undefined;
       return {
         description,
         args: args.json,
-        result: kind === "scheduled method" ? undefined : result.json,
+        result: isScheduled(kind) ? undefined : result.json,
         routingKey,
+        callback: kind === "callback" || undefined,
       };
     });
   const document = {
@@ -193,7 +216,7 @@ export function describe(plugin: Plugin): string {
     stateVersion: plugin.stateVersion,
     commands: methods("command"),
     queries: methods("query"),
-    scheduled: methods("scheduled method"),
+    scheduled: methods("scheduled method", "callback"),
     events: each(plugin.events, ({ json }) => ({ description: json.description, payload: json })),
     rejections: each(plugin.rejections, ({ description, data }) => ({ description, data: data?.json })),
     tables: each(plugin.tables, ({ keyJson, row, indexes }) => ({

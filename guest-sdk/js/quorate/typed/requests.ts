@@ -23,7 +23,7 @@ function count(json: string, bracket: string): number {
 }
 
 /** Checked before parsing, because the engine's parser would overflow the stack. */
-function nestsTooDeeply(json: string): boolean {
+export function nestsTooDeeply(json: string): boolean {
   if (count(json, "[") + count(json, "{") <= NESTING_LEVELS_MAX) return false;
   const pieces = json.replaceAll("\\\\", "").replaceAll('\\"', "").split('"');
   const outsideStrings = pieces.filter((_, at) => at % 2 === 0).join("");
@@ -37,6 +37,19 @@ function nestsTooDeeply(json: string): boolean {
 
 function withoutByteOrderMark(json: string): string {
   return json.startsWith(BYTE_ORDER_MARK) ? json.slice(BYTE_ORDER_MARK.length) : json;
+}
+
+/** Parses a receiver's reply or rejection. Throws a Mismatch. */
+export function parseJson(bytes: Uint8Array): unknown {
+  const json = fromBytes(bytes);
+  if (json.length > NESTING_LEVELS_MAX && nestsTooDeeply(json)) {
+    expected(`at most ${NESTING_LEVELS_MAX} levels of arrays and objects`);
+  }
+  try {
+    return JSON.parse(isShortAscii(bytes) ? json : fromUtf8(withoutByteOrderMark(json)));
+  } catch {
+    return expected("UTF-8 JSON");
+  }
 }
 
 /** Throws a Mismatch with an empty path if the request is malformed. */

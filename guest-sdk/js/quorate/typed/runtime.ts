@@ -5,13 +5,12 @@ import { commandContexts, type Current, migrationContext, queryContexts, undecla
 import { excerpt, invalid, invalidArguments, Mismatch, Rejection } from "./errors.ts";
 import { type Host, type Range, Store } from "./host.ts";
 import { BUILD_TIMER, IndexBuilder, UPGRADE_TIMER } from "./index-builds.ts";
-import { decodeRoute, encodePosition, encodeRoute, readText } from "./keys.ts";
+import { decodeRoute, encodePosition, encodeRoute, readText, ROUTING_KEY_BYTES_MAX } from "./keys.ts";
+import { ANSWER, decodeAnswer, outcomeOf } from "./outcomes.ts";
 import { BUILT_IN_CODES, describe, type Method, type Plugin } from "./plugin.ts";
 import { parseRequest, serialize } from "./requests.ts";
 import { Scheduler } from "./scheduler.ts";
 import type { Position } from "./types.ts";
-
-const ROUTING_KEY_BYTES_MAX = 1024;
 
 /** Reads the request as it was sent, so that the key does not depend on the schema's transforms. */
 function routingKeyOf(field: string, args: Record<string, unknown>): string {
@@ -38,6 +37,7 @@ export class Runtime {
     route: "",
     writable: false,
     timeMs: 0,
+    routingKey: "",
     unsentEventKey: "",
     lastTable: undefined,
     lastKey: undefined,
@@ -94,17 +94,25 @@ export class Runtime {
     if (!call) return;
     const subject = () => `scheduled call ${JSON.stringify(readText(call.id, 0))}`;
     try {
-      const request = parseRequest(call.request);
-      const method = this.#find(request.method, "scheduled method");
+      const answer = call.request[0] === ANSWER ? decodeAnswer(call.request) : undefined;
+      const request = parseRequest(answer ? answer.tag : call.request);
+      const method = this.#find(request.method, answer ? "callback" : "scheduled method");
+      const outcome = answer && method.callback && outcomeOf(answer, method.callback.replies);
       const routingKey = decodeRoute(this.host.range, call.route);
       const context = Object.assign(this.#enter(routingKey, call.route, position), { attempt: call.attempts });
-      method.result.encode(method.run(context, method.args.decode(request.args)));
+      method.result.encode(method.run(context, method.args.decode(request.args), outcome));
     } catch (error) {
       if (error instanceof Rejection) {
         this.host.log("warn", [`${subject()} was rejected, and will be retried: ${error.code}: ${error.message}`]);
       }
       throw invalid(subject(), error);
     }
+  }
+
+  /** Schedules the callback of an encoded answer. It runs none of the plugin's code, so it cannot block the outbox. */
+  answered({ index, ordinal, timeMs }: Position, origin: Uint8Array, answer: Uint8Array): void {
+    const route = encodePosition(this.host.range.positionOf(origin));
+    this.scheduler.add(route, `$answer.${index}.${ordinal}`, answer, timeMs);
   }
 
   migrate(from: number): void {
@@ -144,7 +152,7 @@ export class Runtime {
     current.writable = position !== undefined;
     current.lastTable = current.indexState = undefined;
     current.timeMs = position?.timeMs ?? 0;
-    current.unsentEventKey = routingKey;
+    current.routingKey = current.unsentEventKey = routingKey;
     return position ? this.#commandContext(routingKey, position) : this.#queryContext(routingKey);
   }
 }

@@ -3,7 +3,7 @@
 
 import { type Binary, fromBytes, readU32, readU64, toBytes, u32, u64 } from "./binary.ts";
 import type { Host, Pair, Store } from "./host.ts";
-import { CALL, DISPATCH_TIME, DUE_INDEX, ROUTES, SLOTS, textEnd } from "./keys.ts";
+import { CALL, DISPATCH_TIME, DUE_INDEX, ROUTES, SLOTS, text, textEnd } from "./keys.ts";
 
 /** Timers below this ID each run one call. */
 const SLOT_COUNT = 32;
@@ -53,6 +53,18 @@ export class Scheduler {
     this.cancel(route, id);
     this.write({ route, id, dueMs, attempts: 0, request });
     this.dispatchBy(dueMs, nowMs);
+  }
+
+  /** Schedules a call for now without replacing another: its ID is `name`, followed by as many `+` as that takes. */
+  add(route: Binary, name: string, request: Uint8Array, nowMs: number): void {
+    let id = text(name);
+    while (this.read(route, id)) id = text((name += "+"));
+    this.write({ route, id, dueMs: nowMs, attempts: 0, request });
+    this.dispatchBy(nowMs, nowMs);
+  }
+
+  hasCallDueBy(timeMs: number): boolean {
+    return this.store.firstKey(DUE_INDEX, DUE_INDEX + u64(timeMs + 1)) !== undefined;
   }
 
   /** Updates the index after a row or call has left the range. */

@@ -1,8 +1,10 @@
 // The contexts of methods. `M` is the type of a machine, as in `Context<typeof base>`.
 
 import type { Pair } from "./host.ts";
+import type { HttpRequest, HttpResponse } from "./http.ts";
 import type { Unique } from "./index-definitions.ts";
 import type { IndexReader, UniqueIndexReader } from "./indexes.ts";
+import type { Message } from "./remote.ts";
 import type { Input, Output, Schema } from "./schema.ts";
 import type { Table, TableReader, TableWriter } from "./tables.ts";
 
@@ -28,6 +30,9 @@ type Tables<M extends Typed> = Get<M["~types"]["declarations"], "tables">;
 type Key<M extends Typed, N> = Output<Get<Get<Tables<M>, N>, "key">>;
 type RowSchema<M extends Typed, N> = Get<Get<Tables<M>, N>, "row">;
 type Scheduled<M extends Typed> = M["~types"]["scheduled"];
+type Callbacks<M extends Typed> = Get<M["~types"]["declarations"], "callbacks">;
+type MessageFor<C> = Message<Get<C, "result">, Get<C, "rejection">>;
+type RequestFor<C> = Get<C, "result"> extends HttpResponse ? HttpRequest : never;
 type Rejections<M extends Typed> = Get<M["~types"]["declarations"], "rejections">;
 type Details<R> = R extends { data: infer S } ? [data: Input<S>, message?: string] : [message?: string];
 type Value<R, F> = R extends unknown ? (F extends keyof R ? NonNullable<R[F]> : never) : never;
@@ -82,7 +87,7 @@ interface Environment {
 interface MethodContext<M extends Typed> extends Environment {
   /** The value of the method's routing key, or `""` if it has none. */
   readonly routingKey: string;
-  /** Returns undefined for a request without a token, and in scheduled methods. */
+  /** Returns undefined for a request without a token, and in scheduled methods and callbacks. */
   readonly caller: () => Caller | undefined;
   /** Throws a rejection, which undoes the call. Write `throw ctx.reject(...)`, so that TypeScript narrows types. */
   readonly reject: <C extends keyof Rejections<M>>(code: C, ...details: Details<Rejections<M>[C]>) => never;
@@ -112,9 +117,32 @@ export interface Context<M extends Typed> extends MethodContext<M>, Position {
   ) => void;
   /** Cancels a pending call. Does nothing if there is none. */
   readonly cancel: (id: string) => void;
+  /**
+   * Sends a stub's message to the group `NAME` or `TENANT/NAME`, if and only if the current call succeeds. It runs at
+   * most once. The callback receives its outcome, and arguments of at most 4 KiB.
+   */
+  readonly send: {
+    (to: string, message: Message): void;
+    <N extends keyof Callbacks<M>>(
+      to: string,
+      message: NoInfer<MessageFor<Callbacks<M>[N]>>,
+      callback: N,
+      ...args: Arguments<Get<Callbacks<M>[N], "args">>
+    ): void;
+  };
+  /** Like `send`, for an HTTP request to an endpoint of the gateway. It can arrive repeatedly, and in any order. */
+  readonly fetch: {
+    (endpoint: string, request: HttpRequest): void;
+    <N extends keyof Callbacks<M>>(
+      endpoint: string,
+      request: NoInfer<RequestFor<Callbacks<M>[N]>>,
+      callback: N,
+      ...args: Arguments<Get<Callbacks<M>[N], "args">>
+    ): void;
+  };
 }
 
-/** The context of a scheduled method. */
+/** The context of a scheduled method or a callback. */
 export interface ScheduledContext<M extends Typed> extends Context<M> {
   /** Starts at 1, and increases after each rejection or trap. */
   readonly attempt: number;
