@@ -1,14 +1,14 @@
 // The probe that ../README.md specifies.
 
 import { z } from "zod";
+import { messages } from "./messages.ts";
 import { orders } from "./orders.ts";
 import { platform } from "./platform.ts";
 import { machine, page, pageArgs, table } from "./quorate/index.ts";
+import { REFUSED, Row, rows } from "./shared.ts";
 import { native, Values } from "./values.ts";
 
-const Row = z.object({ value: z.string() }).meta({ id: "Row" });
 const Caller = z.object({ tenant: z.string().optional(), name: z.string(), role: z.string() }).meta({ id: "Caller" });
-const rows = table(z.tuple([z.string(), z.int()]), Row);
 
 const route = z.string();
 const RowKey = { route, name: z.string(), number: z.int() };
@@ -29,7 +29,7 @@ export default machine({
   events: { echoed: Values, added: { name: z.string(), total: z.int() }, ran: { id: z.string(), attempt: z.int() } },
   rejections: {
     NEGATIVE: { description: "A counter cannot be negative.", data: { total: z.int() } },
-    REFUSED: "The scheduled call was asked to fail.",
+    REFUSED,
   },
 })
   .command("echo", { args: Values, result: Values }, (ctx, values) => {
@@ -81,5 +81,6 @@ export default machine({
     throw new Error("probe crashed");
   })
   .migrate({ from: 0 }, (ctx) => ctx.convert("rows", Row, ({ value }) => ({ value: `${value}!` })))
+  .include(messages)
   .include(orders)
   .include(platform);

@@ -14,12 +14,8 @@ const MEMBERS: &str = "constructor follow group hasOwnProperty isPrototypeOf isR
 
 pub(super) fn generate(description: &Description, options: &Options) -> Result<String, String> {
     let name = options.name.as_str();
-    if GLOBALS.contains(&name) {
-        return Err(format!("the client name {name} is reserved in TypeScript"));
-    }
     let api = format!("{name}Api");
-    let file =
-        TypeScriptFile(description.for_client(&mut Scope::new(GLOBALS.into_iter().chain([name, &api]))));
+    let file = TypeScriptFile::new(description, &[name, &api])?;
     let (types, interface, schema, methods) =
         (file.render_types(), file.render_interface(), file.render_schema(), file.render_methods());
     Ok(format!(
@@ -42,10 +38,18 @@ const schema: quorate.Schema = {schema};
     ))
 }
 
-struct TypeScriptFile(Description);
+pub(super) struct TypeScriptFile(pub(super) Description);
 
 impl TypeScriptFile {
-    fn render_types(&self) -> String {
+    /// Renames the types that conflict with the file's own `names`. Fails if one of those is reserved.
+    pub(super) fn new(description: &Description, names: &[&str]) -> Result<Self, String> {
+        if let Some(name) = names.iter().find(|name| GLOBALS.contains(name)) {
+            return Err(format!("the client name {name} is reserved in TypeScript"));
+        }
+        Ok(Self(description.for_client(&mut Scope::new(GLOBALS.iter().chain(names)))))
+    }
+
+    pub(super) fn render_types(&self) -> String {
         let enums = self.0.enums.iter().map(|enum_type| {
             let values = join(&enum_type.values, " | ", |value| quoted(value));
             format!("{}export type {} = {values};\n\n", doc(enum_type.description.as_deref()), enum_type.name)
@@ -132,7 +136,7 @@ impl TypeScriptFile {
         )
     }
 
-    fn type_name(&self, ty: &Type) -> String {
+    pub(super) fn type_name(&self, ty: &Type) -> String {
         match &ty.shape {
             Shape::Any => "unknown".to_owned(),
             Shape::Null => "null".to_owned(),
@@ -163,6 +167,20 @@ impl TypeScriptFile {
             Some(data) => entry(&rejection.code, data),
             None => format!("{}: \"json\",", rejection.code),
         });
+        let keys = self.0.routing_keys();
+        let entries = keys.iter().map(|(method, field)| format!("{method}: {},", quoted(field)));
+        block([
+            "canonical: true,".to_owned(),
+            if keys.is_empty() { String::new() } else { "followsByKey: true,".to_owned() },
+            if keys.is_empty() { String::new() } else { format!("keys: {},", block(entries)) },
+            format!("results: {},", block(results)),
+            format!("events: {},", block(events)),
+            format!("rejections: {},", block(rejections)),
+            format!("types: {},", self.render_named_shapes()),
+        ])
+    }
+
+    pub(super) fn render_named_shapes(&self) -> String {
         let enums = self.0.enums.iter().map(|enum_type| {
             format!(
                 "{}: {{ enum: [{}] }},",
@@ -181,20 +199,10 @@ impl TypeScriptFile {
             });
             format!("{}: {{ fields: [{fields}] }},", record.name)
         });
-        let keys = self.0.routing_keys();
-        let entries = keys.iter().map(|(method, field)| format!("{method}: {},", quoted(field)));
-        block([
-            "canonical: true,".to_owned(),
-            if keys.is_empty() { String::new() } else { "followsByKey: true,".to_owned() },
-            if keys.is_empty() { String::new() } else { format!("keys: {},", block(entries)) },
-            format!("results: {},", block(results)),
-            format!("events: {},", block(events)),
-            format!("rejections: {},", block(rejections)),
-            format!("types: {},", block(enums.chain(records))),
-        ])
+        block(enums.chain(records))
     }
 
-    fn render_shape(&self, ty: &Type) -> String {
+    pub(super) fn render_shape(&self, ty: &Type) -> String {
         match &ty.shape {
             Shape::List(item) => format!("{{ list: {} }}", self.render_shape(item)),
             Shape::Map(value) => format!("{{ map: {} }}", self.render_shape(value)),
@@ -222,12 +230,12 @@ fn indent(text: &str) -> String {
     text.lines().flat_map(|line| ["  ", line, "\n"]).collect()
 }
 
-fn block(items: impl IntoIterator<Item = String>) -> String {
+pub(super) fn block(items: impl IntoIterator<Item = String>) -> String {
     let body: String = items.into_iter().map(|item| indent(&item)).collect();
     if body.is_empty() { "{}".to_owned() } else { format!("{{\n{body}}}") }
 }
 
-fn doc(text: Option<&str>) -> String {
+pub(super) fn doc(text: Option<&str>) -> String {
     // The compiler obeys directives such as `@ts-expect-error` in comments.
     match &comment_lines(&text.unwrap_or_default().replace("@ts-", "ts-"))[..] {
         [] => String::new(),
