@@ -7,7 +7,7 @@ const GLOBALS = ["console", "DOMException", "process", "TextDecoder", "URL"];
 export default defineConfig(
   { ignores: ["**/globals.d.ts", "*/*/*/**/quorate"] },
   {
-    files: ["guest-sdk/js/toolchain/**/*.js"],
+    files: ["guest-sdk/js/toolchain/**/*.js", "examples/shop/payments.js"],
     extends: [js.configs.recommended],
     languageOptions: { globals: Object.fromEntries(GLOBALS.map((name) => [name, "readonly"])) },
   },

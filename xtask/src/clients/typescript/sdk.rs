@@ -11,7 +11,13 @@ const TEMPLATE: &str = "guest-sdk/js/template/typed";
 /// The directory with the npm package and the tools' settings, which becomes the root of the copy.
 const ROOT: &str = "guest-sdk/js/tests/workspace";
 /// The sources to copy. They keep their paths, so that relative imports work.
-const SOURCES: [&str; 3] = ["guest-sdk/js", "tests/typed/typescript", "examples/booking/seats"];
+const SOURCES: [&str; 5] = [
+    "guest-sdk/js",
+    "tests/typed/typescript",
+    "examples/booking/seats",
+    "examples/shop",
+    "benchmarks/peers/transfers",
+];
 const INDEX_VECTORS: &str = "tests/typed/indexes.json";
 
 pub(super) fn check(workspace: &Workspace) -> Result<()> {

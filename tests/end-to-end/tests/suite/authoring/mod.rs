@@ -6,4 +6,5 @@ mod dev_loop;
 mod first_plugins;
 mod interrupted_build;
 mod new_plugin;
+mod saga;
 mod templates;
