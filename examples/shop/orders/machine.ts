@@ -53,8 +53,10 @@ export default shop
       const { order, card } = update(ctx, { status: "charging" });
       const json = { order, card, amount: outcome.result.total };
       ctx.fetch("payments", { method: "POST", path: "/charges", json }, "charged");
-    } else if (outcome.status === "rejected") update(ctx, { status: "unavailable" });
-    else update(ctx, { review: "unknown" });
+    } else if (outcome.status === "rejected") {
+      const { code } = outcome.rejection;
+      update(ctx, code === "OUT_OF_STOCK" ? { status: "unavailable" } : { review: code });
+    } else update(ctx, { review: "unknown" });
   })
   .command("place", { args: { order: Name, ...Purchase }, routingKey: "order" }, (ctx, { order, ...purchase }) => {
     if (ctx.db.orders.get(order)) throw ctx.reject("DUPLICATE_ORDER");

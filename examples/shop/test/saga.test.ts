@@ -49,3 +49,10 @@ test("an unknown reservation is neither charged nor released", () => {
   assert.deepEqual(orders.events("changed").at(-1), { order: "a", status: "reserving", review: "unknown" });
   assert.deepEqual(orders.outbox, []);
 });
+
+test("a reservation that fails for another reason than stock is flagged", () => {
+  const orders = new Harness(ordersPlugin);
+  orders.call("place", { order: "a", item: "tea", quantity: 1, card: "visa" });
+  orders.answer(orders.outbox[0], { status: "rejected", rejection: { code: "ALREADY_RESERVED", message: "" } });
+  assert.deepEqual(orders.call("get", { order: "a" }), { status: "reserving", review: "ALREADY_RESERVED" });
+});
