@@ -74,7 +74,7 @@ def test_names_are_relative_to_the_sender_s_tenant_and_a_rejected_call_sends_not
     with pytest.raises(Refused):
         shop.call(Sender.ask, "test/bank", fail=True)
     Network({"acme/shop": shop, "bank": Harness(Probe)}).deliver()
-    assert (shop.logs, [sent.to for sent in shop.pending]) == (["INFO acme group:shop group"], ["bank"])
+    assert (shop.logs, [sent.to for sent in shop.pending]) == (["INFO acme group:acme/shop group"], ["bank"])
 
 
 def test_a_loop_of_messages_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:

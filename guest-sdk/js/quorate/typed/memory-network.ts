@@ -44,7 +44,7 @@ export class Network {
 
   /** Answers the requests to an endpoint. A status that a gateway would keep retrying gives the outcome `unknown`. */
   serve(endpoint: string, respond: (request: TestRequest) => TestResponse): this {
-    this.#endpoints.set(qualified(endpoint, DEFAULT_TENANT), respond);
+    this.#endpoints.set(endpoint, respond);
     return this;
   }
 
@@ -71,9 +71,10 @@ export class Network {
 
   #run(sender: Port, { view: { to, request }, command }: Pending): RawAnswer | undefined {
     const [tenant = "", name = ""] = sender.host.name.split("/");
-    const caller = { tenant, name: `group:${name}`, role: "group" };
-    if (!request) return this.#groups.get(qualified(to, tenant))?.receive(caller, command);
-    const respond = this.#endpoints.get(qualified(to.slice(ENDPOINT_PREFIX.length), tenant));
+    const receiver = qualified(to, tenant);
+    const caller = { tenant, name: `group:${receiver.startsWith(`${tenant}/`) ? name : sender.host.name}`, role: "group" };
+    if (!request) return this.#groups.get(receiver)?.receive(caller, command);
+    const respond = this.#endpoints.get(to.slice(ENDPOINT_PREFIX.length));
     if (!respond) return undefined;
     const response = respond(request);
     const isRetried = response.status === 429 || response.status >= 500;

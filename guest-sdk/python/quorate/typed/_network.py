@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 #: The tenant of a group whose name has none.
 TENANT = "test"
 PAYLOAD_BYTES_MAX = 32 << 10
+_RETRIED_STATUSES = (429, *range(500, 600))
 _ROUNDS_MAX = 1000
 _MESSAGES_MAX = 10_000
 
@@ -66,7 +67,7 @@ class Network:
         group._group = Group(len(self._groups), name)
 
     def serve(self, endpoint: str, handler: Callable[[HttpRequest], HttpResponse | None]) -> None:
-        """Answers all groups' calls of an endpoint. If `handler` returns None, the outcome is unknown."""
+        """Answers all groups' calls of an endpoint. The outcome is unknown for None, and for the statuses 429 and 5xx."""
         self._endpoints[endpoint_destination(endpoint)] = handler
 
     def deliver(self) -> None:
@@ -91,8 +92,13 @@ class Network:
         tenant, name = sender._group.name.split("/")
         if handler := self._endpoints.get(sent.to):
             response = handler(sent.request)
-            answer = (Outcome.UNKNOWN, b"") if response is None else (Outcome.REPLY, encode_response(response))
+            if response is None or response.status in _RETRIED_STATUSES:
+                answer = (Outcome.UNKNOWN, b"")
+            else:
+                answer = (Outcome.REPLY, encode_response(response))
         elif receiver := self._groups.get(_qualified(sent.to, tenant)):
+            if not receiver._group.name.startswith(f"{tenant}/"):
+                name = sender._group.name
             answer = receiver._receive(Caller(tenant, f"group:{name}", "group"), sent.message)
         else:
             return False

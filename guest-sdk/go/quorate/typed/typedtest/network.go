@@ -40,12 +40,13 @@ func (n *Network) Join(name string, h *Harness) *Harness {
 	return h
 }
 
-// Serve sets the function that responds for an endpoint, which is named as in [Network.Join].
+// Serve sets the function that responds for an endpoint of all groups. The statuses 429 and 5xx, which a gateway
+// keeps retrying, give the unknown outcome.
 func (n *Network) Serve(name string, respond func(typed.HTTPRequest) typed.HTTPResponse) {
 	if n.endpoints == nil {
 		n.endpoints = map[string]func(typed.HTTPRequest) typed.HTTPResponse{}
 	}
-	n.endpoints[qualify(defaultTenant, name)] = respond
+	n.endpoints[name] = respond
 }
 
 // Deliver delivers messages and runs their callbacks, until only messages to absent names are pending. Callbacks
@@ -93,12 +94,21 @@ func (n *Network) Advance(duration time.Duration) (failures error) {
 func (n *Network) receiver(sender *Harness, message *Message) func() Outcome {
 	tenant, name, _ := strings.Cut(sender.Group.Name, "/")
 	if request, isHTTP := message.HTTP(); isHTTP {
-		if respond := n.endpoints[qualify(tenant, message.To[len(endpointPrefix):])]; respond != nil {
-			return func() Outcome { return Applied(respond(request)) }
+		if respond := n.endpoints[message.To[len(endpointPrefix):]]; respond != nil {
+			return func() Outcome {
+				response := respond(request)
+				if response.Status == 429 || response.Status >= 500 {
+					return Unknown()
+				}
+				return Applied(response)
+			}
 		}
 	}
 	for _, h := range n.groups {
 		if h.Group.Name == qualify(tenant, message.To) {
+			if !strings.HasPrefix(h.Group.Name, tenant+"/") {
+				name = sender.Group.Name
+			}
 			from := &caller.Identity{Tenant: tenant, Name: "group:" + name, Role: "group"}
 			return func() Outcome { return h.receive(from, message) }
 		}
