@@ -61,6 +61,7 @@ mod config;
 mod connections;
 mod credentials;
 mod deletion;
+mod endpoints;
 mod error;
 mod fast_path;
 mod forks;
@@ -72,6 +73,7 @@ mod key_support;
 pub mod kv;
 mod last_contact;
 mod leaders;
+mod message_grants;
 mod monitor;
 mod nodes;
 mod outbox;
@@ -95,12 +97,14 @@ pub use audit::{AuditWatch, Audited};
 pub use backups::{Export, ExportPart};
 pub use client::Client;
 pub use config::ClientConfig;
+pub use endpoints::{CallOutcome, EndpointWorker, ReceivedCall};
 pub use error::ClientError;
 pub use group::{Follow, FollowItem, GroupHandle};
 pub use imports::StateUpload;
 pub use monitor::Monitor;
 pub use pipeline::{Pipeline, Submission};
 pub use plugins::UploadProgress;
+pub use quorate_proto::endpoints::{ANSWER_BYTES_MAX, ENDPOINT_CONCURRENCY_MAX};
 /// The stable error codes used in [`ClientError::reason`].
 pub use quorate_proto::reason;
 /// All messages of the gRPC API, including those of [`Monitor`].
@@ -145,7 +149,7 @@ pub use quorate_proto::v1::{
 };
 /// A type of the calls for pending messages, re-exported unchanged from the gRPC API.
 pub use quorate_proto::v1::{
-    DropMessagesRequest, GetOutboxResponse, MessageBacklog, MessageObstacle, MissingRange,
+    DropMessagesRequest, GetOutboxResponse, MessageBacklog, MessageGrant, MessageObstacle, MissingRange,
 };
 /// A type of the calls that read tables, re-exported unchanged from the gRPC API.
 pub use quorate_proto::v1::{ScanTableRequest, ScanTableResponse, Table, TableIndex, TableRow};

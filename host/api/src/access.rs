@@ -138,6 +138,38 @@ impl v1::access_server::Access for Api {
         .await
     }
 
+    async fn allow_messages(
+        &self,
+        request: Request<v1::AllowMessagesRequest>,
+    ) -> Result<Response<v1::AllowMessagesResponse>, Status> {
+        self.handle(request, |request, deadline| {
+            self.change_message_grant(AccessChange::AllowMessages, request.sender, request.receiver, deadline)
+        })
+        .await
+    }
+
+    async fn disallow_messages(
+        &self,
+        request: Request<v1::DisallowMessagesRequest>,
+    ) -> Result<Response<v1::DisallowMessagesResponse>, Status> {
+        self.handle(request, |request, deadline| {
+            self.change_message_grant(
+                AccessChange::DisallowMessages,
+                request.sender,
+                request.receiver,
+                deadline,
+            )
+        })
+        .await
+    }
+
+    async fn list_message_grants(
+        &self,
+        request: Request<v1::ListMessageGrantsRequest>,
+    ) -> Result<Response<v1::ListMessageGrantsResponse>, Status> {
+        self.handle(request, |request, deadline| self.message_grants(request, deadline)).await
+    }
+
     async fn create_token(
         &self,
         request: Request<v1::CreateTokenRequest>,

@@ -35,8 +35,9 @@ pub(super) trait ApiRequest {
 ///
 /// - The message type and its action: `Message => Action`.
 /// - An optional audit clause, which says which calls the node audits, and names the audited object:
-///   - `audit_failures group(field)`, `audit_failures tenant(field)`, `audit_failures plugin(field)` or
-///     `audit_failures cluster` audits only failed calls, because a catalog entry records a successful one.
+///   - `audit_failures group(field)`, `audit_failures tenant(field)`, `audit_failures plugin(field)`,
+///     `audit_failures pattern(field)` or `audit_failures cluster` audits only failed calls, because a catalog
+///     entry records a successful one.
 ///   - `audit group(field)` audits successful calls too. Use it if the call does not change the catalog.
 /// - Any number of `, field by method` pairs. Each method of `AuthContext` authorizes the value of its field.
 macro_rules! impl_api_request {
@@ -45,6 +46,9 @@ macro_rules! impl_api_request {
     (@record $auth:ident, tenant($name:expr)) => { $auth.audit_tenant($name) };
     (@record $auth:ident, plugin($reference:expr)) => {
         $reference.parse::<quorate_types::PluginReference>().ok().map(|plugin| $auth.audit(&plugin))
+    };
+    (@record $auth:ident, pattern($text:expr)) => {
+        $text.parse::<quorate_catalog::GroupPattern>().ok().map(|pattern| $auth.audit(&pattern))
     };
     (@record $auth:ident, cluster) => { $auth.audit_tenant("") };
     ($(

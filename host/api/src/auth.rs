@@ -1,7 +1,7 @@
 //! Authenticates the caller of a request, and checks its permissions.
 
 use super::{ApiError, proxies, tenancy, validate};
-use quorate_catalog::{Action, Allowed, AnyResource, Caller, CatalogState, Principal, Scoped};
+use quorate_catalog::{Action, Allowed, AnyResource, Caller, CatalogState, GroupPattern, Principal, Scoped};
 use quorate_runtime::{Deadline, Destination, NodeHandle, PendingAuditRecord, RequestError};
 use quorate_tls::ConnectionInfo;
 use quorate_types::{GroupId, GroupName, PluginReference, TenantName, TokenId, TokenText};
@@ -123,6 +123,11 @@ impl AuthContext {
     /// Parses the plugin reference in a request field, and authorizes the call's action on that plugin.
     pub(super) fn authorize_plugin(&self, field: &'static str, text: &str) -> Result<(), ApiError> {
         self.authorize(validate::name::<PluginReference>(field, text)?).map(drop)
+    }
+
+    /// Parses `tenant/name` or `tenant/*` in a request field, and authorizes the call's action on that tenant.
+    pub(super) fn authorize_pattern(&self, field: &'static str, text: &str) -> Result<(), ApiError> {
+        self.authorize(validate::name::<GroupPattern>(field, text)?).map(drop)
     }
 
     /// Parses the tenant name in a request field, and authorizes the call's action on that tenant. An empty

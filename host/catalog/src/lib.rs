@@ -24,8 +24,8 @@ pub mod wording;
 
 pub use access::{
     AccessChange, AccessState, Action, Allowed, AnyResource, AuditView, AuthContext, Caller, Denied, Grant,
-    ManagementKind, NewToken, Principal, Quotas, Requester, Requirement, ResourceScope, Scoped, Tenant,
-    TenantRole, Token,
+    GroupPattern, ManagementKind, MessageGrant, NewToken, Principal, Quotas, Requester, Requirement,
+    ResourceScope, Scoped, Tenant, TenantRole, Token,
 };
 pub use command::{CatalogCommand, CatalogReply, Change, MembersEdit, NewGroup, PluginToPublish};
 pub use error::CatalogError;

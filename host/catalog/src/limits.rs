@@ -25,6 +25,10 @@ pub const TENANTS_MAX: usize = 1_000;
 pub const TOKENS_MAX: usize = 10_000;
 /// The maximum number of tokens per tenant, so that one tenant cannot exhaust the cluster's limit.
 pub const TENANT_TOKENS_MAX: usize = 1_000;
+/// The maximum number of message grants in a cluster.
+pub const MESSAGE_GRANTS_MAX: usize = 10_000;
+/// The maximum number of message grants per receiving tenant, so that one cannot exhaust the cluster's limit.
+pub const TENANT_MESSAGE_GRANTS_MAX: usize = 1_000;
 /// The maximum length of a token's name.
 pub const TOKEN_NAME_BYTES_MAX: usize = 63;
 /// The maximum number of upgrades in a group's history. The oldest are dropped first.

@@ -126,6 +126,9 @@ actions! {
     ReleaseOutbox = "quorate.v1.Groups/ReleaseOutbox", Requirement::Role(Admin);
     DropMessages = "quorate.v1.Groups/DropMessages", Requirement::Role(Admin);
 
+    // A worker decides the outcomes that plugins see, so it needs a role that could also replace those plugins.
+    ServeEndpoint = "quorate.v1.Endpoints/Serve", Requirement::Role(Publish);
+
     UploadPlugin = "quorate.v1.Plugins/Upload", Requirement::Role(Publish);
     ListPlugins = "quorate.v1.Plugins/List", Requirement::Role(Read);
     RemovePlugin = "quorate.v1.Plugins/Remove", Requirement::Role(Publish);
@@ -196,6 +199,9 @@ actions! {
     ListRefusals = "quorate.v1.Access/ListRefusals", Requirement::Role(Admin);
     ChangeToken = "quorate.v1.Access/ChangeToken", Requirement::Role(Admin);
     WatchAudit = "quorate.v1.Access/WatchAudit", Requirement::Role(Admin);
+    AllowMessages = "quorate.v1.Access/AllowMessages", Requirement::Role(Admin);
+    DisallowMessages = "quorate.v1.Access/DisallowMessages", Requirement::Role(Admin);
+    ListMessageGrants = "quorate.v1.Access/ListMessageGrants", Requirement::Role(Admin);
 }
 
 impl Action {
@@ -219,6 +225,7 @@ impl Action {
             | Self::CloseSession
             | Self::Query
             | Self::Watch
+            | Self::ServeEndpoint
             | Self::ListConsumers
             | Self::Acknowledge
             | Self::FollowLogs
@@ -255,6 +262,7 @@ impl Action {
             | Self::NodeReport
             | Self::ListTenants
             | Self::ListTokens
+            | Self::ListMessageGrants
             | Self::ListAudit
             | Self::ListRefusals
             | Self::WatchAudit => Some(ManagementKind::Read),
@@ -290,6 +298,12 @@ impl Action {
         )
     }
 
+    /// Whether the gateway role permits this action, in addition to the roles of [`Action::requirement`].
+    #[must_use]
+    pub fn allows_gateway_role(self) -> bool {
+        matches!(self, Self::ServeEndpoint | Self::Watch | Self::Acknowledge)
+    }
+
     /// The names of the roles that permit this action. `admin` is the tenant role, and `cluster-admin` the
     /// cluster role.
     pub fn roles(self) -> impl Iterator<Item = &'static str> {
@@ -302,7 +316,14 @@ impl Action {
         };
         let tenant_roles =
             [Read, Write, Publish, Admin].into_iter().skip_while(move |role| Some(*role) != min_role);
-        let others = [backup.then_some("backup"), operator.then_some("operator"), Some("cluster-admin")];
+        let gateway = self.allows_gateway_role()
+            || matches!(self.requirement(), Requirement::Nothing | Requirement::Token);
+        let others = [
+            backup.then_some("backup"),
+            gateway.then_some("gateway"),
+            operator.then_some("operator"),
+            Some("cluster-admin"),
+        ];
         tenant_roles.map(TenantRole::name).chain(others.into_iter().flatten())
     }
 

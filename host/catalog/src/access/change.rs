@@ -1,6 +1,6 @@
 //! Defines the catalog changes to tenants, tokens and the security setting.
 
-use super::{Grant, Principal, Quotas, Token};
+use super::{Grant, MessageGrant, Principal, Quotas, Token};
 use quorate_types::{
     GroupLimits, GroupName, Level, NodeId, PerNodeResources, Rates, SecretDigest, SecurityStep, TenantName,
     TokenId,
@@ -42,7 +42,7 @@ pub enum AccessChange {
         paused: Option<bool>,
         quotas: Option<Quotas>,
     },
-    /// Deletes a tenant that has no groups, together with its plugins and tokens.
+    /// Deletes a tenant that has no groups, together with its plugins, its tokens and the message grants that name it.
     DeleteTenant {
         name: TenantName,
     },
@@ -72,6 +72,10 @@ pub enum AccessChange {
     RecordSecurityPersisted {
         node: NodeId,
     },
+    /// Adds a message grant. Idempotent.
+    AllowMessages(MessageGrant),
+    /// Revokes exactly this message grant. Idempotent.
+    DisallowMessages(MessageGrant),
 }
 
 impl AccessChange {
@@ -80,10 +84,18 @@ impl AccessChange {
     pub fn level(&self) -> Level {
         let quotas = match self {
             Self::ChangeTenant { quotas: Some(quotas), .. } => quotas,
+            Self::CreateToken(NewToken { grant: Grant::Gateway { .. }, .. })
+            | Self::ChangeToken { grant: Grant::Gateway { .. }, .. } => return Level::RELEASE_0_4,
+            Self::ImportTokens(tokens)
+                if tokens.iter().any(|token| matches!(token.grant, Grant::Gateway { .. })) =>
+            {
+                return Level::RELEASE_0_4;
+            }
             Self::ImportTokens(_)
             | Self::CreateToken(NewToken { grant: Grant::Backup { .. }, .. })
             | Self::ChangeToken { grant: Grant::Backup { .. }, .. } => return Level::BACKUPS,
             Self::ChangeToken { .. } | Self::RecordSecurityPersisted { .. } => return Level::ROLE_CHANGES,
+            Self::AllowMessages(_) | Self::DisallowMessages(_) => return Level::RELEASE_0_4,
             _ => return Level::TENANTS,
         };
         // Only the names matter: every release accepts a cap above the limit's upper bound.

@@ -150,6 +150,10 @@ impl CatalogState {
             AccessChange::RevokeToken { token } => (Action::RevokeToken, self.token_scope(*token)),
             AccessChange::ImportTokens(_) => (Action::ImportTokens, ResourceScope::Cluster),
             AccessChange::SetSecurity { .. } => (Action::SetSecurity, ResourceScope::Cluster),
+            AccessChange::AllowMessages(grant) => (Action::AllowMessages, grant.receiver.resource_scope()),
+            AccessChange::DisallowMessages(grant) => {
+                (Action::DisallowMessages, grant.receiver.resource_scope())
+            }
             AccessChange::RecordSecurityPersisted { .. } => return None,
         })
     }

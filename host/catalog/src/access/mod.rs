@@ -8,6 +8,7 @@ mod allow;
 mod audit_view;
 mod change;
 mod forwarded;
+mod message_grant;
 mod record;
 
 pub use action::{Action, ManagementKind, Requirement};
@@ -15,4 +16,5 @@ pub use allow::{Allowed, AnyResource, AuthContext, Caller, Denied, Principal, Re
 pub use audit_view::AuditView;
 pub(crate) use audit_view::tenant_created_text;
 pub use change::{AccessChange, NewToken, Requester};
+pub use message_grant::{GroupPattern, MessageGrant};
 pub use record::{AccessState, Grant, Quotas, Tenant, TenantRole, Token};

@@ -1,5 +1,6 @@
 //! The catalog's records of tenants and tokens.
 
+use super::MessageGrant;
 use quorate_types::{
     GroupId, NodeId, PerNodeResources, Rates, SecretDigest, SecurityState, TenantName, TokenId,
 };
@@ -33,6 +34,11 @@ pub enum Grant {
         /// The tenant; `None` for all tenants.
         tenant: Option<TenantName>,
     },
+    /// Can serve endpoints, and watch and acknowledge events, but cannot submit commands or queries.
+    Gateway {
+        /// The tenant; `None` for all tenants.
+        tenant: Option<TenantName>,
+    },
     /// The cluster admin, who can perform every action.
     Admin,
 }
@@ -55,6 +61,7 @@ impl Grant {
             Self::Tenant { role, .. } => role.name(),
             Self::Operator => "operator",
             Self::Backup { .. } => "backup",
+            Self::Gateway { .. } => "gateway",
             Self::Admin => "admin",
         }
     }
@@ -64,7 +71,7 @@ impl Grant {
     pub fn tenant(&self) -> Option<&TenantName> {
         match self {
             Self::Tenant { tenant, .. } => Some(tenant),
-            Self::Backup { tenant } => tenant.as_ref(),
+            Self::Backup { tenant } | Self::Gateway { tenant } => tenant.as_ref(),
             Self::Operator | Self::Admin => None,
         }
     }
@@ -83,6 +90,8 @@ impl fmt::Display for Grant {
             Self::Tenant { tenant, role } => write!(formatter, "{role} in the tenant {tenant}"),
             Self::Backup { tenant: Some(tenant) } => write!(formatter, "backup in the tenant {tenant}"),
             Self::Backup { tenant: None } => formatter.write_str("backup of the cluster"),
+            Self::Gateway { tenant: Some(tenant) } => write!(formatter, "gateway in the tenant {tenant}"),
+            Self::Gateway { tenant: None } => formatter.write_str("gateway of the cluster"),
             Self::Operator => formatter.write_str("operator of the cluster"),
             Self::Admin => formatter.write_str("admin of the cluster"),
         }
@@ -142,7 +151,7 @@ pub struct Token {
     pub index: u64,
 }
 
-/// The catalog's access control state: tenants, tokens, paused groups, and whether clients need a token.
+/// The catalog's access control state: tenants, tokens, message grants, paused groups, and whether clients need a token.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AccessState {
     pub(crate) last_token_id: u64,
@@ -151,6 +160,7 @@ pub struct AccessState {
     pub(crate) security: SecurityState,
     pub(crate) paused_groups: BTreeSet<GroupId>,
     pub(crate) security_persisted_by: BTreeSet<NodeId>,
+    pub(crate) message_grants: BTreeSet<MessageGrant>,
 }
 
 impl AccessState {

@@ -83,6 +83,8 @@ impl CatalogState {
             AccessChange::RevokeToken { token } => self.revoke_token(*token),
             AccessChange::SetSecurity { step } => self.set_security(*step),
             AccessChange::RecordSecurityPersisted { node } => self.record_security_persisted(*node),
+            AccessChange::AllowMessages(grant) => self.allow_messages(grant),
+            AccessChange::DisallowMessages(grant) => self.disallow_messages(grant),
         }
     }
 
@@ -142,8 +144,8 @@ impl CatalogState {
         Ok((CatalogReply::Tenant(tenant), audit_text))
     }
 
-    /// Deletes a tenant with its plugins, its tokens and the retained data of its deleted groups, so that a
-    /// later tenant with the same name does not inherit them.
+    /// Deletes a tenant with its plugins, its tokens, the message grants that name it and the retained data of its
+    /// deleted groups, so that a later tenant with the same name does not inherit them.
     fn delete_tenant(&mut self, name: &TenantName, time_ms: u64) -> ChangeResult {
         self.require_tenant(name)?;
         let is_own = |plugin: &PluginReference| plugin.name.tenant() == name.as_str();
@@ -165,6 +167,9 @@ impl CatalogState {
         let access = Arc::make_mut(&mut self.access);
         access.tenants.remove(name);
         access.tokens.retain(|_, token| token.grant.tenant() != Some(name));
+        access
+            .message_grants
+            .retain(|grant| grant.sender.tenant() != name && grant.receiver.tenant() != name);
         Ok((CatalogReply::TenantDeleted(name.clone()), Some(format!("tenant {name} deleted{purged}"))))
     }
 

@@ -14,6 +14,7 @@ mod journal;
 mod level;
 mod lookup;
 mod members;
+mod message_grants;
 mod placement;
 mod reconfiguration;
 mod removed_nodes;

@@ -65,7 +65,7 @@ fn caller(principal: Principal) -> Caller {
 
 /// Returns a catalog with two groups, two tenants and six tokens: IDs 1 to 4 have the roles of `acme` in
 /// ascending order, 5 is an operator, and 6 is a cluster admin.
-fn with_tokens() -> CatalogState {
+pub(super) fn with_tokens() -> CatalogState {
     let mut state = sample_catalog();
     apply_all(
         &mut state,
@@ -499,6 +499,26 @@ fn access_state_round_trips_and_is_omitted_when_empty() {
 }
 
 #[test]
+fn gateway_role_needs_finalization_and_is_stored() {
+    let (name, grant, secret) =
+        ("gateway".to_owned(), Grant::Gateway { tenant: None }, Secret::new([7; 32]).digest());
+    let create = AccessChange::CreateToken(NewToken {
+        name,
+        grant: grant.clone(),
+        secret,
+        expires_ms: None,
+        replaces: None,
+    });
+    let mut state = sample_catalog();
+    apply_all(&mut state, [Change::Access(create.clone())]);
+    let import = AccessChange::ImportTokens(state.access().tokens().cloned().collect());
+    for change in [create, import, AccessChange::ChangeToken { token: TokenId(1), grant }] {
+        assert_eq!(change.level(), Level::RELEASE_0_4, "{change:?}");
+    }
+    assert_eq!(CatalogState::decode(&state.encode()), Ok(state));
+}
+
+#[test]
 fn every_action_has_a_unique_method() {
     for action in Action::ALL {
         assert_eq!(Action::from_path(&format!("/{}", action.method())), Some(*action));
@@ -515,7 +535,8 @@ fn generated_page_lists_the_required_role_of_each_method() {
     let (before, _) = page.split_once(TABLE_HEAD).expect("roles.md has the table");
     let rows = Action::ALL.iter().map(|action| {
         let backup = if action.allows_backup_role() { ", or backup" } else { "" };
-        format!("| `{}` | {}{backup} |\n", action.method(), action.requirement())
+        let gateway = if action.allows_gateway_role() { ", or gateway" } else { "" };
+        format!("| `{}` | {}{backup}{gateway} |\n", action.method(), action.requirement())
     });
     let expected = format!("{before}{TABLE_HEAD}{}", rows.collect::<String>());
     if std::env::var_os("QUORATE_WRITE_DOCS").is_some() {

@@ -10,6 +10,7 @@ mod lifecycle;
 mod limits_on_disk;
 mod machine;
 mod members;
+mod message_grants;
 mod placement;
 mod ranges;
 mod reconcile;

@@ -2,7 +2,8 @@
 
 use super::{malformed, parse};
 use crate::{
-    AccessChange, AccessState, CatalogError, Grant, NewToken, Quotas, Requester, Tenant, TenantRole, Token,
+    AccessChange, AccessState, CatalogError, Grant, MessageGrant, NewToken, Quotas, Requester, Tenant,
+    TenantRole, Token,
 };
 use quorate_proto::catalog::v1;
 use quorate_types::{
@@ -54,6 +55,7 @@ impl From<&Grant> for v1::Grant {
             Grant::Tenant { role: TenantRole::Admin, .. } | Grant::Admin => v1::Role::Admin,
             Grant::Operator => v1::Role::Operator,
             Grant::Backup { .. } => v1::Role::Backup,
+            Grant::Gateway { .. } => v1::Role::Gateway,
         };
         Self { tenant: grant.tenant().map(ToString::to_string).unwrap_or_default(), role: role.into() }
     }
@@ -69,6 +71,8 @@ impl TryFrom<Option<v1::Grant>> for Grant {
             (true, v1::Role::Admin) => return Ok(Self::Admin),
             (true, v1::Role::Backup) => return Ok(Self::Backup { tenant: None }),
             (false, v1::Role::Backup) => return Ok(Self::Backup { tenant: Some(parse(&grant.tenant)?) }),
+            (true, v1::Role::Gateway) => return Ok(Self::Gateway { tenant: None }),
+            (false, v1::Role::Gateway) => return Ok(Self::Gateway { tenant: Some(parse(&grant.tenant)?) }),
             (false, v1::Role::Read) => TenantRole::Read,
             (false, v1::Role::Write) => TenantRole::Write,
             (false, v1::Role::Publish) => TenantRole::Publish,
@@ -181,6 +185,20 @@ pub(super) fn security(security: &v1::Security) -> SecurityState {
     SecurityState { version: security.changes, step: step(security.step()) }
 }
 
+impl From<&MessageGrant> for v1::MessageGrant {
+    fn from(grant: &MessageGrant) -> Self {
+        Self { sender: grant.sender.to_string(), receiver: grant.receiver.to_string() }
+    }
+}
+
+impl TryFrom<v1::MessageGrant> for MessageGrant {
+    type Error = CatalogError;
+
+    fn try_from(grant: v1::MessageGrant) -> Result<Self, CatalogError> {
+        Ok(Self { sender: parse(&grant.sender)?, receiver: parse(&grant.receiver)? })
+    }
+}
+
 impl From<&AccessState> for v1::Access {
     fn from(access: &AccessState) -> Self {
         Self {
@@ -190,6 +208,7 @@ impl From<&AccessState> for v1::Access {
             security: Some(wire_security(access.security())),
             paused_groups: access.paused_groups.iter().map(|group| group.0).collect(),
             security_kept_by: access.security_persisted_by.iter().map(|node| node.0).collect(),
+            message_grants: access.message_grants().map(Into::into).collect(),
         }
     }
 }
@@ -212,6 +231,9 @@ impl TryFrom<v1::Access> for AccessState {
         for token in access.tokens {
             let token = Token::try_from(token)?;
             decoded.tokens.insert(token.id, token);
+        }
+        for grant in access.message_grants {
+            decoded.message_grants.insert(grant.try_into()?);
         }
         Ok(decoded)
     }
@@ -250,6 +272,8 @@ impl From<&AccessChange> for v1::ChangeAccess {
             AccessChange::RevokeToken { token } => Change::RevokeToken(token.0),
             AccessChange::SetSecurity { step } => Change::SetSecurity(wire_step(*step)),
             AccessChange::RecordSecurityPersisted { node } => Change::NoteSecurityKept(node.0),
+            AccessChange::AllowMessages(grant) => Change::AllowMessages(grant.into()),
+            AccessChange::DisallowMessages(grant) => Change::DisallowMessages(grant.into()),
         };
         Self { change: Some(change) }
     }
@@ -289,6 +313,8 @@ impl TryFrom<v1::ChangeAccess> for AccessChange {
                 Self::SetSecurity { step: step(requested) }
             }
             Change::NoteSecurityKept(node) => Self::RecordSecurityPersisted { node: NodeId(node) },
+            Change::AllowMessages(grant) => Self::AllowMessages(grant.try_into()?),
+            Change::DisallowMessages(grant) => Self::DisallowMessages(grant.try_into()?),
         })
     }
 }

@@ -194,6 +194,7 @@ impl Tenants {
             let feature = match change {
                 AccessChange::ChangeTenant { .. } => "this quota",
                 AccessChange::ImportTokens(_) => "restoring tokens",
+                AccessChange::AllowMessages(_) | AccessChange::DisallowMessages(_) => "a message grant",
                 _ => "this role",
             };
             self.catalog.require_finalized(level, feature, deadline).await?;

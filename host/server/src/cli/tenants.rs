@@ -1,5 +1,6 @@
 //! Implements `quorate tenant`, which creates, inspects, changes and deletes tenants.
 
+mod grants;
 mod quota;
 
 use super::{
@@ -10,6 +11,7 @@ use super::{
     server,
 };
 use clap::{Args, Subcommand};
+use grants::{GrantArguments, GrantListArguments};
 use quorate_client::{ChangeTenantRequest, Client, ClientConfig, ClientError, Quotas, Tenant};
 use quorate_proto::reason;
 use quorate_types::TenantName;
@@ -30,6 +32,12 @@ pub(crate) enum TenantCommand {
     Quota(TenantQuotaArguments),
     /// Allow all tenants to run this tenant's plugins.
     Share(TenantShareArguments),
+    /// Allow groups to send messages to groups of another tenant.
+    Allow(GrantArguments),
+    /// Revoke a grant for messages between tenants. The messages then wait at their senders.
+    Disallow(GrantArguments),
+    /// List the grants for messages between tenants.
+    Grants(GrantListArguments),
     /// Pause a tenant, so that all its groups refuse commands and queries.
     Pause(TenantArguments),
     /// Resume a paused tenant.
@@ -102,6 +110,9 @@ pub(super) async fn run(command: TenantCommand, output: Output) -> Result<Exit, 
         }
         TenantCommand::Delete(arguments) => return delete(&arguments, output).await,
         TenantCommand::Quota(arguments) => return quota::run(&arguments, output).await,
+        TenantCommand::Allow(arguments) => return grants::allow(&arguments, output).await,
+        TenantCommand::Disallow(arguments) => return grants::disallow(&arguments, output).await,
+        TenantCommand::Grants(arguments) => return grants::list(&arguments, output).await,
         TenantCommand::Share(arguments) => {
             let shares_plugins = Some(!arguments.stop);
             (arguments.server, ChangeTenantRequest { shares_plugins, ..edit(&arguments.name) })

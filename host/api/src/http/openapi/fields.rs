@@ -136,6 +136,9 @@ pub(super) fn constraints(message: &str, field: &str) -> Constraints {
         ("CreateTenantRequest" | "ChangeTenantRequest" | "DeleteTenantRequest", "name") => {
             Constraints::required().with_keywords(pattern(format!("^{}$", name_part_pattern())))
         }
+        ("AllowMessagesRequest" | "DisallowMessagesRequest", "sender" | "receiver") => {
+            Constraints::required().with_keywords(pattern(format!("^{0}/({0}|[*])$", name_part_pattern())))
+        }
         // An empty name selects all tenants.
         ("ListTenantsRequest", "name") | (_, "tenant") => {
             Constraints::from_keywords(pattern(format!("^({})?$", name_part_pattern())))
@@ -177,9 +180,8 @@ pub(super) fn constraints(message: &str, field: &str) -> Constraints {
         ))),
         (_, "group") => Constraints::required()
             .with_keywords(pattern(format!("^{0}/{0}{RANGE_SUFFIX}$", name_part_pattern()))),
-        ("DropMessagesRequest", "destination") => {
-            Constraints::required().with_keywords(pattern(format!("^{}$", name_part_pattern())))
-        }
+        ("DropMessagesRequest", "destination") => Constraints::required()
+            .with_keywords(pattern(format!("^({0}/|endpoint:)?{0}$", name_part_pattern()))),
         (
             "CreateGroupRequest"
             | "GetOutboxRequest"
