@@ -4,7 +4,7 @@ use super::{Restorer, group::GroupPlan};
 use crate::{Result, archive::RestorePoint, plan::HistoryPart};
 use quorate_proto::v1::ExportCatalogRequest;
 use quorate_replica::tables::Messages;
-use quorate_types::Level;
+use quorate_types::{Destination, Level};
 use std::collections::BTreeSet;
 
 /// A part of every component that can send messages.
@@ -20,13 +20,13 @@ fn inherited(plan: &GroupPlan, point: &RestorePoint, source: &Messages) -> Messa
     if plan.name == point.history.id.name.logical() {
         source.clone()
     } else if keeps_messages(plan, point) {
-        source.clone().held()
+        source.for_other_tenant()
     } else {
         source.for_fork()
     }
 }
 
-/// Messages name groups without their tenant, so they stay valid in a restore that changes only the tenant.
+/// Messages that name groups without their tenant stay valid in a restore that changes only the tenant.
 fn keeps_messages(plan: &GroupPlan, point: &RestorePoint) -> bool {
     !plan.is_forked_copy && plan.name.name() == point.history.id.name.logical().name()
 }
@@ -46,7 +46,23 @@ pub(super) fn warnings(
         ));
     }
     if keeps_messages(plan, point) {
-        let destinations = source.outbox.backlogs().map(|backlog| backlog.destination);
+        let is_same_tenant = name.tenant() == point.history.id.name.tenant();
+        // Endpoints and other tenants' groups are never part of a cut.
+        let own_group = |destination| match Destination::parse(destination) {
+            Ok(Destination::Group { tenant, name: group }) => {
+                tenant.is_none_or(|tenant| is_same_tenant && tenant == name.tenant()).then_some(group)
+            }
+            _ => None,
+        };
+        if !is_same_tenant && source.outbox.backlogs().any(|backlog| own_group(backlog.destination).is_none())
+        {
+            warnings.push(
+                "the copy does not deliver pending messages whose destination has a tenant or is an endpoint; they \
+                 get the outcome `unknown`"
+                    .to_owned(),
+            );
+        }
+        let destinations = source.outbox.backlogs().filter_map(|backlog| own_group(backlog.destination));
         let partners: BTreeSet<_> =
             source.causes().map(|cause| &*cause.partner).chain(destinations).collect();
         for partner in partners.into_iter().filter(|partner| *partner != name.name()) {
@@ -64,7 +80,7 @@ pub(super) fn warnings(
                 .to_owned(),
         );
     }
-    if !keeps_messages(plan, point) && source.received_count() > 0 {
+    if inherited(plan, point, source).received_count() < source.received_count() {
         warnings.push(
             "the copy drops the outcomes of received messages; if it later takes the source's name, a message that \
              is still pending at its sender can run twice"

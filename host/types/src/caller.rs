@@ -30,6 +30,13 @@ impl Caller {
         Self::new(Some(sender.tenant()), &format!("group:{}", sender.name()), "group")
     }
 
+    /// Like [`group`](Self::group), for a receiver in another tenant. The name includes the sender's tenant, so a
+    /// plugin that checks only the role and the name cannot mistake the sender for a group of its own tenant.
+    #[must_use]
+    pub fn foreign_group(sender: &GroupName) -> Self {
+        Self::new(Some(sender.tenant()), &format!("group:{sender}"), "group")
+    }
+
     /// The token's tenant, or `None` for a token of the whole cluster.
     #[must_use]
     pub fn tenant(&self) -> Option<&str> {

@@ -72,12 +72,12 @@ fn sending_costs_a_fixed_amount_of_fuel_plus_one_per_byte() {
 
 #[test]
 fn messages_may_reach_each_limit_but_not_exceed_it() {
-    for (lengths, count) in [([4096, 4, 4096, 65_536, 4096], 1), (SMALL, 256), ([0, 1, 0, 65_535, 0], 16)] {
+    for (lengths, count) in [([4096, 10, 4096, 65_536, 4096], 1), (SMALL, 256), ([0, 1, 0, 65_535, 0], 16)] {
         assert_eq!(send_repeatedly(lengths, count).messages.len(), count);
     }
     for (lengths, count, problem) in [
         ([4097, 1, 0, 0, 0], 1, "origin is 4097 bytes"),
-        ([0, 10, 0, 0, 0], 1, "without `tenant/`"),
+        ([0, 5, 0, 0, 0], 1, "TENANT/GROUP"),
         ([0, 1, 4097, 0, 0], 1, "key is 4097 bytes"),
         ([0, 1, 0, 65_537, 0], 1, "command is 65537 bytes"),
         ([0, 1, 0, 0, 4097], 1, "tag is 4097 bytes"),

@@ -46,8 +46,14 @@ impl Answers {
         self.outcomes().map(|known| known.outcome.payload.len()).sum::<usize>() >= PAYLOAD_BYTES_MAX
     }
 
-    pub(super) fn insert(&mut self, destination: &str, id: MessageId, outcome: MessageOutcome, cause: Cause) {
-        let known = KnownOutcome { outcome, cause: Some(cause), retry: Retry::default() };
+    pub(super) fn insert(
+        &mut self,
+        destination: &str,
+        id: MessageId,
+        outcome: MessageOutcome,
+        cause: Option<Cause>,
+    ) {
+        let known = KnownOutcome { outcome, cause, retry: Retry::default() };
         self.known.entry(destination.to_owned()).or_default().entry(id).or_insert(known);
     }
 

@@ -3,8 +3,11 @@
 use super::{Batch, Facts, Response, WINDOW_MESSAGES, answers::Answers, message_id, retry::Retry};
 use crate::requests::select_range_at;
 use quorate_catalog::{CatalogState, ShardedGroup};
-use quorate_replica::{Cause, Command, Floor, MessageAction, Obstacle, Receipt, tables::PendingMessage};
-use quorate_types::{GroupId, GroupName, RangeState};
+use quorate_replica::{
+    Cause, Command, Floor, MessageAction, Obstacle, Receipt,
+    tables::{PendingMessage, SenderIdentity},
+};
+use quorate_types::{Destination, GroupId, GroupName, RangeState};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -25,13 +28,21 @@ pub(super) enum Receiver<'a> {
     Sharded(&'a ShardedGroup),
 }
 
+/// Finds the receiver of a destination, or the reason why its messages wait. Fails for an endpoint.
 pub(super) fn resolve<'a>(
     catalog: &'a CatalogState,
     sender: &GroupName,
     destination: &str,
 ) -> Result<Receiver<'a>, Obstacle> {
-    let name: GroupName =
-        format!("{}/{destination}", sender.tenant()).parse().map_err(|_| Obstacle::NoSuchGroup)?;
+    let Ok(Destination::Group { tenant, name }) = Destination::parse(destination) else {
+        return Err(Obstacle::NoSuchGroup);
+    };
+    let tenant = tenant.unwrap_or(sender.tenant());
+    let name: GroupName = format!("{tenant}/{name}").parse().map_err(|_| Obstacle::NoSuchGroup)?;
+    // This comes first, so that a sender without a grant learns nothing about the other tenant.
+    if !catalog.access().allows_messages(sender, &name) {
+        return Err(Obstacle::NotAllowed);
+    }
     let receiver = match catalog.sharded_named(&name) {
         Some(sharded) => Receiver::Sharded(sharded),
         None => Receiver::Unsharded(catalog.group_named(&name).ok_or(Obstacle::NoSuchGroup)?.id),
@@ -39,10 +50,37 @@ pub(super) fn resolve<'a>(
     if catalog.is_paused(&name) { Err(Obstacle::Paused) } else { Ok(receiver) }
 }
 
-/// The progress of delivery to one receiving range.
+/// A receiving range under one spelling of its name. `NAME` and `TENANT/NAME` have separate queues and floors.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Target {
+    range: GroupId,
+    is_qualified: bool,
+}
+
+impl Target {
+    /// `name` is a destination, or the sender in a command for it, which is spelled the same way.
+    fn new(range: GroupId, name: &str) -> Self {
+        Self { range, is_qualified: name.contains('/') }
+    }
+
+    /// Returns the target of a batch from [`Deliveries::next_batches`], which is never empty.
+    fn of(batch: &Batch) -> Self {
+        let sender = match batch.commands.first().and_then(Command::message_action) {
+            Some(MessageAction::Floor(floor)) => floor.sender.as_str(),
+            Some(MessageAction::Deliver(delivery)) => delivery.sender.as_str(),
+            _ => "",
+        };
+        Self::new(batch.range, sender)
+    }
+}
+
+/// The progress of delivery to one [`Target`].
 #[derive(Debug, Default)]
 struct RangeProgress {
     destination: String,
+    /// Whether the range belongs to another tenant. Neither log then records a cause, so that each tenant can be
+    /// backed up and restored alone.
+    is_foreign: bool,
     is_in_flight: bool,
     retry: Retry,
     /// The batch size, once the range has taken only part of a batch. A blocked message can still cost a log write
@@ -84,12 +122,12 @@ impl RangeProgress {
 
 #[derive(Debug, Default)]
 pub(super) struct Deliveries {
-    ranges: BTreeMap<GroupId, RangeProgress>,
+    ranges: BTreeMap<Target, RangeProgress>,
 }
 
 /// The messages that are ready for one receiving range, in order.
 struct Selection<'a> {
-    range: GroupId,
+    target: Target,
     is_sharded: bool,
     messages: Vec<&'a PendingMessage>,
 }
@@ -101,12 +139,12 @@ impl Deliveries {
 
     /// Forgets the ranges that need nothing more.
     pub(super) fn forget_idle(&mut self, now: Duration, facts: &Facts<'_>) {
-        self.ranges.retain(|range, progress| {
+        self.ranges.retain(|target, progress| {
             if facts.outbox().floor(&progress.destination) <= progress.number_max {
                 progress.active_at = now;
             }
             let has_records = progress.floor.as_ref().is_none_or(|floor| floor.number <= progress.number_max);
-            let exists = facts.catalog.group(*range).is_some_and(|group| group.phase.is_active());
+            let exists = facts.catalog.group(target.range).is_some_and(|group| group.phase.is_active());
             progress.is_in_flight || (exists && has_records && now < progress.active_at + FLOOR_TIMEOUT)
         });
     }
@@ -137,11 +175,11 @@ impl Deliveries {
         sender: &GroupName,
         answers: &Answers,
     ) -> Vec<Selection<'a>> {
-        let is_ready = |range| self.ranges.get(&range).is_none_or(|progress| progress.is_ready(now));
+        let is_ready = |target| self.ranges.get(&target).is_none_or(|progress| progress.is_ready(now));
         let mut selections = BTreeMap::new();
         for destination in facts.outbox().backlogs().map(|backlog| backlog.destination) {
             let receiver = match resolve(facts.catalog, sender, destination) {
-                Ok(Receiver::Unsharded(group)) if !is_ready(group) => continue,
+                Ok(Receiver::Unsharded(group)) if !is_ready(Target::new(group, destination)) => continue,
                 Ok(receiver) => receiver,
                 Err(_) => continue,
             };
@@ -150,17 +188,18 @@ impl Deliveries {
                 if message.is_dropped || answers.contains(destination, &message_id(message)) {
                     continue;
                 }
-                let range = self.range_of(&receiver, &message.sent.key);
-                if is_ready(range) {
-                    let empty = Selection { range, is_sharded, messages: Vec::new() };
-                    selections.entry(range).or_insert(empty).messages.push(message);
+                let target = self.target_of(&receiver, destination, &message.sent.key);
+                if is_ready(target) {
+                    let empty = Selection { target, is_sharded, messages: Vec::new() };
+                    selections.entry(target).or_insert(empty).messages.push(message);
                 }
             }
         }
-        for (&range, progress) in &self.ranges {
+        // The last floor needs no grant, because it only frees the records of messages that were allowed.
+        for (&target, progress) in &self.ranges {
             if progress.is_ready(now) && progress.active_at + FLOOR_DELAY <= now {
-                selections.entry(range).or_insert(Selection {
-                    range,
+                selections.entry(target).or_insert(Selection {
+                    target,
                     is_sharded: false,
                     messages: Vec::new(),
                 });
@@ -169,14 +208,15 @@ impl Deliveries {
         selections.into_values().collect()
     }
 
-    fn range_of(&self, receiver: &Receiver<'_>, key: &[u8]) -> GroupId {
-        match receiver {
+    fn target_of(&self, receiver: &Receiver<'_>, destination: &str, key: &[u8]) -> Target {
+        let target = |range| Target::new(range, destination);
+        target(match receiver {
             Receiver::Unsharded(group) => *group,
             Receiver::Sharded(sharded) => {
                 let location = sharded.partitioning.locate_key(key);
-                select_range_at(sharded, &location, |range| self.ranges.get(&range)?.state.clone())
+                select_range_at(sharded, &location, |range| self.ranges.get(&target(range))?.state.clone())
             }
-        }
+        })
     }
 
     fn begin_batch(
@@ -186,17 +226,20 @@ impl Deliveries {
         sender: &GroupName,
         selection: &Selection<'_>,
     ) -> Batch {
-        let progress = self.ranges.entry(selection.range).or_default();
+        let progress = self.ranges.entry(selection.target).or_default();
         if let Some(message) = selection.messages.first() {
             progress.destination.clone_from(&message.sent.destination);
             progress.active_at = now;
         }
         progress.is_in_flight = true;
-        let cause = Some(Cause { group: facts.group.0, index: facts.applied.index });
+        let identity = SenderIdentity::new(sender, &progress.destination);
+        progress.is_foreign = identity.is_foreign();
+        let cause =
+            (!progress.is_foreign).then_some(Cause { group: facts.group.0, index: facts.applied.index });
         let own = facts.applied.range.clone().unwrap_or_default();
         let floor = facts.outbox().floor_within(&own.bounds, sender, &progress.destination);
-        let mut batch = Batch::new(selection.range);
-        if progress.floor.as_ref() != Some(&floor) {
+        let mut batch = Batch::new(selection.target.range);
+        if selection.messages.is_empty() || progress.floor.as_ref() != Some(&floor) {
             batch.push(Command::message(MessageAction::Floor(floor), cause));
         }
         // The batch starts with the oldest message of each pair of keys that is not known to have run.
@@ -205,7 +248,7 @@ impl Deliveries {
             let PendingMessage { sent, number, .. } = message;
             let after = previous.insert((&sent.origin, &sent.key), *number).unwrap_or(0);
             batch.push(message.delivery_command(
-                sender,
+                &identity,
                 own.partitioning,
                 after,
                 selection.is_sharded,
@@ -227,7 +270,7 @@ impl Deliveries {
         response: Response,
         answers: &mut Answers,
     ) {
-        let Some(progress) = self.ranges.get_mut(&batch.range) else { return };
+        let Some(progress) = self.ranges.get_mut(&Target::of(&batch)) else { return };
         progress.is_in_flight = false;
         progress.state = response.range.or(progress.state.take());
         let mut receipts = response.receipts.into_iter();
@@ -236,7 +279,7 @@ impl Deliveries {
         {
             progress.floor = Some(floor.clone());
         }
-        let cause = Cause { group: batch.range.0, index: response.index };
+        let cause = (!progress.is_foreign).then_some(Cause { group: batch.range.0, index: response.index });
         let (mut obstacle, mut outcomes, count) = (None, 0, batch.delivered.len());
         for id in batch.delivered {
             match receipts.next() {
@@ -278,33 +321,4 @@ impl Deliveries {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use quorate_replica::ports::SentMessage;
-
-    #[test]
-    fn blocked_range_is_probed_with_the_first_message_of_each_key_in_turn() {
-        let message = |(number, key): (u64, &'static str)| PendingMessage {
-            sent: SentMessage { key: key.into(), ..SentMessage::default() },
-            number,
-            is_dropped: false,
-        };
-        let messages: Vec<_> = (1..).zip(["a", "a", "b", "b", "c"]).map(message).collect();
-        let (ready, range): (Vec<_>, _) = (messages.iter().collect(), GroupId(1));
-        let mut deliveries = Deliveries::default();
-        let mut attempt = |receipt: Receipt| {
-            let chosen = deliveries.ranges.entry(range).or_default().limit(&ready);
-            let batch =
-                Batch { delivered: chosen.iter().copied().map(message_id).collect(), ..Batch::new(range) };
-            let response = Response { receipts: vec![receipt; chosen.len()], ..Response::default() };
-            deliveries.complete(Duration::ZERO, batch, response, &mut Answers::default());
-            chosen.iter().map(|message| message.number).collect::<Vec<_>>()
-        };
-        for expected in [&[1, 2, 3, 4, 5][..], &[1, 3], &[1, 5]] {
-            assert_eq!(attempt(Receipt::Blocked(Obstacle::QuotaFull)), expected);
-        }
-        for expected in [&[1, 3][..], &[1, 2, 3, 4], &[1, 2, 3, 4, 5]] {
-            assert_eq!(attempt(quorate_replica::OutcomeKind::Reply.into()), expected);
-        }
-    }
-}
+mod tests;

@@ -3,6 +3,7 @@
 
 mod batches;
 mod freshness;
+mod messages;
 mod pending;
 mod reads;
 mod routes;
@@ -11,6 +12,7 @@ mod unanswered;
 
 pub use batches::PendingBatches;
 pub use freshness::{Consistency, Freshness};
+pub use messages::delivery_obstacle;
 pub use pending::{PendingRequests, RequestOutcome};
 pub use reads::{FinalReadError, ReadAttemptFailure, ReadRetryPolicy, ReadStep};
 pub use routes::{select_range, select_range_at};

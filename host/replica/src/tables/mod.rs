@@ -33,7 +33,7 @@ pub use import::RowFilter;
 pub(crate) use messages::IMPORTED_MESSAGE_BYTES_MAX;
 pub use messages::{
     Backlog, DESTINATION_BYTES_MAX, DESTINATIONS_MAX, LoggedCause, Messages, OUTBOX_BYTES_MAX, Outbox,
-    PendingMessage,
+    PendingMessage, SenderIdentity,
 };
 pub(crate) use range::MovedRows;
 pub use retention::{RetentionAnswer, RetentionRefusal};

@@ -3,7 +3,7 @@
 use super::{BatchedCommand, Batches, Requests};
 use crate::{Deadline, RequestError};
 use bytes::Bytes;
-use quorate_node::courier::BATCH_BYTES_MAX;
+use quorate_node::{courier::BATCH_BYTES_MAX, requests::delivery_obstacle};
 use quorate_proto::peer::v1::RangeReply;
 use quorate_replica::{Command, EntryBody, Obstacle, Receipt};
 use quorate_types::GroupId;
@@ -21,15 +21,11 @@ impl Requests {
         let Ok(EntryBody::Commands { commands, .. }) = EntryBody::decode(encoded) else {
             return Err(RequestError::Internal { detail: "a batch of messages is damaged".to_owned() });
         };
-        // The courier's copy of the catalog may be older than this node's.
-        let is_paused = {
-            let catalog = self.router.cluster.catalog_state();
-            catalog.group(range).is_some_and(|group| catalog.is_paused(&group.name))
-        };
-        let mut receipts = vec![Receipt::Blocked(Obstacle::Paused); commands.len()];
+        let blocked = delivery_obstacle(&self.router.cluster.catalog_state(), range, &commands);
+        let mut receipts = vec![Receipt::Blocked(blocked.unwrap_or(Obstacle::Unavailable)); commands.len()];
         let deadline = Instant::now() + deadline.remaining();
         let batched = |(sequence, command): (u64, Command)| {
-            (!is_paused || !command.is_delivery()).then_some(BatchedCommand {
+            (blocked.is_none() || !command.is_delivery()).then_some(BatchedCommand {
                 sequence,
                 command,
                 deadline,

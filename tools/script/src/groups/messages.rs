@@ -6,7 +6,7 @@ use crate::data::DisplayBytes;
 use crate::same_json;
 use bytes::Bytes;
 use quorate_replica::ports::{Call, Outcome, SentMessage};
-use quorate_replica::tables::PendingMessage;
+use quorate_replica::tables::{PendingMessage, SenderIdentity};
 use quorate_replica::{Command, MessageAction, MessageOutcome, Obstacle, Receipt, ReplicaFault};
 use quorate_types::Destination;
 use serde_json::Value;
@@ -165,9 +165,10 @@ impl ScriptGroups {
         let (name, source) = (&sender.setup.info.name, &sender.ranges[sender.owner(&sent.origin)]);
         let (range, is_sharded) = (source.range(), self.groups[receiver].is_sharded());
         let floor = source.outbox().floor_within(&range.bounds, name, &sent.destination);
+        let identity = SenderIdentity::new(name, &sent.destination);
         let commands = vec![
             Command::message(MessageAction::Floor(floor), None),
-            message.pending.delivery_command(name, range.partitioning, 0, is_sharded, None),
+            message.pending.delivery_command(&identity, range.partitioning, 0, is_sharded, None),
         ];
         let call = self.owner(receiver, &sent.key).apply_commands(commands)?.pop();
         let obstacle = match call.map(|call| (call.outcome.receipt(), call)) {

@@ -37,7 +37,9 @@ impl LoggedCause {
             MessageAction::Answer(answer) => &answer.destination,
             MessageAction::Hold(_) | MessageAction::Drop(_) => return None,
         };
-        Some(Self { partner: partner.clone(), group: cause.group, index: cause.index, time_ms })
+        // Only commands within a tenant have a cause, so both spellings name the same group.
+        let partner = partner.split_once('/').map_or(partner.as_str(), |(_, name)| name);
+        Some(Self { partner: partner.to_owned(), group: cause.group, index: cause.index, time_ms })
     }
 }
 

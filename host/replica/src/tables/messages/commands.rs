@@ -1,6 +1,6 @@
 //! Builds the commands that deliver and answer the messages of an outbox.
 
-use super::{Outbox, PendingMessage};
+use super::{Outbox, PendingMessage, rows::tenant_of};
 use bytes::Bytes;
 use quorate_proto::entry::{Cause, Command, Delivery, Floor, MessageAction, MessageAnswer, MessageOutcome};
 use quorate_types::{Bounds, Caller, GroupName, Partitioning, Route};
@@ -10,20 +10,50 @@ fn route(key: &Bytes, is_sharded: bool) -> Option<Route> {
     (is_sharded || !key.is_empty()).then(|| Route::to(key.clone()))
 }
 
+/// Returns the name under which the receiver keeps the sender's records and floors. It has a tenant if `destination`
+/// has one: the two spellings of a group have separate queues, so they must not share a floor.
+fn sender_name(sender: &GroupName, destination: &str) -> String {
+    if tenant_of(destination).is_some() { sender.to_string() } else { sender.name().to_owned() }
+}
+
+/// A sending group as one destination sees it.
+#[derive(Clone, Debug)]
+pub struct SenderIdentity {
+    name: String,
+    caller: Caller,
+    is_foreign: bool,
+}
+
+impl SenderIdentity {
+    /// `sender` names a whole group, and `destination` is the text that its plugin passed to `send`.
+    #[must_use]
+    pub fn new(sender: &GroupName, destination: &str) -> Self {
+        let is_foreign = tenant_of(destination).is_some_and(|tenant| tenant != sender.tenant());
+        let caller = if is_foreign { Caller::foreign_group(sender) } else { Caller::group(sender) };
+        Self { name: sender_name(sender, destination), caller, is_foreign }
+    }
+
+    /// Whether the sender and the destination belong to different tenants.
+    #[must_use]
+    pub fn is_foreign(&self) -> bool {
+        self.is_foreign
+    }
+}
+
 impl PendingMessage {
     /// Returns the command that runs the message at its receiver. `partitioning` is the sender's. `after` is the
     /// number of the message between the same keys that must run first, or 0.
     #[must_use]
     pub fn delivery_command(
         &self,
-        sender: &GroupName,
+        sender: &SenderIdentity,
         partitioning: Partitioning,
         after: u64,
         is_receiver_sharded: bool,
         cause: Option<Cause>,
     ) -> Command {
         let delivery = Delivery {
-            sender: sender.name().to_owned(),
+            sender: sender.name.clone(),
             origin: partitioning.position(&self.sent.origin),
             number: self.number,
             after,
@@ -31,7 +61,7 @@ impl PendingMessage {
         };
         Command::message(MessageAction::Deliver(delivery), cause)
             .with_route(route(&self.sent.key, is_receiver_sharded))
-            .with_caller(Some(Caller::group(sender)))
+            .with_caller(Some(sender.caller.clone()))
     }
 
     /// Returns the command that logs the message's outcome at its sender.
@@ -63,7 +93,7 @@ impl Outbox {
     #[must_use]
     pub fn floor_within(&self, bounds: &Bounds, sender: &GroupName, destination: &str) -> Floor {
         Floor {
-            sender: sender.name().to_owned(),
+            sender: sender_name(sender, destination),
             start: bounds.start.clone(),
             end: bounds.end.clone(),
             number: self.floor(destination),

@@ -5,7 +5,7 @@
 
 use super::{
     NUMBERS_PER_MS,
-    rows::{Row, RowMap},
+    rows::{Row, RowMap, tenant_of},
 };
 use crate::{
     ports::{ANSWER_BYTES_MAX, HostFault},
@@ -17,10 +17,13 @@ use quorate_proto::entry::{Delivery, Floor, MessageOutcome, Obstacle, OutcomeKin
 use quorate_types::{POSITION_BYTES_MAX, ROUTING_KEY_BYTES_MAX};
 use std::collections::BTreeSet;
 
-/// The size of the records at which a range blocks further messages.
+/// The size of the records at which a range blocks further messages, for senders that are named without a tenant.
 const RECORDS_BYTES_MAX: u64 = 32 << 20;
-/// The records that each sending group may have regardless, so that a sender whose floor is stuck blocks no other.
+/// The records that each such sender may have regardless, so that a sender whose floor is stuck blocks no other.
 const RECORDS_PER_SENDER_MIN: usize = 64;
+/// The separate budget that all senders named with the same tenant share, in bytes. They have no minimum each,
+/// because the receiver does not control how many groups another tenant has.
+const TENANT_RECORDS_BYTES_MAX: u64 = 4 << 20;
 /// An older message does not run, so that the rows of a sender that has disappeared can be removed.
 const MESSAGE_AGE_MS_MAX: u64 = 30 * 24 * 3_600_000;
 /// Expired rows are removed whenever the log time passes a multiple of this.
@@ -135,12 +138,24 @@ impl Inbox {
         if *after > latest && *after >= floor {
             return Some(Receipt::Blocked(Obstacle::OutOfOrder));
         }
-        let own_records = || self.records.range(Record::key_in(sender, &[])..Record::end_of(sender));
         // The message at the floor always runs, because only its answer lets the floor rise and free records.
-        let is_full = self.records.bytes() >= RECORDS_BYTES_MAX
-            && *number > floor
-            && own_records().nth(RECORDS_PER_SENDER_MIN - 1).is_some();
-        is_full.then_some(Receipt::Blocked(Obstacle::InboxFull))
+        (*number > floor && self.is_full_for(sender)).then_some(Receipt::Blocked(Obstacle::InboxFull))
+    }
+
+    fn is_full_for(&self, sender: &str) -> bool {
+        let tenant = tenant_of(sender);
+        let bytes = self.records.bytes_of(tenant);
+        if tenant.is_some() {
+            return bytes >= TENANT_RECORDS_BYTES_MAX;
+        }
+        let own_records = || self.records.range(Record::key_in(sender, &[])..Record::end_of(sender));
+        bytes >= RECORDS_BYTES_MAX && own_records().nth(RECORDS_PER_SENDER_MIN - 1).is_some()
+    }
+
+    /// Removes the rows of the senders that addressed this group with its tenant.
+    pub(super) fn remove_qualified_senders(&mut self, rows: &mut TableRows) {
+        self.records.remove_if(.., |record| tenant_of(&record.sender).is_some(), rows);
+        self.floors.remove_if(.., |interval| tenant_of(&interval.sender).is_some(), rows);
     }
 
     /// Keeps the outcome of a message to `key`.

@@ -8,6 +8,7 @@ mod outbox;
 mod rows;
 
 pub use causes::LoggedCause;
+pub use commands::SenderIdentity;
 use inbox::Inbox;
 pub use outbox::{
     Backlog, DESTINATION_BYTES_MAX, DESTINATIONS_MAX, OUTBOX_BYTES_MAX, Outbox, PendingMessage,
@@ -18,7 +19,7 @@ use super::{RowKind, TableRows};
 use crate::ports::HostFault;
 use bytes::Bytes;
 use quorate_proto::entry::MessageCommand;
-use quorate_types::{Bounds, Partitioning};
+use quorate_types::{Bounds, Destination, Partitioning};
 
 /// A message's number is at least its log time in milliseconds, multiplied by this. A restored or re-created
 /// sender therefore does not reuse numbers.
@@ -84,6 +85,20 @@ impl Messages {
         let (mut outbox, mut rows) = (self.outbox.clone(), TableRows::default());
         self.outbox.backlogs().for_each(|backlog| outbox.drop_messages(backlog.destination, &mut rows));
         Self { outbox, ..Self::default() }.held()
+    }
+
+    /// Returns the tables of a copy that has the same name in another tenant, with a held outbox. Only messages to
+    /// a plain `NAME` stay valid. Any other receiver would see a new sender, and could run a message twice.
+    #[must_use]
+    pub fn for_other_tenant(&self) -> Self {
+        let (mut copy, mut rows) = (self.clone(), TableRows::default());
+        for Backlog { destination, .. } in self.outbox.backlogs() {
+            if !matches!(Destination::parse(destination), Ok(Destination::Group { tenant: None, .. })) {
+                copy.outbox.drop_messages(destination, &mut rows);
+            }
+        }
+        copy.inbox.remove_qualified_senders(&mut rows);
+        copy.held()
     }
 
     /// Returns all rows, sorted by key.

@@ -13,6 +13,11 @@ use std::ops::RangeBounds;
 /// The approximate memory that a row needs in addition to its key and value. Replicas must agree on it.
 const ROW_OVERHEAD_BYTES: usize = 256;
 
+/// Returns the tenant of a sender or destination that is written `TENANT/NAME`.
+pub(super) fn tenant_of(name: &str) -> Option<&str> {
+    name.split_once('/').map(|(tenant, _)| tenant)
+}
+
 /// A value that determines its own row key. Rows are sorted by the other group's name, and then by their suffix.
 pub(super) trait Row: Message + Default + Clone {
     const KIND: RowKind;
@@ -51,6 +56,8 @@ pub(super) trait Row: Message + Default + Clone {
 pub(super) struct RowMap<R> {
     map: RedBlackTreeMapSync<Bytes, R>,
     bytes: u64,
+    /// The size of the rows whose group is written with a tenant, by that tenant. No value is 0.
+    tenant_bytes: RedBlackTreeMapSync<String, u64>,
 }
 
 fn size(key: &[u8], row: &impl Message) -> u64 {
@@ -60,6 +67,24 @@ fn size(key: &[u8], row: &impl Message) -> u64 {
 impl<R: Row> RowMap<R> {
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    /// The size of the rows whose group is written with this tenant, or without any.
+    pub(super) fn bytes_of(&self, tenant: Option<&str>) -> u64 {
+        match tenant {
+            Some(tenant) => self.tenant_bytes.get(tenant).copied().unwrap_or(0),
+            None => self.bytes - self.tenant_bytes.values().sum::<u64>(),
+        }
+    }
+
+    /// Accounts for a row whose size changes from `old` to `new` bytes.
+    fn resize(&mut self, tenant: Option<String>, old: u64, new: u64) {
+        self.bytes = self.bytes - old + new;
+        let Some(tenant) = tenant else { return };
+        match self.bytes_of(Some(&tenant)) - old + new {
+            0 => _ = self.tenant_bytes.remove_mut(&tenant),
+            bytes => self.tenant_bytes.insert_mut(tenant, bytes),
+        }
     }
 
     pub(super) fn count(&self) -> usize {
@@ -88,14 +113,15 @@ impl<R: Row> RowMap<R> {
         if let Some(changes) = changes {
             changes.set((key.clone(), row.encode_to_vec().into()));
         }
-        self.bytes -= self.map.get(&key).map_or(0, |replaced| size(&key, replaced));
-        self.bytes += size(&key, &row);
+        let old = self.map.get(&key).map_or(0, |replaced| size(&key, replaced));
+        self.resize(tenant_of(row.group()).map(str::to_owned), old, size(&key, &row));
         self.map.insert_mut(key, row);
     }
 
     pub(super) fn remove(&mut self, key: Bytes, changes: &mut TableRows) {
         let Some(row) = self.map.get(&key) else { return };
-        self.bytes -= size(&key, row);
+        let (tenant, old) = (tenant_of(row.group()).map(str::to_owned), size(&key, row));
+        self.resize(tenant, old, 0);
         self.map.remove_mut(&key);
         changes.remove(key);
     }

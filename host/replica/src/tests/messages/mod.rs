@@ -4,6 +4,7 @@ mod backups;
 mod plugin;
 mod receiving;
 mod sending;
+mod tenants;
 
 use crate::{
     Command, Delivery, EntryBody, MessageAction, Receipt,

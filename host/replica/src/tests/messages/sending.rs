@@ -78,7 +78,7 @@ fn invalid_message_traps_and_changes_nothing() {
         let mut group = Group::open(SendingPlugin { kind, has_answers: false }, Some(range.clone()));
         for (command, expected) in [
             ("send z west 1 1", "does not own"),
-            ("send a acme/west 1 1", "same tenant"),
+            ("send a acme/west/1 1 1", "TENANT/GROUP"),
             ("send a west:7 1 1", "invalid name"),
             ("send a west 1 65537", "command is 65537 bytes"),
             ("send a west 257 1", "257 messages"),
