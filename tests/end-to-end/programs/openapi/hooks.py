@@ -94,6 +94,9 @@ def make_consistent(operation, body):
                 limit["max"] = "1000000000"
         case "Access.ChangeToken" | "Access.RevokeToken":
             body["id"] = UNUSED_ID
+        case "Access.AllowMessages" | "Access.DisallowMessages":
+            # The tenants must differ.
+            body |= {"sender": "another-tenant/*", "receiver": GROUP}
         case "Access.SetSecurity":
             body["step"] = "SECURITY_STEP_REQUIRED"
         case "Nodes.Remove" | "Nodes.Drain":

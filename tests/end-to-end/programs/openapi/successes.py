@@ -73,6 +73,9 @@ token = json("Access.CreateToken", name="ada", tenant="acme", role="TOKEN_ROLE_R
 assert token in json("Access.ListTokens", tenant="acme")["tokens"]
 assert json("Access.ChangeToken", id=token["id"], role="TOKEN_ROLE_WRITE")["token"]["role"] == "TOKEN_ROLE_WRITE"
 json("Access.RevokeToken", id=token["id"])
+json("Access.AllowMessages", sender="shop/orders", receiver="acme/*")
+assert json("Access.ListMessageGrants", tenant="acme")["grants"] == [{"sender": "shop/orders", "receiver": "acme/*"}]
+json("Access.DisallowMessages", sender="shop/orders", receiver="acme/*")
 json("Access.DeleteTenant", name="acme")
 assert json("Access.ListAudit", count=1)["records"]
 json("Access.ListRefusals", count=1)

@@ -47,6 +47,8 @@ pub(super) async fn run_procedure(release: Release) {
         upgrade.run(&format!("tenant quota {upgraded} --update --limit idempotency_keys_max=1000001"));
         assert!(upgrade.assert_refused(&upload_typed, "NOT_FINALIZED").contains("upgrade timer"));
         upgrade.assert_refused(&upload_bank, "NOT_FINALIZED");
+        upgrade.assert_refused("token create gateway --role gateway", "NOT_FINALIZED");
+        upgrade.assert_refused(&format!("tenant allow --from test/* --to {upgraded}/*"), "NOT_FINALIZED");
     } else {
         upgrade.assert_refused("group set test/counter --execution 2", "NOT_FINALIZED");
         upgrade.assert_refused(
@@ -83,6 +85,8 @@ pub(super) async fn run_procedure(release: Release) {
     upgrade.run("group placement test/counter --replicas 3");
     upgrade.run(&upload_typed);
     upgrade.run(&upload_bank);
+    upgrade.run("token create gateway --role gateway");
+    tenants.iter().for_each(|tenant| upgrade.run(&format!("tenant allow --from test/* --to {tenant}/*")));
     // The command line of the previous release also works with a finalized cluster.
     tenants
         .iter()
