@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { call } from "../api/http";
-import { isFinalized, ownTenant } from "../api/session";
+import { hasGatewayRole, isFinalized, ownTenant } from "../api/session";
 import type { Token, TokenRole } from "../api/types";
 import { duration, variant } from "../format";
 import { t } from "../i18n";
@@ -12,6 +12,7 @@ const LIFETIMES_MS = [90, 30, 1, 365].map((days) => String(days * DAY_MS));
 
 function RoleSelect({ token }: { token: Token }): VNode {
   const roles = token.tenant ? ["read", "write", "publish", "admin", "backup"] : ["operator", "admin", "backup"];
+  if (hasGatewayRole()) roles.push("gateway");
   return (
     <Select
       key={roles[0]}

@@ -8,6 +8,8 @@ export const caller = new Store<GetPermissionsResponse | undefined>(undefined);
 
 /** The level of a finalized release 0.3. */
 const LEVEL_NEEDED = 16;
+/** The level of a finalized release 0.4. */
+const GATEWAY_ROLE_LEVEL = 17;
 /** Methods that fail until an upgrade from release 0.2 or earlier is finalized. */
 const NEED_FINALIZATION =
   /^(Forks|Placement)\/|^(Nodes\/(Drain|SetLabels)|Groups\/(Reconfigure|Shard)|Consumers\/Create|Monitor\/RecordBackup)$/;
@@ -22,6 +24,11 @@ export async function loadCaller(signal?: AbortSignal): Promise<void> {
 /** Whether the cluster is finalized at release 0.3 or later. */
 export function isFinalized(): boolean {
   return (caller.get()?.level ?? 0) >= LEVEL_NEEDED;
+}
+
+/** Whether the cluster is finalized at a release that has the role `gateway`. */
+export function hasGatewayRole(): boolean {
+  return (caller.get()?.level ?? 0) >= GATEWAY_ROLE_LEVEL;
 }
 
 /** Keeps the token for this tab, if the node accepts it. */

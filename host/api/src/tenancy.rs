@@ -25,14 +25,15 @@ pub(super) fn grant(tenant: Option<TenantName>, role: v1::TokenRole) -> Result<G
     Ok(match (tenant, role) {
         (None, v1::TokenRole::Operator) => Grant::Operator,
         (tenant, v1::TokenRole::Backup) => Grant::Backup { tenant },
+        (tenant, v1::TokenRole::Gateway) => Grant::Gateway { tenant },
         (None, v1::TokenRole::Admin) => Grant::Admin,
         (Some(tenant), v1::TokenRole::Read) => Grant::Tenant { tenant, role: TenantRole::Read },
         (Some(tenant), v1::TokenRole::Write) => Grant::Tenant { tenant, role: TenantRole::Write },
         (Some(tenant), v1::TokenRole::Publish) => Grant::Tenant { tenant, role: TenantRole::Publish },
         (Some(tenant), v1::TokenRole::Admin) => Grant::Tenant { tenant, role: TenantRole::Admin },
         _ => {
-            let detail = "tenant roles are read, write, publish, admin and backup; cluster roles are operator, admin \
-                and backup";
+            let detail = "tenant roles are read, write, publish, admin, backup and gateway; cluster roles are \
+                operator, admin, backup and gateway";
             return Err(validate::invalid("role", detail));
         }
     })
@@ -156,6 +157,7 @@ pub(super) fn token(token: &Token) -> v1::Token {
         Grant::Tenant { role: TenantRole::Admin, .. } | Grant::Admin => v1::TokenRole::Admin,
         Grant::Operator => v1::TokenRole::Operator,
         Grant::Backup { .. } => v1::TokenRole::Backup,
+        Grant::Gateway { .. } => v1::TokenRole::Gateway,
     };
     v1::Token {
         id: token.id.0,

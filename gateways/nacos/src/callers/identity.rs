@@ -28,7 +28,7 @@ fn role_permits(role: TokenRole, is_write: bool) -> bool {
     match role {
         TokenRole::Read => !is_write,
         TokenRole::Write | TokenRole::Publish | TokenRole::Admin => true,
-        TokenRole::Operator | TokenRole::Backup | TokenRole::Unspecified => false,
+        TokenRole::Operator | TokenRole::Backup | TokenRole::Gateway | TokenRole::Unspecified => false,
     }
 }
 

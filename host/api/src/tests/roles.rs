@@ -170,6 +170,7 @@ struct Tokens<'a> {
     operator: String,
     tenant_backup: String,
     cluster_backup: String,
+    gateway: String,
 }
 
 impl<'a> Tokens<'a> {
@@ -186,7 +187,8 @@ impl<'a> Tokens<'a> {
         let operator = cluster.create_token("", TokenRole::Operator).await;
         let tenant_backup = cluster.create_token("acme", TokenRole::Backup).await;
         let cluster_backup = cluster.create_token("", TokenRole::Backup).await;
-        Self { cluster, tenant_tokens, operator, tenant_backup, cluster_backup }
+        let gateway = cluster.create_token("acme", TokenRole::Gateway).await;
+        Self { cluster, tenant_tokens, operator, tenant_backup, cluster_backup, gateway }
     }
 
     /// Returns the name and token of each kind of caller, with the reason why `action` must be denied to it,
@@ -217,6 +219,9 @@ impl<'a> Tokens<'a> {
             refused(is_allowed && action != Action::RecordBackup),
         ));
         all.push(("backup of the cluster".to_owned(), self.cluster_backup.as_str(), refused(is_allowed)));
+        let is_allowed = matches!(requirement, Requirement::Nothing | Requirement::Token)
+            || matches!(action, Action::ServeEndpoint | Action::Watch | Action::Acknowledge);
+        all.push(("gateway".to_owned(), self.gateway.as_str(), refused(is_allowed)));
         all.push(("admin of the cluster".to_owned(), self.cluster.admin_token.as_str(), None));
         all
     }
@@ -268,9 +273,13 @@ async fn raw_http_routes_admit_exactly_the_permitted_roles() {
 #[tokio::test(flavor = "multi_thread")]
 async fn listed_permissions_match_each_tokens_role() {
     let cluster = TenantCluster::start(&[]).await;
-    let Tokens { tenant_tokens, operator, tenant_backup, .. } = Tokens::create(&cluster).await;
-    let others =
-        [("operator", operator), ("backup", tenant_backup), ("cluster-admin", cluster.admin_token.clone())];
+    let Tokens { tenant_tokens, operator, tenant_backup, gateway, .. } = Tokens::create(&cluster).await;
+    let others = [
+        ("operator", operator),
+        ("backup", tenant_backup),
+        ("gateway", gateway),
+        ("cluster-admin", cluster.admin_token.clone()),
+    ];
     let tenant_tokens = tenant_tokens.into_iter().map(|(role, token)| (role.to_string(), token));
     let mut client = v1::monitor_client::MonitorClient::new(cluster.server.channel.clone());
     for (role, token) in tenant_tokens.chain(others.map(|(role, token)| (role.to_owned(), token))) {

@@ -251,6 +251,7 @@ fn check_grant(grant: &Grant, action: Action, scope: ResourceScope<'_>) -> Resul
             Requirement::Role(role) | Requirement::RoleOrOperator(role),
         ) => *granted >= role,
         (Grant::Backup { .. }, _) => action.allows_backup_role(),
+        (Grant::Gateway { .. }, _) => action.allows_gateway_role(),
         _ => false,
     };
     if !has_role {

@@ -57,6 +57,8 @@ pub(crate) enum RoleArgument {
     Operator,
     /// Back up the tenant, or all tenants if none is given. Reads all their data, and changes nothing.
     Backup,
+    /// Serve endpoints and deliver webhooks for the tenant, or for all tenants if none is given.
+    Gateway,
 }
 
 impl From<RoleArgument> for TokenRole {
@@ -68,6 +70,7 @@ impl From<RoleArgument> for TokenRole {
             RoleArgument::Admin => Self::Admin,
             RoleArgument::Operator => Self::Operator,
             RoleArgument::Backup => Self::Backup,
+            RoleArgument::Gateway => Self::Gateway,
         }
     }
 }
@@ -312,6 +315,7 @@ impl From<Token> for TokenReport {
             TokenRole::Admin => "admin",
             TokenRole::Operator => "operator",
             TokenRole::Backup => "backup",
+            TokenRole::Gateway => "gateway",
         };
         Self {
             id: token.id,
