@@ -6,6 +6,7 @@
 #![deny(missing_docs)] // Third parties depend on this crate.
 
 pub mod batch;
+pub mod endpoints;
 pub mod entry;
 pub mod errors;
 pub mod reason;

@@ -7,12 +7,13 @@ use std::sync::{
 use tonic_health::{ServingStatus, server::HealthReporter};
 
 /// The service names that a health check accepts. The empty name means the whole server.
-const SERVICES: [&str; 13] = [
+const SERVICES: [&str; 14] = [
     "",
     "quorate.v1.Plugins",
     "quorate.v1.Groups",
     "quorate.v1.Commands",
     "quorate.v1.Consumers",
+    "quorate.v1.Endpoints",
     "quorate.v1.Nodes",
     "quorate.v1.Access",
     "quorate.v1.Backups",

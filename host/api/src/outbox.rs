@@ -6,7 +6,7 @@ use quorate_runtime::{
     Deadline, OutboxView,
     monitor::{BacklogStatus, obstacle_remedy},
 };
-use quorate_types::{GroupName, check_name_part};
+use quorate_types::{Destination, GroupName};
 use std::cmp::Reverse;
 
 /// The maximum number of backlogs in a response, as documented in `outbox.proto`.
@@ -63,8 +63,11 @@ impl Api {
         deadline: Deadline,
     ) -> Result<v1::DropMessagesResponse, ApiError> {
         let name = validate::name("name", &request.name)?;
-        check_name_part(&request.destination).map_err(|error| {
-            validate::invalid("destination", format!("it must name a group without `tenant/`: {error}"))
+        Destination::parse(&request.destination).map_err(|error| {
+            validate::invalid(
+                "destination",
+                format!("it must be GROUP, TENANT/GROUP or endpoint:NAME: {error}"),
+            )
         })?;
         if !request.accept_loss {
             return Err(validate::invalid("accept_loss", "must be set, because the messages may never run"));

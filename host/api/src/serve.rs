@@ -5,6 +5,7 @@ use super::{
     api::Api,
     auth_guard::AuthGuard,
     connections::{self, Acceptor},
+    endpoints,
     error_details::ErrorDetails,
     health::Health,
     http::{Dispatcher, HttpApi},
@@ -94,6 +95,7 @@ impl ApiServer {
             };
         }
         let mut routes = Routes::new(health_service)
+            .add_service(ErrorDetails(endpoints::service(api.clone())))
             .add_service(with_size_limit!(v1::plugins_server::PluginsServer::new(api.clone())))
             .add_service(with_size_limit!(v1::groups_server::GroupsServer::new(api.clone())))
             .add_service(with_size_limit!(v1::commands_server::CommandsServer::new(api.clone())))

@@ -3,10 +3,11 @@
 use crate::{
     Deadline, clock,
     cluster::Cluster,
+    endpoints::Endpoints,
     replicas::{NewSenders, ReplicaShared},
     resharding::Resharders,
 };
-use quorate_node::courier::{Batch, Courier, Facts, Response};
+use quorate_node::courier::{Batch, Call, CallAdmission, CallResult, Courier, Facts, Response};
 use quorate_replica::ports::AppliedPoint;
 use quorate_types::GroupId;
 use std::{collections::BTreeMap, iter, sync::Arc, time::Duration};
@@ -23,6 +24,28 @@ pub(crate) struct Couriers {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) resharders: Arc<Resharders>,
     pub(crate) new_senders: Arc<NewSenders>,
+    pub(crate) endpoints: Arc<Endpoints>,
+}
+
+enum Completed {
+    Batch(Batch, Response),
+    Call(Call, CallResult),
+}
+
+struct Admission<'a> {
+    endpoints: &'a Endpoints,
+    replica: &'a ReplicaShared,
+}
+
+impl CallAdmission for Admission<'_> {
+    fn is_served(&self, tenant: &str, endpoint: &str) -> bool {
+        self.endpoints.is_served(tenant, endpoint)
+    }
+
+    /// Answers and timers are never refused, so only this check bounds a loop of calls.
+    fn try_charge(&self) -> bool {
+        self.replica.meter.admit_command(clock::monotonic).is_ok()
+    }
 }
 
 impl Couriers {
@@ -56,6 +79,10 @@ impl Couriers {
                 for batch in courier.poll(now, &facts) {
                     in_flight.spawn(self.clone().submit(batch));
                 }
+                let admission = Admission { endpoints: &self.endpoints, replica: &replica };
+                for call in courier.poll_calls(now, &facts, &admission) {
+                    in_flight.spawn(self.call(group, call));
+                }
                 let obstacles = courier.obstacles(&facts);
                 *replica.outbox_obstacles() = obstacles;
                 courier.next_poll(now, &facts)
@@ -71,18 +98,36 @@ impl Couriers {
                 () = sleep(next_poll.saturating_sub(clock::monotonic())) => None,
             };
             for completed in first.into_iter().chain(iter::from_fn(|| in_flight.try_join_next())) {
-                let Ok((batch, response)) = completed else { return };
-                courier.complete(clock::monotonic(), batch, response);
+                match completed {
+                    Ok(Completed::Batch(batch, response)) => {
+                        courier.complete(clock::monotonic(), batch, response);
+                    }
+                    Ok(Completed::Call(call, result)) => {
+                        courier.complete_call(clock::monotonic(), &call, result);
+                    }
+                    Err(_) => return,
+                }
             }
         }
     }
 
-    async fn submit(self: Arc<Self>, batch: Batch) -> (Batch, Response) {
+    async fn submit(self: Arc<Self>, batch: Batch) -> Completed {
         let (range, deadline) = (batch.range, Deadline::after(BATCH_TIMEOUT));
         let response = self.resharders.submit_messages(range, batch.commands.clone(), deadline).await;
         let response = response
             .inspect_err(|error| tracing::debug!(%range, %error, "a batch of messages failed; retrying"));
-        (batch, response.unwrap_or_default())
+        Completed::Batch(batch, response.unwrap_or_default())
+    }
+
+    fn call(self: &Arc<Self>, group: GroupId, call: Call) -> impl Future<Output = Completed> + use<> {
+        let couriers = self.clone();
+        let result = self.endpoints.call(call.clone(), move |call| {
+            couriers.resharders.leading_replica(group).is_some_and(|replica| {
+                let (catalog, applied) = (couriers.cluster.catalog_state(), replica.applied_point());
+                call.may_start(&Facts { catalog: &catalog, group, applied: &applied })
+            })
+        });
+        async move { Completed::Call(call, result.await) }
     }
 }
 

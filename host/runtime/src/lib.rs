@@ -29,6 +29,7 @@ mod controller;
 mod counters;
 mod couriers;
 mod deadline;
+mod endpoints;
 mod error;
 mod groups;
 mod health;
@@ -71,6 +72,7 @@ pub use authorization::{AnonymousClient, AuditLog, Authorizer, PendingAuditRecor
 pub use blocking::spawn_blocking;
 pub use config::{LiveConfig, NodeConfig};
 pub use deadline::Deadline;
+pub use endpoints::{Endpoints, RegisteredWorker};
 pub use error::{LeaderHint, RequestError};
 pub use groups::Groups;
 pub use imports::{ImportGroup, ImportProgress, ImportRange, Imports, StateUpload};
@@ -84,6 +86,7 @@ pub use placement::Placement;
 pub use plugins::{PluginLoader, PublishedPlugins, ValidatedPlugin, validate, validate_and_log};
 pub use quorate_catalog::{Upgrade, UpgradeOutcome};
 pub use quorate_machine::WASMTIME_VERSION;
+pub use quorate_node::courier::{Call, CallResult};
 pub use quorate_node::quotas::RateExceeded;
 pub use quorate_node::watching::{
     EventId, GroupEvent, ShardedCursor, Topics, WatchCursor, WatchMessage, WatchSpec, WatchStart,

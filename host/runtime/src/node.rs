@@ -4,6 +4,7 @@ use crate::{
     LiveConfig, Reloader,
     authorization::{Authorizer, Tenants},
     backups::Backups,
+    endpoints::Endpoints,
     groups::Groups,
     imports::Imports,
     leadership::Leadership,
@@ -43,6 +44,8 @@ pub struct Node {
     pub ranges: Ranges,
     /// Serves the calls about pending messages.
     pub outboxes: Outboxes,
+    /// Passes calls to the workers that serve endpoints.
+    pub endpoints: Arc<Endpoints>,
     /// Creates groups by restoring a backup or by forking (copying) another group.
     pub imports: Imports,
     /// Exports of groups, logs and plugins.
@@ -84,6 +87,7 @@ crate::thread_safety::impl_send_sync!(Node {
     groups,
     ranges,
     outboxes,
+    endpoints,
     backups,
     imports,
     members,

@@ -160,6 +160,9 @@ impl fmt::Display for Obstacle {
                 "the sender cannot log outcomes, because it is frozen, full or unavailable"
             }
             Self::AnswerFailed => "the sender's `answered` function traps or returns an error",
+            Self::NotAllowed => "the receiver's tenant has not allowed these messages",
+            Self::NoGateway => "no gateway serves the endpoint",
+            Self::EndpointFailing => "calls to the endpoint fail, and are being retried",
         })
     }
 }

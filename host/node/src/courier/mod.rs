@@ -3,13 +3,17 @@
 //! The range's leader runs a [`Courier`] while its outbox has messages. Every command that a courier submits is
 //! harmless if it is repeated, late or lost, because replicas check it when they apply it. A new leader therefore
 //! starts from the applied state alone, and a deposed leader needs no fencing.
+//! Only a [`Call`] to an endpoint can take effect twice, so it carries an idempotency key.
 
 mod answers;
+mod calls;
 mod deliveries;
 mod retry;
 
 use answers::Answers;
 use bytes::Bytes;
+use calls::Calls;
+pub use calls::{Call, CallAdmission, CallResult};
 use deliveries::Deliveries;
 use quorate_catalog::CatalogState;
 use quorate_replica::{
@@ -99,6 +103,7 @@ pub struct Response {
 #[derive(Debug, Default)]
 pub struct Courier {
     deliveries: Deliveries,
+    calls: Calls,
     answers: Answers,
 }
 
@@ -125,12 +130,34 @@ impl Courier {
         }
     }
 
+    /// Returns the calls to hand to gateways now, which may run concurrently. Call it after each
+    /// [`poll`](Self::poll).
+    pub fn poll_calls(
+        &mut self,
+        now: Duration,
+        facts: &Facts<'_>,
+        admission: &impl CallAdmission,
+    ) -> Vec<Call> {
+        let Ok(sender) = facts.sender() else { return Vec::new() };
+        self.calls.poll(now, facts.outbox(), &sender, &self.answers, admission)
+    }
+
+    /// Records the result of a call. Every call must be completed.
+    pub fn complete_call(&mut self, now: Duration, call: &Call, result: CallResult) {
+        self.calls.complete(now, call, result, &mut self.answers);
+    }
+
     /// Returns the latest time for the next poll, or `None` if the courier has finished. `now` is the time of the
     /// last poll.
     #[must_use]
     pub fn next_poll(&self, now: Duration, facts: &Facts<'_>) -> Option<Duration> {
         let is_finished = facts.outbox().is_empty() && self.deliveries.is_idle();
-        let retries = self.deliveries.retry_times().chain(self.answers.retry_times()).filter(|at| *at > now);
+        let retries = self
+            .deliveries
+            .retry_times()
+            .chain(self.answers.retry_times())
+            .chain(self.calls.retry_times())
+            .filter(|at| *at > now);
         (!is_finished).then(|| retries.fold(now + POLL_INTERVAL_MAX, Duration::min))
     }
 
@@ -142,6 +169,9 @@ impl Courier {
         let obstacle = |destination: &str| match &sender {
             Err(obstacle) => Some(*obstacle),
             Ok(_) if facts.outbox().is_held() => Some(Obstacle::Held),
+            Ok(_) if calls::endpoint_name(destination).is_some() => {
+                self.answers.obstacle(destination).or_else(|| self.calls.obstacle(destination)).or(common)
+            }
             Ok(sender) => (self.answers.obstacle(destination))
                 .or_else(|| deliveries::resolve(facts.catalog, sender, destination).err())
                 .or_else(|| failures.get(destination).copied())

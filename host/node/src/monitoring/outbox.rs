@@ -2,7 +2,7 @@
 
 use super::HealthIssue;
 use quorate_replica::{CLIENT_FILL_PERCENT_MAX, Obstacle, tables::Outbox};
-use quorate_types::GroupName;
+use quorate_types::{Destination, GroupName};
 use std::collections::BTreeMap;
 
 /// The age at which a pending message is a problem. Elections, restarts and splits delay messages for less.
@@ -105,7 +105,6 @@ pub(super) fn describe(name: &GroupName, state: &str, obstacle: Option<Obstacle>
 
 /// Returns the remedy, if it is the same for all destinations.
 fn sender_remedy(obstacle: Obstacle, sender: &GroupName) -> Option<String> {
-    let tenant = sender.tenant();
     Some(match obstacle {
         Obstacle::Held => {
             format!("Run `quorate group outbox {sender} --release` when the messages may be delivered.")
@@ -121,25 +120,38 @@ fn sender_remedy(obstacle: Obstacle, sender: &GroupName) -> Option<String> {
         Obstacle::AnswerFailed => {
             format!("Find the cause with `quorate group logs {sender}`, and upgrade to a corrected plugin.")
         }
-        Obstacle::QuotaFull => {
-            format!(
-                "Find the quota with `quorate tenant describe {tenant}`. Reduce the usage, or raise the quota."
-            )
-        }
         _ => return None,
     })
 }
 
-/// Returns the remedy for messages that wait. `sender` names a whole group, and `destination` has no tenant.
+/// Returns the remedy for messages that wait. `sender` names a whole group.
 #[must_use]
 pub fn obstacle_remedy(obstacle: Obstacle, sender: &GroupName, destination: &str) -> String {
-    let tenant = sender.tenant();
-    let receiver = format!("{tenant}/{destination}");
+    let parsed = Destination::parse(destination);
+    let (tenant, name) = match parsed {
+        Ok(Destination::Group { tenant, name }) => (tenant.unwrap_or(sender.tenant()), name),
+        Ok(Destination::Endpoint(name)) => (sender.tenant(), name),
+        Err(_) => (sender.tenant(), destination),
+    };
+    let receiver = format!("{tenant}/{name}");
+    let or_drop = format!(
+        "If the name is wrong, run `quorate group outbox {sender} --drop {destination} --accept-loss`."
+    );
     sender_remedy(obstacle, sender).unwrap_or_else(|| match obstacle {
-        Obstacle::NoSuchGroup => format!(
-            "Create, undelete or restore {receiver}. If the name is wrong, run \
-             `quorate group outbox {sender} --drop {destination} --accept-loss`."
+        Obstacle::NoSuchGroup => format!("Create, undelete or restore {receiver}. {or_drop}"),
+        Obstacle::NotAllowed => {
+            format!("Ask an admin of {tenant} to run `quorate tenant allow --from {sender} --to {receiver}`. {or_drop}")
+        }
+        Obstacle::NoGateway => format!(
+            "Start a gateway whose file has the endpoint {receiver}, and check that it reaches every node. {or_drop}"
         ),
+        Obstacle::EndpointFailing => format!("Find the cause in the log of the gateway that serves {receiver}."),
+        Obstacle::QuotaFull => {
+            format!("Find the quota with `quorate tenant describe {tenant}`. Reduce the usage, or raise the quota.")
+        }
+        Obstacle::Throttled if matches!(parsed, Ok(Destination::Endpoint(_))) => {
+            format!("Check the rate quotas with `quorate tenant describe {tenant}`. Raise them, or make fewer calls.")
+        }
         Obstacle::Paused => format!("Run `quorate group resume {receiver}`."),
         Obstacle::Frozen => format!(
             "Find the cause with `quorate group logs {receiver}`, and then run `quorate group unfreeze {receiver}`."

@@ -2,6 +2,7 @@
 
 use super::{Outcome, Trap, TrapKind};
 use bytes::Bytes;
+pub use quorate_proto::endpoints::ANSWER_BYTES_MAX;
 use quorate_proto::entry::{MessageOutcome, Obstacle, OutcomeKind, Receipt};
 use quorate_types::{Destination, ROUTING_KEY_BYTES_MAX};
 
@@ -9,8 +10,6 @@ use quorate_types::{Destination, ROUTING_KEY_BYTES_MAX};
 pub const MESSAGE_BYTES_MAX: usize = 64 << 10;
 /// The maximum size of a message's tag, in bytes.
 pub const TAG_BYTES_MAX: usize = 4 << 10;
-/// The maximum size of the reply or rejection that returns to the sender, in bytes.
-pub const ANSWER_BYTES_MAX: usize = 32 << 10;
 /// The maximum number of messages that one call sends.
 const MESSAGES_PER_CALL_MAX: usize = 256;
 /// The maximum total size of the messages that one call sends, in bytes.

@@ -170,6 +170,7 @@ impl RunningNode {
         let resharding = node.parts.node.ranges.resharders.clone().run(shared.elected.subscribe());
         tasks.spawn(stopping.clone().run_until_cancelled_owned(resharding));
         let couriers = Arc::new(Couriers {
+            endpoints: node.parts.node.endpoints.clone(),
             cluster: cluster.clone(),
             resharders: node.parts.node.ranges.resharders.clone(),
             new_senders: shared.new_senders.clone(),

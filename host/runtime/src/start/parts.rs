@@ -279,6 +279,7 @@ impl SharedHandles {
                 groups: groups.clone(),
                 resharders: resharders.clone(),
             },
+            endpoints: Arc::default(),
             outboxes: Outboxes {
                 catalog: catalog.clone(),
                 requests: requests.clone(),

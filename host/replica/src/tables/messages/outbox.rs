@@ -11,6 +11,8 @@ use crate::{
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::entry::MessageAnswer;
+use quorate_types::GroupName;
+use ring::digest::{Context, SHA256};
 use rpds::RedBlackTreeMapSync;
 
 /// The size at which a range's outbox is full, in bytes.
@@ -31,6 +33,25 @@ pub struct PendingMessage {
     /// Whether delivery was given up, so that only the answer remains to be logged.
     #[prost(bool, tag = "3")]
     pub is_dropped: bool,
+}
+
+impl PendingMessage {
+    /// Returns 32 hexadecimal digits that identify the message to an endpoint. `sender` names a whole group, so that
+    /// they do not depend on the range. Servers store them, so the derivation must never change.
+    #[must_use]
+    pub fn idempotency_key(&self, sender: &GroupName) -> String {
+        let (sender, sent) = (sender.to_string(), &self.sent);
+        let mut hash = Context::new(&SHA256);
+        hash.update(&self.number.to_be_bytes());
+        // The content counts too, because a sender that is restored under a slow clock can reuse a number.
+        for field in [sender.as_bytes(), sent.destination.as_bytes(), &sent.origin, &sent.key, &sent.command]
+        {
+            hash.update(&(field.len() as u64).to_be_bytes());
+            hash.update(field);
+        }
+        let prefix = hash.finish().as_ref()[..16].iter().fold(0, |sum, byte| (sum << 8) | u128::from(*byte));
+        format!("{prefix:032x}")
+    }
 }
 
 fn suffix(number: u64, origin: &[u8]) -> Vec<u8> {
@@ -66,7 +87,7 @@ struct OutboxState {
 /// A summary of the pending messages to one group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Backlog<'a> {
-    /// The group's name, without its tenant.
+    /// The destination, as the plugin wrote it.
     pub destination: &'a str,
     pub messages: u64,
     pub bytes: u64,
@@ -155,7 +176,7 @@ impl Outbox {
     }
 
     /// Adds the messages of a call at log time `time_ms`.
-    pub(crate) fn push(&mut self, messages: &[SentMessage], time_ms: u64, rows: &mut TableRows) {
+    pub fn push(&mut self, messages: &[SentMessage], time_ms: u64, rows: &mut TableRows) {
         let mut number = self.state.last_number;
         for sent in messages {
             number = number.saturating_add(1).max(time_ms.saturating_mul(NUMBERS_PER_MS));
@@ -175,7 +196,7 @@ impl Outbox {
     }
 
     /// Marks the pending messages to a group as dropped, and frees their commands.
-    pub(crate) fn drop_messages(&mut self, destination: &str, rows: &mut TableRows) {
+    pub fn drop_messages(&mut self, destination: &str, rows: &mut TableRows) {
         for message in self.clone().pending(destination).filter(|message| !message.is_dropped) {
             let sent = SentMessage { command: Bytes::new(), ..message.sent.clone() };
             self.insert(PendingMessage { sent, number: message.number, is_dropped: true }, Some(rows));

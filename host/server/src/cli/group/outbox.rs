@@ -18,7 +18,7 @@ pub(crate) struct OutboxArguments {
     /// Resume delivering the group's messages.
     #[arg(long, conflicts_with_all = ["drop", "accept_loss"])]
     release: bool,
-    /// Give up on the pending messages to this group, named without its tenant. Their outcome is `unknown`.
+    /// Give up on the pending messages to this destination, written as the outbox lists it. Their outcome is `unknown`.
     #[arg(long, value_name = "DESTINATION", requires = "accept_loss")]
     drop: Option<String>,
     /// Confirm that the dropped messages may never run.
