@@ -1,10 +1,14 @@
 //! Parses and validates the gateway's configuration file.
 
+mod endpoint;
 mod secrets;
+mod server;
 mod webhook;
 
 pub(crate) use webhook::Webhook;
 
+use crate::endpoint::Endpoint;
+use endpoint::EndpointTable;
 use quorate_types::{BYTE_ORDER_MARK, TenantName};
 use serde::Deserialize;
 use std::{
@@ -15,14 +19,15 @@ use std::{
 use webhook::WebhookTable;
 
 const CONFIG_BYTES_MAX: u64 = 1024 * 1024;
-/// Each webhook holds a watch and a connection, and a process often has only 1,024 file descriptors.
-const WEBHOOKS_MAX: usize = 256;
+/// Each webhook or endpoint holds streams and connections, and a process often has only 1,024 file descriptors.
+const TABLES_MAX: usize = 256;
 /// The characters that word processors substitute for straight quotes.
 const TYPOGRAPHIC_QUOTES: [char; 5] = ['\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{2019}'];
 
 /// A validated configuration, with the secrets and CA certificates that it refers to.
 pub struct Config {
     pub(crate) webhooks: Vec<Webhook>,
+    pub(crate) endpoints: Vec<Endpoint>,
 }
 
 /// The consumer that a webhook reads.
@@ -49,6 +54,8 @@ pub struct ConfigError {
 struct ConfigFile {
     #[serde(default)]
     webhook: Vec<WebhookTable>,
+    #[serde(default)]
+    endpoint: Vec<EndpointTable>,
 }
 
 impl Config {
@@ -61,7 +68,7 @@ impl Config {
         Self::read(path, None)
     }
 
-    /// Like [`Self::load`], but a webhook of a group in the tenant `from` reads the group of that name in `to`.
+    /// Like [`Self::load`], but replaces the tenant `from` with `to` in the names of groups and endpoints.
     ///
     /// # Errors
     /// As for [`Self::load`].
@@ -78,6 +85,11 @@ impl Config {
         })
     }
 
+    /// Returns the name of each endpoint as `tenant/name`, in the order of the file.
+    pub fn endpoint_names(&self) -> impl Iterator<Item = &str> {
+        self.endpoints.iter().map(|endpoint| endpoint.name.as_str())
+    }
+
     fn read(path: &Path, tenants: Option<(&TenantName, &TenantName)>) -> Result<Self, ConfigError> {
         let directory = path.parent().unwrap_or(Path::new(""));
         read_text(path, CONFIG_BYTES_MAX)
@@ -91,21 +103,24 @@ impl Config {
         tenants: Option<(&TenantName, &TenantName)>,
     ) -> Result<Self, String> {
         let file: ConfigFile = toml::from_str(text).map_err(|error| describe_toml_error(text, &error))?;
-        if !(1..=WEBHOOKS_MAX).contains(&file.webhook.len()) {
+        let tables = file.webhook.len() + file.endpoint.len();
+        if !(1..=TABLES_MAX).contains(&tables) {
             return Err(format!(
-                "expected 1 to {WEBHOOKS_MAX} [[webhook]] tables, but found {}",
-                file.webhook.len()
+                "expected 1 to {TABLES_MAX} [[webhook]] or [[endpoint]] tables, but found {tables}"
             ));
         }
+        let replace_tenant = |full_name: &mut String| {
+            if let Some((from, to)) = tenants
+                && let Some(name) = full_name.strip_prefix(&format!("{from}/"))
+            {
+                *full_name = format!("{to}/{name}");
+            }
+        };
         let mut webhooks: Vec<Webhook> = Vec::new();
         for (index, table) in file.webhook.into_iter().enumerate() {
             let label = table.label(index);
             let mut webhook = table.validate(directory).map_err(|reason| format!("{label}: {reason}"))?;
-            if let Some((from, to)) = tenants
-                && let Some(name) = webhook.group.strip_prefix(&format!("{from}/"))
-            {
-                webhook.group = format!("{to}/{name}");
-            }
+            replace_tenant(&mut webhook.group);
             for other in &webhooks {
                 if other.name == webhook.name {
                     return Err(format!("{label}: name: another webhook has the same name"));
@@ -117,7 +132,17 @@ impl Config {
             }
             webhooks.push(webhook);
         }
-        Ok(Self { webhooks })
+        let mut endpoints: Vec<Endpoint> = Vec::new();
+        for (index, table) in file.endpoint.into_iter().enumerate() {
+            let label = table.label(index);
+            let mut endpoint = table.validate(directory).map_err(|reason| format!("{label}: {reason}"))?;
+            replace_tenant(&mut endpoint.name);
+            if endpoints.iter().any(|other| other.name == endpoint.name) {
+                return Err(format!("{label}: name: another endpoint has the same name"));
+            }
+            endpoints.push(endpoint);
+        }
+        Ok(Self { webhooks, endpoints })
     }
 }
 

@@ -1,22 +1,17 @@
 //! Sends signed requests to the URL of a webhook.
 
 use crate::{
-    retry::parse_retry_after,
+    http,
     signature::{SigningSecret, sign},
 };
 use bytes::Bytes;
 use reqwest::{
-    Certificate, Client, Response, Url,
-    header::{CONTENT_TYPE, HeaderMap, RETRY_AFTER},
-    redirect::Policy,
+    Client, Response, Url,
+    header::{CONTENT_TYPE, HeaderMap},
 };
-use std::{
-    error::Error,
-    time::{Duration, SystemTime, UNIX_EPOCH},
-};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::timeout;
 
-const USER_AGENT: &str = concat!("quorate-gateway/", env!("CARGO_PKG_VERSION"));
 /// The limits for reading a response's body, which only serves to keep the connection reusable.
 const BODY_BYTES_MAX: usize = 64 * 1024;
 const BODY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -53,24 +48,7 @@ impl Receiver {
     /// Prepares the HTTP client, without connecting. Fails if the CA certificates are unusable.
     pub(crate) fn new(options: ReceiverOptions) -> Result<Self, String> {
         let ReceiverOptions { url, secrets, headers, authorities, timeout } = options;
-        quorate_tls::install_default_provider();
-        // A redirect or a proxy would send the event and the secret headers to a host that is not configured.
-        let mut builder = Client::builder()
-            .redirect(Policy::none())
-            .no_proxy()
-            .http1_only()
-            .user_agent(USER_AGENT)
-            .default_headers(headers)
-            .timeout(timeout);
-        // Plain HTTP must also work on a system that has no CA certificates.
-        if authorities.is_some() || url.scheme() == "http" {
-            let mut certificates = Vec::new();
-            for der in authorities.unwrap_or_default() {
-                certificates.push(Certificate::from_der(&der).map_err(root_cause)?);
-            }
-            builder = builder.tls_certs_only(certificates);
-        }
-        Ok(Self { http: builder.build().map_err(root_cause)?, url, secrets, timeout })
+        Ok(Self { http: http::client(&url, headers, authorities, timeout)?, url, secrets, timeout })
     }
 
     /// Returns the scheme, host and port of the URL, which are safe to log.
@@ -89,17 +67,12 @@ impl Receiver {
             .header("webhook-timestamp", timestamp_seconds.to_string())
             .header("webhook-signature", sign(&self.secrets, id, timestamp_seconds, &body))
             .body(body);
-        let response = request.send().await.map_err(|error| {
-            let message = if error.is_timeout() {
-                format!("no response within {}", humantime::format_duration(self.timeout))
-            } else {
-                root_cause(error)
-            };
-            PostError { message, retry_after: None }
-        })?;
+        let response = request
+            .send()
+            .await
+            .map_err(|error| PostError { message: http::describe(error, self.timeout), retry_after: None })?;
         let status = response.status();
-        let retry_after = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
-        let retry_after = retry_after.and_then(|value| parse_retry_after(value, SystemTime::now()));
+        let retry_after = http::retry_after(&response);
         // The status alone decides the outcome.
         let _ = timeout(BODY_TIMEOUT, discard_body(response)).await;
         if status.is_success() {
@@ -120,16 +93,6 @@ async fn discard_body(mut response: Response) {
         let Ok(Some(chunk)) = response.chunk().await else { return };
         bytes += chunk.len();
     }
-}
-
-/// Returns the message of the innermost error, without the URL. The outer errors only name the layer that failed.
-fn root_cause(error: reqwest::Error) -> String {
-    let error = error.without_url();
-    let mut cause: &dyn Error = &error;
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
-    cause.to_string()
 }
 
 #[cfg(test)]

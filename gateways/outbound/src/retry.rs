@@ -1,4 +1,4 @@
-//! Decides how long a webhook waits after a failure.
+//! Decides how long a webhook or a call waits after a failure.
 
 use quorate_types::Backoff;
 use std::time::{Duration, SystemTime};
@@ -37,6 +37,12 @@ impl Delays {
     }
 }
 
+/// Returns the delay after a call's failed attempt, which followed `failures` others.
+pub(crate) fn call_delay(failures: u32, retry_after: Option<Duration>) -> Duration {
+    let ceiling = RECEIVER_DELAY_MIN.saturating_mul(2_u32.saturating_pow(failures)).min(RECEIVER_DELAY_MAX);
+    Delays { receiver: Backoff::new(ceiling, ceiling), ..Delays::new() }.after_receiver_failure(retry_after)
+}
+
 /// Parses a `Retry-After` header, which is a number of seconds or a date. Returns `None` if it is malformed or in
 /// the past.
 pub(crate) fn parse_retry_after(value: &str, now: SystemTime) -> Option<Duration> {
@@ -59,6 +65,8 @@ mod tests {
         assert!(
             receiver[10..].iter().all(|delay| (RECEIVER_DELAY_MAX / 2..=RECEIVER_DELAY_MAX).contains(delay))
         );
+        assert!(call_delay(0, None) <= RECEIVER_DELAY_MIN);
+        assert!((RECEIVER_DELAY_MAX / 2..=RECEIVER_DELAY_MAX).contains(&call_delay(u32::MAX, None)));
         assert!(delays.after_cluster_failure() <= CLUSTER_DELAY_MIN);
         assert!((0..100).all(|_| delays.after_cluster_failure() <= CLUSTER_DELAY_MAX));
     }

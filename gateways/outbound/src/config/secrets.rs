@@ -3,7 +3,7 @@
 //! No error quotes a path or the name of a variable, because users put the secret itself there by mistake.
 
 use super::read_text;
-use crate::signature::SigningSecret;
+use crate::{http::CONNECTION_HEADERS, signature::SigningSecret};
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use serde::Deserialize;
 use std::{
@@ -16,23 +16,6 @@ use std::{
 const VALUE_BYTES_MAX: u64 = 8 * 1024;
 const SECRETS_MAX: usize = 8;
 const HEADERS_MAX: usize = 32;
-/// The headers that the gateway sets, or that control the connection or the framing of the body.
-const RESERVED_HEADERS: [&str; 14] = [
-    "connection",
-    "content-encoding",
-    "content-length",
-    "content-type",
-    "expect",
-    "host",
-    "keep-alive",
-    "te",
-    "trailer",
-    "transfer-encoding",
-    "upgrade",
-    "webhook-id",
-    "webhook-signature",
-    "webhook-timestamp",
-];
 
 /// The file or environment variable that holds a secret value.
 #[derive(Deserialize)]
@@ -73,7 +56,12 @@ pub(super) fn signing_secrets(sources: &[Source], directory: &Path) -> Result<Ve
     Ok(secrets)
 }
 
-pub(super) fn headers(sources: &BTreeMap<String, Source>, directory: &Path) -> Result<HeaderMap, String> {
+/// Reads the configured headers. `reserved` are those that the gateway sets itself.
+pub(super) fn headers(
+    sources: &BTreeMap<String, Source>,
+    reserved: &[&str],
+    directory: &Path,
+) -> Result<HeaderMap, String> {
     if sources.len() > HEADERS_MAX {
         return Err(format!("headers: expected at most {HEADERS_MAX} headers"));
     }
@@ -82,7 +70,7 @@ pub(super) fn headers(sources: &BTreeMap<String, Source>, directory: &Path) -> R
         let Ok(name) = HeaderName::from_bytes(key.as_bytes()) else {
             return Err("headers: a key is not a valid header name".to_owned());
         };
-        if RESERVED_HEADERS.contains(&name.as_str()) {
+        if CONNECTION_HEADERS.contains(&name.as_str()) || reserved.contains(&name.as_str()) {
             return Err(format!("headers.{key}: this header is reserved"));
         }
         let text = source.read(directory).map_err(|reason| format!("headers.{key}: {reason}"))?;

@@ -25,6 +25,8 @@ fn load(content: impl AsRef<[u8]>) -> Result<Config, ConfigError> {
         ("gateway.toml", content.as_ref().to_vec()),
         ("billing.secret", format!("\u{feff}whsec_{HIDDEN}\r\n").into_bytes()),
         ("billing.authorization", format!("Bearer {HIDDEN}\n").into_bytes()),
+        ("payments.authorization", format!("Bearer {HIDDEN}\n").into_bytes()),
+        ("payments-ca.pem", root.certificate.clone().into_bytes()),
         ("billing-ca.pem", format!("\u{feff}{}", root.certificate.replace('\n', "\r\n")).into_bytes()),
         ("wide", utf_16(&format!("whsec_{HIDDEN}"))),
         ("two-lines", format!("{HIDDEN}\r\nhost: other").into_bytes()),
@@ -103,6 +105,27 @@ fn invalid_values_are_refused_by_key() {
     assert_refused(with_line(r#"authorities = "empty""#).replace("http:", "https:"), "no certificate");
     assert_refused(VALID.replace("url =", "#"), "missing field `url`");
     assert_refused(VALID.replace("[[webhook]]", "[[webhooks]]"), "unknown field `webhooks`");
+}
+
+#[test]
+fn endpoint_needs_no_webhook_and_its_invalid_values_are_refused_by_key() {
+    let valid = "[[endpoint]]\nname = 'acme/pay'\nurl = 'http://127.0.0.1:1/v1'\nmethods = ['POST']\n#\n";
+    assert_eq!(load(valid).unwrap().endpoint_names().collect::<Vec<_>>(), ["acme/pay"]);
+    for (old, new, expected) in [
+        ("acme/pay", "pay", "endpoint number 1: name: expected TENANT/NAME"),
+        ("/v1", "/v1?key=HIDDEN", "endpoint acme/pay: url: a base URL cannot have a query"),
+        ("'POST'", "", "methods: expected"),
+        ("'POST'", "'GET', 'TRACE'", "methods: expected"),
+        ("#", "concurrency = 0", "concurrency: expected"),
+        ("#", "concurrency = 129", "concurrency: expected"),
+        ("#", "retry_for = '8d'", "retry_for: expected"),
+        ("#", "timeout = '0s'", "timeout: expected"),
+        ("#", "headers.Idempotency-Key.file = 'billing.secret'", "reserved"),
+        ("#", "headers.Host.file = 'billing.secret'", "reserved"),
+        ("#", valid, "the same name"),
+    ] {
+        assert_refused(valid.replace(old, new).replace("HIDDEN", HIDDEN), expected);
+    }
 }
 
 #[test]

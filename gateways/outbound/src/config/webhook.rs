@@ -1,21 +1,22 @@
 //! Validates a `[[webhook]]` table.
 
-use super::secrets::{self, Source};
+use super::{
+    secrets::{self, Source},
+    server::{parse_timeout, parse_url, read_authorities},
+};
 use crate::receiver::{Receiver, ReceiverOptions};
 use quorate_types::{ConsumerName, GroupName};
-use reqwest::Url;
 use serde::Deserialize;
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
-    time::Duration,
 };
 
 /// The limit of a watch, which nodes enforce.
 const TOPICS_MAX: usize = 64;
-const TIMEOUT_DEFAULT: Duration = Duration::from_secs(15);
-const TIMEOUT_MIN: Duration = Duration::from_millis(100);
-const TIMEOUT_MAX: Duration = Duration::from_secs(300);
+/// The headers that describe or sign an event.
+const RESERVED_HEADERS: [&str; 5] =
+    ["content-encoding", "content-type", "webhook-id", "webhook-signature", "webhook-timestamp"];
 
 /// A consumer, and the receiver of its events.
 pub(crate) struct Webhook {
@@ -73,20 +74,15 @@ impl WebhookTable {
             ));
         }
         let url = parse_url(&self.url).map_err(|reason| format!("url: {reason}"))?;
-        if self.authorities.is_some() && url.scheme() != "https" {
-            return Err("authorities: CA certificates need an https URL".to_owned());
-        }
-        let authorities = self.authorities.map(|file| quorate_tls::read_authorities(&directory.join(file)));
+        let authorities = read_authorities(self.authorities.as_deref(), &url, directory)?;
         let options = ReceiverOptions {
             url,
-            timeout: self.timeout.as_deref().map_or(Ok(TIMEOUT_DEFAULT), parse_timeout)?,
+            timeout: parse_timeout(self.timeout.as_deref())?,
             secrets: secrets::signing_secrets(&self.secrets, directory)?,
-            headers: secrets::headers(&self.headers, directory)?,
-            authorities: authorities.transpose().map_err(|error| format!("authorities: {error}"))?,
+            headers: secrets::headers(&self.headers, &RESERVED_HEADERS, directory)?,
+            authorities,
         };
-        let receiver = Receiver::new(options).map_err(|reason| {
-            format!("cannot set up TLS: {reason}; install the system's CA certificates, or set `authorities`")
-        })?;
+        let receiver = Receiver::new(options)?;
         Ok(Webhook {
             name: self.name,
             group: self.group,
@@ -100,27 +96,4 @@ impl WebhookTable {
 /// A webhook's name follows the rule for consumers, because it is the default name of its consumer.
 fn is_name(text: &str) -> bool {
     text.parse::<ConsumerName>().is_ok()
-}
-
-fn parse_url(text: &str) -> Result<Url, String> {
-    let url = Url::parse(text).map_err(|error| format!("{error}; expected https://HOST/PATH"))?;
-    if !["http", "https"].contains(&url.scheme()) {
-        return Err("expected the scheme https or http".to_owned());
-    }
-    if !url.username().is_empty() || url.password().is_some() {
-        return Err(
-            "a user or password is not allowed; send an Authorization header with `headers`".to_owned()
-        );
-    }
-    if url.fragment().is_some() {
-        return Err("a fragment is never sent; write # as %23".to_owned());
-    }
-    Ok(url)
-}
-
-fn parse_timeout(text: &str) -> Result<Duration, String> {
-    let timeout = humantime::parse_duration(text).ok();
-    timeout.filter(|timeout| (TIMEOUT_MIN..=TIMEOUT_MAX).contains(timeout)).ok_or_else(|| {
-        format!("timeout: expected a time from {TIMEOUT_MIN:?} to {TIMEOUT_MAX:?}, such as \"15s\"")
-    })
 }

@@ -137,7 +137,7 @@ pub(crate) enum Command {
     /// Manage consumers: named positions in a group's retained events.
     #[command(subcommand, after_help = super::consumers::HELP)]
     Consumer(ConsumerCommand),
-    /// Deliver events to HTTP servers, as signed webhooks.
+    /// Deliver events as signed webhooks, and make the HTTP calls of plugins.
     Gateway(GatewayArguments),
     /// Browse and export the tables of a typed plugin or of kv.
     #[command(subcommand, after_help = super::table::HELP)]

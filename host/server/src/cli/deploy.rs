@@ -109,7 +109,7 @@ impl Report for DeployReport {
         }
         if let Some(file) = &self.skipped_gateway {
             lines.push(format!(
-                "{file}: not deployed; run `quorate gateway` with this file to deliver its webhooks"
+                "{file}: not deployed; run `quorate gateway` with this file for its webhooks and endpoints"
             ));
         }
         lines.join("\n")

@@ -15,9 +15,9 @@ use quorate_proto::reason;
 use sd_notify::NotifyState;
 use std::{net::SocketAddr, path::PathBuf};
 
-const HELP: &str = r#"The gateway posts each event of a consumer with a Standard Webhooks signature, and acknowledges it after a 2xx status. It retries every failure. Its token needs the write role.
+const HELP: &str = r#"The gateway posts each event of a consumer with a Standard Webhooks signature, and acknowledges it after a 2xx status. It retries every failure. It also makes the HTTP calls that plugins send to its endpoints. Its token needs the gateway role.
 
-The file has one table for each webhook. Relative paths start at its directory.
+The file has one table for each webhook or endpoint. Relative paths start at its directory.
   [[webhook]]
   name = "billing"
   group = "acme/orders"
@@ -30,6 +30,14 @@ The file has one table for each webhook. Relative paths start at its directory.
   authorities = "billing-ca.pem"            # default: the system's CAs
   timeout = "15s"
 
+  [[endpoint]]
+  name = "acme/payments"
+  url = "https://payments.example/v1"       # the base of all paths
+  methods = ["GET", "POST"]
+  # Optional, as are headers, authorities and timeout:
+  retry_for = "1h"                          # then the outcome is unknown
+  concurrency = 16
+
 Examples:
   quorate group keep-events acme/orders --for 24h
   quorate consumer create acme/orders billing
@@ -40,7 +48,7 @@ Examples:
 #[derive(Args, Debug)]
 #[command(after_help = HELP)]
 pub(crate) struct GatewayArguments {
-    /// The TOML file that lists the webhooks. It is read once, at the start.
+    /// The TOML file that lists the webhooks and endpoints. It is read once, at the start.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
     /// Serve Prometheus metrics at /metrics on this IP address and port, without TLS or authentication.

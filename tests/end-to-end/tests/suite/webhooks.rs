@@ -17,15 +17,15 @@ const LIBRARY: &str = "standardwebhooks==1.1.0";
 pub(crate) const OLD_SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 const NEW_SECRET: &str = "whsec_bmV3IHNlY3JldCBvZiB0aGUgd2ViaG9vayB0ZXN0cyE=";
 const WRONG_SECRET: &str = "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
-const API_KEY: &str = "private-header-value";
-const PATH: &str = "/private-path?private-query";
+pub(crate) const API_KEY: &str = "private-header-value";
+pub(crate) const PATH: &str = "/private-path?private-query";
 
 pub(crate) struct Receiver(TcpListener);
 
 #[derive(Debug)]
 pub(crate) struct Request {
-    headers: BTreeMap<String, String>,
-    body: String,
+    pub(crate) headers: BTreeMap<String, String>,
+    pub(crate) body: String,
 }
 
 impl Receiver {
@@ -33,7 +33,7 @@ impl Receiver {
         Self(TcpListener::bind("127.0.0.1:0").await.expect("a free port"))
     }
 
-    fn origin(&self) -> String {
+    pub(crate) fn origin(&self) -> String {
         format!("http://{}", self.0.local_addr().expect("an address"))
     }
 
@@ -52,7 +52,7 @@ impl Receiver {
     }
 
     /// Waits for a request, and returns it with the connection that awaits its response.
-    async fn hold(&self) -> (Request, TcpStream) {
+    pub(crate) async fn hold(&self) -> (Request, TcpStream) {
         let accepted = timeout(wait::WAIT_TIMEOUT, self.0.accept()).await.expect("a request arrives");
         let (mut stream, _) = accepted.expect("a connection");
         let mut head = String::new();
@@ -77,7 +77,7 @@ impl Receiver {
 }
 
 /// Sends a status, which header lines may follow. The body echoes a secret, as some error pages do.
-async fn respond(mut stream: TcpStream, status: &str) {
+pub(crate) async fn respond(mut stream: TcpStream, status: &str) {
     let response = format!("HTTP/1.1 {status}\r\nconnection: close\r\n\r\n{API_KEY}");
     stream.write_all(response.as_bytes()).await.expect("the gateway awaits the response");
 }
@@ -99,7 +99,12 @@ fn run(cluster: &Cluster, line: &str) -> Value {
 
 /// Starts a gateway that logs at every level, and whose environment names `proxy` as its HTTP proxy. `token` may be
 /// empty.
-fn start_gateway(cluster: &Cluster, config: &str, proxy: &Receiver, token: &str) -> BackgroundProcess {
+pub(crate) fn start_gateway(
+    cluster: &Cluster,
+    config: &str,
+    proxy: &Receiver,
+    token: &str,
+) -> BackgroundProcess {
     let directory = cluster.directory();
     fs::write(directory.join("gateway.toml"), config).expect("the file is written");
     fs::write(directory.join("old.secret"), format!("{OLD_SECRET}\n")).expect("the file is written");
@@ -113,7 +118,7 @@ fn start_gateway(cluster: &Cluster, config: &str, proxy: &Receiver, token: &str)
 }
 
 /// Waits for a complete log line that contains `text`, and returns the rest of that line.
-async fn logged_after(gateway: &BackgroundProcess, text: &str) -> String {
+pub(crate) async fn logged_after(gateway: &BackgroundProcess, text: &str) -> String {
     wait::until(text, async || {
         let log = gateway.log();
         let rest = log.split_once(text).and_then(|(_, rest)| rest.split_once('\n'));
@@ -144,7 +149,7 @@ async fn wait_until_all_nodes_refuse(cluster: &Cluster, token: &str) {
     }
 }
 
-fn assert_no_secrets(text: &str) {
+pub(crate) fn assert_no_secrets(text: &str) {
     let encoded = [OLD_SECRET, NEW_SECRET].map(|secret| secret.trim_start_matches("whsec_"));
     for secret in encoded.into_iter().chain([API_KEY, "private-path", "private-query"]) {
         assert!(!text.contains(secret), "{secret} is in: {text}");
@@ -201,7 +206,7 @@ async fn signed_events_arrive_in_order_across_failures_of_the_receiver_the_gatew
     assert_no_secrets(&page);
     assert_no_secrets(&gateway.kill().stderr);
 
-    let created = run(&cluster, "token create gateway --tenant test --role write");
+    let created = run(&cluster, "token create gateway --tenant test --role gateway");
     let token = created["text"].as_str().expect("the token's text");
     let gateway = start_gateway(&cluster, &config, &receiver, token);
     requests.push(receiver.answer("200 OK").await);
@@ -275,7 +280,8 @@ async fn redirect_blocks_only_its_own_webhook_of_a_sharded_group_until_the_event
         moved.webhook("moved", "test/pairs"),
         puts.webhook("puts", "test/pairs")
     );
-    let gateway = start_gateway(&cluster, &config, &puts, "");
+    let token = run(&cluster, "token create gateway --role gateway");
+    let gateway = start_gateway(&cluster, &config, &puts, token["text"].as_str().expect("the token's text"));
 
     // `hold` fails if the other receiver gets a request for this path.
     let redirect = format!("307 Temporary Redirect\r\nlocation: {}/redirected", puts.origin());

@@ -31,9 +31,10 @@ pub(super) enum Event {
         #[serde(skip_serializing_if = "Option::is_none")]
         name: Option<String>,
     },
-    /// The gateway now runs these webhooks. Without any, it has stopped.
+    /// The gateway now runs these webhooks and endpoints. Without any, it has stopped.
     Gateway {
         webhooks: Vec<String>,
+        endpoints: Vec<String>,
         warnings: Vec<String>,
     },
     /// The gateway's file is unusable. `running` is whether the previous gateway still runs.
@@ -115,9 +116,16 @@ impl Report for Event {
             Self::Failed { error, running: Some(plugin), .. } => {
                 format!("{error}\nstill running {plugin}; waiting for changes")
             }
-            Self::Gateway { webhooks, .. } if webhooks.is_empty() => "gateway stopped".to_owned(),
-            Self::Gateway { webhooks, warnings } => {
-                let mut text = format!("gateway started with webhooks: {}", webhooks.join(", "));
+            Self::Gateway { webhooks, endpoints, .. } if webhooks.is_empty() && endpoints.is_empty() => {
+                "gateway stopped".to_owned()
+            }
+            Self::Gateway { webhooks, endpoints, warnings } => {
+                let lists: Vec<_> = [("webhooks", webhooks), ("endpoints", endpoints)]
+                    .iter()
+                    .filter(|(_, names)| !names.is_empty())
+                    .map(|(kind, names)| format!("{kind}: {}", names.join(", ")))
+                    .collect();
+                let mut text = format!("gateway started with {}", lists.join("; "));
                 text.extend(warnings.iter().map(|warning| format!("\nwarning: {warning}")));
                 text
             }

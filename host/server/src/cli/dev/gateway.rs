@@ -43,7 +43,8 @@ impl DevGateway {
         let Some((entry, watcher)) = &mut self.file else {
             if running {
                 self.stop().await;
-                Event::Gateway { webhooks: Vec::new(), warnings: Vec::new() }.print(output);
+                Event::Gateway { webhooks: Vec::new(), endpoints: Vec::new(), warnings: Vec::new() }
+                    .print(output);
             }
             return;
         };
@@ -59,10 +60,12 @@ impl DevGateway {
             webhooks.push(subscription.webhook.to_owned());
             warnings.extend(undeclared(entry, subscription));
         }
+        let endpoints = config.endpoint_names().map(str::to_owned).collect();
+        warnings.extend(config.endpoint_names().filter_map(|endpoint| foreign(entry, endpoint)));
         // Two gateways on one consumer would repeat events.
         self.stop().await;
         self.stop = CancellationToken::new();
-        Event::Gateway { webhooks, warnings }.print(output);
+        Event::Gateway { webhooks, endpoints, warnings }.print(output);
         let (client, stop) = (client.clone(), self.stop.clone());
         self.task.spawn(async move {
             quorate_gateway::run(&config, &client, &Metrics::default(), &stop).await;
@@ -73,9 +76,7 @@ impl DevGateway {
     pub(super) async fn stop(&mut self) {
         self.stop.cancel();
         if timeout(STOP_TIMEOUT, self.task.join_next()).await.is_err() {
-            tracing::warn!(
-                "stopped the gateway with requests in flight; their events will be delivered again"
-            );
+            tracing::warn!("stopped the gateway with requests in flight; they will be repeated");
             self.task.shutdown().await;
         }
     }
@@ -86,6 +87,13 @@ fn load(entry: &GatewayEntry) -> Result<Config, Failure> {
         Failure::new(reason::CONFIG_INVALID, error.to_string())
             .remedy("correct it, and save the gateway's file; `quorate gateway --help` lists all keys")
     })
+}
+
+/// Returns a warning if the application's plugins cannot call the endpoint.
+fn foreign(entry: &GatewayEntry, endpoint: &str) -> Option<String> {
+    let (_, name) = endpoint.split_once('/').filter(|(tenant, _)| *tenant != entry.tenant.as_str())?;
+    let tenant = &entry.file_tenant;
+    Some(format!("endpoint {endpoint}: it belongs to another tenant; set its `name` to \"{tenant}/{name}\""))
 }
 
 /// Returns a warning if the application file does not declare the webhook's group or consumer.
@@ -125,7 +133,8 @@ mod tests {
     /// Loads webhooks, each given as a consumer and a group, with `--tenant staging`, and returns their warnings.
     fn warnings(webhooks: &[(&str, &str)]) -> Result<Vec<String>, Failure> {
         let root = tempfile::tempdir().expect("a directory");
-        let mut tables = Vec::new();
+        let endpoint = "[[endpoint]]\nname = 'shop/pay'\nurl = 'http://127.0.0.1:1/'\nmethods = ['GET']\n";
+        let mut tables = vec![endpoint.to_owned()];
         for (index, (consumer, group)) in webhooks.iter().enumerate() {
             tables.push(format!(
                 "[[webhook]]\nname = 'hook-{index}'\ngroup = '{group}'\nconsumer = '{consumer}'\n\
@@ -139,6 +148,8 @@ mod tests {
         let tenant: TenantName = "staging".parse().expect("a name");
         let entry = file::read(&path, Some(&tenant))?.gateway.expect("a gateway");
         let config = load(&entry)?;
+        assert_eq!(config.endpoint_names().collect::<Vec<_>>(), ["staging/pay"]);
+        assert!(foreign(&entry, "staging/pay").is_none() && foreign(&entry, "other/pay").is_some());
         let found = config.subscriptions().filter_map(|webhook| undeclared(&entry, webhook)).collect();
         Ok(found)
     }

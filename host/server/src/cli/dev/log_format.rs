@@ -38,6 +38,9 @@ where
             }
             "group" => source = format!("{value:?}"),
             "webhook" => source = format!("webhook {value:?}"),
+            "endpoint" if metadata.target().starts_with("quorate_gateway") => {
+                source = format!("endpoint {value:?}");
+            }
             "message" => text.insert_str(0, &format!("{value:?}")),
             "trap" | "why" | "error" => text.push_str(&format!(": {value:?}")),
             "tenant" | "index" => {}

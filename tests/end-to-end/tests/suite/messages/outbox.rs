@@ -8,7 +8,7 @@ use quorate_proto::reason;
 use serde_json::{Value, json};
 
 /// Waits until the outbox of `test/from` satisfies `condition`, and returns it.
-async fn outbox_when(cluster: &Cluster, what: &str, condition: impl Fn(&Value) -> bool) -> Value {
+pub(super) async fn outbox_when(cluster: &Cluster, what: &str, condition: impl Fn(&Value) -> bool) -> Value {
     wait::until(what, async || {
         let outbox = json(cluster, "group outbox test/from");
         if condition(&outbox) { Ok(outbox) } else { Err(outbox.to_string()) }
@@ -17,7 +17,7 @@ async fn outbox_when(cluster: &Cluster, what: &str, condition: impl Fn(&Value) -
 }
 
 /// Waits until the oldest backlog has this length and obstacle. Returns the last command of its remedy.
-async fn expect_backlog(cluster: &Cluster, messages: u64, obstacle: &str) -> String {
+pub(super) async fn expect_backlog(cluster: &Cluster, messages: u64, obstacle: &str) -> String {
     let outbox = outbox_when(cluster, &format!("{messages} messages wait: {obstacle}"), |outbox| {
         let backlog = &outbox["backlogs"][0];
         backlog["messages"] == messages && backlog["obstacle"]["kind"] == obstacle
@@ -125,7 +125,7 @@ async fn invalid_and_unconfirmed_requests_are_refused() {
     for options in ["--drop to", "--accept-loss", "--hold --release", "--release --drop to --accept-loss"] {
         assert_eq!(outbox(&format!("test/from {options}")).code, 2, "{options}");
     }
-    assert_fails(&outbox("test/from --drop test/to --accept-loss"), reason::INVALID_ARGUMENT);
+    assert_fails(&outbox("test/from --drop test/to/1 --accept-loss"), reason::INVALID_ARGUMENT);
     assert_fails(&outbox("test/from:1 --hold"), reason::INVALID_ARGUMENT);
     assert_fails(&outbox("test/none"), reason::GROUP_NOT_FOUND);
 

@@ -1,0 +1,139 @@
+//! Serves one endpoint: makes one HTTP request for each call, and decides its outcome. The nodes schedule the retries.
+
+mod request;
+mod response;
+
+pub(crate) use request::{AllowList, RESERVED_HEADERS};
+pub(crate) use response::Secrets;
+
+use crate::{
+    http,
+    metrics::{EndpointMetrics, Metrics},
+    retry::call_delay,
+};
+use bytes::Bytes;
+use futures::{StreamExt, stream::FuturesUnordered};
+use quorate_client::{CallOutcome, Client, ClientError, ReceivedCall, v1::EndpointCall};
+use reqwest::{Request, StatusCode};
+use serde_json::json;
+use std::time::{Duration, Instant};
+use tokio_util::sync::CancellationToken;
+
+/// An HTTP server that the plugins of one tenant may call.
+pub(crate) struct Endpoint {
+    /// As `tenant/name`.
+    pub(crate) name: String,
+    pub(crate) allowed: AllowList,
+    pub(crate) secrets: Secrets,
+    /// Adds the secret headers, and enforces `timeout`.
+    pub(crate) http: reqwest::Client,
+    pub(crate) timeout: Duration,
+    pub(crate) retry_for: Duration,
+    /// The maximum number of requests in flight, for all nodes together.
+    pub(crate) concurrency: u32,
+}
+
+/// A request without a final response.
+struct Failure {
+    message: String,
+    retry_after: Option<Duration>,
+}
+
+impl Endpoint {
+    /// Runs until the gateway stops. The requests in flight are completed and reported first.
+    pub(crate) async fn serve(&self, client: &Client, metrics: &Metrics, stop: &CancellationToken) {
+        tracing::info!(endpoint = %self.name, "sending calls to {}", self.allowed.origin());
+        let metrics = metrics.endpoint(&self.name);
+        let mut worker = client.serve_endpoint(&self.name, self.concurrency);
+        let mut in_flight = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                biased;
+                () = stop.cancelled() => break,
+                Some(()) = in_flight.next() => {}
+                next = worker.next(), if in_flight.len() < self.concurrency as usize => match next {
+                    Ok(call) => in_flight.push(self.handle(call, &metrics)),
+                    Err(error) => self.record_cluster_failure(&error, &metrics),
+                },
+            }
+        }
+        while in_flight.next().await.is_some() {}
+        worker.close().await;
+    }
+
+    fn record_cluster_failure(&self, error: &ClientError, metrics: &EndpointMetrics) {
+        metrics.cluster_failures.inc();
+        tracing::warn!(endpoint = %self.name, reason = %error.reason, remedy = %error.cure, "{error}");
+    }
+
+    async fn handle(&self, call: ReceivedCall, metrics: &EndpointMetrics) {
+        let outcome = self.attempt(call.request(), metrics).await;
+        let counter = match outcome {
+            CallOutcome::Reply(_) => Some(&metrics.replies),
+            CallOutcome::Rejection(_) => Some(&metrics.rejections),
+            CallOutcome::Unknown => Some(&metrics.unknown),
+            CallOutcome::RetryAfter(_) => None,
+        };
+        if let Some(counter) = counter {
+            counter.inc();
+        }
+        if let Err(error) = call.finish(outcome) {
+            self.record_cluster_failure(&error, metrics);
+        }
+    }
+
+    async fn attempt(&self, call: &EndpointCall, metrics: &EndpointMetrics) -> CallOutcome {
+        let (endpoint, sender, key) = (&self.name, &call.sender, &call.idempotency_key);
+        let request = match self.allowed.request(call) {
+            Ok(request) => request,
+            Err(message) => {
+                tracing::warn!(%endpoint, %sender, %key, "refused a call: {message}");
+                // A gateway with another configuration may have sent an earlier attempt.
+                if call.failures > 0 {
+                    return CallOutcome::Unknown;
+                }
+                let rejection = json!({ "code": "REQUEST_REFUSED", "message": message });
+                return CallOutcome::Rejection(rejection.to_string().into());
+            }
+        };
+        let started_at = Instant::now();
+        metrics.in_flight.inc();
+        let result = self.send(request).await;
+        metrics.in_flight.dec();
+        metrics.durations.observe(started_at.elapsed().as_secs_f64());
+        let Failure { message, retry_after } = match result {
+            Ok(reply) => return CallOutcome::Reply(reply),
+            Err(failure) => failure,
+        };
+        metrics.server_failures.inc();
+        if Duration::from_millis(call.failing_for_ms) >= self.retry_for {
+            tracing::warn!(%endpoint, %sender, %key, "call failed: {message}; giving up, so its outcome is unknown");
+            return CallOutcome::Unknown;
+        }
+        let delay = call_delay(call.failures, retry_after);
+        tracing::warn!(%endpoint, %sender, %key, "call failed: {message}; retrying in {delay:.1?}");
+        CallOutcome::RetryAfter(delay)
+    }
+
+    /// Sends a request once, and returns the reply for the plugin.
+    async fn send(&self, request: Request) -> Result<Bytes, Failure> {
+        let failed = |error| Failure { message: http::describe(error, self.timeout), retry_after: None };
+        let mut response = self.http.execute(request).await.map_err(failed)?;
+        let status = response.status();
+        if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
+            let message = format!("the server responded with status {}", status.as_u16());
+            return Err(Failure { message, retry_after: http::retry_after(&response) });
+        }
+        let mut body = Vec::new();
+        while body.len() < self.secrets.body_bytes_needed()
+            && let Some(chunk) = response.chunk().await.map_err(failed)?
+        {
+            body.extend_from_slice(&chunk);
+        }
+        body.truncate(self.secrets.body_bytes_needed());
+        Ok(response::encode(status, response.headers(), &body, &self.secrets))
+    }
+}
+
+#[cfg(test)]
+mod tests;
