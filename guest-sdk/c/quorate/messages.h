@@ -1,22 +1,22 @@
-/* Messages to other keys and groups of the same tenant. Only a plugin that calls quorate_send imports the host's
+/* Messages to other keys, groups and endpoints. Only a plugin that calls quorate_send imports the host's
  * `outbox` interface. Both it and QUORATE_ANSWERS require a cluster finalized at 0.4.0. */
 #ifndef QUORATE_MESSAGES_H
 #define QUORATE_MESSAGES_H
 
 #include "quorate.h"
 
-/* A command for another key or group. The command has at most 64 KiB, and the keys and the tag 4,096 bytes each. */
+/* A message to a group or endpoint. The command has at most 64 KiB, and the keys and the tag 4,096 bytes each. */
 typedef struct {
     quorate_bytes origin;  /* the sending routing key, which this range must own; any key in an unsharded group */
-    quorate_bytes to;      /* the receiving group's name, without its tenant */
+    quorate_bytes to;      /* NAME, TENANT/NAME (which needs that tenant's grant), or endpoint:NAME */
     quorate_bytes key;     /* the receiving routing key; may be empty if the receiver is not sharded */
     quorate_bytes command; /* what the receiver's apply gets */
     quorate_bytes tag;     /* returned with the outcome (see QUORATE_ANSWERS); if empty, no outcome is reported */
 } quorate_message;
 
-/* Sends a message if and only if the current call succeeds. It runs at most once, and messages from one origin to one
- * key run in order. Traps outside apply and fired, if the message is invalid, and beyond 256 messages or 1 MiB in one
- * call. */
+/* Sends a message if and only if the current call succeeds. A group runs it at most once, and messages from one origin
+ * to one key run in order. An endpoint gets it at least once, in any order. Traps outside apply and fired, if the
+ * message is invalid, and beyond 256 messages or 1 MiB in one call. */
 void quorate_send(quorate_message message);
 
 /* The result of a message at its receiver. */
@@ -42,7 +42,8 @@ typedef struct {
 } quorate_message_answer;
 
 /* Handles an answer. It can write, emit events and change timers, but cannot send. Answers can arrive in any order.
- * After a rejection or a trap, the call is repeated with a backoff until it replies. */
+ * After a rejection or a trap, the call is repeated with a backoff until it replies or an operator drops the
+ * message. */
 typedef quorate_answer quorate_answered_function(quorate_position position, quorate_message_answer answer);
 
 /* Exports `answered`, which is called for each message that has a tag. */

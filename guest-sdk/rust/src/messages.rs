@@ -1,4 +1,4 @@
-//! Sends messages to other keys and groups, and receives their outcomes.
+//! Sends messages to other keys, groups and endpoints, and receives their outcomes.
 
 use crate::{Context, MemoryMachine, Rejection, Store, StoreMachine, backend};
 
@@ -7,13 +7,14 @@ const KEY_BYTES_MAX: usize = 4 << 10;
 const COMMAND_BYTES_MAX: usize = 64 << 10;
 const TAG_BYTES_MAX: usize = 4 << 10;
 
-/// A command for another key or group of the same tenant. Send it with [`Context::send`].
+/// A command for another key, group or endpoint. Send it with [`Context::send`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Message {
     /// The sending routing key, of at most 4,096 bytes. This range must own it, and the answer follows it through
     /// splits and merges. An unsharded group owns every key, including the empty one.
     pub origin: Vec<u8>,
-    /// The receiving group's name, without its tenant. The message waits until a group has this name.
+    /// `NAME` for a group of the same tenant, or `TENANT/NAME`, which needs that tenant's grant. The message waits
+    /// until such a group exists. `endpoint:NAME` sends an HTTP request through a gateway instead.
     pub to: String,
     /// The receiving routing key, of at most 4,096 bytes. It may be empty if the receiver is not sharded.
     pub key: Vec<u8>,
@@ -25,19 +26,20 @@ pub struct Message {
 }
 
 impl Message {
-    /// Checks the group's name and the sizes of the fields. If they come from a client, call this to reject the
+    /// Checks the destination and the sizes of the fields. If they come from a client, call this to reject the
     /// command before [`Context::send`] traps.
     ///
     /// # Errors
     /// Describes the first invalid field.
     pub fn validate(&self) -> Result<(), String> {
-        let is_name = (1..=NAME_BYTES_MAX).contains(&self.to.len())
-            && self.to.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
-            && self.to.trim_matches('-') == self.to;
-        if !is_name {
+        let is_destination = match self.to.strip_prefix("endpoint:") {
+            Some(name) => is_name(name),
+            None => self.to.splitn(2, '/').all(is_name),
+        };
+        if !is_destination {
             return Err(format!(
-                "a message must name a group without its tenant: 1 to {NAME_BYTES_MAX} characters of a-z, 0-9 \
-                 and '-', beginning and ending with a letter or digit"
+                "a message needs the destination NAME, TENANT/NAME or endpoint:NAME, where a name has 1 to \
+                 {NAME_BYTES_MAX} characters of a-z, 0-9 and '-', beginning and ending with a letter or digit"
             ));
         }
         for (field, bytes, max) in [
@@ -54,9 +56,15 @@ impl Message {
     }
 }
 
+fn is_name(text: &str) -> bool {
+    (1..=NAME_BYTES_MAX).contains(&text.len())
+        && text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+        && text.trim_matches('-') == text
+}
+
 impl Context {
-    /// Sends a message, unless this command or timer is rejected or panics. The receiver applies it at most once.
-    /// Messages from one origin to one key are applied in order.
+    /// Sends a message, unless this command or timer is rejected or panics. A group applies it at most once.
+    /// Messages from one origin to one key are applied in order. An endpoint gets it at least once, in any order.
     ///
     /// Traps outside a command or timer, if the message is [invalid](Message::validate), if another range owns
     /// its origin, or if the call sends more than 256 messages or 1 MiB.
@@ -83,7 +91,7 @@ pub struct Answer {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MessageOutcome {
     /// It may or may not have been applied, so do not compensate for it. This follows only from an operator's
-    /// action, such as a restore, or from a delay of 30 days.
+    /// action, such as a restore, from a delay of 30 days, or from an endpoint that keeps failing.
     Unknown,
     /// It was applied, with this reply.
     Reply(Vec<u8>),
@@ -103,7 +111,8 @@ pub trait StoreAnswers: StoreMachine {
     /// must be deterministic, and can write, emit events and change timers. It cannot send: set a timer for that.
     ///
     /// # Errors
-    /// A rejection or panic discards the writes, and the call is repeated with a backoff until it succeeds.
+    /// A rejection or panic discards the writes, and the call is repeated with a backoff until it succeeds or an
+    /// operator drops the message.
     fn answered(&self, context: &Context, store: &mut Store, answer: &Answer) -> Result<(), Rejection>;
 }
 

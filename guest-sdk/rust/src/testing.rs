@@ -37,7 +37,7 @@ mod store;
 pub use host::{Event, LogLine};
 pub use lifecycle::LifecycleEvent;
 pub use memory::MemoryHarness;
-pub use outcome::Outcome;
+pub use outcome::{ANSWER_BYTES_MAX, Outcome};
 pub use resharding::Slice;
 pub use store::StoreHarness;
 

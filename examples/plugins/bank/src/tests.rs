@@ -58,7 +58,7 @@ fn invalid_commands_are_rejected_and_send_nothing() {
         ("credit ada -1", "unsigned"),
         (&format!("credit ada {}", u64::MAX - 99), "overflow"),
         ("transfer ada west bob 71", "insufficient funds"),
-        ("transfer ada acme/west bob 1", "without its tenant"),
+        ("transfer ada West bob 1", "TENANT/NAME"),
         ("transfer ada bob 1", USAGE),
         ("", USAGE),
     ] {

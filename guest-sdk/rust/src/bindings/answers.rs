@@ -20,8 +20,8 @@ pub mod exports {
                 #[repr(u8)]
                 #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
                 pub enum Outcome {
-                    /// It may or may not have been applied. This follows only from an operator's action, such as a restore, or
-                    /// from a delay of 30 days.
+                    /// It may or may not have been applied. This follows only from an operator's action, such as a restore, from
+                    /// a delay of 30 days, or from an endpoint that keeps failing.
                     Unknown,
                     /// It was applied. The payload is the reply.
                     Reply,
@@ -161,7 +161,8 @@ pub mod exports {
                     /// any order.
                     ///
                     /// Works like `machine.apply`: it can write, emit events and change timers. It cannot send, so set a timer to
-                    /// send a further message. After an error or a trap, the call is repeated with a backoff until it succeeds.
+                    /// send a further message. After an error or a trap, the call is repeated with a backoff until it succeeds
+                    /// or an operator drops the message.
                     #[allow(async_fn_in_trait)]
                     fn answered(
                         index: u64,

@@ -8,7 +8,7 @@
 #[allow(dead_code, clippy::all)]
 pub mod quorate {
     pub mod machine {
-        /// Sends messages to other keys and groups of the same tenant. Importing this interface is optional.
+        /// Sends messages to other keys, groups and endpoints. Importing this interface is optional.
         #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
         pub mod outbox {
             #[used]
@@ -22,7 +22,9 @@ pub mod quorate {
             ///
             /// - `origin`: the sending routing key, which this range must own. The message and its answer follow this key
             ///   through splits and merges. An unsharded group can use any key, including the empty one.
-            /// - `to`: the receiver's name, without its tenant. The message waits until a group has this name.
+            /// - `to`: `NAME` for a group of the same tenant, or `TENANT/NAME`, which needs that tenant's grant. The message
+            ///   waits until such a group exists. `endpoint:NAME` sends an HTTP request through a gateway instead: at least
+            ///   once, and in any order.
             /// - `key`: may be empty if the receiver is not sharded. Both keys have at most 4,096 bytes.
             /// - `command`: at most 64 KiB.
             /// - `tag`: at most 4,096 bytes, which `answers.answered` receives with the outcome. If it is empty, that

@@ -108,6 +108,12 @@ macro_rules! common_methods {
             self
         }
 
+        /// Returns the group that the machine sees.
+        #[must_use]
+        pub fn group(&self) -> &Group {
+            &self.harness.host.group
+        }
+
         /// Sets the caller of subsequent commands and queries. Initially, there is none.
         pub fn set_caller(&mut self, caller: Option<$crate::Caller>) {
             self.harness.caller = caller;
@@ -179,10 +185,35 @@ macro_rules! common_methods {
         }
 
         /// Removes and returns the messages that successful calls have sent, oldest first. The harness does
-        /// not deliver them: apply their commands to the receiver, and pass the outcomes to
+        /// not deliver them: pass them to the receiver's [`receive`](Self::receive), and the outcomes to
         /// [`answer`](Self::answer).
         pub fn take_messages(&mut self) -> Vec<$crate::Message> {
             self.harness.host.messages.drain(..).map(|(_, message)| message).collect()
+        }
+
+        /// Returns the sent messages that have not been removed, oldest first.
+        pub fn messages(&self) -> impl Iterator<Item = &$crate::Message> {
+            self.harness.host.messages.iter().map(|(_, message)| message)
+        }
+
+        /// Removes the oldest sent message that equals `message`. Returns whether there was one.
+        pub fn remove_message(&mut self, message: &$crate::Message) -> bool {
+            let position = self.messages().position(|sent| sent == message);
+            position.map(|position| self.harness.host.messages.remove(position)).is_some()
+        }
+
+        /// Applies a message from the group `sender`, with the caller and routing key that a node would set.
+        pub fn receive(&mut self, sender: &Group, message: &$crate::Message) -> Outcome {
+            let (tenant, name) = sender.name.split_once('/').unzip();
+            let caller = self.harness.caller.replace($crate::Caller {
+                tenant: tenant.map(str::to_owned),
+                name: format!("group:{}", name.unwrap_or(&sender.name)),
+                role: "group".to_owned(),
+            });
+            let routing_key = self.harness.routing_key.replace(message.key.clone());
+            let outcome = self.apply(&message.command);
+            (self.harness.caller, self.harness.routing_key) = (caller, routing_key);
+            outcome
         }
 
         /// Returns all logged messages.

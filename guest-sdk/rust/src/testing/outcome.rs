@@ -1,8 +1,11 @@
 //! The outcome of a call in the test harnesses: a reply, a rejection or a trap.
 
-use crate::{Rejection, Reply};
+use crate::{MessageOutcome, Rejection, Reply};
 use std::any::Any;
 use std::panic::{self, AssertUnwindSafe};
+
+/// The maximum size of a reply or rejection that returns to the sender of a message.
+pub const ANSWER_BYTES_MAX: usize = 32 << 10;
 
 /// The result of a command or query.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,6 +80,22 @@ impl Outcome {
         match self {
             Self::Trapped(message) => message,
             other => panic!("expected a panic, found {other:?}"),
+        }
+    }
+}
+
+/// Like a node, omits a long reply and truncates a long rejection.
+impl From<Outcome> for MessageOutcome {
+    fn from(outcome: Outcome) -> Self {
+        match outcome {
+            Outcome::Reply(reply) if reply.as_bytes().len() > ANSWER_BYTES_MAX => Self::LongReply,
+            Outcome::Reply(reply) => Self::Reply(reply.into_bytes()),
+            Outcome::Rejection(rejection) => {
+                let mut payload = rejection.into_bytes();
+                payload.truncate(ANSWER_BYTES_MAX);
+                Self::Rejection(payload)
+            }
+            Outcome::Trapped(_) => Self::Trapped,
         }
     }
 }

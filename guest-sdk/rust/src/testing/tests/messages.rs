@@ -101,7 +101,7 @@ fn only_successful_calls_send() {
     in_both_harnesses!(|harness| {
         drop(harness.apply_entry([""; 300]));
         harness.apply("reject").rejection();
-        for (command, problem) in [("invalid", "must name a group"), ("many", "256"), ("large", "in total")] {
+        for (command, problem) in [("invalid", "TENANT/NAME"), ("many", "256"), ("large", "in total")] {
             assert!(harness.apply(command).panic_message().contains(problem), "{command}");
         }
         assert_eq!(harness.take_messages(), vec![message(); 300]);
@@ -140,7 +140,9 @@ fn validation_enforces_the_limits_of_the_contract() {
             assert_eq!(message.validate().is_ok(), excess == 0);
         }
     }
-    for to in ["a-1", "", "acme/stock", "Stock", "-a", "a-"] {
-        assert_eq!(Message { to: to.into(), ..message() }.validate().is_ok(), to == "a-1", "{to}");
+    let valid = ["a-1", "acme/stock", "endpoint:pay"];
+    let invalid = ["", "Stock", "-a", "a-", "/a", "a/", "a/b/c", "endpoint:", "endpoint:a/b", "group:a"];
+    for to in valid.into_iter().chain(invalid) {
+        assert_eq!(Message { to: to.into(), ..message() }.validate().is_ok(), valid.contains(&to), "{to}");
     }
 }
