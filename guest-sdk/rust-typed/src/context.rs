@@ -1,5 +1,4 @@
-//! The contexts that typed methods receive: `View` for queries, and `Context` for commands and scheduled
-//! methods.
+//! The contexts that typed methods receive: `View` for queries, and `Context` for all others.
 
 use crate::{
     IndexError, Plugin, Scheduled, Time,
@@ -58,7 +57,8 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Returns the caller, which a client cannot forge. Unauthenticated requests and scheduled calls have none.
+    /// Returns the caller, which a client cannot forge. Unauthenticated requests, scheduled calls and
+    /// callbacks have none.
     #[must_use]
     pub fn caller(&self) -> Option<Caller> {
         self.host.caller().map(|raw::Caller { tenant, name, role }| Caller { tenant, name, role })
@@ -119,12 +119,12 @@ impl Deref for View<'_> {
     }
 }
 
-/// The context of a command or scheduled method of the plugin `P`. It dereferences to [`View`].
+/// The context of a command, scheduled method or callback of the plugin `P`. It dereferences to [`View`].
 ///
-/// A rejection or panic discards the call's writes, events and schedule changes.
+/// A rejection or panic discards the call's writes, events, messages and schedule changes.
 pub struct Context<'a, P> {
     view: View<'a>,
-    raw: &'a raw::Context,
+    pub(crate) raw: &'a raw::Context,
     attempt: u32,
     plugin: PhantomData<fn() -> P>,
     /// The routing key, until the call's first event passes it to the host as the event key.
@@ -177,7 +177,7 @@ impl<P> Context<'_, P> {
         self.raw.position()
     }
 
-    /// Returns the number of this attempt of a scheduled call, from 1. It is always 1 in a command.
+    /// Returns the number of this attempt of a scheduled call or callback, from 1. It is always 1 in a command.
     #[must_use]
     pub fn attempt(&self) -> u32 {
         self.attempt

@@ -76,6 +76,7 @@ pub enum Handler<P> {
     Command(fn(&mut Context<P>, &Value) -> Answer),
     Query(fn(&View, &Value) -> Answer),
     Scheduled(fn(&mut Context<P>, &Value) -> Answer),
+    Callback(fn(&mut Context<P>, &Value, raw::MessageOutcome) -> Answer),
 }
 
 #[doc(hidden)]

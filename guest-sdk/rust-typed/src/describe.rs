@@ -37,9 +37,12 @@ pub(crate) fn describe<P: Plugin>() -> Value {
         let (section, result) = match handler {
             Handler::Command(_) => ("commands", Some(result)),
             Handler::Query(_) => ("queries", Some(result)),
-            Handler::Scheduled(_) => ("scheduled", None),
+            Handler::Scheduled(_) | Handler::Callback(_) => ("scheduled", None),
         };
-        let method = builder.method(name, args, result, routing_key);
+        let mut method = builder.method(name, args, result, routing_key);
+        if matches!(handler, Handler::Callback(_)) {
+            method["callback"] = true.into();
+        }
         builder.add(section, name, description, method);
     }
     P::TABLES.iter().for_each(|table| builder.table(table, P::INDEXES));

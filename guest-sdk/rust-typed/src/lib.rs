@@ -15,6 +15,7 @@ mod index;
 mod key;
 mod layout;
 mod machine;
+mod messages;
 mod migration;
 mod page;
 mod resharding;
@@ -34,6 +35,11 @@ pub use index::{
 };
 pub use key::{AsKey, Key, KeyPart, Prefix};
 pub use machine::Machine;
+pub use messages::{
+    Callback, Remote,
+    http::{HttpRequest, HttpResponse},
+    outcome::{Applied, DecodeError, Outcome, Rejected},
+};
 pub use migration::Migration;
 pub use page::{Cursor, Entry, Limit, Page, PageRequest};
 /// The untyped SDK on which this crate is built.
@@ -43,6 +49,12 @@ pub use quorate_values::{Bytes, Decimal, Int64, InvalidValue, Time, Uint64};
 pub use scan::{IndexScan, Scan};
 pub use table::Table;
 pub use wire::{Call, Scheduled};
+
+/// The items that generated stubs use, so that they need no other dependency.
+pub mod stub {
+    pub use crate::{Bytes, Decimal, Int64, Remote, Time, Uint64};
+    pub use {serde, serde_json::Value};
+}
 
 /// The items that the macros' expansions use. Not a stable interface.
 #[doc(hidden)]
@@ -54,6 +66,7 @@ pub mod private {
             definition::{IndexDefinition, Indexes, built_state, checked_indexes},
             field::{FieldType, push_field},
         },
+        messages::outcome::outcome,
         resharding::Routed,
         wire::{IntoRejection, arguments, reject, reply, stored_arguments},
     };

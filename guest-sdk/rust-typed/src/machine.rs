@@ -7,7 +7,7 @@ use crate::{
     definition::{Answer, Handler, Method},
     describe::describe,
     index::build,
-    layout, raw, scheduler,
+    layout, messages, raw, scheduler,
     wire::{self, Request},
 };
 use std::marker::PhantomData;
@@ -71,12 +71,21 @@ impl<P: Plugin> raw::StoreTimers for Machine<P> {
             return Ok(());
         }
         let Some((id, call)) = scheduler::on_timer(context, store, timer) else { return Ok(()) };
-        let request = Request::parse(&call.request)?;
+        let (tag, outcome) = messages::answer::decode(&call.request).unzip();
+        // The tag may be from an untyped plugin that the group ran before.
+        let request = Request::parse(tag.unwrap_or(&call.request)).inspect_err(|error| {
+            context.warn(format_args!(
+                "the scheduled call {:?} names no method, and will be retried: {error}",
+                id.id
+            ));
+        })?;
         let route = layout::route(store, &id.position).expect("a routing key is text");
         let mut context = Context::new(context, store, &route, call.attempts);
-        let answer = match find::<P>(&request) {
-            Some(Method { handler: Handler::Scheduled(run), .. }) => run(&mut context, &request.args),
-            _ => Err(request.unknown_method("scheduled method")),
+        let answer = match (find::<P>(&request).map(|method| &method.handler), outcome) {
+            (Some(Handler::Scheduled(run)), None) => run(&mut context, &request.args),
+            (Some(Handler::Callback(run)), Some(outcome)) => run(&mut context, &request.args, outcome),
+            (_, Some(_)) => Err(request.unknown_method("callback")),
+            (_, None) => Err(request.unknown_method("scheduled method")),
         };
         context.finish(answer).map(drop).inspect_err(|rejection| {
             let rejection = String::from_utf8_lossy(rejection.as_bytes());

@@ -16,15 +16,21 @@ const OVERDUE_MS_MAX: u64 = 60_000;
 pub(crate) struct PendingCall {
     due_ms: u64,
     pub(crate) attempts: u32,
+    /// The request of a scheduled method, or the answer for a callback.
     pub(crate) request: Vec<u8>,
 }
 
+impl PendingCall {
+    pub(crate) fn decode(value: &[u8]) -> Option<Self> {
+        let (due_ms, rest) = value.split_first_chunk()?;
+        let (attempts, request) = rest.split_first_chunk()?;
+        let (due_ms, attempts) = (u64::from_be_bytes(*due_ms), u32::from_be_bytes(*attempts));
+        Some(Self { due_ms, attempts, request: request.to_vec() })
+    }
+}
+
 fn get(store: &Store, id: &CallId) -> Option<PendingCall> {
-    let value = store.get(id.key())?;
-    let (due_ms, rest) = value.split_first_chunk()?;
-    let (attempts, request) = rest.split_first_chunk()?;
-    let (due_ms, attempts) = (u64::from_be_bytes(*due_ms), u32::from_be_bytes(*attempts));
-    Some(PendingCall { due_ms, attempts, request: request.to_vec() })
+    PendingCall::decode(&store.get(id.key())?)
 }
 
 fn insert(store: &mut Store, id: &CallId, call: &PendingCall) {

@@ -1,5 +1,11 @@
 //! A harness for unit testing typed plugins without a node or WebAssembly.
 
+mod messages;
+mod network;
+
+pub use messages::{Sent, applied, rejected, unknown};
+pub use network::Network;
+
 use crate::{
     Call, Caller, Machine, Plugin, Time,
     context::log_time,
@@ -33,6 +39,17 @@ impl<P: Plugin> Harness<P> {
     #[must_use]
     pub fn new() -> Self {
         StoreHarness::new().into()
+    }
+
+    /// Creates a group that can join a [`Network`] under `name`: `TENANT/NAME`, or `NAME` in the tenant `test`.
+    ///
+    /// # Panics
+    /// Panics if the plugin's definition is invalid.
+    #[must_use]
+    pub fn named(name: &str) -> Self {
+        let raw = StoreHarness::<Machine<P>>::new();
+        let (id, name) = (raw.group().id, network::full_name(raw.group(), name));
+        raw.in_group(id, &name).into()
     }
 
     /// Runs a command or query.
@@ -81,7 +98,7 @@ impl<P: Plugin> Harness<P> {
         self.raw.set_caller(caller.map(|Caller { tenant, name, role }| raw::Caller { tenant, name, role }));
     }
 
-    /// Returns the log time, which only [`Harness::advance`] changes.
+    /// Returns the log time, which passes only in [`Harness::advance`] and while callbacks run.
     #[must_use]
     pub fn time(&self) -> Time {
         log_time(self.raw.position())

@@ -12,8 +12,8 @@ use std::{any::type_name, marker::PhantomData};
 
 pub(crate) const INVALID_ARGUMENTS: &str = "INVALID_ARGUMENTS";
 pub(crate) const UNKNOWN_METHOD: &str = "UNKNOWN_METHOD";
-/// The maximum nesting depth of arrays and objects in a request or row.
-const DEPTH_MAX: usize = 64;
+/// The maximum nesting depth of arrays and objects in a request, a row or the outcome of a message.
+pub(crate) const DEPTH_MAX: usize = 64;
 const ROUTING_KEY_BYTES_MAX: usize = 1024;
 /// The maximum length of request text that a rejection quotes, because an oversized rejection would trap.
 const EXCERPT_BYTES_MAX: usize = 1024;
@@ -70,6 +70,18 @@ impl Request {
         to_storable_bytes(&json!({"method": self.method, "args": self.args}))
     }
 
+    /// Encodes the command or tag of a message, in which every SDK writes the method first.
+    #[track_caller]
+    pub(crate) fn to_message_bytes(&self) -> Vec<u8> {
+        assert!(
+            is_within_depth(&self.args, DEPTH_MAX - 1),
+            "the request for {} nests more than {DEPTH_MAX} arrays and objects",
+            self.method
+        );
+        let (method, args) = (to_bytes(&self.method.as_str().into()), to_bytes(&self.args));
+        [&b"{\"method\":"[..], &method, b",\"args\":", &args, b"}"].concat()
+    }
+
     pub(crate) fn route(&self, routing_key: Option<&str>) -> Result<&str, ValidationError> {
         let Some(key) = routing_key else { return Ok("") };
         let route =
@@ -88,7 +100,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Value, ValidationError> {
     serde_json::from_slice(bytes).map_err(|error| ValidationError::new(format!("invalid JSON: {error}")))
 }
 
-fn is_within_depth(json: &Value, depth: usize) -> bool {
+pub(crate) fn is_within_depth(json: &Value, depth: usize) -> bool {
     match json {
         Value::Array(items) => depth > 0 && items.iter().all(|item| is_within_depth(item, depth - 1)),
         Value::Object(fields) => depth > 0 && fields.values().all(|field| is_within_depth(field, depth - 1)),
@@ -173,7 +185,7 @@ pub(crate) fn encode_rejection(error: &impl Rejections) -> raw::Rejection {
     rejection(&code, &error.message(), data)
 }
 
-fn rejection(code: &str, message: &str, data: Option<Value>) -> raw::Rejection {
+pub(crate) fn rejection(code: &str, message: &str, data: Option<Value>) -> raw::Rejection {
     let mut json = json!({"code": code, "message": message});
     if let Some(data) = data {
         json["data"] = data;

@@ -14,10 +14,11 @@ use syn::{Attribute, Error, Expr, ExprLit, Lit, parse_macro_input};
 /// Exports an `impl` block as a plugin. The options are `events = ENUM` and `rejections = ENUM`.
 ///
 /// The block declares constants of the types `Table`, `Index` and `UniqueIndex`, and marks functions with
-/// `#[command]`, `#[query]`, `#[scheduled]` or `#[migrate(version = N)]`. Commands and queries accept the option
-/// `routing_key = ARGUMENT`. A method has the name of its function, unless it has the option `name = "NAME"`.
+/// `#[command]`, `#[query]`, `#[scheduled]`, `#[callback]` or `#[migrate(version = N)]`. Commands and queries accept
+/// the option `routing_key = ARGUMENT`. A method has the name of its function, unless it has the option
+/// `name = "NAME"`. A callback's last parameter is the `Outcome` of a message.
 ///
-/// The macro adds the function `call()`, whose methods build calls for `Context::schedule` and for tests.
+/// The macro adds the function `call()`, whose methods build calls for scheduling, messages and tests.
 #[proc_macro_attribute]
 pub fn plugin(options: TokenStream, item: TokenStream) -> TokenStream {
     plugin::expand(options.into(), parse_macro_input!(item)).unwrap_or_else(Error::into_compile_error).into()

@@ -1,4 +1,4 @@
-//! Expands one command, query or scheduled method of a plugin.
+//! Expands one command, query, scheduled method or callback of a plugin.
 
 use crate::{conditions, derives, doc_comment, fail, has_name, is_type, take_attributes};
 use proc_macro2::{Span, TokenStream};
@@ -32,7 +32,9 @@ struct Parameter {
 
 pub(crate) fn expand(plugin: &Type, marker: &Attribute, function: &mut ImplItemFn) -> Result<Method> {
     let (is_query, is_scheduled) = (has_name(marker, &["query"]), has_name(marker, &["scheduled"]));
-    let parameters = parameters(&mut function.sig, is_query)?;
+    let outcome_type = has_name(marker, &["callback"]).then(|| outcome_type(&function.sig)).transpose()?;
+    let is_callback = outcome_type.is_some();
+    let parameters = parameters(&mut function.sig, is_query, is_callback)?;
     let Options { name, routing_key } = options(marker, &parameters)?;
     let has_routing_key = routing_key.is_some();
     // Mark the routing key argument as used, because the SDK uses it even if the function does not.
@@ -73,16 +75,21 @@ pub(crate) fn expand(plugin: &Type, marker: &Attribute, function: &mut ImplItemF
         ),
         ReturnType::Type(_, ty) => (quote!(#ty), None),
     };
-    let (kind, result, call) = if is_scheduled {
+    let (kind, result, call) = if let Some(ty) = &outcome_type {
+        (quote!(Callback), quote!(()), quote!(::quorate_typed::Callback::<#plugin, #ty>))
+    } else if is_scheduled {
         (quote!(Scheduled), quote!(()), quote!(::quorate_typed::Scheduled::<#plugin>))
     } else {
         let call = quote!(::quorate_typed::Call::<#plugin, #result>);
         (if is_query { quote!(Query) } else { quote!(Command) }, result, call)
     };
+    let outcome = is_callback.then(|| Ident::new("outcome", Span::mixed_site()));
+    let typed =
+        outcome_type.map(|ty| quote_spanned!(ty.span()=> ::quorate_typed::private::outcome(#outcome)));
     let reply =
-        quote_spanned!(span=> #private::reply::<#result>(Self::#ident(#context, #(#names),*) #unwrap));
+        quote_spanned!(span=> #private::reply::<#result>(Self::#ident(#context, #(#names,)* #typed) #unwrap));
     let checked_name = quote_spanned!(ident.span()=> ::quorate_typed::private::checked_name(#name));
-    let decode = if is_scheduled { quote!(stored_arguments) } else { quote!(arguments) };
+    let decode = if is_scheduled || is_callback { quote!(stored_arguments) } else { quote!(arguments) };
     let entry = quote! {
         #conditions
         #private::Method {
@@ -91,7 +98,7 @@ pub(crate) fn expand(plugin: &Type, marker: &Attribute, function: &mut ImplItemF
             routing_key: #routing_key,
             args: #args_schema::<#record>,
             result: #private::schema::<#result>,
-            handler: #private::Handler::#kind(|#context, #json| {
+            handler: #private::Handler::#kind(|#context, #json, #outcome| {
                 let #packed = #private::#decode::<#record>(#json)?;
                 #reply
             }),
@@ -112,8 +119,19 @@ pub(crate) fn expand(plugin: &Type, marker: &Attribute, function: &mut ImplItemF
     Ok(Method { args: quote!(#conditions #args), entry, call, has_routing_key })
 }
 
+/// Returns the type of a callback's last parameter, which the compiler checks.
+fn outcome_type(signature: &Signature) -> Result<Type> {
+    match signature.inputs.last() {
+        Some(FnArg::Typed(last)) if signature.inputs.len() > 1 => Ok((*last.ty).clone()),
+        _ => fail(
+            &signature.ident,
+            "a callback's last parameter must be `outcome: Outcome<RESULT, REJECTION>`",
+        ),
+    }
+}
+
 /// Validates the signature, and removes the attributes that the compiler does not accept on parameters.
-fn parameters(signature: &mut Signature, is_query: bool) -> Result<Vec<Parameter>> {
+fn parameters(signature: &mut Signature, is_query: bool, is_callback: bool) -> Result<Vec<Parameter>> {
     if let Some(token) = &signature.asyncness {
         return fail(token, "a method cannot be async; use a scheduled method to do work later");
     }
@@ -135,7 +153,7 @@ fn parameters(signature: &mut Signature, is_query: bool) -> Result<Vec<Parameter
         Some(receiver) => return fail(receiver, "a method has no `self`; keep the plugin's state in tables"),
         None => return fail(&signature.ident, expected),
     }
-    let is_single = signature.inputs.len() == 2;
+    let count = signature.inputs.len() - 1 - usize::from(is_callback);
     let parameter = |input: &mut FnArg| {
         let FnArg::Typed(input) = input else { return fail(input, "unexpected `self`") };
         let Pat::Ident(pattern) = &*input.pat else { return fail(&input.pat, "an argument needs a name") };
@@ -144,7 +162,7 @@ fn parameters(signature: &mut Signature, is_query: bool) -> Result<Vec<Parameter
         }
         let whole = take_attributes(&mut input.attrs, &["args"]).pop();
         let attributes = take_attributes(&mut input.attrs, &["doc", "serde", "schemars"]);
-        if whole.is_some() && !(is_single && attributes.is_empty()) {
+        if whole.is_some() && !(count == 1 && attributes.is_empty()) {
             return fail(
                 whole,
                 "`#[args]` must be the only attribute of the only parameter after the context",
@@ -157,7 +175,7 @@ fn parameters(signature: &mut Signature, is_query: bool) -> Result<Vec<Parameter
             is_whole: whole.is_some(),
         })
     };
-    signature.inputs.iter_mut().skip(1).map(parameter).collect()
+    signature.inputs.iter_mut().skip(1).take(count).map(parameter).collect()
 }
 
 fn options(marker: &Attribute, parameters: &[Parameter]) -> Result<Options> {
@@ -170,10 +188,8 @@ fn options(marker: &Attribute, parameters: &[Parameter]) -> Result<Options> {
             options.name = Some(option.value()?.parse::<LitStr>()?.value());
             return Ok(());
         }
-        if has_name(marker, &["scheduled"]) {
-            return Err(
-                option.error("expected `name = \"NAME\"`; a scheduled method inherits the routing key")
-            );
+        if has_name(marker, &["scheduled", "callback"]) {
+            return Err(option.error("expected `name = \"NAME\"`; this method inherits the routing key"));
         }
         if !option.path.is_ident("routing_key") {
             return Err(option.error("expected `routing_key = ARGUMENT` or `name = \"NAME\"`"));

@@ -38,8 +38,8 @@ pub(crate) fn expand(options: TokenStream, mut block: ItemImpl) -> Result<TokenS
                 indexes.push(quote!(#conditions <#plugin>::#name.definition()));
             }
             ImplItem::Fn(function) => {
-                match &take_attributes(&mut function.attrs, &["command", "query", "scheduled", "migrate"])[..]
-                {
+                let markers = ["command", "query", "scheduled", "callback", "migrate"];
+                match &take_attributes(&mut function.attrs, &markers)[..] {
                     [] => {}
                     [marker] if !has_name(marker, &["migrate"]) => {
                         methods.push(method::expand(&plugin, marker, function)?);
@@ -96,11 +96,11 @@ pub(crate) fn expand(options: TokenStream, mut block: ItemImpl) -> Result<TokenS
             impl __Calls { #(#calls)* }
 
             impl #plugin {
-                /// Builds calls of this plugin's methods, for scheduling and for tests.
+                /// Builds calls of this plugin's methods, for scheduling, messages and tests.
                 pub(crate) fn call() -> __Calls { __Calls }
             }
 
-            ::quorate_typed::raw::export_store_machine!(::quorate_typed::Machine<#plugin>, timers, upgrade, #resharding);
+            ::quorate_typed::raw::export_store_machine!(::quorate_typed::Machine<#plugin>, answers, timers, upgrade, #resharding);
         };
     })
 }

@@ -17,6 +17,8 @@ fn invalid_plugins_get_explanatory_errors() {
         ("#[query(routing_key = b)] fn f(c: &View, a: String) {}", "one of the method's arguments"),
         ("#[query(route = a)] fn f(c: &View, a: String) {}", "expected `routing_key"),
         ("#[scheduled(routing_key = a)] fn f(c: &mut Context<Self>, a: String) {}", "inherits"),
+        ("#[callback(routing_key = a)] fn f(c: &mut Context<Self>, a: String, o: O) {}", "inherits"),
+        ("#[callback] fn f(c: &mut Context<Self>) {}", "last parameter must be `outcome"),
         ("#[command] #[scheduled] fn f() {}", "one kind"),
         ("#[migrate(version = 0)] fn f() {}", "at least 1"),
         ("#[migrate(version = 1)] fn f() {} #[migrate(version = 2)] fn g() {}", "one migration"),

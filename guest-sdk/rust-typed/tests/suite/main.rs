@@ -5,6 +5,7 @@ mod arguments;
 mod definitions;
 mod event_keys;
 mod indexes;
+mod messages;
 mod ranges;
 mod tables;
 #[path = "../../template/src/lib.rs"]
