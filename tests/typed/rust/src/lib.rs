@@ -1,17 +1,19 @@
 //! The Rust version of `probe`, the plugin with which every typed SDK is tested. `tests/typed/README.md`
 //! specifies it.
 
+mod peer;
 #[cfg(test)]
 mod tests;
 mod values;
 
+use peer::{AddArgs, FillArgs, Peer, PeerRejection};
 use quorate_typed::{
-    Caller, Context, Cursor, Index, IndexError, Int64, Limit, Migration, Page, PageRequest, Table, Time,
-    UniqueIndex, View, events, plugin, rejections,
+    Applied, Caller, Context, Cursor, HttpRequest, HttpResponse, Index, IndexError, Int64, Limit, Migration,
+    Never, Outcome, Page, PageRequest, Table, Time, UniqueIndex, View, events, plugin, rejections,
 };
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use values::Values;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use values::{Values, convert};
 
 #[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 struct Row {
@@ -60,6 +62,13 @@ enum Rejection {
     Refused,
     #[index]
     Index(IndexError),
+}
+
+/// Lets `Probe::record` take the outcome of an HTTP call, which has no typed rejections.
+impl From<Never> for PeerRejection {
+    fn from(never: Never) -> Self {
+        match never {}
+    }
 }
 
 struct Probe;
@@ -255,6 +264,104 @@ impl Probe {
     fn crash(ctx: &mut Context<Self>) {
         ctx.info("about to crash");
         panic!("probe crashed");
+    }
+
+    #[command(routing_key = route)]
+    fn forward(
+        ctx: &mut Context<Self>,
+        route: String,
+        id: String,
+        group: String,
+        kind: String,
+        values: Option<Values>,
+        amount: Option<i64>,
+    ) {
+        let call = Self::call();
+        match kind.as_str() {
+            "add" => {
+                let args = AddArgs { name: id.clone(), amount: amount.unwrap_or(0) };
+                ctx.send(&group, Peer::add(&args), call.add_done(id));
+            }
+            "echo" => {
+                ctx.send(&group, Peer::echo(&values.map(convert).unwrap_or_default()), call.echo_done(id));
+            }
+            "crash" => ctx.send(&group, Peer::crash(), call.crash_done(id)),
+            "fill" => {
+                let args = FillArgs { route: id, name: "sent".into(), start: 0, count: 1, value: route };
+                ctx.send(&group, Peer::fill(&args), None);
+            }
+            _ => panic!("unknown kind {kind}"),
+        }
+    }
+
+    #[command(routing_key = route)]
+    fn fetch(
+        ctx: &mut Context<Self>,
+        route: String,
+        id: String,
+        endpoint: String,
+        method: String,
+        path: String,
+        body: String,
+    ) {
+        let request = HttpRequest::new(method, path).header("x-probe", &id).body(body);
+        ctx.fetch(&endpoint, request, Self::call().fetched(id));
+    }
+
+    #[callback(name = "addDone")]
+    fn add_done(
+        ctx: &mut Context<Self>,
+        id: String,
+        outcome: Outcome<i64, PeerRejection>,
+    ) -> Result<(), Rejection> {
+        let mut total = None;
+        Self::record(ctx, &id, outcome, |reply| {
+            format!("applied {}", total.insert(reply.result().expect("a total")))
+        });
+        if total == Some(1) {
+            let group = ctx.group().name;
+            let name = group.split(['/', '~']).nth(1).expect("a group's name has a tenant");
+            ctx.send(name, Peer::add(&AddArgs { name: id + "+", amount: 1 }), None);
+        }
+        if total == Some(13) && ctx.attempt() == 1 { Err(Rejection::Refused) } else { Ok(()) }
+    }
+
+    #[callback(name = "echoDone")]
+    fn echo_done(ctx: &mut Context<Self>, id: String, outcome: Outcome<peer::Values, PeerRejection>) {
+        Self::record(ctx, &id, outcome, |reply| {
+            format!("applied {}", convert::<Values>(reply.result().expect("values")).native())
+        });
+    }
+
+    #[callback(name = "crashDone")]
+    fn crash_done(ctx: &mut Context<Self>, id: String, outcome: Outcome<(), PeerRejection>) {
+        Self::record(ctx, &id, outcome, |_| "applied".into());
+    }
+
+    #[callback]
+    fn fetched(ctx: &mut Context<Self>, id: String, outcome: Outcome<HttpResponse>) {
+        Self::record(ctx, &id, outcome, |reply| {
+            let response = reply.result().expect("a response");
+            let content_type = response.headers.get("content-type").map_or("", String::as_str);
+            format!("applied {} {content_type} {}", response.status, response.text())
+        });
+    }
+
+    fn record<T, R: DeserializeOwned + Into<PeerRejection>>(
+        ctx: &mut Context<Self>,
+        id: &str,
+        outcome: Outcome<T, R>,
+        applied: impl FnOnce(Applied<T>) -> String,
+    ) {
+        let value = match outcome {
+            Outcome::Applied(reply) => applied(reply),
+            Outcome::Rejected(rejection) => match rejection.typed().map(R::into) {
+                Some(PeerRejection::Negative(data)) => format!("rejected NEGATIVE {}", data.total),
+                _ => format!("rejected {}", rejection.code),
+            },
+            Outcome::Unknown => "unknown".into(),
+        };
+        Self::ROWS.put(ctx, (id, i64::from(ctx.attempt())), &Row { value });
     }
 
     #[migrate(version = 1)]

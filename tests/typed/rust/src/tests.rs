@@ -1,7 +1,7 @@
 //! Tests of the probe plugin in the native harness, including its checked-in description and test vectors.
 
 use super::*;
-use quorate_typed::testing::Harness;
+use quorate_typed::testing::{Harness, Network};
 use serde_json::{Value, from_slice, json};
 use std::{env, fs, time::Duration};
 
@@ -97,4 +97,36 @@ fn the_harness_runs_and_retries_scheduled_calls() {
     assert_eq!(group.take_events(), [ran("reject", 3), ran("trap", 3)]);
     assert_eq!(group.run(call.get("r", "trap", 1)), Ok(None));
     assert_eq!(group.raw().timers(), []);
+}
+
+#[test]
+fn probes_call_each_other_through_the_generated_stub() {
+    let (mut east, mut west, call) = (Harness::named("east"), Harness::named("west"), Probe::call());
+    let values: Values = convert(json!({"int64": "9007199254740993", "color": "dark-green"}));
+    for (id, amount) in [("one", 1), ("retried", 13), ("negative", -2)] {
+        east.run(call.forward("r", id, "west", "add", None, Some(amount))).unwrap();
+    }
+    for kind in ["echo", "crash", "fill"] {
+        east.run(call.forward("r", kind, "west", kind, Some(values.clone()), None)).unwrap();
+    }
+    east.run(call.fetch("r", "http", "shop", "PUT", "/a", "hello")).unwrap();
+    let network = Network::new().join(&mut east).join(&mut west).serve("shop", |request| {
+        let mut response = HttpResponse::new(404, request.body);
+        response.headers.insert("Content-Type".into(), format!("text/{}", request.headers["x-probe"]));
+        response
+    });
+    assert_eq!(network.deliver().len(), 1);
+    assert_eq!(east.advance(Duration::from_secs(2)), []);
+    for (id, attempt, value) in [
+        ("one", 1, "applied 1"),
+        ("retried", 2, "applied 13"),
+        ("negative", 1, "rejected NEGATIVE -2"),
+        ("echo", 1, "applied 9007199254740993,dark-green"),
+        ("crash", 1, "rejected $TRAPPED"),
+        ("http", 1, "applied 404 text/http hello"),
+    ] {
+        assert_eq!(east.run(call.get("r", id, attempt)), Ok(Some(Row { value: value.into() })));
+    }
+    assert_eq!(east.take_events(), [Event::Added { name: "one+".into(), total: 1 }]);
+    assert_eq!(west.run(call.get("fill", "sent", 0)), Ok(Some(Row { value: "r".into() })));
 }

@@ -2,7 +2,7 @@
 
 use quorate_typed::{Bytes, Decimal, Int64, Time, Uint64};
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::collections::BTreeMap;
 
 /// One optional field for each kind of value.
@@ -57,4 +57,9 @@ impl Values {
         parts.extend(self.items.iter().flatten().map(|item| format!("{}={}", item.name, item.count)));
         parts.join(",")
     }
+}
+
+/// Converts between the probe's `Values` and the stub's.
+pub(crate) fn convert<T: DeserializeOwned>(values: impl Serialize) -> T {
+    serde_json::to_value(values).and_then(serde_json::from_value).expect("both records have the same fields")
 }

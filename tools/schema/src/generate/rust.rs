@@ -6,7 +6,7 @@ use crate::{
     naming::{Scope, comment_lines, pascal_case, snake_case},
 };
 
-const KEYWORDS: &str = "abstract as async await become box break const continue crate do dyn else enum extern false \
+pub(super) const KEYWORDS: &str = "abstract as async await become box break const continue crate do dyn else enum extern false \
     final fn for gen if impl in let loop macro match mod move mut override priv pub ref return self static struct \
     super trait true try type typeof unsafe unsized use virtual where while yield";
 /// The type and variant names that the generated code relies on, which a plugin's types must not shadow.
@@ -14,16 +14,16 @@ const RESERVED_TYPES: &str = "BTreeMap Box None Option Result Self Some String V
 const RESERVED_METHODS: &str = "clone group into new try_into watch";
 /// The standard library implements its traits for tuples up to this length.
 const TUPLE_PARTS_MAX: usize = 12;
-const SERDE: &str = "serde::Serialize, serde::Deserialize)]\n#[serde(crate = \"typed::serde\")]";
+pub(super) const ATTRIBUTES: &str = "#![cfg_attr(rustfmt, rustfmt::skip)]
+#![allow(missing_docs, non_camel_case_types, unreachable_pub, unused, clippy::all, clippy::pedantic)]";
+pub(super) const SERDE: &str = "serde::Serialize, serde::Deserialize)]\n#[serde(crate = \"typed::serde\")]";
 
 pub(super) fn generate(description: &Description, options: &Options) -> Result<String, String> {
-    let (name, mut types) = (&options.name, Scope::new(RESERVED_TYPES.split(' ')));
-    if types.claim(name) != *name {
-        return Err(format!("the client name {name} is reserved in Rust"));
-    }
+    let name = &options.name;
+    let mut types = type_scope(name)?;
     let [event, rejection] = ["Event", "Rejection"].map(|suffix| types.claim(&format!("{name}{suffix}")));
     let writer = Writer(&description.for_client(&mut types));
-    let Description { methods, events, rejections, records, enums, .. } = writer.0;
+    let Description { methods, events, rejections, .. } = writer.0;
 
     let mut scope = Scope::new(KEYWORDS.split(' ').chain(RESERVED_METHODS.split(' ')));
     let methods: String = methods.iter().map(|method| writer.render_method(method, &mut scope)).collect();
@@ -33,11 +33,7 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
     );
     let rejections = rejections.iter().map(|item| (&*item.code, &item.description, item.data.as_ref()));
     let rejections = writer.render_variants(&rejection, rejections);
-    let types: String = records
-        .iter()
-        .map(|record| writer.render_record(record))
-        .chain(enums.iter().map(render_enum))
-        .collect();
+    let types = writer.render_types();
     let keys: String = description.routing_keys().iter().map(|key| format!("        {key:?},\n")).collect();
     let keys = if keys.is_empty() {
         keys
@@ -49,8 +45,7 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
     Ok(format!(
         "// {HEADER}
 
-#![cfg_attr(rustfmt, rustfmt::skip)]
-#![allow(missing_docs, non_camel_case_types, unreachable_pub, unused, clippy::all, clippy::pedantic)]
+{ATTRIBUTES}
 
 use quorate_client::typed::{{self, serde, serde_json}};
 use std::collections::BTreeMap;
@@ -94,12 +89,21 @@ impl typed::Plugin for {name} {{
     ))
 }
 
-struct Writer<'a>(&'a Description);
+/// Returns the scope of type names, in which the client or stub has claimed `name`.
+pub(super) fn type_scope(name: &str) -> Result<Scope, String> {
+    let mut types = Scope::new(RESERVED_TYPES.split(' '));
+    if types.claim(name) != name {
+        return Err(format!("the client name {name} is reserved in Rust"));
+    }
+    Ok(types)
+}
+
+pub(super) struct Writer<'a>(pub(super) &'a Description);
 
 impl Writer<'_> {
     /// Returns the Rust type for `ty`. With `boxed`, records that are not inside a list or map are put in a
     /// `Box`.
-    fn type_name(&self, ty: &Type, boxed: bool) -> String {
+    pub(super) fn type_name(&self, ty: &Type, boxed: bool) -> String {
         match &ty.shape {
             Shape::Null => "()".into(),
             Shape::Boolean => "bool".into(),
@@ -125,12 +129,17 @@ impl Writer<'_> {
         }
     }
 
+    /// Returns the method's parameter after `separator`, if it has one, and the expression for its arguments.
+    pub(super) fn parameter(&self, method: &Method, separator: &str) -> (String, &'static str) {
+        match self.0.record(&method.args) {
+            Some(record) if record.fields.is_empty() => (String::new(), "&()"),
+            _ => (format!("{separator}args: &{}", self.type_name(&method.args, false)), "args"),
+        }
+    }
+
     fn render_method(&self, method: &Method, scope: &mut Scope) -> String {
         let kind = if method.kind == MethodKind::Query { "Query" } else { "Command" };
-        let (parameter, args) = match self.0.record(&method.args) {
-            Some(record) if record.fields.is_empty() => (String::new(), "&()"),
-            _ => (format!(", args: &{}", self.type_name(&method.args, false)), "args"),
-        };
+        let (parameter, args) = self.parameter(method, ", ");
         let (doc, result) = (doc(&method.description, "    "), self.type_name(&method.result, false));
         let (name, function) = (&method.name, scope.claim(&snake_case(&method.name)));
         format!(
@@ -172,6 +181,11 @@ impl typed::Variants for {name} {{
 }}
 "
         )
+    }
+
+    pub(super) fn render_types(&self) -> String {
+        let records = self.0.records.iter().map(|record| self.render_record(record));
+        records.chain(self.0.enums.iter().map(render_enum)).collect()
     }
 
     fn render_record(&self, record: &Record) -> String {
@@ -218,12 +232,12 @@ fn render_enum(Enum { name, description, values }: &Enum) -> String {
     )
 }
 
-fn rename_attribute(identifier: &str, json: &str) -> String {
+pub(super) fn rename_attribute(identifier: &str, json: &str) -> String {
     if identifier == json { String::new() } else { format!("    #[serde(rename = {json:?})]\n") }
 }
 
 /// Renders a doc comment, escaping HTML, links and code blocks. `cargo test` would run a code block.
-fn doc(description: &Option<String>, indent: &str) -> String {
+pub(super) fn doc(description: &Option<String>, indent: &str) -> String {
     let comment = |line: String| {
         let words: String = line.split_whitespace().flat_map(|word| [" ", word]).collect();
         let text = words.replace("``", "\\`\\`").replace('~', "\\~").replace('<', "\\<").replace('[', "\\[");
