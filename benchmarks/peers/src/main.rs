@@ -1,10 +1,11 @@
-//! `cargo xtask bench peers` and `cargo xtask profile`: runs Quorate and other systems, each as three nodes
+//! `cargo xtask bench peers`, `bench messages` and `profile`: runs Quorate and other systems, each as three nodes
 //! on this machine, under the same load. `README.md` describes the method.
 
 mod compare;
 mod cpu_time;
 mod figures;
 mod load;
+mod messages;
 mod profile;
 mod results;
 mod scenario;
@@ -26,6 +27,9 @@ enum Command {
     /// Compare Quorate with other systems, in paired rounds of the same workloads
     #[command(override_usage = "cargo xtask bench peers [OPTIONS] [SYSTEM]...")]
     Compare(compare::Arguments),
+    /// Measure messages between two groups against plain commands and against Restate
+    #[command(override_usage = "cargo xtask bench messages [OPTIONS]")]
+    Messages(messages::Arguments),
     /// Profile Quorate under load, as a flame graph or as text
     #[command(override_usage = "cargo xtask profile [OPTIONS]")]
     Profile(profile::Arguments),
@@ -54,6 +58,7 @@ async fn main() -> anyhow::Result<()> {
 async fn run(command: &Command) -> anyhow::Result<()> {
     match command {
         Command::Compare(arguments) => compare::run(arguments).await,
+        Command::Messages(arguments) => messages::run(arguments).await,
         Command::Profile(arguments) => profile::run(arguments).await,
         Command::Load(arguments) => load::run(arguments).await,
     }

@@ -3,7 +3,9 @@
 
 mod rounds;
 mod time_slices;
-mod warm_up;
+pub(crate) mod warm_up;
+
+pub(crate) use rounds::Pair;
 
 use crate::{
     figures::print_progress,

@@ -4,13 +4,13 @@
 use super::{Arguments, Contender, time_slices::alternate_during, warm_up};
 use crate::{
     figures::{Figures, print_progress},
-    load::{Arrival, TimedLoad},
+    load::{Arrival, Load, TimedLoad},
     results::{Comparison, Round},
     scenario::Plan,
-    systems::{Generator, RunningSystem, System},
+    systems::{BenchConfig, Generator, RunningSystem, System},
 };
 use anyhow::{Context, Result, ensure};
-use std::mem;
+use std::{mem, time::Duration};
 
 const WARM_UP_SECONDS: u32 = 1;
 /// The length of the uninterrupted run that measures the latency of a throughput workload.
@@ -34,15 +34,10 @@ pub(super) async fn compare(
     let mut warm_up_min = warm_up::cold_min(&plans[0].config);
     for plan in plans {
         let generators = [clusters[0].generator(&plan.config)?, clusters[1].generator(&plan.config)?];
+        let systems = [System::Quorate, other.system()];
         let mut pair =
-            Pair { plan, systems: [System::Quorate, other.system()], clusters: &clusters, generators };
-        let mut warm_up_seconds = 0;
-        if other.system().has_jit() {
-            let load = other.system().nearest_supported(plan.load);
-            warm_up_seconds =
-                warm_up::run_until_stable(&mut pair.generators[1], load, mem::take(&mut warm_up_min)).await?;
-        }
-        pair.run_concurrently(WARM_UP_SECONDS).await?;
+            Pair { load: plan.load, config: &plan.config, systems, clusters: &clusters, generators };
+        let warm_up_seconds = pair.warm_up(mem::take(&mut warm_up_min)).await?;
         let mut rounds = Vec::new();
         for number in 1..=arguments.rounds {
             let round = pair.run_round(arguments, number).await?;
@@ -64,16 +59,29 @@ pub(super) async fn compare(
 }
 
 /// The two systems of a comparison. Quorate comes first in each array.
-struct Pair<'a> {
-    plan: &'a Plan,
-    systems: [System; 2],
-    clusters: &'a [RunningSystem; 2],
-    generators: [Generator<'a>; 2],
+pub(crate) struct Pair<'a> {
+    pub(crate) load: Load,
+    pub(crate) config: &'a BenchConfig,
+    pub(crate) systems: [System; 2],
+    pub(crate) clusters: &'a [RunningSystem; 2],
+    pub(crate) generators: [Generator<'a>; 2],
 }
 
 impl Pair<'_> {
+    /// Warms up both systems. One with a JIT compiler first runs alone, for at least `jit_min`. Returns the
+    /// seconds that this took.
+    pub(crate) async fn warm_up(&mut self, jit_min: Duration) -> Result<u64> {
+        let mut seconds = 0;
+        if self.systems[1].has_jit() {
+            let load = self.systems[1].nearest_supported(self.load);
+            seconds = warm_up::run_until_stable(&mut self.generators[1], load, jit_min).await?;
+        }
+        self.run_concurrently(WARM_UP_SECONDS).await?;
+        Ok(seconds)
+    }
+
     async fn run_round(&mut self, arguments: &Arguments, number: u32) -> Result<Round> {
-        let (paired, latency_seconds) = match self.plan.load.arrival {
+        let (paired, latency_seconds) = match self.load.arrival {
             Arrival::Poisson(rate) => (None, Some(arguments.seconds.max(SAMPLES_MIN.div_ceil(rate)))),
             Arrival::Rate(_) => (None, Some(arguments.seconds)),
             Arrival::Callers(_) | Arrival::Pipeline(_) => (
@@ -82,14 +90,19 @@ impl Pair<'_> {
             ),
         };
         let Some(seconds) = latency_seconds else { return Ok(Round { paired, alone: None }) };
+        Ok(Round { paired, alone: Some(self.run_each_alone(number, seconds).await?) })
+    }
+
+    /// Runs one system after the other. The round's `number` decides which is first.
+    pub(crate) async fn run_each_alone(&mut self, number: u32, seconds: u32) -> Result<[Figures; 2]> {
         let first = number as usize % 2;
         let mut alone = [self.run_alone(first, seconds).await?, self.run_alone(1 - first, seconds).await?];
         alone.rotate_left(first);
-        Ok(Round { paired, alone: Some(alone) })
+        Ok(alone)
     }
 
     fn timed_load(&self, side: usize, seconds: u32) -> TimedLoad {
-        TimedLoad { load: self.systems[side].nearest_supported(self.plan.load), seconds }
+        TimedLoad { load: self.systems[side].nearest_supported(self.load), seconds }
     }
 
     async fn run_concurrently(&mut self, seconds: u32) -> Result<[Figures; 2]> {
@@ -99,7 +112,7 @@ impl Pair<'_> {
     }
 
     /// Runs both systems in alternating time slices, until each has had `seconds` in total.
-    async fn run_alternating(&mut self, seconds: u32) -> Result<[Figures; 2]> {
+    pub(crate) async fn run_alternating(&mut self, seconds: u32) -> Result<[Figures; 2]> {
         let [ours, theirs] = self.generators.each_ref().map(Generator::processes);
         let figures = alternate_during([&ours, &theirs], self.run_concurrently(2 * seconds)).await?;
         Ok(figures.map(Figures::corrected_for_suspension))
@@ -107,7 +120,7 @@ impl Pair<'_> {
 
     /// Loads one system while the other is idle. Fails if replication bypassed the delay proxies.
     async fn run_alone(&mut self, side: usize, seconds: u32) -> Result<Figures> {
-        let (config, timed) = (&self.plan.config, self.timed_load(side, seconds));
+        let (config, timed) = (self.config, self.timed_load(side, seconds));
         let before = self.clusters[side].delayed_bytes();
         let figures = self.generators[side].run(timed).await?;
         if let Some(round_trip) = config.setup.round_trip {

@@ -31,7 +31,7 @@ struct Window {
 }
 
 /// Returns the minimum warm-up time of a cluster that has not run a workload yet.
-pub(super) fn cold_min(config: &BenchConfig) -> Duration {
+pub(crate) fn cold_min(config: &BenchConfig) -> Duration {
     if config.setup.ranges.is_some() { COLD_SHARDED_MIN } else { COLD_MIN }
 }
 

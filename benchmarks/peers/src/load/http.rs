@@ -26,20 +26,20 @@ impl Pool {
         Self { address: address.to_owned(), idle: Mutex::default() }
     }
 
-    /// Sends a request and reads the whole response. Fails unless its status is 2xx.
-    pub(crate) async fn send(&self, request: Builder, body: Bytes) -> Result<()> {
+    /// Sends a request and returns the body of the response. Fails unless its status is 2xx.
+    pub(crate) async fn send(&self, request: Builder, body: Bytes) -> Result<Bytes> {
         let request = request.header(HOST, &self.address).body(Full::new(body))?;
         let mut connection = self.connection().await?;
         connection.ready().await?;
         let (head, body) = connection.send_request(request).await?.into_parts();
-        let body = body.collect().await?;
+        let body = body.collect().await?.to_bytes();
         self.idle.lock().expect("the lock is not poisoned").push(connection);
-        ensure!(head.status.is_success(), "{}: {}", head.status, String::from_utf8_lossy(&body.to_bytes()));
-        Ok(())
+        ensure!(head.status.is_success(), "{}: {}", head.status, String::from_utf8_lossy(&body));
+        Ok(body)
     }
 
     /// Like [`Self::send`], with a JSON body.
-    pub(crate) async fn send_json(&self, request: Builder, json: String) -> Result<()> {
+    pub(crate) async fn send_json(&self, request: Builder, json: String) -> Result<Bytes> {
         self.send(request.header(CONTENT_TYPE, "application/json"), json.into()).await
     }
 

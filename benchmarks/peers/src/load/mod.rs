@@ -12,6 +12,7 @@ mod http;
 mod quorate;
 mod spec;
 mod tally;
+mod transfers;
 
 pub(crate) use dataset::Dataset;
 pub(crate) use etcd::preload as preload_etcd;
@@ -19,6 +20,7 @@ pub(crate) use http::Pool;
 pub(crate) use quorate::{group, submit_all};
 pub(crate) use spec::{Arrival, Load, Operation, TimedLoad};
 pub(crate) use tally::LEAD_IN;
+pub(crate) use transfers::Workload;
 
 use anyhow::Result;
 use clap::{Args, ValueEnum};
@@ -61,6 +63,8 @@ pub(crate) struct Arguments {
     groups: usize,
     #[arg(long)]
     idempotency_keys: bool,
+    #[arg(long, value_enum)]
+    workload: Option<Workload>,
     /// Comma-separated node addresses
     addresses: String,
     value_bytes: usize,
@@ -70,6 +74,9 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
     let addresses: Vec<&str> = arguments.addresses.split(',').collect();
     let Arguments { protocol, random_keys, seed, connections, groups, value_bytes, idempotency_keys, .. } =
         *arguments;
+    if let Some(workload) = arguments.workload {
+        return transfers::run(protocol, &addresses, workload, seed).await;
+    }
     let dataset = Dataset { random_keys, ranges: arguments.ranges, value_bytes };
     match protocol {
         Protocol::Quorate => {

@@ -5,6 +5,7 @@ mod page;
 mod tables;
 
 pub(crate) use machine::CpuTicks;
+pub(crate) use tables::conditions;
 
 use crate::{
     figures::{Figures, print_line, print_progress},
@@ -96,7 +97,7 @@ pub(crate) fn report(results: &Results, should_publish: bool) -> Result<()> {
     if !results.comparisons.is_empty() {
         print_line(&format!("\n{}\n", tables::full_report(results)));
     }
-    print_line(&tables::conditions(results));
+    print_line(&conditions(results));
     if should_publish {
         page::publish(results)
     } else {

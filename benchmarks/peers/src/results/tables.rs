@@ -118,7 +118,7 @@ pub(super) fn disk(results: &Results) -> String {
 }
 
 /// Describes the machine, the versions, and all failures.
-pub(super) fn conditions(results: &Results) -> String {
+pub(crate) fn conditions(results: &Results) -> String {
     let Results { machine, rounds, seconds, cpu_steal_percent, .. } = results;
     let versions = results.versions.iter().map(|(system, version)| format!("{system} {version}"));
     let failed = results.comparisons.iter().flat_map(|entry| {

@@ -1,7 +1,7 @@
 //! The configuration of a system's nodes and of its load generator.
 
 use super::Language;
-use crate::load::{Dataset, Protocol};
+use crate::load::{Dataset, Protocol, Workload};
 use clap::{Args, value_parser};
 use std::{ffi::OsString, path::PathBuf, time::Duration};
 
@@ -23,6 +23,12 @@ pub(crate) struct BenchConfig {
     /// Replaces `QUORATE_BINARY`.
     #[arg(skip)]
     pub(crate) binary: Option<PathBuf>,
+    /// A built plugin that replaces `kv` or the template.
+    #[arg(skip)]
+    pub(crate) component: Option<PathBuf>,
+    /// Selects the load of `bench messages`.
+    #[arg(skip)]
+    pub(crate) workload: Option<Workload>,
     /// How operations are sent to Quorate.
     #[arg(skip)]
     pub(crate) protocol: Protocol,

@@ -20,7 +20,7 @@ use quorate::Quorate;
 use std::process::Command;
 
 pub(crate) use config::{BenchConfig, Setup, parse_setting};
-pub(crate) use plugins::Language;
+pub(crate) use plugins::{Language, build_component};
 pub(crate) use processes::Generator;
 pub(crate) use tools::{cache, source};
 

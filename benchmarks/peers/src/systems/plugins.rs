@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use std::{
     fs,
     hash::{DefaultHasher, Hash, Hasher},
-    path::{self, Path},
+    path::{self, Path, PathBuf},
     process::Command,
 };
 
@@ -45,6 +45,15 @@ pub(super) fn component(binary: &Path, template: Option<Language>) -> Result<Vec
         build(&binary, template, &component)?;
     }
     fs::read(&component).with_context(|| format!("cannot read {}", component.display()))
+}
+
+/// Builds the plugin in `source`, which is relative to this package, and returns the path of `file` in the cache.
+pub(crate) fn build_component(source: &str, file: &str) -> Result<PathBuf> {
+    let component = tools::cache()?.join(file);
+    let mut build = Command::new(tools::path_from_env("QUORATE_BINARY")?);
+    build.args(["plugin", "build"]).arg(tools::source(source)).arg("--out").arg(&component);
+    tools::run(&mut build, "check the binary's path")?;
+    Ok(component)
 }
 
 fn build(binary: &Path, template: Option<Language>, component: &Path) -> Result<()> {

@@ -2,7 +2,7 @@
 
 use super::{BenchConfig, Nodes, Proxy, RunningSystem};
 use crate::{figures::Figures, load::TimedLoad};
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
 use quorate_cluster::Ports;
 use std::{
     fs::{self, File},
@@ -14,7 +14,7 @@ use std::{
 use tempfile::TempDir;
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines},
-    process::{ChildStdin, ChildStdout},
+    process::ChildStdout,
     time::timeout,
 };
 
@@ -129,15 +129,13 @@ impl RunningSystem {
         let mut load = tokio::process::Command::from((self.load_command)(config)?);
         load.kill_on_drop(true).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone()?);
         let mut process = load.spawn().context("cannot start the load generator")?;
-        let input = process.stdin.take().context("the load generator has no input")?;
         let output = process.stdout.take().context("the load generator has no output")?;
-        Ok(Generator { input, lines: BufReader::new(output).lines(), process, errors, nodes: &self.nodes })
+        Ok(Generator { lines: BufReader::new(output).lines(), process, errors, nodes: &self.nodes })
     }
 }
 
 /// A load generator process, which is killed on drop.
 pub(crate) struct Generator<'a> {
-    input: ChildStdin,
     lines: Lines<BufReader<ChildStdout>>,
     process: tokio::process::Child,
     errors: File,
@@ -153,8 +151,9 @@ impl Generator<'_> {
     /// Runs a workload, and returns its results.
     pub(crate) async fn run(&mut self, load: TimedLoad) -> Result<Figures> {
         let time_limit = Duration::from_secs(u64::from(load.seconds)) + LOAD_GRACE_PERIOD;
+        let input = self.process.stdin.as_mut().context("the load generator has no input")?;
         let response = async {
-            self.input.write_all(format!("{load}\n").as_bytes()).await?;
+            input.write_all(format!("{load}\n").as_bytes()).await?;
             self.lines.next_line().await
         };
         let figures = match timeout(time_limit, response).await {
@@ -163,6 +162,15 @@ impl Generator<'_> {
             Err(_) => Err(anyhow!("no results after {time_limit:?}:\n{}", self.error_output())),
         };
         figures.with_context(|| load.load.title())
+    }
+
+    /// Closes the generator's input, and fails unless it then exits successfully.
+    pub(crate) async fn finish(mut self) -> Result<()> {
+        drop(self.process.stdin.take());
+        let exit = timeout(LOAD_GRACE_PERIOD, self.process.wait()).await;
+        let status = exit.context("the load generator did not exit")??;
+        ensure!(status.success(), "the load generator failed:\n{}", self.error_output());
+        Ok(())
     }
 
     fn error_output(&mut self) -> String {

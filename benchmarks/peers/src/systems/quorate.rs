@@ -1,4 +1,4 @@
-//! Starts a Quorate cluster that runs the `kv` plugin or one of the typed plugin templates.
+//! Starts a Quorate cluster that runs the `kv` plugin, a typed plugin template or a given component.
 
 use super::{BenchConfig, Nodes, Proxy, RunningSystem, plugins, processes::NODES, tools};
 use crate::load::{Protocol, group, submit_all};
@@ -12,7 +12,7 @@ use quorate_cluster::{
     Cluster, Node, Settings,
     wait::{self, WAIT_TIMEOUT},
 };
-use std::{env, process::Command, time::Duration};
+use std::{env, fs, process::Command, time::Duration};
 
 const PLUGIN: &str = "peers/plugin@1";
 /// The deadline of a request, which is long because creating a thousand groups is slow.
@@ -49,7 +49,10 @@ pub(super) fn version() -> Result<String> {
 pub(super) async fn start(config: &BenchConfig) -> Result<RunningSystem> {
     let settings = Settings { nodes: config.setup.nodes.unwrap_or(NODES), ..Settings::default() };
     let binary = config.binary.clone().map_or_else(|| tools::path_from_env("QUORATE_BINARY"), Ok)?;
-    let component = plugins::component(&binary, config.setup.template)?;
+    let component = match &config.component {
+        Some(file) => fs::read(file).with_context(|| format!("cannot read {}", file.display()))?,
+        None => plugins::component(&binary, config.setup.template)?,
+    };
     let mut cluster = Cluster::prepare("peers", &binary, &settings)?;
     for id in 1..=settings.nodes {
         cluster.node_mut(id).set_environment(config.settings.clone());
@@ -67,7 +70,7 @@ pub(super) async fn start(config: &BenchConfig) -> Result<RunningSystem> {
     let creates =
         stream::iter(0..config.groups as usize).map(|number| create_group(&client, number, replicas, config));
     creates.buffer_unordered(CREATES_IN_FLIGHT).try_collect::<()>().await?;
-    if config.setup.template.is_some() {
+    if config.setup.template.is_some() || config.component.is_some() {
         wait_until_compiled(&cluster).await?;
     }
     if config.setup.preload {
@@ -142,6 +145,8 @@ pub(super) fn rust_generator_command(
     load.args(config.setup.random_keys.map(|keys| format!("--random-keys={keys}")));
     load.args(config.setup.ranges.map(|ranges| format!("--ranges={ranges}")));
     load.args(config.setup.has_idempotency_keys.then_some("--idempotency-keys"));
+    let workload = config.workload.and_then(|workload| workload.to_possible_value());
+    load.args(workload.map(|workload| format!("--workload={}", workload.get_name())));
     let protocol = protocol.to_possible_value().context("the protocol has no name")?;
     load.args([protocol.get_name(), addresses, &config.value_bytes.to_string()]);
     Ok(load)

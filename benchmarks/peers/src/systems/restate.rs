@@ -72,10 +72,10 @@ pub(super) async fn start() -> Result<RunningSystem> {
     })?;
     // The nodes use all ports of their block.
     let service_ports = Ports::claim().context("no free ports are left on 127.0.0.1")?;
-    let service_port = port(&service_ports, 1)?;
+    let arguments = [port(&service_ports, 1)?, port(&service_ports, 2)?].map(|port| port.to_string());
     processes.spawn("service".to_owned(), |_, _| {
         let mut command = command_with_parent_death_signal(Path::new("node"));
-        command.arg(directory.join("build/counter.js")).arg(service_port.to_string());
+        command.arg(directory.join("build/counter.js")).args(arguments);
         // By default, the SDK logs every invocation.
         command.env("RESTATE_LOGGING", "WARN").env("NODE_ENV", "production");
         Ok(command)
@@ -88,7 +88,11 @@ pub(super) async fn start() -> Result<RunningSystem> {
     });
     registered.await.with_context(|| processes.logs())?;
     let addresses = addresses(processes.ports(), 1);
-    let load = move |config: &BenchConfig| rust_generator_command(Protocol::Restate, &addresses, config);
+    let with_notifications = format!("{addresses},{}", service_ports.address(2));
+    let load = move |config: &BenchConfig| {
+        let addresses = if config.workload.is_some() { &with_notifications } else { &addresses };
+        rust_generator_command(Protocol::Restate, addresses, config)
+    };
     Ok(RunningSystem::new(Nodes::Peer(processes), load))
 }
 
