@@ -15,7 +15,7 @@ use tokio::{task::JoinSet, time::sleep};
 
 /// The timeout after which a batch is repeated.
 const BATCH_TIMEOUT: Duration = Duration::from_secs(5);
-/// After a poll that takes at least `SLOW_POLL`, a courier pauses for this multiple of its duration. A large
+/// After a poll that uses at least `SLOW_POLL` of CPU time, a courier pauses for this multiple of it. A large
 /// backlog thus cannot occupy a thread that all tenants share.
 const PAUSE_FACTOR: u32 = 9;
 const SLOW_POLL: Duration = Duration::from_millis(1);
@@ -74,6 +74,7 @@ impl Couriers {
         let (mut courier, mut in_flight) = (Courier::default(), JoinSet::new());
         while let Some(replica) = self.resharders.leading_replica(group) {
             let (now, applied) = (clock::monotonic(), replica.applied_point());
+            let cpu_time = clock::thread_cpu_time();
             let next_poll = {
                 let facts = Facts { catalog: &self.cluster.catalog_state(), group, applied: &applied };
                 for batch in courier.poll(now, &facts) {
@@ -88,7 +89,7 @@ impl Couriers {
                 courier.next_poll(now, &facts)
             };
             let Some(next_poll) = next_poll else { return };
-            let elapsed = clock::monotonic().saturating_sub(now);
+            let elapsed = clock::thread_cpu_time().saturating_sub(cpu_time);
             if elapsed >= SLOW_POLL {
                 sleep((elapsed * PAUSE_FACTOR).min(BATCH_TIMEOUT)).await;
             }
