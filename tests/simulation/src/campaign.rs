@@ -143,12 +143,14 @@ fn known_seed(bug: Bug) -> Option<u64> {
         Bug::RedirectNotStored => Some(19),
         Bug::BoundsBeforeSession => Some(15),
         Bug::AdoptWithoutAdvancingTime => Some(7),
-        Bug::MergeEventsOutOfOrder => Some(5),
+        Bug::MergeEventsOutOfOrder | Bug::WaitForOutboxSpace | Bug::BudgetBlocksOldest => Some(5),
         Bug::ReclaimSliceOnTimeout
         | Bug::BoundsAtProposalOnly
         | Bug::BoundsBeforeReadIndex
         | Bug::AdoptTwice
-        | Bug::ReleaseAfterClose => Some(3),
+        | Bug::ReleaseAfterClose
+        | Bug::CutIgnoresAnswers
+        | Bug::CutIgnoresFloors => Some(3),
         _ => None,
     }
 }

@@ -477,6 +477,16 @@ coverage! {
     senders_hibernated = "messages: blocked senders hibernated";
     /// Runs that lost no entries, and so checked the sum of all balances.
     totals_checked = "messages: totals checked";
+    /// Deliveries that were refused, because the receiver's outbox was full.
+    deliveries_refused = "messages: deliveries refused";
+    /// Deliveries that had to wait, because the receiver's inbox was full.
+    inboxes_full = "messages: deliveries to a full inbox";
+    /// Joint restores that had to leave out archived entries.
+    joint_restores_truncated = "messages: joint restores truncated";
+    /// Messages that were in flight at the cut of a joint restore.
+    messages_restored = "messages: restored in flight";
+    /// Forks of a state with pending messages.
+    outboxes_forked = "messages: forks with pending messages";
     /// Client histories that were checked for linearizability.
     histories = "histories checked";
     /// Client histories that were too complex for the checker to decide.

@@ -30,10 +30,15 @@ fn messages_scenario_is_deterministic() {
 
 #[test]
 fn planted_message_bugs_violate_their_invariants() {
-    for (bug, invariant) in [
-        (Bug::DeliveryWithoutAfter, Invariant::MessagesOrdered),
-        (Bug::RefuseOnTimeout, Invariant::OneTrueOutcome),
+    for (bug, invariant, steps) in [
+        (Bug::DeliveryWithoutAfter, Invariant::MessagesOrdered, STEPS),
+        (Bug::RefuseOnTimeout, Invariant::OneTrueOutcome, STEPS),
+        // These show only at the end of a run.
+        (Bug::CutIgnoresAnswers, Invariant::CutConsistent, STEPS / 4),
+        (Bug::ForkDelivers, Invariant::ForksIsolated, STEPS / 4),
+        (Bug::WaitForOutboxSpace, Invariant::OutboxesDrain, STEPS / 4),
+        (Bug::BudgetBlocksOldest, Invariant::OutboxesDrain, STEPS / 4),
     ] {
-        assert_eq!(catch(bug, 1, SEEDS_PER_BUG, STEPS).invariant(), Some(invariant), "{bug}");
+        assert_eq!(catch(bug, 1, SEEDS_PER_BUG, steps).invariant(), Some(invariant), "{bug}");
     }
 }

@@ -192,6 +192,12 @@ invariants! {
     MoneyConserved = "money is conserved";
     /// Once the faults end, outboxes become empty, couriers finish, and their groups hibernate.
     OutboxesDrain = "outboxes drain";
+    /// A full outbox or inbox admits no further messages.
+    MessagesBounded = "outboxes and inboxes are bounded";
+    /// A joint restore has every account once, and no step of a message without the steps before it.
+    CutConsistent = "a joint restore is consistent";
+    /// A fork delivers none of its source's messages, and its own only after its outbox is released.
+    ForksIsolated = "a fork affects no other group";
     /// Once the faults end, the cluster heals and serves requests.
     Available = "a cluster without faults is available";
     /// Nothing panics.

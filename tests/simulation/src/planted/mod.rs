@@ -281,7 +281,7 @@ bugs! {
     SliceWithoutOutbox = "slice-without-outbox";
     /// Keys move to another range without their last message number, or the log time that bounds it.
     SliceWithoutLastNumber = "slice-without-last-number";
-    /// A delivery does not name the message that must run before it.
+    /// A delivery does not name the message that must run before it, so a batch continues after a blocked message.
     DeliveryWithoutAfter = "delivery-without-after";
     /// A range's floor also covers the keys that it has given away.
     FloorWithOldBounds = "floor-with-old-bounds";
@@ -291,6 +291,16 @@ bugs! {
     RefuseOnTimeout = "refuse-on-timeout";
     /// A new leader starts no courier for the messages that are already pending.
     NewLeaderWithoutCourier = "new-leader-without-courier";
+    /// A joint restore keeps an answer although it leaves out the delivery.
+    CutIgnoresAnswers = "cut-ignores-answers";
+    /// A joint restore keeps a floor although it leaves out the answers below it.
+    CutIgnoresFloors = "cut-ignores-floors";
+    /// A fork keeps its source's pending messages, and delivers them once its outbox is released.
+    ForkDelivers = "fork-delivers";
+    /// A message waits for space in its receiver's outbox, instead of being refused.
+    WaitForOutboxSpace = "wait-for-outbox-space";
+    /// A full inbox also blocks the sender's oldest message, whose answer would free it.
+    BudgetBlocksOldest = "budget-blocks-oldest";
 }
 
 impl Bug {
@@ -327,7 +337,12 @@ impl Bug {
             | Self::FloorWithOldBounds
             | Self::AnswerTwice
             | Self::RefuseOnTimeout
-            | Self::NewLeaderWithoutCourier => Scenario::Messages,
+            | Self::NewLeaderWithoutCourier
+            | Self::CutIgnoresAnswers
+            | Self::CutIgnoresFloors
+            | Self::ForkDelivers
+            | Self::WaitForOutboxSpace
+            | Self::BudgetBlocksOldest => Scenario::Messages,
             _ => Scenario::General,
         }
     }

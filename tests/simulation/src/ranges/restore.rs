@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const RESTORES: u64 = 100;
 /// The longest lag of an archived log, in entries of all ranges.
-const LAG_ENTRIES_MAX: u64 = 150;
+pub(super) const LAG_ENTRIES_MAX: u64 = 150;
 
 /// An entry of a range, and the keys that it incremented.
 pub(super) struct RecordedEntry {
@@ -49,7 +49,10 @@ impl Simulation {
     fn archived_timeline(&mut self, range: GroupId, moment: u64) -> Option<Timeline> {
         let end = usize::try_from(moment.saturating_sub(self.ranges.random.below(LAG_ENTRIES_MAX))).ok()?;
         let last = self.ranges.entries[..end].iter().rfind(|entry| entry.range == range);
-        let last = last.map_or(AppliedPoint::FIRST, |entry| entry.index);
+        self.timeline_up_to(range, last.map_or(AppliedPoint::FIRST, |entry| entry.index))
+    }
+
+    pub(super) fn timeline_up_to(&self, range: GroupId, last: u64) -> Option<Timeline> {
         let mut points = self.checks.points(range);
         let (initial, mut steps) =
             (KeyOwnership::from_range_state(points.next()?.range.as_deref()), Vec::<TimelineStep>::new());

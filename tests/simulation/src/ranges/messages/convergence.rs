@@ -11,7 +11,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Simulation {
     pub(crate) fn finish_messages(&mut self) {
-        if let Err((invariant, detail)) = self.drain_outboxes() {
+        let stages =
+            [Self::drain_outboxes, Self::check_joint_restores, Self::check_forks, Self::check_message_limits];
+        if let Err((invariant, detail)) = stages.into_iter().try_for_each(|stage| stage(self)) {
             self.checks.violate(invariant, detail);
         }
     }

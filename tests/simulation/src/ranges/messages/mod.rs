@@ -2,21 +2,26 @@
 //!
 //! It extends the ranges scenario. One bank is split and merged, and two are unsharded. Transfers pass through several
 //! accounts, in cycles and within one bank. Batches are lost, partly refused, and repeated seconds later, while an
-//! operator pauses banks, and holds and drops messages. Outboxes and inboxes stay far below their size limits.
+//! operator pauses banks, and holds and drops messages. Once the cluster has healed, its history is restored to joint
+//! cuts and forked, and two standalone banks reach the size limits.
 
 mod actions;
 mod batches;
 mod bugs;
 mod convergence;
 mod couriers;
+mod cuts;
+mod forks;
+mod limits;
 mod model;
+mod standalone;
 
 use super::{calls::RangeEvent, key, resharding::Leader};
 use crate::{Scenario, cluster::Simulation};
 use batches::{BatchId, Submission};
 use quorate_consensus::RequestId;
 use quorate_node::{applying::AppliedEntry, courier::Response};
-use quorate_replica::{Command, ports::AppliedPoint};
+use quorate_replica::{Command, EntryBody, ports::AppliedPoint};
 use quorate_types::{GroupId, GroupName, NodeId};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -30,6 +35,8 @@ const MISSING_BANK: &str = "missing";
 #[derive(Default)]
 pub(super) struct Messages {
     model: model::Model,
+    /// The entries of all banks, in the order in which they were first applied.
+    entries: Vec<(model::Bank, model::EntryId)>,
     couriers: BTreeMap<Leader, couriers::RunningCourier>,
     /// The last status that each replica has published.
     published: BTreeMap<Leader, couriers::Published>,
@@ -116,8 +123,11 @@ impl Simulation {
             self.coverage.records_moved += u64::from(after.received_count() > before.received_count());
             self.repeat_moved_deliveries(&applied.entry.body, point);
         }
+        self.ranges.messages.entries.push((bank, (group, point.index)));
+        let EntryBody::Commands { commands, .. } = &applied.entry.body else { return };
+        let calls = &applied.result.commands;
         if let Err((invariant, detail)) =
-            self.ranges.messages.model.apply(bank, applied, point, &mut self.coverage)
+            self.ranges.messages.model.apply(bank, group, commands, calls, point, &mut self.coverage)
         {
             self.checks.violate(invariant, format!("group {group}, entry {}: {detail}", point.index));
         }

@@ -3,15 +3,17 @@
 
 use crate::{Coverage, checks::Invariant};
 use bytes::Bytes;
-use quorate_node::applying::AppliedEntry;
 use quorate_replica::{
-    Command, EntryBody, MessageAction, MessageAnswer, Obstacle, OutcomeKind, Receipt,
+    Command, MessageAction, MessageAnswer, Obstacle, OutcomeKind, Receipt,
     ports::{AppliedPoint, Call, Outcome, SentMessage},
 };
+use quorate_types::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) type CheckResult = Result<(), (Invariant, String)>;
-type Bank = &'static str;
+pub(super) type CheckResult<T = ()> = Result<T, (Invariant, String)>;
+pub(super) type Bank = &'static str;
+/// A range or an unsharded group, and an index of its log.
+pub(super) type EntryId = (GroupId, u64);
 /// A bank and a routing key.
 type Account = (Bank, Bytes);
 
@@ -23,6 +25,8 @@ struct Message {
     outcome: Option<(OutcomeKind, Bytes)>,
     /// The outcome that the sender's `answered` function has accepted.
     answer: Option<OutcomeKind>,
+    /// The entries that sent it, ran it and accepted its true outcome, as far as those exist.
+    entries: Vec<EntryId>,
     is_dropped: bool,
     /// Whether `answered` failed after a drop, in which case the host does not repeat it.
     is_abandoned: bool,
@@ -49,11 +53,13 @@ pub(super) struct Model {
     /// The place of each message in `messages`, by its command, which is unique.
     places: BTreeMap<Bytes, usize>,
     balances: BTreeMap<Account, i64>,
+    /// The entries that changed each account, in order.
+    changes: BTreeMap<Account, Vec<EntryId>>,
     /// The banks that have lost committed entries in a recovery.
     exempt: BTreeSet<Bank>,
 }
 
-fn require(holds: bool, invariant: Invariant, describe: impl FnOnce() -> String) -> CheckResult {
+pub(super) fn require(holds: bool, invariant: Invariant, describe: impl FnOnce() -> String) -> CheckResult {
     if holds { Ok(()) } else { Err((invariant, describe())) }
 }
 
@@ -62,7 +68,8 @@ fn amount(command: &[u8]) -> i64 {
 }
 
 fn parse_balance(reply: &[u8]) -> i64 {
-    String::from_utf8_lossy(reply).parse::<u64>().expect("a balance").cast_signed()
+    let digits = reply.split(|byte| *byte == b' ').next().unwrap_or_default();
+    String::from_utf8_lossy(digits).parse::<u64>().expect("a balance").cast_signed()
 }
 
 /// Returns the result of the plugin, or `None` if the host answered in its place.
@@ -75,11 +82,17 @@ fn plugin_outcome(call: &Call) -> Option<(OutcomeKind, Bytes)> {
     }
 }
 
+fn is_refusal(outcome: &Outcome) -> bool {
+    *outcome == Outcome::Message(OutcomeKind::Refused.into())
+}
+
 fn count_delivery(outcome: &Outcome, coverage: &mut Coverage) {
     *match outcome {
         Outcome::Message(Receipt::Outcome(outcome)) if outcome.kind() == OutcomeKind::Unknown => {
             &mut coverage.deliveries_outdated
         }
+        _ if is_refusal(outcome) => &mut coverage.deliveries_refused,
+        Outcome::Message(Receipt::Blocked(Obstacle::InboxFull)) => &mut coverage.inboxes_full,
         Outcome::Message(Receipt::Outcome(_)) => &mut coverage.deliveries_repeated,
         Outcome::Message(Receipt::Blocked(Obstacle::OutOfOrder)) => &mut coverage.deliveries_out_of_order,
         Outcome::Range(_) => &mut coverage.deliveries_misrouted,
@@ -101,31 +114,38 @@ impl Model {
     pub(super) fn apply(
         &mut self,
         bank: Bank,
-        applied: &AppliedEntry,
+        group: GroupId,
+        commands: &[Command],
+        calls: &[Call],
         point: &AppliedPoint,
         coverage: &mut Coverage,
     ) -> CheckResult {
-        let EntryBody::Commands { commands, .. } = &applied.entry.body else { return Ok(()) };
-        for (command, call) in commands.iter().zip(&applied.result.commands) {
+        let entry = (group, point.index);
+        for (command, call) in commands.iter().zip(calls) {
             let account =
                 (bank, command.routing().route().map(|route| route.key.clone()).unwrap_or_default());
+            if matches!(call.outcome, Outcome::Reply(_)) {
+                self.changes.entry(account.clone()).or_default().push(entry);
+            }
             match command.message_action() {
-                None => self.book(&account, command, call)?,
+                None => self.book(entry, &account, command, call)?,
                 Some(MessageAction::Deliver(delivery)) => {
                     count_delivery(&call.outcome, coverage);
-                    self.deliver(&account, &delivery.command, call)?;
-                    self.book(&account, command, call)?;
+                    self.deliver(entry, &account, &delivery.command, call)?;
+                    self.book(entry, &account, command, call)?;
                 }
-                Some(MessageAction::Answer(answer)) => self.answer(bank, answer, call, coverage)?,
-                Some(MessageAction::Drop(destination)) => self.drop_messages(bank, destination, point),
-                Some(MessageAction::Floor(_) | MessageAction::Hold(_)) => {}
+                Some(MessageAction::Answer(answer)) => self.answer(entry, bank, answer, call, coverage)?,
+                Some(MessageAction::Drop(destination)) if call.outcome == Outcome::Message(Receipt::Done) => {
+                    self.drop_messages(bank, destination, point);
+                }
+                Some(MessageAction::Floor(_) | MessageAction::Hold(_) | MessageAction::Drop(_)) => {}
             }
         }
         Ok(())
     }
 
     /// Records the credit and the transfers of a call, if it succeeded.
-    fn book(&mut self, account: &Account, command: &Command, call: &Call) -> CheckResult {
+    fn book(&mut self, entry: EntryId, account: &Account, command: &Command, call: &Call) -> CheckResult {
         let Outcome::Reply(reply) = &call.outcome else { return Ok(()) };
         let balance = self.balances.entry(account.clone()).or_default();
         *balance += command.bytes().filter(|_| command.is_delivery()).map_or(0, |credit| amount(credit));
@@ -137,6 +157,7 @@ impl Model {
                 sent: sent.clone(),
                 outcome: None,
                 answer: None,
+                entries: vec![entry],
                 is_dropped: false,
                 is_abandoned: false,
             });
@@ -151,14 +172,23 @@ impl Model {
         })
     }
 
-    fn place_of(&self, command: &Bytes) -> Result<usize, (Invariant, String)> {
+    fn place_of(&self, command: &Bytes) -> CheckResult<usize> {
         let place = self.places.get(command).copied();
         place.ok_or_else(|| (Invariant::MessageRunsOnce, format!("no committed call has sent {command:?}")))
     }
 
-    fn deliver(&mut self, (bank, key): &Account, command: &Bytes, call: &Call) -> CheckResult {
+    fn deliver(
+        &mut self,
+        entry: EntryId,
+        (bank, key): &Account,
+        command: &Bytes,
+        call: &Call,
+    ) -> CheckResult {
         let place = self.place_of(command)?;
-        let Some(outcome) = plugin_outcome(call).filter(|_| !self.exempt.contains(bank)) else {
+        // The first refusal is final, like a result of the plugin. Later ones repeat it.
+        let is_refused = is_refusal(&call.outcome) && self.messages[place].outcome.is_none();
+        let refusal = is_refused.then(|| (OutcomeKind::Refused, Bytes::new()));
+        let Some(outcome) = plugin_outcome(call).or(refusal).filter(|_| !self.exempt.contains(bank)) else {
             return Ok(());
         };
         let message = &self.messages[place];
@@ -174,11 +204,13 @@ impl Model {
             format!("{message:?} runs out of order with {conflict:?}")
         })?;
         self.messages[place].outcome = Some(outcome);
+        self.messages[place].entries.push(entry);
         Ok(())
     }
 
     fn answer(
         &mut self,
+        entry: EntryId,
         bank: Bank,
         answer: &MessageAnswer,
         call: &Call,
@@ -206,6 +238,7 @@ impl Model {
             return Ok(());
         }
         message.answer = Some(kind);
+        message.entries.extend((kind != OutcomeKind::Unknown).then_some(entry));
         match kind {
             OutcomeKind::Reply | OutcomeKind::LongReply => coverage.transfers_confirmed += 1,
             OutcomeKind::Unknown => coverage.transfers_unknown += 1,
@@ -224,6 +257,22 @@ impl Model {
                 && message.sent.destination == destination
                 && range.bounds.contains_location(&range.partitioning.locate_key(&message.sent.origin));
         }
+    }
+
+    /// Checks that a cut has a prefix of the history of each message and of each account. Every amount is then either in
+    /// one balance or in flight.
+    pub(super) fn check_cut(&self, includes: impl Fn(EntryId) -> bool) -> CheckResult {
+        let has_prefix = |entries: &[EntryId]| entries.iter().map(|entry| !includes(*entry)).is_sorted();
+        for message in &self.messages {
+            require(has_prefix(&message.entries), Invariant::CutConsistent, || {
+                format!("a step of {message:?} is restored without its cause")
+            })?;
+        }
+        self.changes.iter().try_for_each(|(account, entries)| {
+            require(has_prefix(entries), Invariant::CutConsistent, || {
+                format!("the history of {account:?} has a gap")
+            })
+        })
     }
 
     /// Checks the final state, in which all outboxes are empty. `balances` has each account's reply to a query.

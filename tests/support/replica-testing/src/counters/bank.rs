@@ -6,13 +6,14 @@
 //! | `credit ID AMOUNT REST…` | Credits the account, and continues like `transfer` unless the rest is empty. |
 //!
 //! Both reply with the balance, which wraps around below zero. If `reject` or `trap` follows the amount, the call
-//! fails after it has sent its message. A message's tag repeats its command, or is empty if the amount is 0.
+//! fails after it has sent its message. If `long` does, spaces pad the reply to the largest size that returns to a sender.
+//! A message's tag repeats its command, or is empty if the amount is 0.
 
 use super::{Counter, rejection, reply};
 use bytes::Bytes;
 use quorate_replica::{
     MessageAnswer, OutcomeKind, Overlay,
-    ports::{Call, Outcome, SentMessage, Trap, TrapKind},
+    ports::{ANSWER_BYTES_MAX, Call, Outcome, SentMessage, Trap, TrapKind},
 };
 use quorate_types::{Position, RangeState};
 
@@ -45,6 +46,7 @@ pub(super) fn apply(
     let is_credit = words.next_if(|verb| matches!(*verb, "transfer" | "credit"))? == "credit";
     let (id, amount) = (words.next()?, words.next()?.parse::<i64>().ok()?);
     let failure = words.next_if(|word| matches!(*word, "reject" | "trap"));
+    let is_long = words.next_if_eq(&"long").is_some();
     let message = words.next().and_then(|payee| payee.split_once('/')).map(|(group, key)| {
         let credit = format!("credit {id}.{}.{} {amount}", position.index, position.ordinal);
         let command = Bytes::from(words.fold(credit, |command, word| command + " " + word));
@@ -61,8 +63,11 @@ pub(super) fn apply(
         rejection()
     } else {
         let change = amount * (i64::from(is_credit) - i64::from(message.is_some()));
-        let balance = add(state, key_position.clone(), change);
-        if failure.is_some() { trap() } else { reply(balance.to_string().into(), Vec::new()) }
+        let mut balance = add(state, key_position.clone(), change).to_string();
+        if is_long {
+            balance += &" ".repeat(ANSWER_BYTES_MAX - balance.len());
+        }
+        if failure.is_some() { trap() } else { reply(balance.into(), Vec::new()) }
     };
     Some(Call { messages: message.into_iter().collect(), ..call })
 }
