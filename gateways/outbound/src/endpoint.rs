@@ -19,6 +19,10 @@ use serde_json::json;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
+/// How long after its retry period a call is still sent. It exceeds the longest delay and timeout of one attempt, so
+/// that the last regular attempt is made.
+const LATE_ATTEMPT_MAX: Duration = Duration::from_secs(20 * 60);
+
 /// An HTTP server that the plugins of one tenant may call.
 pub(crate) struct Endpoint {
     /// As `tenant/name`.
@@ -96,6 +100,12 @@ impl Endpoint {
                 return CallOutcome::Rejection(rejection.to_string().into());
             }
         };
+        let failing_for = Duration::from_millis(call.failing_for_ms);
+        // After a long outage or hold, the server may have forgotten the idempotency key.
+        if failing_for > self.retry_for + LATE_ATTEMPT_MAX {
+            tracing::warn!(%endpoint, %sender, %key, "the call's retry period has passed, so its outcome is unknown");
+            return CallOutcome::Unknown;
+        }
         let started_at = Instant::now();
         metrics.in_flight.inc();
         let result = self.send(request).await;
@@ -106,7 +116,7 @@ impl Endpoint {
             Err(failure) => failure,
         };
         metrics.server_failures.inc();
-        if Duration::from_millis(call.failing_for_ms) >= self.retry_for {
+        if failing_for >= self.retry_for {
             tracing::warn!(%endpoint, %sender, %key, "call failed: {message}; giving up, so its outcome is unknown");
             return CallOutcome::Unknown;
         }

@@ -4,7 +4,7 @@
 //! The gateway is a client of the cluster, and keeps no state: a webhook's position is a consumer of its group,
 //! and a call stays in the outbox of its sender.
 //!
-//! It connects only to the URLs in its [`Config`]. Nodes and plugins see neither these nor the secrets.
+//! It connects only to the URLs in its [`Config`]. Nodes and plugins neither choose these nor see the secrets.
 
 #![deny(missing_docs)]
 

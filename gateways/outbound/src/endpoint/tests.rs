@@ -128,6 +128,18 @@ async fn attempt(response: &str, failing_for_ms: u64) -> CallOutcome {
 }
 
 #[tokio::test]
+async fn call_is_not_repeated_long_after_its_retry_period() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let endpoint = endpoint(&format!("http://{}", listener.local_addr().unwrap()));
+    let call = EndpointCall { failing_for_ms: RETRY_FOR_MS + 3_600_000, ..post("/", &json!({})) };
+    let metrics = Metrics::default().endpoint(&endpoint.name);
+    tokio::select! {
+        outcome = endpoint.attempt(&call, &metrics) => assert_eq!(outcome, CallOutcome::Unknown),
+        _ = listener.accept() => panic!("the call was sent"),
+    }
+}
+
+#[tokio::test]
 async fn only_network_errors_429_and_5xx_are_retried_until_the_period_ends() {
     for status in [200, 307, 404] {
         let outcome = attempt(&format!("{status} X\r\nlocation: /other\r\n\r\nbody"), RETRY_FOR_MS).await;

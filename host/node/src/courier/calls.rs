@@ -42,7 +42,7 @@ pub struct Call {
     pub message: PendingMessage,
     /// The number of this courier's earlier attempts that may have reached a worker.
     pub failures: u32,
-    /// The time since a worker first asked this courier for a retry.
+    /// The time since the first of those attempts failed or was lost.
     pub failing_for: Duration,
 }
 
@@ -190,14 +190,16 @@ impl Calls {
         };
         progress.is_in_flight = false;
         endpoint.in_flight -= 1;
-        progress.failures = progress.failures.saturating_add(u32::from(result != CallResult::NotStarted));
+        if result != CallResult::NotStarted {
+            progress.failures = progress.failures.saturating_add(1);
+            progress.failing_since.get_or_insert(now);
+        }
         match result {
             CallResult::Outcome(outcome) => {
                 endpoint.calls.remove(&id);
                 answers.insert(destination, id, outcome, None);
             }
             CallResult::RetryAfter(delay) => {
-                progress.failing_since.get_or_insert(now);
                 progress.due_at = now + delay.clamp(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
             }
             CallResult::Lost | CallResult::NotStarted => progress.due_at = now + REPEAT_DELAY,

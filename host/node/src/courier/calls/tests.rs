@@ -84,9 +84,14 @@ fn call_is_repeated_with_the_same_key_until_it_has_an_outcome() {
     let mut call = sender.poll().remove(0);
     for (result, delay, failures, failing_for) in [
         (CallResult::NotStarted, REPEAT_DELAY, 0, Duration::ZERO),
-        (CallResult::Lost, REPEAT_DELAY, 1, Duration::ZERO),
-        (CallResult::RetryAfter(Duration::ZERO), RETRY_DELAY_MIN, 2, RETRY_DELAY_MIN),
-        (CallResult::RetryAfter(Duration::MAX), RETRY_DELAY_MAX, 3, RETRY_DELAY_MIN + RETRY_DELAY_MAX),
+        (CallResult::Lost, REPEAT_DELAY, 1, REPEAT_DELAY),
+        (CallResult::RetryAfter(Duration::ZERO), RETRY_DELAY_MIN, 2, REPEAT_DELAY + RETRY_DELAY_MIN),
+        (
+            CallResult::RetryAfter(Duration::MAX),
+            RETRY_DELAY_MAX,
+            3,
+            REPEAT_DELAY + RETRY_DELAY_MIN + RETRY_DELAY_MAX,
+        ),
     ] {
         sender.complete(&call, result);
         assert!(sender.poll().is_empty());

@@ -88,7 +88,7 @@ async fn gateway_replies_refuses_retries_and_gives_up_while_another_call_hangs()
     }
     assert!(reserved_labels(&page).is_empty(), "{page}");
 
-    // The response quotes the secret header. A stopping gateway still reports it.
+    // The response quotes the secret header.
     respond(connection, "402 Payment Required\r\ncontent-type: text/plain").await;
     let output = gateway.terminate().await;
     assert_eq!(output.code, 0, "{output:?}");
@@ -101,7 +101,6 @@ async fn gateway_replies_refuses_retries_and_gives_up_while_another_call_hangs()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_keeps_its_key_and_gets_one_outcome_when_the_gateway_and_the_leader_are_killed() {
     let (mut cluster, server) = (probe_cluster(3).await, Receiver::start().await);
-    cluster.transfer_leadership("from", 1).await;
     let config = endpoint("pay", &server);
     let gateway = start_gateway(&cluster, &config, &server, "");
     fetch(&cluster, "charge", "pay", PATH);
@@ -111,7 +110,8 @@ async fn call_keeps_its_key_and_gets_one_outcome_when_the_gateway_and_the_leader
     let _gateway = start_gateway(&cluster, &config, &server, "");
     let (second, late) = server.hold().await;
     assert_eq!(second.headers, first.headers);
-    cluster.node_mut(1).kill();
+    let leader = cluster.leader("from").await;
+    cluster.node_mut(leader).kill();
     // Every further election repeats the call.
     let answer_all = async {
         while server.answer("201 Created\r\ncontent-type: text/plain").await.headers == first.headers {}

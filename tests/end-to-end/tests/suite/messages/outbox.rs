@@ -16,7 +16,7 @@ pub(super) async fn outbox_when(cluster: &Cluster, what: &str, condition: impl F
     .await
 }
 
-/// Waits until the oldest backlog has this length and obstacle. Returns the last command of its remedy.
+/// Waits until the oldest backlog has this length and obstacle. Returns the last command of its remedy, if any.
 pub(super) async fn expect_backlog(cluster: &Cluster, messages: u64, obstacle: &str) -> String {
     let outbox = outbox_when(cluster, &format!("{messages} messages wait: {obstacle}"), |outbox| {
         let backlog = &outbox["backlogs"][0];
@@ -29,7 +29,7 @@ pub(super) async fn expect_backlog(cluster: &Cluster, messages: u64, obstacle: &
         if printed.contains(remedy) { Ok(()) } else { Err(printed) }
     })
     .await;
-    remedy.rsplit('`').find_map(|part| part.strip_prefix("quorate ")).expect("a command").to_owned()
+    remedy.rsplit('`').find_map(|part| part.strip_prefix("quorate ")).unwrap_or_default().to_owned()
 }
 
 async fn expect_metric(cluster: &Cluster, sample: &str) {
