@@ -54,13 +54,14 @@ pub(super) fn warnings(
             }
             _ => None,
         };
-        if !is_same_tenant && source.outbox.backlogs().any(|backlog| own_group(backlog.destination).is_none())
-        {
-            warnings.push(
+        if source.outbox.backlogs().any(|backlog| own_group(backlog.destination).is_none()) {
+            let warning = if is_same_tenant {
+                "pending HTTP calls and messages to other tenants are outside the consistent cut, and are sent again"
+            } else {
                 "the copy does not deliver pending messages whose destination has a tenant or is an endpoint; they \
                  get the outcome `unknown`"
-                    .to_owned(),
-            );
+            };
+            warnings.push(warning.to_owned());
         }
         let destinations = source.outbox.backlogs().filter_map(|backlog| own_group(backlog.destination));
         let partners: BTreeSet<_> =

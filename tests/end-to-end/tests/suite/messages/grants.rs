@@ -72,7 +72,7 @@ async fn messages_cross_tenants_only_while_the_receiver_allows_them() {
     let archive = archive(&cluster, "archive");
     json(&cluster, &format!("backup create {archive} --tenant test"));
     let report = json(&cluster, &format!("backup restore {archive} --tenant test --replace")).to_string();
-    assert!(!report.contains("other/"), "{report}");
+    assert!(!report.contains("other/") && report.contains("outside the consistent cut"), "{report}");
     json(&cluster, &format!("tenant allow {GRANT}"));
     expect_account(&cluster, "east", "a", "84 2 0").await;
     assert_eq!(received(), "11 0 0");
