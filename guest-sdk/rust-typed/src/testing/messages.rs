@@ -76,9 +76,12 @@ pub fn unknown() -> MessageOutcome {
     MessageOutcome::Unknown
 }
 
-/// Like a gateway, lowercases the names of headers and truncates a long body.
+/// Like a gateway, lowercases the names of headers, truncates a long body, and gives `unknown` for 429 and 5xx.
 impl From<HttpResponse> for MessageOutcome {
     fn from(HttpResponse { status, headers, body, truncated }: HttpResponse) -> Self {
+        if matches!(status, 429 | 500..) {
+            return Self::Unknown;
+        }
         let headers = headers.into_iter().map(|(name, value)| (name.to_ascii_lowercase(), value)).collect();
         let mut line = ResponseLine { status, headers, truncated };
         let encode = |line: &ResponseLine| {

@@ -253,7 +253,7 @@ fn network_delivers_by_name_as_the_sending_group() {
     // This call has neither the caller nor the routing key of the last message.
     own.run(Bank::call().credit("direct")).unwrap();
     assert_eq!(texts(own.take_events()), ["ada test group:shop group", "cy test group:shop group"]);
-    assert_eq!(texts(foreign.take_events()), ["bob test group:shop group"]);
+    assert_eq!(texts(foreign.take_events()), ["bob test group:test/shop group"]);
     assert_eq!(texts(shop.take_events()), ["total 5"; 3]);
     assert!(shop.messages().iter().map(|sent| &sent.to).eq(["absent", "endpoint:pay"]));
 }

@@ -205,6 +205,7 @@ macro_rules! common_methods {
         /// Applies a message from the group `sender`, with the caller and routing key that a node would set.
         pub fn receive(&mut self, sender: &Group, message: &$crate::Message) -> Outcome {
             let (tenant, name) = sender.name.split_once('/').unzip();
+            let name = name.filter(|_| tenant == self.group().name.split('/').next());
             let caller = self.harness.caller.replace($crate::Caller {
                 tenant: tenant.map(str::to_owned),
                 name: format!("group:{}", name.unwrap_or(&sender.name)),
