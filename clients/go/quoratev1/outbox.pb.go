@@ -158,10 +158,10 @@ func (x *GetOutboxResponse) GetResharding() bool {
 	return false
 }
 
-// The messages to one group whose outcomes the sender has not logged yet.
+// The messages to one destination whose outcomes the sender has not logged yet.
 type MessageBacklog struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The receiving group's name, without its tenant.
+	// The destination as the plugin wrote it: `NAME`, `TENANT/NAME` or `endpoint:NAME`.
 	Destination string `protobuf:"bytes,1,opt,name=destination,proto3" json:"destination,omitempty"`
 	// The number of messages.
 	Messages uint64 `protobuf:"varint,2,opt,name=messages,proto3" json:"messages,omitempty"`
@@ -244,8 +244,8 @@ func (x *MessageBacklog) GetObstacle() *MessageObstacle {
 type MessageObstacle struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A stable name: `unavailable`, `out_of_order`, `inbox_full`, `moving`, `frozen`, `quota_full`, `stream_full`,
-	// `throttled`, `paused`, `no_such_group`, `held`, `sender_paused`, `sender_blocked` or `answer_failed`. Later releases
-	// may add names.
+	// `throttled`, `paused`, `no_such_group`, `held`, `sender_paused`, `sender_blocked`, `answer_failed`, `not_allowed`,
+	// `no_gateway` or `endpoint_failing`. Later releases may add names.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// A human-readable description.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
@@ -527,12 +527,12 @@ func (*ReleaseOutboxResponse) Descriptor() ([]byte, []int) {
 	return file_quorate_v1_outbox_proto_rawDescGZIP(), []int{8}
 }
 
-// A request to give up on the pending messages to one group.
+// A request to give up on the pending messages to one destination.
 type DropMessagesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The sending group, as `tenant/name`.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The receiving group's name, without its tenant. The group need not exist.
+	// The destination, exactly as `MessageBacklog` lists it. It need not exist.
 	Destination string `protobuf:"bytes,2,opt,name=destination,proto3" json:"destination,omitempty"`
 	// Must be true. Confirms that the messages may never run.
 	AcceptLoss    bool `protobuf:"varint,3,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
