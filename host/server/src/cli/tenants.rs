@@ -14,7 +14,7 @@ use clap::{Args, Subcommand};
 use grants::{GrantArguments, GrantListArguments};
 use quorate_client::{ChangeTenantRequest, Client, ClientConfig, ClientError, Quotas, Tenant};
 use quorate_proto::reason;
-use quorate_types::TenantName;
+use quorate_types::{GroupName, TenantName};
 use quota::TenantQuotaArguments;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -174,8 +174,10 @@ async fn delete(arguments: &TenantDeleteArguments, output: Output) -> Result<Exi
 /// Returns whether only the tenant's own `groups` block its deletion.
 fn is_blocked_only_by(refused: &ClientError, groups: &[String]) -> bool {
     let blocking_group = refused.metadata.get(reason::metadata::GROUP);
+    // For a sharded group, the error names one of its ranges.
+    let is_listed = |name: GroupName| groups.contains(&name.logical().to_string());
     refused.reason == reason::TENANT_IN_USE
-        && blocking_group.is_none_or(|blocking_group| groups.contains(blocking_group))
+        && blocking_group.is_none_or(|name| groups.contains(name) || name.parse().is_ok_and(is_listed))
 }
 
 /// Treats a not-found error as success, because another admin may have deleted the resource concurrently.
