@@ -20,6 +20,9 @@ pub enum ScriptError {
     /// The `[groups]` table is invalid.
     #[error("[groups]: {0}")]
     Groups(String),
+    /// An `[[invariant]]` table is invalid.
+    #[error("invariant {method}: {reason}")]
+    Invariant { method: String, reason: String },
     /// The script has no cases.
     #[error("the script has no [[case]]")]
     Empty,

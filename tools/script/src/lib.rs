@@ -7,7 +7,8 @@
 //! index 2. Log time starts at [`INITIAL_TIME_MS`], and advances by one millisecond with each entry of
 //! commands.
 //!
-//! A script can declare several groups that exchange messages. They run in [`ScriptGroups`].
+//! A script can declare several groups that exchange messages. They run in [`ScriptGroups`]. A [`simulation`]
+//! generates scripts from seeds.
 
 mod checks;
 mod data;
@@ -16,7 +17,9 @@ mod groups;
 mod replica;
 mod resharding;
 mod runner;
+mod scenario;
 mod script;
+pub mod simulation;
 mod step_log;
 #[cfg(test)]
 mod tests;
@@ -30,6 +33,7 @@ pub use groups::{
 pub use replica::{INITIAL_TIME_MS, ScriptReplica};
 pub use resharding::run_resharding;
 pub use runner::{PluginUnderTest, Summary, run, run_and_log};
-pub use script::{Case, DeclaredGroup, Expected, PluginPath, PreviousState, Script, Step};
+pub use scenario::{Violation, ViolationKind};
+pub use script::{Action, Case, DeclaredGroup, Expected, PluginPath, PreviousState, Script, Step};
 pub use step_log::StepLog;
 pub use typed::{MethodCall, same_json};

@@ -5,14 +5,14 @@ use bytes::Bytes;
 use quorate_replica::in_memory::{InMemoryReplica, MemoryDisk, MemoryLog, group};
 use quorate_replica::interception::{CallKind, InterceptedPlugin, Interceptor};
 use quorate_replica::ports::{
-    Call, Callback, GroupLimits, HostFault, Instance, LifecycleEvent, LogLine, Plugin,
+    Call, Callback, Event, GroupLimits, HostFault, Instance, LifecycleEvent, LogLine, Plugin, StateStore,
 };
 use quorate_replica::tables::Outbox;
 use quorate_replica::{
-    Activation, CheckpointResult, Command, EntryBody, EntryResult, Order, RangeOrder, Replica, ReplicaFault,
-    ReplicaStart,
+    Activation, CheckpointResult, Command, EntryBody, EntryResult, Order, Overlay, RangeOrder, Replica,
+    ReplicaFault, ReplicaStart,
 };
-use quorate_types::{Bounds, Caller, GroupId, PluginDigest, Position, RangeState, Route};
+use quorate_types::{Bounds, Caller, GroupId, MachineKind, PluginDigest, Position, RangeState, Route};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -30,6 +30,8 @@ pub struct ScriptReplica {
     route: Option<Route>,
     /// Whether a checkpoint entry is appended after each entry.
     takes_checkpoints: bool,
+    /// Collects the emitted events, if it is set.
+    pub(crate) events: Option<Vec<Event>>,
 }
 
 /// Hides the checkpoint entries from the plugin, by passing it the log positions that its calls would have
@@ -73,11 +75,22 @@ impl ScriptReplica {
         start.initial.range =
             partitioning.map(|partitioning| Arc::new(RangeState::new(partitioning, bounds)));
         let inner = InMemoryReplica::open_on(start, disk)?;
-        Ok(Self { inner, log, time_ms: INITIAL_TIME_MS, caller: None, route: None, takes_checkpoints })
+        Ok(Self {
+            inner,
+            log,
+            time_ms: INITIAL_TIME_MS,
+            caller: None,
+            route: None,
+            takes_checkpoints,
+            events: None,
+        })
     }
 
     fn append(&mut self, body: EntryBody) -> Result<EntryResult, ReplicaFault> {
         let result = self.inner.append(body)?;
+        if let Some(events) = &mut self.events {
+            events.extend(result.commands.iter().flat_map(|call| &call.events).cloned());
+        }
         if self.takes_checkpoints {
             self.inner.append(EntryBody::Checkpoint { time_ms: self.time_ms })?;
         }
@@ -171,10 +184,39 @@ impl ScriptReplica {
     /// # Errors
     /// Fails on a host fault.
     pub fn upgrade(&mut self, subject: &PluginUnderTest) -> Result<Option<String>, ReplicaFault> {
-        self.inner.disk.plugins.add(subject.digest, subject.plugin.clone());
+        let mut plugin = subject.plugin.clone();
+        if self.takes_checkpoints {
+            plugin = Arc::new(InterceptedPlugin { plugin, interceptor: HideCheckpoints });
+        }
+        self.inner.disk.plugins.add(subject.digest, plugin);
         let order = Order::Activate(Activation { number: self.inner.index(), plugin: subject.digest });
         let result = self.append(EntryBody::Order { time_ms: self.time_ms, order })?;
         Ok(result.activation.and_then(|record| record.failure.clone()))
+    }
+
+    /// Runs a command on a temporary instance, and returns whether it sends messages. Returns `false` for a memory
+    /// machine, whose state such an instance lacks.
+    pub(crate) fn would_send(
+        &self,
+        GroupSetup { subject, partitioning, .. }: &GroupSetup,
+        command: &Bytes,
+        key: &Bytes,
+        caller: &Caller,
+    ) -> Result<bool, HostFault> {
+        if subject.plugin.kind() == MachineKind::Memory {
+            return Ok(false);
+        }
+        let mut instance = subject.plugin.start(&self.inner.start.group, &subject.limits)?;
+        if partitioning.is_some() {
+            instance.set_range(&self.range());
+        }
+        if partitioning.is_some() || !key.is_empty() {
+            instance.set_route(&Route::to(key.clone()));
+        }
+        instance.set_caller(Some(caller));
+        let position = Position { index: self.inner.index() + 1, ordinal: 0, time_ms: self.time_ms };
+        let store = Overlay::new(self.inner.disk.state.view()?, &subject.limits);
+        Ok(!instance.apply(position, command, store)?.0.messages.is_empty())
     }
 
     /// Runs a query.

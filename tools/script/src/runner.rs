@@ -6,9 +6,12 @@ use crate::checks::{
     CheckResult, check_calls, check_effects, check_list, check_logs, check_outcomes, format_logs,
 };
 use crate::data::DisplayBytes;
+use crate::scenario::{Scenario, StepError};
 use crate::{
-    Case, CaseFailure, Expected, GroupSetup, MessageError, PreviousState, Script, ScriptGroups, Step, StepLog,
+    Case, CaseFailure, Expected, GroupSetup, MessageError, PreviousState, Script, ScriptGroups, Step,
+    StepLog, Violation, ViolationKind,
 };
+use bytes::Bytes;
 use quorate_replica::ports::{Call, GroupLimits, LogLine, Plugin};
 use quorate_replica::{CheckpointResult, ReplicaFault};
 use quorate_types::{MachineKind, PluginDigest};
@@ -81,19 +84,21 @@ fn run_case(
 ) -> Result<u64, CaseFailure> {
     let mut setups =
         script.setups(subject).map_err(|fault| CaseFailure::Host { case: case.name.clone(), fault })?;
-    let fuel = run_steps(&setups, case, on_log)?;
+    let fuel = run_steps(subject, script, &setups, case, on_log)?;
     // Run the case again with checkpoints. The final restart replays the commands, so it cannot detect state that
     // `save` omits.
     for setup in &mut setups {
         setup.takes_checkpoints = setup.subject.plugin.kind() == MachineKind::Memory;
     }
     if setups.iter().any(|setup| setup.takes_checkpoints) {
-        run_steps(&setups, case, &mut |_| {}).map_err(CaseFailure::after_checkpoints)?;
+        run_steps(subject, script, &setups, case, &mut |_| {}).map_err(CaseFailure::after_checkpoints)?;
     }
     Ok(fuel)
 }
 
 fn run_steps(
+    subject: &PluginUnderTest,
+    script: &Script,
     setups: &[GroupSetup],
     case: &Case,
     on_log: &mut dyn FnMut(StepLog),
@@ -104,51 +109,45 @@ fn run_steps(
         }
     };
     let host_failure = |fault| CaseFailure::Host { case: case.name.clone(), fault };
-    let mut groups = ScriptGroups::new(setups).map_err(host_failure)?;
-    let mut output = StepOutput::default();
+    let mut scenario = Scenario::new(script, subject, setups).map_err(host_failure)?;
     for (index, (step, expected)) in case.steps.iter().enumerate() {
         let group = case.groups.get(&index).copied().unwrap_or_default();
-        groups.owner(group, &[]).set_routing_key(case.routing_keys.get(&index).cloned());
-        let result = match run_step(&mut groups, group, &setups[group], step, expected, &mut output) {
-            Ok(checked) => Ok(checked),
-            Err(MessageError::Host(fault)) => Err(fault),
-            Err(error) => Ok(Err(error.to_string())),
-        };
+        let result = run_step(&mut scenario, group, case.routing_keys.get(&index), step, expected);
         // The `load` lines come first, because an instance that trapped is recreated from the saved state
         // before the step runs.
-        let mut lines: Vec<_> = groups.replicas().flat_map(|replica| replica.take_logs()).collect();
-        lines.append(&mut output.lines);
+        let mut lines: Vec<_> = scenario.groups.replicas().flat_map(|replica| replica.take_logs()).collect();
+        lines.append(&mut scenario.output.lines);
         let action = describe_step(setups, case, index);
         report_lines(Some(index + 1), action.clone(), lines);
-        result.map_err(host_failure)?.map_err(|reason| CaseFailure::StepMismatch {
-            case: case.name.clone(),
-            step: index + 1,
-            action,
-            reason,
+        result.map_err(|error| match error {
+            StepError::Host(fault) => host_failure(fault),
+            StepError::Violation(Violation { message: reason, .. }) => {
+                CaseFailure::StepMismatch { case: case.name.clone(), step: index + 1, action, reason }
+            }
         })?;
     }
-    for replica in groups.replicas() {
+    for replica in scenario.groups.replicas() {
         let is_state_equal = replica.restart();
         report_lines(None, describe_action(&Step::Restart), replica.take_logs());
         if !is_state_equal.map_err(host_failure)? {
             return Err(CaseFailure::ReplayDiverged { case: case.name.clone() });
         }
     }
-    Ok(output.fuel)
+    Ok(scenario.output.fuel)
 }
 
 /// The fuel and log lines that steps produce, collected for reporting.
 #[derive(Default)]
-struct StepOutput {
+pub(crate) struct StepOutput {
     /// The fuel consumed by all commands, timers and messages of the case.
     fuel: u64,
     /// The lines that the plugin logged in the latest step.
-    lines: Vec<LogLine>,
+    pub(crate) lines: Vec<LogLine>,
 }
 
 impl StepOutput {
     /// Adds the fuel and log lines of an entry's calls.
-    fn add(&mut self, calls: &[Call]) {
+    pub(crate) fn add(&mut self, calls: &[Call]) {
         for call in calls {
             self.fuel = self.fuel.saturating_add(call.fuel);
             self.lines.extend_from_slice(&call.logs);
@@ -156,21 +155,33 @@ impl StepOutput {
     }
 }
 
-fn run_step(
-    groups: &mut ScriptGroups,
+/// Runs a step, and checks its assertions. Scripts and simulations both run all their steps here.
+pub(crate) fn run_step(
+    scenario: &mut Scenario<'_>,
     group: usize,
-    setup: &GroupSetup,
+    key: Option<&Bytes>,
     step: &Step,
     expected: &Expected,
-    output: &mut StepOutput,
-) -> Result<CheckResult, MessageError> {
+) -> Result<(), StepError> {
+    perform(scenario, group, key, step, expected)?
+        .map_err(|reason| ViolationKind::Step.error(scenario.name(group), reason))
+}
+
+fn perform(
+    scenario: &mut Scenario<'_>,
+    group: usize,
+    key: Option<&Bytes>,
+    step: &Step,
+    expected: &Expected,
+) -> Result<CheckResult, StepError> {
+    scenario.collect_events();
+    let Scenario { groups, output, .. } = scenario;
+    let setup = &groups.setup(group).clone();
     let replica = groups.owner(group, &[]);
     Ok(match step {
-        Step::Apply(commands) => {
-            let calls = replica.apply_entry(commands.clone())?;
-            output.add(&calls);
-            check_calls(expected, &calls)
-        }
+        Step::Action(action) => check_calls(expected, &scenario.act(group, action, expected)?),
+        Step::Apply(commands) => check_calls(expected, &scenario.apply(group, commands, key)?),
+        Step::Query(request) => check_calls(expected, &[scenario.query(group, request, key)?]),
         Step::AdvanceTime(milliseconds) => {
             let calls = groups.advance_time(*milliseconds)?;
             output.add(&calls);
@@ -186,13 +197,8 @@ fn run_step(
             check_calls(expected, call.as_slice())
         }
         Step::Deliver => deliver_all(groups, expected, output)?,
-        Step::Query(request) => {
-            let call = replica.query(request)?;
-            output.lines.extend_from_slice(&call.logs);
-            check_calls(expected, &[call])
-        }
         Step::Caller(caller) => {
-            groups.replicas().for_each(|replica| replica.set_caller(Some(caller.clone())));
+            scenario.caller = Some(caller.clone());
             Ok(())
         }
         Step::Lifecycle(event) => {
@@ -227,21 +233,23 @@ fn run_step(
             None => Err("a store machine has no checkpoints".into()),
         },
         Step::Restart => {
-            if replica.restart()? {
+            let mut ranges = groups.group(group).ranges().iter_mut();
+            if ranges.try_fold(true, |all, range| range.restart().map(|is_equal| all && is_equal))? {
                 Ok(())
             } else {
                 Err("the replica reached a different state after the restart".into())
             }
         }
         Step::Load { state, query } => {
-            let call = load(setup, state, query.as_ref(), replica.caller(), &mut output.lines)
+            let call = load(setup, state, query.as_ref(), scenario.caller.as_ref(), &mut output.lines)
                 .map_err(|fault| ReplicaFault::Host { operation: "loading a state", fault })?;
             output.lines.extend_from_slice(&call.logs);
             check_calls(expected, &[call])
         }
         Step::Migrate { state, from, query } => {
-            let call = migrate(setup, state, *from, query.as_ref(), replica.caller(), &mut output.lines)
-                .map_err(|fault| ReplicaFault::Host { operation: "migrating a state", fault })?;
+            let call =
+                migrate(setup, state, *from, query.as_ref(), scenario.caller.as_ref(), &mut output.lines)
+                    .map_err(|fault| ReplicaFault::Host { operation: "migrating a state", fault })?;
             output.lines.extend_from_slice(&call.logs);
             check_calls(expected, &[call])
         }
@@ -296,6 +304,7 @@ fn describe_action(step: &Step) -> String {
         Step::Restart => "restart".into(),
         Step::Answer { outcome, .. } => format!("answer {}", outcome.kind().name()),
         Step::Deliver => "deliver".into(),
+        Step::Action(action) => action.to_string(),
         Step::Load { state, .. } => format!("load {}", DisplayBytes(state)),
         Step::Migrate { state: PreviousState::Saved(saved), from, .. } => {
             format!("migrate {} from version {from}", DisplayBytes(saved))

@@ -1,18 +1,25 @@
 //! Defines test scripts, and parses them from TOML.
 
+mod actions;
+mod endpoints;
 mod groups;
+mod invariants;
 mod lifecycle;
 mod messages;
+mod steps;
 
+pub use actions::Action;
+pub(crate) use actions::{Fate, NULL_KEY, RESULT_KEY, TypedCall};
+pub(crate) use endpoints::{Endpoint, Response, parse_request};
 pub use groups::{DeclaredGroup, PluginPath};
+pub(crate) use invariants::{CHECKER_GROUP, Input, Invariant, InvariantTable, When, split_member};
+pub(crate) use steps::{ParsedStep, StepTable};
 
-use crate::{BytesLiteral, MessagePattern, PluginUnderTest, ScriptError, typed::Json};
+use crate::{MessagePattern, PluginUnderTest, ScriptError, scenario::Layouts};
 use bytes::Bytes;
 use groups::GroupTable;
-use lifecycle::parse_event;
-use messages::{MessageTable, parse_outcome};
 use quorate_replica::{MessageOutcome, ports::LifecycleEvent};
-use quorate_types::{Caller, ROUTING_KEY_BYTES_MAX};
+use quorate_types::{Caller, TenantName};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -21,10 +28,13 @@ use std::collections::BTreeMap;
 pub struct Script {
     /// The test cases. Each runs on fresh replicas.
     pub cases: Vec<Case>,
-    /// The groups, sorted by name. At least one runs the plugin under test.
+    /// The groups, sorted by name.
     pub groups: Vec<DeclaredGroup>,
-    /// The other plugins that the groups run. The caller must add them before it runs the script.
+    /// The [other plugins](Self::plugin_paths). The caller must add them before it runs the script.
     pub plugins: BTreeMap<PluginPath, PluginUnderTest>,
+    pub(crate) endpoints: BTreeMap<String, Endpoint>,
+    pub(crate) invariants: Vec<Invariant>,
+    pub(crate) layouts: Layouts,
 }
 
 /// A named sequence of steps with their expected results.
@@ -69,6 +79,8 @@ pub enum Step {
     Answer { message: MessagePattern, outcome: MessageOutcome },
     /// Delivers and answers messages until none is pending.
     Deliver,
+    /// One of the steps from which simulations are built.
+    Action(Action),
 }
 
 /// The state of another plugin version, as the input of a migration.
@@ -122,34 +134,73 @@ impl Script {
         if file.cases.is_empty() {
             return Err(ScriptError::Empty);
         }
-        let groups = groups::parse(file.groups)?;
-        let cases = file.cases.into_iter().map(|CaseTable { name, steps, resharding }| {
-            let (mut routing_keys, mut step_groups) = (BTreeMap::new(), BTreeMap::new());
-            let steps = steps.into_iter().enumerate().map(|(index, mut step)| {
-                let invalid = |reason| ScriptError::Step { case: name.clone(), step: index + 1, reason };
-                routing_keys.extend(step.routing_key().map_err(invalid)?.map(|key| (index, key)));
-                let group = step.group.take();
-                let (step, expected) = step.into_step().map_err(invalid)?;
-                let group = groups::select(&groups, &step, group.as_deref()).map_err(invalid)?;
-                step_groups.extend(group.map(|group| (index, group)));
-                Ok((step, expected))
-            });
-            let steps = steps.collect::<Result<_, ScriptError>>()?;
-            Ok(Case {
-                name,
-                steps,
-                routing_keys,
-                groups: step_groups,
-                resharding: resharding.unwrap_or(true),
+        file.into_script()
+    }
+
+    /// Lists the plugins of all groups and upgrades, each with its group. `None` is the plugin under test.
+    pub fn plugin_paths(&self) -> impl Iterator<Item = (&DeclaredGroup, Option<&PluginPath>)> {
+        let upgrades = self.cases.iter().flat_map(|case| {
+            case.groups.iter().filter_map(|(&index, &group)| match &case.steps[index].0 {
+                Step::Action(Action::Upgrade(path)) => Some((&self.groups[group], path.as_ref())),
+                _ => None,
             })
         });
-        Ok(Self { cases: cases.collect::<Result<_, ScriptError>>()?, groups, plugins: BTreeMap::new() })
+        self.groups.iter().map(|group| (group, group.plugin.as_ref())).chain(upgrades)
+    }
+}
+
+impl ScriptFile {
+    pub(crate) fn into_script(self) -> Result<Script, ScriptError> {
+        let groups = groups::parse(self.tenant.as_ref(), self.groups)?;
+        let cases = self.cases.into_iter().map(|case| case.parse(&groups));
+        let invariants = self.invariants.into_iter().map(|invariant| invariant.parse(&groups));
+        Ok(Script {
+            cases: cases.collect::<Result<_, _>>()?,
+            invariants: invariants.collect::<Result<_, _>>()?,
+            groups,
+            plugins: BTreeMap::new(),
+            endpoints: self.endpoints,
+            layouts: Layouts::default(),
+        })
+    }
+}
+
+impl CaseTable {
+    fn parse(self, groups: &[DeclaredGroup]) -> Result<Case, ScriptError> {
+        let mut case = Case {
+            name: self.name,
+            steps: Vec::new(),
+            routing_keys: BTreeMap::new(),
+            groups: BTreeMap::new(),
+            resharding: self.resharding.unwrap_or(true) && groups.iter().any(|group| group.plugin.is_none()),
+        };
+        for (index, table) in self.steps.into_iter().enumerate() {
+            let invalid = |reason| ScriptError::Step { case: case.name.clone(), step: index + 1, reason };
+            let ParsedStep { step, expected, group, key } = table.parse(groups).map_err(invalid)?;
+            if matches!(step, Step::Action(_)) {
+                if self.resharding == Some(true) {
+                    return Err(invalid(
+                        "this step does not support `resharding = true`; use `split`".into(),
+                    ));
+                }
+                case.resharding = false;
+            }
+            case.routing_keys.extend(key.map(|key| (index, key)));
+            case.groups.extend(group.map(|group| (index, group)));
+            case.steps.push((step, expected));
+        }
+        Ok(case)
     }
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct ScriptFile {
+pub(crate) struct ScriptFile {
+    tenant: Option<TenantName>,
+    #[serde(default)]
+    endpoints: BTreeMap<String, Endpoint>,
+    #[serde(default, rename = "invariant")]
+    invariants: Vec<InvariantTable>,
     #[serde(default, rename = "case")]
     cases: Vec<CaseTable>,
     groups: Option<BTreeMap<String, GroupTable>>,
@@ -161,208 +212,6 @@ struct CaseTable {
     name: String,
     steps: Vec<StepTable>,
     resharding: Option<bool>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
-struct StepTable {
-    apply: Option<BytesLiteral>,
-    entry: Option<Vec<BytesLiteral>>,
-    query: Option<BytesLiteral>,
-    key: Option<BytesLiteral>,
-    pass_ms: Option<u64>,
-    caller: Option<CallerTable>,
-    tell: Option<String>,
-    checkpoint: Option<bool>,
-    restart: Option<bool>,
-    load: Option<BytesLiteral>,
-    migrate: Option<BytesLiteral>,
-    migrate_store: Option<Vec<[BytesLiteral; 2]>>,
-    from: Option<u32>,
-    answer: Option<toml::Value>,
-    message: Option<MessageTable>,
-    deliver: Option<bool>,
-    group: Option<String>,
-
-    reply: Option<BytesLiteral>,
-    rejected: Option<BytesLiteral>,
-    result: Option<Json>,
-    code: Option<String>,
-    trapped: Option<String>,
-    answers: Option<Vec<AnswerTable>>,
-    events: Option<Vec<BytesLiteral>>,
-    sends: Option<Vec<MessageTable>>,
-    logs: Option<Vec<String>>,
-    proposals: Option<Vec<BytesLiteral>>,
-    saved: Option<BytesLiteral>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct CallerTable {
-    tenant: Option<String>,
-    name: String,
-    role: String,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-struct AnswerTable {
-    reply: Option<BytesLiteral>,
-    rejected: Option<BytesLiteral>,
-    result: Option<Json>,
-    code: Option<String>,
-    trapped: Option<String>,
-}
-
-impl AnswerTable {
-    fn into_outcome(self) -> Result<Option<ExpectedOutcome>, String> {
-        let outcomes = [
-            self.reply.map(|reply| reply.bytes()).transpose()?.map(ExpectedOutcome::Reply),
-            self.rejected.map(|rejected| rejected.bytes()).transpose()?.map(ExpectedOutcome::Rejected),
-            self.result.map(|result| ExpectedOutcome::Result(result.0)),
-            self.code.map(ExpectedOutcome::Code),
-            self.trapped.map(ExpectedOutcome::Trapped),
-        ];
-        let mut outcomes = outcomes.into_iter().flatten();
-        match (outcomes.next(), outcomes.next()) {
-            (outcome, None) => Ok(outcome),
-            _ => Err("set only one of `reply`, `rejected`, `result`, `code` and `trapped`".into()),
-        }
-    }
-}
-
-impl StepTable {
-    fn routing_key(&self) -> Result<Option<Bytes>, String> {
-        let Some(key) = self.key.as_ref().map(BytesLiteral::bytes).transpose()? else { return Ok(None) };
-        let is_query = self.query.is_some() && self.load.is_none() && self.from.is_none();
-        if self.apply.is_none() && self.entry.is_none() && !is_query {
-            return Err("`key` is only for `apply`, `entry` and `query`".into());
-        }
-        if key.len() > ROUTING_KEY_BYTES_MAX {
-            return Err(format!("a routing key has at most {ROUTING_KEY_BYTES_MAX} bytes"));
-        }
-        Ok(Some(key))
-    }
-
-    fn into_step(self) -> Result<(Step, Expected), String> {
-        let expand_all =
-            |values: Vec<BytesLiteral>| values.iter().map(BytesLiteral::bytes).collect::<Result<Vec<_>, _>>();
-        let mut steps = Vec::new();
-        if let Some(command) = self.apply {
-            steps.push(Step::Apply(vec![command.bytes()?]));
-        }
-        if let Some(commands) = self.entry {
-            steps.push(Step::Apply(expand_all(commands)?));
-        }
-        let query = self.query.map(|request| request.bytes()).transpose()?;
-        let previous_state = match (self.migrate, self.migrate_store) {
-            (None, None) => None,
-            (Some(saved), None) => Some(PreviousState::Saved(saved.bytes()?)),
-            (None, Some(pairs)) => {
-                let pairs = pairs.iter().map(|[key, value]| Ok((key.bytes()?, value.bytes()?)));
-                Some(PreviousState::Pairs(pairs.collect::<Result<_, String>>()?))
-            }
-            (Some(_), Some(_)) => {
-                return Err(
-                    "set only one of `migrate` (a saved state) and `migrate-store` (store contents)".into()
-                );
-            }
-        };
-        match (self.load, previous_state, self.from, query) {
-            (Some(state), None, None, query) => steps.push(Step::Load { state: state.bytes()?, query }),
-            (None, Some(state), Some(from), query) => steps.push(Step::Migrate { state, from, query }),
-            (None, Some(_), None, _) => {
-                return Err("missing `from`, the version of the state to migrate".into());
-            }
-            (_, None, Some(_), _) => return Err("`from` is only for `migrate` and `migrate-store`".into()),
-            (Some(_), Some(_), _, _) => {
-                return Err("the step has more than one action; split it into separate steps".into());
-            }
-            (None, None, None, Some(request)) => steps.push(Step::Query(request)),
-            (None, None, None, None) => {}
-        }
-        steps.extend(self.pass_ms.map(Step::AdvanceTime));
-        if let Some(CallerTable { tenant, name, role }) = self.caller {
-            steps.push(Step::Caller(Caller::new(tenant.as_deref(), &name, &role)));
-        }
-        if let Some(line) = self.tell {
-            let event = parse_event(&line).ok_or_else(|| format!("invalid lifecycle callback {line:?}"))?;
-            steps.push(Step::Lifecycle(event));
-        }
-        steps.extend(self.checkpoint.filter(|is_set| *is_set).map(|_| Step::Checkpoint));
-        steps.extend(self.restart.filter(|is_set| *is_set).map(|_| Step::Restart));
-        steps.extend(self.deliver.filter(|is_set| *is_set).map(|_| Step::Deliver));
-        if let Some(outcome) = self.answer {
-            let message = self.message.unwrap_or_default().into_pattern()?;
-            steps.push(Step::Answer { message, outcome: parse_outcome(outcome)? });
-        } else if self.message.is_some() {
-            return Err("`message` is only for `answer`".into());
-        }
-        let step = match steps.len() {
-            1 => steps.remove(0),
-            0 => return Err(
-                "the step has no action; set `apply`, `entry`, `query`, `pass-ms`, `tell`, `checkpoint`, \
-                 `caller`, `restart`, `load`, `migrate`, `migrate-store`, `answer` or `deliver`"
-                    .into(),
-            ),
-            _ => return Err("the step has more than one action; split it into separate steps".into()),
-        };
-        let Self { reply, rejected, result, code, trapped, .. } = self;
-        let single_outcome = AnswerTable { reply, rejected, result, code, trapped }.into_outcome()?;
-        let outcomes = match (single_outcome, self.answers) {
-            (Some(_), Some(_)) => {
-                return Err("`answers` cannot be combined with another expected outcome".into());
-            }
-            (Some(outcome), None) => Some(vec![outcome]),
-            (None, Some(outcomes)) => {
-                let outcomes = outcomes
-                    .into_iter()
-                    .map(|outcome| outcome.into_outcome()?.ok_or_else(|| "an answer is empty".into()));
-                Some(outcomes.collect::<Result<_, String>>()?)
-            }
-            (None, None) => None,
-        };
-        let expected = Expected {
-            outcomes,
-            events: self.events.map(expand_all).transpose()?,
-            sends: self
-                .sends
-                .map(|sends| sends.into_iter().map(MessageTable::into_pattern).collect())
-                .transpose()?,
-            logs: self.logs,
-            proposals: self.proposals.map(expand_all).transpose()?,
-            saved: self.saved.map(|saved| saved.bytes()).transpose()?,
-        };
-        expected.validate_for(&step)?;
-        Ok((step, expected))
-    }
-}
-
-impl Expected {
-    /// Refuses expectations that do not apply to this kind of step, because they would always fail or always
-    /// pass.
-    fn validate_for(&self, step: &Step) -> Result<(), String> {
-        let may_send = matches!(step, Step::Apply(_) | Step::AdvanceTime(_) | Step::Deliver);
-        let makes_calls = may_send || matches!(step, Step::Query(_) | Step::Answer { .. });
-        for (is_set, is_allowed, name) in [
-            (
-                self.outcomes.is_some(),
-                makes_calls || matches!(step, Step::Load { .. } | Step::Migrate { .. }),
-                "an expected outcome",
-            ),
-            (self.events.is_some(), makes_calls, "`events`"),
-            (self.sends.is_some(), may_send, "`sends`"),
-            (self.logs.is_some(), makes_calls || matches!(step, Step::Lifecycle(_)), "`logs`"),
-            (self.proposals.is_some(), matches!(step, Step::Lifecycle(_)), "`proposals`"),
-            (self.saved.is_some(), matches!(step, Step::Checkpoint), "`saved`"),
-        ] {
-            if is_set && !is_allowed {
-                return Err(format!("{name} is not allowed in this kind of step"));
-            }
-        }
-        Ok(())
-    }
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ use super::{
     query::QueryArguments,
     replay::ReplayArguments,
     security::ClusterCommand,
+    simulate::SimulateArguments,
     start::ServeArguments,
     submit::SubmitArguments,
     table::TableCommand,
@@ -110,6 +111,8 @@ pub(crate) enum Command {
     Serve(ServeArguments),
     /// Run a single-node cluster for development, and optionally redeploy a plugin or an application on every save.
     Dev(DevArguments),
+    /// Search for the bugs of a plugin or an application with random calls and faults, without a cluster.
+    Simulate(SimulateArguments),
     /// Apply an application file to a cluster, after showing the plan.
     Deploy(DeployArguments),
     /// Demonstrate failover: start three local nodes and kill a leader.

@@ -50,6 +50,7 @@ mod restart;
 mod routing_key;
 mod security;
 mod server;
+mod simulate;
 mod start;
 mod stop;
 mod submit;
@@ -170,6 +171,7 @@ async fn dispatch(command: Command, output: Output) -> Result<Exit, Failure> {
         Command::Serve(arguments) => start::serve(&arguments).await?,
         Command::Dev(arguments) => dev::run(arguments, output).await?,
         Command::Deploy(arguments) => deploy::run(&arguments, output).await?,
+        Command::Simulate(arguments) => simulate::run(&arguments, output)?,
         Command::Demo(arguments) => return demo::run(&arguments, output).await,
         Command::Plugin(command) => plugins::run(command, output).await?,
         Command::Group(command) => group::run(command, output).await?,

@@ -137,7 +137,7 @@ impl ScriptGroups {
     }
 
     /// Returns the name of the receiving group, if it belongs to the sender's tenant.
-    fn receiver_name<'a>(&self, sender: usize, sent: &'a SentMessage) -> Option<&'a str> {
+    pub(crate) fn receiver_name<'a>(&self, sender: usize, sent: &'a SentMessage) -> Option<&'a str> {
         let Ok(Destination::Group { tenant, name }) = Destination::parse(&sent.destination) else {
             return None;
         };

@@ -91,13 +91,24 @@ impl ScriptGroups {
         self.groups.iter().map(ScriptRanges::moved_slices).sum()
     }
 
-    fn time_ms(&self) -> u64 {
+    pub(crate) fn time_ms(&self) -> u64 {
         self.groups
             .iter()
             .flat_map(|group| &group.ranges)
             .map(|range| range.time_ms)
             .max()
             .unwrap_or_default()
+    }
+
+    /// Advances the clock without firing timers.
+    pub(crate) fn stall(&mut self, milliseconds: u64) {
+        let time_ms = self.time_ms().saturating_add(milliseconds);
+        self.replicas().for_each(|replica| replica.time_ms = time_ms);
+    }
+
+    /// Returns a group's setup, with its current plugin.
+    pub(crate) fn setup(&self, group: usize) -> &GroupSetup {
+        &self.groups[group].setup
     }
 
     fn synchronize_clocks(&mut self) {

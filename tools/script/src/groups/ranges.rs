@@ -3,7 +3,7 @@
 use crate::{GroupSetup, PluginUnderTest, ScriptReplica, data::DisplayBytes};
 use bytes::Bytes;
 use quorate_replica::{RangeOrder, Release, ReplicaFault, SetBounds, in_memory::group, ports::HostFault};
-use quorate_types::{Bounds, Partitioning, RangeState, Slice, SliceId, Verdict};
+use quorate_types::{Bounds, GroupId, Partitioning, RangeState, Slice, SliceId, Verdict};
 
 /// The limits on the length of the top position: a string of `FF` bytes that `has_state_from` assumes to be
 /// above all state.
@@ -13,6 +13,8 @@ const TOP_POSITION_BYTES_MAX: usize = 2048;
 pub(crate) const WHOLE_STATE_BYTES: u32 = 64 << 20;
 /// The number of slices of `WHOLE_STATE_BYTES` after which `release` is assumed never to reach the floor.
 const SLICES_MAX: usize = 1024;
+/// The distance between the IDs of one group's ranges. It exceeds the number of groups.
+const RANGE_ID_STRIDE: u64 = 1000;
 
 /// An error from a test with resharding.
 #[derive(Debug, thiserror::Error)]
@@ -79,17 +81,33 @@ impl ScriptRanges {
     /// # Errors
     /// Fails if the plugin fails, or if the slice does not match its border. The group is then unusable.
     pub fn split(&mut self, source: usize, floor: &Bytes, bytes: u32) -> Result<(), ReshardingError> {
-        self.ranges.insert(source + 1, ScriptReplica::open(&self.setup, Bounds::empty())?);
+        self.ranges.insert(source + 1, self.open_empty(self.setup.info.id)?);
         self.shift(source, floor, bytes)
+    }
+
+    /// Splits at `key`. Unlike in [`split`](Self::split), the new range has its own ID, as on a node. Otherwise it
+    /// would repeat the random numbers that its source drew at the same log indexes.
+    pub(crate) fn split_at(&mut self, key: &[u8]) -> Result<(), ReshardingError> {
+        let (source, id) =
+            (self.owner(key), GroupId(self.setup.info.id.0 + RANGE_ID_STRIDE * (self.resharding_id + 1)));
+        self.ranges.insert(source + 1, self.open_empty(id)?);
+        self.shift(source, &self.setup.partitioning.unwrap_or_default().position(key), WHOLE_STATE_BYTES)
+    }
+
+    fn open_empty(&self, id: GroupId) -> Result<ScriptReplica, ReplicaFault> {
+        let mut setup = self.setup.clone();
+        setup.info.id = id;
+        ScriptReplica::open(&setup, Bounds::empty())
     }
 
     /// Like [`split`](Self::split), but moves the slice to the upper neighbor. Removes the source range if it
     /// becomes empty.
     pub(crate) fn shift(&mut self, source: usize, floor: &Bytes, bytes: u32) -> Result<(), ReshardingError> {
-        let mut copy = ScriptReplica::open(&self.setup, Bounds::empty())?;
+        let target = self.ranges[source + 1].group_id();
+        let mut copy = self.open_empty(target)?;
         let (lower, upper) = self.ranges.split_at_mut(source + 1);
         let (from, resharding_id) = (&mut lower[source], &mut self.resharding_id);
-        let slice = release(from, resharding_id, floor, bytes)?;
+        let slice = release(from, target, resharding_id, floor, bytes)?;
         adopt(&mut upper[0], from, &slice)?;
         adopt(&mut copy, from, &slice)?;
         from.apply_order(RangeOrder::Settle { slice: slice.id, verdict: Verdict::Adopted })?;
@@ -121,10 +139,35 @@ impl ScriptRanges {
         bytes: u32,
     ) -> Result<(), ReshardingError> {
         let range = &mut self.ranges[source];
-        let slice = release(range, &mut self.resharding_id, floor, bytes)?.id;
+        let slice = release(range, range.group_id(), &mut self.resharding_id, floor, bytes)?.id;
         let state =
             range.apply_order(RangeOrder::Settle { slice, verdict: Verdict::Refused(String::new()) })?;
         if state.outgoing.is_some() { Err(release_error(&state)) } else { Ok(()) }
+    }
+
+    /// Merges the range that owns `key` with its upper neighbor, or else with its lower one, if it has one.
+    pub(crate) fn merge(&mut self, key: &[u8]) -> Result<(), ReshardingError> {
+        let count = self.ranges.len();
+        let Some(last_source) = count.checked_sub(2) else { return Ok(()) };
+        let source = self.owner(key).min(last_source);
+        for _ in 0..SLICES_MAX {
+            self.shift(source, &Bytes::new(), WHOLE_STATE_BYTES)?;
+            if self.ranges.len() < count {
+                return Ok(());
+            }
+        }
+        Err(no_progress_error())
+    }
+
+    /// Upgrades all ranges, and keeps their limits. Returns the reason if one fails.
+    pub(crate) fn upgrade(&mut self, subject: &PluginUnderTest) -> Result<Option<String>, ReplicaFault> {
+        for range in &mut self.ranges {
+            if let Some(reason) = range.upgrade(subject)? {
+                return Ok(Some(reason));
+            }
+        }
+        self.setup.subject = PluginUnderTest { limits: self.setup.subject.limits.clone(), ..subject.clone() };
+        Ok(None)
     }
 
     /// Merges all ranges into the last one.
@@ -144,14 +187,13 @@ impl ScriptRanges {
 
 fn release(
     range: &mut ScriptReplica,
+    target: GroupId,
     resharding_id: &mut u64,
     floor: &Bytes,
     bytes: u32,
 ) -> Result<Slice, ReshardingError> {
     *resharding_id += 1;
     let slice = SliceId { resharding: *resharding_id, number: 1 };
-    // All ranges of a group have its ID.
-    let target = range.group_id();
     let release = Release { slice, target, floor: floor.clone(), bytes, may_empty: true, is_exempt: false };
     let state = range.apply_order(RangeOrder::Release(release))?;
     state.outgoing.clone().ok_or_else(|| release_error(&state))
@@ -185,7 +227,7 @@ fn discard(
         if !range.range().bounds.ends_above(floor) {
             return Ok(largest);
         }
-        let slice = release(range, resharding_id, floor, WHOLE_STATE_BYTES)?;
+        let slice = release(range, range.group_id(), resharding_id, floor, WHOLE_STATE_BYTES)?;
         range.apply_order(RangeOrder::Settle { slice: slice.id, verdict: Verdict::Adopted })?;
         largest = largest.max(slice.state_bytes);
     }

@@ -165,6 +165,11 @@ impl Comparison {
             Step::Checkpoint | Step::Restart => self.for_sharded_groups(Self::restart)?,
             Step::Answer { message, outcome } => self.answer(group, message, outcome)?,
             Step::Deliver => self.deliver_all()?,
+            Step::Action(action) => {
+                return Err(ReshardingError::Plugin(format!(
+                    "`{action}` cannot be compared with a single range"
+                )));
+            }
             // These steps do not change the replica's state.
             Step::Lifecycle(_) | Step::Load { .. } | Step::Migrate { .. } => {}
         }

@@ -63,6 +63,9 @@ fn invalid_step_is_refused_with_its_location() {
         ("{ migrate = 'a', migrate-store = [], from = 1 }", "only one of `migrate`"),
         ("{ query = 'a', from = 1 }", "only for `migrate`"),
         ("{ load = 'a', migrate = 'b', from = 1 }", "more than one action"),
+        ("{ split = 'a' }", "not sharded"),
+        ("{ check = true, skip = 1 }", "`skip` is only for"),
+        ("{ complete = { to = 'a' }, response = { status = 200 } }", "`response` is only for"),
         ("{ aply = 'a' }", "unknown field `aply`"),
         ("{ entry = ['a'], answers = [{}] }", "an answer is empty"),
         ("{ query = 'a', sends = [] }", "`sends` is not allowed"),
@@ -103,8 +106,9 @@ fn routing_key_is_allowed_only_on_requests() {
 fn invalid_groups_are_refused() {
     let too_many: Vec<_> = (0..17).map(|number| format!("g{number} = {{}}")).collect();
     for (groups, expected) in [
-        ("", "no group runs the plugin under test"),
-        ("a = { source = 'a' }", "no group runs the plugin under test"),
+        ("", "at least one group"),
+        ("a = { limits = { fuel = 1 } }", "unknown limit"),
+        ("a = { limits = { fuel_per_command = 1 } }", "fuel_per_command"),
         ("a = { source = 'a', component = 'a' }", "only one of `component` and `source`"),
         ("a = 'a.wasm'", "{ component = FILE }"),
         ("'acme/a' = {}", "without its tenant"),

@@ -1,5 +1,6 @@
 //! Tests of scripts with messages, on both kinds of machine.
 
+mod actions;
 mod plugin;
 
 use crate::{PluginPath, PluginUnderTest, Script, run, run_resharding};

@@ -87,6 +87,15 @@ struct RetentionTable {
     bytes: Option<Spanned<String>>,
 }
 
+/// Whether `path` names an application, rather than a plugin's source directory.
+pub(crate) fn is_application(path: &Path) -> bool {
+    if path.is_dir() {
+        path.join(FILE_NAME).exists()
+    } else {
+        path.extension().is_some_and(|extension| extension == "toml")
+    }
+}
+
 /// Returns the application file that `path` names: the file in a directory, or else `path` itself.
 pub(crate) fn locate(path: &Path) -> PathBuf {
     if path.is_dir() { path.join(FILE_NAME) } else { path.to_owned() }

@@ -10,6 +10,7 @@ mod versions;
 mod watcher;
 
 pub(super) use log_format::{CompactFormat, LOG_FILTER};
+pub(super) use versions::single_group;
 
 use super::{
     failure::Failure,

@@ -2,10 +2,7 @@
 
 use super::{PluginArguments, event::Event, gateway::DevGateway, plugin::DevPlugin, watcher::Watcher};
 use crate::cli::{
-    application::{
-        Application,
-        file::{self, FILE_NAME},
-    },
+    application::{Application, file},
     exit::Exit,
     failure::Failure,
     output::Output,
@@ -15,7 +12,7 @@ use quorate_client::{Client, ClientConfig};
 use quorate_proto::reason;
 use quorate_types::TenantName;
 use std::{
-    path::{Path, PathBuf},
+    path::PathBuf,
     time::{Duration, Instant},
 };
 use tokio::time::sleep;
@@ -67,7 +64,7 @@ impl Session {
         };
         let must_reset = reset && !has_restarted();
         let mut gateway = DevGateway::default();
-        let (application, plugins) = if is_application(&path) {
+        let (application, plugins) = if file::is_application(&path) {
             if group.is_some() || !clients.is_empty() {
                 let remedy = "list the groups, and each plugin's `clients`, in the file";
                 return Err(usage("--group and --client do not apply to an application file", remedy));
@@ -135,14 +132,6 @@ impl Session {
                 None
             }
         }
-    }
-}
-
-fn is_application(path: &Path) -> bool {
-    if path.is_dir() {
-        path.join(FILE_NAME).exists()
-    } else {
-        path.extension().is_some_and(|extension| extension == "toml")
     }
 }
 

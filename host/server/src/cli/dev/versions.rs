@@ -13,7 +13,7 @@ const DEFAULT_TENANT: &str = "dev";
 
 /// Returns the target of `quorate dev PLUGIN_DIR`: one group without settings. The names derive from the manifest's
 /// `package`, and the plugin belongs to the group's tenant.
-pub(super) fn single_group(package: &str, group: Option<&GroupName>) -> Result<Target, Failure> {
+pub(in crate::cli) fn single_group(package: &str, group: Option<&GroupName>) -> Result<Target, Failure> {
     let invalid = |error: NameError| {
         Failure::new(reason::INVALID_ARGUMENT, format!("cannot publish the plugin {package}: {error}"))
             .remedy("change the name in the plugin's manifest")

@@ -1,0 +1,165 @@
+//! Routes the commands and queries of clients, and records their results.
+
+use super::{Scenario, StepError, ViolationKind, description_of, parse};
+use crate::Expected;
+use crate::script::{NULL_KEY, RESULT_KEY, TypedCall};
+use bytes::Bytes;
+use quorate_replica::ports::{Call, Outcome};
+use quorate_replica::{Command, ReplicaFault};
+use quorate_schema::{MethodKind, request::routing_key};
+use quorate_types::Route;
+use serde_json::{Value, json};
+
+pub(crate) struct SuccessfulCall {
+    pub(crate) group: usize,
+    /// An object with `method`, `args`, `result` and `time_ms`.
+    pub(crate) record: Value,
+    /// The call as it was written, if its result has a name.
+    pub(crate) named: Option<TypedCall>,
+}
+
+struct Request<'a> {
+    bytes: Bytes,
+    key: Option<Bytes>,
+    range: usize,
+    is_query: bool,
+    source: Option<&'a TypedCall>,
+}
+
+impl Scenario<'_> {
+    /// Applies commands in one entry, or in several if they belong to different ranges.
+    pub(crate) fn apply(
+        &mut self,
+        group: usize,
+        commands: &[Bytes],
+        key: Option<&Bytes>,
+    ) -> Result<Vec<Call>, ReplicaFault> {
+        if commands.is_empty() {
+            return self.groups.owner(group, &[]).apply_commands(Vec::new());
+        }
+        let requests = commands.iter().map(|command| self.route(group, command.clone(), key.cloned()));
+        let requests = requests.collect::<Result<Vec<_>, _>>()?;
+        self.send(group, &requests)
+    }
+
+    pub(crate) fn query(
+        &mut self,
+        group: usize,
+        request: &Bytes,
+        key: Option<&Bytes>,
+    ) -> Result<Call, ReplicaFault> {
+        let Request { key, range, .. } = self.route(group, request.clone(), key.cloned())?;
+        let replica = &mut self.groups.group(group).ranges()[range];
+        replica.set_routing_key(key);
+        replica.set_caller(self.caller.clone());
+        let call = replica.query(request)?;
+        self.output.lines.extend_from_slice(&call.logs);
+        Ok(call)
+    }
+
+    /// Makes typed calls, except those that refer to a result which does not exist.
+    pub(super) fn call(
+        &mut self,
+        group: usize,
+        calls: &[TypedCall],
+        expected: &Expected,
+    ) -> Result<Vec<Call>, StepError> {
+        let (name, layout) = (self.name(group), self.layout(group)?);
+        let description = description_of(&layout).ok_or_else(|| {
+            ViolationKind::Step.error(name, format!("{name} is not typed; use `apply` or `query`"))
+        })?;
+        let mut requests = Vec::new();
+        for call in calls {
+            let Some(args) = call.args.as_ref().map_or(Some(json!({})), |args| self.resolve(&args.0)) else {
+                continue;
+            };
+            let bytes = Bytes::from(format!(r#"{{"method":{},"args":{args}}}"#, json!(call.method)));
+            let key = routing_key(description, &bytes).filter(|key| !key.is_empty()).map(Bytes::from);
+            let is_query =
+                description.method(&call.method).is_some_and(|method| method.kind == MethodKind::Query);
+            requests.push(Request { is_query, source: Some(call), ..self.route(group, bytes, key)? });
+        }
+        let results = self.send(group, &requests)?;
+        // Otherwise the step's assertions decide which outcomes are failures.
+        if expected.outcomes.is_none() {
+            for (source, call) in requests.iter().filter_map(|request| request.source).zip(&results) {
+                let result = match &call.outcome {
+                    Outcome::Reply(reply) if reply != "null" => String::from_utf8_lossy(reply).into_owned(),
+                    _ => String::new(),
+                };
+                self.observe(&format!("{name}.{}", source.method), call, result)?;
+            }
+        }
+        Ok(results)
+    }
+
+    fn route(
+        &mut self,
+        group: usize,
+        bytes: Bytes,
+        mut key: Option<Bytes>,
+    ) -> Result<Request<'static>, ReplicaFault> {
+        if key.is_none() && self.groups.setup(group).partitioning.is_some() {
+            let layout = self.layout(group)?;
+            let declared = description_of(&layout).and_then(|description| routing_key(description, &bytes));
+            key = Some(declared.unwrap_or_default().into());
+        }
+        let range = self.groups.group(group).owner(key.as_deref().unwrap_or_default());
+        Ok(Request { bytes, key, range, is_query: false, source: None })
+    }
+
+    fn send(&mut self, group: usize, requests: &[Request<'_>]) -> Result<Vec<Call>, ReplicaFault> {
+        let mut all = Vec::new();
+        for batch in requests.chunk_by(|a, b| a.range == b.range && !a.is_query && !b.is_query) {
+            let first = &batch[0];
+            let calls = if first.is_query {
+                vec![self.query(group, &first.bytes, first.key.as_ref())?]
+            } else {
+                let commands = batch.iter().map(|Request { bytes, key, .. }| {
+                    Command::new(bytes.clone())
+                        .with_caller(self.caller.clone())
+                        .with_route(key.clone().map(Route::to))
+                });
+                let calls =
+                    self.groups.group(group).ranges()[first.range].apply_commands(commands.collect())?;
+                self.output.add(&calls);
+                calls
+            };
+            for (request, call) in batch.iter().zip(&calls) {
+                self.record(group, request, call);
+            }
+            all.extend(calls);
+        }
+        Ok(all)
+    }
+
+    fn record(&mut self, group: usize, request: &Request<'_>, call: &Call) {
+        let named = request.source.filter(|source| source.name.is_some());
+        if (named.is_some() || !self.script.invariants.is_empty())
+            && let Outcome::Reply(reply) = &call.outcome
+            && let mut record @ Value::Object(_) = parse(&request.bytes)
+        {
+            record["result"] = parse(reply);
+            record["time_ms"] = self.groups.time_ms().into();
+            self.calls.push(SuccessfulCall { group, record, named: named.cloned() });
+        }
+    }
+
+    /// Replaces the placeholders in a call's arguments.
+    fn resolve(&self, value: &Value) -> Option<Value> {
+        if let Some(reference) = value[RESULT_KEY].as_str() {
+            let (name, pointer) = reference.split_at(reference.find('/').unwrap_or(reference.len()));
+            let has_name = |call: &TypedCall| call.name.as_deref() == Some(name);
+            let call = self.calls.iter().rfind(|call| call.named.as_ref().is_some_and(has_name))?;
+            return call.record["result"].pointer(pointer).cloned();
+        }
+        match value {
+            Value::Object(fields) if fields.contains_key(NULL_KEY) => Some(Value::Null),
+            Value::Object(fields) => {
+                fields.iter().map(|(name, field)| Some((name.clone(), self.resolve(field)?))).collect()
+            }
+            Value::Array(items) => items.iter().map(|item| self.resolve(item)).collect(),
+            _ => Some(value.clone()),
+        }
+    }
+}
