@@ -36,4 +36,22 @@ var list = typed.NewQuery(plugin, "list", "Lists the counters by name.",
 		return counters.Page(ctx, page)
 	})
 
+type storedCounter struct {
+	Value int `json:"value"`
+}
+
+type validArgs struct {
+	Rows []storedCounter `json:"rows"`
+}
+
+var _ = typed.NewQuery(plugin, "valid", "The invariant in simulation.toml: no counter is negative.",
+	func(_ *typed.QueryContext, args validArgs) (bool, error) {
+		for _, row := range args.Rows {
+			if row.Value < 0 {
+				return false, nil
+			}
+		}
+		return true, nil
+	})
+
 func main() {}

@@ -27,4 +27,13 @@ export default machine({
   )
   .query("list", { description: "Lists the counters by name.", args: pageArgs, result: page(counters) }, (ctx, args) =>
     ctx.db.counters.page(args),
+  )
+  .query(
+    "valid",
+    {
+      description: "The invariant in simulation.toml: no counter is negative.",
+      args: { rows: z.array(z.object({ value: z.int() })) },
+      result: z.boolean(),
+    },
+    (_, { rows }) => rows.every(({ value }) => value >= 0),
   );

@@ -11,6 +11,11 @@ class Added:
     total: int
 
 
+@dataclass
+class StoredCounter:
+    value: int
+
+
 class Negative(Rejection):
     """A counter cannot be negative."""
 
@@ -33,3 +38,8 @@ class Counters(Machine):
     def list_counters(self, ctx: QueryContext, after: str | None = None, limit: int = 100) -> Page[str, int]:
         """Returns a page of counters, ordered by name."""
         return self.counters.page(ctx, after, limit)
+
+    @query
+    def valid(self, ctx: QueryContext, rows: list[StoredCounter]) -> bool:
+        """The invariant in simulation.toml: no counter is negative."""
+        return all(row.value >= 0 for row in rows)

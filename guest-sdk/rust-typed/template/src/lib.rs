@@ -13,6 +13,11 @@ enum Rejection {
     Negative,
 }
 
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+struct StoredCounter {
+    value: i64,
+}
+
 struct Counters;
 
 #[plugin(events = Event, rejections = Rejection)]
@@ -35,6 +40,12 @@ impl Counters {
     #[query]
     fn list(ctx: &View, #[args] page: PageRequest) -> Page<String, i64> {
         Self::COUNTERS.page(ctx, &page)
+    }
+
+    /// The invariant in simulation.toml: no counter is negative.
+    #[query]
+    fn valid(_ctx: &View, rows: Vec<StoredCounter>) -> bool {
+        rows.into_iter().all(|row| row.value >= 0)
     }
 }
 

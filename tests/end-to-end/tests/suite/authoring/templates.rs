@@ -54,6 +54,11 @@ fn typed_templates_pass_their_script_and_generate_client() {
         run(&["plugin", "new", "counters", "--typed", option]);
         run(&["plugin", "build", "counters"]);
         run(&["plugin", "test", "counters.wasm", "counters/tests.toml"]);
+        let report = run(&["simulate", "counters", "--seeds=2"]);
+        assert!(
+            report.contains("passed 2 seeds") && !report.contains("never succeeded: counters.add"),
+            "{option}: {report}"
+        );
         let client = run(&["client", "generate", "--lang", "ts", "counters.wasm"]);
         for part in ["amount: number;", "Promise<number>", "value: number;", "next?: string", "NEGATIVE"] {
             assert!(client.contains(part), "{option}: {part} is not in {client}");
