@@ -11,9 +11,11 @@ const TEMPLATE: &str = "guest-sdk/js/template/typed";
 /// The directory with the npm package and the tools' settings, which becomes the root of the copy.
 const ROOT: &str = "guest-sdk/js/tests/workspace";
 /// The sources to copy. They keep their paths, so that relative imports work.
-const SOURCES: [&str; 5] = [
+const SOURCES: [&str; 7] = [
     "guest-sdk/js",
     "tests/typed/typescript",
+    "examples/bank",
+    "examples/booking/checks",
     "examples/booking/seats",
     "examples/shop",
     "benchmarks/peers/transfers",

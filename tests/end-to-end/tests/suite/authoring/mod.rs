@@ -7,4 +7,5 @@ mod first_plugins;
 mod interrupted_build;
 mod new_plugin;
 mod saga;
+mod simulate;
 mod templates;
