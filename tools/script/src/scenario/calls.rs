@@ -146,7 +146,7 @@ impl Scenario<'_> {
     }
 
     /// Replaces the placeholders in a call's arguments.
-    fn resolve(&self, value: &Value) -> Option<Value> {
+    pub(crate) fn resolve(&self, value: &Value) -> Option<Value> {
         if let Some(reference) = value[RESULT_KEY].as_str() {
             let (name, pointer) = reference.split_at(reference.find('/').unwrap_or(reference.len()));
             let has_name = |call: &TypedCall| call.name.as_deref() == Some(name);

@@ -122,7 +122,7 @@ impl<'a> Scenario<'a> {
         let request = parse(&sent.command);
         match request["method"].as_str() {
             Some(method) => {
-                self.observe(&format!("{name}.{method}"), &call, format!("for {}", request["args"]))?
+                self.observe(&format!("{name}.{method}"), &call, format!("for {}", request["args"]))?;
             }
             None => self.observe(name, &call, format!("for {}", sent.command.escape_ascii()))?,
         }

@@ -8,6 +8,8 @@ use serde_json::Value;
 /// The number of times that one step fires timers on time. After that they are increasingly late, so that a periodic
 /// timer cannot make the step long.
 const PUNCTUAL_ROUNDS: u32 = 32;
+/// The additional punctual rounds of settling, in which long chains of scheduled calls can end.
+const SETTLING_ROUNDS: u32 = 480;
 /// The number of rounds after which that delay doubles.
 const ROUNDS_PER_DOUBLING: u32 = 2;
 /// The length of a chain of messages and callbacks at which it counts as a loop.
@@ -43,9 +45,9 @@ impl Scenario<'_> {
     /// Delivers messages and fires timers, without faults, until nothing is due within `milliseconds` of the start.
     pub(super) fn settle(&mut self, milliseconds: u64) -> Result<(), StepError> {
         let end_ms = self.groups.time_ms().saturating_add(milliseconds);
-        let mut round = 0;
+        let mut round = 0_u32;
         self.drain()?;
-        while self.fire_next(end_ms, round)? {
+        while self.fire_next(end_ms, round.saturating_sub(SETTLING_ROUNDS))? {
             self.drain()?;
             round += 1;
         }

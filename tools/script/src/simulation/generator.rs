@@ -62,7 +62,7 @@ impl Simulation {
     pub(super) fn run_seed(&self, seed: u64) -> Result<Run<'_>, SimulationError> {
         if seed.is_multiple_of(2) {
             let run = self.generate(seed, self.upgrades())?;
-            if !run.has_failed_before_upgrade() {
+            if !run.is_failure_of_previous_version()? {
                 return Ok(run);
             }
         }
@@ -193,8 +193,8 @@ impl Generator<'_> {
                 method,
                 time_ms: scenario.groups.time_ms(),
             });
-            let key = method.routing_key.as_ref().and_then(|field| args[field].as_str());
-            self.keys.push((group, key.unwrap_or_default().to_owned()));
+            let key = method.routing_key.as_ref().and_then(|field| scenario.resolve(&args[field]));
+            self.keys.push((group, key.as_ref().and_then(Value::as_str).unwrap_or_default().to_owned()));
             self.calls += 1;
             let mut call = Value::from_iter([("method", method.name.as_str().into()), ("args", args)]);
             if method.result.shape != Shape::Null {

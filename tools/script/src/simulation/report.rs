@@ -20,7 +20,8 @@ pub struct Report {
     pub steps: BTreeMap<String, u64>,
     /// The number of each outcome, by `GROUP.METHOD` or `endpoint:NAME`.
     pub outcomes: BTreeMap<String, BTreeMap<String, u64>>,
-    /// The methods, including callbacks and scheduled methods, that no seed ran successfully.
+    /// The methods, including callbacks and scheduled methods, that no seed ran successfully, and the declared
+    /// endpoints that none called.
     pub never_succeeded: Vec<String>,
     /// A hash of all steps and their effects.
     pub digest: String,

@@ -76,6 +76,16 @@ impl<'a> Run<'a> {
         self.steps.get(self.simulation.config.setup.len()..).unwrap_or_default()
     }
 
+    /// Whether the run failed while a group had its previous version, and also fails if no group is upgraded.
+    pub(super) fn is_failure_of_previous_version(&self) -> Result<bool, SimulationError> {
+        if self.steps.len() == self.observations.len() {
+            return Ok(false);
+        }
+        let mut steps = self.generated_steps().to_vec();
+        steps.sort_by_key(is_upgrade);
+        Ok(Self::replay(self.simulation, &steps)?.has_failed_before_upgrade())
+    }
+
     /// Whether the run failed before its first upgrade, which no change to the current version could fix.
     pub(super) fn has_failed_before_upgrade(&self) -> bool {
         self.steps.iter().position(is_upgrade).is_some_and(|first| first >= self.observations.len())

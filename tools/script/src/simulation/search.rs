@@ -71,6 +71,8 @@ impl Simulation {
             |subject: &String| report.outcomes.get(subject).is_some_and(|counts| counts.contains_key(OK));
         report.never_succeeded =
             self.workload.subjects.iter().filter(|subject| !has_succeeded(subject)).cloned().collect();
+        let endpoints = self.config.endpoints.keys().map(|name| format!("endpoint:{name}"));
+        report.never_succeeded.extend(endpoints.filter(|subject| !report.outcomes.contains_key(subject)));
         report.failure = failed_seed.map(|seed| self.counterexample(seed, on_progress)).transpose()?;
         Ok(report)
     }

@@ -108,7 +108,9 @@ impl<'a> Values<'a> {
     fn record(&mut self, target: &Target<'_>, record: &Record, depth: usize) -> Value {
         let (mut fields, mut related) = (Map::new(), Value::Null);
         for field in &record.fields {
-            if let Some(collected) = self.earlier_result(&field.name, &field.ty) {
+            if self.method_pool(target, &field.name).is_none()
+                && let Some(collected) = self.earlier_result(&field.name, &field.ty)
+            {
                 fields.insert(field.name.clone(), json!({RESULT_KEY: collected.reference}));
                 related = collected.args.clone();
             }

@@ -2,7 +2,7 @@
 
 use super::{Application, Config, SimulationError};
 use crate::{Script, scenario::description_of, script::split_member};
-use quorate_schema::{Description, Method, MethodKind, request::find_method};
+use quorate_schema::{Description, Method, MethodKind, Shape, request::find_method};
 use std::collections::{BTreeMap, BTreeSet};
 
 const COMMAND_WEIGHT: u16 = 10;
@@ -76,15 +76,25 @@ impl Workload {
             });
             found.map_err(|reason| SimulationError::invalid(&format!("{part}, {path:?}"), reason))
         };
-        let require_field = |part: &str, name: &str| {
-            let mut records = descriptions.values().flat_map(|description| &description.records);
-            let field = records.find_map(|record| record.field(name));
-            field
-                .map(drop)
-                .ok_or_else(|| SimulationError::invalid(part, format!("no method has an argument {name:?}")))
+        let require_field = |part: &str, only: Option<&MethodId>, name: &str| {
+            let exists = descriptions.iter().any(|(group, description)| {
+                let is_selected =
+                    |method: &&Method| only.is_none_or(|id| id.0 == *group && id.1 == method.name);
+                description
+                    .methods
+                    .iter()
+                    .filter(is_selected)
+                    .any(|method| has_argument(description, method, name))
+            });
+            let subject = only.map_or_else(|| "no method has an".to_owned(), |id| format!("{} has no", id.1));
+            exists
+                .then_some(())
+                .ok_or_else(|| SimulationError::invalid(part, format!("{subject} argument {name:?}")))
         };
         for (path, weight) in &config.weights {
-            self.weights.insert(find("weights", path)?, *weight);
+            // The method may exist only in the previous version.
+            let known = split_member(&script.groups, path).ok().filter(|id| self.weights.contains_key(id));
+            self.weights.insert(known.map_or_else(|| find("weights", path), Ok)?, *weight);
         }
         self.weights.retain(|_, weight| *weight > 0);
         let is_current = |(group, name): &MethodId| {
@@ -95,16 +105,34 @@ impl Workload {
         }
         for pool in config.values.keys() {
             let (method, field) = pool.rsplit_once('.').unwrap_or(("", pool));
-            require_field("values", field)?;
-            if !method.is_empty() {
-                self.method_pools.insert((find("values", method)?, field.to_owned()), pool.clone());
+            let method = (!method.is_empty()).then(|| find("values", method)).transpose()?;
+            require_field("values", method.as_ref(), field)?;
+            if let Some(method) = method {
+                self.method_pools.insert((method, field.to_owned()), pool.clone());
             }
         }
         for (pool, source) in &config.results {
-            require_field("results", pool)?;
+            require_field("results", None, pool)?;
             let (method, pointer) = source.split_at(source.find('/').unwrap_or(source.len()));
             self.results.insert(pool.clone(), (find("results", method)?, pointer.to_owned()));
         }
         Ok(())
     }
+}
+
+/// Whether the method's arguments have a field with this name, at any depth.
+fn has_argument(description: &Description, method: &Method, name: &str) -> bool {
+    let (mut pending, mut seen) = (vec![&method.args], BTreeSet::new());
+    while let Some(ty) = pending.pop() {
+        match &ty.shape {
+            Shape::Record(id) if description[*id].field(name).is_some() => return true,
+            Shape::Record(id) if seen.insert(*id) => {
+                pending.extend(description[*id].fields.iter().map(|field| &field.ty))
+            }
+            Shape::List(inner) | Shape::Map(inner) | Shape::Nullable(inner) => pending.push(inner),
+            Shape::Tuple(parts) | Shape::Union(parts) => pending.extend(parts),
+            _ => {}
+        }
+    }
+    false
 }

@@ -62,10 +62,12 @@ fn results_depend_only_on_the_seeds() {
 #[test]
 fn report_counts_outcomes_and_names_methods_that_never_succeeded() {
     let responses = "[{ status = 201 }, { status = 402, path = '/p' }, { status = 404, method = 'GET' }]";
-    let config = format!("{INVARIANT}\nendpoints.bank.responses = {responses}");
+    let config = format!(
+        "{INVARIANT}\nendpoints.bank.responses = {responses}\nendpoints.bnak.responses = {responses}"
+    );
     let report = search(&simulation(Tickets::Correct, &config).unwrap(), 2);
     assert_eq!((report.failure, report.calls, report.steps["upgrade"]), (None, 100 * SEEDS, SEEDS / 2));
-    assert_eq!(report.never_succeeded, ["tickets.closed"]);
+    assert_eq!(report.never_succeeded, ["tickets.closed", "endpoint:bnak"]);
     assert_eq!(Vec::from_iter(report.outcomes["tickets.redeem"].keys()), ["NO", "ok"]);
     assert_eq!(Vec::from_iter(report.outcomes["endpoint:bank"].keys()), ["201", "402", "unknown"]);
 }
@@ -120,6 +122,7 @@ fn invalid_configuration_is_refused_before_the_search() {
         ("faults.fire = 1", "unknown variant `fire`"),
         ("values.seat = []", "is empty"),
         ("values.sit = ['a']", "no method has an argument \"sit\""),
+        ("values.'closed.note' = ['a']", "closed has no argument"),
         ("results.ticket = 'other.ticket'", "unknown group \"other\""),
         ("weights.reedem = 1", "did you mean redeem?"),
         ("weights = { ticket = 0, redeem = 0, pay = 0, closed = 0, once = 0 }", "no method is left"),
