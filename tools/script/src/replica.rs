@@ -102,12 +102,6 @@ impl ScriptReplica {
         &self.inner.replica
     }
 
-    /// Returns the caller of commands and queries, which is initially `None`.
-    #[must_use]
-    pub fn caller(&self) -> Option<&Caller> {
-        self.caller.as_ref()
-    }
-
     /// Sets the caller of later commands and queries.
     pub fn set_caller(&mut self, caller: Option<Caller>) {
         self.caller = caller;

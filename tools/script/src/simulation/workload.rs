@@ -127,7 +127,7 @@ fn has_argument(description: &Description, method: &Method, name: &str) -> bool 
         match &ty.shape {
             Shape::Record(id) if description[*id].field(name).is_some() => return true,
             Shape::Record(id) if seen.insert(*id) => {
-                pending.extend(description[*id].fields.iter().map(|field| &field.ty))
+                pending.extend(description[*id].fields.iter().map(|field| &field.ty));
             }
             Shape::List(inner) | Shape::Map(inner) | Shape::Nullable(inner) => pending.push(inner),
             Shape::Tuple(parts) | Shape::Union(parts) => pending.extend(parts),
