@@ -24,7 +24,8 @@ from ._messages import ANSWER, Callback, Message
 from ._network import PAYLOAD_BYTES_MAX, TENANT, Network, Sent, encode_response
 from ._scheduler import HEADER, SLOTS
 
-__all__ = ["Harness", "Network", "Sent"]
+# The type variables are part of the released API.
+__all__ = ["Harness", "Network", "P", "Sent", "T"]
 
 P = ParamSpec("P")
 T = TypeVar("T")
