@@ -72,7 +72,11 @@ export class Network {
   #run(sender: Port, { view: { to, request }, command }: Pending): RawAnswer | undefined {
     const [tenant = "", name = ""] = sender.host.name.split("/");
     const receiver = qualified(to, tenant);
-    const caller = { tenant, name: `group:${receiver.startsWith(`${tenant}/`) ? name : sender.host.name}`, role: "group" };
+    const caller = {
+      tenant,
+      name: `group:${receiver.startsWith(`${tenant}/`) ? name : sender.host.name}`,
+      role: "group",
+    };
     if (!request) return this.#groups.get(receiver)?.receive(caller, command);
     const respond = this.#endpoints.get(to.slice(ENDPOINT_PREFIX.length));
     if (!respond) return undefined;

@@ -67,7 +67,7 @@ class Network:
         group._group = Group(len(self._groups), name)
 
     def serve(self, endpoint: str, handler: Callable[[HttpRequest], HttpResponse | None]) -> None:
-        """Answers all groups' calls of an endpoint. The outcome is unknown for None, and for the statuses 429 and 5xx."""
+        """Answers all groups' calls of an endpoint. The outcome is unknown for None, 429 and 5xx."""
         self._endpoints[endpoint_destination(endpoint)] = handler
 
     def deliver(self) -> None:
