@@ -1,0 +1,45 @@
+//! The reasons for which a JWT is not accepted.
+
+/// The check that a JWT failed. It contains no part of the JWT, so it is safe to log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum JwtRefusal {
+    #[error("it is malformed, or lacks one of the claims `iss`, `aud`, `sub` and `exp`")]
+    Malformed,
+    #[error("it exceeds 8 KiB, its subject exceeds 255 bytes, or its selected claims exceed 1 KiB")]
+    Size,
+    #[error("its issuer (`iss`) is not registered, or was deleted or replaced")]
+    Issuer,
+    #[error("its audience (`aud`) is not the one that the issuer is registered with")]
+    Audience,
+    #[error("its algorithm (`alg`) is not that of its key, which must be RS256, ES256 or EdDSA")]
+    Algorithm,
+    #[error("its key (`kid`) is not among the issuer's keys, which `quorate issuer sync` updates")]
+    Key,
+    #[error("its signature is wrong")]
+    Signature,
+    #[error("it has expired")]
+    Expired,
+    #[error("it is not valid yet (`nbf`)")]
+    NotYetValid,
+    #[error("its claims match none of the issuer's role rules")]
+    Role,
+}
+
+impl JwtRefusal {
+    /// The stable name of the check, for an error's metadata.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Malformed => "malformed",
+            Self::Size => "size",
+            Self::Issuer => "issuer",
+            Self::Audience => "audience",
+            Self::Algorithm => "algorithm",
+            Self::Key => "key",
+            Self::Signature => "signature",
+            Self::Expired => "expired",
+            Self::NotYetValid => "not_yet_valid",
+            Self::Role => "role",
+        }
+    }
+}
