@@ -15,6 +15,9 @@ pub mod metadata {
     /// With [`TENANT_IN_USE`](super::TENANT_IN_USE): a group that depends on the tenant, preferably a group
     /// of another tenant.
     pub const GROUP: &str = "group";
+    /// With [`TOKEN_INVALID`](super::TOKEN_INVALID) and [`PERMISSION_DENIED`](super::PERMISSION_DENIED): the
+    /// check that a JWT failed, such as `expired` or `audience`.
+    pub const JWT: &str = "jwt";
     /// With [`NOT_LEADER`](super::NOT_LEADER): the address of the leader, when one is known.
     pub const LEADER_ADDRESS: &str = "leader_address";
     /// The name of the tenant quota that would be exceeded, such as `groups` or `commands_per_second`.

@@ -15,13 +15,33 @@ struct Identity {
     tenant: Option<Box<str>>,
     name: Box<str>,
     role: Box<str>,
+    claims: Option<Box<str>>,
 }
 
 impl Caller {
+    /// The role of end users. No token has it.
+    pub const USER_ROLE: &str = "user";
+    /// The maximum size of a user's selected claims, as JSON.
+    pub const CLAIMS_BYTES_MAX: usize = 1_024;
+
     /// Creates a caller from a token's tenant, name and role.
     #[must_use]
     pub fn new(tenant: Option<&str>, name: &str, role: &str) -> Self {
-        Self(Arc::new(Identity { tenant: tenant.map(Into::into), name: name.into(), role: role.into() }))
+        Self::with_claims(tenant, name, role, None)
+    }
+
+    /// Creates a caller from all its parts, as the log stores them.
+    #[must_use]
+    pub fn with_claims(tenant: Option<&str>, name: &str, role: &str, claims: Option<&str>) -> Self {
+        let (tenant, claims) = (tenant.map(Into::into), claims.map(Into::into));
+        Self(Arc::new(Identity { tenant, name: name.into(), role: role.into(), claims }))
+    }
+
+    /// Returns the caller for an end user. `issuer` is the issuer's name within its tenant, and `claims` is a JSON
+    /// object.
+    #[must_use]
+    pub fn user(tenant: &str, issuer: &str, subject: &str, claims: &str) -> Self {
+        Self::with_claims(Some(tenant), &format!("user:{issuer}:{subject}"), Self::USER_ROLE, Some(claims))
     }
 
     /// Returns the caller that a plugin sees for a message from the group `sender`. No token has its role.
@@ -55,10 +75,25 @@ impl Caller {
         &self.0.role
     }
 
-    /// The combined length of the tenant, name and role, in bytes.
+    /// Whether the caller is an end user.
+    #[must_use]
+    pub fn is_user(&self) -> bool {
+        self.role() == Self::USER_ROLE
+    }
+
+    /// An end user's selected claims, as a JSON object.
+    #[must_use]
+    pub fn claims(&self) -> Option<&str> {
+        self.0.claims.as_deref()
+    }
+
+    /// The combined length of the tenant, name, role and claims, in bytes.
     #[must_use]
     pub fn size(&self) -> usize {
-        self.tenant().map_or(0, str::len) + self.name().len() + self.role().len()
+        self.tenant().map_or(0, str::len)
+            + self.name().len()
+            + self.role().len()
+            + self.claims().map_or(0, str::len)
     }
 }
 
