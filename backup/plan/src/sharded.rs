@@ -167,7 +167,9 @@ impl<'a> RangeHistories<'a> {
         let marks = history.marks.union(&history.local_marks);
         let mark = marks.filter(|mark| mark.time_ms == time_ms && !self.has_exact_time()).max();
         let found = history.find_range(mark.map_or(Target::Time(time_ms), |mark| Target::Index(mark.index)));
-        found.transpose().map_err(|lost| ResolveError::Missing(history.id.clone(), lost))
+        let span = found.transpose().map_err(|lost| ResolveError::Missing(history.id.clone(), lost))?;
+        // A base's mark dates from before the export, so the base can have commands from after the requested time.
+        Ok(span.filter(|span| self.target.time_ms().is_none_or(|limit| span.from_ms <= limit)))
     }
 
     fn has_exact_time(&self) -> bool {
@@ -221,6 +223,15 @@ mod tests {
         assert_eq!(instants(&inventory, Target::Latest), []);
         assert_eq!(instants(&inventory, Target::Before(25)), [(25, vec![]), (20, vec![1, 2])]);
         assert_eq!(instants(&inventory, Target::Time(15)), [(15, vec![1, 2])]);
+    }
+
+    #[test]
+    fn base_from_after_requested_time_is_not_selected_by_its_earlier_mark() {
+        let mut inventory = Inventory::default();
+        back_up(&mut inventory, 1, true, 10, 50);
+        back_up(&mut inventory, 2, true, 30, 20);
+        assert_eq!(instants(&inventory, Target::Before(29)), [(29, vec![1]), (20, vec![1])]);
+        assert_eq!(instants(&inventory, Target::Before(31)), [(31, vec![1]), (20, vec![1, 2])]);
     }
 
     #[test]
