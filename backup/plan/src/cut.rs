@@ -10,6 +10,7 @@ pub mod joint;
 #[cfg(test)]
 mod tests;
 
+use crate::Target;
 use quorate_types::{Bounds, GroupId, RangeState, SliceId};
 use std::collections::BTreeMap;
 
@@ -20,6 +21,8 @@ pub struct KeyOwnership {
     pub bounds: Bounds,
     /// The target range and the bounds of a slice that is released but not yet settled.
     pub outgoing: Option<(GroupId, Bounds)>,
+    /// The log time at which the outgoing slice was released, or 0 if there is none.
+    pub released_ms: u64,
     /// The generation of the bounds, which orders the successive owners of a key.
     pub generation: u64,
     /// The ID of the outgoing slice, or else of the last slice that the range adopted or refused.
@@ -33,6 +36,7 @@ impl KeyOwnership {
         range.map_or_else(Self::default, |range| Self {
             bounds: range.bounds.clone(),
             outgoing: range.outgoing.as_ref().map(|slice| (slice.target, slice.bounds.clone())),
+            released_ms: range.outgoing.as_ref().map_or(0, |slice| slice.time_ms),
             generation: range.generation,
             slice: range
                 .outgoing
@@ -79,6 +83,10 @@ impl Timeline {
         self.steps[..steps].last().map_or(&self.initial, |step| &step.ownership)
     }
 
+    fn ownership_at(&self, index: u64) -> &KeyOwnership {
+        self.ownership_after(self.steps.partition_point(|step| step.index <= index))
+    }
+
     fn current(&self) -> &KeyOwnership {
         self.ownership_after(self.steps.len())
     }
@@ -112,6 +120,30 @@ pub struct Cut {
     pub ranges: Vec<CutRange>,
     /// The log time of the earliest entry that had to be excluded; `None` if no log was truncated.
     pub omitted_from_ms: Option<u64>,
+}
+
+impl Cut {
+    /// Returns the time up to which this cut of `timelines`, which are archived up to `archived_ms`, has every
+    /// acknowledged command. Returns `None` if `target` is an exact time that needs a missing range.
+    #[must_use]
+    pub fn complete_until_ms(
+        &self,
+        timelines: &BTreeMap<GroupId, Timeline>,
+        archived_ms: u64,
+        target: Target,
+    ) -> Option<u64> {
+        // A range without a timeline may have adopted a slice, and accepted commands, at any time after the release.
+        let releases = self.ranges.iter().filter_map(|range| {
+            let ownership = timelines.get(&range.group)?.ownership_at(range.index);
+            let (receiver, _) = ownership.outgoing.as_ref()?;
+            (!timelines.contains_key(receiver)).then_some(ownership.released_ms)
+        });
+        let unknown_from_ms = releases.min();
+        if unknown_from_ms.is_some() && matches!(target, Target::Time(_)) {
+            return None;
+        }
+        [Some(archived_ms), self.omitted_from_ms, unknown_from_ms].into_iter().flatten().min()
+    }
 }
 
 /// Finds the latest consistent cut. Returns `None` if a range is missing, or if the logs do not reach a

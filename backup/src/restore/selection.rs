@@ -302,7 +302,7 @@ impl StateResolver<'_> {
             ))
         };
         Ok(cut::latest(timelines.clone()).and_then(|cut| {
-            let time_ms = cut.omitted_from_ms.map_or(time_ms, |omitted_ms| omitted_ms.min(time_ms));
+            let time_ms = cut.complete_until_ms(&timelines, time_ms, target)?;
             Some(RangePoints {
                 ranges: cut.ranges.into_iter().map(point).collect::<Option<_>>()?,
                 time_ms,

@@ -54,10 +54,11 @@ impl ShardedGroupModel {
         let log = self.logs.entry(group).or_default();
         let generation = log.last().map_or(0, |step| step.ownership.generation).max(seen_generation) + 1;
         self.now += 1;
+        let released_ms = if outgoing.is_some() { self.now } else { 0 };
         log.push(TimelineStep {
             index: self.now,
             time_ms: self.now,
-            ownership: KeyOwnership { bounds: bounds(keys), outgoing, generation, slice: None },
+            ownership: KeyOwnership { bounds: bounds(keys), outgoing, released_ms, generation, slice: None },
         });
         generation
     }
@@ -134,7 +135,7 @@ fn consistent_cut_keeps_all_entries_up_to_time_that_every_log_has_reached() {
 
 #[test]
 fn consistent_cut_omits_key_transfer_that_passed_through_range_whose_log_lags() {
-    let ownership = |bounds, generation| KeyOwnership { bounds, outgoing: None, generation, slice: None };
+    let ownership = |bounds, generation| KeyOwnership { bounds, generation, ..KeyOwnership::default() };
     let timeline = |initial, next: Option<KeyOwnership>| Timeline {
         initial,
         steps: Vec::from_iter(next.map(|ownership| TimelineStep { index: 5, time_ms: 5, ownership })),
@@ -152,6 +153,35 @@ fn consistent_cut_omits_key_transfer_that_passed_through_range_whose_log_lags() 
         cut.ranges[0],
         CutRange { group: GroupId(1), index: 4, bounds: Bounds::all(), returns_outgoing: true }
     );
+}
+
+#[test]
+fn cut_without_target_of_split_is_complete_only_until_release_and_matches_no_later_exact_time() {
+    let settled = KeyOwnership { bounds: bounds(0..4), generation: 2, ..KeyOwnership::default() };
+    let released =
+        KeyOwnership { outgoing: Some((GroupId(2), bounds(4..KEYS))), released_ms: 3, ..settled.clone() };
+    let steps = [(3, released), (6, settled)].map(|(index, ownership)| TimelineStep {
+        index,
+        time_ms: index,
+        ownership,
+    });
+    let complete_until = |last, has_target: bool| {
+        let steps = steps.iter().filter(|step| step.index <= last).cloned().collect();
+        let mut timelines =
+            BTreeMap::from([(GroupId(1), Timeline { initial: KeyOwnership::default(), steps, last })]);
+        if has_target {
+            let initial = KeyOwnership { bounds: Bounds::empty(), ..KeyOwnership::default() };
+            timelines.insert(GroupId(2), Timeline { initial, steps: Vec::new(), last });
+        }
+        let cut = latest(timelines.clone()).unwrap();
+        [Target::Time(last), Target::Before(last)]
+            .map(|target| cut.complete_until_ms(&timelines, last, target))
+    };
+    assert_eq!(complete_until(2, false), [Some(2); 2], "before the release");
+    assert_eq!(complete_until(5, false), [None, Some(3)], "before the settlement");
+    assert_eq!(complete_until(9, false), [None, Some(3)], "after the settlement");
+    assert_eq!(complete_until(5, true), [Some(5); 2], "the target has not adopted the slice");
+    assert_eq!(complete_until(9, true), [Some(6); 2], "the target's clock is ahead");
 }
 
 #[test]
