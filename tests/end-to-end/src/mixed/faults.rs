@@ -46,7 +46,9 @@ impl MixedRun {
         if let Some(mut old) = service.take() {
             let was_unavailable = |log: String| {
                 !log.contains("panicked")
-                    && ["UNREACHABLE", "NO_QUORUM"].iter().any(|reason| log.contains(reason))
+                    && ["UNREACHABLE", "NO_QUORUM", "DEADLINE_EXCEEDED"]
+                        .iter()
+                        .any(|reason| log.contains(reason))
             };
             assert!(
                 old.is_running() || was_unavailable(old.log()),

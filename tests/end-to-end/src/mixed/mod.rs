@@ -186,10 +186,11 @@ impl Drop for MixedRun {
     #[allow(clippy::print_stderr, reason = "the report of a failed test")]
     fn drop(&mut self) {
         if thread::panicking() {
-            let backups = self.backup_service.take().map(|service| service.log()).unwrap_or_default();
-            eprintln!("the backup service's log:\n{backups}");
             eprintln!("seed {} failed after these actions:\n{}", self.seed, self.log.take().join("\n"));
             eprintln!("repeat it with `cargo xtask endurance mixed --seed {} --seeds 1`", self.seed);
+            // This comes last, because CI truncates long output.
+            let backups = self.backup_service.take().map(|service| service.log()).unwrap_or_default();
+            eprintln!("the backup service's log:\n{backups}");
         }
     }
 }

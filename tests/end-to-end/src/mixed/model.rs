@@ -17,6 +17,8 @@ const BOOKMARKS_MAX: usize = 256;
 pub(super) struct Write {
     pub(super) idempotency_key: String,
     pub(super) position: Position,
+    /// When the writer received the acknowledgment.
+    pub(super) acknowledged_ms: u64,
 }
 
 /// The events of one watch of the consumer.
@@ -102,11 +104,15 @@ impl Model {
         self.timers.insert(name, (event_key, None));
     }
 
-    /// The values that a key may have had in a period of log time. Entries can share a millisecond.
+    /// The values that a key may have had in a period. A write takes effect between its log time and its
+    /// acknowledgment: an archive can cover a time at which an entry had its timestamp, but was not committed.
     pub(super) fn values_in(&self, key: usize, period: &RangeInclusive<u64>) -> RangeInclusive<usize> {
-        let count =
-            |until_ms| self.writes(key).iter().take_while(|write| write.position.time_ms < until_ms).count();
-        count(*period.start())..=count(period.end() + 1)
+        let writes = self.writes(key);
+        // An adoption can move log time slightly ahead of the clock.
+        let is_required =
+            |write: &&Write| write.acknowledged_ms.max(write.position.time_ms) < *period.start();
+        let is_allowed = |write: &&Write| write.position.time_ms <= *period.end();
+        writes.iter().take_while(is_required).count()..=writes.iter().take_while(is_allowed).count()
     }
 
     /// Resets the model to the values of a restored state. That state's timers may fire again, so they are no

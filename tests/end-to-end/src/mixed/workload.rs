@@ -196,7 +196,7 @@ impl MixedRun {
         let (name, idempotency_key) = (tracked.keys[key], self.unique_name("write"));
         let answer = self.submit(tracked.name, name, &idempotency_key, &tracked.plugin.increment(name)).await;
         let mut model = tracked.model.borrow_mut();
-        model.add_write(key, Write { idempotency_key, position: answer.position });
+        model.add_write(key, Write { idempotency_key, position: answer.position, acknowledged_ms: now_ms() });
         assert_eq!(
             parse_number(&answer.outcome),
             model.writes(key).len(),
