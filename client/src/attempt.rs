@@ -14,8 +14,8 @@ use futures::future::select_all;
 use quorate_proto::v1::{
     access_client::AccessClient, batched_answer::Result as Answer, commands_client::CommandsClient,
     consumers_client::ConsumersClient, forks_client::ForksClient, groups_client::GroupsClient,
-    monitor_client::MonitorClient, nodes_client::NodesClient, placement_client::PlacementClient,
-    plugins_client::PluginsClient, tables_client::TablesClient,
+    issuers_client::IssuersClient, monitor_client::MonitorClient, nodes_client::NodesClient,
+    placement_client::PlacementClient, plugins_client::PluginsClient, tables_client::TablesClient,
 };
 use quorate_types::{TRACEPARENT, TRACESTATE, TraceContext};
 use std::{
@@ -135,6 +135,10 @@ impl Attempt {
 
     pub(crate) fn access(&self) -> AccessClient<AuthenticatedChannel> {
         AccessClient::new(self.connection.channel.clone())
+    }
+
+    pub(crate) fn issuers(&self) -> IssuersClient<AuthenticatedChannel> {
+        IssuersClient::new(self.connection.channel.clone())
             .max_decoding_message_size(self.config.answer_bytes_max)
     }
 

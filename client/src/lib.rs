@@ -68,6 +68,7 @@ mod forks;
 mod group;
 mod groups;
 mod imports;
+mod issuers;
 mod items;
 mod key_support;
 pub mod kv;
@@ -146,6 +147,11 @@ pub use quorate_proto::v1::{
 };
 pub use quorate_proto::v1::{
     ConfigChange, Consumer, ListConsumersResponse, ReloadNodeResponse, RetainedEvents,
+};
+/// A type of the calls for issuers, re-exported unchanged from the gRPC API.
+pub use quorate_proto::v1::{
+    CreateIssuerRequest, Issuer, IssuerSettings, RoleRule, SetIssuerKeysRequest, SignInProvider,
+    SignInSettings,
 };
 /// A type of the calls for pending messages, re-exported unchanged from the gRPC API.
 pub use quorate_proto::v1::{
