@@ -16,6 +16,7 @@ mod incarnations;
 mod isolation;
 mod leader_transfer;
 mod lifecycle;
+pub mod live;
 mod log_scheduler;
 mod log_writer;
 pub mod monitoring;

@@ -126,6 +126,14 @@ mod bugs {
         RecoveredKeepsBounds,
         /// A range whose keys have all moved away is deleted immediately, with its sessions and events.
         DeleteRangeWithSessions,
+        /// A live query does not depend on the intervals in which it found no key.
+        ForgetEmptyInterval,
+        /// A change that is applied while a live query runs does not make it stale.
+        MissChangeDuringRerun,
+        /// A live query stays open on a range that no longer owns its routing key.
+        LiveStaysAfterSplit,
+        /// Equal live queries in a batch all get the answer for the first one's caller.
+        ShareAnswer,
     }
 
     thread_local! {

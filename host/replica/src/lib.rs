@@ -26,6 +26,7 @@ pub mod portable;
 pub mod ports;
 mod random;
 mod range;
+mod read_set;
 pub mod replayer;
 mod replica;
 mod sink;
@@ -43,6 +44,7 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 mod timer_traps;
+mod users;
 
 pub use attestations::{Attestations, Finding};
 pub use checkpoint_policy::CheckpointPolicy;
@@ -60,12 +62,14 @@ pub use quorate_proto::entry::{
 };
 pub use random::Random;
 pub use range::KeySample;
+pub use read_set::ReadInterval;
 pub use replica::{
-    BackgroundCheckpoint, CheckpointResult, EntryResult, FIRST_UPGRADE_TIMER, PreparedCheckpoint,
-    REPEATED_UPGRADE_TIMER, Replica, ReplicaStart, StateSync, fire_upgrade_timer,
+    BackgroundCheckpoint, ChangedKeys, CheckpointResult, EntryResult, FIRST_UPGRADE_TIMER,
+    PreparedCheckpoint, REPEATED_UPGRADE_TIMER, Replica, ReplicaStart, StateSync, fire_upgrade_timer,
 };
 
 #[cfg(any(test, fuzzing))]
 pub use store_snapshot::fuzz;
 pub use store_snapshot::{StoreSnapshot, StoreStream, StreamDecoder, StreamPosition};
 pub use timer_traps::{TimerTraps, TrappedTimer};
+pub use users::refuse_user;

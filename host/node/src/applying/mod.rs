@@ -30,6 +30,7 @@ pub use input::{ApplyInput, Wake};
 pub use local_snapshots::{LocalSnapshotPolicy, LocalSnapshots};
 pub use policy::ApplyPolicy;
 
+use crate::live::{LiveQueries, LiveStep};
 use buffering::Buffering;
 use effect::Effects;
 use quorate_consensus::{Configuration, Now};
@@ -81,6 +82,12 @@ impl<W> Applier<W> {
     #[must_use]
     pub fn replica(&self) -> Option<&Replica> {
         self.running.as_ref().map(RunningReplica::replica)
+    }
+
+    /// [Polls](LiveQueries::poll) the replica's live queries. Returns `None` if they must end, because the replica has
+    /// stopped or its state cannot be read.
+    pub fn poll_live(&mut self, now: Now, live: &mut LiveQueries) -> Option<LiveStep> {
+        live.poll(now.monotonic, &mut self.running.as_mut()?.replica).ok()
     }
 
     /// Sets the snapshot and digest comparison intervals, starting with the next entry.

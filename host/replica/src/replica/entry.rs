@@ -19,6 +19,10 @@ impl Replica {
     pub fn apply(&mut self, entry: &CommittedEntry) -> Result<EntryResult, ReplicaFault> {
         self.check_running()?;
         let undo_state = self.undo_state();
+        // These entries can change the plugin, its limits, a range's bounds or its fence.
+        if matches!(entry.body, EntryBody::Order { .. } | EntryBody::Configuration(_)) {
+            self.track_all_changed();
+        }
         let result = match self.apply_next(entry) {
             Err(fault) if fault.is_out_of_capacity() => match self.undo(undo_state, entry) {
                 Ok(()) => return Err(fault),
@@ -112,6 +116,9 @@ impl Replica {
                 (commands, StoreChanges::default())
             }
         };
+        if let Some(changed) = &mut self.changed {
+            changed.add_entry(start.plugin.kind(), &commands, &changes);
+        }
         let execution = start.plugin.execution();
         for (ordinal, command) in (0..).zip(&commands) {
             digest.add_call(ordinal, command, execution);

@@ -3,6 +3,7 @@
 
 mod activation;
 mod background;
+mod changed_keys;
 mod checkpoints;
 mod entry;
 mod memory;
@@ -16,6 +17,7 @@ mod undo;
 mod upgrade_timer;
 
 pub use background::{BackgroundCheckpoint, PreparedCheckpoint};
+pub use changed_keys::ChangedKeys;
 pub use start::{CheckpointResult, EntryResult, ReplicaStart};
 pub use synced_state::StateSync;
 pub use upgrade_timer::{FIRST_UPGRADE_TIMER, REPEATED_UPGRADE_TIMER, fire_upgrade_timer};
@@ -57,6 +59,8 @@ pub struct Replica {
     unattested_entries: u64,
     timer_traps: TimerTraps,
     stop_cause: Option<String>,
+    /// `None` unless changes are tracked for live queries.
+    changed: Option<ChangedKeys>,
 }
 
 enum Machine {
@@ -114,6 +118,7 @@ impl Replica {
             unattested_entries: 0,
             timer_traps: TimerTraps::default(),
             stop_cause: None,
+            changed: None,
         })
     }
 

@@ -56,6 +56,7 @@ impl Replica {
         if index <= self.applied.index {
             return Ok(());
         }
+        self.track_all_changed();
         match self.replace_state(index) {
             Err(fault) if fault.is_out_of_capacity() => {
                 // The current instance is obsolete, and releasing it frees capacity for the new one.

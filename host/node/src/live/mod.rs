@@ -1,0 +1,284 @@
+//! Decides when the live queries of one replica run, and which answers are sent.
+//!
+//! A query is either current, with the intervals that it read in the index, or stale, with a time at which it is due.
+//! A key that changes again therefore costs nothing for the queries that it has already made stale. One batch runs at
+//! a time, each on a state at least as new as the last, so answers never go back in time.
+
+mod batch;
+mod index;
+#[cfg(test)]
+mod tests;
+
+pub use batch::{Batch, BatchReport};
+
+use crate::planted::planted;
+use batch::Run;
+use bytes::Bytes;
+use index::IntervalIndex;
+use quorate_replica::{
+    ChangedKeys, Replica, ReplicaFault,
+    ports::{Outcome, TrapKind},
+};
+use quorate_types::{Caller, Route};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Bound,
+    sync::Arc,
+    time::Duration,
+};
+
+/// The minimum time between two runs of a query.
+pub const RERUN_INTERVAL: Duration = Duration::from_millis(100);
+/// Unless there is a backlog, reruns are collected for this long after a batch, because each batch starts an instance
+/// and flushes the group's write buffer.
+const BATCH_INTERVAL: Duration = Duration::from_millis(20);
+const BATCH_QUERIES_MAX: usize = 512;
+/// While its group applies entries, a batch is followed by a pause of this multiple of its CPU time.
+const PAUSE_FACTOR: u32 = 3;
+/// The bounds of the backoff for a query that the watchdog has interrupted.
+const TIMEOUT_BACKOFF_MIN: Duration = Duration::from_secs(1);
+const TIMEOUT_BACKOFF_MAX: Duration = Duration::from_secs(30);
+/// If more keys and ranges change while a batch runs, all its queries count as stale.
+const CONCURRENT_CHANGES_MAX: usize = 8_192;
+
+/// Identifies a live query. The host chooses it, and must not reuse it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LiveId(pub u64);
+
+/// A query and its caller.
+#[derive(Clone, Debug, Default)]
+pub struct LiveRequest {
+    pub payload: Bytes,
+    pub route: Option<Route>,
+    pub caller: Option<Caller>,
+    /// Whether the request names neither a range nor a routing key, so that a split must end it.
+    pub needs_all_keys: bool,
+}
+
+/// An outcome to send to a live query's caller.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LiveAnswer {
+    pub id: LiveId,
+    /// The applied index of the state that the query read.
+    pub applied: u64,
+    pub outcome: Outcome,
+    pub fuel: u64,
+    /// Whether the outcome is the host's refusal, as for a key that has moved. The query is then closed.
+    pub is_final: bool,
+}
+
+/// What the host must do next.
+pub enum LiveStep {
+    Idle,
+    /// Poll again at this monotonic time.
+    WakeAt(Duration),
+    /// Run this batch on an observer, and then call [`LiveQueries::finish`], even if nothing ran.
+    Run(Batch),
+}
+
+struct Query {
+    request: Arc<LiveRequest>,
+    last_outcome: Option<Outcome>,
+    /// The starts of its intervals in the index.
+    starts: Vec<Bytes>,
+    /// Set while it is stale. Zero before its first run, which thus precedes all reruns.
+    due: Option<Duration>,
+    not_before: Duration,
+    /// Zero unless the watchdog interrupted the last run.
+    backoff: Duration,
+}
+
+struct RunningBatch {
+    started: Duration,
+    applied: u64,
+    /// The changes since `applied`, which can be checked only once the queries' new intervals are known.
+    changed: ChangedKeys,
+}
+
+/// The live queries of one replica. Call [`poll`](Self::poll) after every other call, and whenever the replica has
+/// advanced. Drop it when the replica stops.
+pub struct LiveQueries {
+    queries: BTreeMap<LiveId, Query>,
+    index: IntervalIndex,
+    stale: BTreeSet<(Duration, LiveId)>,
+    running: Option<RunningBatch>,
+    /// The start time and the applied index of the last finished batch.
+    previous: (Duration, u64),
+    paused_until: Duration,
+    /// The number of runs, apart from each query's first, that have not been reported yet.
+    reruns: u64,
+}
+
+impl Default for LiveQueries {
+    fn default() -> Self {
+        Self {
+            queries: BTreeMap::new(),
+            index: IntervalIndex::new(),
+            stale: BTreeSet::new(),
+            running: None,
+            previous: (Duration::ZERO, 0),
+            paused_until: Duration::ZERO,
+            reruns: 0,
+        }
+    }
+}
+
+impl LiveQueries {
+    /// Adds a query. Its first answer is linearizable if the replica has passed a read barrier since the request.
+    pub fn open(&mut self, id: LiveId, request: LiveRequest) {
+        let query = Query {
+            request: Arc::new(request),
+            last_outcome: None,
+            starts: Vec::new(),
+            due: None,
+            not_before: Duration::ZERO,
+            backoff: Duration::ZERO,
+        };
+        self.queries.insert(id, query);
+        self.mark_stale(Duration::ZERO, id);
+    }
+
+    /// Reruns a query whose caller has a new role. An answer that is being computed for the old one is discarded.
+    pub fn set_caller(&mut self, now: Duration, id: LiveId, caller: Option<Caller>) {
+        let Some(query) = self.queries.get_mut(&id) else { return };
+        query.request = Arc::new(LiveRequest { caller, ..LiveRequest::clone(&query.request) });
+        self.mark_stale(now, id);
+    }
+
+    /// Removes a query, if it is still open.
+    pub fn close(&mut self, id: LiveId) {
+        let Some(query) = self.queries.remove(&id) else { return };
+        query.starts.iter().for_each(|start| self.index.remove(start, id));
+        if let Some(due) = query.due {
+            self.stale.remove(&(due, id));
+        }
+    }
+
+    /// Whether no query is open and no batch is running. After one more poll, the host may then drop this value.
+    #[must_use]
+    pub fn is_unused(&self) -> bool {
+        self.queries.is_empty() && self.running.is_none()
+    }
+
+    /// Returns the number of reruns since the previous call.
+    pub fn take_rerun_count(&mut self) -> u64 {
+        std::mem::take(&mut self.reruns)
+    }
+
+    /// Takes the replica's changes, and starts a batch if one is due. Because one call does both, every change is
+    /// either in the batch's state or reported later.
+    ///
+    /// # Errors
+    /// If the state cannot be read. The host should then close all queries.
+    pub fn poll(&mut self, now: Duration, replica: &mut Replica) -> Result<LiveStep, ReplicaFault> {
+        let changed = replica.take_changes(!self.queries.is_empty());
+        if changed.is_all && self.stale.len() < self.queries.len() {
+            let all: Vec<_> = self.queries.keys().copied().collect();
+            all.into_iter().for_each(|id| self.mark_stale(now, id));
+        }
+        self.invalidate(now, &changed);
+        if let Some(RunningBatch { changed: kept, .. }) = &mut self.running {
+            let count = kept.keys.len() + kept.ranges.len() + changed.keys.len() + changed.ranges.len();
+            kept.is_all |= changed.is_all || count > CONCURRENT_CHANGES_MAX;
+            if !kept.is_all {
+                kept.keys.extend(changed.keys.iter().map(|key| Bytes::copy_from_slice(key)));
+                kept.ranges.extend(changed.ranges);
+            }
+            return Ok(LiveStep::Idle);
+        }
+        let Some(&(due, _)) = self.stale.first() else { return Ok(LiveStep::Idle) };
+        let (previous_start, _) = self.previous;
+        let start = if due <= previous_start { due } else { due.max(previous_start + BATCH_INTERVAL) };
+        let start = start.max(self.paused_until);
+        if now < start {
+            return Ok(LiveStep::WakeAt(start));
+        }
+        let due = self.stale.iter().take_while(|(due, _)| *due <= now).take(BATCH_QUERIES_MAX);
+        let queries = due.map(|(_, id)| (*id, self.queries[id].request.clone())).collect();
+        let batch = Batch { point: replica.read_point()?, queries };
+        self.running =
+            Some(RunningBatch { started: now, applied: batch.applied(), changed: ChangedKeys::default() });
+        Ok(LiveStep::Run(batch))
+    }
+
+    /// Ends the running batch, and returns the answers that differ from their predecessors.
+    pub fn finish(&mut self, now: Duration, report: BatchReport) -> Vec<LiveAnswer> {
+        let Some(mut batch) = self.running.take() else { return Vec::new() };
+        if planted!(MissChangeDuringRerun) {
+            batch.changed = ChangedKeys::default();
+        }
+        let (_, previous_applied) = std::mem::replace(&mut self.previous, (batch.started, batch.applied));
+        let pause =
+            if batch.applied > previous_applied { report.cpu_time * PAUSE_FACTOR } else { Duration::ZERO };
+        self.paused_until = now + pause.max(report.retry_after);
+        let answers = report.runs.into_iter().filter_map(|run| self.accept(now, &batch, run)).collect();
+        self.invalidate(now, &batch.changed);
+        answers
+    }
+
+    fn accept(&mut self, now: Duration, batch: &RunningBatch, run: Run) -> Option<LiveAnswer> {
+        let Run { id, request, call, reads } = run;
+        let query = self.queries.get_mut(&id).filter(|query| Arc::ptr_eq(&query.request, &request))?;
+        self.stale.remove(&(query.due.take()?, id));
+        self.reruns += u64::from(query.last_outcome.is_some());
+        if planted!(LiveStaysAfterSplit)
+            && query.last_outcome.is_some()
+            && matches!(call.outcome, Outcome::Range(_))
+        {
+            return None;
+        }
+        // A timeout depends on the node's load, so the answer can change although the state does not.
+        let timed_out = matches!(&call.outcome, Outcome::Trapped(trap) if trap.kind == TrapKind::Watchdog);
+        if timed_out {
+            query.backoff = (query.backoff * 2).clamp(TIMEOUT_BACKOFF_MIN, TIMEOUT_BACKOFF_MAX);
+            query.not_before = now + query.backoff;
+        } else {
+            (query.backoff, query.not_before) = (Duration::ZERO, batch.started + RERUN_INTERVAL);
+        }
+        let is_final = call.outcome.is_closed_to_users()
+            || !matches!(call.outcome, Outcome::Reply(_) | Outcome::Rejection(_) | Outcome::Trapped(_));
+        let answer = (query.last_outcome.as_ref() != Some(&call.outcome)).then(|| {
+            let outcome = query.last_outcome.insert(detach(call.outcome)).clone();
+            LiveAnswer { id, applied: batch.applied, outcome, fuel: call.fuel, is_final }
+        });
+        if is_final {
+            self.close(id);
+        } else if timed_out || batch.changed.is_all {
+            self.mark_stale(now, id);
+        } else {
+            for read in reads {
+                query.starts.push(read.keys.start.clone());
+                self.index.insert(read.keys, id);
+            }
+        }
+        answer
+    }
+
+    /// Marks the queries that have read one of the listed keys or ranges as stale.
+    fn invalidate(&mut self, now: Duration, changed: &ChangedKeys) {
+        let keys = changed.keys.iter().map(|key| (key, Bound::Included(key)));
+        let ranges = changed.ranges.iter();
+        let ranges =
+            ranges.map(|range| (&range.start, range.end.as_ref().map_or(Bound::Unbounded, Bound::Excluded)));
+        for (start, end) in keys.chain(ranges) {
+            while let Some(id) = self.index.find(start, end) {
+                self.mark_stale(now, id);
+            }
+        }
+    }
+
+    fn mark_stale(&mut self, now: Duration, id: LiveId) {
+        let Some(query) = self.queries.get_mut(&id).filter(|query| query.due.is_none()) else { return };
+        query.starts.drain(..).for_each(|start| self.index.remove(&start, id));
+        self.stale.insert((*query.due.insert(now.max(query.not_before)), id));
+    }
+}
+
+/// Copies an outcome that will be kept, because it may share a larger buffer.
+fn detach(outcome: Outcome) -> Outcome {
+    match outcome {
+        Outcome::Reply(bytes) => Outcome::Reply(Bytes::copy_from_slice(&bytes)),
+        Outcome::Rejection(bytes) => Outcome::Rejection(Bytes::copy_from_slice(&bytes)),
+        outcome => outcome,
+    }
+}
