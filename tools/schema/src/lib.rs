@@ -2,6 +2,7 @@
 //!
 //! `docs/reference/typed.md` specifies the format. A description is untrusted input. This crate does no I/O.
 
+mod access;
 pub mod browse;
 mod compare;
 pub mod generate;
@@ -14,7 +15,8 @@ pub mod request;
 #[cfg(test)]
 mod tests;
 
-pub use compare::{BreakingChange, IndexBuild, breaking_changes, index_builds};
+pub use access::Access;
+pub use compare::{BreakingChange, IndexBuild, OpenedMethod, breaking_changes, index_builds, opened_methods};
 pub use model::{
     Constraints, Description, Enum, EnumId, Event, Field, Index, IndexField, IndexFieldKind, Method,
     MethodKind, Record, RecordId, Rejection, Shape, Table, Type,

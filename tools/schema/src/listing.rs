@@ -1,7 +1,7 @@
 //! Formats a description for display. All text is safe to print to a terminal.
 
 use crate::{
-    Description, Field, Method, MethodKind, Shape, Type,
+    Access, Description, Field, Method, MethodKind, Shape, Type,
     naming::{Scope, is_identifier, printable, quoted},
 };
 use std::collections::BTreeSet;
@@ -90,6 +90,8 @@ impl Description {
                     title.extend(
                         method.routing_key.iter().map(|key| format!("  [routing key: {}]", label(key))),
                     );
+                    let is_declared = method.access != Access::default();
+                    title.extend(is_declared.then(|| format!("  [access: {}]", method.access)));
                     entry(&title, method.description.as_deref(), inline.map_or(&[], |record| &record.fields))
                 })
                 .collect()

@@ -3,7 +3,7 @@
 //! The names of methods, events, rejections, tables and indexes match `[A-Za-z][A-Za-z0-9_]*`, and type names
 //! match `[A-Z][A-Za-z0-9_]*`. Field names, enum values and descriptions are arbitrary text.
 
-use crate::naming::Scope;
+use crate::{Access, naming::Scope};
 use serde_json::Value;
 use std::{collections::BTreeMap, fmt, ops};
 
@@ -46,6 +46,8 @@ pub struct Method {
     /// The type of the result. [`Shape::Null`] if the method has no result.
     pub result: Type,
     pub routing_key: Option<String>,
+    /// Who may call a command or query. It has no meaning for other methods.
+    pub access: Access,
 }
 
 #[derive(Clone, Debug, PartialEq)]

@@ -1,9 +1,11 @@
 //! Finds the changes between two versions that break existing clients or stored data.
 
+mod access;
 mod constraints;
 mod indexes;
 mod values;
 
+pub use access::{OpenedMethod, opened_methods};
 pub use indexes::{IndexBuild, index_builds};
 
 use crate::{Description, Method, MethodKind, Type, listing::label};
@@ -110,6 +112,9 @@ impl Comparison<'_> {
                         &subject,
                         &format!("the routing key changed from {from} to {to}"),
                     );
+                }
+                for kind in old.access.kinds().filter(|kind| new.access.kinds().all(|kept| kept != *kind)) {
+                    self.report(&subject, &format!("its access no longer includes {kind}"));
                 }
                 self.compare_values(&subject, "args", flow, &old.args, &new.args);
                 self.compare_values(&subject, "result", Flow::Output, &old.result, &new.result);

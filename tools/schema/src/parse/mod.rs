@@ -8,7 +8,7 @@ mod types;
 mod unions;
 
 use crate::{
-    Description, Event, Method, MethodKind, Rejection, Shape, Table,
+    Access, Description, Event, Method, MethodKind, Rejection, Shape, Table,
     naming::{is_identifier, pascal_case, quoted},
 };
 use serde_json::Value;
@@ -148,7 +148,33 @@ fn method<'a>(
         _ => types.parse(required(entry, "result")?, &(pascal_case(name) + "Result"))?,
     };
     let routing_key = entry["routingKey"].as_str().map(str::to_owned);
-    Ok(Method { name: name.to_owned(), kind, description: description(entry), args, result, routing_key })
+    let access =
+        access(&entry["access"]).ok_or("access: expected a non-empty array of group, token and user")?;
+    Ok(Method {
+        name: name.to_owned(),
+        kind,
+        description: description(entry),
+        args,
+        result,
+        routing_key,
+        access,
+    })
+}
+
+fn access(kinds: &Value) -> Option<Access> {
+    if kinds.is_null() {
+        return Some(Access::default());
+    }
+    let mut access = Access::NOBODY;
+    for kind in kinds.as_array()? {
+        match kind.as_str()? {
+            "group" => access.group = true,
+            "token" => access.token = true,
+            "user" => access.user = true,
+            _ => return None,
+        }
+    }
+    (access != Access::NOBODY).then_some(access)
 }
 
 fn required<'a>(entry: &'a Value, key: &str) -> Result<&'a Value, String> {

@@ -1,5 +1,6 @@
 //! Unit tests of the crate, and their helpers for building schemas.
 
+mod access;
 mod compare;
 mod indexes;
 mod parse;

@@ -8,7 +8,7 @@ use super::{
 use crate::cli::{failure::Failure, limits};
 use quorate_client::{CreateGroupRequest, Group, MemberRole, Partitioning, Plugin, ShardingPolicy, v1};
 use quorate_proto::reason;
-use quorate_schema::{Description, breaking_changes};
+use quorate_schema::{Description, breaking_changes, opened_methods};
 use quorate_types::{CheckpointMode, GroupLimits, GroupName, Level, MachineKind, PluginDigest};
 use serde::Serialize;
 use serde_json::Value;
@@ -356,7 +356,9 @@ impl Planner<'_> {
         let Some(old) = &group.description else { return Ok(Vec::new()) };
         let changes = breaking_changes(old, self.candidate.description.as_ref());
         if changes.is_empty() || self.mode != (Mode::Deploy { accepts_breaking_changes: false }) {
-            return Ok(changes.iter().map(|change| format!("breaking change: {change}")).collect());
+            let opened = self.candidate.description.iter().flat_map(|new| opened_methods(old, new));
+            let changes = changes.iter().map(|change| format!("breaking change: {change}"));
+            return Ok(changes.chain(opened.map(|method| method.to_string())).collect());
         }
         let problem = format!("the new version breaks the interface or the data of {}", group.record.plugin);
         let remedy = "fix the plugin, or use --accept-differences if the changes are intended";

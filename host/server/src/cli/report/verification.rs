@@ -147,8 +147,9 @@ impl VerificationReport {
     pub(crate) fn with_compatibility(mut self, compatibility: &Compatibility) -> Self {
         match compatibility {
             Compatibility::Untyped => {}
-            Compatibility::Compared { changes, builds } => {
+            Compatibility::Compared { changes, builds, opened } => {
                 self.notes = builds.iter().map(ToString::to_string).collect();
+                self.notes.extend(opened.iter().map(ToString::to_string));
                 self.breaking_changes = Some(changes.iter().map(ChangeRow::from).collect());
             }
             Compatibility::Skipped(failure) | Compatibility::Failed(failure) => {

@@ -7,7 +7,9 @@ use super::describe;
 use crate::cli::failure::Failure;
 use quorate_client::{Client, Consistency, MachineKind, Outcome};
 use quorate_proto::reason;
-use quorate_schema::{BreakingChange, Description, IndexBuild, breaking_changes, index_builds};
+use quorate_schema::{
+    BreakingChange, Description, IndexBuild, OpenedMethod, breaking_changes, index_builds, opened_methods,
+};
 use quorate_types::{GroupName, PluginReference};
 
 /// The result of comparing two versions' descriptions.
@@ -18,6 +20,7 @@ pub(crate) enum Compatibility {
     Compared {
         changes: Vec<BreakingChange>,
         builds: Vec<IndexBuild>,
+        opened: Vec<OpenedMethod>,
     },
     /// The comparison was skipped, because it is unknown whether the running version is typed.
     Skipped(Failure),
@@ -31,6 +34,7 @@ pub(crate) async fn compare(client: &Client, group: &GroupName, plugin: &PluginR
         Ok(Some(old)) => match candidate(client, group, plugin).await {
             Ok(new) => Compatibility::Compared {
                 changes: breaking_changes(&old, new.as_ref()),
+                opened: new.as_ref().map(|new| opened_methods(&old, new)).unwrap_or_default(),
                 builds: new.map(|new| index_builds(&old, &new)).unwrap_or_default(),
             },
             Err(failure) => Compatibility::Failed(failure),
