@@ -220,6 +220,10 @@ impl Plugin for CompiledPlugin {
         checked.requests_upgrade_timer && check_upgrade_timer(checked).is_ok()
     }
 
+    fn imports_user(&self) -> bool {
+        self.inner.checked.imports_user
+    }
+
     fn imports_caller(&self) -> bool {
         self.inner.checked.imports_caller
     }

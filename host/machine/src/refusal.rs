@@ -99,6 +99,11 @@ pub enum PluginRefusal {
         of them: build it for the world store-machine or memory-machine"
     )]
     TwoKinds,
+    /// The plugin is open to end users, but cannot identify them.
+    #[error(
+        "the component imports quorate:machine/user without quorate:machine/caller, so it cannot identify users"
+    )]
+    UserWithoutCaller,
     /// The plugin requests the upgrade timer, but cannot receive it.
     #[error(
         "the component requests the upgrade timer with the custom section quorate:upgrade-timer, but {problem}"
@@ -148,6 +153,7 @@ impl PluginRefusal {
             | Self::WrongType { .. }
             | Self::NoKind
             | Self::TwoKinds
+            | Self::UserWithoutCaller
             | Self::UnusableUpgradeTimer { .. } => errors::PLUGIN_WRONG_WORLD,
             Self::DoesNotCompile { .. } | Self::DoesNotStart { .. } => errors::PLUGIN_DOES_NOT_COMPILE,
         }
@@ -161,6 +167,7 @@ impl PluginRefusal {
             Self::UnusableUpgradeTimer { .. } => {
                 "remove the section, or build a store machine that exports `timers`"
             }
+            Self::UserWithoutCaller => "check the caller of every command and query, or do not import `user`",
             _ => self.kind().remedy,
         }
     }

@@ -69,6 +69,10 @@ impl<I: Interceptor> Plugin for InterceptedPlugin<I> {
         self.plugin.requests_upgrade_timer()
     }
 
+    fn imports_user(&self) -> bool {
+        self.plugin.imports_user()
+    }
+
     fn imports_caller(&self) -> bool {
         self.plugin.imports_caller()
     }

@@ -7,6 +7,7 @@ use crate::{
         AppliedPoint, Call, Callback, Instance, LifecycleEvent, NoLogSink, Outcome, PendingTimers, StoreView,
     },
     range::RangeGate,
+    refuse_user,
     replica::MemoryPoint,
 };
 use bytes::Bytes;
@@ -158,6 +159,9 @@ impl Observer {
         // Avoid a needless clone: observers on other cores contend for the same reference count.
         if !Arc::ptr_eq(&self.start, start) {
             self.start = start.clone();
+        }
+        if let Some(refusal) = refuse_user(start.plugin.as_ref(), caller) {
+            return Ok(refusal);
         }
         if let Some(refusal) = RangeGate::refuse_query(&at.applied, route) {
             return Ok(Call::from_outcome(Outcome::Range(refusal)));

@@ -93,14 +93,12 @@ pub fn exceeded_limits(tables: &Tables, limits: &GroupLimits) -> Vec<(&'static s
     let has_keys = tables.events.as_ref().is_some_and(EventStream::has_keys);
     // Each page of the last command repeats its routing key.
     let key_bytes = if has_keys { limits.events_per_command_max * ROUTE_BYTES_MAX } else { 0 };
+    let (idempotency_keys, idempotency_bytes) = tables.keys.highest_usage();
     let mut needed = vec![
         ("event_bytes_max", largest_event),
         ("event_retention_bytes_max", events_bytes.saturating_sub(last_events_bytes_max(limits) + key_bytes)),
-        ("idempotency_keys_max", tables.keys.count()),
-        (
-            "idempotency_bytes_max",
-            tables.keys.bytes().saturating_sub(last_key_bytes_max(limits) + route_bytes),
-        ),
+        ("idempotency_keys_max", idempotency_keys),
+        ("idempotency_bytes_max", idempotency_bytes.saturating_sub(last_key_bytes_max(limits) + route_bytes)),
     ];
     needed.retain(|(name, value)| limits.get(name) < Some(*value));
     needed
@@ -111,12 +109,9 @@ pub fn exceeded_limits(tables: &Tables, limits: &GroupLimits) -> Vec<(&'static s
 pub fn tables_bytes_max(limits: &GroupLimits) -> u64 {
     let events = limits.event_retention_bytes_max + last_events_bytes_max(limits) + CONSUMERS_BYTES_MAX;
     let event_keys = limits.events_per_command_max * ROUTE_BYTES_MAX;
-    events
-        + event_keys
-        + limits.idempotency_bytes_max
-        + last_key_bytes_max(limits)
-        + ROUTE_BYTES_MAX
-        + IMPORTED_MESSAGE_BYTES_MAX
+    // End users have a second budget of the same size.
+    let keys = 2 * (limits.idempotency_bytes_max + last_key_bytes_max(limits) + ROUTE_BYTES_MAX);
+    events + event_keys + keys + IMPORTED_MESSAGE_BYTES_MAX
 }
 
 /// Returns the number of bytes by which the last command's events may exceed the size limit in a running

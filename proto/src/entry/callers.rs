@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 /// The maximum protobuf overhead of a caller: six tags with their lengths, and the command's index into the
 /// caller list.
 pub(super) const CALLER_FRAME_BYTES_MAX: usize = 32;
+/// The additional overhead of a user's claims: a tag and a length.
+pub(super) const CLAIMS_FRAME_BYTES_MAX: usize = 4;
 
 /// Encodes the callers of `commands`. Returns `None` if no command has a caller, so that the entry is encoded
 /// as in earlier releases.
@@ -24,13 +26,16 @@ pub(super) fn encode(commands: &[Command]) -> Option<wire::Callers> {
                     tenant,
                     name: caller.name().into(),
                     role: caller.role().into(),
+                    claims: caller.claims().map(Into::into),
                 });
                 distinct.len() as u64
             })
         });
         numbers.resize(numbers.len() + run.len(), number);
     }
-    Some(wire::Callers { distinct, numbers })
+    let has_users = caller_numbers.into_keys().any(Caller::is_user);
+    let (distinct, with_users) = if has_users { (Vec::new(), distinct) } else { (distinct, Vec::new()) };
+    Some(wire::Callers { distinct, numbers, with_users })
 }
 
 /// Attaches the callers to the decoded commands.
@@ -38,13 +43,16 @@ pub(super) fn decode(
     mut commands: Vec<Command>,
     callers: Option<wire::Callers>,
 ) -> Result<Vec<Command>, EntryError> {
-    let Some(wire::Callers { distinct, numbers }) = callers else { return Ok(commands) };
+    let Some(wire::Callers { distinct, numbers, with_users }) = callers else { return Ok(commands) };
     if numbers.len() != commands.len() {
         return Err(damaged("the numbers of callers and commands differ"));
     }
     let distinct: Vec<_> = distinct
         .iter()
-        .map(|caller| Caller::new(caller.tenant.as_deref(), &caller.name, &caller.role))
+        .chain(&with_users)
+        .map(|wire::Caller { tenant, name, role, claims }| {
+            Caller::with_claims(tenant.as_deref(), name, role, claims.as_deref())
+        })
         .collect();
     for (command, number) in commands.iter_mut().zip(numbers).filter(|(_, number)| *number > 0) {
         let caller = usize::try_from(number - 1).ok().and_then(|index| distinct.get(index));
@@ -57,6 +65,7 @@ pub(super) fn decode(
 mod tests {
     use super::*;
     use crate::entry::EntryBody;
+    use quorate_types::Level;
 
     fn command_from(tenant: Option<&str>, role: &str) -> Command {
         Command::new("x").with_caller(Some(Caller::new(tenant, "ada", role)))
@@ -73,6 +82,23 @@ mod tests {
             let bytes = body.encode();
             assert_eq!(bytes.windows(3).filter(|window| window == b"ada").count(), 2);
             assert_eq!(EntryBody::decode(&bytes), Ok(body));
+        }
+    }
+
+    #[test]
+    fn users_keep_their_claims_and_are_unreadable_for_earlier_releases() {
+        let user =
+            |claims: &str| Command::new("x").with_caller(Some(Caller::user("shop", "login", "ada", claims)));
+        let commands =
+            vec![command_from(None, "admin"), user("{}"), user(&" ".repeat(Caller::CLAIMS_BYTES_MAX))];
+        assert_eq!([commands[0].level(), commands[1].level()], [Level::FIRST, Level::RELEASE_0_4]);
+        let body = EntryBody::commands(u64::MAX, commands.clone());
+        let bytes_max = EntryBody::commands_bytes_max(3, commands.iter().map(Command::stored_size).sum());
+        assert!(body.encode().len() <= bytes_max);
+        assert_eq!(EntryBody::decode(&body.encode()), Ok(body));
+        for (commands, is_readable) in [(&commands[..1], true), (&commands[..], false)] {
+            let known = encode(commands).map(|callers| wire::Callers { with_users: Vec::new(), ..callers });
+            assert_eq!(decode(commands.to_vec(), known).is_ok(), is_readable);
         }
     }
 
@@ -95,7 +121,8 @@ mod tests {
     #[test]
     fn inconsistent_caller_indexes_are_rejected() {
         for numbers in [vec![], vec![1, 1], vec![2], vec![u64::MAX]] {
-            let callers = wire::Callers { distinct: vec![wire::Caller::default()], numbers };
+            let callers =
+                wire::Callers { distinct: vec![wire::Caller::default()], numbers, with_users: Vec::new() };
             assert!(matches!(
                 decode(vec![Command::new("x")], Some(callers)),
                 Err(EntryError::Damaged { .. })

@@ -1,7 +1,8 @@
 //! Defines the commands that log entries contain, and their protobuf encoding.
 
 use super::{
-    ConsumerCommand, EntryError, KeyedCommand, MessageCommand, Routing, callers::CALLER_FRAME_BYTES_MAX,
+    ConsumerCommand, EntryError, KeyedCommand, MessageCommand, Routing,
+    callers::{CALLER_FRAME_BYTES_MAX, CLAIMS_FRAME_BYTES_MAX},
 };
 use crate::log::v1 as wire;
 use bytes::Bytes;
@@ -108,6 +109,12 @@ impl Command {
         }
     }
 
+    /// Whether an end user submitted the command.
+    #[must_use]
+    pub fn is_from_user(&self) -> bool {
+        self.caller().is_some_and(Caller::is_user)
+    }
+
     /// Replaces the recorded identity of the command's submitter. Has no effect on session and consumer
     /// operations, which never reach the plugin and record none.
     ///
@@ -179,6 +186,7 @@ impl Command {
     pub fn level(&self) -> Level {
         match self {
             Self::Message(_) => Level::RELEASE_0_4,
+            _ if self.is_from_user() => Level::RELEASE_0_4,
             _ if matches!(self.routing(), Routing::RetainedKey(_)) => Level::RELEASE_0_4,
             _ if !matches!(self.routing(), Routing::Unrouted) => Level::RANGES,
             Self::ApplyKeyed(_) | Self::Consumer(_) => Level::RETENTION,
@@ -199,6 +207,7 @@ impl Command {
         content_bytes
             + self.routing().stored_size()
             + self.caller().map_or(0, |caller| CALLER_FRAME_BYTES_MAX + caller.size())
+            + self.caller().and_then(Caller::claims).map_or(0, |_| CLAIMS_FRAME_BYTES_MAX)
     }
 
     /// Returns the payload for the state machine, or `None` if the command never reaches the plugin.

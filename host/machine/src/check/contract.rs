@@ -110,6 +110,9 @@ pub(crate) const CALLER: Interface = Interface {
     functions: &[("get", "func() -> option<record { tenant: option<string>, name: string, role: string }>")],
 };
 
+pub(crate) const USER: Interface =
+    Interface { name: "user", functions: &[("claims", "func() -> option<string>")] };
+
 pub(crate) const EVENT_KEY: Interface =
     Interface { name: "event-key", functions: &[("set", "func(key: list<u8>)")] };
 
@@ -141,7 +144,8 @@ pub(crate) const SNAPSHOT_STREAM: Interface = Interface {
 };
 
 /// The interfaces that the host provides.
-pub(crate) const IMPORTS: &[Interface] = &[HOST, CALLER, EVENT_KEY, OUTBOX, RANGE, STORE, SNAPSHOT_STREAM];
+pub(crate) const IMPORTS: &[Interface] =
+    &[HOST, CALLER, USER, EVENT_KEY, OUTBOX, RANGE, STORE, SNAPSHOT_STREAM];
 
 /// The interfaces that a plugin may export. The host ignores other exports.
 pub(crate) const EXPORTS: &[Interface] =

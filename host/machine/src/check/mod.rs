@@ -15,7 +15,7 @@ mod tests;
 pub use composition::newest_execution_version;
 pub(crate) use contract::{
     ANSWERS, CALLER, EVENT_KEY, HOST, LIFECYCLE, MACHINE, OUTBOX, RANGE, RESHARDING, SNAPSHOT,
-    SNAPSHOT_STREAM, STORE, TIMERS, UPGRADE,
+    SNAPSHOT_STREAM, STORE, TIMERS, UPGRADE, USER,
 };
 pub use custom_sections::requests_timer_retries;
 pub(crate) use features::FEATURES;
@@ -50,6 +50,8 @@ pub struct CheckedPlugin {
     pub has_upgrade: bool,
     /// Whether the plugin imports `caller`.
     pub imports_caller: bool,
+    /// Whether the plugin imports `user`, which opens it to end users.
+    pub imports_user: bool,
     /// Whether the plugin imports `event-key`.
     pub imports_event_key: bool,
     /// Whether the plugin imports `outbox`.
@@ -77,6 +79,9 @@ pub(crate) fn check(bytes: &[u8], limits: &PluginLimits) -> Result<CheckedPlugin
     check_versions(&plugin)?;
     check_imports(&plugin)?;
     check_exports(&plugin)?;
+    if plugin.imports.contains(&USER.full_name()) && !plugin.imports.contains(&CALLER.full_name()) {
+        return Err(PluginRefusal::UserWithoutCaller);
+    }
     Ok(CheckedPlugin {
         digest: PluginDigest::of(bytes),
         bytes: bytes.len(),
@@ -88,6 +93,7 @@ pub(crate) fn check(bytes: &[u8], limits: &PluginLimits) -> Result<CheckedPlugin
         requests_upgrade_timer: custom_sections::requests_upgrade_timer(bytes),
         has_upgrade: plugin.exports.contains(&UPGRADE.full_name()),
         imports_caller: plugin.imports.contains(&CALLER.full_name()),
+        imports_user: plugin.imports.contains(&USER.full_name()),
         imports_event_key: plugin.imports.contains(&EVENT_KEY.full_name()),
         imports_outbox: plugin.imports.contains(&OUTBOX.full_name()),
         imports_range: plugin.imports.contains(&RANGE.full_name()),

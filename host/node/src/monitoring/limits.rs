@@ -88,8 +88,8 @@ pub fn near_limits(
         let near = |used| is_nearly_full(used, max).then_some(used);
         // Leaving out expired records takes a scan, so it is done only near the limit.
         let used = match limit {
-            Limit::IdempotencyKeys => near(keys.count()).map(|_| keys.unexpired(wall_ms).0)?,
-            Limit::IdempotencyBytes => near(keys.bytes()).map(|_| keys.unexpired(wall_ms).1)?,
+            Limit::IdempotencyKeys => near(keys.highest_usage().0).map(|_| keys.unexpired(wall_ms).0)?,
+            Limit::IdempotencyBytes => near(keys.highest_usage().1).map(|_| keys.unexpired(wall_ms).1)?,
             Limit::Sessions => near(sessions.len()).map(|_| sessions.unexpired(wall_ms))?,
             Limit::SessionReplyBytes => {
                 near(sessions.reply_bytes()).filter(|_| sessions.unexpired(wall_ms) > 0)?

@@ -41,6 +41,10 @@ impl Plugin for PreviousVersion {
         self.0.requests_upgrade_timer()
     }
 
+    fn imports_user(&self) -> bool {
+        self.0.imports_user()
+    }
+
     fn imports_caller(&self) -> bool {
         self.0.imports_caller()
     }

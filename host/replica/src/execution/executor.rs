@@ -8,7 +8,7 @@ use crate::{
     ports::{AppliedPoint, Call, Outcome, PendingTimers, Poison},
     tables::Tables,
 };
-use quorate_types::Position;
+use quorate_types::{Caller, Position};
 
 /// The part of executing an entry that differs between store machines and memory machines.
 pub(crate) trait EntryMachine {
@@ -132,11 +132,14 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
             Ok(position.ordinal),
             "a call's ordinal must equal the index of its result"
         );
-        task.finish(self.start, timers, position.time_ms, matches!(call.outcome, Outcome::Trapped(_)));
+        let has_trapped = matches!(call.outcome, Outcome::Trapped(_));
+        task.finish(self.start, timers, position.time_ms, has_trapped);
         timers.apply_changes(&call.timers, position.time_ms, &self.start.limits);
         self.output.add(&call, changed_bytes);
+        // An end user must not be able to freeze the group for everyone.
+        let is_user_trap = has_trapped && task.caller().is_some_and(Caller::is_user);
         // A failed answer is repeated indefinitely, so counting it would always freeze the group.
-        if !task.is_answer() {
+        if !task.is_answer() && !is_user_trap {
             self.poison.record_outcome(position.index, &call.outcome);
         }
         self.entry_tables.record(self.tables, self.start, task, position, &call).map_err(tables_fault)?;

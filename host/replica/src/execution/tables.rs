@@ -5,6 +5,7 @@ use crate::{
     ReplicaFault, ReplicaStart,
     ports::{AppliedPoint, Call, GroupLimits, HostFault, Outcome},
     range::RangeGate,
+    refuse_user,
     tables::{
         CachedReply, EntryId, EventStream, KeyDecision, OpenPage, RetentionAnswer, RetentionRefusal,
         SessionAnswer, SessionDecision, SessionRefusal, TableWriter, Tables,
@@ -225,6 +226,10 @@ impl EntryTables {
         position: Position,
         call: &Call,
     ) -> Result<(), HostFault> {
+        if refuse_user(start.plugin.as_ref(), task.caller()).is_some() {
+            // The plugin was not called, so the command does not use up its key.
+            return Ok(());
+        }
         let limits = &start.limits;
         // A plugin that cannot see its caller answers all callers alike, so any token may retry its commands.
         let owner = task.caller().filter(|_| start.plugin.imports_caller());

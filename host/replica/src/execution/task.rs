@@ -4,6 +4,7 @@ use super::apply_instance::LogCalls;
 use crate::{
     CommittedEntry, Overlay, ReplicaStart, bounds,
     ports::{Call, GroupLimits, HostFault, Outcome, PendingTimers, Trap, TrapKind},
+    refuse_user,
 };
 use bytes::Bytes;
 use quorate_proto::entry::{
@@ -167,6 +168,9 @@ impl<'a> Task<'a> {
         store: Overlay,
         timers: &PendingTimers,
     ) -> Result<(Call, Overlay), HostFault> {
+        if let Some(refusal) = refuse_user(start.plugin.as_ref(), self.caller()) {
+            return Ok((refusal, store));
+        }
         let trapped = |trap| Call::from_outcome(Outcome::Trapped(trap));
         // A handler can be missing if the group's previous plugin set the timer or sent the message.
         let (call, store) = match *self {

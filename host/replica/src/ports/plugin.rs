@@ -48,6 +48,12 @@ pub trait Plugin: Send + Sync {
         false
     }
 
+    /// Returns whether the plugin is open to end users. If not, the host [rejects](crate::refuse_user) their
+    /// commands and queries.
+    fn imports_user(&self) -> bool {
+        false
+    }
+
     /// Returns the version of the plugin's state format, or 0 if it declares none.
     fn state_version(&self) -> u32 {
         0

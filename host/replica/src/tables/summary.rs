@@ -17,6 +17,10 @@ pub(crate) struct DiskSummary {
     disk_keys: DiskKeys,
     #[prost(message, optional, tag = "4")]
     events: Option<StreamSummary>,
+    #[prost(uint64, tag = "5")]
+    user_keys: u64,
+    #[prost(uint64, tag = "6")]
+    user_key_bytes: u64,
 }
 
 impl Tables {
@@ -27,13 +31,19 @@ impl Tables {
             keys: self.keys.count(),
             key_bytes: self.keys.bytes(),
             events: self.events.as_ref().map(EventStream::summary),
+            user_keys: self.keys.user_count,
+            user_key_bytes: self.keys.user_bytes,
         })
     }
 
     /// Replaces the events and keys with those on disk that `summary` describes.
     pub(crate) fn load_summary(&mut self, summary: DiskSummary) -> Result<(), HostFault> {
-        let keys = IdempotencyKeys::on_disk(summary.keys, summary.key_bytes, summary.disk_keys);
-        if keys.count().max(keys.bytes()).max(keys.stored_bytes()) > TOTAL_MAX {
+        let mut keys = IdempotencyKeys::on_disk(summary.keys, summary.key_bytes, summary.disk_keys);
+        (keys.user_count, keys.user_bytes) = (summary.user_keys, summary.user_key_bytes);
+        if keys.count().max(keys.bytes()).max(keys.stored_bytes()) > TOTAL_MAX
+            || keys.user_count > keys.count()
+            || keys.user_bytes > keys.bytes()
+        {
             return Err(damaged("the summary of the idempotency keys is out of range"));
         }
         (self.keys, self.events) = (keys, summary.events.map(EventStream::from_summary).transpose()?);

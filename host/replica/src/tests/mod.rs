@@ -27,3 +27,4 @@ mod store;
 mod timer_retries;
 mod timers;
 mod upgrade_timer;
+mod users;

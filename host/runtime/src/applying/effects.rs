@@ -139,6 +139,7 @@ impl ApplyWorker {
         };
         progress.plugin = replica.code();
         self.shared.command_bytes_max.store(replica.limits().command_bytes_max, Ordering::Relaxed);
+        progress.imports_user = replica.plugin().imports_user();
         progress.can_reshard = replica.plugin().reshards();
         progress.keys_crowded_until_ms = replica.applied().tables.keys.crowded_until_ms(replica.limits());
         progress.state_version = replica.plugin().state_version();

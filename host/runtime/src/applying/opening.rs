@@ -143,6 +143,7 @@ impl ReplicaOpener {
             state_bytes: size.map(|size| size.bytes),
             measured_index: size.map_or(0, |size| size.index),
             measured_table_bytes: ReplicaProgress::table_bytes(size, replica.applied()),
+            imports_user: replica.plugin().imports_user(),
             can_reshard: replica.plugin().reshards(),
             keys_crowded_until_ms: replica.applied().tables.keys.crowded_until_ms(replica.limits()),
             moved_at_measurement: ReplicaProgress::moved_bytes(replica.applied()),

@@ -108,6 +108,10 @@ impl PublishedPlugins {
                 "uploading a plugin that imports `event-key`, such as a typed plugin that emits events";
             self.catalog.require_finalized(Level::RELEASE_0_4, feature, deadline).await?;
         }
+        if checked.imports_user {
+            let feature = "uploading a plugin that imports `user`";
+            self.catalog.require_finalized(Level::RELEASE_0_4, feature, deadline).await?;
+        }
         if checked.imports_outbox || checked.has_answers {
             let feature = "uploading a plugin that uses `outbox` or `answers`";
             self.catalog.require_finalized(Level::RELEASE_0_4, feature, deadline).await?;

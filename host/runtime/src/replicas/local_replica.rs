@@ -39,6 +39,7 @@ pub(crate) struct ReplicaProgress {
     /// The plugin that the replica runs, and the version of its state.
     pub(crate) plugin: CodeId,
     pub(crate) state_version: u32,
+    pub(crate) imports_user: bool,
     pub(crate) can_reshard: bool,
     /// See [`RangeReport::keys_crowded_until_ms`](quorate_types::RangeReport::keys_crowded_until_ms).
     pub(crate) keys_crowded_until_ms: u64,
@@ -320,6 +321,15 @@ impl ReplicaShared {
     /// Whether Raft last reported this replica as the leader.
     pub(crate) fn is_leader(&self) -> bool {
         self.raft_role().role == Role::Leader
+    }
+
+    /// Whether the group's plugin is known to be closed to end users. Only a leader that has caught up can know:
+    /// any other replica may still have to apply an upgrade.
+    pub(crate) fn is_closed_to_users(&self) -> bool {
+        let RoleChange { role, term, .. } = self.raft_role();
+        let progress = self.progress();
+        let is_current = progress.applied.term == term && matches!(progress.state, ReplicaState::Running);
+        role == Role::Leader && is_current && !progress.imports_user
     }
 
     /// Returns the replica's group, ID and node.

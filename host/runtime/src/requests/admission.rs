@@ -9,6 +9,7 @@ use crate::{
     view::AppliedCommand,
     waiters::{Waiter, WaiterGuard, await_answer},
 };
+use quorate_catalog::Denied;
 use quorate_consensus::{Command, GroupInput, Input, RequestId};
 use quorate_proto::entry::ConsumerChange;
 use quorate_types::{GroupId, Level, TraceContext};
@@ -169,8 +170,11 @@ fn admit_each(
     (accepted, pending, refused)
 }
 
-/// Refuses a command early if it is too large or the group is frozen.
+/// Refuses a command early if it is too large, the group is frozen, or its plugin is closed to the caller.
 fn admit(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError> {
+    if command.is_from_user() && replica.is_closed_to_users() {
+        return Err(Denied::PluginClosedToUsers.into());
+    }
     let (group, bytes) = (replica.group, command.size());
     let bytes_max = usize::try_from(replica.command_bytes_max.load(Ordering::Relaxed)).unwrap_or(usize::MAX);
     // An oversized message traps when it is applied, so that its sender gets an outcome.

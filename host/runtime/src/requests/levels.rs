@@ -32,6 +32,7 @@ impl Requests {
 /// Names the feature that an unavailable command uses.
 pub(super) fn feature(command: &Command) -> &'static str {
     match command {
+        _ if command.is_from_user() => "submitting as an end user",
         _ if command.route().is_some() => ROUTING_FEATURE,
         Command::ApplyKeyed(_) => "submitting with an idempotency key",
         Command::Consumer(_) => "managing consumers",

@@ -20,6 +20,7 @@ use crate::{
     view::{AppliedCommand, SnapshotTaken},
     waiters::{Waiter, Waiters, await_answer},
 };
+use quorate_catalog::Denied;
 use quorate_consensus::{Command, Input, ReplicaStatus, Request};
 use quorate_node::{
     applying::{Answer, ApplyInput},
@@ -126,6 +127,9 @@ impl Requests {
         answer: Result<Answer, Unanswered>,
     ) -> Result<AppliedCommand, RequestError> {
         match answer {
+            Ok(Answer::Applied(submitted)) if submitted.outcome.is_closed_to_users() => {
+                Err(Denied::PluginClosedToUsers.into())
+            }
             Ok(Answer::Applied(submitted)) => Ok(submitted),
             Ok(Answer::SessionRefused(refusal)) => Err(RequestError::SessionRefused { group, refusal }),
             Ok(Answer::RetentionRefused(refusal)) => Err(self.router.retention_error(group, refusal)),

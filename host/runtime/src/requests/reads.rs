@@ -9,6 +9,7 @@ use crate::{
     waiters::{PendingRead, ReadFailure, Waiter, WaiterGuard},
 };
 use bytes::Bytes;
+use quorate_catalog::Denied;
 use quorate_consensus::{Input, ReadMode, Request};
 use quorate_node::requests::{FinalReadError, ReadAttemptFailure, ReadStep};
 use quorate_replica::ports::Outcome;
@@ -104,6 +105,8 @@ impl Requests {
         }
         Ok(results.into_iter().map(move |queried| match queried.outcome {
             Outcome::Range(refusal) => Err(self.router.range_error(group, refusal)),
+            // This is not checked before the read, because the replica may still have to apply an upgrade.
+            _ if queried.outcome.is_closed_to_users() => Err(Denied::PluginClosedToUsers.into()),
             _ => Ok(queried),
         }))
     }

@@ -2,7 +2,8 @@
 
 use crate::{
     parts::{
-        ANSWERS, CALLER, HOST, HOST_FUNCTIONS, LIBC, OUTBOX, PRELUDE, RANGE, STORE, STREAM, WITH_CALLER,
+        ANSWERS, CALLER, HOST, HOST_FUNCTIONS, LIBC, OUTBOX, PRELUDE, RANGE, STORE, STREAM, USER,
+        WITH_CALLER, WITH_USER,
     },
     wat,
 };
@@ -14,6 +15,7 @@ pub struct Guest {
     snapshot: bool,
     lifecycle: bool,
     caller: bool,
+    user: bool,
     outbox: bool,
     apply: String,
     query: String,
@@ -38,6 +40,7 @@ impl Guest {
             snapshot: !store,
             lifecycle: false,
             caller: false,
+            user: false,
             outbox: false,
             apply: "(call $ok (local.get $ptr) (local.get $len))".into(),
             query: "(call $ok (local.get $ptr) (local.get $len))".into(),
@@ -69,6 +72,13 @@ impl Guest {
     pub fn caller(self) -> Self {
         const REPLY: &str = "(call $with_caller (i32.const 0))";
         Self { caller: true, ..self }.apply(REPLY).query(REPLY)
+    }
+
+    /// Like [`caller`](Self::caller), but also imports `user`, and answers a user with `tenant/name/user/claims`.
+    /// Other bodies can call `$with_user`.
+    pub fn user(self) -> Self {
+        const REPLY: &str = "(call $with_user (i32.const 0))";
+        Self { caller: true, user: true, ..self }.apply(REPLY).query(REPLY)
     }
 
     /// Sets the body of `apply`, which has the parameters `$index $ordinal $time $ptr $len` and returns the
@@ -188,6 +198,12 @@ impl Guest {
             lowered += &lower("caller", &["get"]);
             with_clauses += &with_clause("caller", &["get"]);
             prelude = format!(r#"(import "caller" "get" (func $caller (param i32))){prelude}{WITH_CALLER}"#);
+        }
+        if self.user {
+            imports += USER;
+            lowered += &lower("user", &["claims"]);
+            with_clauses += &with_clause("user", &["claims"]);
+            prelude = format!(r#"(import "user" "claims" (func $claims (param i32))){prelude}{WITH_USER}"#);
         }
         if let Some((release, adopt)) = &self.resharding {
             imports += RANGE;

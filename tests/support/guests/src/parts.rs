@@ -81,6 +81,21 @@ pub(crate) const WITH_CALLER: &str = r#"
         (call $answer (local.get $tag) (i32.const 512) (i32.sub (local.get $end) (i32.const 513))))
 "#;
 
+pub(crate) const USER: &str = r#"
+    (import "quorate:machine/user@0.1.0" (instance $user (export "claims" (func (result (option string))))))
+"#;
+
+/// Defines `$with_user`, which uses the addresses from 468 to 2048.
+pub(crate) const WITH_USER: &str = r#"
+    (func $with_user (param $tag i32) (result i32) (local $result i32) (local $end i32)
+        (local.set $result (call $with_caller (local.get $tag)))
+        (call $claims (i32.const 468))
+        (if (i32.eqz (i32.load8_u (i32.const 468))) (then (return (local.get $result))))
+        (local.set $end (i32.add (i32.const 513) (i32.load offset=8 (local.get $result))))
+        (local.set $end (call $append (local.get $end) (i32.const 472)))
+        (call $answer (local.get $tag) (i32.const 512) (i32.sub (local.get $end) (i32.const 513))))
+"#;
+
 pub(crate) const RANGE: &str = r#"
     (import "quorate:machine/range@0.1.0" (instance $range
         (export "key" (func (result (option (list u8)))))

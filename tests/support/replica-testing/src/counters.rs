@@ -67,6 +67,10 @@ impl CounterPlugin {
 }
 
 impl Plugin for CounterPlugin {
+    fn imports_user(&self) -> bool {
+        true
+    }
+
     fn kind(&self) -> MachineKind {
         self.kind
     }

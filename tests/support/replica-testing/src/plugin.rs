@@ -49,6 +49,7 @@ pub struct NativePlugin {
     state_version: u32,
     execution: ExecutionVersion,
     requests_upgrade_timer: bool,
+    imports_user: bool,
 }
 
 impl NativePlugin {
@@ -69,7 +70,13 @@ impl NativePlugin {
     /// by ten. After the command `break-migrate` or `refuse-migrate`, the migration fails.
     #[must_use]
     pub fn with_state_version(kind: MachineKind, state_version: u32) -> Self {
-        Self { kind, state_version, execution: ExecutionVersion::V1, requests_upgrade_timer: false }
+        Self {
+            kind,
+            state_version,
+            execution: ExecutionVersion::V1,
+            requests_upgrade_timer: false,
+            imports_user: true,
+        }
     }
 
     /// Returns the same plugin under another version of the deterministic execution rules, such as fuel
@@ -77,6 +84,12 @@ impl NativePlugin {
     #[must_use]
     pub fn with_execution(self, execution: ExecutionVersion) -> Self {
         Self { execution, ..self }
+    }
+
+    /// Returns the same plugin without the import `user`.
+    #[must_use]
+    pub fn closed_to_users(self) -> Self {
+        Self { imports_user: false, ..self }
     }
 
     /// Returns the same store machine with an upgrade timer, which increments `fired-ID`, logs a line, and
@@ -107,6 +120,10 @@ impl Plugin for NativePlugin {
 
     fn requests_upgrade_timer(&self) -> bool {
         self.requests_upgrade_timer
+    }
+
+    fn imports_user(&self) -> bool {
+        self.imports_user
     }
 
     fn imports_caller(&self) -> bool {

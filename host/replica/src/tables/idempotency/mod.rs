@@ -12,7 +12,7 @@ use super::{CachedReply, RetentionRefusal, RowKind, TableWriter};
 use crate::ports::{GroupLimits, HostFault};
 use quorate_proto::entry::{KeyedCommand, Routing};
 use quorate_types::Partitioning;
-use record::{Expiry, Record, command_sha256, record_key, unrouted_key};
+use record::{Expiry, Record, command_sha256, record_key, unrouted_key, user};
 use rows::{Place, expiries, records};
 
 /// The maximum number of expired keys that one entry removes. It bounds the latency of the first entry after
@@ -24,12 +24,19 @@ const EXPIRED_PER_NEW_KEY_MAX: usize = 16;
 /// Keys that use more than `1 / CROWDED_DIVISOR` of a limit count as crowded: merging two such ranges could
 /// leave too little capacity for new keys.
 const CROWDED_DIVISOR: u64 = 4;
+/// The time for which an end user's key is retained. Client libraries rely on it, and replicas must agree on it.
+const USER_RETENTION_MS: u64 = 5 * 60 * 1_000;
 
 /// The idempotency keys of a group. A key is never removed before it expires.
+///
+/// The group's limits apply to two budgets separately: the keys of all end users, and all other keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct IdempotencyKeys {
     count: u64,
     bytes: u64,
+    /// The parts of `count` and `bytes` that belong to end users.
+    pub(super) user_count: u64,
+    pub(super) user_bytes: u64,
     place: Place,
 }
 
@@ -55,6 +62,27 @@ impl IdempotencyKeys {
         self.bytes
     }
 
+    /// The number and the size of the keys in the end users' budget, or in the other one.
+    fn usage(&self, of_users: bool) -> (u64, u64) {
+        if of_users {
+            (self.user_count, self.user_bytes)
+        } else {
+            (self.count.saturating_sub(self.user_count), self.bytes.saturating_sub(self.user_bytes))
+        }
+    }
+
+    /// The highest number and the highest size of the keys in either budget, to compare with the limits.
+    #[must_use]
+    pub fn highest_usage(&self) -> (u64, u64) {
+        highest([false, true].map(|of_users| self.usage(of_users)))
+    }
+
+    /// Returns whether any key belongs to an end user, which nodes before level 17 would count differently.
+    #[must_use]
+    pub fn has_users(&self) -> bool {
+        self.user_count > 0
+    }
+
     /// The size that the keys on disk add to the store's pairs, or 0 if they are in memory.
     pub(super) fn stored_bytes(&self) -> u64 {
         self.disk().map_or(0, |disk| disk.stored_bytes)
@@ -66,21 +94,27 @@ impl IdempotencyKeys {
         if self.is_on_disk() { Self::on_disk(0, 0, DiskKeys::default()) } else { Self::default() }
     }
 
-    /// Returns the number and the size of the keys that have not expired at `time_ms`. An idle group keeps
-    /// its expired keys. For keys on disk, this is an estimate that assumes evenly spread expiry times.
+    /// Like [`highest_usage`](Self::highest_usage), without the keys that have expired at `time_ms`, which an idle
+    /// group keeps. For keys on disk, this is an estimate that assumes evenly spread expiry times.
     #[must_use]
     pub fn unexpired(&self, time_ms: u64) -> (u64, u64) {
         match &self.place {
             Place::Memory(rows) => {
-                let expired = expiries(rows).take_while(|expiry| expiry.expires_ms < time_ms);
-                expired.fold((self.count, self.bytes), |(count, bytes), key| (count - 1, bytes - key.bytes))
+                let mut budgets = [false, true].map(|of_users| self.usage(of_users));
+                for expired in expiries(rows).take_while(|expiry| expiry.expires_ms < time_ms) {
+                    let (count, bytes) = &mut budgets[usize::from(expired.is_from_user())];
+                    *count -= 1;
+                    *bytes -= expired.bytes;
+                }
+                highest(budgets)
             }
             Place::Disk(disk) => {
                 let until_last = |from_ms| (u128::from(disk.last_expiry_ms) + 1).saturating_sub(from_ms);
                 let all_ms = until_last(disk.first_expiry_ms.into()).max(1);
                 let left_ms = until_last(time_ms.into()).min(all_ms);
                 let part = |total| u64::try_from(u128::from(total) * left_ms / all_ms).unwrap_or(total);
-                (part(self.count), part(self.bytes))
+                let (count, bytes) = self.highest_usage();
+                (part(count), part(bytes))
             }
         }
     }
@@ -89,8 +123,9 @@ impl IdempotencyKeys {
     /// Otherwise returns 0.
     #[must_use]
     pub fn crowded_until_ms(&self, limits: &GroupLimits) -> u64 {
-        let is_crowded = self.count > limits.idempotency_keys_max / CROWDED_DIVISOR
-            || self.bytes > limits.idempotency_bytes_max / CROWDED_DIVISOR;
+        let (count, bytes) = self.highest_usage();
+        let is_crowded = count > limits.idempotency_keys_max / CROWDED_DIVISOR
+            || bytes > limits.idempotency_bytes_max / CROWDED_DIVISOR;
         match &self.place {
             _ if !is_crowded => 0,
             Place::Memory(rows) => expiries(rows).next_back().map_or(0, |last| last.expires_ms),
@@ -171,13 +206,15 @@ impl IdempotencyKeys {
             self.remove(&expired, writer)?;
         }
         let mut removable = 0..if self.is_on_disk() { EXPIRED_PER_NEW_KEY_MAX } else { usize::MAX };
-        while self.count >= limits.idempotency_keys_max || self.bytes >= limits.idempotency_bytes_max {
+        loop {
+            let (keys, bytes) = self.usage(user(command).is_some());
+            if keys < limits.idempotency_keys_max && bytes < limits.idempotency_bytes_max {
+                return Ok(KeyDecision::Apply);
+            }
             if removable.next().is_none() || self.remove_expired(time_ms, 1, writer)? == 0 {
-                let full = RetentionRefusal::KeysFull { keys: self.count, bytes: self.bytes };
-                return Ok(KeyDecision::Refused(full));
+                return Ok(KeyDecision::Refused(RetentionRefusal::KeysFull { keys, bytes }));
             }
         }
-        Ok(KeyDecision::Apply)
     }
 
     /// Records the plugin's outcome.
@@ -190,7 +227,8 @@ impl IdempotencyKeys {
         writer: &mut TableWriter,
     ) -> Result<(), HostFault> {
         let command_sha256 = command_sha256(command);
-        let expires_ms = cached.position.time_ms.saturating_add(limits.idempotency_retention_ms);
+        let retention_ms = user(command).map_or(limits.idempotency_retention_ms, |_| USER_RETENTION_MS);
+        let expires_ms = cached.position.time_ms.saturating_add(retention_ms);
         self.insert(record_key(command, partitioning), &Record { expires_ms, command_sha256, cached }, writer)
     }
 
@@ -231,4 +269,8 @@ impl IdempotencyKeys {
         }
         Ok(expired.len())
     }
+}
+
+fn highest([(count, bytes), (user_count, user_bytes)]: [(u64, u64); 2]) -> (u64, u64) {
+    (count.max(user_count), bytes.max(user_bytes))
 }

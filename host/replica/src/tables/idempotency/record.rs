@@ -7,7 +7,7 @@ use crate::{
 use bytes::{Buf, Bytes};
 use prost::Message;
 use quorate_proto::entry::KeyedCommand;
-use quorate_types::Partitioning;
+use quorate_types::{Caller, Partitioning};
 use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 use std::iter;
 
@@ -19,6 +19,8 @@ const UNROUTED_PREFIX: [u8; 4] = [0; 4];
 /// `LAST` if it is above all positions.
 const AT_POSITION: u8 = 0;
 const LAST: u8 = 1;
+/// The last byte of the row key of an end user's record. Other row keys end in printable ASCII.
+const USER_MARKER: u8 = 0xff;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::tables) struct Record {
@@ -102,6 +104,10 @@ impl Expiry {
         }
     }
 
+    pub(super) fn is_from_user(&self) -> bool {
+        self.key.ends_with(&[USER_MARKER])
+    }
+
     pub(super) fn is_unrouted(&self) -> bool {
         self.key.get(PREFIX.len()) == Some(&(RowKind::IdempotencyKey as u8))
     }
@@ -121,10 +127,23 @@ pub(super) fn command_sha256(command: &KeyedCommand) -> [u8; SHA256_OUTPUT_LEN] 
     hash
 }
 
+/// Returns the end user who submitted the command, if any.
+pub(super) fn user(command: &KeyedCommand) -> Option<&Caller> {
+    command.caller.as_ref().filter(|caller| caller.is_user())
+}
+
+/// Returns the end of a row key, which makes an end user's key their own. It is empty for other callers.
+fn user_suffix(command: &KeyedCommand) -> Vec<u8> {
+    let hash = user(command).map(|user| digest(&SHA256, user.name().as_bytes()));
+    hash.map_or_else(Vec::new, |hash| [hash.as_ref(), &[USER_MARKER]].concat())
+}
+
 /// The row key of a command without a routing key.
 pub(super) fn unrouted_key(command: &KeyedCommand) -> Bytes {
     let kind = [RowKind::IdempotencyKey as u8];
-    [&PREFIX[..], &kind, &UNROUTED_PREFIX, command.key.as_str().as_bytes()].concat().into()
+    [&PREFIX[..], &kind, &UNROUTED_PREFIX, command.key.as_str().as_bytes(), &user_suffix(command)]
+        .concat()
+        .into()
 }
 
 /// Returns the row key of a command's record. Records with a routing key are sorted by its location, so that
@@ -135,6 +154,7 @@ pub(super) fn record_key(command: &KeyedCommand, partitioning: Partitioning) -> 
     let mut suffix =
         if location.is_last() { vec![LAST] } else { sort_key(&location.position(), route.before) };
     suffix.extend_from_slice(command.key.as_str().as_bytes());
+    suffix.extend(user_suffix(command));
     RowKind::RoutedKey.key(&suffix)
 }
 

@@ -115,6 +115,10 @@ impl IdempotencyKeys {
     /// Counts a record, and holds it unless the rows are on disk.
     fn add(&mut self, record: &Record, expiry: Expiry, value: Bytes) {
         (self.count, self.bytes) = (self.count + 1, self.bytes + expiry.bytes);
+        if expiry.is_from_user() {
+            self.user_count += 1;
+            self.user_bytes += expiry.bytes;
+        }
         match &mut self.place {
             Place::Memory(rows) => {
                 rows.insert_mut(expiry.row_key(), expiry.row_value());
@@ -139,6 +143,10 @@ impl IdempotencyKeys {
         };
         subtract(&mut self.count, 1)?;
         subtract(&mut self.bytes, expiry.bytes)?;
+        if expiry.is_from_user() {
+            subtract(&mut self.user_count, 1)?;
+            subtract(&mut self.user_bytes, expiry.bytes)?;
+        }
         match &mut self.place {
             Place::Memory(rows) => {
                 rows.remove_mut(&expiry.key);
@@ -191,6 +199,7 @@ impl IdempotencyKeys {
     pub(in crate::tables) fn describes(&self, counted: &Self) -> bool {
         let (Place::Disk(own), Place::Disk(actual)) = (&self.place, &counted.place) else { return false };
         (self.count, self.bytes) == (counted.count, counted.bytes)
+            && (self.user_count, self.user_bytes) == (counted.user_count, counted.user_bytes)
             && (own.stored_bytes, own.unrouted_bytes) == (actual.stored_bytes, actual.unrouted_bytes)
             && own.first_expiry_ms <= actual.first_expiry_ms
     }
@@ -205,7 +214,7 @@ impl IdempotencyKeys {
     }
 
     pub(in crate::tables) fn on_disk(count: u64, bytes: u64, disk: DiskKeys) -> Self {
-        Self { count, bytes, place: Place::Disk(disk) }
+        Self { count, bytes, user_count: 0, user_bytes: 0, place: Place::Disk(disk) }
     }
 
     /// Returns the facts about the keys on disk, or `None` if they are in memory.

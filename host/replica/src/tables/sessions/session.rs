@@ -80,6 +80,11 @@ impl Session {
     }
 }
 
+/// A token can have the same name as a user, but none contains a control character.
+fn owner_name(caller: &Caller) -> String {
+    if caller.is_user() { format!("{caller}\0") } else { caller.to_string() }
+}
+
 impl CachedReply {
     /// Returns the cached form of an outcome, or `None` if it is not cached because the command had no effect
     /// and may be retried.
@@ -104,11 +109,11 @@ impl CachedReply {
     /// Makes the cached outcome available only to `owner`. The caller's role is not recorded, so that a retry
     /// still succeeds after the role has changed.
     pub(crate) fn owned_by(self, owner: Option<&Caller>) -> Self {
-        Self { owner: owner.map(Caller::to_string), ..self }
+        Self { owner: owner.map(owner_name), ..self }
     }
 
     pub(crate) fn is_visible_to(&self, caller: Option<&Caller>) -> bool {
-        self.owner.is_none() || self.owner == caller.map(Caller::to_string)
+        self.owner.is_none() || self.owner == caller.map(owner_name)
     }
 
     pub(crate) fn outcome(self, gate: &RangeGate) -> Outcome {

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::{ports::Call, tests::on_disk::assert_summary_is_exact};
+use quorate_types::Caller;
 use std::fmt::Display;
 
 /// A bound for a slice of about 1 KiB of keys: that, the keys of one more routing key, and the plugin's state.
@@ -68,6 +69,22 @@ fn assert_repeated_once(ranges: [&mut Range; 2], commands: &[Command], first: &[
         assert!(owner.duplicate_of.is_some() && owner.outcome == first.outcome, "{owner:?}");
         assert_eq!(text(other.outcome), "WrongRange");
     }
+}
+
+#[test]
+fn keys_of_users_move_with_their_budget() {
+    let (mut source, mut target) = pair(Partitioning::Ordered, None);
+    let commands = [None, Some("ada"), Some("bob")].map(|subject| {
+        let user = subject.map(|subject| Caller::user("shop", "login", subject, "{}"));
+        keyed("key", "add", Some(route("m"))).with_caller(user)
+    });
+    let first = source.apply_all(&commands);
+    source.release_small("k").unwrap();
+    source.settle(source.deliver(&mut target).unwrap());
+    assert_eq!((source.keys(), target.keys(), target.point().tables.keys.highest_usage().0), (0, 3, 2));
+    assert_summary_is_exact(&source.0);
+    assert_summary_is_exact(&target.0);
+    assert_repeated_once([&mut source, &mut target], &commands, &first);
 }
 
 #[test]

@@ -35,8 +35,13 @@ pub(super) struct Heading {
 }
 
 fn serialize_caller<S: Serializer>(caller: &Option<Caller>, serializer: S) -> Result<S::Ok, S::Error> {
-    let fields =
-        |caller: &Caller| json!({ "tenant": caller.tenant(), "name": caller.name(), "role": caller.role() });
+    let fields = |caller: &Caller| {
+        let mut fields = json!({ "tenant": caller.tenant(), "name": caller.name(), "role": caller.role() });
+        if let Some(claims) = caller.claims() {
+            fields["claims"] = serde_json::from_str(claims).unwrap_or_else(|_| json!(claims));
+        }
+        fields
+    };
     caller.as_ref().map(fields).serialize(serializer)
 }
 
@@ -118,6 +123,9 @@ impl Display for Heading {
                 out.write_str("command")?;
                 if let Some(caller) = &self.caller {
                     write!(out, " from {:?} ({})", caller.to_string(), one_line(caller.role()))?;
+                    if let Some(claims) = caller.claims() {
+                        write!(out, " with the claims {}", one_line(claims))?;
+                    }
                 }
                 write!(out, "{}: {}", key.unwrap_or_default(), one_line(command))
             }
