@@ -14,7 +14,7 @@ use crate::{
 use bytes::Bytes;
 use quorate_replica::ports::{Call, GroupLimits, LogLine, Plugin};
 use quorate_replica::{CheckpointResult, ReplicaFault};
-use quorate_types::{MachineKind, PluginDigest};
+use quorate_types::{Caller, MachineKind, PluginDigest};
 use states::{load, migrate};
 use std::{fmt, slice, sync::Arc};
 
@@ -112,6 +112,7 @@ fn run_steps(
     let mut scenario = Scenario::new(script, subject, setups).map_err(host_failure)?;
     for (index, (step, expected)) in case.steps.iter().enumerate() {
         let group = case.groups.get(&index).copied().unwrap_or_default();
+        scenario.user = case.users.get(&index).cloned();
         let result = run_step(&mut scenario, group, case.routing_keys.get(&index), step, expected);
         // The `load` lines come first, because an instance that trapped is recreated from the saved state
         // before the step runs.
@@ -283,7 +284,8 @@ fn deliver_all(
 
 /// Describes the step at `index`, with its group if there are several.
 pub(crate) fn describe_step(setups: &[GroupSetup], case: &Case, index: usize) -> String {
-    let action = describe_action(&case.steps[index].0);
+    let user = case.users.get(&index).map(Caller::name).map(|name| format!(" as {name:?}"));
+    let action = describe_action(&case.steps[index].0) + &user.unwrap_or_default();
     match case.groups.get(&index) {
         Some(&group) if setups.len() > 1 => format!("{action} in {}", setups[group].info.name.name()),
         _ => action,

@@ -7,6 +7,7 @@ mod invariants;
 mod lifecycle;
 mod messages;
 mod steps;
+mod users;
 
 pub use actions::Action;
 pub(crate) use actions::{Fate, NULL_KEY, RESULT_KEY, TypedCall};
@@ -44,6 +45,8 @@ pub struct Case {
     pub steps: Vec<(Step, Expected)>,
     /// The routing keys that the script specifies, by step index.
     pub routing_keys: BTreeMap<usize, Bytes>,
+    /// The end users that replace the caller for one step, by step index.
+    pub users: BTreeMap<usize, Caller>,
     /// The index in [`Script::groups`] of each step's group, by step index. Steps that act on all groups have none.
     pub groups: BTreeMap<usize, usize>,
     /// Whether [`run_resharding`](crate::run_resharding) includes the case.
@@ -171,12 +174,13 @@ impl CaseTable {
             name: self.name,
             steps: Vec::new(),
             routing_keys: BTreeMap::new(),
+            users: BTreeMap::new(),
             groups: BTreeMap::new(),
             resharding: self.resharding.unwrap_or(true) && groups.iter().any(|group| group.plugin.is_none()),
         };
         for (index, table) in self.steps.into_iter().enumerate() {
             let invalid = |reason| ScriptError::Step { case: case.name.clone(), step: index + 1, reason };
-            let ParsedStep { step, expected, group, key } = table.parse(groups).map_err(invalid)?;
+            let ParsedStep { step, expected, group, key, user } = table.parse(groups).map_err(invalid)?;
             if matches!(step, Step::Action(_)) {
                 if self.resharding == Some(true) {
                     return Err(invalid(
@@ -186,6 +190,7 @@ impl CaseTable {
                 case.resharding = false;
             }
             case.routing_keys.extend(key.map(|key| (index, key)));
+            case.users.extend(user.map(|user| (index, user)));
             case.groups.extend(group.map(|group| (index, group)));
             case.steps.push((step, expected));
         }

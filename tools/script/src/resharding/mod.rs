@@ -72,6 +72,7 @@ fn run(
     }
     let mut comparison = Comparison::new(&setups, partitioning, seed).map_err(host_failure)?;
     for (index, (step, _)) in case.steps.iter().enumerate() {
+        comparison.user = case.users.get(&index).cloned();
         let result = comparison
             .run_step(
                 case.groups.get(&index).copied().unwrap_or_default(),
@@ -123,6 +124,8 @@ struct Comparison {
     caller: Option<Caller>,
     /// The distinct requests sent so far.
     requests: Vec<Request>,
+    /// The end user of the current step, who replaces `caller`.
+    user: Option<Caller>,
 }
 
 impl Comparison {
@@ -143,6 +146,7 @@ impl Comparison {
             random: Random::new(seed),
             description,
             caller: None,
+            user: None,
             requests: Vec::new(),
         })
     }
@@ -186,7 +190,8 @@ impl Comparison {
         let description = self.description.as_ref().filter(|_| self.sharded_groups.contains(&group));
         let declared_key = || Some(routing_key(description?, bytes).unwrap_or_default().into());
         let key = key.cloned().or_else(declared_key);
-        let request = Request { group, bytes: bytes.clone(), key, caller: self.caller.clone(), is_query };
+        let caller = self.user.as_ref().or(self.caller.as_ref()).cloned();
+        let request = Request { group, bytes: bytes.clone(), key, caller, is_query };
         self.compare(&request)?;
         if !self.requests.contains(&request) {
             self.requests.push(request);

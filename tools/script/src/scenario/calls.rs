@@ -7,12 +7,12 @@ use bytes::Bytes;
 use quorate_replica::ports::{Call, Outcome};
 use quorate_replica::{Command, ReplicaFault};
 use quorate_schema::{MethodKind, request::routing_key};
-use quorate_types::Route;
+use quorate_types::{Caller, Route};
 use serde_json::{Value, json};
 
 pub(crate) struct SuccessfulCall {
     pub(crate) group: usize,
-    /// An object with `method`, `args`, `result` and `time_ms`.
+    /// An object with `method`, `args`, `result`, `time_ms`, and an end user's subject as `user`.
     pub(crate) record: Value,
     /// The call as it was written, if its result has a name.
     pub(crate) named: Option<TypedCall>,
@@ -27,6 +27,10 @@ struct Request<'a> {
 }
 
 impl Scenario<'_> {
+    fn step_caller(&self) -> Option<Caller> {
+        self.user.as_ref().or(self.caller.as_ref()).cloned()
+    }
+
     /// Applies commands in one entry, or in several if they belong to different ranges.
     pub(crate) fn apply(
         &mut self,
@@ -49,9 +53,10 @@ impl Scenario<'_> {
         key: Option<&Bytes>,
     ) -> Result<Call, ReplicaFault> {
         let Request { key, range, .. } = self.route(group, request.clone(), key.cloned())?;
+        let caller = self.step_caller();
         let replica = &mut self.groups.group(group).ranges()[range];
         replica.set_routing_key(key);
-        replica.set_caller(self.caller.clone());
+        replica.set_caller(caller);
         let call = replica.query(request)?;
         self.output.lines.extend_from_slice(&call.logs);
         Ok(call)
@@ -117,7 +122,7 @@ impl Scenario<'_> {
             } else {
                 let commands = batch.iter().map(|Request { bytes, key, .. }| {
                     Command::new(bytes.clone())
-                        .with_caller(self.caller.clone())
+                        .with_caller(self.step_caller())
                         .with_route(key.clone().map(Route::to))
                 });
                 let calls =
@@ -141,6 +146,9 @@ impl Scenario<'_> {
         {
             record["result"] = parse(reply);
             record["time_ms"] = self.groups.time_ms().into();
+            if let Some(user) = self.step_caller().filter(Caller::is_user) {
+                record["user"] = user.name().splitn(3, ':').last().into();
+            }
             self.calls.push(SuccessfulCall { group, record, named: named.cloned() });
         }
     }

@@ -42,6 +42,8 @@ pub(crate) struct Scenario<'a> {
     pub(crate) output: StepOutput,
     pub(crate) observations: Vec<Observation>,
     pub(crate) caller: Option<Caller>,
+    /// The end user of the current step, who replaces `caller`.
+    pub(crate) user: Option<Caller>,
     /// The successful typed calls of clients, in order.
     pub(crate) calls: Vec<SuccessfulCall>,
     /// The emitted events, each with its group.
@@ -67,6 +69,7 @@ impl<'a> Scenario<'a> {
             output: StepOutput::default(),
             observations: Vec::new(),
             caller: None,
+            user: None,
             calls: Vec::new(),
             events: Vec::new(),
             requests: BTreeMap::new(),

@@ -3,6 +3,7 @@
 use super::actions::{Action, Calls, Fate};
 use super::groups::{self, DeclaredGroup, PluginTable};
 use super::messages::{MessageTable, parse_outcome};
+use super::users::UserTable;
 use super::{Expected, ExpectedOutcome, PreviousState, Response, Step, lifecycle::parse_event};
 use crate::{BytesLiteral, typed::Json};
 use bytes::Bytes;
@@ -16,6 +17,7 @@ pub(crate) struct ParsedStep {
     /// `None` if the step acts on all groups.
     pub(crate) group: Option<usize>,
     pub(crate) key: Option<Bytes>,
+    pub(crate) user: Option<Caller>,
 }
 
 #[derive(Default, Deserialize)]
@@ -27,6 +29,7 @@ pub(crate) struct StepTable {
     key: Option<BytesLiteral>,
     pass_ms: Option<u64>,
     caller: Option<CallerTable>,
+    user: Option<UserTable>,
     tell: Option<String>,
     checkpoint: Option<bool>,
     restart: Option<bool>,
@@ -114,7 +117,7 @@ fn parse_key(literal: Option<&BytesLiteral>) -> Result<Option<Bytes>, String> {
 
 impl StepTable {
     pub(crate) fn parse(mut self, groups: &[DeclaredGroup]) -> Result<ParsedStep, String> {
-        let (key, name) = (self.routing_key()?, self.group.take());
+        let (key, name, user) = (self.routing_key()?, self.group.take(), self.user.take());
         let (step, expected) = self.into_step()?;
         let group = groups::select(groups, &step, name.as_deref())?;
         if matches!(step, Step::Action(Action::Split(_) | Action::Merge(_)))
@@ -122,7 +125,14 @@ impl StepTable {
         {
             return Err("the group is not sharded; set its `sharding` in `[groups]`".into());
         }
-        Ok(ParsedStep { step, expected, group, key })
+        let user = match (user, &step, group) {
+            (None, ..) => None,
+            (Some(user), Step::Apply(_) | Step::Query(_) | Step::Action(Action::Call(_)), Some(group)) => {
+                Some(user.into_caller(groups[group].info.name.tenant())?)
+            }
+            _ => return Err("`user` is only for `apply`, `entry`, `query` and `call`".into()),
+        };
+        Ok(ParsedStep { step, expected, group, key, user })
     }
 
     fn take_actions(&mut self) -> Result<Vec<Action>, String> {
@@ -211,7 +221,8 @@ impl StepTable {
         }
         steps.extend(self.pass_ms.map(Step::AdvanceTime));
         if let Some(CallerTable { tenant, name, role }) = self.caller {
-            steps.push(Step::Caller(Caller::new(tenant.as_deref(), &name, &role)));
+            let claims = (role == Caller::USER_ROLE).then_some("{}");
+            steps.push(Step::Caller(Caller::with_claims(tenant.as_deref(), &name, &role, claims)));
         }
         if let Some(line) = self.tell {
             let event = parse_event(&line).ok_or_else(|| format!("invalid lifecycle callback {line:?}"))?;

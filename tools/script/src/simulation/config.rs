@@ -9,6 +9,7 @@ use std::{collections::BTreeMap, ops::RangeInclusive, path::PathBuf};
 
 const CALLS: RangeInclusive<u64> = 1..=10_000;
 const CALLS_DEFAULT: u64 = 100;
+const USERS_DEFAULT: [&str; 2] = ["ada", "bob"];
 const DAY_MS: u64 = 86_400_000;
 /// The minimum leaves time for the retries that reveal a stuck call.
 const SETTLE_MS: RangeInclusive<u64> = 10_000..=366 * DAY_MS;
@@ -36,6 +37,7 @@ pub struct Config {
     calls: Option<u64>,
     settle_ms: Option<u64>,
     pub(super) callers: Vec<Json>,
+    users: Option<Vec<Json>>,
     pub(super) values: BTreeMap<String, Vec<Json>>,
     pub(super) results: BTreeMap<String, String>,
     pub(super) weights: BTreeMap<String, u16>,
@@ -84,6 +86,14 @@ impl Config {
     /// The number of calls that clients make in each seed.
     pub(super) fn calls(&self) -> u64 {
         self.calls.unwrap_or(CALLS_DEFAULT)
+    }
+
+    /// The end users who call the methods that are open to them, as they are written in a step.
+    pub(super) fn users(&self) -> Vec<Value> {
+        match &self.users {
+            Some(users) => users.iter().map(|user| user.0.clone()).collect(),
+            None => USERS_DEFAULT.map(Value::from).into(),
+        }
     }
 
     pub(super) fn settle_ms(&self) -> u64 {

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// The keys that lead a table, and those that end it. The others are in alphabetical order.
-const FIRST_KEYS: [&str; 6] = ["group", "method", "to", "source", "component", "status"];
+const FIRST_KEYS: [&str; 7] = ["group", "user", "method", "to", "source", "component", "status"];
 const LAST_KEYS: [&str; 3] = ["args", "as", "response"];
 
 /// Formats a value that contains no `null` on one line.

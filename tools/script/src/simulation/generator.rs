@@ -1,11 +1,11 @@
 //! Chooses the steps of a seed. Each choice depends on the state that the earlier steps have produced.
 
 use super::values::{Target, Values};
-use super::{Choose, Simulation, SimulationError, config::Fault, run::Run};
+use super::{Choose, Simulation, SimulationError, config::Fault, run::Run, workload::allows};
 use crate::{scenario::description_of, script::Fate};
 use quorate_replica::Random;
 use quorate_schema::Shape;
-use quorate_types::{MachineKind, ROUTING_KEY_BYTES_MAX};
+use quorate_types::{Caller, MachineKind, ROUTING_KEY_BYTES_MAX};
 use serde_json::{Value, json};
 
 const BATCH_CALLS_MAX: u64 = 6;
@@ -180,8 +180,16 @@ impl Generator<'_> {
             Some(((group, description, description.method(name)?), weight))
         });
         let mut available: Vec<_> = available.collect();
-        let Some((group, ..)) = self.random.pick_weighted(&available) else { return Ok(None) };
-        available.retain(|((other, ..), _)| *other == group);
+        let Some((group, _, picked)) = self.random.pick_weighted(&available) else { return Ok(None) };
+        let (role, user_role) = (scenario.caller.as_ref().map(Caller::role), Some(Caller::USER_ROLE));
+        let is_for_user = allows(picked, user_role) && (!allows(picked, role) || self.random.one_in(2));
+        let user =
+            if is_for_user { self.random.pick(&self.simulation.config.users()).cloned() } else { None };
+        let role = if user.is_some() { user_role } else { role };
+        // A batch has one caller. The picked method always stays, because `weights` can request a forbidden one.
+        available.retain(|((other, _, method), _)| {
+            *other == group && (method.name == picked.name || allows(method, role))
+        });
         self.values.collect(&scenario.calls);
         let size = if self.random.one_in(2) { 1 } else { 1 + self.random.below(BATCH_CALLS_MAX) };
         let mut calls = Vec::new();
@@ -203,7 +211,11 @@ impl Generator<'_> {
             calls.push(call);
         }
         let calls = if calls.len() == 1 { calls.remove(0) } else { calls.into() };
-        Ok(Some(self.in_group(group, "call", calls)))
+        let mut step = self.in_group(group, "call", calls);
+        if let Some(user) = user {
+            step["user"] = user;
+        }
+        Ok(Some(step))
     }
 
     fn message(&mut self, fate: Fate) -> Option<Value> {

@@ -149,6 +149,9 @@ impl Simulation {
                 StepError::Host(fault) => fault.into(),
             })?;
         }
+        for user in self.config.users() {
+            run.step_of("users", json!({"group": run.scenario.name(0), "user": user, "entry": []}))?;
+        }
         self.config.callers.iter().try_for_each(|caller| run.step_of("callers", json!({"caller": caller.0})))
     }
 

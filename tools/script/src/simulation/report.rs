@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
 /// The keys of a generated step that are not its action.
-const OPTION_KEYS: [&str; 3] = ["group", "skip", "response"];
+const OPTION_KEYS: [&str; 4] = ["group", "user", "skip", "response"];
 
 /// The totals of all seeds up to the first that failed. They do not depend on the number of threads.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]

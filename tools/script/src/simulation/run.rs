@@ -56,10 +56,11 @@ impl<'a> Run<'a> {
             self.steps.extend(Some(table).filter(is_upgrade));
             return Ok(());
         }
-        let ParsedStep { step, expected, group, key } = StepTable::deserialize(&table)
+        let ParsedStep { step, expected, group, key, user } = StepTable::deserialize(&table)
             .map_err(|error| error.to_string())
             .and_then(|table| table.parse(&self.simulation.script.groups))
             .map_err(|reason| SimulationError::invalid(part, reason))?;
+        self.scenario.user = user;
         match run_step(&mut self.scenario, group.unwrap_or_default(), key.as_ref(), &step, &expected) {
             Ok(()) => {}
             Err(StepError::Violation(violation)) => self.violation = Some(violation),

@@ -92,7 +92,11 @@ impl Shrinker<'_> {
 fn simpler_forms(step: &Value) -> Vec<Vec<Value>> {
     let mut forms = Vec::new();
     if let Some(calls) = step["call"].as_array() {
-        let with_calls = |calls: &Value| json!({"group": step["group"], "call": calls});
+        let with_calls = |calls: &Value| {
+            let mut step = step.clone();
+            step["call"] = calls.clone();
+            step
+        };
         forms.push(calls.iter().map(with_calls).collect());
         forms.extend(
             (0..calls.len())

@@ -3,6 +3,7 @@
 use super::{Application, Config, SimulationError};
 use crate::{Script, scenario::description_of, script::split_member};
 use quorate_schema::{Description, Method, MethodKind, Shape, request::find_method};
+use quorate_types::Caller;
 use std::collections::{BTreeMap, BTreeSet};
 
 const COMMAND_WEIGHT: u16 = 10;
@@ -31,6 +32,14 @@ impl Workload {
     ) -> Result<Self, SimulationError> {
         let mut workload = Self::default();
         let mut descriptions = BTreeMap::new();
+        let mut roles: Vec<_> = config.callers.iter().map(|caller| caller.0["role"].as_str()).collect();
+        if roles.is_empty() {
+            roles.push(config.setup_steps().filter_map(|step| step["caller"]["role"].as_str()).last());
+        }
+        if !config.users().is_empty() {
+            roles.push(Some(Caller::USER_ROLE));
+        }
+        let is_callable = |method: &&Method| roles.iter().any(|role| allows(method, *role));
         for (index, declared) in script.groups.iter().enumerate() {
             let name = declared.info.name.name();
             let Some(group) = application.groups.get(name) else { continue };
@@ -43,7 +52,7 @@ impl Workload {
             for path in group.previous.iter().chain([&group.plugin]) {
                 let layout = script.plugins.get(path).map(|plugin| script.layouts.get(plugin)).transpose()?;
                 let Some(description) = layout.as_ref().and_then(description_of) else { continue };
-                for method in description.methods.iter().filter(is_ordinary) {
+                for method in description.methods.iter().filter(is_ordinary).filter(is_callable) {
                     let weight = if method.kind == MethodKind::Query { QUERY_WEIGHT } else { COMMAND_WEIGHT };
                     workload.weights.insert((index, method.name.clone()), weight);
                 }
@@ -117,6 +126,15 @@ impl Workload {
             self.results.insert(pool.clone(), (find("results", method)?, pointer.to_owned()));
         }
         Ok(())
+    }
+}
+
+/// Whether a caller with this role, or no caller, may call the method.
+pub(super) fn allows(method: &Method, role: Option<&str>) -> bool {
+    match role {
+        Some(Caller::USER_ROLE) => method.access.user,
+        Some("group") => method.access.group,
+        _ => method.access.token,
     }
 }
 

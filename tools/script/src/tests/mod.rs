@@ -131,6 +131,20 @@ fn groups_share_the_clock_and_the_caller() {
 }
 
 #[test]
+fn user_replaces_the_caller_for_one_step() {
+    let steps = "{ caller = { name = 'shop', role = 'write' } },
+        { user = 'ada', apply = 'who', reply = 'acme/seven 7 user:dev:ada 1001' },
+        { apply = 'who', reply = 'acme/seven 7 shop 1002' },
+        { user = { subject = 'b:c', issuer = 'login', claims.org = 'x' }, apply = 'who' }";
+    let script = script("", steps);
+    assert_passes(&script);
+    assert_eq!(
+        script.cases[0].users[&3],
+        quorate_types::Caller::user("acme", "login", "b:c", r#"{"org":"x"}"#)
+    );
+}
+
+#[test]
 fn deliver_leaves_messages_to_endpoints_and_other_tenants_pending() {
     let steps = "{ key = 'a', entry = ['send endpoint:pay k a x', 'send other/seven k a x', 'send acme/seven k - add'] },
         { deliver = true, answers = [{ reply = '1' }] },

@@ -47,6 +47,10 @@ impl Plugin for SendingPlugin {
         true
     }
 
+    fn imports_user(&self) -> bool {
+        true
+    }
+
     fn imports_caller(&self) -> bool {
         true
     }

@@ -97,6 +97,40 @@ fn each_flaw_shrinks_to_a_script_that_fails_alike_until_it_is_fixed() {
 }
 
 #[test]
+fn workload_respects_access_and_users_survive_shrinking() {
+    let simulation = |config: &str| {
+        Simulation::new(application(Tickets::ForUsers, Tickets::ForUsers), Config::parse(config).unwrap())
+            .unwrap()
+    };
+    for (config, method, expected) in [
+        ("", "ticket", [true, true]),
+        ("", "redeem", [false, true]),
+        ("", "pay", [true, false]),
+        ("", "closed", [false, false]),
+        ("weights.closed = 10", "closed", [true, false]),
+        ("users = []", "redeem", [false, false]),
+    ] {
+        let (simulation, name) = (simulation(config), format!(r#""method":"{method}""#));
+        let mut steps = simulation.run_seed(1).unwrap().steps;
+        steps.retain(|step| step.to_string().contains(&name));
+        let callers =
+            [false, true].map(|is_user| steps.iter().any(|step| step.get("user").is_some() == is_user));
+        assert_eq!(callers, expected, "{config}: {method}");
+    }
+    let user = r#"{ claims = { org = "a" }, subject = "cy" }"#;
+    let script = search(&simulation(&format!("{INVARIANT}\nusers = [{user}]")), 1).failure.unwrap().script;
+    assert_eq!(
+        script.matches(&format!(r#"user = {user}, call = {{ method = "redeem""#)).count(),
+        2,
+        "{script}"
+    );
+    assert!(matches!(
+        run_script(&script, Tickets::ForUsers),
+        Some(CaseFailure::StepMismatch { step: 4, .. })
+    ));
+}
+
+#[test]
 fn configuration_excludes_faults_methods_and_values() {
     for (flaw, config) in [
         (Tickets::FailsOnUnknown, "faults.unknown = 0"),
@@ -128,6 +162,11 @@ fn invalid_configuration_is_refused_before_the_search() {
         ("weights = { ticket = 0, redeem = 0, pay = 0, closed = 0, once = 0 }", "no method is left"),
         ("callers = [{ name = 'a' }]", "callers: missing field `role`"),
         ("setup = [{ call.method = 'closed' }]", "setup, step 1: tickets.closed gave NO"),
+        ("users = ['']", "users: a user needs a subject"),
+        ("users = [{ subject = 'a', claim = {} }]", "users: expected a subject"),
+        ("users = [{ subject = 'a', claims = 1 }]", "users: `claims` must be a table"),
+        ("setup = [{ user = 'a', restart = true }]", "`user` is only for"),
+        ("setup = [{ user = 'a', call.method = 'pay' }]", "tickets.pay gave FORBIDDEN"),
         ("setup = [{}]", "setup, step 1: the step has no action"),
         ("endpoints.bank.responses = [{ status = 503 }]", "never sees the status 503"),
         ("invariant = [{ method = 'pay' }]", "must be a query"),

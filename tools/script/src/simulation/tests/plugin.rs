@@ -25,9 +25,11 @@ pub(super) enum Tickets {
     LeavesFailingCall,
     /// Correct, except after an upgrade with a pending message.
     RenamesTag,
+    /// Like `RedeemsTwice`, but declares `access`.
+    ForUsers,
 }
 
-fn description() -> Value {
+fn description(plugin: Tickets) -> Value {
     let object = |fields: Value| {
         let names: Vec<_> = fields.as_object().unwrap().keys().collect();
         json!({"type": "object", "properties": fields, "required": names})
@@ -35,7 +37,7 @@ fn description() -> Value {
     let method = |fields, result: &str| json!({"args": object(fields), "result": {"type": result}});
     let seat = json!({"type": "string", "pattern": "^[A-Z][0-9]$"});
     let rows = json!({"type": "array", "items": object(json!({"value": {"type": "integer"}}))});
-    json!({
+    let mut description = json!({
         "format": 1,
         "stateVersion": 0,
         "commands": {
@@ -46,7 +48,15 @@ fn description() -> Value {
         },
         "queries": {"once": method(json!({"rows": rows}), "boolean")},
         "tables": {"uses": {"key": {"type": "string"}, "row": {"type": "integer"}}},
-    })
+    });
+    if plugin == Tickets::ForUsers {
+        for (name, access) in
+            [("ticket", &["token", "user"][..]), ("redeem", &["user"]), ("closed", &["group"])]
+        {
+            description["commands"][name]["access"] = json!(access);
+        }
+    }
+    description
 }
 
 fn reply(result: &Value) -> Call {
@@ -86,6 +96,10 @@ impl Plugin for Tickets {
         false
     }
 
+    fn imports_user(&self) -> bool {
+        *self == Self::ForUsers
+    }
+
     fn has_answers(&self) -> bool {
         true
     }
@@ -118,7 +132,7 @@ impl Instance for Tickets {
             ("redeem", _) => {
                 let uses = match store.get(&key(&args["ticket"])).unwrap() {
                     Some(uses) if uses == "0" => "1",
-                    Some(_) if *self == Self::RedeemsTwice => "2",
+                    Some(_) if matches!(self, Self::RedeemsTwice | Self::ForUsers) => "2",
                     _ => return Ok((rejection(), store)),
                 };
                 store.put(key(&args["ticket"]), uses.into()).unwrap();
@@ -154,7 +168,7 @@ impl Instance for Tickets {
         Ok(reply(
             &request["args"]["rows"]
                 .as_array()
-                .map_or_else(description, |rows| rows.iter().all(is_valid).into()),
+                .map_or_else(|| description(*self), |rows| rows.iter().all(is_valid).into()),
         ))
     }
 
