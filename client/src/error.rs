@@ -88,6 +88,13 @@ impl ClientError {
                 .any(|reason| self.reason == *reason)
     }
 
+    /// Returns `true` if the client has an end user's JWT, and only tokens may make this call.
+    #[must_use]
+    pub fn is_denied_to_users(&self) -> bool {
+        self.reason == reason::PERMISSION_DENIED
+            && self.metadata.get(reason::metadata::JWT).is_some_and(|check| check == "user")
+    }
+
     /// Returns the retry delay that the node requested, or zero if it specified none.
     pub(crate) fn retry_after(&self) -> Duration {
         let delay_ms =

@@ -44,6 +44,8 @@
 //! Use [`Client::connect_with_token`] if the cluster requires tokens, and [`Client::connect_with_tls`] for TLS.
 //! [`Client::replace_token`] and [`Client::replace_authorities`] rotate the token and the trusted CA certificates of a
 //! running client and all its clones.
+//!
+//! An end user's JWT is passed like a token. It permits the commands, queries and live queries of a [`GroupHandle`].
 
 #![deny(missing_docs)] // This crate is a public library.
 
@@ -100,7 +102,7 @@ pub use client::Client;
 pub use config::ClientConfig;
 pub use endpoints::{CallOutcome, EndpointWorker, ReceivedCall};
 pub use error::ClientError;
-pub use group::{Follow, FollowItem, GroupHandle};
+pub use group::{Follow, FollowItem, GroupHandle, Live, LiveOptions};
 pub use imports::StateUpload;
 pub use monitor::Monitor;
 pub use pipeline::{Pipeline, Submission};

@@ -2,11 +2,13 @@
 
 mod consumers;
 mod follow;
+mod live;
 mod routing;
 mod sessions;
 mod submit;
 
 pub use follow::{Follow, FollowItem};
+pub use live::{Live, LiveOptions};
 pub(crate) use sessions::SharedSessions;
 
 use crate::{Client, ClientError, Consistency, EventStream, Queried, WatchOptions};

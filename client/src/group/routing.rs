@@ -87,6 +87,24 @@ impl GroupHandle {
         self.client.sessions().get_or_create(map.owner(&map.locate(route)))
     }
 
+    /// Returns the range that owns `route`. For an end user, who cannot read the map, it returns the group, so that the
+    /// node finds the range.
+    async fn find_owner(
+        &self,
+        route: &Route,
+        not_before: Option<Instant>,
+        deadline: Duration,
+    ) -> Result<Arc<SharedSession>, ClientError> {
+        let sessions = self.open_client()?.sessions();
+        if !sessions.is_user() {
+            match self.load_map(not_before, deadline).await {
+                Err(error) if error.is_denied_to_users() => sessions.mark_as_user(),
+                map => return map.map(|map| self.owner_session(&map, route)),
+            }
+        }
+        Ok(self.session.clone())
+    }
+
     /// Calls `send` with the range that owns the routing key and the remaining time, until a range accepts the key.
     pub(super) async fn send_routed<T, F: Future<Output = Result<T, ClientError>>>(
         &self,
@@ -148,8 +166,8 @@ impl RangeSearch<'_> {
                 not_before =
                     (!is_redirected || refusals.is_multiple_of(REFUSALS_PER_FETCH)).then(Instant::now);
             }
-            let range = match group.load_map(not_before, self.time_left()).await {
-                Ok(map) => group.owner_session(&map, self.route),
+            let range = match group.find_owner(self.route, not_before, self.time_left()).await {
+                Ok(range) => range,
                 Err(error) => break error,
             };
             match send(range.clone(), self.time_left()).await {
@@ -171,6 +189,10 @@ impl RangeSearch<'_> {
     /// Returns whether the request may go to another range after this error, without being applied twice.
     fn may_try_other_range(&mut self, error: &ClientError) -> bool {
         if error.misroute.is_none() || range_id(self.group.name()).is_some() {
+            return false;
+        }
+        // An end user names the group itself, so there is no other name to try.
+        if error.misroute == Some(Misroute::NoSuchRange) && self.group.client.sessions().is_user() {
             return false;
         }
         match self.deduplication {

@@ -7,8 +7,17 @@ use crate::{
 use bytes::Bytes;
 use quorate_proto::v1::SubmitRequest;
 use quorate_types::{Backoff, IdempotencyKey};
-use std::{sync::Arc, time::Duration};
+use std::{
+    hash::{BuildHasher, RandomState},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::time::{Instant, sleep};
+
+/// A group remembers an end user's idempotency key for five minutes, so a later retry could apply the command again.
+const USER_DEADLINE_MAX: Duration = Duration::from_secs(240);
+
+const UNKNOWN_OUTCOME_REMEDY: &str = "query the state before submitting the command again";
 
 impl GroupHandle {
     /// Submits a command, and retries until its outcome is known. The group applies it only once.
@@ -16,15 +25,30 @@ impl GroupHandle {
     /// The client opens a session for the first command, and a new one whenever that has expired. Concurrent commands
     /// are applied in any order. Dropping the future abandons the result, but the command may still be applied.
     ///
+    /// End users have no sessions. Their commands get a random idempotency key, and a deadline of at most four minutes.
+    ///
     /// # Errors
     /// [`ClientError::outcome_unknown`] returns `true` if a response was lost, and no retry succeeded before the
     /// deadline or the expiry of the session. After any other error, the command was not applied and will not be.
     pub async fn submit(&self, command: impl Into<Bytes>) -> Result<Submitted, ClientError> {
-        let command = command.into();
-        self.send_routed(Deduplication::Session, |range, deadline| {
-            self.submit_in_session(range, &command, deadline)
-        })
-        .await
+        let (command, sessions, started) = (command.into(), self.client.sessions(), Instant::now());
+        if !sessions.is_user() {
+            let send = |range, deadline| self.submit_in_session(range, &command, deadline);
+            match self.send_routed(Deduplication::Session, send).await {
+                Err(error) if error.is_denied_to_users() => sessions.mark_as_user(),
+                result => return result,
+            }
+        }
+        run_boxed(|| self.submit_as_user(command, started)).await
+    }
+
+    async fn submit_as_user(&self, command: Bytes, started: Instant) -> Result<Submitted, ClientError> {
+        let deadline = self.client.config().deadline.saturating_sub(started.elapsed());
+        let random = RandomState::new();
+        let key = format!("{:016x}{:016x}", random.hash_one(0), random.hash_one(1));
+        let submitted =
+            self.with_deadline(deadline.min(USER_DEADLINE_MAX)).submit_with_key(&key, command).await;
+        submitted.map_err(|error| error.with_remedy_if_unknown(UNKNOWN_OUTCOME_REMEDY))
     }
 
     async fn submit_in_session(
@@ -55,9 +79,7 @@ impl GroupHandle {
                 reason::SESSION_EXPIRED => session.invalidate(&sequence.window),
                 reason::SESSION_WINDOW_FULL => {}
                 _ => {
-                    return Err(
-                        error.with_remedy_if_unknown("query the state before submitting the command again")
-                    );
+                    return Err(error.with_remedy_if_unknown(UNKNOWN_OUTCOME_REMEDY));
                 }
             }
             drop(sequence);

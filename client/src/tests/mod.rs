@@ -7,6 +7,7 @@ mod first_attempts;
 mod group_commands;
 mod groups;
 mod leaders;
+mod live_queries;
 mod locks;
 mod lost_responses;
 mod pipeline;

@@ -1,7 +1,7 @@
 //! Builds, encodes and sends the commands and queries of typed plugins.
 
-use super::{Error, Follow, Plugin, Value, canonical::canonical, error::decode};
-use crate::{ClientError, Consistency, GroupHandle, Queried, Submitted, WatchOptions, reason};
+use super::{Error, Follow, Live, Plugin, Value, canonical::canonical, error::decode};
+use crate::{ClientError, Consistency, GroupHandle, LiveOptions, Queried, Submitted, WatchOptions, reason};
 use futures::future::BoxFuture;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{marker::PhantomData, time::Duration};
@@ -173,6 +173,17 @@ impl<P: Plugin, T: DeserializeOwned> Query<P, T> {
         let response =
             self.group.query(self.request.map_err(ClientError::invalid)?, self.consistency).await?;
         Ok((decode(&response.outcome)?, response))
+    }
+
+    /// Streams the query's result, and then a new one whenever it differs.
+    ///
+    /// # Errors
+    /// Fails like [`GroupHandle::live`], and with `INVALID_ARGUMENT` if the query is not linearizable.
+    pub async fn live(self, options: LiveOptions) -> Result<Live<P, T>, ClientError> {
+        if self.consistency != Consistency::Linearizable {
+            return Err(ClientError::invalid("a live query has no choice of consistency level"));
+        }
+        self.group.live(self.request.map_err(ClientError::invalid)?, options).await.map(Live::new)
     }
 
     /// Streams the query's result, and then every later event on the topics of `options`. If the query declares a

@@ -11,7 +11,7 @@ pub use calls::{Command, Query, submit_with_key};
 pub use error::{Error, Rejection};
 pub use quorate_values::{Bytes, Decimal, Int64, InvalidValue, Time, Uint64};
 pub use serde_json::Value;
-pub use streams::{Event, Follow, FollowItem, Watch, WatchItem};
+pub use streams::{Event, Follow, FollowItem, Live, Watch, WatchItem};
 /// Lets generated code compile without further dependencies.
 #[doc(hidden)]
 pub use {serde, serde_json};

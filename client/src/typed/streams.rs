@@ -1,4 +1,4 @@
-//! Typed watch and follow streams, which decode a plugin's events.
+//! Typed streams, which decode a plugin's events and answers.
 
 use super::{Error, Plugin, Variants, error::decode};
 use crate::{ClientError, EventStream, GroupHandle, WatchOptions};
@@ -114,5 +114,30 @@ impl<P: Plugin, T: DeserializeOwned> Stream for Follow<P, T> {
             self.0 = None;
         }
         Poll::Ready(item)
+    }
+}
+
+/// A typed [`crate::Live`]. Created by [`Query::live`](super::Query::live).
+///
+/// Of the errors, only [`Error::Client`] ends it. A rejection or a trap is the current answer, until the next one.
+#[derive(Debug)]
+pub struct Live<P, T>(crate::Live, PhantomData<fn() -> (P, T)>);
+
+impl<P: Plugin, T: DeserializeOwned> Live<P, T> {
+    pub(super) fn new(answers: crate::Live) -> Self {
+        Self(answers, PhantomData)
+    }
+
+    /// Waits for the next answer. Cancelling this call loses no answer.
+    pub async fn next(&mut self) -> Option<<Self as Stream>::Item> {
+        StreamExt::next(self).await
+    }
+}
+
+impl<P: Plugin, T: DeserializeOwned> Stream for Live<P, T> {
+    type Item = Result<T, Error<P::Rejection>>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        Poll::Ready(ready!(self.0.poll_next_unpin(context)).map(|answer| decode(&answer?.outcome)))
     }
 }

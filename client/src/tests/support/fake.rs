@@ -26,7 +26,7 @@ use quorate_proto::v1::{
 };
 use quorate_proto::v1::{
     DropMessagesRequest, DropMessagesResponse, GetOutboxRequest, GetOutboxResponse, HoldOutboxRequest,
-    HoldOutboxResponse, ReleaseOutboxRequest, ReleaseOutboxResponse,
+    HoldOutboxResponse, LiveQueryRequest, LiveQueryResponse, ReleaseOutboxRequest, ReleaseOutboxResponse,
 };
 use quorate_proto::v1::{
     ListRangesRequest, ListRangesResponse, MergeRangesRequest, MergeRangesResponse, ReloadNodeRequest,
@@ -139,6 +139,7 @@ pub(in crate::tests) struct FakeHandlers {
     pub(in crate::tests) keep_session: FakeMethod<KeepSessionRequest, KeepSessionResponse>,
     pub(in crate::tests) close_session: FakeMethod<CloseSessionRequest, CloseSessionResponse>,
     pub(in crate::tests) query: FakeMethod<QueryRequest, QueryResponse>,
+    pub(in crate::tests) live_query: FakeMethod<LiveQueryRequest, FakeResponseStream<LiveQueryResponse>>,
     /// The `Watch` method. Its handler also receives the `grpc-timeout` and `last-event-id` headers.
     pub(in crate::tests) watch:
         FakeMethod<(WatchRequest, [Option<String>; 2]), FakeResponseStream<WatchResponse>>,
@@ -217,6 +218,7 @@ pub(super) struct Services(pub(super) Arc<FakeHandlers>);
 impl commands_server::Commands for Services {
     type SubmitStreamStream = FakeResponseStream<SubmitStreamResponse>;
     type WatchStream = FakeResponseStream<WatchResponse>;
+    type LiveQueryStream = FakeResponseStream<LiveQueryResponse>;
     type BatchStream = FakeResponseStream<BatchResponse>;
 
     async fn batch(
@@ -265,6 +267,13 @@ impl commands_server::Commands for Services {
 
     async fn query(&self, request: Request<QueryRequest>) -> Result<Response<QueryResponse>, Status> {
         self.0.query.call(request.into_inner()).await
+    }
+
+    async fn live_query(
+        &self,
+        request: Request<LiveQueryRequest>,
+    ) -> Result<Response<Self::LiveQueryStream>, Status> {
+        self.0.live_query.call(request.into_inner()).await
     }
 
     async fn watch(&self, request: Request<WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
