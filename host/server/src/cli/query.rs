@@ -5,17 +5,18 @@ use super::{
     exit::Exit,
     failure::Failure,
     lines::{self, LINE_BYTES_MAX},
-    output::Output,
-    report::Answer,
+    output::{self, Output, stdout_closed},
+    report::{Answer, AnswerKind},
     routing_key::KeyArguments,
     server,
 };
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
-use quorate_client::{ClientConfig, Consistency};
+use futures::StreamExt;
+use quorate_client::{ClientConfig, Consistency, GroupHandle, LiveOptions};
 use quorate_proto::reason;
 use quorate_types::GroupName;
-use std::{path::PathBuf, time::Duration};
+use std::{path::PathBuf, pin::pin, time::Duration};
 
 /// The arguments of `quorate query`.
 #[derive(Args, Debug)]
@@ -38,6 +39,9 @@ pub(crate) struct QueryArguments {
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     #[arg(required_if_eq("consistency", "bounded"))]
     pub(crate) max_staleness: Option<Duration>,
+    /// Keep running, and print the answer again whenever it changes. With --raw, a newline follows each reply.
+    #[arg(long, conflicts_with_all = ["consistency", "max_staleness"])]
+    pub(crate) live: bool,
     /// Write only the raw reply bytes to standard output. A rejection or trap goes to standard error.
     #[arg(long)]
     pub(crate) raw: bool,
@@ -86,9 +90,30 @@ pub(super) async fn run(arguments: QueryArguments, output: Output) -> Result<Exi
         Some(key) => group.for_key(key),
         None => group,
     };
+    if arguments.live {
+        let print = |answer: &Answer| match &answer.kind {
+            AnswerKind::Reply { reply } if arguments.raw => output::write(&[&reply.0, b"\n"]),
+            _ => output.print_answer(answer, arguments.raw),
+        };
+        return print_live(&group, request, print).await;
+    }
     let answer = Answer::from_query(group.query(request, consistency).await?);
     output.print_answer(&answer, arguments.raw)?;
     Ok(answer.exit())
+}
+
+/// Prints each answer of a live query, until it fails or standard output is closed.
+pub(super) async fn print_live(
+    group: &GroupHandle,
+    request: Bytes,
+    print: impl Fn(&Answer) -> Result<(), Failure>,
+) -> Result<Exit, Failure> {
+    let answers = group.live(request, LiveOptions::default().give_up_at_deadline()).await?;
+    let mut answers = pin!(answers.take_until(stdout_closed()));
+    while let Some(answer) = answers.next().await {
+        print(&Answer::from_query(answer?))?;
+    }
+    Ok(Exit::Success)
 }
 
 pub(super) fn consistency(

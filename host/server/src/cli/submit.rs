@@ -115,7 +115,11 @@ pub(super) async fn submit_once(
 ) -> Result<Submitted, ClientError> {
     let [shortest, longest] = SESSION_TIMEOUT_BOUNDS;
     let timeout = client.config().deadline.saturating_mul(2).clamp(shortest, longest);
-    let session = client.open_session(group, timeout).await?;
+    let session = match client.open_session(group, timeout).await {
+        // The handle deduplicates an end user's command without a session.
+        Err(error) if error.is_denied_to_users() => return client.group(group).submit(command).await,
+        opened => opened?,
+    };
     let submitted = session.submit(command).await;
     // An unclosed session expires by itself. After an error, closing is skipped because the group is probably
     // unreachable.

@@ -23,6 +23,7 @@ const HELP: &str = "\
 Examples:
   quorate call shop/seats
   quorate call shop/seats hold seat=A1
+  quorate call shop/seats list --live
   quorate call shop/orders place customer.name=Ada 'items=[\"tea\"]' --idempotency-key order-17
   quorate call shop/orders place --args @order.json
 
@@ -58,6 +59,9 @@ pub(crate) struct CallArguments {
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     #[arg(required_if_eq("consistency", "bounded"))]
     max_staleness: Option<Duration>,
+    /// For a query: keep running, and print the answer again whenever it changes.
+    #[arg(long, requires = "method", conflicts_with_all = ["consistency", "max_staleness"])]
+    live: bool,
     #[command(flatten)]
     server: ServerArguments,
 }
@@ -101,7 +105,11 @@ pub(crate) async fn run(arguments: &CallArguments, output: Output) -> Result<Exi
     let handle = key.clone().map_or_else(|| client.group(&group), |key| client.group(&group).for_key(key));
     let answer = match (method.kind, &arguments.idempotency_key) {
         (MethodKind::Query, Some(_)) => return Err(inapplicable("--idempotency-key")),
+        (MethodKind::Query, None) if arguments.live => {
+            return query::print_live(&handle, request, |answer| print(answer, output)).await;
+        }
         (MethodKind::Query, None) => Answer::from_query(handle.query(request, consistency).await?),
+        _ if arguments.live => return Err(inapplicable("--live")),
         _ if arguments.consistency.is_some() => return Err(inapplicable("--consistency")),
         (_, Some(key)) => {
             Answer::from_command(quorate_client::typed::submit_with_key(&handle, key.as_str(), &text).await?)
@@ -113,11 +121,15 @@ pub(crate) async fn run(arguments: &CallArguments, output: Output) -> Result<Exi
         }
         (_, None) => Answer::from_command(submit::submit_once(&client, &group, request).await?),
     };
-    match if output.is_json() { embedded_json(&answer) } else { Some(readable_answer(&answer)) } {
-        Some(text) => output::write(&[text.as_bytes(), b"\n"])?,
-        None => output.print(&answer)?,
-    }
+    print(&answer, output)?;
     Ok(answer.exit())
+}
+
+fn print(answer: &Answer, output: Output) -> Result<(), Failure> {
+    match if output.is_json() { embedded_json(answer) } else { Some(readable_answer(answer)) } {
+        Some(text) => output::write(&[text.as_bytes(), b"\n"]),
+        None => output.print(answer),
+    }
 }
 
 fn read_object(argument: &str) -> Result<String, Failure> {
