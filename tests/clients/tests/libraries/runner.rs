@@ -2,7 +2,11 @@
 
 use crate::stalls;
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream};
-use quorate_client_conformance::{Client, Driver, scripted::Nodes};
+use quorate_client_conformance::{
+    Client, Driver,
+    scripted::{Action, Method, Nodes},
+};
+use quorate_proto::reason;
 use serde_json::{Value, json};
 use std::{
     env,
@@ -19,7 +23,7 @@ pub(crate) const GROUP: &str = "acme/orders";
 /// Selects the scenarios whose names contain its value.
 const FILTER_VARIABLE: &str = "QUORATE_SCENARIO";
 
-/// Scenarios mostly wait for timeouts, so many can share a core. A later pass runs only those that failed during a stall.
+/// Scenarios mostly wait for timeouts, so many can share a core. A later pass runs only those that a stall may have failed.
 const CONCURRENCY_BY_PASS: [usize; 3] = [24, 4, 1];
 
 const REPORTED_CALLS_MAX: usize = 12;
@@ -129,11 +133,18 @@ pub(crate) async fn run(driver: &Arc<Driver>, mut scenarios: Vec<Scenario>) {
     assert!(!scenarios.is_empty(), "{FILTER_VARIABLE} matches no scenario");
 
     // A runtime that is still loading its code could mistake its own delay for a silent node.
-    let warm_up = Scenario::new("warm-up", Runs::Once, |context| async move {
-        context.client().await.submit("a").await.is("reply a");
+    let warm_up = Scenario::new("warm-up", Runs::PerTransport, |context| async move {
+        let client = context.client().await;
+        context.nodes.script(Method::Query, [Action::Fail(reason::NOT_LEADER), Action::Succeed]);
+        client.submit("a").await.is("reply a");
+        client.submit_with("a", json!({"idempotency_key": "k"})).await.is("reply a");
+        client.for_key("k").query("a").await.is("reply a");
+        client.watch(json!({})).await.stop().await;
     });
-    if let Some(report) = warm_up.run(driver.clone(), driver.supports("batch")).await {
-        panic!("{report}");
+    for batch in warm_up.transports(driver) {
+        if let Some(report) = warm_up.run(driver.clone(), batch).await {
+            panic!("{report}");
+        }
     }
 
     let runs = scenarios
@@ -151,7 +162,7 @@ pub(crate) async fn run(driver: &Arc<Driver>, mut scenarios: Vec<Scenario>) {
             let Some(report) = report else { continue };
             if stalled && concurrency > 1 {
                 // Unlike `eprintln!`, this is visible even if the test passes.
-                let _ = write!(io::stderr(), "{}: repeating after a stall: {report}", driver.name);
+                let _ = write!(io::stderr(), "{}: repeating after a possible stall: {report}", driver.name);
                 runs.push((scenario, batch));
             } else {
                 failures.push(report);
