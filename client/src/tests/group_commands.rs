@@ -3,11 +3,12 @@
 
 use super::{
     sessions::record_tickets,
-    support::{FakeNode, GROUP, applied, client, node_error, wait_for},
+    support::{FakeNode, GROUP, applied, client, client_with, config, node_error, wait_for},
 };
-use crate::reason;
+use crate::{ClientConfig, reason};
 use futures::future::try_join_all;
 use quorate_proto::v1::{CloseSessionResponse, OpenSessionResponse, SessionId};
+use std::time::Duration;
 use tonic::Code;
 
 /// Starts a node whose sessions have the numbers 1, 2 and so on, and a window of four commands.
@@ -54,6 +55,20 @@ async fn oldest_command_refused_by_full_session_gets_new_sequence_number_unless_
         let sent: Vec<_> = tickets.iter().map(|ticket| (ticket.sequence, ticket.answered_below)).collect();
         assert_eq!(sent, expected.map(|sequence| (sequence, sequence)), "{first}");
     }
+}
+
+#[tokio::test]
+async fn command_of_an_end_user_is_not_retried_after_its_key_has_expired() {
+    let node = node().await;
+    let denied =
+        node_error(Code::PermissionDenied, reason::PERMISSION_DENIED, &[(reason::metadata::JWT, "user")]);
+    node.open_session.respond_with(move |_| Err(denied.clone()));
+    node.submit.respond_with(|_| Ok(applied(1, "")));
+    // An attempt starts only if the command still has five minutes left.
+    let [deadline, attempt_time_min] = [3_600, 300].map(Duration::from_secs);
+    let client = client_with([&node], ClientConfig { deadline, attempt_time_min, ..config() });
+    let error = client.group(GROUP).submit("x").await.expect_err("no time");
+    assert_eq!((&*error.reason, node.submit.call_count()), (reason::DEADLINE_EXCEEDED, 0));
 }
 
 #[tokio::test]

@@ -15,7 +15,7 @@ pub struct Client {
     route: Value,
 }
 
-/// An open watch, or an open follow stream, which yields a query's answer and then every later event.
+/// An open watch, follow stream or live query.
 pub struct Stream {
     driver: Arc<Driver>,
     name: String,
@@ -106,6 +106,16 @@ impl Client {
     pub async fn try_follow(&self, query: &str) -> Response {
         let stream = self.open("follow", with_payload(query, json!({}))).await;
         if stream.opened.result() == "ok" { stream.next().await } else { stream.opened }
+    }
+
+    /// Opens a live query, which must succeed.
+    pub async fn live(&self, query: &str) -> Stream {
+        self.try_live(query).await.checked()
+    }
+
+    /// Opens a live query. A failure is in [`Stream::opened`], or is the first item if the library opens it lazily.
+    pub async fn try_live(&self, query: &str) -> Stream {
+        self.open("live", with_payload(query, json!({}))).await
     }
 
     /// Changes the token that the client's callback returns.

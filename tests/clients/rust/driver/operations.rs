@@ -5,8 +5,10 @@ use crate::{
     protocol::{self, Request, decode},
 };
 use anyhow::{Context, Result, bail};
-use futures::{StreamExt, future::AbortHandle, stream::BoxStream};
-use quorate_client::{Client, ClientConfig, Consumer, CreateGroupRequest, GroupHandle, WatchOptions};
+use futures::{StreamExt, TryStreamExt, future::AbortHandle, stream::BoxStream};
+use quorate_client::{
+    Client, ClientConfig, Consumer, CreateGroupRequest, GroupHandle, LiveOptions, WatchOptions,
+};
 use serde_json::{Value, json};
 use std::{
     collections::BTreeMap,
@@ -44,6 +46,7 @@ struct Connected {
     client: Client,
     token: watch::Sender<String>,
     options: WatchOptions,
+    live_options: LiveOptions,
 }
 
 #[derive(Default)]
@@ -73,7 +76,7 @@ impl Driver {
 
     async fn run_on_client(&self, request: Request) -> Result<Value> {
         let connected = self.clients.lock().get(&request.client).cloned();
-        let Connected { client, token, options } = connected.context("unknown client")?;
+        let Connected { client, token, options, live_options } = connected.context("unknown client")?;
         let deadline = request.timeout_ms.map_or(client.config().deadline, Duration::from_millis);
         let group = client.group(&request.group).with_deadline(deadline).in_trace(&request.traceparent, "");
         let group = request.route(group)?;
@@ -99,6 +102,12 @@ impl Driver {
             "follow" => {
                 let items = group.follow_with(decode(&request.payload)?, options).await?;
                 self.streams.insert(request.stream, items.map(|item| protocol::follow_item(item?)).boxed());
+            }
+            "live" => {
+                let answers = group.live(decode(&request.payload)?, live_options).await?;
+                let items =
+                    answers.map_ok(|answer| protocol::outcome("reply", answer.outcome, answer.applied));
+                self.streams.insert(request.stream, items.err_into().boxed());
             }
             "create-consumer" => {
                 ok["created"] = group.create_consumer(&request.name, request.from_oldest).await?.into();
@@ -134,11 +143,12 @@ fn connect(request: Request) -> Result<Connected> {
     if request.token.is_some() {
         client.set_token_source(move || current.borrow().clone());
     }
-    let mut options = WatchOptions::default();
+    let (mut options, mut live_options) = (WatchOptions::default(), LiveOptions::default());
     if let Some(idle_ms) = request.watch_idle_ms {
         options = options.idle_timeout(Duration::from_millis(idle_ms));
+        live_options = live_options.idle_timeout(Duration::from_millis(idle_ms));
     }
-    Ok(Connected { client, token, options })
+    Ok(Connected { client, token, options, live_options })
 }
 
 async fn submit(group: &GroupHandle, request: &Request) -> Result<Value> {

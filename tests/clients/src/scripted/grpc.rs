@@ -1,14 +1,17 @@
 //! The gRPC transport of a scripted node. It passes encoded messages, so that the JSON routes share its methods.
 
 use super::{
-    batch,
+    Call, batch,
     service::{Connection, ERROR_TEXT, Fault, Messages, decode, header},
 };
 use bytes::{Buf, BufMut, Bytes};
 use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream, stream::BoxStream};
 use hyper::body::Incoming;
 use prost::Message;
-use quorate_proto::{reason, v1::WatchResponse};
+use quorate_proto::{
+    reason,
+    v1::{LiveQueryRequest, LiveQueryResponse, WatchResponse},
+};
 use std::time::Duration;
 use tonic::{
     Code, Request, Response, Status, Streaming,
@@ -45,6 +48,11 @@ impl Route {
         if path == "/quorate.v1.Commands/Watch" {
             let encode = |message| WatchResponse { message: Some(message) }.encode_to_vec().into();
             return connection.watch(call, decode(request), encode).await;
+        }
+        if path == "/quorate.v1.Commands/LiveQuery" {
+            let LiveQueryRequest { group, request: payload, route } = decode(request);
+            let encode = |answer| LiveQueryResponse { answer }.encode_to_vec().into();
+            return connection.live_query(Call { group, payload, route, ..call }, encode).await;
         }
         let response = connection.unary(&path, call, request).await?;
         Ok(stream::iter([Ok(response.into())]).boxed())

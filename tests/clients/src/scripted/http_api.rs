@@ -69,6 +69,9 @@ async fn route(connection: &Connection, parts: &Parts, body: Incoming) -> Result
         ("POST", ["queries"]) => {
             connection.respond(query(parts, Call { payload, ..call })).await.map(outcome)
         }
+        ("POST", ["live"]) => {
+            connection.live_query(Call { payload, ..call }, answer_event).await.map(event_stream)
+        }
         ("POST", ["sessions"]) => {
             let v1::SessionId { term, number } =
                 connection.open_session(call).await?.session.unwrap_or_default();
@@ -231,6 +234,11 @@ fn server_sent_event(message: Watched) -> Bytes {
     };
     let id = cursor.map(|cursor| format!("id: {cursor}\n")).unwrap_or_default();
     format!("event: {name}\n{id}data: {}\n\n: keep-alive\n\n", to_json(message_type, &data)).into()
+}
+
+fn answer_event(answer: Option<v1::QueryResponse>) -> Bytes {
+    let Some(answer) = answer else { return ": keep-alive\n\n".into() };
+    format!("event: answer\ndata: {}\n\n", to_json("QueryResponse", &answer.encode_to_vec())).into()
 }
 
 fn event_stream(messages: Messages) -> Response<Body> {

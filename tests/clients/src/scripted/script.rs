@@ -21,6 +21,7 @@ pub enum Method {
     KeepSession,
     CloseSession,
     Watch,
+    LiveQuery,
     Acknowledge,
     CreateGroup,
     Ranges,
@@ -100,6 +101,10 @@ pub enum Action {
     Ranges(Box<ListRangesResponse>),
     /// Fails with `OVERLOADED` and this retry delay.
     Throttle(Duration),
+    /// Fails with `QUOTA_EXCEEDED` and a short retry delay.
+    RateLimit,
+    /// Fails with `PERMISSION_DENIED`, as a node does if an end user calls a method that is only for tokens.
+    DenyUser,
     /// Fails without a reason, as a proxy does: `UNAVAILABLE` or HTTP 503.
     ProxyError,
     /// Closes the connection without a response.
@@ -114,6 +119,8 @@ pub enum Action {
     Hold(CancellationToken),
     /// Serves a watch, which stays open and silent after the last step.
     Stream(Vec<Step>),
+    /// Serves a live query, with a keep-alive message after each answer. It then ends with the reason, or stays silent.
+    Answers(Vec<outcome::Result>, Option<&'static str>),
 }
 
 /// The log index of [`Action::Succeed`]. It needs more than 32 bits.

@@ -111,7 +111,11 @@ impl Connection {
         let repeated = matches!(action, Action::Repeat);
         let (mut result, mut index) = (outcome::Result::Reply(call.payload.clone()), INDEX);
         match action {
-            Action::Succeed | Action::Repeat | Action::Stream(_) | Action::Ranges(_) => {}
+            Action::Succeed
+            | Action::Repeat
+            | Action::Stream(_)
+            | Action::Answers(..)
+            | Action::Ranges(_) => {}
             Action::Outcome(scripted, at) => (result, index) = (scripted, at),
             Action::Fail(reason) => return fail(reason, None),
             Action::FailStream(reason) => return Err(Fault::Stream(failure(reason, None))),
@@ -134,6 +138,12 @@ impl Connection {
                     reason::OVERLOADED,
                     Some((metadata::RETRY_AFTER_MS, delay.as_millis().to_string())),
                 );
+            }
+            Action::RateLimit => {
+                return fail(reason::QUOTA_EXCEEDED, Some((metadata::RETRY_AFTER_MS, "1".to_owned())));
+            }
+            Action::DenyUser => {
+                return fail(reason::PERMISSION_DENIED, Some((metadata::JWT, "user".to_owned())));
             }
             Action::ProxyError => return Err(Fault::Proxy),
             Action::Disconnect => {
@@ -226,6 +236,30 @@ impl Connection {
             _ => return Err(Fault::Unimplemented),
         };
         self.respond(call).await.map(|_| Vec::new())
+    }
+
+    /// Serves a live query, with the transport's encoding of answers and of keep-alive messages, which are `None`.
+    pub(super) async fn live_query(
+        &self,
+        call: Call,
+        encode: fn(Option<v1::QueryResponse>) -> Bytes,
+    ) -> Result<Messages, Fault> {
+        let call = Call { method: Method::LiveQuery, ..call };
+        let (results, end) = match self.record(&call) {
+            Action::Answers(results, end) => (results, end),
+            action => self.perform(&call, action).await.map(|_| (Vec::new(), None))?,
+        };
+        // Equal answers of different calls differ in their index and fuel, as on a real node.
+        let calls = lock(&self.state).calls.len() as u64;
+        let answers = results.into_iter().flat_map(move |result| {
+            let outcome = Some(v1::Outcome { result: Some(result), fuel: calls });
+            [Some(v1::QueryResponse { applied: INDEX + calls, outcome, range: None }), None].map(encode)
+        });
+        let end = async move {
+            let Some(reason) = end else { return pending().await };
+            Err(Fault::Stream(failure(reason, None)))
+        };
+        Ok(stream::iter(answers).map(Ok).chain(stream::once(end)).boxed())
     }
 
     /// Serves a watch, with the transport's encoding of messages.

@@ -4,7 +4,7 @@
 //! A counter's reply and event both hold its new value, so a lost or repeated command or event breaks the
 //! sequence.
 
-use crate::languages;
+use crate::{languages, live_counter::LiveCounter};
 use futures::future::join_all;
 use quorate_client_conformance::{Client, Driver, Stream};
 use quorate_end_to_end::{Cluster, Settings};
@@ -35,6 +35,7 @@ struct Participant {
     client: Client,
     watch: Stream,
     follower: Stream,
+    live: LiveCounter,
     plain_follower: Stream,
     plain_value: Cell<u64>,
     plain_replies: Cell<u64>,
@@ -55,6 +56,7 @@ impl Participant {
         let (plain_value, plain_replies, plain_unknown, keys) = Default::default();
         Self {
             name: driver.name,
+            live: LiveCounter::open(&client, "get").await,
             client,
             watch,
             follower,
@@ -136,7 +138,8 @@ impl Workload {
         let (replies, mut progress) = watch::channel(Vec::new());
         let work = self.participants.iter().map(|participant| async {
             let writers = join_all((0..CALLERS).map(|caller| participant.write(caller == 0, &replies)));
-            tokio::join!(writers, participant.write_at_most_once(), participant.read(values.clone()));
+            let live = participant.live.reaches(*values.end());
+            tokio::join!(writers, live, participant.write_at_most_once(), participant.read(values.clone()));
             participant.follow_plain_counter().await;
         });
         let inject = async {

@@ -9,7 +9,8 @@ mod released;
 
 use probe::{AddArgs, Color, FillArgs, Item, ListArgs, Probe, ProbeEvent, ProbeRejection, Values};
 use quorate_client::{
-    Client, Consistency, CreateGroupRequest, Partitioning, ShardingOptions, WatchOptions, reason,
+    Client, Consistency, CreateGroupRequest, LiveOptions, Partitioning, ShardingOptions, WatchOptions,
+    reason,
     typed::{Bytes, Command, Error, FollowItem, Int64, Time, Uint64, WatchItem},
 };
 use quorate_end_to_end::{Cluster, Settings, component, wait::WAIT_TIMEOUT};
@@ -83,8 +84,14 @@ async fn routing_keys(client: &Client) -> anyhow::Result<()> {
     let (name, plugin) = ("test/sharded".to_owned(), "test/probe@1".to_owned());
     client.create_group(CreateGroupRequest { name, plugin, sharding, ..Default::default() }).await?;
     let probe = Probe::new(client.group("test/sharded"));
+    let list = ListArgs { route: "zoë".into(), ..Default::default() };
+    assert!(probe.list(&list).consistency(Consistency::Local).live(LiveOptions::default()).await.is_err());
+    let mut live = probe.list(&list).live(LiveOptions::default()).await?;
     probe.fill(&FillArgs { route: "zoë".into(), count: 2, ..Default::default() }).await?;
-    assert_eq!(probe.list(&ListArgs { route: "zoë".into(), ..Default::default() }).await?.rows.len(), 2);
+    for rows in [0, 2] {
+        assert_eq!(timeout(WAIT_TIMEOUT, live.next()).await?.expect("an answer")?.rows.len(), rows);
+    }
+    assert_eq!(probe.list(&list).await?.rows.len(), 2);
     assert_eq!(probe.add(&AddArgs { name: "n".into(), amount: 3 }).await?, 3);
     Ok(())
 }

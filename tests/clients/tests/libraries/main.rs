@@ -3,9 +3,11 @@
 mod failover;
 mod generated;
 mod languages;
+mod live_counter;
 mod quickstarts;
 mod resharding;
 mod runner;
 mod scenarios;
 mod secured;
 mod stalls;
+mod users;

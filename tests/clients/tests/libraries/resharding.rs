@@ -2,7 +2,7 @@
 //!
 //! Each command allocates the next number of its key and emits one event, so a lost or repeated one is visible.
 
-use crate::languages;
+use crate::{languages, live_counter::LiveCounter};
 use futures::future::join_all;
 use quorate_client::{GroupLimits, MergeRangesRequest, ShardGroupRequest, SplitRangeRequest};
 use quorate_client_conformance::{CALL_TIMEOUT, Client, Driver, Response, Stream};
@@ -15,7 +15,7 @@ use std::{
 
 const GROUP: &str = "test/sequences";
 const KEYS: [&str; 3] = ["a", "m", "x"];
-/// The index of the key that followers query.
+/// The index of the key that followers and live queries read.
 const FOLLOWED: usize = 2;
 /// Bounds the work of a caller during one change.
 const COMMANDS_MAX: usize = 40;
@@ -32,6 +32,7 @@ struct Participant {
     watch: Stream,
     watched: RefCell<[usize; KEYS.len()]>,
     follower: Stream,
+    live: LiveCounter,
     followed: Cell<u64>,
 }
 
@@ -43,6 +44,7 @@ impl Participant {
         follower.yields(&["snapshot 0"]).await;
         Self {
             name: driver.name,
+            live: LiveCounter::open(&client.for_key(key), &format!("sequence {key}")).await,
             client,
             watch,
             watched: RefCell::default(),
@@ -82,6 +84,7 @@ impl Participant {
                 [KEYS.iter().position(|known| known.as_bytes() == key).expect("a key")] += 1;
         }
         assert_eq!(*self.watched.borrow(), totals, "events that {} received", self.name);
+        self.live.reaches(totals[FOLLOWED] as u64).await;
         while self.followed.get() < totals[FOLLOWED] as u64 {
             let key = self.follower.next().await.is("event").payload();
             self.followed.update(|count| count + u64::from(key == KEYS[FOLLOWED].as_bytes()));

@@ -1,6 +1,6 @@
 //! Every operation of every library, on a real node that requires TLS and tokens.
 
-use crate::languages;
+use crate::{languages, users};
 use futures::future::join_all;
 use quorate_client::{Client as Admin, ClientConfig};
 use quorate_client_conformance::{CALL_TIMEOUT, Client, Driver};
@@ -41,6 +41,7 @@ async fn every_operation_works_with_tls_and_tokens() {
     let failed: Vec<_> =
         results.filter(|(_, result)| result.is_err()).map(|(driver, _)| driver.name).collect();
     assert!(failed.is_empty(), "failed: {failed:?}");
+    users::exercise(&drivers, &admin, &ca_file).await;
 }
 
 async fn exercise(driver: Arc<Driver>, admin: Admin, ca_file: PathBuf) {

@@ -2,6 +2,7 @@
 
 mod batches;
 mod follow;
+mod live;
 mod ranges;
 mod reasons;
 mod requests;
@@ -21,6 +22,7 @@ async fn run(name: &'static str) {
         retries::all(),
         security::all(),
         watches::all(),
+        live::all(),
         sessions::all(),
         ranges::all(),
         reasons::all(),

@@ -1,7 +1,7 @@
 //! Tokens and TLS.
 
 use super::{retries::Kind, routing::SHORT_TIMEOUT_MS};
-use crate::runner::{Context, Runs::*, Scenario, scenarios};
+use crate::runner::{Context, GROUP, Runs::*, Scenario, scenarios};
 use quorate_client_conformance::{
     CALL_TIMEOUT, Client,
     scripted::{Action::*, Method, Step::Abort, event, started},
@@ -26,6 +26,7 @@ pub(super) fn all() -> Vec<Scenario> {
         an_invalid_token_is_retried_once_and_never_shown: PerTransport,
         a_malformed_token_is_neither_sent_nor_shown: Once,
         a_watch_survives_several_token_rotations: Once,
+        a_user_needs_neither_a_session_nor_a_range_map: PerTransport,
         tls_works_with_a_private_ca: PerTransport,
         nothing_is_sent_to_an_unverified_node: Once,
         a_redirect_verifies_the_certificate_of_the_leader: With("grpc"),
@@ -42,6 +43,34 @@ async fn every_call_carries_the_token(context: &Context) {
     for call in context.nodes.log() {
         assert_eq!(call.authorization, format!("Bearer {TOKEN}"), "{call:?}");
     }
+}
+
+async fn a_user_needs_neither_a_session_nor_a_range_map(context: &Context) {
+    let jwt = format!("eyJ0.{}.c2ln", "a-_0".repeat(1_000));
+    let (nodes, client) = (&context.nodes, context.client_with(json!({"token": jwt})).await.for_key("k"));
+    nodes.script(Method::OpenSession, [DenyUser]);
+    nodes.script(Method::Ranges, [DenyUser]);
+    nodes.script(Method::Submit, [Fail(OUTCOME_UNKNOWN), Fail(WRONG_RANGE), Succeed]);
+    client.submit("a").await.is("reply a");
+    let (first, calls_before) = (nodes.last(Method::Submit), nodes.log().len());
+    for call in nodes.calls(Method::Submit) {
+        assert!(!call.key.is_empty() && call.key == first.key && call.ticket.is_none(), "{call:?}");
+        assert!(
+            call.group == GROUP && call.route.is_some() && call.authorization.ends_with(&jwt),
+            "{call:?}"
+        );
+    }
+    client.submit("a").await.is("reply a");
+    assert_ne!(nodes.last(Method::Submit).key, first.key);
+    Kind::AtMostOnce.send(&client).await.is("reply a");
+    assert_eq!(nodes.last(Method::Submit).key, "");
+    // Without a range map, this reason can only refer to the group itself.
+    nodes.script(Method::Submit, [Fail(GROUP_NOT_FOUND), Succeed]);
+    client.submit("a").await.is("error GROUP_NOT_FOUND");
+    assert!(
+        nodes.log()[calls_before..].iter().all(|call| call.method == Method::Submit),
+        "the client asked again"
+    );
 }
 
 async fn a_revoked_token_is_replaced(context: &Context) {

@@ -1,0 +1,57 @@
+//! Live queries.
+
+use super::routing::SHORT_TIMEOUT_MS;
+use crate::runner::{Context, Runs::*, Scenario, scenarios};
+use quorate_client_conformance::scripted::{Action::*, Method};
+use quorate_proto::{
+    reason::*,
+    v1::{TrapKind, Trapped, outcome::Result as Outcome},
+};
+use serde_json::json;
+
+pub(super) fn all() -> Vec<Scenario> {
+    scenarios![
+        a_live_query_yields_every_kind_of_answer_and_reconnects_without_duplicates: Once,
+        a_live_query_leaves_a_silent_node_and_ends_with_its_client: Once,
+    ]
+}
+
+fn reply(payload: &'static str) -> Outcome {
+    Outcome::Reply(payload.into())
+}
+
+async fn a_live_query_yields_every_kind_of_answer_and_reconnects_without_duplicates(context: &Context) {
+    let (nodes, client) = (&context.nodes, context.client_with(json!({"token": "secret"})).await);
+    let rejection = || Outcome::Rejection("a".into());
+    let trap = Outcome::Trapped(Trapped { kind: TrapKind::OutOfFuel.into(), message: "trap".to_owned() });
+    let script = [
+        RateLimit,
+        Answers(vec![reply("a")], Some(GROUP_NOT_READY)),
+        Answers(vec![rejection()], Some(TOKEN_INVALID)),
+        Answers(vec![rejection()], Some(TOKEN_INVALID)),
+        Answers(vec![rejection(), trap, reply("b")], Some(WRONG_RANGE)),
+        Fail(RANGE_MOVING),
+        RateLimit,
+        Answers(vec![reply("b"), reply("a")], Some(TOKEN_INVALID)),
+        Fail(TOKEN_INVALID),
+    ];
+    nodes.script(Method::LiveQuery, script);
+    let live = client.for_key("k").live("get").await;
+    live.yields(&["reply a", "rejection a", "trap out_of_fuel", "reply b", "reply a", "error TOKEN_INVALID"])
+        .await;
+    for call in nodes.calls(Method::LiveQuery) {
+        assert!(
+            call.payload == "get" && call.route.as_ref().is_some_and(|route| route.key == "k"),
+            "{call:?}"
+        );
+    }
+}
+
+async fn a_live_query_leaves_a_silent_node_and_ends_with_its_client(context: &Context) {
+    let client = context.client_with(json!({"watch_idle_ms": SHORT_TIMEOUT_MS})).await;
+    context.nodes.script(Method::LiveQuery, ["a", "b"].map(|payload| Answers(vec![reply(payload)], None)));
+    let live = client.live("get").await;
+    live.yields(&["reply a", "reply b"]).await;
+    context.close().await;
+    live.yields(&["end"]).await;
+}
