@@ -1,7 +1,8 @@
 //! Implements the `quorate.v1.Commands` service: commands, sessions, queries and watches.
 
 use super::{
-    api::Api, api_request::impl_api_request, batch, convert, idempotency, submit_stream, validate, watch,
+    api::Api, api_request::impl_api_request, batch, convert, idempotency, live, submit_stream, users,
+    validate, watch,
 };
 use quorate_consensus::Command;
 use quorate_proto::v1;
@@ -11,13 +12,14 @@ use tonic::{Request, Response, Status, Streaming};
 impl_api_request! {
     // The handlers authorize these requests: routing accepts only a name returned by
     // `AuthContext::authorize_group`.
-    v1::SubmitRequest => Submit;
+    v1::SubmitRequest => Submit users(group);
     Streaming<v1::SubmitStreamRequest> => SubmitStream;
     Streaming<v1::BatchRequest> => Batch;
     v1::OpenSessionRequest => OpenSession;
     v1::KeepSessionRequest => KeepSession;
     v1::CloseSessionRequest => CloseSession;
-    v1::QueryRequest => Query;
+    v1::QueryRequest => Query users(group);
+    v1::LiveQueryRequest => LiveQuery users(group);
     v1::WatchRequest => Watch;
 }
 
@@ -29,10 +31,15 @@ impl v1::commands_server::Commands for Api {
     ) -> Result<Response<v1::SubmitResponse>, Status> {
         let key = idempotency::key(request.metadata().as_ref(), &request.get_ref().idempotency_key);
         self.handle_with_auth(request, |request, deadline, auth| async move {
+            auth.authorize_ticket(request.ticket.as_ref())?;
             let command = validate::command(request.command, request.ticket, &key?, request.route)?;
             let group = auth.authorize_group("group", &request.group)?;
             let command = command.with_caller(auth.identity()?);
-            Ok(convert::submitted(self.node.routing.submit(&group, command, deadline).await?))
+            let mut response = convert::submitted(self.node.routing.submit(&group, command, deadline).await?);
+            if auth.is_user() {
+                users::redact_outcome(&mut response.outcome);
+            }
+            Ok(response)
         })
         .await
     }
@@ -121,7 +128,24 @@ impl v1::commands_server::Commands for Api {
                 deadline,
             );
             let (queried, range) = querying.await?;
-            Ok(convert::queried(queried, range))
+            let mut response = convert::queried(queried, range);
+            if auth.is_user() {
+                users::redact_outcome(&mut response.outcome);
+            }
+            Ok(response)
+        })
+        .await
+    }
+
+    type LiveQueryStream = live::Responses;
+
+    async fn live_query(
+        &self,
+        request: Request<v1::LiveQueryRequest>,
+    ) -> Result<Response<Self::LiveQueryStream>, Status> {
+        let connection = request.extensions().get::<ConnectionInfo>().cloned();
+        self.handle_with_auth(request, |request, deadline, auth| {
+            live::serve(self, auth, connection, request, deadline)
         })
         .await
     }

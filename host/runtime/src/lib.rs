@@ -68,7 +68,10 @@ mod view;
 mod waiters;
 mod watches;
 
-pub use authorization::{AnonymousClient, AuditLog, Authorizer, PendingAuditRecord, Tenants, TokenSpec};
+pub use authorization::{
+    AnonymousClient, AuditLog, Authorizer, PendingAuditRecord, PresentedJwt, Tenants, TokenSpec,
+    UserStreamGuard,
+};
 pub use blocking::spawn_blocking;
 pub use config::{LiveConfig, NodeConfig};
 pub use deadline::Deadline;
@@ -97,7 +100,9 @@ pub use ranges::{RangeView, Ranges, RangesView, ReshardingView};
 pub use reload::{KeyChange, KeyValue, ReloadError, Reloader};
 pub use replicas::{EventReceiver, WatchItem};
 pub use requester::on_behalf_of;
-pub use requests::{BatchedCommand, BatchedOutcome, Batches, Requests};
+pub use requests::{
+    BatchedCommand, BatchedOutcome, Batches, LiveAnswers, LiveQuery, LiveRegistration, Requests,
+};
 pub use routing::{Destination, Routing};
 pub use start::{RunningNode, StartError};
 pub use thread_priority::configure_tokio_workers;

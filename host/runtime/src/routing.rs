@@ -5,14 +5,14 @@ use crate::{
     catalog::Catalog,
     cluster::Cluster,
     replicas::Registry,
-    requests::{BatchedCommand, Requests},
+    requests::{BatchedCommand, LiveQuery, Requests},
     view::{AppliedCommand, Consistency, QueryResult},
     watches::{Watch, Watches},
 };
 use bytes::Bytes;
 use quorate_catalog::{Allowed, CatalogState, ShardedGroup};
 use quorate_consensus::Command;
-use quorate_node::{requests::select_range, watching::WatchSpec};
+use quorate_node::{live::LiveRequest, requests::select_range, watching::WatchSpec};
 use quorate_replica::tables::SessionRefusal;
 use quorate_types::{Caller, GroupId, GroupName, NodeId, RangeRefusal, RangeState, Route};
 use std::{sync::Arc, time::Duration};
@@ -213,6 +213,33 @@ impl Routing {
                 }
                 Ok(queried) => return Ok((queried, is_sharded.then_some(group))),
                 Err(error) => Box::pin(self.await_retry(name, error, deadline)).await?,
+            }
+        }
+    }
+
+    /// Opens a live query, following a key that moves until the first answer. If the name is that of a sharded group,
+    /// also returns the range.
+    ///
+    /// # Errors
+    /// Those of [`Self::query`], and if replication to this node's replica has stalled.
+    pub async fn live_query(
+        &self,
+        name: &Allowed<GroupName>,
+        payload: Bytes,
+        route: Option<Route>,
+        caller: Option<Caller>,
+        deadline: Deadline,
+    ) -> Result<(LiveQuery, Option<GroupId>), RequestError> {
+        let needs_all_keys = route.is_none() && name.get().range_id().is_none();
+        let request = LiveRequest { payload, route, caller, needs_all_keys };
+        loop {
+            let (group, is_sharded) = match self.resolve(name, deadline).await? {
+                Destination::Group(group) => (group, false),
+                Destination::Sharded(sharded) => (self.range(&sharded, request.route.as_ref())?, true),
+            };
+            match self.requests.live_query(name.get(), group, request.clone(), deadline).await {
+                Ok(live) => return Ok((live, is_sharded.then_some(group))),
+                Err(error) => self.await_retry(name, error, deadline).await?,
             }
         }
     }

@@ -22,7 +22,7 @@ use tonic::{
 pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 const EVENT_STREAM: &str = "text/event-stream";
 /// A server-sent events comment line, which clients ignore.
-const KEEP_ALIVE_COMMENT: &str = ": keep-alive\n\n";
+pub(super) const KEEP_ALIVE_COMMENT: &str = ": keep-alive\n\n";
 /// Response headers that stop proxies from caching, buffering or compressing the stream.
 const HEADERS: [(&str, &str); 3] = [
     ("content-type", EVENT_STREAM),

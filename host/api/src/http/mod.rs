@@ -13,6 +13,7 @@ pub(super) mod events;
 mod forwarding;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
+mod live;
 mod metered;
 pub(super) mod methods;
 mod metrics;
@@ -200,7 +201,9 @@ impl HttpApi {
                 ))
             }
             Resource::Console { file: None } => Ok(console::redirect()),
-            Resource::Console { file: Some(name) } => console::file(&name, &parts.headers),
+            Resource::Console { file: Some(name) } => {
+                console::file(&name, &parts.headers, self.node.tenants.local_state().access())
+            }
             Resource::Metrics => Box::pin(self.scrape(parts)).await,
             Resource::OpenApi => {
                 let requires_tokens = self.requires_tokens();
@@ -210,6 +213,7 @@ impl HttpApi {
             }
             Resource::Commands { group } => self.submit(group, parts, body).await,
             Resource::Queries { group } => self.query(group, parts, body).await,
+            Resource::Live { group } => Box::pin(self.live_query(group, parts, body)).await,
             Resource::Events { group } => Box::pin(self.watch(group, parts)).await,
             Resource::Audit => Box::pin(self.watch_audit(parts)).await,
             Resource::Sessions { group } => Box::pin(self.open_session(group, parts, body)).await,

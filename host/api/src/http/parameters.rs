@@ -62,7 +62,8 @@ fn check_headers(resource: &Resource, headers: &HeaderMap) -> Result<(), HttpErr
     if headers.contains_key(IDEMPOTENCY_KEY) && !matches!(resource, Resource::Commands { .. }) {
         return refuse(IDEMPOTENCY_KEY, KEY_UNSUPPORTED);
     }
-    let is_idempotent = resource.method() != Method::POST || matches!(resource, Resource::Queries { .. });
+    let is_idempotent = resource.method() != Method::POST
+        || matches!(resource, Resource::Queries { .. } | Resource::Live { .. });
     match (headers.contains_key(TICKET_HEADER), headers.contains_key(ANSWERED_BELOW_HEADER)) {
         (true, _) if !is_idempotent && !matches!(resource, Resource::Commands { .. }) => {
             refuse(TICKET_HEADER, TICKET_UNSUPPORTED)

@@ -3,7 +3,7 @@
 use super::methods::METHODS;
 use percent_encoding::percent_decode_str;
 use prost_reflect::MethodDescriptor;
-use quorate_catalog::Action;
+use quorate_catalog::{Action, Requirement};
 use tonic::codegen::http::{Method, Uri};
 
 /// The target of an HTTP request, with the parameters from its path.
@@ -16,6 +16,7 @@ pub(super) enum Resource {
     Console { file: Option<String> },
     Commands { group: String },
     Queries { group: String },
+    Live { group: String },
     Events { group: String },
     Audit,
     Sessions { group: String },
@@ -46,6 +47,7 @@ impl Resource {
                 match kind {
                     "commands" => Self::Commands { group },
                     "queries" => Self::Queries { group },
+                    "live" => Self::Live { group },
                     "events" => Self::Events { group },
                     "sessions" => Self::Sessions { group },
                     _ => return None,
@@ -69,9 +71,11 @@ impl Resource {
             | Self::Console { .. }
             | Self::Events { .. }
             | Self::Audit => Method::GET,
-            Self::Commands { .. } | Self::Queries { .. } | Self::Sessions { .. } | Self::Method(_) => {
-                Method::POST
-            }
+            Self::Commands { .. }
+            | Self::Queries { .. }
+            | Self::Live { .. }
+            | Self::Sessions { .. }
+            | Self::Method(_) => Method::POST,
             Self::Session { .. } => Method::DELETE,
             Self::Plugin { .. } => Method::PUT,
         }
@@ -86,6 +90,7 @@ impl Resource {
             Self::OpenApi => "/openapi.json",
             Self::Commands { .. } => "/v1/groups/{tenant}/{group}/commands",
             Self::Queries { .. } => "/v1/groups/{tenant}/{group}/queries",
+            Self::Live { .. } => "/v1/groups/{tenant}/{group}/live",
             Self::Events { .. } => "/v1/groups/{tenant}/{group}/events",
             Self::Console { .. } => "/console/{file}",
             Self::Audit => "/v1/audit",
@@ -105,12 +110,15 @@ impl Resource {
             Self::Liveness | Self::Readiness | Self::Metrics | Self::OpenApi | Self::Console { .. } => None,
             Self::Commands { .. } => Some(Action::Submit),
             Self::Queries { .. } => Some(Action::Query),
+            Self::Live { .. } => Some(Action::LiveQuery),
             Self::Events { .. } => Some(Action::Watch),
             Self::Audit => Some(Action::WatchAudit),
             Self::Sessions { .. } => Some(Action::OpenSession),
             Self::Session { .. } => Some(Action::CloseSession),
             Self::Plugin { .. } => Some(Action::UploadPlugin),
-            Self::Method(_) => Action::from_path(&self.path()),
+            Self::Method(_) => {
+                Action::from_path(&self.path()).filter(|action| action.requirement() != Requirement::Nothing)
+            }
         }
     }
 

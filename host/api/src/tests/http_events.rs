@@ -17,7 +17,7 @@ const EVENTS_PATH: &str = "/v1/groups/acme/there/events";
 const AUDIT_PATH: &str = "/v1/audit";
 
 /// A client that reads a stream line by line.
-struct Watcher(BufReader<TcpStream>);
+pub(super) struct Watcher(BufReader<TcpStream>);
 
 impl Watcher {
     /// Opens a stream, optionally after the event ID `last`, and checks that its headers forbid caching,
@@ -28,9 +28,14 @@ impl Watcher {
     }
 
     async fn with_headers(server: &TestServer, path: &str, headers: &str) -> Self {
+        Self::request(server, &format!("GET {path}"), headers, "").await
+    }
+
+    pub(super) async fn request(server: &TestServer, route: &str, headers: &str, body: &str) -> Self {
         let mut stream = TcpStream::connect(&server.address).await.expect("the client connects");
         let host = &server.address;
-        let head = format!("GET {path} HTTP/1.1\r\nhost: {host}\r\naccept-encoding: gzip\r\n{headers}\r\n");
+        let head =
+            format!("{route} HTTP/1.1\r\nhost: {host}\r\naccept-encoding: gzip\r\n{headers}\r\n{body}");
         stream.write_all(head.as_bytes()).await.expect("the write succeeds");
         let mut watcher = Self(BufReader::new(stream));
         let (mut head, mut line) = (Vec::new(), watcher.next_line().await);
@@ -53,7 +58,7 @@ impl Watcher {
     }
 
     /// Reads until a line starts with `prefix`, and returns the rest of that line.
-    async fn line_after(&mut self, prefix: &str) -> String {
+    pub(super) async fn line_after(&mut self, prefix: &str) -> String {
         loop {
             if let Some(rest) = self.next_line().await.strip_prefix(prefix) {
                 return rest.trim().to_owned();

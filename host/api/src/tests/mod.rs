@@ -12,6 +12,7 @@ mod http;
 mod http_events;
 mod idempotency;
 mod limits_on_disk;
+mod live;
 mod members;
 mod metrics;
 mod placement;

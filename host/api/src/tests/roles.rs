@@ -24,9 +24,10 @@ const METRICS: &str = "metrics";
 
 /// The HTTP routes that map to a gRPC method: the OpenAPI path, a request that completes immediately, and the
 /// action.
-const MAPPED_ROUTES: [(&str, &str, Action); 7] = [
+const MAPPED_ROUTES: [(&str, &str, Action); 8] = [
     ("/v1/groups/{tenant}/{group}/commands", "POST /v1/groups/acme/none/commands", Action::Submit),
     ("/v1/groups/{tenant}/{group}/queries", "POST /v1/groups/acme/none/queries", Action::Query),
+    ("/v1/groups/{tenant}/{group}/live", "POST /v1/groups/acme/none/live", Action::LiveQuery),
     ("/v1/groups/{tenant}/{group}/events", "GET /v1/groups/acme/none/events", Action::Watch),
     ("/v1/groups/{tenant}/{group}/sessions", "POST /v1/groups/acme/none/sessions", Action::OpenSession),
     (

@@ -35,6 +35,8 @@ const BATCH_INTERVAL: Duration = Duration::from_millis(20);
 const BATCH_QUERIES_MAX: usize = 512;
 /// While its group applies entries, a batch is followed by a pause of this multiple of its CPU time.
 const PAUSE_FACTOR: u32 = 3;
+/// Bounds that pause, because one batch can be very slow, as when it loads a memory machine's snapshot.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// The bounds of the backoff for a query that the watchdog has interrupted.
 const TIMEOUT_BACKOFF_MIN: Duration = Duration::from_secs(1);
 const TIMEOUT_BACKOFF_MAX: Duration = Duration::from_secs(30);
@@ -210,7 +212,7 @@ impl LiveQueries {
         let (_, previous_applied) = std::mem::replace(&mut self.previous, (batch.started, batch.applied));
         let pause =
             if batch.applied > previous_applied { report.cpu_time * PAUSE_FACTOR } else { Duration::ZERO };
-        self.paused_until = now + pause.max(report.retry_after);
+        self.paused_until = now + pause.min(PAUSE_MAX).max(report.retry_after);
         let answers = report.runs.into_iter().filter_map(|run| self.accept(now, &batch, run)).collect();
         self.invalidate(now, &batch.changed);
         answers

@@ -235,7 +235,7 @@ impl ApplyWorker {
     }
 
     /// Queues `work` for this worker after the given delay.
-    fn schedule_work(&self, after: Duration, work: ApplyWork) -> AbortHandle {
+    pub(super) fn schedule_work(&self, after: Duration, work: ApplyWork) -> AbortHandle {
         // A pending timer must not keep a closed replica alive.
         let shared = Arc::downgrade(&self.shared);
         let timer = self.handles.runtime.spawn(async move {

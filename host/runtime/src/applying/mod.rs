@@ -2,6 +2,7 @@
 //! that it requests.
 
 mod effects;
+mod live;
 mod load;
 mod notices;
 mod observe_worker;
@@ -28,6 +29,7 @@ use crate::{
     traces::Traces,
     waiters::Waiters,
 };
+use live::LiveState;
 use load::record_load;
 use observe_worker::{ObserveWork, ObserveWorker};
 use observers::{CloseSignal, Observers};
@@ -80,6 +82,8 @@ struct ApplyWorker {
     /// Keeps a newly compiled plugin in memory until the applier, which may be waiting for it, has finished
     /// its pending work.
     pinned_plugin: Option<Arc<dyn Plugin>>,
+    /// `None` while the replica has no live queries.
+    live: Option<Box<LiveState>>,
 }
 
 impl ApplyWorker {
@@ -108,6 +112,7 @@ impl ApplyWorker {
             has_pending_work: false,
             apply_start: None,
             pinned_plugin: None,
+            live: None,
         }
     }
 
@@ -160,6 +165,7 @@ impl ApplyWorker {
             self.execute(effect);
         }
         self.effects = effects;
+        self.poll_live();
     }
 }
 
@@ -183,6 +189,10 @@ impl Worker for ApplyWorker {
                     // The caller may have stopped waiting.
                     let _ = reply.send(replica.plugin_view().map(|view| StoreState { point, view }));
                 }
+            }
+            ApplyWork::Live(work) => {
+                self.handle_live(work);
+                self.poll_live();
             }
             ApplyWork::Close(done) => {
                 self.handle_input(ApplyInput::Close);

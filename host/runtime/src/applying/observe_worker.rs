@@ -1,21 +1,26 @@
 //! Runs one replica's queries and lifecycle callbacks on the observer pool, separately from the apply thread.
 
-use super::CloseSignal;
+use super::{CloseSignal, live::LiveBatch};
 use crate::{
-    RequestError,
+    RequestError, clock,
     counters::{CallKind, CallTally, CpuAccount, Metrics},
     inbox::RaftInbox,
     pool::Worker,
-    replicas::{Caller, ReplicaShared},
+    replicas::{Caller, EVENT_DELIVERY_COST, ReplicaShared},
     view::QueryResult,
     waiters::{PendingRead, ReadFailure, Waiters},
 };
 use quorate_consensus::{Command, Input};
-use quorate_node::{ObserveEffect, ObserverDriver, QueryOutcome, applying::ApplyInput};
+use quorate_node::{
+    ObserveEffect, ObserverDriver, QueryOutcome,
+    applying::ApplyInput,
+    live::{Batch, BatchReport},
+};
 use quorate_replica::{
     Observer, ReadPoint, ReplicaFault,
     ports::{Call, HostFault, LifecycleEvent, Outcome},
 };
+use quorate_types::TraceContext;
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -24,11 +29,15 @@ use std::{
 /// The time slice for a batch of queries. After it, no further query of the batch starts, so that the
 /// finished ones are answered and other work can run.
 const QUERY_BATCH_TIME_MAX: Duration = Duration::from_millis(1);
+/// The time slice for a batch of live queries. It is longer, because each batch needs a new instance.
+const LIVE_BATCH_TIME_MAX: Duration = Duration::from_millis(4);
 
 /// A task for a worker that runs a replica's queries and lifecycle callbacks.
 pub(crate) enum ObserveWork {
     /// Run queries against the state at `point`.
     Query { point: ReadPoint, ticket: PendingRead },
+    /// Run live queries.
+    Live(Box<LiveBatch>),
     /// Notify the plugin of a lifecycle event of its replica.
     Callback { point: ReadPoint, event: LifecycleEvent },
     /// Retry, against this newer state, the callbacks that could not run because the state that they were to
@@ -112,18 +121,54 @@ impl ObserveWorker {
         }
     }
 
-    fn send_results(&self, applied: u64, calls: Vec<Call>, ticket: PendingRead) {
-        let (shared, tally) = (&self.shared, CallTally::from_calls(&calls));
-        if self.metrics.measures_requests {
-            self.metrics.record_calls(CallKind::Query, &tally);
-        }
-        shared.meter.record_usage(0, tally.fuel());
-        let results = calls.into_iter().map(|call| {
-            shared.log.write_lines(applied, &call.logs, ticket.trace.as_ref());
-            if let Outcome::Trapped(trap) = &call.outcome {
-                shared.log.record_trap(applied, "query", trap);
-                tracing::info!(group = %shared.info.name, %trap, "query trapped");
+    /// Runs live queries for one time slice, or until the tenant's fuel is exhausted. Returns `None` after a fault.
+    fn run_live(&mut self, batch: &mut Batch) -> Option<BatchReport> {
+        let (started, cpu_before, mut report) =
+            (Instant::now(), clock::thread_cpu_time(), BatchReport::default());
+        let mut delivery_cost = Duration::ZERO;
+        while started.elapsed() < LIVE_BATCH_TIME_MAX {
+            if let Err(exceeded) = self.shared.meter.check_fuel(clock::monotonic) {
+                report.retry_after = exceeded.retry_after;
+                break;
             }
+            match batch.run_next(self.driver.as_mut()?, &mut report) {
+                Ok(Some(call)) => {
+                    self.record_usage(&CallTally::from_calls([call]));
+                    self.log_query(batch.applied(), call, None);
+                    delivery_cost += EVENT_DELIVERY_COST;
+                }
+                Ok(None) => break,
+                Err(fault) => {
+                    tracing::warn!(group = %self.shared.info.name, %fault, "live query failed with a host fault");
+                    self.request_replacement(fault);
+                    return None;
+                }
+            }
+        }
+        self.shared.meter.load().record_work(delivery_cost);
+        report.cpu_time = clock::thread_cpu_time().saturating_sub(cpu_before) + delivery_cost;
+        Some(report)
+    }
+
+    fn record_usage(&self, queries: &CallTally) {
+        if self.metrics.measures_requests {
+            self.metrics.record_calls(CallKind::Query, queries);
+        }
+        self.shared.meter.record_usage(0, queries.fuel());
+    }
+
+    fn log_query(&self, applied: u64, call: &Call, trace: Option<&TraceContext>) {
+        self.shared.log.write_lines(applied, &call.logs, trace);
+        if let Outcome::Trapped(trap) = &call.outcome {
+            self.shared.log.record_trap(applied, "query", trap);
+            tracing::info!(group = %self.shared.info.name, %trap, "query trapped");
+        }
+    }
+
+    fn send_results(&self, applied: u64, calls: Vec<Call>, ticket: PendingRead) {
+        self.record_usage(&CallTally::from_calls(&calls));
+        let results = calls.into_iter().map(|call| {
+            self.log_query(applied, &call, ticket.trace.as_ref());
             QueryResult { applied, outcome: call.outcome, fuel: call.fuel }
         });
         let results = results.collect();
@@ -205,6 +250,7 @@ impl Worker for ObserveWorker {
         let had_instance = self.driver.as_ref().is_some_and(ObserverDriver::keeps_instance);
         match work {
             ObserveWork::Query { point, ticket } => self.query(&point, ticket),
+            ObserveWork::Live(mut live) => live.report = self.run_live(&mut live.batch),
             ObserveWork::Callback { point, event } => {
                 self.run_callbacks(|driver, effects| driver.callback(&point, event, effects));
             }

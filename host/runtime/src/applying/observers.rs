@@ -1,6 +1,6 @@
 //! Dispatches queries and callbacks to a replica's observer workers.
 
-use super::{ObserveWork, ObserveWorker};
+use super::{ObserveWork, ObserveWorker, live::LiveBatch};
 use crate::{LiveConfig, pool::Mailbox, waiters::PendingRead};
 use quorate_replica::ReadPoint;
 use std::sync::{
@@ -42,6 +42,13 @@ impl Observers {
         }
         round_robin.take(count.min(self.mailboxes.len())).for_each(Mailbox::wake);
         refused
+    }
+
+    /// Queues a batch of live queries. It needs no bound, because a replica has only one at a time.
+    pub(super) fn run_live(&self, batch: LiveBatch) {
+        if let Some(mailbox) = self.mailboxes.last() {
+            mailbox.push(ObserveWork::Live(Box::new(batch)));
+        }
     }
 
     /// Queues a callback for the first observer, which runs all callbacks so that they stay in order.

@@ -17,7 +17,10 @@ use calls::CallCounters;
 use messages::MessageCounters;
 use quorate_consensus::Role;
 use quorate_proto::errors;
-use std::time::{Instant, SystemTime};
+use std::{
+    sync::atomic::AtomicUsize,
+    time::{Instant, SystemTime},
+};
 
 /// The node-wide counters and histograms.
 #[derive(Debug)]
@@ -45,6 +48,9 @@ pub(crate) struct Metrics {
     pub(crate) snapshots_failed: Counter,
     pub(crate) snapshots_restored: Counter,
     pub(crate) state_syncs: Counter,
+    /// The number of open live queries.
+    pub(crate) live_queries: AtomicUsize,
+    pub(crate) live_reruns: Counter,
     /// Audit records that could not be written, such as those of denied requests.
     pub(crate) audit_records_lost: Counter,
 }
@@ -69,6 +75,8 @@ impl Metrics {
             snapshots_failed: Counter::default(),
             snapshots_restored: Counter::default(),
             state_syncs: Counter::default(),
+            live_queries: AtomicUsize::new(0),
+            live_reruns: Counter::default(),
             audit_records_lost: Counter::default(),
         }
     }

@@ -20,7 +20,10 @@ use quorate_machine::Engine;
 use quorate_proto::errors;
 use quorate_tls::Certificates;
 use quorate_transport::{Background, spawn_blocking_on};
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 use tokio::time::timeout;
 
 /// How long a scrape waits for the Raft workers. After the timeout, their metrics are omitted.
@@ -156,6 +159,16 @@ impl NodeMetrics {
                 [("taken", exported), ("lost", lost)].map(|(result, count)| (label("result", result), count)),
             ),
             Family::gauge("quorate_requests_in_flight", "Commands and queries in flight.", waiters.count()),
+            Family::gauge(
+                "quorate_live_queries",
+                "Open live queries.",
+                metrics.live_queries.load(Ordering::Relaxed),
+            ),
+            Family::counter(
+                "quorate_live_query_reruns_total",
+                "Reruns of live queries, whether or not the answer changed.",
+                metrics.live_reruns.get(),
+            ),
             Family::counter(
                 "quorate_elections_begun_total",
                 "Elections started by replicas on this node.",

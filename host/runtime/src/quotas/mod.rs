@@ -145,6 +145,27 @@ impl TenantQuotas {
         Ok((slot, tasks, buffer_delay))
     }
 
+    /// Admits a live query, which counts as a watch. Its answers need no buffering, because reruns are batched.
+    ///
+    /// # Errors
+    /// The same as [`admit_watch`](Self::admit_watch). An end user reaches the limits earlier.
+    pub fn admit_live_query(
+        &self,
+        tenant: &str,
+        is_user: bool,
+        connection: Option<&ConnectionInfo>,
+    ) -> Result<SlotGuard, RequestError> {
+        let acquire = if is_user { SlotPool::acquire_for_user } else { SlotPool::acquire };
+        let slot = acquire(&self.watches, tenant, self.per_node_max(tenant).watches)?;
+        if let Some(connection) = connection.filter(|connection| !connection.is_peer())
+            && slot.ordinal > UNBUFFERED_WATCHES_MAX
+        {
+            let meter = self.meters.for_tenant(tenant);
+            connection.throttle_while(move || meter.load().is_throttled());
+        }
+        Ok(slot)
+    }
+
     /// Returns the task spawner for a connection that the current runtime has accepted.
     #[must_use]
     pub fn connection_tasks(&self, connection: &ConnectionInfo) -> ConnectionTasks {

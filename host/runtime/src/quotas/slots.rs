@@ -10,6 +10,9 @@ use std::{
     },
 };
 
+/// One in this many slots is not available to end users.
+const RESERVE_DIVISOR: usize = 10;
+
 /// The slots for one kind of resource, such as watches, shared by all tenants.
 #[derive(Debug)]
 pub(super) struct SlotPool {
@@ -70,6 +73,29 @@ impl SlotPool {
         Ok(SlotGuard { pool: self.clone(), tenant: key.to_owned(), ordinal })
     }
 
+    /// Like [`acquire`](Self::acquire), but leaves the last part of the quota and of the pool to callers with tokens.
+    pub(super) fn acquire_for_user(
+        self: &Arc<Self>,
+        tenant: &str,
+        quota: Option<u64>,
+    ) -> Result<SlotGuard, RequestError> {
+        let slot = self.acquire(tenant, quota)?;
+        if let Some(max) =
+            quota.filter(|max| to_u64(slot.ordinal) > max - max.div_ceil(to_u64(RESERVE_DIVISOR)))
+        {
+            let quota = self.quota_name.to_owned();
+            let detail = format!(
+                "the rest of tenant {tenant}'s per-node quota of {max} for {quota} is reserved for tokens"
+            );
+            return Err(RequestError::QuotaExceeded { quota, max: Some(max), detail });
+        }
+        let max = self.max.load(Ordering::Relaxed);
+        let unreserved = max - max.div_ceil(RESERVE_DIVISOR);
+        let has_room =
+            self.total_held() <= unreserved || self.usage().is_below_fair_share(tenant, unreserved);
+        if has_room { Ok(slot) } else { Err(RequestError::Overloaded { queue: self.name }) }
+    }
+
     /// Returns the number of slots that a tenant holds.
     pub(super) fn held_by(&self, tenant: &str) -> u64 {
         to_u64(self.usage().used_by(tenant))
@@ -108,6 +134,16 @@ impl Drop for SlotGuard {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn users_leave_room_for_tokens() {
+        let pool = SlotPool::new("watches", "the number of watches", 20);
+        for (quota, expected) in [(None, 18), (Some(4), 3)] {
+            let users: Vec<_> = std::iter::from_fn(|| pool.acquire_for_user("acme", quota).ok()).collect();
+            assert_eq!(users.len(), expected);
+            pool.acquire("acme", quota).expect("a token gets a slot");
+        }
+    }
 
     #[test]
     fn pool_exhausted_by_one_tenant_still_grants_other_tenants_their_fair_share() {

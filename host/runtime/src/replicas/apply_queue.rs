@@ -1,11 +1,14 @@
 //! The queue through which other threads reach a replica's apply worker.
 
 use super::Caller;
-use quorate_node::applying::ApplyInput;
+use quorate_node::{
+    applying::ApplyInput,
+    live::{BatchReport, LiveAnswer, LiveId, LiveRequest},
+};
 use quorate_replica::ports::{AppliedPoint, HostFault, Plugin, StoreView};
 use quorate_types::CodeId;
 use std::sync::Arc;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 /// A work item for a replica's apply worker.
 #[allow(clippy::large_enum_variant)] // Nearly all items are `Input`, so boxing it would only add an allocation.
@@ -17,8 +20,26 @@ pub(crate) enum ApplyWork {
     PluginReady { code: CodeId, plugin: Arc<dyn Plugin> },
     /// Takes a view of the store between two entries. The sender is dropped if the replica has stopped.
     ViewStore(oneshot::Sender<Result<StoreState, HostFault>>),
+    /// An input for the live queries.
+    Live(LiveWork),
     /// Closes the replica. The sender is notified once all of the replica's resources are released.
     Close(oneshot::Sender<()>),
+}
+
+/// An input for a replica's live queries.
+pub(crate) enum LiveWork {
+    /// Adds a query. The sender is dropped if the replica cannot serve it any more.
+    Open { id: LiveId, request: LiveRequest, answers: watch::Sender<Option<LiveAnswer>> },
+    /// A query's caller has a new role.
+    SetCaller(LiveId, Option<quorate_types::Caller>),
+    /// Removes a query.
+    Close(LiveId),
+    /// An observer has run a batch.
+    Finished(BatchReport),
+    /// An observer has failed during a batch.
+    Failed,
+    /// A batch may be due.
+    Woken,
 }
 
 /// A point-in-time view of a replica's store, with the applied point to which it belongs.

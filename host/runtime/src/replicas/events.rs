@@ -45,6 +45,8 @@ pub(crate) struct Events {
     /// Wakes the watchers that read retained events directly from the replica's state, instead of receiving
     /// copies through `channel`. If both are locked, `channel` is locked first.
     stream: Mutex<Option<watch::Sender<Option<Cursor>>>>,
+    /// Dropped when watches end, so that live queries end with them. Locked after `channel`.
+    end_sender: Mutex<Option<watch::Sender<()>>>,
     /// Whether replication to this replica has stalled. Accessed only while `channel` is locked.
     is_stalled: AtomicBool,
 }
@@ -161,6 +163,17 @@ impl Events {
         self.stream.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn end_sender(&self) -> MutexGuard<'_, Option<watch::Sender<()>>> {
+        self.end_sender.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns a channel that closes when watches must end, or `None` while replication has stalled.
+    pub(crate) fn end_signal(&self) -> Option<watch::Receiver<()>> {
+        let _channel = self.channel();
+        (!self.is_stalled.load(Ordering::Relaxed))
+            .then(|| self.end_sender().get_or_insert_default().subscribe())
+    }
+
     /// Subscribes to changes of the retained events. Returns `None` while replication has stalled.
     pub(crate) fn stream_changes(&self) -> Option<StreamChanges> {
         let _channel = self.channel();
@@ -215,6 +228,7 @@ impl Events {
     /// Ends all watches, because the replica has stopped.
     pub(crate) fn end(&self) {
         *self.stream() = None;
+        *self.end_sender() = None;
         *self.channel() = None;
     }
 
@@ -230,6 +244,7 @@ impl Events {
         self.is_stalled.store(is_stalled, Ordering::Relaxed);
         channel.take_if(|_| is_stalled);
         self.stream().take_if(|_| is_stalled);
+        self.end_sender().take_if(|_| is_stalled);
     }
 
     /// Tells the current watchers that they may have missed events, and also any watcher that later resumes

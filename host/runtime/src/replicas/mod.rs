@@ -15,7 +15,7 @@ mod senders;
 mod views;
 mod witness;
 
-pub(crate) use apply_queue::{ApplyQueue, ApplyWork, StoreState};
+pub(crate) use apply_queue::{ApplyQueue, ApplyWork, LiveWork, StoreState};
 pub(crate) use callers::Caller;
 pub(crate) use events::{EVENT_DELIVERY_COST, StreamChanges};
 pub use events::{EventReceiver, WatchItem};

@@ -4,11 +4,13 @@ mod admission;
 mod batches;
 mod consumers;
 mod levels;
+mod live;
 mod messages;
 mod reads;
 mod router;
 
 pub use batches::{BatchedCommand, BatchedOutcome, Batches};
+pub use live::{LiveAnswers, LiveQuery, LiveRegistration};
 pub(crate) use router::Router;
 
 use crate::{

@@ -81,13 +81,7 @@ impl Requests {
         if !routes.is_empty() {
             self.require_finalized(Level::RANGES, ROUTING_FEATURE, deadline).await?;
         }
-        let replica = self.router.replica(group)?;
-        let shared = &replica.shared;
-        shared.meter.load().record_request();
-        shared.meter.check_fuel(clock::monotonic).map_err(|exceeded| rate_exceeded(shared, exceeded))?;
-        let bytes_max =
-            usize::try_from(shared.command_bytes_max.load(Ordering::Relaxed)).unwrap_or(usize::MAX);
-        drop(replica);
+        let bytes_max = self.admit_query(group)?;
         let fitting = match requests.iter().position(|request| request.len() > bytes_max) {
             Some(0) => {
                 return Err(RequestError::RequestTooLarge { group, bytes: requests[0].len(), bytes_max });
@@ -109,6 +103,15 @@ impl Requests {
             _ if queried.outcome.is_closed_to_users() => Err(Denied::PluginClosedToUsers.into()),
             _ => Ok(queried),
         }))
+    }
+
+    /// Checks the tenant's fuel quota, and returns the maximum size of a request in bytes.
+    pub(super) fn admit_query(&self, group: GroupId) -> Result<usize, RequestError> {
+        let replica = self.router.replica(group)?;
+        let shared = &replica.shared;
+        shared.meter.load().record_request();
+        shared.meter.check_fuel(clock::monotonic).map_err(|exceeded| rate_exceeded(shared, exceeded))?;
+        Ok(usize::try_from(shared.command_bytes_max.load(Ordering::Relaxed)).unwrap_or(usize::MAX))
     }
 
     /// Waits until this node has applied every command that any node acknowledged before the call.

@@ -14,7 +14,7 @@ import schemathesis
 
 ADDRESS, LOST_NODE, PLUGIN, NEXT_PLUGIN = sys.argv[1:]
 # These operations never finish, so they are not called.
-STREAMS = {"watch", "watchAudit"}
+STREAMS = {"liveQuery", "watch", "watchAudit"}
 TIMEOUT_SECONDS = 60
 
 schema = schemathesis.openapi.from_url(f"{ADDRESS}/openapi.json")

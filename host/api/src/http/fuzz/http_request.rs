@@ -78,6 +78,7 @@ fn check_route(resource: &Resource, path: &str) {
     let carried = match resource {
         Resource::Commands { group }
         | Resource::Queries { group }
+        | Resource::Live { group }
         | Resource::Events { group }
         | Resource::Sessions { group } => group.clone(),
         Resource::Session { group, id } => format!("{group}/{id}"),

@@ -69,6 +69,8 @@ async fn check_operations(search: &[&str]) {
         "watch",
         "--exclude-operation-id",
         "watchAudit",
+        "--exclude-operation-id",
+        "liveQuery",
         "--no-color",
     ]);
     schemathesis

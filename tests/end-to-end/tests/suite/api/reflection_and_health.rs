@@ -59,7 +59,17 @@ async fn reflection_lists_public_services_and_methods() {
         .collect();
     assert_eq!(
         methods,
-        ["Submit", "SubmitStream", "Batch", "OpenSession", "KeepSession", "CloseSession", "Query", "Watch"]
+        [
+            "Submit",
+            "SubmitStream",
+            "Batch",
+            "OpenSession",
+            "KeepSession",
+            "CloseSession",
+            "Query",
+            "LiveQuery",
+            "Watch"
+        ]
     );
 }
 

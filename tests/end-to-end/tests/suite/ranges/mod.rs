@@ -5,6 +5,7 @@ mod continuity;
 mod events;
 mod keyed_events;
 mod linearizability;
+mod live_queries;
 mod management;
 mod operations;
 mod routing;
