@@ -155,6 +155,9 @@ class Driver:
                     group.follow, data, key=key, **options(request, "topics")
                 )
                 return None
+            case "live":
+                self.streams[request["stream"]] = await self.call(group.live, data, **options(request))
+                return None
             case "create-consumer":
                 return {
                     "created": await self.call(

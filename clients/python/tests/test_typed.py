@@ -130,6 +130,20 @@ def test_follow_yields_the_state_and_then_events(probe: Probe) -> None:
     assert list(follower) == []
 
 
+def test_live_yields_results_and_rejections(probe: Probe) -> None:
+    with probe.live_list(route="r") as live:
+        for rows in range(2):
+            assert isinstance(item := live.next(WAIT_S), typed.Snapshot)
+            assert len(item.value.rows) == rows
+            probe.fill(route="r", name="a", start=rows, count=1, value="v")
+    assert list(live) == []
+    with probe.live_list(route="r", limit=0) as live:
+        assert isinstance(item := live.next(WAIT_S), typed.Rejection)
+        assert item.code == "INVALID_ARGUMENTS"
+        with pytest.raises(TimeoutError):
+            live.next(0.01)
+
+
 def test_a_released_client_follows_all_keys(probe: Probe) -> None:
     with probe_0_3.Probe(probe.group).follow_list(route="r") as follower:
         probe.add(name="a", amount=1)
@@ -149,6 +163,9 @@ def test_the_asyncio_client(probe: Probe, quorate_server: DevServer) -> None:
                 assert (await anext(follower)).value == await other.native(int64=2**60) == str(2**60)
                 assert isinstance(event := await anext(follower), AddedEvent)
                 assert await anext(watch) == event
+            async with await other.live_native(int64=1) as live:
+                assert isinstance(item := await anext(live), typed.Snapshot)
+                assert assert_type(item.value, str) == "1"
 
     asyncio.run(main())
     with pytest.raises(QuorateError, match="of type AsyncGroup, not Group"):

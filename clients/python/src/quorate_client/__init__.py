@@ -1,9 +1,10 @@
 """Clients for Quorate: `Client` blocks, and `AsyncClient` has the same methods for asyncio."""
 
-from ._blocking import Client, Follower, Group, Watch
+from ._blocking import Client, Follower, Group, Live, Watch
 from ._client import AsyncClient
 from ._errors import OutcomeUnknown, QuorateError, Rejected, Trapped
 from ._group import AsyncGroup
+from ._live import AsyncLive
 from ._sharding import Sharding
 from ._types import Answer, Consistency, Consumer, Event, Gap, Position, Progress, Reply, Snapshot
 from ._watch import AsyncFollower, AsyncWatch
@@ -13,6 +14,7 @@ __all__ = [
     "AsyncClient",
     "AsyncFollower",
     "AsyncGroup",
+    "AsyncLive",
     "AsyncWatch",
     "Client",
     "Consistency",
@@ -21,6 +23,7 @@ __all__ = [
     "Follower",
     "Gap",
     "Group",
+    "Live",
     "OutcomeUnknown",
     "Position",
     "Progress",

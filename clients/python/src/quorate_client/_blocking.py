@@ -11,8 +11,9 @@ from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 from . import _fork, _gevent
 from ._client import TIMEOUT_S, WATCH_IDLE_TIMEOUT_S, AsyncClient
 from ._credentials import FilePath
+from ._errors import Rejected, Trapped
 from ._group import AsyncGroup
-from ._types import Event, Gap, Progress, Snapshot
+from ._types import Answer, Event, Gap, Progress, Snapshot
 from ._watch import AsyncReader, AsyncWatch
 
 P = ParamSpec("P")
@@ -117,6 +118,10 @@ class Follower(_Items[Snapshot | Event]):
     """An iterator over a query's answer and every later event, for one reader. Returned by `Group.follow`."""
 
 
+class Live(_Items[Answer | Rejected | Trapped]):
+    """An iterator over a query's answers, for one reader. Returned by `Group.live`."""
+
+
 class Group:
     """The blocking form of `AsyncGroup`. Returned by `Client.group`."""
 
@@ -140,6 +145,7 @@ class Group:
     query = _blocking(AsyncGroup.query)
     watch = _wrapping(AsyncGroup.watch, Watch)
     follow = _wrapping(AsyncGroup.follow, Follower)
+    live = _wrapping(AsyncGroup.live, Live)
     create_consumer = _blocking(AsyncGroup.create_consumer)
     list_consumers = _blocking(AsyncGroup.list_consumers)
     acknowledge = _blocking(AsyncGroup.acknowledge)

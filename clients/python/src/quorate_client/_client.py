@@ -35,7 +35,7 @@ class AsyncClient:
         ca_file: A PEM file with the CAs to trust, instead of gRPC's default roots.
         timeout: The default time limit of a call in seconds, including all retries.
         watch_idle_timeout: The silence after which a watch reconnects, in seconds. A healthy node sends a
-            message every 5 seconds.
+            message every 5 seconds. For a live query, both times are twice as long.
         batch: Whether commands and queries share one stream per node, instead of using one gRPC call each.
         use_proxy: Whether to connect through the proxy in `grpc_proxy`, `https_proxy` or `http_proxy`.
 

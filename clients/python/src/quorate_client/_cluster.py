@@ -39,7 +39,9 @@ class Cluster:
         self.alarms = Alarms()
         self.timeout = timeout
         self.watch_idle_timeout = watch_idle_timeout
-        # Stops each open watch and follower.
+        # Whether a node has refused a session or a range map, because the client is an end user.
+        self.is_user = False
+        # Stops each open watch, follower and live query.
         self.on_close: set[Callable[[], None]] = set()
         self.loop: asyncio.AbstractEventLoop | None = None
         # While the client closes its sessions, it refuses new calls but still has its connections.

@@ -82,7 +82,7 @@ _LOCAL = {
         "check the address, and that the nodes are at least as new as the client",
     ),
     "INVALID_ARGUMENT": ("an argument is malformed or out of range", "correct the argument"),
-    "NOT_FINALIZED": ("the node runs a release before 0.3.0", "upgrade all nodes, and finalize the cluster"),
+    "NOT_FINALIZED": ("the node runs an earlier release", "upgrade all nodes, and finalize the cluster"),
     "NO_QUORUM": (
         "half or more of the group's nodes are unreachable, or an election is in progress",
         "bring back the nodes that `quorate node list` shows as missing, or increase `timeout`",
@@ -98,11 +98,18 @@ _LOCAL = {
 
 def local_error(reason: str, message: str) -> QuorateError:
     # The message may quote a token that was passed as the wrong argument.
-    return QuorateError(reason, re.sub(r"quorate_\d+_\d+_\w+", "<token>", message), *_LOCAL[reason])
+    return QuorateError(
+        reason, re.sub(r"quorate_\d+_\d+_\w+|eyJ[\w.-]{20,}", "<token>", message), *_LOCAL[reason]
+    )
 
 
 def invalid(message: str) -> QuorateError:
     return local_error("INVALID_ARGUMENT", message)
+
+
+def denied_to_users(error: QuorateError) -> bool:
+    """Whether the client has an end user's JWT, and only tokens may make the call."""
+    return error.reason == "PERMISSION_DENIED" and error.metadata.get("jwt") == "user"
 
 
 def closed() -> QuorateError:

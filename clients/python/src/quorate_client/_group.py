@@ -1,12 +1,15 @@
 """The operations on one group."""
 
+import asyncio
+import secrets
 from collections.abc import Awaitable, Iterable
 
 from google.protobuf.message import Message
 
 from . import _outcome, _validate
 from ._cluster import Call, Cluster
-from ._errors import invalid
+from ._errors import QuorateError, denied_to_users, invalid
+from ._live import AsyncLive, LiveReader
 from ._proto import commands_pb2 as pb
 from ._proto import consumers_pb2
 from ._proto.quorate_pb2 import Route as KeyRoute
@@ -17,6 +20,8 @@ from ._subscription import Subscription
 from ._types import Answer, Consistency, Consumer, Reply
 from ._watch import AsyncFollower, AsyncWatch, take_snapshot
 
+# A group remembers an end user's idempotency key for five minutes, so a later retry could apply it again.
+_USER_TIMEOUT_MAX_S = 240
 _CONSISTENCIES = {
     "linearizable": pb.CONSISTENCY_LINEARIZABLE,
     "lease": pb.CONSISTENCY_LEASE,
@@ -72,6 +77,8 @@ class AsyncGroup:
     ) -> Reply:
         """Applies a command exactly once, even across retries. Cancelling leaves its outcome unknown.
 
+        End users have no sessions. Their commands get a random key, and a timeout of at most four minutes.
+
         Args:
             command: The payload for the plugin.
             timeout: The time limit in seconds, including all retries.
@@ -89,6 +96,17 @@ class AsyncGroup:
         deadline = self._cluster.deadline(timeout)
         key = "" if idempotency_key is None else _validate.printable("`idempotency_key`", idempotency_key)
         payload, trace = _validate.payload(command), _validate.traceparent(traceparent)
+        if key or not session or not self._cluster.is_user:
+            try:
+                return await self._submit(payload, key, session, trace, deadline)
+            except QuorateError as error:
+                if key or not session or not denied_to_users(error):
+                    raise
+                self._cluster.is_user = True
+        deadline = min(deadline, asyncio.get_running_loop().time() + _USER_TIMEOUT_MAX_S)
+        return await self._submit(payload, secrets.token_urlsafe(16), session, trace, deadline)
+
+    async def _submit(self, payload: bytes, key: str, session: bool, trace: str, deadline: float) -> Reply:
         deduplication: Deduplication = "idempotency_key" if key else "session" if session else None
 
         def send(owner: str) -> Awaitable[pb.SubmitResponse]:
@@ -186,6 +204,17 @@ class AsyncGroup:
         request, subscription = self._query(query), self._subscription(topics, key, pb.WatchRequest())
         first, source = await take_snapshot(self._cluster, self._router, subscription, request, deadline)
         return AsyncFollower(self._cluster, self._router, subscription, request, first, source)
+
+    async def live(self, query: bytes | str, *, timeout: float | None = None) -> AsyncLive:
+        """Yields a query's current `Answer`, and then a new one whenever it differs.
+
+        Intermediate answers can be skipped. `Rejected` and `Trapped` are yielded instead of raised, and the
+        iteration continues. It reconnects until it is closed. `timeout` applies to the first answer.
+        """
+        deadline = self._cluster.deadline(timeout)
+        reader = LiveReader(self._cluster, self._router, self._query(query))
+        await reader.open(deadline)
+        return AsyncLive(self._cluster, reader)
 
     async def create_consumer(
         self, name: str, *, from_oldest: bool = False, timeout: float | None = None

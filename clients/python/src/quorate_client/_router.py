@@ -10,7 +10,7 @@ import grpc
 
 from ._cluster import RETRY_MIN_S, Call, Cluster
 from ._credentials import Metadata
-from ._errors import OutcomeUnknown, QuorateError, local_error
+from ._errors import OutcomeUnknown, QuorateError, denied_to_users, local_error
 from ._proto import ranges_pb2 as pb
 from ._proto.quorate_pb2 import Route as KeyRoute
 from ._range_map import RangeMap, range_id
@@ -24,7 +24,7 @@ _PAGE_RANGES = 1000
 # After this many refusals, a call fetches the map instead of following a long chain of redirects.
 _REFUSALS_PER_FETCH = 3
 # The key has moved, its range was deleted, or the group has become sharded.
-_MISROUTED = {"WRONG_RANGE", "GROUP_NOT_FOUND", "KEY_REQUIRED", "RANGE_REQUIRED"}
+MISROUTED = {"WRONG_RANGE", "GROUP_NOT_FOUND", "KEY_REQUIRED", "RANGE_REQUIRED"}
 
 
 class _ListRanges(Unary[pb.ListRangesResponse]):
@@ -95,7 +95,9 @@ class Router:
                 refusals += 1
                 pause = 0 if refusals < _REFUSALS_PER_FETCH else backoff(refusals, MOVING_BACKOFF_MAX_S)
                 time_left = deadline - asyncio.get_running_loop().time()
-                if error.reason not in _MISROUTED or time_left <= pause + RETRY_MIN_S:
+                # An end user names the group itself, so there is no other name to try.
+                misrouted = {"WRONG_RANGE"} if self._cluster.is_user else MISROUTED
+                if error.reason not in misrouted or time_left <= pause + RETRY_MIN_S:
                     raise error
                 await asyncio.sleep(pause)
                 self._maps[group].redirect(route, owner, error.metadata)
@@ -121,6 +123,17 @@ class Router:
             lock.release()
 
     async def _list(self, group: str, deadline: float) -> pb.ListRangesResponse:
+        """An end user gets the list of an unsharded group, so that the node finds the range."""
+        if not self._cluster.is_user:
+            try:
+                return await self._pages(group, deadline)
+            except QuorateError as error:
+                if not denied_to_users(error):
+                    raise
+                self._cluster.is_user = True
+        return pb.ListRangesResponse()
+
+    async def _pages(self, group: str, deadline: float) -> pb.ListRangesResponse:
         listed = await self._page(group, "", deadline)
         while listed.next_page_token:
             page = await self._page(group, listed.next_page_token, deadline)

@@ -7,8 +7,7 @@ from typing import Any, TypeAlias
 import grpc
 
 from . import _outcome
-from ._attempt import Attempt
-from ._cluster import Call, Cluster
+from ._cluster import Cluster
 from ._connection import Connection
 from ._credentials import Metadata
 from ._errors import closed, local_error
@@ -16,6 +15,7 @@ from ._failure import Failure
 from ._proto import commands_pb2 as pb
 from ._requests import Request
 from ._route import backoff
+from ._stream import Open, read
 from ._types import Event, Gap, Progress
 
 _Stream: TypeAlias = "grpc.aio.UnaryStreamCall[Any, pb.WatchResponse]"
@@ -31,36 +31,11 @@ class _Start(Request[_Started]):
         stream: _Stream = channel.unary_stream(
             "/quorate.v1.Commands/Watch", pb.WatchRequest.SerializeToString, pb.WatchResponse.FromString
         )(self._message, metadata=metadata)
-        started = (await _read(stream, timeout)).started
+        started = (await read(stream, pb.WatchResponse, timeout)).started
         if not started.cursor:
             stream.cancel()
             raise local_error("NOT_FINALIZED", "the node does not support resumable watches")
         return stream, started
-
-
-class _Open(Call[_Started]):
-    """Keeps the stream and connection of the attempt that wins, and cancels the other streams."""
-
-    connection: Connection | None = None
-
-    def _succeed(self, connection: Connection, response: _Started) -> _Started:
-        self.connection = connection
-        connection.hold(response[0])
-        return response
-
-    def _drop(self, connection: Connection) -> Attempt:
-        attempt = super()._drop(connection)
-        if connection is not self.connection and isinstance(attempt.result, tuple):
-            attempt.result[0].cancel()
-        return attempt
-
-
-async def _read(stream: _Stream, timeout: float) -> pb.WatchResponse:
-    async with asyncio.timeout(timeout):
-        response = await stream.read()
-    if not isinstance(response, pb.WatchResponse):
-        raise EOFError("it ended the watch")
-    return response
 
 
 class Subscription:
@@ -77,7 +52,7 @@ class Subscription:
         self._breaks = 0
 
     async def open(self, deadline: float) -> None:
-        await self._start(_Open(self._cluster, _Start(self._request), deadline))
+        await self._start(Open(self._cluster, _Start(self._request), deadline))
 
     def close(self) -> None:
         self._stream.cancel()
@@ -86,7 +61,7 @@ class Subscription:
     async def read(self) -> Event | Gap | Progress:
         while True:
             try:
-                response = await _read(self._stream, self._cluster.watch_idle_timeout)
+                response = await read(self._stream, pb.WatchResponse, self._cluster.watch_idle_timeout)
             except (grpc.RpcError, EOFError, TimeoutError) as error:
                 if isinstance(error, TimeoutError):
                     self._connection.retire_if_silent()
@@ -115,7 +90,7 @@ class Subscription:
                 return Gap(response.missed.count)
         return None
 
-    async def _start(self, call: _Open) -> None:
+    async def _start(self, call: Open[_Started]) -> None:
         self._stream, started = await call.run()
         assert call.connection is not None
         self._connection = call.connection
@@ -129,7 +104,7 @@ class Subscription:
         request = pb.WatchRequest()
         request.CopyFrom(self._request)
         request.after = self.cursor  # replaces any other starting point
-        call = _Open(self._cluster, _Start(request), math.inf)
+        call = Open(self._cluster, _Start(request), math.inf)
         delay = call.route.retry_delay(self._connection.address, failure)
         if delay is None:
             raise failure.error

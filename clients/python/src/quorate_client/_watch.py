@@ -3,6 +3,7 @@
 import asyncio
 import math
 from abc import ABC, abstractmethod
+from collections.abc import Callable
 from typing import Generic, Self, TypeVar
 
 from . import _fork, _outcome
@@ -43,9 +44,9 @@ class AsyncReader(ABC, Generic[T]):
 class AsyncItems(AsyncReader[T]):
     """An asynchronous iterator for one reader. It ends when it or its client is closed."""
 
-    def __init__(self, cluster: Cluster, subscription: Subscription) -> None:
+    def __init__(self, cluster: Cluster, release: Callable[[], None]) -> None:
         self._cluster = cluster
-        self._subscription = subscription
+        self._release = release
         self._reading: asyncio.Task[T] | None = None
         self._waiting = False
         self._closed = False
@@ -92,7 +93,7 @@ class AsyncItems(AsyncReader[T]):
         self._cluster.on_close.discard(self._stop)
         if self._reading is not None:
             self._reading.cancel()
-        self._subscription.close()
+        self._release()
 
     @abstractmethod
     async def _read(self) -> T: ...
@@ -105,7 +106,8 @@ class AsyncWatch(AsyncItems[Event | Gap | Progress]):
     """A group's events, in order. Returned by `AsyncGroup.watch`."""
 
     def __init__(self, cluster: Cluster, subscription: Subscription, progress: bool) -> None:
-        super().__init__(cluster, subscription)
+        super().__init__(cluster, subscription.close)
+        self._subscription = subscription
         self._progress = progress
         self._cursor = subscription.cursor
 
@@ -164,7 +166,8 @@ class AsyncFollower(AsyncItems[Snapshot | Event]):
         first: Snapshot,
         source: int | None,
     ) -> None:
-        super().__init__(cluster, subscription)
+        super().__init__(cluster, subscription.close)
+        self._subscription = subscription
         self._router = router
         self._query = query
         self._source = source

@@ -494,6 +494,10 @@ class Awkward(typed.Client[AwkwardEvent]):
         """Yields the result of `follow`, and then every later event."""
         return self._follow(_FOLLOW, FollowArgs(), options)
 
+    def live_follow(self, **options: Unpack[typed.LiveOptions]) -> typed.Live[Tree]:
+        """Yields the result of `follow`, and then a new one whenever it differs."""
+        return self._live(_FOLLOW, FollowArgs(), options)
+
     def names(
         self,
         *,
@@ -575,6 +579,47 @@ class Awkward(typed.Client[AwkwardEvent]):
             options,
         )
 
+    def live_names(
+        self,
+        *,
+        awkward: Awkward_ | None = None,
+        date: Date | None = None,
+        error: Error | None = None,
+        event: Event | None = None,
+        group: Group | None = None,
+        list: List | None = None,
+        none: None_ | None = None,
+        object: Object | None = None,
+        option: Option | None = None,
+        promise: Promise | None = None,
+        record: Record | None = None,
+        result: Result | None = None,
+        self_: Self | None = None,
+        string: String | None = None,
+        **options: Unpack[typed.LiveOptions],
+    ) -> typed.Live[PageRow]:
+        """Yields the result of `names`, and then a new one whenever it differs."""
+        return self._live(
+            _NAMES,
+            NamesArgs(
+                awkward=awkward,
+                date=date,
+                error=error,
+                event=event,
+                group=group,
+                list=list,
+                none=none,
+                object=object,
+                option=option,
+                promise=promise,
+                record=record,
+                result=result,
+                self_=self_,
+                string=string,
+            ),
+            options,
+        )
+
     def pair(self, **options: Unpack[typed.QueryOptions]) -> tuple[typed.Int64, bytes]:
         return self._query(_PAIR, PairArgs(), options)
 
@@ -584,6 +629,10 @@ class Awkward(typed.Client[AwkwardEvent]):
     ) -> typed.Stream[typed.Snapshot[tuple[typed.Int64, bytes]] | AwkwardEvent]:
         """Yields the result of `pair`, and then every later event."""
         return self._follow(_PAIR, PairArgs(), options)
+
+    def live_pair(self, **options: Unpack[typed.LiveOptions]) -> typed.Live[tuple[typed.Int64, bytes]]:
+        """Yields the result of `pair`, and then a new one whenever it differs."""
+        return self._live(_PAIR, PairArgs(), options)
 
     def shapes(
         self,
@@ -662,6 +711,45 @@ class Awkward(typed.Client[AwkwardEvent]):
             options,
         )
 
+    def live_shapes(
+        self,
+        *,
+        nullable: builtins.str | None,
+        any: Any = typed.ABSENT,
+        blobs: dict[builtins.str, builtins.list[bytes]] | None = None,
+        both: Any = typed.ABSENT,
+        documented: ShapesDocumented | None = None,
+        either: Any = typed.ABSENT,
+        empty: ShapesEmpty | None = None,
+        json: Any = None,
+        level: int | None = None,
+        nested: tuple[builtins.str, tuple[datetime, Choice]] | None = None,
+        nothing: None = typed.ABSENT,
+        price: Decimal | None = None,
+        single: tuple[typed.Int64] | None = None,
+        **options: Unpack[typed.LiveOptions],
+    ) -> typed.Live[Shapes]:
+        """Yields the result of `shapes`, and then a new one whenever it differs."""
+        return self._live(
+            _SHAPES,
+            Shapes(
+                nullable=nullable,
+                any=any,
+                blobs=blobs,
+                both=both,
+                documented=documented,
+                either=either,
+                empty=empty,
+                json=json,
+                level=level,
+                nested=nested,
+                nothing=nothing,
+                price=price,
+                single=single,
+            ),
+            options,
+        )
+
     def total(self, **options: Unpack[typed.QueryOptions]) -> typed.Uint64 | None:
         return self._query(_TOTAL, TotalArgs(), options)
 
@@ -671,6 +759,10 @@ class Awkward(typed.Client[AwkwardEvent]):
     ) -> typed.Stream[typed.Snapshot[typed.Uint64 | None] | AwkwardEvent]:
         """Yields the result of `total`, and then every later event."""
         return self._follow(_TOTAL, TotalArgs(), options)
+
+    def live_total(self, **options: Unpack[typed.LiveOptions]) -> typed.Live[typed.Uint64 | None]:
+        """Yields the result of `total`, and then a new one whenever it differs."""
+        return self._live(_TOTAL, TotalArgs(), options)
 
 
 class AsyncAwkward(typed.AsyncClient[AwkwardEvent]):
@@ -805,6 +897,10 @@ class AsyncAwkward(typed.AsyncClient[AwkwardEvent]):
         """Yields the result of `follow`, and then every later event."""
         return await self._follow(_FOLLOW, FollowArgs(), options)
 
+    async def live_follow(self, **options: Unpack[typed.LiveOptions]) -> typed.AsyncLive[Tree]:
+        """Yields the result of `follow`, and then a new one whenever it differs."""
+        return await self._live(_FOLLOW, FollowArgs(), options)
+
     async def names(
         self,
         *,
@@ -886,6 +982,47 @@ class AsyncAwkward(typed.AsyncClient[AwkwardEvent]):
             options,
         )
 
+    async def live_names(
+        self,
+        *,
+        awkward: Awkward_ | None = None,
+        date: Date | None = None,
+        error: Error | None = None,
+        event: Event | None = None,
+        group: Group | None = None,
+        list: List | None = None,
+        none: None_ | None = None,
+        object: Object | None = None,
+        option: Option | None = None,
+        promise: Promise | None = None,
+        record: Record | None = None,
+        result: Result | None = None,
+        self_: Self | None = None,
+        string: String | None = None,
+        **options: Unpack[typed.LiveOptions],
+    ) -> typed.AsyncLive[PageRow]:
+        """Yields the result of `names`, and then a new one whenever it differs."""
+        return await self._live(
+            _NAMES,
+            NamesArgs(
+                awkward=awkward,
+                date=date,
+                error=error,
+                event=event,
+                group=group,
+                list=list,
+                none=none,
+                object=object,
+                option=option,
+                promise=promise,
+                record=record,
+                result=result,
+                self_=self_,
+                string=string,
+            ),
+            options,
+        )
+
     async def pair(self, **options: Unpack[typed.QueryOptions]) -> tuple[typed.Int64, bytes]:
         return await self._query(_PAIR, PairArgs(), options)
 
@@ -895,6 +1032,13 @@ class AsyncAwkward(typed.AsyncClient[AwkwardEvent]):
     ) -> typed.AsyncStream[typed.Snapshot[tuple[typed.Int64, bytes]] | AwkwardEvent]:
         """Yields the result of `pair`, and then every later event."""
         return await self._follow(_PAIR, PairArgs(), options)
+
+    async def live_pair(
+        self,
+        **options: Unpack[typed.LiveOptions],
+    ) -> typed.AsyncLive[tuple[typed.Int64, bytes]]:
+        """Yields the result of `pair`, and then a new one whenever it differs."""
+        return await self._live(_PAIR, PairArgs(), options)
 
     async def shapes(
         self,
@@ -973,6 +1117,45 @@ class AsyncAwkward(typed.AsyncClient[AwkwardEvent]):
             options,
         )
 
+    async def live_shapes(
+        self,
+        *,
+        nullable: builtins.str | None,
+        any: Any = typed.ABSENT,
+        blobs: dict[builtins.str, builtins.list[bytes]] | None = None,
+        both: Any = typed.ABSENT,
+        documented: ShapesDocumented | None = None,
+        either: Any = typed.ABSENT,
+        empty: ShapesEmpty | None = None,
+        json: Any = None,
+        level: int | None = None,
+        nested: tuple[builtins.str, tuple[datetime, Choice]] | None = None,
+        nothing: None = typed.ABSENT,
+        price: Decimal | None = None,
+        single: tuple[typed.Int64] | None = None,
+        **options: Unpack[typed.LiveOptions],
+    ) -> typed.AsyncLive[Shapes]:
+        """Yields the result of `shapes`, and then a new one whenever it differs."""
+        return await self._live(
+            _SHAPES,
+            Shapes(
+                nullable=nullable,
+                any=any,
+                blobs=blobs,
+                both=both,
+                documented=documented,
+                either=either,
+                empty=empty,
+                json=json,
+                level=level,
+                nested=nested,
+                nothing=nothing,
+                price=price,
+                single=single,
+            ),
+            options,
+        )
+
     async def total(self, **options: Unpack[typed.QueryOptions]) -> typed.Uint64 | None:
         return await self._query(_TOTAL, TotalArgs(), options)
 
@@ -982,3 +1165,7 @@ class AsyncAwkward(typed.AsyncClient[AwkwardEvent]):
     ) -> typed.AsyncStream[typed.Snapshot[typed.Uint64 | None] | AwkwardEvent]:
         """Yields the result of `total`, and then every later event."""
         return await self._follow(_TOTAL, TotalArgs(), options)
+
+    async def live_total(self, **options: Unpack[typed.LiveOptions]) -> typed.AsyncLive[typed.Uint64 | None]:
+        """Yields the result of `total`, and then a new one whenever it differs."""
+        return await self._live(_TOTAL, TotalArgs(), options)

@@ -316,6 +316,17 @@ class Probe(typed.Client[ProbeEvent]):
         """Yields the result of `get`, and then every later event."""
         return self._follow(_GET, GetArgs(route=route, name=name, number=number), options)
 
+    def live_get(
+        self,
+        *,
+        route: str,
+        name: str,
+        number: int,
+        **options: Unpack[typed.LiveOptions],
+    ) -> typed.Live[Row | None]:
+        """Yields the result of `get`, and then a new one whenever it differs."""
+        return self._live(_GET, GetArgs(route=route, name=name, number=number), options)
+
     def list(
         self,
         *,
@@ -344,6 +355,23 @@ class Probe(typed.Client[ProbeEvent]):
     ) -> typed.Stream[typed.Snapshot[ListResult] | ProbeEvent]:
         """Yields the result of `list`, and then every later event."""
         return self._follow(
+            _LIST,
+            ListArgs(route=route, after=after, limit=limit, name=name, reverse=reverse),
+            options,
+        )
+
+    def live_list(
+        self,
+        *,
+        route: str,
+        after: str | None = typed.ABSENT,
+        limit: int | None = typed.ABSENT,
+        name: str | None = typed.ABSENT,
+        reverse: bool | None = None,
+        **options: Unpack[typed.LiveOptions],
+    ) -> typed.Live[ListResult]:
+        """Yields the result of `list`, and then a new one whenever it differs."""
+        return self._live(
             _LIST,
             ListArgs(route=route, after=after, limit=limit, name=name, reverse=reverse),
             options,
@@ -426,6 +454,45 @@ class Probe(typed.Client[ProbeEvent]):
             options,
         )
 
+    def live_native(
+        self,
+        *,
+        bytes: builtins.bytes | None = typed.ABSENT,
+        color: Color | None = typed.ABSENT,
+        decimal: Decimal | None = typed.ABSENT,
+        flag: bool | None = typed.ABSENT,
+        float: builtins.float | None = typed.ABSENT,
+        int64: typed.Int64 | None = typed.ABSENT,
+        integer: int | None = typed.ABSENT,
+        items: builtins.list[Item] | None = typed.ABSENT,
+        list: builtins.list[typed.Int64] | None = typed.ABSENT,
+        map: dict[str, typed.Int64] | None = typed.ABSENT,
+        text: str | None = typed.ABSENT,
+        time: datetime | None = typed.ABSENT,
+        uint64: typed.Uint64 | None = typed.ABSENT,
+        **options: Unpack[typed.LiveOptions],
+    ) -> typed.Live[str]:
+        """Yields the result of `native`, and then a new one whenever it differs."""
+        return self._live(
+            _NATIVE,
+            Values(
+                bytes=bytes,
+                color=color,
+                decimal=decimal,
+                flag=flag,
+                float=float,
+                int64=int64,
+                integer=integer,
+                items=items,
+                list=list,
+                map=map,
+                text=text,
+                time=time,
+                uint64=uint64,
+            ),
+            options,
+        )
+
     def whoami(self, **options: Unpack[typed.QueryOptions]) -> Caller | None:
         return self._query(_WHOAMI, WhoamiArgs(), options)
 
@@ -435,6 +502,10 @@ class Probe(typed.Client[ProbeEvent]):
     ) -> typed.Stream[typed.Snapshot[Caller | None] | ProbeEvent]:
         """Yields the result of `whoami`, and then every later event."""
         return self._follow(_WHOAMI, WhoamiArgs(), options)
+
+    def live_whoami(self, **options: Unpack[typed.LiveOptions]) -> typed.Live[Caller | None]:
+        """Yields the result of `whoami`, and then a new one whenever it differs."""
+        return self._live(_WHOAMI, WhoamiArgs(), options)
 
 
 class AsyncProbe(typed.AsyncClient[ProbeEvent]):
@@ -563,6 +634,17 @@ class AsyncProbe(typed.AsyncClient[ProbeEvent]):
         """Yields the result of `get`, and then every later event."""
         return await self._follow(_GET, GetArgs(route=route, name=name, number=number), options)
 
+    async def live_get(
+        self,
+        *,
+        route: str,
+        name: str,
+        number: int,
+        **options: Unpack[typed.LiveOptions],
+    ) -> typed.AsyncLive[Row | None]:
+        """Yields the result of `get`, and then a new one whenever it differs."""
+        return await self._live(_GET, GetArgs(route=route, name=name, number=number), options)
+
     async def list(
         self,
         *,
@@ -591,6 +673,23 @@ class AsyncProbe(typed.AsyncClient[ProbeEvent]):
     ) -> typed.AsyncStream[typed.Snapshot[ListResult] | ProbeEvent]:
         """Yields the result of `list`, and then every later event."""
         return await self._follow(
+            _LIST,
+            ListArgs(route=route, after=after, limit=limit, name=name, reverse=reverse),
+            options,
+        )
+
+    async def live_list(
+        self,
+        *,
+        route: str,
+        after: str | None = typed.ABSENT,
+        limit: int | None = typed.ABSENT,
+        name: str | None = typed.ABSENT,
+        reverse: bool | None = None,
+        **options: Unpack[typed.LiveOptions],
+    ) -> typed.AsyncLive[ListResult]:
+        """Yields the result of `list`, and then a new one whenever it differs."""
+        return await self._live(
             _LIST,
             ListArgs(route=route, after=after, limit=limit, name=name, reverse=reverse),
             options,
@@ -673,6 +772,45 @@ class AsyncProbe(typed.AsyncClient[ProbeEvent]):
             options,
         )
 
+    async def live_native(
+        self,
+        *,
+        bytes: builtins.bytes | None = typed.ABSENT,
+        color: Color | None = typed.ABSENT,
+        decimal: Decimal | None = typed.ABSENT,
+        flag: bool | None = typed.ABSENT,
+        float: builtins.float | None = typed.ABSENT,
+        int64: typed.Int64 | None = typed.ABSENT,
+        integer: int | None = typed.ABSENT,
+        items: builtins.list[Item] | None = typed.ABSENT,
+        list: builtins.list[typed.Int64] | None = typed.ABSENT,
+        map: dict[str, typed.Int64] | None = typed.ABSENT,
+        text: str | None = typed.ABSENT,
+        time: datetime | None = typed.ABSENT,
+        uint64: typed.Uint64 | None = typed.ABSENT,
+        **options: Unpack[typed.LiveOptions],
+    ) -> typed.AsyncLive[str]:
+        """Yields the result of `native`, and then a new one whenever it differs."""
+        return await self._live(
+            _NATIVE,
+            Values(
+                bytes=bytes,
+                color=color,
+                decimal=decimal,
+                flag=flag,
+                float=float,
+                int64=int64,
+                integer=integer,
+                items=items,
+                list=list,
+                map=map,
+                text=text,
+                time=time,
+                uint64=uint64,
+            ),
+            options,
+        )
+
     async def whoami(self, **options: Unpack[typed.QueryOptions]) -> Caller | None:
         return await self._query(_WHOAMI, WhoamiArgs(), options)
 
@@ -682,3 +820,7 @@ class AsyncProbe(typed.AsyncClient[ProbeEvent]):
     ) -> typed.AsyncStream[typed.Snapshot[Caller | None] | ProbeEvent]:
         """Yields the result of `whoami`, and then every later event."""
         return await self._follow(_WHOAMI, WhoamiArgs(), options)
+
+    async def live_whoami(self, **options: Unpack[typed.LiveOptions]) -> typed.AsyncLive[Caller | None]:
+        """Yields the result of `whoami`, and then a new one whenever it differs."""
+        return await self._live(_WHOAMI, WhoamiArgs(), options)

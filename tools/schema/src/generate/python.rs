@@ -53,8 +53,8 @@ pub(super) struct PythonModule {
     events: Vec<String>,
     rejections: Vec<String>,
     pub(super) methods: Vec<String>,
-    /// The name of each method's `follow_` variant. `None` for commands.
-    follow_methods: Vec<Option<String>>,
+    /// The names of each method's `follow_` and `live_` variants. `None` for commands.
+    stream_methods: Vec<Option<(String, String)>>,
     /// The names of fields and methods, which hide built-in types such as `list` in a class body.
     members: BTreeSet<String>,
 }
@@ -73,14 +73,15 @@ impl PythonModule {
         let mut scope = member_scope(if target == Target::Client { "group watch" } else { "staticmethod" });
         let methods: Vec<_> =
             description.methods.iter().map(|item| scope.claim(&snake_case(&item.name))).collect();
-        let follow_name = |method: &Method| {
+        let mut variant = |prefix: &str, method: &Method| {
             (method.kind == MethodKind::Query)
-                .then(|| scope.claim(&format!("follow_{}", snake_case(&method.name))))
+                .then(|| scope.claim(&format!("{prefix}_{}", snake_case(&method.name))))
         };
-        let follow_methods = description.methods.iter().map(follow_name).collect();
+        let stream_names = |method: &Method| variant("follow", method).zip(variant("live", method));
+        let stream_methods = description.methods.iter().map(stream_names).collect();
         let fields = description.records.iter().flat_map(|record| field_names(record, ""));
         let members = fields.chain(methods.iter().cloned()).collect();
-        Self { target, description, event_union, events, rejections, methods, follow_methods, members }
+        Self { target, description, event_union, events, rejections, methods, stream_methods, members }
     }
 
     pub(super) fn type_hint(&self, ty: &Type) -> String {
@@ -202,8 +203,8 @@ impl PythonModule {
             body += "    _follows_by_key = True\n";
             body += &wrap_list("    ", "_routing_keys = {", &keys, "}");
         }
-        for ((method, name), follower) in
-            self.description.methods.iter().zip(&self.methods).zip(&self.follow_methods)
+        for ((method, name), streams) in
+            self.description.methods.iter().zip(&self.methods).zip(&self.stream_methods)
         {
             let (parameters, args) = self.arguments(method);
             let call = [constant_name(name), args, "options".to_owned()];
@@ -216,11 +217,13 @@ impl PythonModule {
                 body += &wrap_list("        ", &format!("return {wait}self.{verb}("), &call, ")");
             };
             let (result, text) = (self.type_hint(&method.result), method.description.as_deref());
-            if let Some(follower) = follower {
+            if let Some((follower, live)) = streams {
                 define(name, "_query", "QueryOptions", &result, text);
                 let stream = format!("typed.{prefix}Stream[typed.Snapshot[{result}] | {}]", self.event_union);
                 let text = format!("Yields the result of `{name}`, and then every later event.");
                 define(follower, "_follow", "FollowOptions", &stream, Some(&text));
+                let text = format!("Yields the result of `{name}`, and then a new one whenever it differs.");
+                define(live, "_live", "LiveOptions", &format!("typed.{prefix}Live[{result}]"), Some(&text));
             } else {
                 define(name, "_submit", "CommandOptions", &result, text);
             }

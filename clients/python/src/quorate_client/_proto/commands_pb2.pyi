@@ -258,6 +258,22 @@ class QueryResponse(_message.Message):
     range: int
     def __init__(self, applied: _Optional[int] = ..., outcome: _Optional[_Union[_quorate_pb2.Outcome, _Mapping]] = ..., range: _Optional[int] = ...) -> None: ...
 
+class LiveQueryRequest(_message.Message):
+    __slots__ = ("group", "request", "route")
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    ROUTE_FIELD_NUMBER: _ClassVar[int]
+    group: str
+    request: bytes
+    route: _quorate_pb2.Route
+    def __init__(self, group: _Optional[str] = ..., request: _Optional[bytes] = ..., route: _Optional[_Union[_quorate_pb2.Route, _Mapping]] = ...) -> None: ...
+
+class LiveQueryResponse(_message.Message):
+    __slots__ = ("answer",)
+    ANSWER_FIELD_NUMBER: _ClassVar[int]
+    answer: QueryResponse
+    def __init__(self, answer: _Optional[_Union[QueryResponse, _Mapping]] = ...) -> None: ...
+
 class WatchRequest(_message.Message):
     __slots__ = ("group", "topics", "after", "after_index", "from_oldest", "consumer", "progress", "key")
     GROUP_FIELD_NUMBER: _ClassVar[int]

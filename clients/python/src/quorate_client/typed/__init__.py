@@ -1,14 +1,23 @@
 """The runtime of the clients that `quorate client generate --lang python` writes."""
 
-from ._client import AsyncClient, Client, CommandOptions, FollowOptions, QueryOptions, WatchOptions
+from ._client import (
+    AsyncClient,
+    Client,
+    CommandOptions,
+    FollowOptions,
+    LiveOptions,
+    QueryOptions,
+    WatchOptions,
+)
 from ._codec import Int64, Uint64
 from ._messages import DecodeError, Event, Method, Rejection, Snapshot
 from ._record import ABSENT, Record, is_absent
-from ._streams import AsyncStream, AsyncWatch, Stream, Watch
+from ._streams import AsyncLive, AsyncStream, AsyncWatch, Live, Stream, Watch
 
 __all__ = [
     "ABSENT",
     "AsyncClient",
+    "AsyncLive",
     "AsyncStream",
     "AsyncWatch",
     "Client",
@@ -17,6 +26,8 @@ __all__ = [
     "Event",
     "FollowOptions",
     "Int64",
+    "Live",
+    "LiveOptions",
     "Method",
     "QueryOptions",
     "Record",

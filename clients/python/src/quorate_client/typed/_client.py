@@ -10,7 +10,7 @@ from .._group import AsyncGroup
 from .._types import Consistency
 from ._canonical import canonical
 from ._messages import Decoder, Event, Method, Rejection, Snapshot
-from ._streams import AsyncStream, AsyncWatch, Stream, Watch
+from ._streams import AsyncLive, AsyncStream, AsyncWatch, Live, Stream, Watch
 
 E = TypeVar("E")
 G = TypeVar("G", Group, AsyncGroup)
@@ -39,6 +39,12 @@ class FollowOptions(TypedDict, total=False):
     """The options of `Group.follow`."""
 
     topics: str | Iterable[str]
+    timeout: float | None
+
+
+class LiveOptions(TypedDict, total=False):
+    """The options of `Group.live`."""
+
     timeout: float | None
 
 
@@ -130,6 +136,11 @@ class Client(_Base[Group], Generic[E]):
             follower = self._routed(method, request).follow(request, key=key, **options)
         return Stream(AsyncStream(follower._inner, self._decoder, method))
 
+    def _live(self, method: Method[T], args: object, options: LiveOptions) -> Live[T]:
+        request = method.encode(args)
+        answers = self._routed(method, request).live(request, **options)
+        return Live(AsyncLive[T](answers._inner, self._decoder, method))
+
 
 class AsyncClient(_Base[AsyncGroup], Generic[E]):
     """The asyncio form of `Client`."""
@@ -164,3 +175,7 @@ class AsyncClient(_Base[AsyncGroup], Generic[E]):
         with self._decoder.rejections():
             follower = await self._routed(method, request).follow(request, key=key, **options)
         return AsyncStream(follower, self._decoder, method)
+
+    async def _live(self, method: Method[T], args: object, options: LiveOptions) -> AsyncLive[T]:
+        request = method.encode(args)
+        return AsyncLive(await self._routed(method, request).live(request, **options), self._decoder, method)

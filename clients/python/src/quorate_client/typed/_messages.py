@@ -54,7 +54,7 @@ class Event(Generic[T]):
 
 @dataclass(frozen=True)
 class Snapshot(Generic[T]):
-    """The result of a followed query as of log index `index`. It replaces all state from earlier items."""
+    """The result of a followed or live query as of log index `index`. It replaces all earlier items."""
 
     value: T
     index: int
@@ -97,8 +97,10 @@ class Decoder:
         self._rejections = {rejection.code: rejection for rejection in rejections}
 
     def item(self, item: object, query: Method[Any] | None) -> Any:
-        """Decodes an item of a watch, or of a follower of `query`. Returns None for an unknown topic."""
-        if query and isinstance(item, _types.Snapshot):
+        """Decodes an item of a watch, or of a stream of `query`. Returns None for an unknown topic."""
+        if isinstance(item, Rejected):
+            return self._rejection(item)
+        if query and isinstance(item, _types.Answer):
             return Snapshot(query.decode(item.payload), item.index)
         if not isinstance(item, _types.Event):
             return item

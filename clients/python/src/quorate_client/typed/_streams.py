@@ -1,12 +1,13 @@
-"""The iterators that a generated client's `watch` and `follow_*` methods return."""
+"""The iterators that a generated client's `watch`, `follow_*` and `live_*` methods return."""
 
 import asyncio
 from typing import Any, TypeVar
 
 from .. import _watch
 from .._blocking import _Items
+from .._errors import Rejected, Trapped
 from .._types import Gap, Progress
-from ._messages import Decoder, Method
+from ._messages import Decoder, Method, Snapshot
 
 T = TypeVar("T")
 
@@ -58,8 +59,16 @@ class AsyncWatch(AsyncStream[T | Gap | Progress]):
         return self._inner.retained
 
 
+class AsyncLive(AsyncStream[Snapshot[T] | Rejected | Trapped]):
+    """A query's decoded answers. A rejection or a trap is an item, and the iteration continues."""
+
+
 class Stream(_Items[T]):
     """The blocking form of `AsyncStream`."""
+
+
+class Live(Stream[Snapshot[T] | Rejected | Trapped]):
+    """The blocking form of `AsyncLive`."""
 
 
 class Watch(Stream[T | Gap | Progress]):
