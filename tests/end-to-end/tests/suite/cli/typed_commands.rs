@@ -65,6 +65,7 @@ async fn methods_are_called_by_name() {
         ("ad", 2, "did you mean add?"),
         ("add name=7", 2, "add(name: text, amount: integer) -> integer"),
         ("add name=7 amount=1 --consistency local", 2, "does not apply to the command add"),
+        ("add name=7 amount=1 --live", 2, "does not apply to the command add"),
         ("whoami --idempotency-key k", 2, "does not apply to the query whoami"),
         ("whoami --max-staleness 1s", 2, "--consistency bounded"),
         ("whoami --consistency local", 0, "null"),
