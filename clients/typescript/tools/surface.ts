@@ -10,9 +10,19 @@ import ts from "typescript";
 const DEPTH_MAX = 3;
 
 const [client = "", sdk = ""] = process.argv.slice(2);
-const SDK_MODULES = ["index.ts", "memory.d.ts", "messages.ts", "ranges.ts", "store.d.ts", "testing.ts", "zod.ts"];
+const SDK_MODULES = [
+  "index.ts",
+  "memory.d.ts",
+  "messages.ts",
+  "ranges.ts",
+  "store.d.ts",
+  "testing.ts",
+  "users.ts",
+  "zod.ts",
+];
 const modules = new Map([
   ["client", join(client, "dist/index.d.ts")],
+  ["client/react", join(client, "dist/react.d.ts")],
   ["client/testing", join(client, "dist/testing.d.ts")],
   ["client/typed", join(client, "dist/typed/index.d.ts")],
   ["generated", join(client, "test/generated/probe.ts")],

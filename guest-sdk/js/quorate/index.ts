@@ -1,5 +1,6 @@
 // The typed SDK. A plugin's machine.ts has the default export `machine({ ... }).command(...).query(...)`.
 
+export type { CallerKind } from "./typed/access.ts";
 export { Rejection } from "./typed/errors.ts";
 export { http, type HttpRequest, type HttpResponse } from "./typed/http.ts";
 export { unique } from "./typed/index-definitions.ts";

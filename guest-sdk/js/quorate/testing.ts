@@ -1,5 +1,6 @@
 // Runs a plugin in memory, under any test runner.
 
+import { Forbidden } from "./typed/access.ts";
 import { fromBytes, fromUtf8, NO_BYTES, toBytes, toUtf8 } from "./typed/binary.ts";
 import { migrationStore, undeclared } from "./typed/contexts.ts";
 import { invalidArguments, Rejection } from "./typed/errors.ts";
@@ -28,6 +29,11 @@ type Methods<M extends Typed> = M["~types"]["methods"];
 type Part<T, K extends string> = T extends Record<K, infer V> ? V : never;
 
 const parse = (bytes: Uint8Array): unknown => JSON.parse(fromUtf8(fromBytes(bytes)));
+
+/** Returns an end user of the tenant `test`, for `Harness.caller`. */
+export function user(subject: string, claims: Record<string, unknown> = {}, issuer = "test"): Caller {
+  return { tenant: "test", name: `user:${issuer}:${subject}`, role: "user", issuer, subject, claims };
+}
 
 /** A group with the real codecs, tables, indexes and scheduler. It does not meter fuel, or enforce a group's limits. */
 export class Harness<M extends Typed> {
@@ -167,7 +173,7 @@ export class Harness<M extends Typed> {
     try {
       return this.#host.transaction(caller, call);
     } catch (error) {
-      if (!(error instanceof Rejection)) throw error;
+      if (!(error instanceof Rejection) || error instanceof Forbidden) throw error;
       const { data } = parse(this.#runtime.encodeRejection(error)) as { data?: unknown };
       const codec = this.#runtime.plugin.rejections.get(error.code)?.data;
       throw Object.assign(error, { data: codec ? codec.decode(data) : data });

@@ -37,7 +37,7 @@ function hostInterfaces({ imports }) {
     // A store machine that reshards has `snapshot-stream` too, so the imports alone do not reveal the wrong SDK.
     const wrongSdk = imports.includes("store") && importer.endsWith("/quorate/memory.js");
     if (!name || (imports.includes(name) && !wrongSdk)) return { external: true };
-    if (name === "caller" || name === "event-key") return { path: `./no-${name}.js`, external: true };
+    if (["caller", "event-key", "user"].includes(name)) return { path: `./no-${name}.js`, external: true };
     if (name === "snapshot-stream" && path.basename(importer) === "store.js") {
       return { path: "./no-stream.js", external: true };
     }

@@ -14,6 +14,7 @@ def _interface(name: str) -> Any:
 # Imported at build time rather than at the first call.
 _host, _store, _stream, _caller = (_interface(name) for name in ("host", "store", "snapshot_stream", "caller"))
 _range, _event_key, _outbox = _interface("range"), _interface("event_key"), _interface("outbox")
+_user = _interface("user")
 
 #: The maximum number of bytes transferred per host call.
 CHUNK_BYTES_MAX = 1 << 20
@@ -38,6 +39,11 @@ def caller() -> Any:
     if _host is not None and _caller is None:
         raise RuntimeError('caller() requires imports = ["caller"] under [plugin] in quorate.toml')
     return _require(_caller)
+
+
+def claims() -> str | None:
+    """Returns the caller's selected claims as the text of a JSON object, or None unless the caller is a user."""
+    return None if _user is None else _user.claims()
 
 
 def key_range() -> Any:

@@ -156,6 +156,14 @@ def parts_of(bound: Bound | None) -> tuple[str] | tuple[str, int] | None:
     return (bound.name,) if bound.number is None else (bound.name, bound.number)
 
 
+@dataclass
+class Profile:
+    issuer: str
+    subject: str
+    org: str | None = None
+    note: str | None = None
+
+
 class Probe(Library):
     state_version = 1
     rows = Table[tuple[str, int], Entry]("rows")
@@ -377,6 +385,19 @@ class Probe(Library):
     @query
     def whoami(self, ctx: QueryContext) -> Caller | None:
         return ctx.caller()
+
+    @command(access=["user"])
+    def note(self, ctx: Context, text: str) -> None:
+        user = ctx.user()
+        assert user
+        self.rows.put(ctx, (user.subject, 0), Entry(text))
+
+    @query(access=["user", "token"])
+    def profile(self, ctx: QueryContext) -> Profile | None:
+        if not (user := ctx.user()):
+            return None
+        org, row = user.claims.get("org"), self.rows.get(ctx, (user.subject, 0))
+        return Profile(user.issuer, user.subject, org if isinstance(org, str) else None, row.value if row else None)
 
     @command
     def crash(self, ctx: Context) -> None:

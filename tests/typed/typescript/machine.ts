@@ -9,6 +9,9 @@ import { REFUSED, Row, rows } from "./shared.ts";
 import { native, Values } from "./values.ts";
 
 const Caller = z.object({ tenant: z.string().optional(), name: z.string(), role: z.string() }).meta({ id: "Caller" });
+const Profile = z
+  .object({ issuer: z.string(), subject: z.string(), org: z.string().optional(), note: z.string().optional() })
+  .meta({ id: "Profile" });
 
 const route = z.string();
 const RowKey = { route, name: z.string(), number: z.int() };
@@ -76,6 +79,15 @@ export default machine({
   .command("cancel", { args: { route, id: z.string() }, routingKey: "route" }, (ctx, { id }) => ctx.cancel(id))
   .command("sign", { result: Caller.optional() }, (ctx) => ctx.caller())
   .query("whoami", { result: Caller.optional() }, (ctx) => ctx.caller())
+  .command("note", { args: { text: z.string() }, access: ["user"] }, (ctx, { text }) =>
+    ctx.db.rows.put([ctx.caller()?.subject ?? "", 0], { value: text }),
+  )
+  .query("profile", { result: Profile.optional(), access: ["user", "token"] }, (ctx) => {
+    const { issuer, subject, claims } = ctx.caller() ?? {};
+    if (issuer === undefined || subject === undefined) return undefined;
+    const org = typeof claims?.org === "string" ? claims.org : undefined;
+    return { issuer, subject, org, note: ctx.db.rows.get([subject, 0])?.value };
+  })
   .command("crash", {}, (ctx) => {
     ctx.log.info("about to crash");
     throw new Error("probe crashed");

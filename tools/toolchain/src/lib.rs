@@ -40,6 +40,7 @@ mod staging;
 mod text;
 mod timer_retries;
 mod upgrade_timer;
+mod user_import;
 mod world;
 
 pub use cache::cache_directory;

@@ -1,7 +1,7 @@
 //! Parses `quorate.toml`, the manifest of a plugin in any language other than Rust. Rust plugins use
 //! Cargo.toml instead.
 
-use crate::{error::BuildError, text};
+use crate::{error::BuildError, text, user_import};
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -38,6 +38,8 @@ pub(crate) enum Import {
     EventKey,
     Outbox,
     Range,
+    /// Opens the plugin to end users.
+    User,
 }
 
 impl Import {
@@ -48,6 +50,7 @@ impl Import {
             Self::EventKey => "event-key",
             Self::Outbox => "outbox",
             Self::Range => "range",
+            Self::User => "user",
         }
     }
 }
@@ -153,8 +156,17 @@ fn parse(text: &str, directory: PathBuf) -> Result<PluginManifest, String> {
                     .into(),
             );
         }
+        if imports.contains(&Import::User) {
+            return Err(
+                "a typed plugin declares `access` for each method; remove \"user\" from `imports`".into()
+            );
+        }
+        imports.extend(user_import::is_checked_by_sdk(language, &directory).then_some(Import::User));
         imports.extend([Import::Caller, Import::EventKey, Import::Outbox]);
         exports.extend([Export::Answers, Export::Resharding, Export::Timers, Export::Upgrade]);
+    }
+    if imports.contains(&Import::User) {
+        imports.insert(Import::Caller);
     }
     if exports.contains(&Export::Resharding) {
         imports.insert(Import::Range);
@@ -213,6 +225,7 @@ mod tests {
             ("name = 'b'\nlanguage = 'go'\nimports = ['caller']", "remove these keys"),
             ("name = 'b'\nlanguage = 'typescript'\nimports = ['net']", "expected one of `caller`"),
             ("name = 'b'\nlanguage = 'typescript'\nexports = ['lifecycle']", "no lifecycle callbacks"),
+            ("name = 'b'\nlanguage = 'typescript'\nimports = ['user']", "declares `access`"),
             ("name = '../b'\nlanguage = 'c'", "invalid name"),
             ("name = 'b'\nlanguage = 'c'\nsources = 1", "unknown field `sources`"),
         ] {

@@ -33,12 +33,13 @@ const TOOLS_VENV: &str = "dev";
 /// The environment with only the wheel, its dependencies and pytest.
 const TEST_VENV: &str = "test";
 /// The annotated parts of the guest SDK, relative to its directory.
-const SDK_SOURCES: [&str; 13] = [
+const SDK_SOURCES: [&str; 14] = [
     "quorate/_host.py",
     "quorate/component.py",
     "quorate/messages.py",
     "quorate/ranges.py",
     "quorate/typed",
+    "quorate/users.py",
     "quorate/__init__.pyi",
     "quorate/memory.pyi",
     "quorate/store.pyi",

@@ -5,6 +5,7 @@ import * as host from "quorate:machine/host@0.1.0";
 import * as outbox from "quorate:machine/outbox@0.1.0";
 import * as range from "quorate:machine/range@0.1.0";
 import * as store from "quorate:machine/store@0.1.0";
+import * as user from "quorate:machine/user@0.1.0";
 import { answer, failure, Host, log } from "../core.js";
 import { owns, routingKey } from "../ranges.ts";
 import { Rejection } from "./errors.ts";
@@ -25,6 +26,7 @@ export function component(definition: unknown) {
     setTimer: host.setTimer,
     log: (level, values) => log(level, ...values),
     caller: () => raw.caller(),
+    claims: user.claims,
     group: () => raw.group(),
     random: () => raw.random(),
   });

@@ -1,5 +1,6 @@
 // The parts of contexts that are the same in every call. They are created during the build.
 
+import { callerOf } from "./access.ts";
 import { type Binary, fromBytes, toBytes, toUtf8 } from "./binary.ts";
 import { expected, invalid, Rejection } from "./errors.ts";
 import { type Host, prefixEnd, Store } from "./host.ts";
@@ -48,7 +49,7 @@ function queryParts(plugin: Plugin, host: Host, current: Current) {
   return {
     ...environment(host),
     db: tables(plugin, store, new IndexStates(store, plugin.indexes), current),
-    caller: host.caller,
+    caller: () => callerOf(host),
     reject: (code: string, ...details: unknown[]): never => {
       const { description, data } = plugin.rejections.get(code) ?? undeclared("rejection", code);
       const message = details[data ? 1 : 0] ?? (description || code);

@@ -32,6 +32,8 @@ export interface Host {
   setTimer: (id: number, atMs: number) => void;
   log: (level: LogLevel, values: unknown[]) => void;
   caller: () => Caller | undefined;
+  /** A user's claims as JSON. Other callers have none. */
+  claims: () => string | null | undefined;
   group: () => { id: number | bigint; name: string };
   random: () => bigint;
 }

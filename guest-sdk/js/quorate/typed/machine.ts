@@ -1,5 +1,6 @@
 // The builder of a plugin's definition. It is a chain of calls, because TypeScript infers each link from those before it.
 
+import type { CallerKind } from "./access.ts";
 import type { Outcome, Receiver } from "./outcomes.ts";
 import type { BuiltIn, Input, Output, Schema } from "./schema.ts";
 import type { Context, Declarations, MigrationContext, QueryContext, ScheduledContext } from "./types.ts";
@@ -15,6 +16,8 @@ export interface Signature<A = Schema, R = Schema | undefined, K = string> {
   result?: R;
   /** A required string argument. The call's tables and schedules are scoped to its value, of 1 to 1,024 bytes. */
   routingKey?: K;
+  /** Who may call the method: by default, `["group", "token"]`. Others are rejected with FORBIDDEN. */
+  access?: readonly CallerKind[];
 }
 
 export interface MethodDefinition {

@@ -49,6 +49,7 @@ export class MemoryHost implements Host {
   setEventKey: Host["setEventKey"] = () => undefined;
   log = (level: LogLevel, values: unknown[]) => void this.logs.push({ level, values });
   caller = () => this.#identity && { ...this.#identity };
+  claims = () => (this.#identity?.role === "user" ? JSON.stringify(this.#identity.claims ?? {}) : undefined);
   group = () => ({ id: 1, name: this.name });
 
   /** The step from the dispatcher to a call takes no time, so advancing to a call's due time runs it. */

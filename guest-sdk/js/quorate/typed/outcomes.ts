@@ -27,7 +27,7 @@ export interface RemoteRejection<C = string, D = unknown> {
 /** The rejections that no plugin declares. */
 export type BuiltInRejection =
   | RemoteRejection<"INVALID_ARGUMENTS", { field: string }>
-  | RemoteRejection<"UNKNOWN_METHOD" | "$UNTYPED" | "$TRAPPED" | "$REFUSED">;
+  | RemoteRejection<"UNKNOWN_METHOD" | "FORBIDDEN" | "$UNTYPED" | "$TRAPPED" | "$REFUSED">;
 
 /**
  * What became of a message. Reading `result` throws if the reply exceeded 32 KiB or does not match the stub. A receiver

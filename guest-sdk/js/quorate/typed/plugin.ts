@@ -1,5 +1,6 @@
 // Checks a definition, and derives its codecs and description. This runs during the build, so it costs no fuel.
 
+import { compileAccess } from "./access.ts";
 import { Codecs, type WritingCodec } from "./codecs.ts";
 import { definitionError, requireSynchronous } from "./errors.ts";
 import { type CompiledIndex, compileIndex } from "./index-definitions.ts";
@@ -14,8 +15,8 @@ const NAME = /^[A-Za-z]\w{0,63}$/;
 export const BUILT_IN_CODES = ["INVALID_ARGUMENTS", "UNKNOWN_METHOD"];
 /** The options of each kind of method, in addition to `description` and `args`. */
 const OPTIONS: Record<Kind, string[]> = {
-  command: ["result", "routingKey"],
-  query: ["result", "routingKey"],
+  command: ["result", "routingKey", "access"],
+  query: ["result", "routingKey", "access"],
   "scheduled method": [],
   callback: ["of"],
 };
@@ -82,6 +83,7 @@ function compileMethod({ kind, name, signature, run }: MethodDefinition, codecs:
   requireOptions(signature, ["description", "args", ...OPTIONS[kind]]);
   requireSynchronous(run, "the handler");
   const { description, routingKey } = signature;
+  const access = compileAccess(signature.access);
   const stored = isScheduled(kind) ? codecs.stored(signature.args ?? {}) : undefined;
   const args = stored ?? codecs.incoming(signature.args ?? {});
   const { type, properties, required } = codecs.schemas.resolve(args.json);
@@ -95,7 +97,7 @@ function compileMethod({ kind, name, signature, run }: MethodDefinition, codecs:
   const result = signature.result ? codecs.outgoing(signature.result) : NO_RESULT;
   const callback = stored && kind === "callback" ? compileCallback(name, signature.of, stored) : undefined;
   const handler = run as (ctx: object, args: unknown, outcome?: unknown) => unknown;
-  return { kind, name, description, routingKey, args, result, callback, run: handler };
+  return { kind, name, description, routingKey, access, args, result, callback, run: handler };
 }
 
 function compileIndexes(table: CompiledTable, { options = {} }: Table, codecs: Codecs): CompiledIndex[] {
@@ -201,13 +203,14 @@ export function describe(plugin: Plugin): string {
   const each = <T>(items: Map<string, T>, render: (item: T) => unknown) =>
     Object.fromEntries(Array.from(items, ([name, item]) => [name, render(item)]));
   const methods = (...wanted: Kind[]) =>
-    each(plugin.methods, ({ kind, description, args, result, routingKey }) => {
+    each(plugin.methods, ({ kind, description, args, result, routingKey, access }) => {
       if (!wanted.includes(kind)) return undefined;
       return {
         description,
         args: args.json,
         result: isScheduled(kind) ? undefined : result.json,
         routingKey,
+        access,
         callback: kind === "callback" || undefined,
       };
     });

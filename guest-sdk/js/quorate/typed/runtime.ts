@@ -1,5 +1,6 @@
 // Dispatches calls to a plugin's methods. A node and the test harness run the same code.
 
+import { checkAccess, Forbidden } from "./access.ts";
 import { type Binary, fromBytes, toBytes, toUtf8 } from "./binary.ts";
 import { commandContexts, type Current, migrationContext, queryContexts, undeclared } from "./contexts.ts";
 import { excerpt, invalid, invalidArguments, Mismatch, Rejection } from "./errors.ts";
@@ -71,6 +72,7 @@ export class Runtime {
       const request = parseRequest(bytes);
       if (!position && request.method === "$describe") return this.#description;
       method = this.#find(request.method, position ? "command" : "query");
+      checkAccess(this.host, method.name, method.access);
       args = method.args.decode(request.args);
       routingKey = method.routingKey === undefined ? "" : routingKeyOf(method.routingKey, request.args);
       route = this.isRouted ? checkedRoute(this.host.range, method, routingKey) : encodeRoute(this.host.range, "");
@@ -127,9 +129,11 @@ export class Runtime {
   }
 
   /** Returns a rejection as clients receive it. Throws if it does not match its declaration. */
-  encodeRejection({ code, message, data }: Rejection): Uint8Array {
+  encodeRejection(rejection: Rejection): Uint8Array {
+    const { code, message } = rejection;
+    let { data } = rejection;
     try {
-      if (!BUILT_IN_CODES.includes(code)) {
+      if (!BUILT_IN_CODES.includes(code) && !(rejection instanceof Forbidden)) {
         data = (this.plugin.rejections.get(code) ?? undeclared("rejection", code)).data?.encode(data);
       }
       return serialize({ code, message: message.toWellFormed(), data });

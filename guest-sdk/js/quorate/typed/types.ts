@@ -56,13 +56,19 @@ export type Events<M extends Typed> = Get<M["~types"]["declarations"], "events">
 export type Arguments<A> = Record<string, never> extends A ? [args?: A] : [args: A];
 export type LogLevel = "trace" | "debug" | "info" | "warn" | "error";
 
-/** The token that authenticated a request. A client cannot forge it. */
+/** The token, group or end user that sent a request. A client cannot forge it. */
 export interface Caller {
   /** Absent for a token of the whole cluster. */
   tenant?: string;
   name: string;
-  /** Such as `read` or `write`. */
+  /** Such as `read` or `write`. A message has the role `group`, and an end user the role `user`. */
   role: string;
+  /** Only for a user: the name of the issuer within the tenant. */
+  issuer?: string;
+  /** Only for a user: the JWT's `sub`, which is unique within its issuer. */
+  subject?: string;
+  /** Only for a user: the claims that the issuer selects. They are decoded at the first use. */
+  readonly claims?: Readonly<Record<string, unknown>>;
 }
 
 /** Where a command is in the log. */

@@ -13,9 +13,10 @@ Set `kind = "typed"` in quorate.toml. `quorate.typed.testing` runs a machine in 
 """
 
 from .. import Caller
+from ._access import User
 from ._codec import NULL, Arguments, Int64, RemoteRecord, Uint64
 from ._context import Context, Migration, QueryContext, ScheduledContext
-from ._declarations import Event, InvalidArguments, Rejection, command, query, scheduled
+from ._declarations import CallerKind, Event, Forbidden, InvalidArguments, Rejection, command, query, scheduled
 from ._entries import Duplicate, IndexKeyTooLong
 from ._http import HttpRequest, HttpResponse
 from ._indexes import Index, IndexBuilding, IndexViolated, UniqueIndex
@@ -30,9 +31,11 @@ __all__ = [
     "Applied",
     "Arguments",
     "Caller",
+    "CallerKind",
     "Context",
     "Duplicate",
     "Event",
+    "Forbidden",
     "HttpRequest",
     "HttpResponse",
     "Index",
@@ -58,6 +61,7 @@ __all__ = [
     "Uint64",
     "UniqueIndex",
     "Unknown",
+    "User",
     "callback",
     "command",
     "query",

@@ -9,6 +9,7 @@ from .. import Host, messages
 from .._host import event_key, host
 from ..store import Store
 from . import _json, _keys, _messages, _scheduler
+from ._access import User, current_user
 from ._declarations import Event, Method
 from ._http import HttpRequest, HttpResponse
 from ._index_state import State
@@ -34,6 +35,10 @@ class QueryContext(Host):
     _route = _NO_ROUTE
     # Caches the index state. A context lasts for one call, so a rollback cannot leave this outdated.
     _index_state = _UNREAD
+
+    def user(self) -> User | None:
+        """Returns the caller if it is an end user. Only a method whose `access` lists "user" can have one."""
+        return current_user()
 
 
 @dataclass

@@ -2,19 +2,22 @@
 
 import inspect
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from copy import deepcopy
 from dataclasses import dataclass, is_dataclass
 from functools import partial
 from itertools import repeat
 from types import NoneType, SimpleNamespace
-from typing import Any, ClassVar, Generic, TypeVar, dataclass_transform, get_args, get_type_hints, overload
+from typing import Any, ClassVar, Generic, Literal, TypeVar, dataclass_transform, get_args, get_type_hints, overload
 
 from . import _json
 from ._codec import SPREAD, Codec, Default, Record, Schema, defining, derive, documented, record_of, stored_form
 
 F = TypeVar("F", bound=Callable[..., object])
 T = TypeVar("T")
+
+#: `user` is an end user, `group` a message, and `token` any other request, even without authentication.
+CallerKind = Literal["group", "token", "user"]
 
 ROUTING_KEY_BYTES_MAX = 1024
 
@@ -44,6 +47,8 @@ class Method:
     section: str
     name: str
     routing_key: str | None
+    #: The kinds of callers in alphabetical order, or none for the default.
+    access: tuple[str, ...] = ()
 
     @staticmethod
     def of(function: object) -> "Method | None":
@@ -80,6 +85,8 @@ class Method:
             if key not in self.args.schema["required"] or self._record.field(key).encode is not _json.text:
                 raise TypeError(f"the routing key `{key}` must be a required argument of type str")
             description["routingKey"] = key
+        if self.access:
+            description["access"] = list(self.access)
         return description
 
     def _take_arguments(self, parameters: list[inspect.Parameter], hints: dict[str, Any]) -> list[inspect.Parameter]:
@@ -134,23 +141,49 @@ class Decorator:
     @overload
     def __call__(self, function: F, /) -> F: ...
     @overload
-    def __call__(self, /, *, name: str | None = None, routing_key: str | None = None) -> Callable[[F], F]: ...
-    def __call__(self, function: Any = None, /, *, name: str | None = None, routing_key: str | None = None) -> Any:
+    def __call__(
+        self,
+        /,
+        *,
+        name: str | None = None,
+        routing_key: str | None = None,
+        access: Collection[CallerKind] | None = None,
+    ) -> Callable[[F], F]: ...
+    def __call__(
+        self,
+        function: Any = None,
+        /,
+        *,
+        name: str | None = None,
+        routing_key: str | None = None,
+        access: Collection[CallerKind] | None = None,
+    ) -> Any:
         """Publishes a method. Its docstring becomes its description.
 
         Args:
             function: The method, if the decorator is used without arguments.
             name: The name that clients use; by default, the function's.
             routing_key: A required `str` parameter. The call's tables and schedules are scoped to its value.
+            access: Who may call a command or query; by default, `["group", "token"]`. Others get `Forbidden`.
         """
         if function is None:
-            return partial(self.__call__, name=name, routing_key=routing_key)
+            return partial(self.__call__, name=name, routing_key=routing_key, access=access)
         check_synchronous(function)
         if Method.of(function):
             raise TypeError(f"`{function.__name__}` can have only one of @command, @query, @scheduled and @callback")
         name = check_name(function.__name__ if name is None else name)
-        function._quorate_method = self.kind(self.section, name, routing_key)
+        function._quorate_method = self.kind(self.section, name, routing_key, self._kinds(name, access))
         return function
+
+    def _kinds(self, name: str, access: Collection[CallerKind] | None) -> tuple[str, ...]:
+        if access is None:
+            return ()
+        if self.section not in ("commands", "queries"):
+            raise TypeError(f"`{name}` has no caller, so it cannot declare `access`")
+        kinds = set(access)
+        if not kinds or not kinds.issubset(get_args(CallerKind)):
+            raise TypeError(f'the `access` of `{name}` must be a non-empty list of "group", "token" and "user"')
+        return () if kinds == {"group", "token"} else tuple(sorted(kinds))
 
 
 #: Decorates a method that changes the state. It takes a `Context`.
@@ -230,6 +263,10 @@ REJECTIONS: list[type[Rejection]] = []
 
 class UnknownMethod(Rejection):
     """The method does not exist, or is of another kind."""
+
+
+class Forbidden(Rejection):
+    """The caller may not call the method."""
 
 
 class InvalidArguments(Rejection):

@@ -7,15 +7,17 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from .. import _check_result, ranges
 from .. import store as raw
-from .._host import key_range
+from .._host import claims, key_range
 from ..messages import Answer
 from . import _builds, _indexes, _json, _messages, _scheduler
+from ._access import check_access
 from ._codec import Definition, Schema, defining, documented
 from ._context import Context, Migration, QueryContext, ScheduledContext
 from ._declarations import (
     REJECTIONS,
     ROUTING_KEY_BYTES_MAX,
     Declaration,
+    Forbidden,
     InvalidArguments,
     Method,
     Rejection,
@@ -57,7 +59,7 @@ class Machine:
     @classmethod
     def _quorate_dispatcher(cls) -> "Dispatcher":
         _messages.define_remotes()
-        built_in = (UnknownMethod, InvalidArguments, *INDEX_REJECTIONS)
+        built_in = (UnknownMethod, Forbidden, InvalidArguments, *INDEX_REJECTIONS)
         return Dispatcher(cls, (each for each in REJECTIONS if each not in built_in))
 
 
@@ -106,6 +108,7 @@ class Dispatcher(raw.StoreMachine):
                 declare("rejections", rejection.code, description, (UnknownMethod.code, InvalidArguments.code))
         # Derived now, so that rejecting a request does not pay for it.
         rejection_data(UnknownMethod)
+        rejection_data(Forbidden)
         rejection_data(InvalidArguments)
         self._description = _json.dump(_link({"format": 1, "stateVersion": cls.state_version, **sections}))
 
@@ -183,6 +186,7 @@ class Dispatcher(raw.StoreMachine):
                 if name == "$describe" and section == "queries":
                     return self._description
                 raise self._unknown(section, name)
+            check_access(method)
             record = method.args.decode(args)
             if self._is_routed and method.is_public:
                 _route(ctx, method.routing_key, args)
@@ -193,6 +197,8 @@ class Dispatcher(raw.StoreMachine):
     def _unknown(self, section: str, name: str) -> UnknownMethod:
         method = self._methods.get(name)
         if method is None:
+            if claims() is not None:
+                return UnknownMethod(f"unknown {_KINDS[section]} {name!r:.80}")
             known = ", ".join(other.name for other in self._methods.values() if other.section == section)
             return UnknownMethod(f"unknown {_KINDS[section]} {name!r:.80}; the plugin has {known or 'none'}")
         return UnknownMethod(f"{name!r} is a {_KINDS[method.section]}, not a {_KINDS[section]}")

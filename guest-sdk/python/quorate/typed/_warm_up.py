@@ -90,6 +90,7 @@ def _interfaces() -> dict[str, SimpleNamespace]:
     return {
         "_host": SimpleNamespace(emit=lambda topic, payload: None, set_timer=lambda id, at_ms: None),
         "_store": SimpleNamespace(get=pairs.get, put=pairs.__setitem__, delete=delete, scan=scan),
+        "_user": SimpleNamespace(claims=lambda: None),
         "_range": SimpleNamespace(key=lambda: None, position=lambda key: key, bounds=lambda: (b"", None)),
     }
 

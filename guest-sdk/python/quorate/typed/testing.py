@@ -59,6 +59,8 @@ class Harness:
         self._group = Group(1, f"{TENANT}/group")
         self._pending: list[Sent] = []
         self._index = 0
+        self._user: Caller | None = None
+        self._claims = "{}"
         self._random = random.Random(seed)
         self._timers: dict[int, int] = {}
         self._events: list[tuple[str, bytes]] = []
@@ -69,6 +71,11 @@ class Harness:
     def time(self) -> datetime:
         """The log time, which only `advance` changes."""
         return _json.EPOCH + self._time_ms * _json.MILLISECOND
+
+    def set_user(self, issuer: str, subject: str, claims: dict[str, Any] | None = None) -> None:
+        """Sets `caller` to an end user of the group's tenant."""
+        self._claims = _json.dump(claims or {}).decode()
+        self.caller = self._user = Caller(self._group.name.partition("/")[0], f"user:{issuer}:{subject}", "user")
 
     def call(self, method: Callable[Concatenate[Any, Context, P], T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Runs a command or query, as in `call(Counters.add, "tea", amount=2)`, and returns its result."""
@@ -197,6 +204,11 @@ class Harness:
         def send(origin: bytes, to: str, key: bytes, command: bytes, tag: bytes) -> None:
             sent.append(Sent(origin.decode(), to, Message(key, command), tag))
 
+        def claims() -> str | None:
+            if caller is None or caller.role != "user":
+                return None
+            return self._claims if caller is self._user else "{}"
+
         def set_timer(id: int, at_ms: int) -> None:
             # Slots fire without the minimum delay, so that advancing exactly to a call's time runs it.
             timers[id] = max(at_ms, self._time_ms + (_TIMER_DELAY_MS if id >= SLOTS else 0))
@@ -215,6 +227,7 @@ class Harness:
                 _host=host,
                 _store=store,
                 _caller=SimpleNamespace(get=lambda: caller),
+                _user=SimpleNamespace(claims=claims),
                 _outbox=SimpleNamespace(send=send),
                 _range=_UNSHARDED,
                 _event_key=SimpleNamespace(set=self._event_keys.append),

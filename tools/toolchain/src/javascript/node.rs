@@ -43,6 +43,7 @@ pub(super) const TOOLCHAIN_FILES: &[(&str, &str)] = embedded![
     "runtime/no-caller.js",
     "runtime/no-event-key.js",
     "runtime/no-stream.js",
+    "runtime/no-user.js",
     "runtime/random.js",
     "runtime/stack.js",
     "runtime/state.js",

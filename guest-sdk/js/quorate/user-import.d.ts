@@ -1,0 +1,3 @@
+declare module "quorate:machine/user@0.1.0" {
+  export function claims(): string | null | undefined;
+}
