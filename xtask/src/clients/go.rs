@@ -94,6 +94,7 @@ fn run_checks(workspace: &Workspace) -> Result<()> {
         &[
             ".",
             "./stub",
+            "quorate/admitusers",
             "quorate/caller",
             "quorate/internal/...",
             "quorate/keyspace",
@@ -170,7 +171,7 @@ fn test(workspace: &Workspace, server: &Server) -> Result<()> {
     // Go's test cache does not notice a new server binary or new vectors.
     let arguments = ["test", "-count=1", "-timeout=5m", "-vet=off"];
     for module in typed_plugins(workspace)? {
-        run(&mut go(&module, &arguments))?;
+        run(go(&module, &arguments).args([".", "quorate/typed/access"]))?;
     }
     let mut tests = go(&workspace.cache.join("application"), &arguments);
     run(server.set_environment(tests.arg("quorate/client/...")))

@@ -17,3 +17,9 @@ type Identity struct {
 func Get() *Identity {
 	return get()
 }
+
+// Claims returns the caller's selected claims as a JSON object, or nil unless the caller is an end user. Users can call
+// a raw plugin only if it imports the package admitusers.
+func Claims() []byte {
+	return claims()
+}

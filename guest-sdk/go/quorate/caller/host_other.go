@@ -10,3 +10,5 @@ func get() *Identity {
 	}
 	return nil
 }
+
+func claims() []byte { return native.Claims() }

@@ -6,6 +6,7 @@ import (
 	"unsafe"
 
 	"quorate/internal/abi"
+	"quorate/internal/gate"
 )
 
 //go:wasmimport quorate:machine/caller@0.1.0 get
@@ -31,4 +32,11 @@ func get() *Identity {
 		identity.Tenant = string(found.tenant.Take())
 	}
 	return identity
+}
+
+func claims() []byte {
+	if gate.Claims == nil {
+		return nil
+	}
+	return gate.Claims()
 }

@@ -17,11 +17,27 @@ type Machine interface {
 	Query(host quorate.Host, store View, request []byte) ([]byte, error)
 }
 
-var exported Machine
+var (
+	exported Machine
+	guard    func(Machine) Machine
+)
 
 // Export registers the plugin's state machine. Call it from an init function of package main.
 func Export(machine Machine) {
+	if guard != nil {
+		machine = guard(machine)
+	}
 	exported = machine
+}
+
+// Guard wraps the exported machine, whether [Export] is called earlier or later. It is for the SDK's own use, and
+// panics if it is called twice.
+func Guard(wrap func(Machine) Machine) {
+	if guard != nil {
+		panic("store.Guard was called twice")
+	}
+	guard = wrap
+	Export(exported)
 }
 
 // A Pair is a key and its value.

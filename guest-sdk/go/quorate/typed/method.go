@@ -15,33 +15,46 @@ type named struct{ name string }
 func (n named) Name() string { return n.name }
 
 // A Command identifies a command with arguments A and result R in unit tests.
-type Command[A, R any] struct{ named }
+type Command[A, R any] struct {
+	named
+	access *accessList
+}
 
 // NewCommand defines a method that can change the state. A must be a struct.
 func NewCommand[A, R any](p *Plugin, name, description string, run func(*Context, A) (R, error)) Command[A, R] {
-	p.define(method(p, commands, name, description, run))
-	return Command[A, R]{named{name}}
+	access := new(accessList)
+	p.define(method(p, commands, name, description, access, run))
+	return Command[A, R]{named{name}, access}
 }
 
 // A Query identifies a query with arguments A and result R in unit tests.
-type Query[A, R any] struct{ named }
+type Query[A, R any] struct {
+	named
+	access *accessList
+}
 
 // NewQuery defines a read-only method. A must be a struct.
 func NewQuery[A, R any](p *Plugin, name, description string, run func(*QueryContext, A) (R, error)) Query[A, R] {
-	p.define(method(p, queries, name, description, func(ctx *Context, args A) (R, error) {
+	access := new(accessList)
+	p.define(method(p, queries, name, description, access, func(ctx *Context, args A) (R, error) {
 		return run(&ctx.QueryContext, args)
 	}))
-	return Query[A, R]{named{name}}
+	return Query[A, R]{named{name}, access}
 }
 
-func method[A, R any](p *Plugin, section section, name, description string, run func(*Context, A) (R, error)) definition {
+func method[A, R any](
+	p *Plugin, section section, name, description string, access *accessList, run func(*Context, A) (R, error),
+) definition {
 	p.routingKeys = append(p.routingKeys, func() string { return codec.Arguments[A]().RoutingKey() })
 	describe := func(schemas *codec.Schemas) codec.Object {
 		args := codec.Arguments[A]()
-		return codec.Object{}.With("args", schemas.Inline(args)).With("result", schemas.Of(codec.For[R]())).
-			WithText("routingKey", args.RoutingKey())
+		return access.describe(codec.Object{}.With("args", schemas.Inline(args)).With("result", schemas.Of(codec.For[R]())).
+			WithText("routingKey", args.RoutingKey()))
 	}
 	return definition{section, name, description, describe, func(ctx *Context, encoded codec.Object) ([]byte, error) {
+		if err := access.check(name); err != nil {
+			return nil, err
+		}
 		args, err := decodeArguments[A](encoded, true)
 		if err != nil {
 			return nil, err

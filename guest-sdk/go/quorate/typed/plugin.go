@@ -25,6 +25,7 @@ import (
 
 	"quorate"
 	"quorate/answers"
+	"quorate/caller"
 	"quorate/internal/codec"
 	"quorate/outbox"
 	"quorate/resharding"
@@ -141,6 +142,9 @@ func (p *Plugin) dispatch(section section, ctx *Context, request []byte) ([]byte
 			}
 			return d.run(ctx, args)
 		}
+	}
+	if caller.Claims() != nil {
+		return nil, &Rejection{Code: unknownMethod, Message: fmt.Sprintf("unknown method %.64q", name)}
 	}
 	var known []string
 	for _, d := range p.definitions {

@@ -11,6 +11,7 @@ import (
 const (
 	unknownMethod    = "UNKNOWN_METHOD"
 	invalidArguments = "INVALID_ARGUMENTS"
+	forbidden        = "FORBIDDEN"
 )
 
 // A Rejection is an error that the client receives with its code. To add detail to the message, wrap it with

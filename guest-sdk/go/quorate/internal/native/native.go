@@ -7,6 +7,7 @@ import "sync"
 type Host interface {
 	Group() (id uint64, name string)
 	Caller() (tenant, name, role string, known bool)
+	Claims() []byte
 	RoutingKey() (key []byte, routed bool)
 	Random() uint64
 	Log(line string)
@@ -41,6 +42,14 @@ func RoutingKey() (key []byte, routed bool) {
 		return nil, false
 	}
 	return current.RoutingKey()
+}
+
+// Claims returns the claims of the running call's user. There are none outside [Run].
+func Claims() []byte {
+	if current == nil {
+		return nil
+	}
+	return current.Claims()
 }
 
 // Current returns the host of the running call, and panics outside [Run].

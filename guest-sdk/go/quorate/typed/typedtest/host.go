@@ -77,6 +77,16 @@ func (h *host) Emit(topic string, payload []byte) {
 
 func (h *host) SetEventKey(key []byte) { *h.eventKey = string(key) }
 
+func (h *host) Claims() []byte {
+	if _, _, role, _ := h.Caller(); role != "user" {
+		return nil
+	}
+	if h.caller != h.harness.user {
+		return []byte("{}")
+	}
+	return []byte(h.harness.claims)
+}
+
 func (h *host) Caller() (tenant, name, role string, known bool) {
 	if c := h.caller; c != nil && h.kind != internalCall {
 		return c.Tenant, c.Name, c.Role, true

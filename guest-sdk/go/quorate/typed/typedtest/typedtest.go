@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime/debug"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,6 +31,8 @@ type Harness struct {
 	state         state
 	index, timeMs uint64
 	random        *rand.PCG
+	user          *caller.Identity // the caller to whom claims belong
+	claims        string
 }
 
 // A Trap reports that the plugin panicked, or returned an error that is not a rejection.
@@ -54,6 +57,17 @@ func New(t testing.TB, plugin *typed.Plugin) *Harness {
 func validate(plugin *typed.Plugin) error {
 	_, err := plugin.Query(quorate.Host{}, store.View{}, []byte(`{"method":"$describe"}`))
 	return err
+}
+
+// SetUser sets Caller to an end user of the group's tenant. It fails the test unless claims is a JSON object.
+func (h *Harness) SetUser(issuer, subject, claims string) {
+	h.t.Helper()
+	if codec.Members([]byte(claims)) == nil {
+		h.t.Fatalf("the claims %q are not a JSON object", claims)
+	}
+	tenant, _, _ := strings.Cut(h.Group.Name, "/")
+	h.Caller = &caller.Identity{Tenant: tenant, Name: "user:" + issuer + ":" + subject, Role: "user"}
+	h.user, h.claims = h.Caller, claims
 }
 
 // Submit runs a command. After a [*typed.Rejection] or [*Trap], the state is unchanged.
