@@ -49,6 +49,11 @@ pub(crate) fn component_unless_skipped(language: &str, name: &str) -> Option<Plu
     Some(component(&format!("{name}.wasm")))
 }
 
+/// Whether the machine lacks the toolchain of a language.
+pub(crate) fn is_skipped(language: &str) -> bool {
+    directory().join(format!("{language}.skipped")).exists()
+}
+
 /// Returns the compiled plugin for a file in the components directory.
 pub(crate) fn component(file: &str) -> PluginUnderTest {
     compiled(&directory().join(file))

@@ -1,5 +1,6 @@
 //! The same tests for every typed SDK, through the probe that `tests/typed/README.md` describes.
 
+mod access;
 mod bounds;
 mod index_builds;
 mod index_histories;
@@ -25,6 +26,7 @@ macro_rules! languages {
                 methods::describes_itself
                 methods::discards_the_effects_of_a_rejection
                 methods::knows_the_caller
+                access::admits_only_the_declared_callers
                 methods::explains_a_trap
                 tables::pages_within_a_route_and_prefix
                 tables::lists_ten_thousand_rows_with_the_default_fuel

@@ -1,0 +1,64 @@
+//! Tests who may call the methods of typed plugins, and that raw plugins stay closed to users.
+
+use super::probe::{Probe, assert_same, rejection, request};
+use crate::components::{checked, is_skipped};
+use quorate_types::Caller;
+use serde_json::{Value, json};
+
+pub(super) fn admits_only_the_declared_callers(probe: &mut Probe) {
+    let plugin = probe.subject.plugin.checked();
+    assert!(plugin.imports_user && plugin.imports_caller);
+    let none = json!({});
+    let ada = Caller::user("acme", "login", "urn:zoë", r#"{"org":"Café","roles":["a"]}"#);
+    let namesake = Caller::new(Some("acme"), ada.name(), "write");
+    let group = Caller::new(Some("acme"), "group:shop", "group");
+    for (kind, caller) in
+        [("token", None), ("token", Some(namesake.clone())), ("group", Some(group)), ("user", Some(ada))]
+    {
+        probe.replica.set_caller(caller);
+        assert_every_method_checks(probe, kind);
+    }
+
+    for method in ["missing", "run", "addDone", "$answer", "$describe"] {
+        let found = rejection(&probe.apply(request(method, &none)));
+        assert!(found["code"] == "UNKNOWN_METHOD" && !found.to_string().contains("echo"), "{found}");
+    }
+    probe.command("note", &json!({"text": "tea"}));
+    let expected = json!({"issuer": "login", "subject": "urn:zoë", "org": "Café", "note": "tea"});
+    assert_same(&probe.query("profile", &none), &expected);
+    probe.replica.set_caller(Some(Caller::user("acme", "login", "bob", r#"{"org":1}"#)));
+    assert_same(&probe.query("profile", &none), &json!({"issuer": "login", "subject": "bob"}));
+    probe.replica.set_caller(Some(namesake));
+    assert_eq!(probe.query("profile", &none), Value::Null);
+}
+
+/// Sends invalid arguments, which only an admitted caller learns about.
+fn assert_every_method_checks(probe: &mut Probe, kind: &str) {
+    let description = probe.query("$describe", &json!({}));
+    assert!(description["rejections"]["FORBIDDEN"].is_null());
+    for section in ["commands", "queries"] {
+        for name in description[section].as_object().unwrap().keys() {
+            let is_admitted = match name.as_str() {
+                "note" => kind == "user",
+                "profile" => kind != "group",
+                _ => kind != "user",
+            };
+            let sent = request(name, &json!({"undeclared": 1}));
+            let call =
+                if section == "queries" { probe.replica.query(&sent).unwrap() } else { probe.apply(sent) };
+            let found = rejection(&call);
+            let code = if is_admitted { "INVALID_ARGUMENTS" } else { "FORBIDDEN" };
+            assert!(
+                found["code"] == code && found.get("data").is_some() == is_admitted,
+                "{kind}, {name}: {found}"
+            );
+        }
+    }
+}
+
+#[test]
+fn raw_plugins_do_not_import_user() {
+    for language in ["rust", "c", "go", "js", "python"].into_iter().filter(|language| !is_skipped(language)) {
+        assert!(!checked(language, "dictionary").imports_user, "{language}");
+    }
+}
