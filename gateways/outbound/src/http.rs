@@ -1,4 +1,4 @@
-//! Builds the HTTP clients of webhooks and endpoints, and describes their failures.
+//! Builds the HTTP clients of webhooks, endpoints and identity providers, and describes their failures.
 
 use crate::retry::parse_retry_after;
 use reqwest::{
@@ -26,8 +26,11 @@ pub(crate) const CONNECTION_HEADERS: [&str; 9] = [
 ];
 
 /// Prepares a client that sends `headers` with every request. `authorities` are the only CA certificates to trust, in
-/// DER format, or `None` for those of the system. Fails if they are unusable.
-pub(crate) fn client(
+/// DER format, or `None` for those of the system. The client follows no redirect, and uses no proxy.
+///
+/// # Errors
+/// Fails if the CA certificates are unusable.
+pub fn client(
     url: &Url,
     headers: HeaderMap,
     authorities: Option<Vec<Vec<u8>>>,
@@ -63,7 +66,7 @@ pub(crate) fn retry_after(response: &Response) -> Option<Duration> {
 }
 
 /// Describes a failure of a client with this `timeout`. The text contains no part of the request or the response.
-pub(crate) fn describe(error: reqwest::Error, timeout: Duration) -> String {
+pub fn describe(error: reqwest::Error, timeout: Duration) -> String {
     if error.is_timeout() {
         format!("no response within {}", humantime::format_duration(timeout))
     } else {

@@ -10,7 +10,7 @@
 
 mod config;
 mod endpoint;
-mod http;
+pub mod http;
 mod message;
 mod metrics;
 mod receiver;

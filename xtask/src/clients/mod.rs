@@ -86,6 +86,8 @@ impl Server {
         command
             .env("QUORATE_BINARY", &self.binary)
             .env("QUORATE_PLUGINS", &self.plugins)
+            // Hides the developer's own logins.
+            .env("QUORATE_LOGINS", "/dev/null")
             .env("QUORATE_VECTORS", paths::checkout().join(VECTORS))
     }
 }

@@ -11,6 +11,8 @@ use super::{
     dev::DevArguments,
     gateway::GatewayArguments,
     group::GroupCommand,
+    issuers::IssuerCommand,
+    login::{LoginArguments, LogoutArguments},
     man_pages::ManPagesArguments,
     nodes::NodeCommand,
     placement::PlacementCommand,
@@ -162,6 +164,13 @@ pub(crate) enum Command {
     /// Manage authentication tokens.
     #[command(subcommand)]
     Token(TokenCommand),
+    /// Manage the OpenID Connect providers of end users and operators.
+    #[command(subcommand, after_help = super::issuers::HELP)]
+    Issuer(IssuerCommand),
+    /// Sign in to a cluster with its identity provider.
+    Login(LoginArguments),
+    /// Remove the stored login for a cluster.
+    Logout(LogoutArguments),
     /// Manage rolling upgrades, authentication and the retention of deleted groups.
     #[command(subcommand)]
     Cluster(ClusterCommand),
@@ -187,8 +196,8 @@ pub(crate) struct ServerArguments {
     /// How long to wait for a response, such as 500ms, 10s or 2min.
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, default_value = "10s")]
     pub(crate) timeout: Duration,
-    /// File that contains the authentication token. [default: the token in the environment variable
-    /// QUORATE_TOKEN]
+    /// File that contains the authentication token or a JWT. [default: the token in the environment variable
+    /// QUORATE_TOKEN, or that of `quorate login`]
     #[arg(long, value_name = "FILE")]
     pub(crate) token_file: Option<PathBuf>,
     /// Connect with TLS, trusting the CA certificates in this file. [default: the file named by the

@@ -42,6 +42,7 @@ With submit --lines, the most severe code is returned, in this order: 4, 1, 5, 3
 Environment:
   QUORATE_SERVER       comma-separated node addresses; overridden by --server
   QUORATE_TOKEN        the authentication token; overridden by --token-file
+  QUORATE_LOGINS       the directory in which `quorate login` stores logins
   QUORATE_AUTHORITIES  a file of trusted CAs, which enables TLS; overridden by --authorities";
 
 impl Exit {

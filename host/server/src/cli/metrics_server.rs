@@ -1,28 +1,15 @@
 //! Serves `/metrics` for the services that are clients of a cluster.
 
-use super::failure::Failure;
+use super::{failure::Failure, http_server};
 use hyper::{
     Method, Response, StatusCode,
     header::{ALLOW, CONTENT_TYPE},
     http,
-    server::conn::http1,
-    service::service_fn,
 };
-use hyper_util::rt::TokioIo;
 use prometheus_client::encoding::prometheus_text;
 use quorate_proto::errors;
-use std::{fmt, future, io::ErrorKind, net::SocketAddr, sync::Arc, time::Duration};
-use tokio::{
-    net::TcpListener,
-    sync::Semaphore,
-    time::{sleep, timeout},
-};
-
-const CONNECTIONS_MAX: usize = 64;
-/// The lifetime of a connection, which serves one request.
-const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
-/// The delay after a failed `accept`, which usually means that no file descriptor is free.
-const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+use std::{fmt, future, io::ErrorKind, net::SocketAddr};
+use tokio::net::TcpListener;
 
 /// Binds the address of `--metrics-listen`, if there is one.
 pub(super) async fn listen(address: Option<SocketAddr>) -> Result<Option<TcpListener>, Failure> {
@@ -47,23 +34,10 @@ pub(super) async fn serve<E>(listener: TcpListener, encode: E)
 where
     E: Fn() -> Result<String, fmt::Error> + Clone + Send + Sync + 'static,
 {
-    let connections = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    while let Ok(permit) = connections.clone().acquire_owned().await {
-        let Ok((stream, _)) = listener.accept().await else {
-            sleep(ACCEPT_RETRY_DELAY).await;
-            continue;
-        };
-        let encode = encode.clone();
-        let service = service_fn(move |request| {
-            future::ready(respond(&encode, request.method(), request.uri().path()))
-        });
-        let connection =
-            http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service);
-        tokio::spawn(async move {
-            let _ = timeout(CONNECTION_TIMEOUT, connection).await;
-            drop(permit);
-        });
-    }
+    http_server::serve(listener, move |request| {
+        future::ready(respond(&encode, request.method(), request.uri().path()))
+    })
+    .await;
 }
 
 fn respond(

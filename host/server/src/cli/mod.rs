@@ -19,13 +19,16 @@ mod failure;
 mod gateway;
 mod group;
 mod help;
+mod http_server;
 mod ineffective;
+mod issuers;
 mod limits;
 mod lines;
 mod local_plugin;
 mod local_socket;
 mod log_queue;
 mod logging;
+mod login;
 mod malloc;
 mod man_pages;
 mod masking;
@@ -35,6 +38,7 @@ mod new_plugin;
 mod node_label;
 mod node_wait;
 mod nodes;
+mod oidc;
 mod output;
 mod payload;
 mod placement;
@@ -189,6 +193,9 @@ async fn dispatch(command: Command, output: Output) -> Result<Exit, Failure> {
         Command::Replay(arguments) => return replay::run(&arguments, output).await,
         Command::Tenant(command) => return tenants::run(command, output).await,
         Command::Token(command) => tokens::run(command, output).await?,
+        Command::Issuer(command) => return issuers::run(command, output).await,
+        Command::Login(arguments) => login::login(arguments, output).await?,
+        Command::Logout(arguments) => login::logout(&arguments, output)?,
         Command::Cluster(command) => return security::run(command, output).await,
         Command::Audit(command) => audit::run(command, output).await?,
         Command::Certificates(command) => certificates::run(command, output)?,

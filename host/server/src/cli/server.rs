@@ -1,8 +1,9 @@
 //! Builds the client for the cluster that a command connects to, from the arguments and the environment.
 
-use super::{arguments::ServerArguments, exit::Exit, failure::Failure, lines};
+use super::{arguments::ServerArguments, exit::Exit, failure::Failure, lines, login};
 use crate::{config::PORT_DEFAULT, quotes::unquoted};
 use quorate_client::{Client, ClientConfig, ClientError, Node, reason};
+use quorate_jwt::{JWT_BYTES_MAX, Jwt};
 use quorate_types::TokenText;
 use std::{
     env,
@@ -20,8 +21,8 @@ const TOKEN_VARIABLE: &str = "QUORATE_TOKEN";
 const AUTHORITIES_VARIABLE: &str = "QUORATE_AUTHORITIES";
 /// The maximum size of a CA certificates file.
 const AUTHORITIES_BYTES_MAX: usize = 1024 * 1024;
-/// The maximum size of a token file.
-const TOKEN_BYTES_MAX: usize = 4096;
+/// The maximum size of a token file, with room for quotes and whitespace.
+const TOKEN_BYTES_MAX: usize = 2 * JWT_BYTES_MAX;
 
 /// Returns the server addresses from the command line, or else from the environment, or else the local
 /// default.
@@ -37,25 +38,50 @@ fn addresses(from_arguments: &[String], variable: Option<&str>) -> Vec<String> {
     if from_variable.is_empty() { vec![format!("127.0.0.1:{PORT_DEFAULT}")] } else { from_variable }
 }
 
-/// Creates a client for the cluster that the arguments specify. The client connects on first use.
+/// Returns the addresses that `--server` and this process's environment select.
+pub(super) fn selected_addresses(from_arguments: &[String]) -> Vec<String> {
+    addresses(from_arguments, env::var(SERVER_VARIABLE).ok().as_deref())
+}
+
+/// Creates a client for the cluster that the arguments specify, with their token or else the stored login. The
+/// client connects on first use.
 pub(super) fn client(arguments: &ServerArguments, config: ClientConfig) -> Result<Client, Failure> {
-    let variable = env::var(SERVER_VARIABLE).ok();
-    let addresses = addresses(&arguments.server, variable.as_deref());
+    let client = anonymous_client(arguments, config)?;
+    match explicit_token(arguments)? {
+        Some(token) => client.replace_token(&token).map_err(usage)?,
+        None => {
+            login::attach(&client, &selected_addresses(&arguments.server), authorities(arguments).is_some())?
+        }
+    }
+    Ok(client)
+}
+
+/// Like [`client`], but without a token.
+pub(super) fn anonymous_client(arguments: &ServerArguments, config: ClientConfig) -> Result<Client, Failure> {
     // An upload takes longer than other calls, so `--timeout` can only extend its default deadline.
     let upload_deadline = config.upload_deadline.max(arguments.timeout);
     let config = ClientConfig { deadline: arguments.timeout, upload_deadline, ..config };
-    let usage = |error| Failure::from(error).exit(Exit::Usage);
-    let client = Client::lazy(addresses, config).map_err(usage)?;
-    let authorities =
-        arguments.authorities.clone().or_else(|| env::var_os(AUTHORITIES_VARIABLE).map(PathBuf::from));
-    if let Some(authorities) = authorities.filter(|file| !file.as_os_str().is_empty()) {
+    let client = Client::lazy(selected_addresses(&arguments.server), config).map_err(usage)?;
+    if let Some(authorities) = authorities(arguments) {
         let authorities = lines::read_whole(&authorities, AUTHORITIES_BYTES_MAX)?;
         client.replace_authorities(&authorities).map_err(usage)?;
     }
-    if let Some(token) = token(arguments.token_file.as_deref(), env::var(TOKEN_VARIABLE).ok())? {
-        client.replace_token(&token).map_err(usage)?;
-    }
     Ok(client)
+}
+
+fn usage(error: ClientError) -> Failure {
+    Failure::from(error).exit(Exit::Usage)
+}
+
+/// Returns the file with the cluster's CA certificates, or `None` if the connection does not use TLS.
+pub(super) fn authorities(arguments: &ServerArguments) -> Option<PathBuf> {
+    let file = arguments.authorities.clone().or_else(|| env::var_os(AUTHORITIES_VARIABLE).map(PathBuf::from));
+    file.filter(|file| !file.as_os_str().is_empty())
+}
+
+/// Returns the token of `--token-file` or of this process's environment.
+pub(super) fn explicit_token(arguments: &ServerArguments) -> Result<Option<String>, Failure> {
+    token(arguments.token_file.as_deref(), env::var(TOKEN_VARIABLE).ok())
 }
 
 /// Reads the token from `file`, or else from the environment. There is no option for the token itself,
@@ -67,11 +93,11 @@ fn token(file: Option<&Path>, variable: Option<String>) -> Result<Option<String>
         (None, _) => return Ok(None),
     };
     let token = unquoted(text.trim());
-    // A node ignores a credential that is not a Quorate token, and would treat the caller as unauthenticated.
+    // A node ignores any other kind of credential, and would treat the caller as unauthenticated.
     // The error message does not quote the credential, which may be some other secret.
-    if !TokenText::has_token_prefix(token) {
+    if !TokenText::has_token_prefix(token) && !Jwt::is_jwt(token) {
         return Err(Failure::new(reason::INVALID_ARGUMENT, format!("{source} does not contain a token"))
-            .cause("a token must start with `quorate_`")
+            .cause("a token must start with `quorate_`, or be a JWT")
             .remedy(
                 "use the token printed by `quorate token create`, or the file written by its --out \
                  option",
@@ -149,6 +175,8 @@ mod tests {
         for text in ["\u{feff}quorate_1\r\n", "\"quorate_1\"", "\u{201c}quorate_1\u{201d}\n"] {
             assert_eq!(read(text.as_bytes()), Ok(Some("quorate_1".to_owned())), "{text:?}");
         }
+        let jwt = format!("e30.{}.c2ln", "A".repeat(8_000));
+        assert_eq!(read(format!("{jwt}\n").as_bytes()), Ok(Some(jwt)));
         for text in ["", "root.token", "Bearer quorate_1", "QUORATE_TOKEN=quorate_1"] {
             let refused = read(text.as_bytes()).expect_err("the calls would be unauthenticated");
             assert!(refused.message.ends_with("token does not contain a token"), "{}", refused.message);

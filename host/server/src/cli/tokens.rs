@@ -75,6 +75,19 @@ impl From<RoleArgument> for TokenRole {
     }
 }
 
+pub(super) fn role_name(role: TokenRole) -> &'static str {
+    match role {
+        TokenRole::Unspecified => "unknown",
+        TokenRole::Read => "read",
+        TokenRole::Write => "write",
+        TokenRole::Publish => "publish",
+        TokenRole::Admin => "admin",
+        TokenRole::Operator => "operator",
+        TokenRole::Backup => "backup",
+        TokenRole::Gateway => "gateway",
+    }
+}
+
 /// `quorate token create`
 #[derive(Args, Debug)]
 pub(crate) struct TokenCreateArguments {
@@ -307,16 +320,7 @@ struct TokenReport {
 
 impl From<Token> for TokenReport {
     fn from(token: Token) -> Self {
-        let role = match token.role() {
-            TokenRole::Unspecified => "unknown",
-            TokenRole::Read => "read",
-            TokenRole::Write => "write",
-            TokenRole::Publish => "publish",
-            TokenRole::Admin => "admin",
-            TokenRole::Operator => "operator",
-            TokenRole::Backup => "backup",
-            TokenRole::Gateway => "gateway",
-        };
+        let role = role_name(token.role());
         Self {
             id: token.id,
             name: token.name,

@@ -6,6 +6,7 @@ mod history;
 mod log_format;
 mod plugin;
 mod session;
+pub(super) mod users;
 mod versions;
 mod watcher;
 
@@ -29,11 +30,13 @@ use session::Session;
 use std::{convert::Infallible, future, path::PathBuf, time::Duration};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
+use users::{TestUsers, UsersArguments, UsersReport};
 
 const EXAMPLES: &str = "Examples:
   quorate dev
   quorate dev ./seats --client web/seats.ts
   quorate dev ./seats --reset
+  quorate dev ./seats --users --allow-origin http://localhost:5173
   quorate dev quorate-app.toml";
 
 /// The arguments of `quorate dev`.
@@ -51,6 +54,8 @@ pub(crate) struct DevArguments {
     /// Give web pages from this origin full access, such as `http://localhost:5173`; may be repeated.
     #[arg(long = "allow-origin", value_name = "ORIGIN", value_parser = parse_origin)]
     pub(crate) origins: Vec<String>,
+    #[command(flatten)]
+    users: UsersArguments,
     /// Also serve Nacos clients at 127.0.0.1:8848. Requires quorate-nacos in the same directory as quorate.
     #[arg(long)]
     pub(crate) nacos: bool,
@@ -96,6 +101,7 @@ pub(super) async fn run(arguments: DevArguments, output: Output) -> Result<(), F
         (Some((host, _)), Ok(bound)) => format!("{host}:{}", bound.port()),
         _ => arguments.listen,
     };
+    let users = TestUsers::bind(arguments.users, &arguments.origins).await?;
     let initial_nodes = vec![(node, advertised_address(&listen))];
     let mut config = NodeConfig::new("dev", node, arguments.folder.clone(), initial_nodes);
     config.shutdown_timeout = DEV_SHUTDOWN_TIMEOUT;
@@ -106,14 +112,38 @@ pub(super) async fn run(arguments: DevArguments, output: Output) -> Result<(), F
     let watching = arguments.plugin.directory.as_ref().map(|directory| directory.display().to_string());
     let session = Session::new(arguments.plugin, &config.address, output)?;
     config.develops_plugin = session.is_some();
+    let tenant = session.as_ref().and_then(Session::tenant).unwrap_or(versions::DEFAULT_TENANT).to_owned();
+    let address = config.address.clone();
     let mut tasks = JoinSet::new();
     let config = Config { node: config, listen };
     let (ready, stop_node) = (CancellationToken::new(), CancellationToken::new());
+    let start_services = async {
+        ready.cancelled().await;
+        let users = match users {
+            Some(users) => Some(users.start(&address, &arguments.folder, &tenant).await?),
+            None => None,
+        };
+        gateway_process = nacos_program.map(|program| nacos::start(&program, &address));
+        if let Some(Err(error)) = &gateway_process {
+            tracing::warn!("failed to start the Nacos gateway: {error}");
+        }
+        let nacos = matches!(gateway_process, Some(Ok(_))).then_some(nacos::ADDRESS);
+        let report = DevReport { address, folder: arguments.folder, nacos, users, watching };
+        // The node keeps running even if the report cannot be printed.
+        if let Err(failure) = output.print(&report) {
+            tracing::warn!("{}", failure.message);
+        }
+        Ok::<(), Failure>(())
+    };
+    let mut started = Ok(());
     let develop = async {
-        if stop.run_until_cancelled(ready.cancelled()).await.is_some()
-            && let Some(session) = session
-        {
-            tasks.spawn(session.run(stop.clone()));
+        match (stop.run_until_cancelled(start_services).await, session) {
+            (Some(Ok(())), Some(session)) => drop(tasks.spawn(session.run(stop.clone()))),
+            (Some(Err(failure)), _) => {
+                started = Err(failure);
+                stop.cancel();
+            }
+            _ => {}
         }
         stop.cancelled().await;
         // The node outlives the session, whose gateway must acknowledge its last deliveries.
@@ -121,26 +151,13 @@ pub(super) async fn run(arguments: DevArguments, output: Output) -> Result<(), F
         stop_node.cancel();
         future::pending::<Infallible>().await
     };
-    let serve = start::run(config, listener, None, stop_node.clone(), |config| {
-        let address = config.node.address.clone();
-        gateway_process = nacos_program.map(|program| nacos::start(&program, &address));
-        if let Some(Err(error)) = &gateway_process {
-            tracing::warn!("failed to start the Nacos gateway: {error}");
-        }
-        let nacos = matches!(gateway_process, Some(Ok(_))).then_some(nacos::ADDRESS);
-        let report = DevReport { address, folder: arguments.folder, nacos, watching };
-        // The node keeps running even if the report cannot be printed.
-        if let Err(failure) = output.print(&report) {
-            tracing::warn!("{}", failure.message);
-        }
-        ready.cancel();
-    });
+    let serve = start::run(config, listener, None, stop_node.clone(), |_| ready.cancel());
     let result = tokio::select! {
         result = serve => result,
         never = develop => match never {},
     };
     tasks.shutdown().await;
-    result
+    result.and(started)
 }
 
 /// Returns the address at which local clients reach a node that listens on `listen`. A wildcard address
@@ -161,6 +178,8 @@ struct DevReport {
     /// The address of the Nacos gateway.
     #[serde(skip_serializing_if = "Option::is_none")]
     nacos: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    users: Option<UsersReport>,
     /// The plugin's source directory, or the application file.
     #[serde(skip_serializing_if = "Option::is_none")]
     watching: Option<String>,
@@ -176,10 +195,11 @@ impl Report for DevReport {
             .nacos
             .map(|address| format!("Nacos clients can connect to {address}.\n"))
             .unwrap_or_default();
+        let users = self.users.as_ref().map(UsersReport::human).unwrap_or_default();
         let running = format!(
             "A single-node cluster is running at {0}. Its data is in {1}. Press Ctrl-C to stop it.\n\
              Anyone who can reach that address has full access.\n\
-             The console is at http://{0}/console/\n{nacos}",
+             The console is at http://{0}/console/\n{users}{nacos}",
             self.address,
             self.folder.display()
         );
@@ -209,6 +229,7 @@ mod tests {
             address: "127.0.0.1:7300".to_owned(),
             folder: "data".into(),
             nacos: None,
+            users: None,
             watching: None,
         };
         let text = report.human();

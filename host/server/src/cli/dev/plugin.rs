@@ -128,6 +128,14 @@ impl DevPlugin {
         (self.resets, self.histories) = (old.resets, old.histories);
     }
 
+    /// Returns the tenant that the arguments or the application file name.
+    pub(super) fn tenant(&self) -> Option<&str> {
+        match &self.origin {
+            Origin::Arguments { group, .. } => group.as_ref().map(GroupName::tenant),
+            Origin::ApplicationFile => self.target.as_ref().map(|target| target.plugin.tenant()),
+        }
+    }
+
     /// Returns the name that events give to a plugin of an application file.
     fn name(&self) -> Option<String> {
         let target = self.target.as_ref().filter(|_| matches!(self.origin, Origin::ApplicationFile))?;

@@ -87,6 +87,11 @@ impl Session {
         Ok(Some(Self { client, output, application, plugins, gateway }))
     }
 
+    /// Returns the tenant of all plugins, or `None` for the default.
+    pub(super) fn tenant(&self) -> Option<&str> {
+        self.plugins.first()?.tenant()
+    }
+
     /// Runs until `stop` is cancelled, and then stops the gateway.
     pub(super) async fn run(mut self, stop: CancellationToken) {
         stop.run_until_cancelled(self.watch()).await;

@@ -9,7 +9,7 @@ use quorate_proto::reason;
 use quorate_types::{GroupName, NameError, PluginName};
 use std::collections::BTreeMap;
 
-const DEFAULT_TENANT: &str = "dev";
+pub(super) const DEFAULT_TENANT: &str = "dev";
 
 /// Returns the target of `quorate dev PLUGIN_DIR`: one group without settings. The names derive from the manifest's
 /// `package`, and the plugin belongs to the group's tenant.
