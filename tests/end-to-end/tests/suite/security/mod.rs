@@ -6,3 +6,4 @@ mod misplaced_tokens;
 mod recreated_tenants;
 mod tenants;
 mod throttling;
+mod users;

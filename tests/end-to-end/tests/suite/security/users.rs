@@ -1,0 +1,172 @@
+//! Tests end users, issuers and logins from the command line, with the provider of `quorate dev --users`.
+
+use quorate_end_to_end::{BackgroundProcess, binary, commands_of, component, plain_http::send_request, wait};
+use serde_json::{Value, json};
+use std::{fs, path::Path, process::Command};
+use tempfile::TempDir;
+
+/// Everything except the compiler, which would log every instruction of the plugin.
+const LOG_FILTER: &str = "trace,cranelift=off,regalloc2=off,wasmtime=off";
+
+struct Terminal {
+    directory: TempDir,
+    node: String,
+    provider: String,
+}
+
+impl Terminal {
+    fn spawn(&self, token: &str, line: &str) -> BackgroundProcess {
+        let mut command = Command::new(binary());
+        command.args(line.split_whitespace()).arg("--output=json").current_dir(&self.directory);
+        command.env("QUORATE_SERVER", &self.node).env("QUORATE_TOKEN", token).env("QUORATE_LOGINS", "logins");
+        BackgroundProcess::spawn(&mut command, self.directory.path())
+    }
+
+    async fn json(&self, token: &str, line: &str) -> Value {
+        self.spawn(token, line).finish().await.json()
+    }
+
+    async fn assert_fails(&self, token: &str, line: &str, expected: &str) {
+        let output = self.spawn(token, line).finish().await;
+        assert!(output.code != 0 && output.stderr.contains(expected), "{line}: {output:?}");
+    }
+
+    /// Starts the node and the provider. A second call reuses their ports.
+    async fn start_dev(&mut self) -> BackgroundProcess {
+        let line =
+            format!("dev --listen {} --users={} --claims org --log {LOG_FILTER}", self.node, self.provider);
+        let dev = self.spawn("", &line);
+        let report: Value = serde_json::from_str(&printed(&dev, r#"{"address""#).await).expect("JSON");
+        (self.node, self.provider) = (text(&report["address"]), text(&report["users"]["url"]));
+        dev
+    }
+
+    async fn test_token(&self, arguments: &str) -> String {
+        text(
+            &self.json("", &format!("issuer test-token {arguments} --provider {}", self.provider)).await["token"],
+        )
+    }
+
+    /// Runs `quorate login`, and acts as its browser.
+    async fn login(&self, form: &str) -> Value {
+        let request = async |method: &str, url: &str, body: &str| {
+            let (address, path) = url.trim_start_matches("http://").split_once('/').expect("a URL");
+            send_request(address, &format!("{method} /{path}"), "", body.as_bytes()).await
+        };
+        let login = self.spawn("", "login --no-browser");
+        let redirect = request("POST", &printed(&login, "code_challenge_method").await, form).await;
+        request("GET", redirect.body.trim(), "").await;
+        login.finish().await.json()
+    }
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().expect("a string").to_owned()
+}
+
+/// Waits for a whole line that contains `part`, and returns it.
+async fn printed(process: &BackgroundProcess, part: &str) -> String {
+    wait::until(part, async || {
+        let log = process.log();
+        let line = log.split_inclusive('\n').find(|line| line.contains(part) && line.ends_with('\n'));
+        line.map(|line| line.trim().to_owned()).ok_or(log)
+    })
+    .await
+}
+
+fn any_file_contains(path: &Path, text: &str) -> bool {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.flatten().any(|entry| any_file_contains(&entry.path(), text)),
+        Err(_) => fs::read(path).is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(text)),
+    }
+}
+
+#[tokio::test]
+async fn users_and_operators_sign_in_and_no_jwt_is_stored() {
+    // No other test uses this address, so its ports stay free during the restart.
+    let [node, provider] = ["127.0.61.1:0"; 2].map(str::to_owned);
+    let mut terminal = Terminal { directory: tempfile::tempdir().expect("a directory"), node, provider };
+    let dev = terminal.start_dev().await;
+    fs::copy(component("probe-rust"), terminal.directory.path().join("probe.wasm")).expect("copied");
+    terminal.json("", "plugin upload dev/probe@1 probe.wasm --timeout 5m").await;
+    terminal.json("", "group create dev/probe --plugin dev/probe@1 --timeout 5m").await;
+    let ada = terminal.test_token("ada --claim org=selected-claim --claim phone=private-claim").await;
+    let bob = terminal.test_token("bob").await;
+    let expired = terminal.test_token("ada --claim exp=1").await;
+    for user in [&ada, &bob] {
+        terminal.json(user, "call dev/probe note text=first --idempotency-key same --timeout 5m").await;
+    }
+    let live = ["call dev/probe profile", r#"query dev/probe {"method":"profile","args":{}}"#]
+        .map(|line| terminal.spawn(&ada, &format!("{line} --live --timeout 5m")));
+    for process in &live {
+        printed(process, "first").await;
+    }
+    terminal.json(&ada, "call dev/probe note text=second").await;
+    for process in live {
+        printed(&process, "second").await;
+        process.kill();
+    }
+    terminal.json(&ada, "call dev/probe note text=first --idempotency-key same").await;
+    terminal.assert_fails(&ada, "issuer list", "PERMISSION_DENIED").await;
+    terminal.assert_fails(&expired, "call dev/probe profile", "expired").await;
+    terminal.json("", "backup create archive --cluster --no-encryption").await;
+
+    let create =
+        format!("issuer create dev/brief --issuer {} --audience brief --groups dev/*", terminal.provider);
+    assert_eq!(terminal.json("", &create).await["keys_stale_after_ms"], 86_400_000);
+    terminal.assert_fails("", &format!("{create} --stale-after 1s"), "NAME_TAKEN").await;
+    let created = terminal.json("", &format!("{create} --stale-after 1s --replace")).await;
+    wait::until("the stale keys are a problem", async || {
+        let problems = terminal.spawn("", "cluster problems").finish().await.stdout;
+        if problems.contains("issuer_keys_stale") { Ok(()) } else { Err(problems) }
+    })
+    .await;
+    assert_eq!(terminal.json("", "issuer list").await["issuers"][0]["keys_stale"], true);
+
+    // One process loses the provider, and the other starts without a cluster.
+    let early = terminal.spawn("", "issuer sync dev/brief --every 1s");
+    let synced: Value = serde_json::from_str(&printed(&early, "key_ids").await).expect("JSON");
+    assert!(synced["keys_synced_ms"].as_u64() > created["keys_synced_ms"].as_u64());
+    let mut log = dev.terminate().await.stderr;
+    let late = terminal.spawn("", "issuer sync dev/dev --every 1s --timeout 1s");
+    printed(&early, "cannot synchronize dev/brief").await;
+    printed(&late, "error").await;
+    let dev = terminal.start_dev().await;
+    printed(&late, "key_ids").await;
+    terminal.json("", "issuer delete dev/brief").await;
+    printed(&early, "ISSUER_NOT_FOUND").await;
+    assert_eq!([early.terminate().await.code, late.terminate().await.code], [0, 0]);
+
+    // The JWTs have survived the restart, and each user's idempotency key has applied once.
+    for (user, profile) in [
+        (&ada, json!({"issuer": "dev", "subject": "ada", "org": "selected-claim", "note": "second"})),
+        (&bob, json!({"issuer": "dev", "subject": "bob", "note": "first"})),
+    ] {
+        assert_eq!(terminal.json(user, "call dev/probe profile --timeout 5m").await["reply"], profile);
+    }
+
+    terminal.json("", "tenant create acme").await;
+    let covered = ["quorate dev", "quorate issuer test-token", "quorate call", "quorate log"];
+    for line in ["docs/users.md", "docs/operate/sso.md"].iter().flat_map(|page| commands_of(page, &covered)) {
+        let line = line.replace("https://id.example.com", &terminal.provider).replace('\'', "");
+        terminal
+            .json("", &line.trim_start_matches("quorate ").replace("--audience quorate", "--audience dev"))
+            .await;
+    }
+    let signed_in = terminal.login(r#"login=cy&claims={"groups":["sre"]}"#).await;
+    assert_eq!(signed_in["role"], "operator");
+    terminal.assert_fails("", "issuer delete staff", "PERMISSION_DENIED").await;
+    terminal.assert_fails(&expired, "node list", "expired").await;
+    assert_eq!(terminal.json("", "logout").await["removed"], true);
+    terminal.json("", "issuer delete staff").await;
+
+    log += &dev.terminate().await.stderr;
+    let [data, archive] = ["quorate-dev", "archive"].map(|name| terminal.directory.path().join(name));
+    assert!(log.contains("TRACE") && any_file_contains(&data, "selected-claim"));
+    assert!(any_file_contains(&archive, "second"));
+    for secret in [&ada, &bob, &expired].iter().flat_map(|jwt| jwt.split('.')).chain(["private-claim"]) {
+        let found =
+            [log.contains(secret), any_file_contains(&data, secret), any_file_contains(&archive, secret)];
+        assert_eq!(found, [false; 3], "{secret}");
+    }
+}
