@@ -3,7 +3,7 @@
 import { readFile } from "node:fs/promises";
 import { createInterface } from "node:readline";
 import { Client, OutcomeUnknownError, QuorateError, RejectionError, TrapError } from "quorate-client";
-import type { Answer, FollowItem, Group, QueryOptions, Sharding, WatchItem } from "quorate-client";
+import type { Answer, FollowItem, Group, LiveItem, QueryOptions, Sharding, WatchItem } from "quorate-client";
 
 const PAYLOAD_BYTES_MAX = 2 ** 20;
 
@@ -28,7 +28,7 @@ type Request = Record<
 
 const clients = new Map<string, Client>();
 const tokens = new Map<string, string | undefined>();
-const streams = new Map<string, AsyncIterator<WatchItem | FollowItem, undefined>>();
+const streams = new Map<string, AsyncIterator<WatchItem | FollowItem | LiveItem, undefined>>();
 const calls = new Map<number, AbortController>();
 
 const decode = (payload: string) => Buffer.from(payload, "base64");
@@ -115,11 +115,15 @@ async function execute(request: Request, signal: AbortSignal): Promise<object | 
     case "follow":
       streams.set(request.stream, group().follow(decode(request.payload), { ...options, topics, key }));
       return;
+    case "live":
+      streams.set(request.stream, group().live(decode(request.payload), options));
+      return;
     case "next": {
       const { value: item } = await get(streams, request.stream).next();
       if (!item) return { result: "end" };
+      if (item.type === "error") return failure(item.error, signal);
       return {
-        result: item.type,
+        result: item.type === "answer" ? "reply" : item.type,
         ...("payload" in item && content(item)),
         ...("cursor" in item && { cursor: item.cursor }),
         ...("topic" in item && { topic: item.topic, event_id: item.id, key: item.key && encode(item.key) }),

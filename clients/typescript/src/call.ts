@@ -11,6 +11,8 @@ export class Call {
   readonly timeoutMs: number;
   readonly traceparent: string | undefined;
   readonly signal = new Cancellation();
+  /** By the wall clock, which also advances while the device sleeps. */
+  readonly startedAtMs = Date.now();
   /** Whether the call ran out of time, as opposed to failing permanently. */
   expired = false;
   readonly #deadline: number;

@@ -8,6 +8,7 @@ import {
   QuorateError,
   reasonOf,
   RejectionError,
+  timedOut,
   TrapError,
   unreachable,
 } from "./errors.js";
@@ -15,13 +16,16 @@ import { keyProbe } from "./keys.js";
 import type { CallOptions, ClientOptions } from "./options.js";
 import type { Http } from "./platform/http.js";
 import { GroupRequest } from "./requests.js";
-import { isBusy, isLost, isOutcome, isQuorumTimeout, isTransient, Retries } from "./retry.js";
+import { isBusy, isClosedToUsers, isLost, isOutcome, isQuorumTimeout, isTransient, Retries } from "./retry.js";
 import { TokenCache } from "./token.js";
 import { race } from "./waiting.js";
 import { type Operation, readError, requireReply } from "./wire.js";
 
 const TIMEOUT_MS = 10_000;
 const WATCH_IDLE_MS = 15_000;
+const LIVE_IDLE_MS = 30_000;
+/** Groups keep an end user's idempotency key for five minutes. A later retry could be applied again. */
+const USER_RETRY_MS_MAX = 240_000;
 /** The silence after which the next node is tried, unless a quarter of the timeout is shorter. */
 const SILENCE_MS = 2_000;
 /** Extends that time for large requests, such as plugins. */
@@ -35,7 +39,10 @@ type Settled<T> = { attempt: Attempt } & ({ value: T } | { error: unknown });
 export class Cluster {
   readonly http: Http;
   readonly watchIdleMs: number;
+  readonly liveIdleMs: number;
   readonly closed: AbortSignal;
+  /** Whether a node has identified the caller as an end user, who has neither sessions nor range maps. */
+  isUser = false;
   readonly #origins: string[];
   readonly #tokens: TokenCache;
   readonly #timeoutMs: number;
@@ -53,6 +60,7 @@ export class Cluster {
     this.#tokens = new TokenCache(options.token);
     this.#timeoutMs = duration("timeoutMs", options.timeoutMs ?? TIMEOUT_MS);
     this.watchIdleMs = duration("watchIdleMs", options.watchIdleMs ?? WATCH_IDLE_MS);
+    this.liveIdleMs = options.watchIdleMs ?? LIVE_IDLE_MS;
     this.closed = closed;
     this.http = createHttp({
       ca: typeof options.tls === "object" ? options.tls.ca : undefined,
@@ -76,10 +84,10 @@ export class Cluster {
     if (this.#preferred === origin) this.#preferred = this.#after(origin);
   }
 
-  /** Reserves a connection for a watch, and returns the function that releases it. */
+  /** Reserves a connection for a watch or live query, and returns the function that releases it. */
   reserveWatch(): () => void {
     if (this.#watches >= this.#watchesMax) {
-      const message = `more than ${this.#watchesMax} watches would occupy all HTTP/1 connections of the browser`;
+      const message = `more than ${this.#watchesMax} watches and live queries would occupy all HTTP/1 connections of the browser`;
       throw invalid(message, "use TLS, which enables HTTP/2, or combine several topics in one watch");
     }
     this.#watches++;
@@ -102,9 +110,13 @@ export class Cluster {
     const pendingMax = once ? 1 : Math.max(this.#origins.length, 2);
     let origin = this.#preferred;
     let ambiguous = false;
-    let mayBatch = true;
+    // Without a range map, the client cannot track the leaders of a sharded group.
+    let mayBatch = !this.isUser;
     let waitMs = Infinity;
     const start = () => {
+      if (this.isUser && operation.keyedGroup && Date.now() - call.startedAtMs > USER_RETRY_MS_MAX) {
+        throw timedOut(USER_RETRY_MS_MAX);
+      }
       const busy = [...pending.keys()].map((attempt) => attempt.node);
       while (this.#origins.length > 1 && busy.includes(origin)) origin = this.#after(origin);
       const attempt = new Attempt(origin, mayBatch && pending.size === 0);
@@ -150,7 +162,7 @@ export class Cluster {
         if (retry?.sameNode === false) this.avoid(attempt.node);
         if (settled.error instanceof QuorateError && !isBusy(settled.error)) {
           const leader = this.#redirect(operation, attempt, settled.error);
-          mayBatch = leader !== undefined || retry?.sameNode === true;
+          mayBatch = !this.isUser && (leader !== undefined || retry?.sameNode === true);
         }
         if (!retry || (once && ambiguous)) throw settled.error;
         origin = retry.sameNode || !configured ? attempt.origin : this.#after(attempt.origin);
@@ -191,9 +203,10 @@ export class Cluster {
       credentials = await this.#tokens.get(attempt.signal);
       const { token } = credentials;
       // The probe says nothing about a leader that is called directly.
-      if (operation.keyedGroup && !this.#acceptsKeys) {
+      if (operation.keyedGroup && !this.#acceptsKeys && !this.isUser) {
         const probe = keyProbe(operation.keyedGroup);
-        await probe.read(await this.#fetch(probe, call, attempt, token, () => undefined), attempt.origin);
+        const response = await this.#fetch(probe, call, attempt, token, () => undefined);
+        if ((await probe.read(response, attempt.origin)).isUser) this.isUser = true;
       } else if (attempt.mayBatch && operation instanceof GroupRequest) {
         const result = await this.http.batches?.send(operation, call, attempt, token);
         // A `GroupRequest` is an `Operation<Result>`.
@@ -205,6 +218,7 @@ export class Cluster {
       return { attempt, value: await operation.read(response, attempt.origin) };
     } catch (error) {
       if (reasonOf(error) === "TOKEN_INVALID") credentials?.evict?.();
+      if (isClosedToUsers(error)) this.isUser = true;
       const typed = error instanceof QuorateError || error instanceof RejectionError || error instanceof TrapError;
       return { attempt, error: typed ? error : unreachable(attempt.node, error) };
     }

@@ -1,7 +1,9 @@
+import { bytesToHex, randomBytes } from "@noble/hashes/utils.js";
 import { bytes, idempotencyKey, namePath, routingKey } from "./arguments.js";
 import type { Call } from "./call.js";
 import type { Cluster } from "./cluster.js";
 import { invalid, reasonOf } from "./errors.js";
+import { LiveQuery } from "./live.js";
 import type {
   CallOptions,
   CreateConsumerOptions,
@@ -13,13 +15,15 @@ import type {
 } from "./options.js";
 import { rangeId, type Route } from "./range-map.js";
 import { Command, Query } from "./requests.js";
-import type { Answer, Consumer, FollowItem, Reply } from "./results.js";
-import { isTransient } from "./retry.js";
-import type { Deduplication, Router } from "./router.js";
+import type { Answer, Consumer, FollowItem, LiveItem, Reply } from "./results.js";
+import { isClosedToUsers, isTransient } from "./retry.js";
+import type { Router } from "./router.js";
 import type { Sessions } from "./session.js";
 import { backoffMs, race } from "./waiting.js";
 import { Watch } from "./watch.js";
 import { type Result, rpc, withContent } from "./wire.js";
+
+const RANDOM_KEY_BYTES = 16;
 
 /** A handle to one group, from `Client.group`. Calls may run concurrently, and each can throw a `QuorateError`. */
 export class Group {
@@ -71,7 +75,8 @@ export class Group {
     if (options.atMostOnce && options.idempotencyKey !== undefined) {
       throw invalid("`idempotencyKey` conflicts with `atMostOnce`", "set only one of them");
     }
-    const { payload, index, ordinal, timeMs, repeated } = await this.#submit(body, options);
+    const submit = (call: Call) => this.#submit(body, options, call);
+    const { payload, index, ordinal, timeMs, repeated } = await this.#cluster.call(options).run(submit);
     return withContent(payload, { index, ordinal, timeMs, repeated });
   }
 
@@ -86,6 +91,17 @@ export class Group {
       this.#cluster.send(new Query(owner, body, this.#route, options), call),
     );
     return withContent(reply.payload, { index: reply.index });
+  }
+
+  /**
+   * Yields a query's answer, and then a new one whenever it changes. Intermediate answers may be skipped. A rejection or
+   * trap is an item too, and does not end the query.
+   *
+   * Nothing is sent until the first iteration, which throws a `QuorateError` if it gets no answer in time. After that,
+   * outages are retried indefinitely. To stop, leave the loop, abort `options.signal` or close the client.
+   */
+  live(query: Payload, options: CallOptions = {}): AsyncGenerator<LiveItem, undefined> {
+    return new LiveQuery(this.#cluster, this.#path, bytes(query), this.#route, options).items();
   }
 
   /** Opens a watch. Once the promise resolves, the watch covers the events of all later commands. */
@@ -167,25 +183,25 @@ export class Group {
     return (await this.#consumers<{ deleted?: boolean }>("Delete", { name }, options)).deleted ?? false;
   }
 
-  #routed<T>(
-    options: CallOptions,
-    send: (owner: string, call: Call) => Promise<T>,
-    deduplication?: Deduplication,
-  ): Promise<T> {
-    const route = (call: Call) =>
-      this.#router.send(this.name, this.#route, call, (owner) => send(owner, call), deduplication);
+  #routed<T>(options: CallOptions, send: (owner: string, call: Call) => Promise<T>): Promise<T> {
+    const route = (call: Call) => this.#router.send(this.name, this.#route, call, (owner) => send(owner, call));
     return this.#cluster.call(options).run(route);
   }
 
-  #submit(body: Uint8Array<ArrayBuffer>, options: SubmitOptions): Promise<Result> {
-    const key = options.idempotencyKey === undefined ? undefined : idempotencyKey(options.idempotencyKey);
-    if (key !== undefined || options.atMostOnce) {
-      const send = (owner: string, call: Call) => this.#cluster.send(new Command(owner, body, this.#route, key), call);
-      return this.#routed(options, send, key === undefined ? undefined : "idempotency-key");
+  async #submit(body: Uint8Array<ArrayBuffer>, options: SubmitOptions, call: Call): Promise<Result> {
+    let key = options.idempotencyKey === undefined ? undefined : idempotencyKey(options.idempotencyKey);
+    if (key === undefined && !options.atMostOnce) {
+      const inSession = (owner: string) =>
+        this.#sessions.send(owner, (ticket) => new Command(owner, body, this.#route, ticket), call);
+      try {
+        if (!this.#cluster.isUser) return await this.#router.send(this.name, this.#route, call, inSession, "session");
+      } catch (error) {
+        if (!isClosedToUsers(error)) throw error;
+      }
+      key = bytesToHex(randomBytes(RANDOM_KEY_BYTES));
     }
-    const send = (owner: string, call: Call) =>
-      this.#sessions.send(owner, (ticket) => new Command(owner, body, this.#route, ticket), call);
-    return this.#routed(options, send, "session");
+    const send = (owner: string) => this.#cluster.send(new Command(owner, body, this.#route, key), call);
+    return this.#router.send(this.name, this.#route, call, send, key === undefined ? undefined : "idempotency-key");
   }
 
   #consumers<T>(method: string, request: object, options: CallOptions): Promise<T> {

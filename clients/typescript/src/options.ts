@@ -1,4 +1,4 @@
-/** A bearer token, or a function that supplies one: first on demand, and again whenever a node refuses the last one. */
+/** A token or JWT, or a function that supplies one: first on demand, and again whenever a node refuses the last one. */
 export type TokenSource = string | (() => string | Promise<string>);
 
 /** A command, query or routing key. Strings are sent as UTF-8. */
@@ -6,13 +6,13 @@ export type Payload = string | Uint8Array;
 
 /** Settings of a client. */
 export interface ClientOptions {
-  /** The token for a cluster that requires authentication. Surrounding whitespace is ignored. */
+  /** A token, or the JWT of one end user. Surrounding whitespace is ignored. */
   token?: TokenSource | undefined;
   /** Requires TLS for all addresses. `ca` holds PEM certificates that replace the default CAs, in Node.js only. */
   tls?: boolean | { ca: string | Uint8Array } | undefined;
   /** The time limit of a call, including retries. The default is 10 seconds. */
   timeoutMs?: number | undefined;
-  /** The silence after which a watch reconnects: 15 seconds by default. A node sends a message every 5 seconds. */
+  /** The silence after which a stream reconnects. By default, 15 seconds for a watch, and 30 for a live query. */
   watchIdleMs?: number | undefined;
   /** In Node.js, connects through the proxy in `HTTP_PROXY` or `HTTPS_PROXY`. By default, connections are direct. */
   useProxy?: boolean | undefined;
@@ -25,7 +25,7 @@ export interface ClientOptions {
 
 /** Settings of any call. */
 export interface CallOptions {
-  /** Overrides the client's time limit. For a watch, it applies only to opening. */
+  /** Overrides the client's time limit. For a watch or live query, it applies only to opening. */
   timeoutMs?: number | undefined;
   /** Cancels the call, which throws the signal's reason. A command that was sent throws `OutcomeUnknownError`. */
   signal?: AbortSignal | undefined;

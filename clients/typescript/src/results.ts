@@ -1,3 +1,5 @@
+import type { RejectionError, TrapError } from "./errors.js";
+
 /** Bytes from a plugin. */
 export interface Content {
   readonly payload: Uint8Array;
@@ -67,6 +69,20 @@ export type WatchItem = GroupEvent | Gap | Progress;
 
 /** An item of `Group.follow`. */
 export type FollowItem = Snapshot | GroupEvent;
+
+/** A live query's answer, which replaces all earlier items. */
+export interface LiveAnswer extends Answer {
+  readonly type: "answer";
+}
+
+/** The plugin rejects a live query, or crashes, in the current state. The query continues. */
+export interface LiveError {
+  readonly type: "error";
+  readonly error: RejectionError | TrapError;
+}
+
+/** An item of `Group.live`. */
+export type LiveItem = LiveAnswer | LiveError;
 
 /** A consumer and its backlog of unacknowledged events. */
 export interface Consumer {

@@ -27,6 +27,8 @@ const NODE_FAILED = new Set([
   "STORAGE_FAILED",
   "STORAGE_FULL",
 ]);
+/** The key has moved, its range was deleted, or the group has become sharded. */
+const MISROUTED = new Set(["WRONG_RANGE", "GROUP_NOT_FOUND", "KEY_REQUIRED", "RANGE_REQUIRED"]);
 
 /** Refusals with `SESSION_WINDOW_FULL` after which a command gives up its sequence number. */
 const WINDOW_REFUSALS_MAX = 3;
@@ -41,7 +43,22 @@ export function isLost(error: unknown): boolean {
 }
 
 export function isBusy(error: unknown): boolean {
-  return BUSY.has(reasonOf(error));
+  // Of all quotas, only an end user's rate limit comes with a delay.
+  return BUSY.has(reasonOf(error)) || (reasonOf(error) === "QUOTA_EXCEEDED" && retryAfterMs(error) > 0);
+}
+
+export function isMisrouted(error: unknown): boolean {
+  return MISROUTED.has(reasonOf(error));
+}
+
+/** Whether the request was refused because the caller is an end user. */
+export function isClosedToUsers(error: unknown): boolean {
+  return error instanceof QuorateError && error.reason === "PERMISSION_DENIED" && error.metadata.jwt === "user";
+}
+
+/** The delay that the node asks for, or 0. */
+export function retryAfterMs(error: unknown): number {
+  return error instanceof QuorateError ? Number(error.metadata.retry_after_ms) || 0 : 0;
 }
 
 /** Whether the node timed out waiting for other nodes, shortly before the deadline. */
@@ -53,7 +70,9 @@ export function isQuorumTimeout(error: unknown): boolean {
 export function isTransient(error: unknown): boolean {
   if (error instanceof TrapError) return !isOutcome(error);
   const reason = reasonOf(error);
-  return reason === "DEADLINE_EXCEEDED" || [BUSY, LOST, UNAVAILABLE, NODE_FAILED].some((set) => set.has(reason));
+  return (
+    reason === "DEADLINE_EXCEEDED" || isBusy(error) || [LOST, UNAVAILABLE, NODE_FAILED].some((set) => set.has(reason))
+  );
 }
 
 /** The retry state of one operation. */
@@ -90,9 +109,11 @@ export class Retries {
     // The lowest sequence number keeps the group from discarding later replies, so waiting alone may never help.
     if (reason === "SESSION_WINDOW_FULL" && !ambiguous && ++this.#windowRefusals >= WINDOW_REFUSALS_MAX)
       return undefined;
-    const requestedMs = error instanceof QuorateError ? Number(error.metadata.retry_after_ms) || 0 : 0;
     return {
-      delayMs: Math.max(reason === "RANGE_MOVING" ? movingBackoffMs() : backoffMs(this.#failures++), requestedMs),
+      delayMs: Math.max(
+        reason === "RANGE_MOVING" ? movingBackoffMs() : backoffMs(this.#failures++),
+        retryAfterMs(error),
+      ),
       sameNode: isBusy(error) || error instanceof TrapError,
     };
   }

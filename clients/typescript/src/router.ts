@@ -2,7 +2,7 @@ import type { Call } from "./call.js";
 import type { Cluster } from "./cluster.js";
 import { OutcomeUnknownError, QuorateError, reasonOf } from "./errors.js";
 import { type ListedRanges, rangeId, RangeMap, type Route } from "./range-map.js";
-import { isOutcome } from "./retry.js";
+import { isClosedToUsers, isMisrouted, isOutcome } from "./retry.js";
 import { SharedRequests } from "./shared.js";
 import { movingBackoffMs, race } from "./waiting.js";
 import { rpc } from "./wire.js";
@@ -10,8 +10,6 @@ import { rpc } from "./wire.js";
 const PAGE_RANGES = 1_000;
 /** After this many refusals, a call fetches the map instead of following a long chain of redirects. */
 const REFUSALS_PER_FETCH = 3;
-/** The key has moved, its range was deleted, or the group has become sharded. */
-const MISROUTED = new Set(["WRONG_RANGE", "GROUP_NOT_FOUND", "KEY_REQUIRED", "RANGE_REQUIRED"]);
 
 /** Determines whether a command may go to another range after a lost response. */
 export type Deduplication = "session" | "idempotency-key";
@@ -55,7 +53,9 @@ export class Router {
             deduplication === "session" && !call.signal.aborted && reasonOf(error.cause) === "WRONG_RANGE";
           if (mayBeApplied || settled) error = error.cause;
         }
-        if (!(error instanceof QuorateError && MISROUTED.has(error.reason) && call.canRetry)) throw error;
+        // Without a map, nothing would confirm that the group does not exist.
+        const hasMoved = this.#cluster.isUser ? reasonOf(error) === "WRONG_RANGE" : isMisrouted(error);
+        if (!(error instanceof QuorateError && hasMoved && call.canRetry)) throw error;
         if (refusals >= REFUSALS_PER_FETCH) await race([], call.signal, movingBackoffMs());
         map.redirect(route, owner, error.metadata);
         stale = map.owner(route) === owner || refusals % REFUSALS_PER_FETCH === 0 ? map : undefined;
@@ -76,9 +76,15 @@ export class Router {
   /** Returns a map other than `stale`, which other calls keep using in the meantime. */
   async #map(group: string, call: Call, stale: RangeMap | undefined): Promise<RangeMap> {
     for (;;) {
+      // End users cannot list ranges. With an empty map, requests name the group, and the node routes them.
+      if (this.#cluster.isUser) return new RangeMap(group, {});
       const map = this.#maps.get(group);
       if (map && map !== stale) return map;
-      await this.#fetching.run(group, call, () => this.#fetch(group, call));
+      try {
+        await this.#fetching.run(group, call, () => this.#fetch(group, call));
+      } catch (error) {
+        if (!isClosedToUsers(error)) throw error;
+      }
     }
   }
 

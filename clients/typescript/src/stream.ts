@@ -2,7 +2,7 @@ import { createParser, type EventSourceMessage } from "eventsource-parser";
 import type { WatchItem } from "./results.js";
 import { fromBase64, parseError, unexpected, withContent } from "./wire.js";
 
-/** Exceeds the largest event in base64. */
+/** Exceeds the largest event or answer in base64. */
 const MESSAGE_CHARACTERS_MAX = 32 * 2 ** 20;
 
 /** The fields of all watch messages, in the protobuf JSON mapping. */
@@ -22,7 +22,6 @@ type Message = WatchItem | { type: "started"; cursor: string; retained: boolean 
 
 /** Returns `undefined` for kinds of message that later releases may add. */
 function decode({ event = "message", data }: EventSourceMessage, isRetained: boolean): Message | undefined {
-  if (event === "ended") throw parseError(data);
   const {
     cursor = "",
     retained = false,
@@ -61,19 +60,21 @@ function decode({ event = "message", data }: EventSourceMessage, isRetained: boo
   }
 }
 
-async function* messages(reader: ReadableStreamDefaultReader<Uint8Array>): AsyncGenerator<Message, never> {
+/** Yields server-sent events, and `undefined` for data that completes none. Throws when the stream ends. */
+export async function* serverEvents(
+  reader: ReadableStreamDefaultReader<Uint8Array>,
+): AsyncGenerator<EventSourceMessage | undefined, never> {
   const decoder = new TextDecoder();
   const parsed: EventSourceMessage[] = [];
   const parser = createParser({ onEvent: (event) => parsed.push(event), maxBufferSize: MESSAGE_CHARACTERS_MAX });
-  let retained = false;
   for (;;) {
     const { done, value } = await reader.read();
     if (done) throw new Error("the event stream ended");
     parser.feed(decoder.decode(value, { stream: true }));
+    if (parsed.length === 0) yield undefined;
     for (const event of parsed.splice(0)) {
-      const message = decode(event, retained);
-      if (message?.type === "started") retained = message.retained;
-      if (message) yield message;
+      if (event.event === "ended") throw parseError(event.data);
+      yield event;
     }
   }
 }
@@ -93,11 +94,19 @@ export interface Stream {
 export async function readStream(response: Response, origin: string): Promise<Stream> {
   if (!response.ok || !response.body) throw unexpected(response);
   const reader = response.body.getReader();
-  const iterator = messages(reader);
-  const next = async () => (await iterator.next()).value;
+  const events = serverEvents(reader);
+  let retained = false;
+  const next = async (): Promise<Message> => {
+    for (;;) {
+      const { value } = await events.next();
+      const message = value && decode(value, retained);
+      if (message) return message;
+    }
+  };
   const first = await next();
   if (first.type !== "started") throw unexpected(response);
+  retained = first.retained;
   // Cancelling fails if the connection is already broken.
   const close = () => void reader.cancel().catch(() => undefined);
-  return { origin, cursor: first.cursor, retained: first.retained, next, close };
+  return { origin, cursor: first.cursor, retained, next, close };
 }

@@ -115,7 +115,7 @@ export async function readError(response: Response, feature?: string): Promise<E
   return new QuorateError(
     "NOT_FINALIZED",
     `the node at ${new URL(response.url).origin} does not support ${feature}`,
-    "the node runs a release before 0.3.0",
+    "the node runs an earlier release",
     "upgrade all nodes, and then run `quorate cluster finalize`",
   );
 }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { type ChildProcess, spawn, spawnSync } from "node:child_process";
+import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -13,7 +13,7 @@ export class Reader {
   readonly directory = mkdtempSync(join(tmpdir(), "quorate-tutorial-"));
   /** A loopback address of this process, on which the tutorial's ports are free. */
   readonly host = `127.${1 + (process.pid >> 16)}.${(process.pid >> 8) & 255}.${process.pid & 255}`;
-  readonly #env = {
+  readonly #env: NodeJS.ProcessEnv = {
     ...process.env,
     PATH: `${dirname(process.env.QUORATE_BINARY ?? "")}:${process.env.PATH ?? ""}`,
     QUORATE_SERVER: `${this.host}:7300`,
@@ -37,20 +37,26 @@ export class Reader {
   }
 
   /** Runs a command, which must succeed unless its comment is `fails with CODE`, and returns its output. */
-  run(command: string): string {
+  async run(command: string): Promise<string> {
     const options = { cwd: this.directory, env: this.#env, encoding: "utf8", timeout: STEP_TIMEOUT_MS } as const;
-    const patient = command.replace(/^quorate (call|group \w+|plugin upload)/, `$& --timeout ${STEP_TIMEOUT_MS}ms`);
-    const { status, stdout, stderr } = spawnSync("sh", ["-c", patient], options);
+    const patient = command.replace(
+      /^quorate (call|(cluster|group|issuer|token) \S+|plugin upload)/,
+      `$& --timeout ${STEP_TIMEOUT_MS}ms`,
+    );
+    // The command may call a server in this process.
+    const [failed, stdout, stderr] = await new Promise<[boolean, string, string]>((resolve) => {
+      execFile("sh", ["-c", patient], options, (error, ...output) => resolve([error !== null, ...output])).stdin?.end();
+    });
     const code = /# fails with (\w+)/.exec(command)?.[1];
-    assert(code ? status !== 0 && stdout.includes(code) : status === 0, `${command}\n${stdout}${stderr}`);
+    assert(code ? failed && stdout.includes(code) : !failed, `${command}\n${stdout}${stderr}`);
     return stdout;
   }
 
   /** Kills the nodes, and deletes the directory. */
-  stop(): void {
+  async stop(): Promise<void> {
     this.#dev?.child.kill("SIGKILL");
     for (const file of readdirSync(this.directory)) {
-      if (file.endsWith(".pid")) this.run(`kill -9 $(cat ${file}) || true`);
+      if (file.endsWith(".pid")) await this.run(`kill -9 $(cat ${file}) || true`);
     }
     rmSync(this.directory, { recursive: true, force: true, maxRetries: 10 });
   }
@@ -59,14 +65,15 @@ export class Reader {
     for (const [command] of block.matchAll(/^for [^]*?^done$|^.+/gm)) {
       // The client library is installed already, and the example's unit test runs with the tests of the SDK.
       if (/\bnp[mx] /.test(command)) continue;
+      const variable = /^export (\w+)=/.exec(command)?.[1];
       if (command.startsWith("quorate dev ")) await this.#startDev(command);
-      else if (command.startsWith("export ")) this.#env.QUORATE_SERVER = this.run(`${command}; printf $QUORATE_SERVER`);
-      else this.run(command);
+      else if (variable) this.#env[variable] = await this.run(`${command}; printf %s "$${variable}"`);
+      else await this.run(command.replace("test-token", `$& --provider ${this.host}:7310`));
     }
   }
 
   async #startDev(command: string): Promise<void> {
-    const line = `exec ${command} --listen ${this.host}:7300 --output json --stop-with-input`;
+    const line = `exec ${command.replace("--users", `--users=${this.host}:7310`)} --listen ${this.host}:7300 --output json --stop-with-input`;
     const child = spawn("sh", ["-c", line], { cwd: this.directory, env: this.#env });
     child.stderr.pipe(process.stderr);
     this.#dev = { child, lines: createInterface(child.stdout)[Symbol.asyncIterator]() };

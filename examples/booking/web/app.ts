@@ -1,16 +1,21 @@
+import { UserManager } from "oidc-client-ts";
 import { Client } from "quorate-client";
 import { Seats } from "./seats.js";
+import { group, nodes, provider } from "./settings.js";
 
-const settings = new URLSearchParams(location.search);
-const client = new Client((settings.get("nodes") ?? "127.0.0.1:7300").split(","));
-const seats = new Seats(client.group(settings.get("group") ?? "dev/seats"));
-const buttons = new Map<string, HTMLButtonElement>();
+const login = new UserManager({ ...provider, redirect_uri: `${location.origin}/`, scope: "openid offline_access" });
+if (!new URLSearchParams(location.search).has("state")) await login.signinRedirect();
+const unused = [await login.signinRedirectCallback()];
+history.replaceState(null, "", "/");
 
-async function book(seat: string, state: string): Promise<void> {
-  const hold = state === "held" && sessionStorage.getItem(seat);
-  if (hold) await seats.buy({ seat, hold });
-  else sessionStorage.setItem(seat, await seats.hold({ seat }));
+// The client calls this again when the JWT has expired.
+async function token(): Promise<string> {
+  const user = unused.pop() ?? (await login.signinSilent());
+  return user?.id_token ?? "";
 }
+
+const seats = new Seats(new Client(nodes, { token }).group(group));
+const buttons = new Map<string, HTMLButtonElement>();
 
 function draw({ seat, state, price }: { seat: string; state: string; price: number }): void {
   const button = buttons.get(seat) ?? document.createElement("button");
@@ -20,12 +25,16 @@ function draw({ seat, state, price }: { seat: string; state: string; price: numb
   button.className = state;
   button.onclick = async () => {
     button.disabled = true;
-    await book(seat, state).catch(alert);
+    await (state === "held" ? seats.buy({ seat }) : seats.hold({ seat })).catch(alert);
     button.disabled = false;
   };
 }
 
-for await (const step of seats.follow("list", {})) {
-  if (step.type === "snapshot") step.value.forEach(draw);
-  else draw(step.value);
+try {
+  for await (const answer of seats.live("list", {})) {
+    if (answer.type === "error") throw answer.error;
+    answer.value.forEach(draw);
+  }
+} catch (error) {
+  document.querySelector("main")?.replaceWith(String(error));
 }

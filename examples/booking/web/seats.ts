@@ -2,9 +2,7 @@
 
 import * as quorate from "quorate-client/typed";
 
-export type ListResultItemState = "free" | "held" | "sold";
-
-export type ChangedPayloadState = "free" | "held" | "sold";
+export type ListResultItemState = "free" | "held" | "sold" | "taken";
 
 export interface AddArgs {
   seats: string[];
@@ -14,7 +12,6 @@ export interface AddArgs {
 
 export interface BuyArgs {
   seat: string;
-  hold: string;
 }
 
 export interface HoldArgs {
@@ -27,14 +24,8 @@ export type ListArgs = Record<string, never>;
 
 export interface ListResultItem {
   seat: string;
+  price: number;
   state: ListResultItemState;
-  price: number;
-}
-
-export interface ChangedPayload {
-  seat: string;
-  state: ChangedPayloadState;
-  price: number;
 }
 
 /** The types for `follow`, `watch` and `isRejection`. */
@@ -42,11 +33,9 @@ export interface SeatsApi {
   queries: {
     list: { args: ListArgs; result: ListResultItem[] };
   };
-  events: {
-    changed: ChangedPayload;
-  };
+  events: {};
   rejections: {
-    /** You no longer hold this seat. */
+    /** You do not hold this seat. */
     NOT_HELD: undefined;
     /** This seat is not available. */
     UNAVAILABLE: undefined;
@@ -67,12 +56,21 @@ export class Seats extends quorate.TypedGroup<SeatsApi> {
     return this.$submit("buy", args, options);
   }
 
-  hold(args: HoldArgs, options?: quorate.SubmitOptions): Promise<string> {
+  hold(args: HoldArgs, options?: quorate.SubmitOptions): Promise<void> {
     return this.$submit("hold", args, options);
   }
 
   list(args: ListArgs = {}, options?: quorate.QueryOptions): Promise<ListResultItem[]> {
     return this.$query("list", args, options);
+  }
+
+  /** Yields a query's result, and then a new one whenever it changes. */
+  live<Q extends quorate.QueryName<SeatsApi>>(
+    query: Q,
+    args: SeatsApi["queries"][Q]["args"],
+    options?: quorate.CallOptions,
+  ): quorate.TypedLive<SeatsApi["queries"][Q]["result"]> {
+    return this.$live(query, args, options);
   }
 }
 
@@ -81,24 +79,20 @@ const schema: quorate.Schema = {
   results: {
     add: "null",
     buy: "null",
-    hold: "text",
+    hold: "null",
     list: { list: "ListResultItem" },
   },
-  events: {
-    changed: "ChangedPayload",
-  },
+  events: {},
   rejections: {
     NOT_HELD: "json",
     UNAVAILABLE: "json",
   },
   types: {
-    ListResultItemState: { enum: ["free", "held", "sold"] },
-    ChangedPayloadState: { enum: ["free", "held", "sold"] },
+    ListResultItemState: { enum: ["free", "held", "sold", "taken"] },
     AddArgs: { fields: [["seats", { list: "text" }], ["price", "integer", "optional"]] },
-    BuyArgs: { fields: [["seat", "text"], ["hold", "text"]] },
+    BuyArgs: { fields: [["seat", "text"]] },
     HoldArgs: { fields: [["seat", "text"], ["seconds", "integer", "optional"]] },
     ListArgs: { fields: [] },
-    ListResultItem: { fields: [["seat", "text"], ["state", "ListResultItemState"], ["price", "integer"]] },
-    ChangedPayload: { fields: [["seat", "text"], ["state", "ChangedPayloadState"], ["price", "integer"]] },
+    ListResultItem: { fields: [["seat", "text"], ["price", "integer"], ["state", "ListResultItemState"]] },
   },
 };

@@ -36,7 +36,8 @@ pub(crate) const CHROMIUM_VARIABLE: &str = "QUORATE_CHROMIUM";
 /// The application in the cache that depends on the packed library.
 const APPLICATION: &str = "application";
 /// The development dependencies that the tests import.
-const TEST_TOOLS: [&str; 2] = ["esbuild", "playwright-core"];
+const TEST_TOOLS: [&str; 6] =
+    ["esbuild", "oidc-client-ts", "oidc-provider", "playwright-core", "react", "react-dom"];
 
 pub(crate) fn check_toolchain() -> Result<()> {
     // ESLint needs a later version than the library does.
@@ -129,7 +130,10 @@ fn test(workspace: &Workspace, server: &Server) -> Result<()> {
     let mut tests = Command::new("node");
     tests.current_dir(workspace.cache.join(APPLICATION));
     tests.args(["--test", "--test-reporter=spec"]);
-    tests.args(["node", "batch", "browser", "typed", "tutorial"].map(|name| format!("test/{name}.test.js")));
+    tests.args(
+        ["node", "batch", "browser", "live", "react", "typed", "tutorial"]
+            .map(|name| format!("test/{name}.test.js")),
+    );
     tests.env("QUORATE_CHECKOUT", paths::checkout());
     match chromium() {
         Ok(path) => {

@@ -1,10 +1,22 @@
 import { reasonOf, RejectionError } from "../errors.js";
 import type { Group } from "../group.js";
-import type { FollowOptions, QueryOptions, SubmitOptions, WatchOptions } from "../options.js";
+import type { CallOptions, FollowOptions, QueryOptions, SubmitOptions, WatchOptions } from "../options.js";
 import type { Content, GroupEvent } from "../results.js";
 import { canonical, decode, encodeRequest, isObject, own } from "./codec.js";
 import { DecodeError, TypedRejectionError } from "./errors.js";
-import type { Api, Code, Rejection, Schema, Shape, Topic, TypedEvent, TypedSnapshot, TypedWatch } from "./types.js";
+import type {
+  Api,
+  Code,
+  QueryName,
+  Rejection,
+  Schema,
+  Shape,
+  Topic,
+  TypedEvent,
+  TypedLive,
+  TypedSnapshot,
+  TypedWatch,
+} from "./types.js";
 
 const BUILT_IN_REJECTIONS: Record<string, Shape> = {
   INVALID_ARGUMENTS: { fields: [["field", "text"]] },
@@ -18,6 +30,8 @@ type WithTopics<Options, T> = Omit<Options, "topics"> & { topics?: readonly T[] 
  * can also throw a `DecodeError`. Events that were added after the client was generated are skipped.
  */
 export abstract class TypedGroup<A extends Api> {
+  /** Lets the compiler infer `A` from a generated client. It has no value. */
+  declare readonly $api?: A;
   readonly #schema: Schema;
 
   constructor(
@@ -25,7 +39,7 @@ export abstract class TypedGroup<A extends Api> {
     readonly group: Group,
     schema: Schema,
   ) {
-    this.#schema = { ...schema, rejections: { ...schema.rejections, ...BUILT_IN_REJECTIONS } };
+    this.#schema = { ...schema, rejections: { FORBIDDEN: "json", ...schema.rejections, ...BUILT_IN_REJECTIONS } };
   }
 
   /** Whether `error` is a rejection with `code`, or with any code that this client knows. */
@@ -86,6 +100,19 @@ export abstract class TypedGroup<A extends Api> {
       }
     } catch (error) {
       this.#rethrow(error);
+    }
+  }
+
+  /** Like `Group.live`, with each result decoded as `value`. Generated clients name it `live`, unless that is taken. */
+  async *$live<Q extends QueryName<A>>(
+    query: Q,
+    args: A["queries"][Q]["args"],
+    options?: CallOptions,
+  ): TypedLive<A["queries"][Q]["result"]> {
+    const request = encodeRequest(query, args);
+    for await (const item of this.#routed(query, request).live(request, options)) {
+      if (item.type === "answer") yield { ...item, value: this.#result(query, item) };
+      else yield item.error instanceof RejectionError ? { ...item, error: this.#rejection(item.error) } : item;
     }
   }
 

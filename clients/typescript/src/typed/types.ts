@@ -1,4 +1,4 @@
-import type { Gap, GroupEvent, Progress, Snapshot } from "../results.js";
+import type { Gap, GroupEvent, LiveAnswer, LiveError, Progress, Snapshot } from "../results.js";
 import type { TypedRejectionError } from "./errors.js";
 
 /**
@@ -32,6 +32,17 @@ export interface Api {
   rejections: Record<string, unknown>;
 }
 
+/** The names of a plugin's queries. */
+export type QueryName<A extends Api> = keyof A["queries"] & string;
+
+/** A live query's result, which replaces all earlier items. */
+export interface TypedAnswer<Value> extends LiveAnswer {
+  readonly value: Value;
+}
+
+/** A live query with decoded results and rejections. */
+export type TypedLive<Value> = AsyncGenerator<TypedAnswer<Value> | LiveError, undefined>;
+
 /** The names of a plugin's events. */
 export type Topic<A extends Api> = keyof A["events"] & string;
 
@@ -57,6 +68,8 @@ export interface TypedWatch<Event> extends AsyncIterableIterator<Event | Gap | P
 type RejectionData<A extends Api> = A["rejections"] & {
   INVALID_ARGUMENTS: { field: string };
   UNKNOWN_METHOD: undefined;
+  // A plugin may declare this code itself, with data.
+  FORBIDDEN: unknown;
 };
 
 /** A plugin's rejection codes, including those that every typed plugin has. */

@@ -328,6 +328,15 @@ export class Awkward extends quorate.TypedGroup<AwkwardApi> {
   total(args: TotalArgs = {}, options?: quorate.QueryOptions): Promise<bigint | null> {
     return this.$query("total", args, options);
   }
+
+  /** Yields a query's result, and then a new one whenever it changes. */
+  live<Q extends quorate.QueryName<AwkwardApi>>(
+    query: Q,
+    args: AwkwardApi["queries"][Q]["args"],
+    options?: quorate.CallOptions,
+  ): quorate.TypedLive<AwkwardApi["queries"][Q]["result"]> {
+    return this.$live(query, args, options);
+  }
 }
 
 const schema: quorate.Schema = {

@@ -201,6 +201,15 @@ export class Probe extends quorate.TypedGroup<ProbeApi> {
   whoami(args: WhoamiArgs = {}, options?: quorate.QueryOptions): Promise<Caller | null> {
     return this.$query("whoami", args, options);
   }
+
+  /** Yields a query's result, and then a new one whenever it changes. */
+  live<Q extends quorate.QueryName<ProbeApi>>(
+    query: Q,
+    args: ProbeApi["queries"][Q]["args"],
+    options?: quorate.CallOptions,
+  ): quorate.TypedLive<ProbeApi["queries"][Q]["result"]> {
+    return this.$live(query, args, options);
+  }
 }
 
 const schema: quorate.Schema = {

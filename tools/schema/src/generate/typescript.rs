@@ -17,7 +17,7 @@ pub(super) fn generate(description: &Description, options: &Options) -> Result<S
     let api = format!("{name}Api");
     let file = TypeScriptFile::new(description, &[name, &api])?;
     let (types, interface, schema, methods) =
-        (file.render_types(), file.render_interface(), file.render_schema(), file.render_methods());
+        (file.render_types(), file.render_interface(), file.render_schema(), file.render_methods(&api));
     Ok(format!(
         r#"// {HEADER}
 
@@ -106,14 +106,16 @@ impl TypeScriptFile {
         ])
     }
 
-    fn render_methods(&self) -> String {
+    fn render_methods(&self, api: &str) -> String {
         let mut members = Scope::new(MEMBERS.split(' '));
         let methods = self
             .0
             .methods
             .iter()
             .map(|method| self.render_method(method, &members.claim(&camel_case(&method.name))));
-        methods.map(|method| format!("\n{}", indent(&method))).collect()
+        let methods: String = methods.flat_map(|method| ["\n".to_owned(), indent(&method)]).collect();
+        // Claimed last, and absent from the base class, so that a plugin's own `live` keeps its name.
+        methods + &render_live(&members.claim("live"), api)
     }
 
     fn render_method(&self, method: &Method, name: &str) -> String {
@@ -216,6 +218,21 @@ impl TypeScriptFile {
             _ => quoted(&self.0.type_name(ty)),
         }
     }
+}
+
+fn render_live(name: &str, api: &str) -> String {
+    format!(
+        r#"
+  /** Yields a query's result, and then a new one whenever it changes. */
+  {name}<Q extends quorate.QueryName<{api}>>(
+    query: Q,
+    args: {api}["queries"][Q]["args"],
+    options?: quorate.CallOptions,
+  ): quorate.TypedLive<{api}["queries"][Q]["result"]> {{
+    return this.$live(query, args, options);
+  }}
+"#
+    )
 }
 
 fn key(name: &str) -> String {

@@ -1,0 +1,145 @@
+import assert from "node:assert/strict";
+import { test, type TestContext } from "node:test";
+import { Client, type ClientOptions, type Group, type LiveItem, OutcomeUnknownError } from "quorate-client";
+import { Seats } from "../examples/booking/seats.js";
+import { type MockHttp, startMockHttp } from "./mock-http.js";
+
+const LIMIT = { timeout: 60_000 };
+
+/** Connects with the tokens `jwt-1`, `jwt-2` and so on. */
+async function connect(
+  t: TestContext,
+  options?: ClientOptions,
+): Promise<{ node: MockHttp; client: Client; group: Group }> {
+  const node = await startMockHttp(t);
+  let tokens = 0;
+  const client = new Client(node.address, { token: () => `jwt-${++tokens}`, timeoutMs: 600_000, ...options });
+  t.after(() => client.close());
+  return { node, client, group: client.group("a/b") };
+}
+
+/** Describes each item, and the error that ends the query. */
+async function collect(items: AsyncIterable<LiveItem>): Promise<string[]> {
+  const seen = [];
+  try {
+    for await (const item of items)
+      seen.push(item.type === "answer" ? `${item.text}@${item.index}` : String(item.error));
+  } catch (error) {
+    seen.push(`threw ${String(error).trim()}`);
+  }
+  return seen;
+}
+
+await test("a live query reconnects, and drops repeated answers", LIMIT, async (t) => {
+  const { node, group } = await connect(t);
+  const seen = collect(group.forKey("k").live("get"));
+  (await node.next()).refuse("WRONG_RANGE");
+  const first = await node.next();
+  assert.deepEqual([first.request.url, first.body], ["/v1/groups/a/b/live?key_hex=6b", "get"]);
+  first.answer("x").answer({ rejection: btoa("x") });
+  first.answer({ trapped: { kind: "TRAP_KIND_OUT_OF_FUEL", message: "loop" } });
+  first.answer("x", 2).response.end();
+  for (const reason of ["GROUP_NOT_READY", "WRONG_RANGE", "RANGE_MOVING"])
+    (await node.next()).answer("x", 3).end(reason);
+  (await node.next()).refuse("QUOTA_EXCEEDED", { retry_after_ms: "1" });
+  (await node.next()).answer("", 4).end("QUOTA_EXCEEDED");
+  assert.deepEqual(await seen, [
+    "x@1",
+    "RejectionError: x",
+    "TrapError: out_of_fuel: loop",
+    "x@2",
+    "@4",
+    "threw QuorateError: QUOTA_EXCEEDED:",
+  ]);
+});
+
+await test("a live query renews its token until a new one is refused", LIMIT, async (t) => {
+  const { node, group } = await connect(t);
+  const seen = collect(group.live("get"));
+  for (const token of ["jwt-1", "jwt-2", "jwt-3"]) {
+    const stream = await node.next();
+    assert.equal(stream.request.headers.authorization, `Bearer ${token}`);
+    stream.answer("x").end("TOKEN_INVALID");
+    (await node.next()).refuse("TOKEN_INVALID");
+  }
+  (await node.next()).refuse("TOKEN_INVALID");
+  assert.deepEqual(await seen, ["x@1", "threw QuorateError: TOKEN_INVALID:"]);
+});
+
+await test("a live query leaves a silent node, and explains an old one", LIMIT, async (t) => {
+  const { node, group } = await connect(t, { watchIdleMs: 20 });
+  const seen = collect(group.live("get"));
+  await (await node.next()).answer("x").closed;
+  (await node.next()).refuse("INVALID_ARGUMENT", {}, 404);
+  assert.match((await seen).join(), /^x@1,threw .*does not support live queries/);
+});
+
+await test("stopping a live query closes its connection", LIMIT, async (t) => {
+  const { node, client, group } = await connect(t);
+  for (const way of ["return", "abort", "close"]) {
+    const stop = new AbortController();
+    const items = group.live("get", { signal: stop.signal });
+    const first = items.next();
+    const stream = (await node.next()).answer("x");
+    await first;
+    if (way === "return") await items.return(undefined);
+    else if (way === "abort") stop.abort("stop");
+    else await client.close();
+    await stream.closed;
+    assert.deepEqual(await collect(items), way === "abort" ? ["threw stop"] : []);
+  }
+  await assert.rejects(group.live("get").next(), { reason: "CLIENT_CLOSED" });
+});
+
+await test("a generated client decodes live answers", LIMIT, async (t) => {
+  const { node, group } = await connect(t);
+  const seats = new Seats(group);
+  const items = seats.live("list", {});
+  const first = items.next();
+  const stream = (await node.next()).answer({ rejection: btoa('{"code":"FORBIDDEN"}') });
+  stream.answer('[{"seat":"A1","state":"free","price":5}]').answer("7");
+  const [refused, listed] = [(await first).value, (await items.next()).value];
+  assert(refused?.type === "error" && seats.isRejection(refused.error) && refused.error.code === "FORBIDDEN");
+  assert(listed?.type === "answer" && listed.value[0]?.price === 5);
+  await assert.rejects(items.next(), { name: "DecodeError" });
+  await stream.closed;
+});
+
+await test("a user's commands have random keys, and the node routes them", LIMIT, async (t) => {
+  const { node, group } = await connect(t);
+  const keys = [];
+  for (const isFirst of [true, false]) {
+    const reply = group.forKey("k").submit("add");
+    for (const method of isFirst ? ["Groups/Ranges", "Commands/OpenSession"] : []) {
+      const exchange = await node.next();
+      assert.equal(exchange.request.url, `/quorate.v1.${method}`);
+      exchange.refuse("PERMISSION_DENIED", { jwt: "user" });
+    }
+    for (const reason of ["OUTCOME_UNKNOWN", "WRONG_RANGE", "QUOTA_EXCEEDED", undefined]) {
+      const exchange = await node.next();
+      assert.equal(exchange.request.url, "/v1/groups/a/b/commands?key_hex=6b");
+      keys.push(exchange.request.headers["idempotency-key"]);
+      if (reason) exchange.refuse(reason, { retry_after_ms: "1" });
+      else exchange.reply("done");
+    }
+    assert.equal((await reply).text, "done");
+    assert.equal(new Set(keys).size, isFirst ? 1 : 2);
+  }
+  const missing = group.forKey("k").query("get");
+  (await node.next()).refuse("GROUP_NOT_FOUND");
+  await assert.rejects(missing, { reason: "GROUP_NOT_FOUND" });
+});
+
+await test("a user's command is not retried once its key may have expired", LIMIT, async (t) => {
+  for (const idempotencyKey of [undefined, "order-7"]) {
+    const { node, group } = await connect(t);
+    const reply = group.submit("add", { idempotencyKey });
+    (await node.next()).refuse("PERMISSION_DENIED", { jwt: "user" });
+    const command = await node.next();
+    const laterMs = Date.now() + 300_000;
+    const clock = t.mock.method(Date, "now", () => laterMs);
+    command.refuse("OUTCOME_UNKNOWN");
+    await assert.rejects(reply, OutcomeUnknownError);
+    clock.mock.restore();
+  }
+});
