@@ -51,12 +51,17 @@ export function navigate(link: string): void {
   location.hash = link;
 }
 
+/** Changes the address without a history entry or a page load. */
+export function replaceUrl(url: string): void {
+  history.replaceState(null, "", url);
+  update();
+}
+
 /** A hook for a query parameter, such as a filter. Setting it adds no history entry. */
 export function useParameter(name: string): [string, (value: string) => void] {
   const set = (value: string): void => {
     const { path, query } = route.get();
-    history.replaceState(null, "", href(path, { ...Object.fromEntries(query), [name]: value }));
-    update();
+    replaceUrl(href(path, { ...Object.fromEntries(query), [name]: value }));
   };
   return [route.use().query.get(name) ?? "", set];
 }

@@ -6,6 +6,7 @@ import type { Token, TokenRole } from "../api/types";
 import { duration, variant } from "../format";
 import { t } from "../i18n";
 import { Action, Badge, Empty, Input, Listing, Notice, Page, Select, Table, Time, type Values } from "../ui";
+import { Issuers } from "./issuers";
 
 const DAY_MS = 86_400_000;
 const LIFETIMES_MS = [90, 30, 1, 365].map((days) => String(days * DAY_MS));
@@ -144,6 +145,7 @@ export function TokensScreen(): VNode {
           />
         )}
       </Listing>
+      <Issuers />
     </Page>
   );
 }

@@ -20,6 +20,8 @@ export class ApiError extends Error {
     readonly reason: string,
     message: string,
     readonly remedy = "",
+    /** Why the node refused a JWT; empty for other errors. */
+    readonly jwt = "",
   ) {
     super(message);
   }
@@ -30,8 +32,8 @@ export function hasReason(error: unknown, ...reasons: string[]): boolean {
 }
 
 export function parseError(json: string): ApiError {
-  const { reason = "", message = "", cure } = JSON.parse(json) as Record<string, string>;
-  return new ApiError(reason, message, cure);
+  const { reason = "", message = "", cure, jwt } = JSON.parse(json) as Record<string, string>;
+  return new ApiError(reason, message, cure, jwt);
 }
 
 function unreachable(message: string): ApiError {
@@ -49,13 +51,15 @@ interface Options {
   signal?: AbortSignal;
   /** Absent for streams, which have no deadline. */
   timeoutMs?: number;
+  /** Omits the tab's token, which the node may have refused. */
+  anonymous?: boolean;
 }
 
 /** Sends a request to the node that served the console. Throws `ApiError`, unless the node or a plugin answered it. */
-export async function request(path: string, { timeoutMs, ...options }: Options): Promise<Response> {
+export async function request(path: string, { timeoutMs, anonymous, ...options }: Options): Promise<Response> {
   const headers = new Headers(options.headers);
   const signals = options.signal ? [options.signal] : [];
-  const token = sessionStorage.getItem(TOKEN_KEY);
+  const token = anonymous ? undefined : sessionStorage.getItem(TOKEN_KEY);
   if (token) headers.set("authorization", `Bearer ${token}`);
   if (timeoutMs) {
     headers.set("connect-timeout-ms", String(timeoutMs));

@@ -30,7 +30,8 @@ export function Failure({ error, children }: { error: unknown; children?: Compon
       </strong>
       {error instanceof ApiError && (
         <p>
-          <Remedy text={errorRemedy(error.reason) ?? error.remedy} /> <small class="mono">{error.reason}</small>
+          <Remedy text={error.jwt ? error.remedy : (errorRemedy(error.reason) ?? error.remedy)} />{" "}
+          <small class="mono">{error.reason}</small>
         </p>
       )}
       {children}

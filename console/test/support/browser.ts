@@ -26,29 +26,30 @@ export const skip = noBrowser || (!BINARY && "QUORATE_BINARY is not set");
 /** Text that `visit` detects if the page ever treats it as markup. */
 export const MARKUP = `"><img id=injected src=x onerror=alert(1)>`;
 
-/** Starts a headless browser that can reach only the test cluster's address. */
-export function launch() {
-  const resolver = `--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE ${HOST}`;
+/** Starts a headless browser that can reach only the test cluster's address and these loopback `hosts`. */
+export function launch(...hosts: string[]) {
+  const resolver = `--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE ${[HOST, ...hosts].join(", EXCLUDE ")}`;
   return chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic", "--no-proxy-server", resolver] });
 }
 
 /**
  * Opens the console below `url`, signs in unless `token` is empty, and runs `steps`. Fails after a script error, a CSP
- * violation, injected markup, or a request outside `url`.
+ * violation, injected markup, or a request outside `url` and `origins`.
  */
 export async function visit(
   browser: Browser,
   url: string,
   token: string,
   steps: (page: Page) => Promise<unknown>,
-  options: BrowserContextOptions = {},
+  { origins = [], ...options }: BrowserContextOptions & { origins?: string[] } = {},
 ) {
   const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, locale: "en-US", ...options });
   const faults: string[] = [];
   page.setDefaultTimeout(TIMEOUT_MS);
   page.on("pageerror", (error) => faults.push(`script error: ${error.stack}`));
   page.on("request", (request) => {
-    if (!request.url().startsWith(`${url}/`)) faults.push(`foreign request: ${request.url()}`);
+    const expected = [url, ...origins].some((base) => request.url().startsWith(`${base}/`));
+    if (!expected) faults.push(`foreign request: ${request.url()}`);
   });
   await page.exposeFunction("reportFault", (fault: string) => faults.push(fault));
   await page.addInitScript(`
@@ -71,7 +72,7 @@ export async function visit(
 async function serveSources(page: Page, url: string, files: Map<string, Uint8Array>) {
   const policy = (await fetch(`${url}/console/`)).headers.get("content-security-policy") ?? "";
   await page.route(`${url}/console/*`, (route) => {
-    const name = route.request().url().split("/").at(-1) || "index.html";
+    const name = new URL(route.request().url()).pathname.split("/").at(-1) || "index.html";
     const headers = { "content-type": TYPES[name.split(".").at(-1)!]!, "content-security-policy": policy };
     return route.fulfill({ headers, body: Buffer.from(files.get(name)!) });
   });

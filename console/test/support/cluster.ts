@@ -24,21 +24,23 @@ export async function eventually<T>(attempt: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Three real nodes in three zones, with the tenant `acme`. A process can run one cluster at a time. */
+/** Up to three real nodes, each in its own zone, with the tenant `acme`. A process can run one cluster at a time. */
 export class Cluster {
   readonly directory = mkdtempSync(`${tmpdir()}/quorate-console-`);
   private readonly processes = new Map<number, ChildProcess>();
   /** The cluster admin's token. */
   root = "";
 
+  private constructor(private readonly ids: number[]) {}
+
   /** Starts the nodes. They require tokens, unless `open` is set. */
-  static async start({ open = false } = {}) {
-    const cluster = new Cluster();
+  static async start({ open = false, size = 3 } = {}) {
+    const cluster = new Cluster([1, 2, 3].slice(0, size));
     try {
-      for (const id of [1, 2, 3]) cluster.startNode(id);
+      for (const id of cluster.ids) cluster.startNode(id);
       await eventually(async () => {
         const { nodes } = await cluster.call("Nodes/List", {});
-        if (nodes?.filter((node) => node.reachable).length !== 3) throw new Error("not all nodes are reachable");
+        if (nodes?.filter((node) => node.reachable).length !== size) throw new Error("not all nodes are reachable");
         if (!(await cluster.call("Nodes/ClusterVersion", {})).finalized) throw new Error("not finalized");
         await cluster.call("Access/CreateTenant", { name: "acme" });
       });
@@ -56,7 +58,7 @@ export class Cluster {
 
   startNode(id: number) {
     const base = `${this.directory}/${id}`;
-    const nodes = [1, 2, 3].map((id) => `{ id = ${id}, address = "${this.address(id)}" }`);
+    const nodes = this.ids.map((id) => `{ id = ${id}, address = "${this.address(id)}" }`);
     writeFileSync(
       `${base}.toml`,
       `cluster = "demo"
