@@ -27,6 +27,7 @@ const Version = "0.4.0"
 const (
 	defaultTimeout          = 10 * time.Second
 	defaultWatchIdleTimeout = 15 * time.Second
+	defaultLiveIdleTimeout  = 30 * time.Second
 	closeTimeout            = 2 * time.Second
 	byteOrderMark           = "\ufeff"
 )
@@ -44,8 +45,8 @@ type Config struct {
 	TLS *tls.Config
 	// Timeout limits a call whose context has no deadline, including retries. The default is 10 s.
 	Timeout time.Duration
-	// WatchIdleTimeout is the silence after which a watch reconnects. The default is 15 s.
-	// A healthy node sends a message at least every 5 s.
+	// WatchIdleTimeout is the silence after which a watch or a live query reconnects. The defaults are
+	// 15 s and 30 s. A healthy node sends a message at least every 5 s and 10 s, respectively.
 	WatchIdleTimeout time.Duration
 	// DisableBatch sends each command and query as a separate gRPC call, which is slower.
 	// Use it with a proxy that inspects individual calls.
@@ -83,6 +84,10 @@ type Client struct {
 
 	// A cluster that has accepted an idempotency key is finalized, so it has no older nodes.
 	acceptsKeys atomic.Bool
+	// The error which revealed that the caller is an end user; nil until then.
+	userRefusal atomic.Pointer[Error]
+
+	liveIdleTimeout time.Duration
 
 	lifetime  context.Context // ends when Close is called
 	stop      context.CancelFunc
@@ -101,9 +106,10 @@ func New(config Config) (*Client, error) {
 		return nil, invalid("a timeout must not be negative")
 	}
 	config.Timeout = cmp.Or(config.Timeout, defaultTimeout)
+	liveIdleTimeout := cmp.Or(config.WatchIdleTimeout, defaultLiveIdleTimeout)
 	config.WatchIdleTimeout = cmp.Or(config.WatchIdleTimeout, defaultWatchIdleTimeout)
 	config.TLS = config.TLS.Clone()
-	c := &Client{config: config, nodes: map[string]*node{}}
+	c := &Client{config: config, liveIdleTimeout: liveIdleTimeout, nodes: map[string]*node{}}
 	c.lifetime, c.stop = context.WithCancel(context.Background())
 	for _, address := range config.Addresses {
 		n, err := c.node(strings.TrimSpace(address))

@@ -60,6 +60,7 @@ func (g *Group) Name() string { return g.name }
 
 // Submit applies a command and returns the plugin's reply. By default, it uses a session, so the
 // command is applied once even if it has to be retried. Concurrent commands are applied in any order.
+// For an end user, a random idempotency key replaces the session, and retries end after four minutes.
 //
 // After a [*RejectionError], [*TrapError] or [*Error], the state is unchanged. If the context ends
 // after the command was sent, or a lost response cannot be recovered, the error is an
@@ -77,16 +78,21 @@ func (g *Group) Submit(ctx context.Context, payload []byte, options ...SubmitOpt
 	if cmd.keyed && (cmd.key == "" || len(cmd.key) > maxKeyBytes || !printable(cmd.key)) {
 		return Reply{}, invalid("an idempotency key must have 1 to %d printable ASCII characters", maxKeyBytes)
 	}
-	dedup := bySession
-	if cmd.keyed {
-		dedup = byIdempotencyKey
-	} else if cmd.sessionless {
+	dedup := byIdempotencyKey
+	if !cmd.keyed && cmd.sessionless {
 		dedup = notDeduplicated
+	} else if !cmd.keyed && !g.client.isUser() {
+		reply, err := g.routed(ctx, cmd.deadline, bySession, func(owner *Group) (Reply, error) {
+			return owner.submitInSession(ctx, cmd)
+		})
+		if !g.client.detectUser(err) {
+			return reply, err
+		}
+	}
+	if dedup == byIdempotencyKey && g.client.isUser() {
+		cmd = cmd.forUser()
 	}
 	return g.routed(ctx, cmd.deadline, dedup, func(owner *Group) (Reply, error) {
-		if dedup == bySession {
-			return owner.submitInSession(ctx, cmd)
-		}
 		return owner.submit(ctx, cmd, nil, 0)
 	})
 }

@@ -47,14 +47,17 @@ func (g *Group) routed(
 		return send(g)
 	}
 	var delay backoff
-	stale, mayBeApplied := g.ranges.Load() == nil, false
+	stale, mayBeApplied := g.ranges.Load() == nil && !g.client.isUser(), false
 	for refusals := 1; ; refusals++ {
 		if stale {
 			if err = g.fetchRanges(ctx, deadline); err != nil {
 				break
 			}
 		}
-		owner := g.ranges.Load().owner(g.routingKey)
+		owner, nodeRoutes := g.name, g.client.isUser()
+		if !nodeRoutes {
+			owner = g.ranges.Load().owner(g.routingKey)
+		}
 		reply, err = send(&Group{g.client.Group(owner).groupState, g.routingKey})
 		if unknown, ok := err.(*UnknownOutcomeError); ok {
 			mayBeApplied = dedup == byIdempotencyKey
@@ -66,10 +69,13 @@ func (g *Group) routed(
 		if !ok || !misrouted(refusal.Reason) || time.Until(deadline) < maxMovingBackoff+minRetryTime {
 			break
 		}
+		if nodeRoutes && refusal.Reason != "WRONG_RANGE" {
+			break
+		}
 		if refusals >= refusalsPerFetch {
 			delay.sleep(ctx, maxMovingBackoff)
 		}
-		stale = g.redirect(owner, refusal).owner(g.routingKey) == owner || refusals%refusalsPerFetch == 0
+		stale = !nodeRoutes && (g.redirect(owner, refusal).owner(g.routingKey) == owner || refusals%refusalsPerFetch == 0)
 	}
 	if last, ok := err.(*Error); ok && mayBeApplied {
 		err = &UnknownOutcomeError{Last: last}
@@ -93,16 +99,20 @@ func (g *Group) redirect(refusedBy string, refusal *Error) *rangeMap {
 }
 
 // fetchRanges replaces the map, unless a concurrent call does. Other calls use the old map in the meantime.
+// An end user gets no map, and leaves routing to the node.
 func (g *Group) fetchRanges(ctx context.Context, deadline time.Time) error {
 	stale := g.ranges.Load()
 	if err := acquire(ctx, g.fetching, deadline); err != nil {
 		return err
 	}
 	defer func() { <-g.fetching }()
-	if g.ranges.Load() != stale {
+	if g.ranges.Load() != stale || g.client.isUser() {
 		return nil
 	}
 	listed, err := g.client.listRanges(ctx, g.name, deadline)
+	if g.client.detectUser(err) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}

@@ -114,8 +114,7 @@ func (r *route) failed(n *node, f *failure) (time.Duration, bool) {
 	case followLeader:
 		return r.redirect(n, f.err.Metadata["leader_address"]), true
 	case retrySameNode:
-		ms, _ := strconv.ParseUint(f.err.Metadata["retry_after_ms"], 10, 32) // 0 if absent
-		return max(r.backoff.next(maxBackoff), time.Duration(ms)*time.Millisecond), true
+		return max(r.backoff.next(maxBackoff), f.err.retryAfter()), true
 	case awaitMove:
 		return r.backoff.next(maxMovingBackoff), true
 	case retryNextNode:
@@ -151,6 +150,12 @@ func (r *route) redirect(from *node, address string) time.Duration {
 		return 0
 	}
 	return r.backoff.next(maxLeaderBackoff)
+}
+
+// retryAfter returns the node's minimum retry delay.
+func (e *Error) retryAfter() time.Duration {
+	ms, _ := strconv.ParseUint(e.Metadata["retry_after_ms"], 10, 32) // 0 if absent
+	return time.Duration(ms) * time.Millisecond
 }
 
 // relevance ranks how well an error explains a timeout.

@@ -113,12 +113,16 @@ func (g *Group) openSession(ctx context.Context, deadline time.Time) (*session, 
 	if s := g.session.Load(); s != nil {
 		return s, nil
 	}
+	if refusal := g.client.userRefusal.Load(); refusal != nil {
+		return nil, refusal
+	}
 	opened, err := invoke[pb.OpenSessionResponse](ctx, g.client.newCall(g, deadline),
 		pb.Commands_OpenSession_FullMethodName, &pb.OpenSessionRequest{Group: g.name})
 	if reasonOf(err) == "OUTCOME_UNKNOWN" {
 		// That reason would mislead: the command itself was never sent.
 		return nil, interrupted(context.DeadlineExceeded)
 	} else if err != nil {
+		g.client.detectUser(err) // before the commands that wait for the semaphore ask again
 		return nil, err
 	}
 	if opened.Session == nil {

@@ -1617,6 +1617,116 @@ func (x *QueryResponse) GetRange() uint64 {
 	return 0
 }
 
+// A request to start a live query.
+type LiveQueryRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The group name, as `tenant/name`.
+	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// The query payload, which is passed to the plugin.
+	Request []byte `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	// The routing key; see `SubmitRequest.route`. A query that names a range needs none.
+	Route         *Route `protobuf:"bytes,3,opt,name=route,proto3" json:"route,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LiveQueryRequest) Reset() {
+	*x = LiveQueryRequest{}
+	mi := &file_quorate_v1_commands_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LiveQueryRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LiveQueryRequest) ProtoMessage() {}
+
+func (x *LiveQueryRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_quorate_v1_commands_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LiveQueryRequest.ProtoReflect.Descriptor instead.
+func (*LiveQueryRequest) Descriptor() ([]byte, []int) {
+	return file_quorate_v1_commands_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *LiveQueryRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *LiveQueryRequest) GetRequest() []byte {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+func (x *LiveQueryRequest) GetRoute() *Route {
+	if x != nil {
+		return x.Route
+	}
+	return nil
+}
+
+// A message of a live query.
+type LiveQueryResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The whole new answer. Absent in the keep-alive message that the node sends after 10 seconds without an answer.
+	Answer        *QueryResponse `protobuf:"bytes,1,opt,name=answer,proto3" json:"answer,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LiveQueryResponse) Reset() {
+	*x = LiveQueryResponse{}
+	mi := &file_quorate_v1_commands_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LiveQueryResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LiveQueryResponse) ProtoMessage() {}
+
+func (x *LiveQueryResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_quorate_v1_commands_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LiveQueryResponse.ProtoReflect.Descriptor instead.
+func (*LiveQueryResponse) Descriptor() ([]byte, []int) {
+	return file_quorate_v1_commands_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *LiveQueryResponse) GetAnswer() *QueryResponse {
+	if x != nil {
+		return x.Answer
+	}
+	return nil
+}
+
 // A request to watch a group's events.
 type WatchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1643,7 +1753,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_quorate_v1_commands_proto_msgTypes[21]
+	mi := &file_quorate_v1_commands_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1655,7 +1765,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_commands_proto_msgTypes[21]
+	mi := &file_quorate_v1_commands_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1668,7 +1778,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_commands_proto_rawDescGZIP(), []int{21}
+	return file_quorate_v1_commands_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WatchRequest) GetGroup() string {
@@ -1795,7 +1905,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_quorate_v1_commands_proto_msgTypes[22]
+	mi := &file_quorate_v1_commands_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1807,7 +1917,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_commands_proto_msgTypes[22]
+	mi := &file_quorate_v1_commands_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1820,7 +1930,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_commands_proto_rawDescGZIP(), []int{22}
+	return file_quorate_v1_commands_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *WatchResponse) GetMessage() isWatchResponse_Message {
@@ -1912,7 +2022,7 @@ type WatchStarted struct {
 
 func (x *WatchStarted) Reset() {
 	*x = WatchStarted{}
-	mi := &file_quorate_v1_commands_proto_msgTypes[23]
+	mi := &file_quorate_v1_commands_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1924,7 +2034,7 @@ func (x *WatchStarted) String() string {
 func (*WatchStarted) ProtoMessage() {}
 
 func (x *WatchStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_commands_proto_msgTypes[23]
+	mi := &file_quorate_v1_commands_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1937,7 +2047,7 @@ func (x *WatchStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchStarted.ProtoReflect.Descriptor instead.
 func (*WatchStarted) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_commands_proto_rawDescGZIP(), []int{23}
+	return file_quorate_v1_commands_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *WatchStarted) GetCursor() string {
@@ -1965,7 +2075,7 @@ type WatchProgress struct {
 
 func (x *WatchProgress) Reset() {
 	*x = WatchProgress{}
-	mi := &file_quorate_v1_commands_proto_msgTypes[24]
+	mi := &file_quorate_v1_commands_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1977,7 +2087,7 @@ func (x *WatchProgress) String() string {
 func (*WatchProgress) ProtoMessage() {}
 
 func (x *WatchProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_commands_proto_msgTypes[24]
+	mi := &file_quorate_v1_commands_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1990,7 +2100,7 @@ func (x *WatchProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchProgress.ProtoReflect.Descriptor instead.
 func (*WatchProgress) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_commands_proto_rawDescGZIP(), []int{24}
+	return file_quorate_v1_commands_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *WatchProgress) GetCursor() string {
@@ -2026,7 +2136,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_quorate_v1_commands_proto_msgTypes[25]
+	mi := &file_quorate_v1_commands_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2038,7 +2148,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_commands_proto_msgTypes[25]
+	mi := &file_quorate_v1_commands_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2051,7 +2161,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_commands_proto_rawDescGZIP(), []int{25}
+	return file_quorate_v1_commands_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Event) GetPosition() *Position {
@@ -2115,7 +2225,7 @@ type EventsMissed struct {
 
 func (x *EventsMissed) Reset() {
 	*x = EventsMissed{}
-	mi := &file_quorate_v1_commands_proto_msgTypes[26]
+	mi := &file_quorate_v1_commands_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2127,7 +2237,7 @@ func (x *EventsMissed) String() string {
 func (*EventsMissed) ProtoMessage() {}
 
 func (x *EventsMissed) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_commands_proto_msgTypes[26]
+	mi := &file_quorate_v1_commands_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2140,7 +2250,7 @@ func (x *EventsMissed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsMissed.ProtoReflect.Descriptor instead.
 func (*EventsMissed) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_commands_proto_rawDescGZIP(), []int{26}
+	return file_quorate_v1_commands_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *EventsMissed) GetCount() uint64 {
@@ -2264,7 +2374,13 @@ const file_quorate_v1_commands_proto_rawDesc = "" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12-\n" +
 	"\aoutcome\x18\x02 \x01(\v2\x13.quorate.v1.OutcomeR\aoutcome\x12\x19\n" +
 	"\x05range\x18\x03 \x01(\x04H\x00R\x05range\x88\x01\x01B\b\n" +
-	"\x06_range\"\xfc\x01\n" +
+	"\x06_range\"k\n" +
+	"\x10LiveQueryRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x18\n" +
+	"\arequest\x18\x02 \x01(\fR\arequest\x12'\n" +
+	"\x05route\x18\x03 \x01(\v2\x11.quorate.v1.RouteR\x05route\"F\n" +
+	"\x11LiveQueryResponse\x121\n" +
+	"\x06answer\x18\x01 \x01(\v2\x19.quorate.v1.QueryResponseR\x06answer\"\xfc\x01\n" +
 	"\fWatchRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x16\n" +
@@ -2306,7 +2422,7 @@ const file_quorate_v1_commands_proto_rawDesc = "" +
 	"\x18CONSISTENCY_LINEARIZABLE\x10\x01\x12\x15\n" +
 	"\x11CONSISTENCY_LOCAL\x10\x02\x12\x15\n" +
 	"\x11CONSISTENCY_LEASE\x10\x03\x12\x17\n" +
-	"\x13CONSISTENCY_BOUNDED\x10\x042\xd5\x04\n" +
+	"\x13CONSISTENCY_BOUNDED\x10\x042\xa1\x05\n" +
 	"\bCommands\x12?\n" +
 	"\x06Submit\x12\x19.quorate.v1.SubmitRequest\x1a\x1a.quorate.v1.SubmitResponse\x12U\n" +
 	"\fSubmitStream\x12\x1f.quorate.v1.SubmitStreamRequest\x1a .quorate.v1.SubmitStreamResponse(\x010\x01\x12@\n" +
@@ -2314,7 +2430,8 @@ const file_quorate_v1_commands_proto_rawDesc = "" +
 	"\vOpenSession\x12\x1e.quorate.v1.OpenSessionRequest\x1a\x1f.quorate.v1.OpenSessionResponse\x12N\n" +
 	"\vKeepSession\x12\x1e.quorate.v1.KeepSessionRequest\x1a\x1f.quorate.v1.KeepSessionResponse\x12Q\n" +
 	"\fCloseSession\x12\x1f.quorate.v1.CloseSessionRequest\x1a .quorate.v1.CloseSessionResponse\x12<\n" +
-	"\x05Query\x12\x18.quorate.v1.QueryRequest\x1a\x19.quorate.v1.QueryResponse\x12>\n" +
+	"\x05Query\x12\x18.quorate.v1.QueryRequest\x1a\x19.quorate.v1.QueryResponse\x12J\n" +
+	"\tLiveQuery\x12\x1c.quorate.v1.LiveQueryRequest\x1a\x1d.quorate.v1.LiveQueryResponse0\x01\x12>\n" +
 	"\x05Watch\x12\x18.quorate.v1.WatchRequest\x1a\x19.quorate.v1.WatchResponse0\x01B:\n" +
 	"\rio.quorate.v1B\rCommandsProtoP\x01Z\x18quorate/client/quoratev1b\x06proto3"
 
@@ -2331,7 +2448,7 @@ func file_quorate_v1_commands_proto_rawDescGZIP() []byte {
 }
 
 var file_quorate_v1_commands_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_quorate_v1_commands_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_quorate_v1_commands_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_quorate_v1_commands_proto_goTypes = []any{
 	(Consistency)(0),             // 0: quorate.v1.Consistency
 	(*SubmitRequest)(nil),        // 1: quorate.v1.SubmitRequest
@@ -2355,71 +2472,77 @@ var file_quorate_v1_commands_proto_goTypes = []any{
 	(*Failure)(nil),              // 19: quorate.v1.Failure
 	(*QueryRequest)(nil),         // 20: quorate.v1.QueryRequest
 	(*QueryResponse)(nil),        // 21: quorate.v1.QueryResponse
-	(*WatchRequest)(nil),         // 22: quorate.v1.WatchRequest
-	(*WatchResponse)(nil),        // 23: quorate.v1.WatchResponse
-	(*WatchStarted)(nil),         // 24: quorate.v1.WatchStarted
-	(*WatchProgress)(nil),        // 25: quorate.v1.WatchProgress
-	(*Event)(nil),                // 26: quorate.v1.Event
-	(*EventsMissed)(nil),         // 27: quorate.v1.EventsMissed
-	nil,                          // 28: quorate.v1.Failure.MetadataEntry
-	(*Route)(nil),                // 29: quorate.v1.Route
-	(*Position)(nil),             // 30: quorate.v1.Position
-	(*Outcome)(nil),              // 31: quorate.v1.Outcome
+	(*LiveQueryRequest)(nil),     // 22: quorate.v1.LiveQueryRequest
+	(*LiveQueryResponse)(nil),    // 23: quorate.v1.LiveQueryResponse
+	(*WatchRequest)(nil),         // 24: quorate.v1.WatchRequest
+	(*WatchResponse)(nil),        // 25: quorate.v1.WatchResponse
+	(*WatchStarted)(nil),         // 26: quorate.v1.WatchStarted
+	(*WatchProgress)(nil),        // 27: quorate.v1.WatchProgress
+	(*Event)(nil),                // 28: quorate.v1.Event
+	(*EventsMissed)(nil),         // 29: quorate.v1.EventsMissed
+	nil,                          // 30: quorate.v1.Failure.MetadataEntry
+	(*Route)(nil),                // 31: quorate.v1.Route
+	(*Position)(nil),             // 32: quorate.v1.Position
+	(*Outcome)(nil),              // 33: quorate.v1.Outcome
 }
 var file_quorate_v1_commands_proto_depIdxs = []int32{
 	2,  // 0: quorate.v1.SubmitRequest.ticket:type_name -> quorate.v1.Ticket
-	29, // 1: quorate.v1.SubmitRequest.route:type_name -> quorate.v1.Route
+	31, // 1: quorate.v1.SubmitRequest.route:type_name -> quorate.v1.Route
 	3,  // 2: quorate.v1.Ticket.session:type_name -> quorate.v1.SessionId
 	3,  // 3: quorate.v1.OpenSessionResponse.session:type_name -> quorate.v1.SessionId
 	3,  // 4: quorate.v1.KeepSessionRequest.session:type_name -> quorate.v1.SessionId
 	3,  // 5: quorate.v1.CloseSessionRequest.session:type_name -> quorate.v1.SessionId
-	30, // 6: quorate.v1.SubmitResponse.position:type_name -> quorate.v1.Position
-	31, // 7: quorate.v1.SubmitResponse.outcome:type_name -> quorate.v1.Outcome
+	32, // 6: quorate.v1.SubmitResponse.position:type_name -> quorate.v1.Position
+	33, // 7: quorate.v1.SubmitResponse.outcome:type_name -> quorate.v1.Outcome
 	2,  // 8: quorate.v1.SubmitStreamRequest.ticket:type_name -> quorate.v1.Ticket
-	29, // 9: quorate.v1.SubmitStreamRequest.route:type_name -> quorate.v1.Route
+	31, // 9: quorate.v1.SubmitStreamRequest.route:type_name -> quorate.v1.Route
 	10, // 10: quorate.v1.SubmitStreamResponse.applied:type_name -> quorate.v1.SubmitResponse
 	19, // 11: quorate.v1.SubmitStreamResponse.failure:type_name -> quorate.v1.Failure
 	14, // 12: quorate.v1.BatchRequest.groups:type_name -> quorate.v1.NumberedGroup
 	15, // 13: quorate.v1.BatchRequest.commands:type_name -> quorate.v1.BatchedCommand
 	16, // 14: quorate.v1.BatchRequest.queries:type_name -> quorate.v1.BatchedQuery
 	2,  // 15: quorate.v1.BatchedCommand.ticket:type_name -> quorate.v1.Ticket
-	29, // 16: quorate.v1.BatchedCommand.route:type_name -> quorate.v1.Route
+	31, // 16: quorate.v1.BatchedCommand.route:type_name -> quorate.v1.Route
 	0,  // 17: quorate.v1.BatchedQuery.consistency:type_name -> quorate.v1.Consistency
-	29, // 18: quorate.v1.BatchedQuery.route:type_name -> quorate.v1.Route
+	31, // 18: quorate.v1.BatchedQuery.route:type_name -> quorate.v1.Route
 	18, // 19: quorate.v1.BatchResponse.answers:type_name -> quorate.v1.BatchedAnswer
 	10, // 20: quorate.v1.BatchedAnswer.applied:type_name -> quorate.v1.SubmitResponse
 	21, // 21: quorate.v1.BatchedAnswer.queried:type_name -> quorate.v1.QueryResponse
 	19, // 22: quorate.v1.BatchedAnswer.failure:type_name -> quorate.v1.Failure
-	28, // 23: quorate.v1.Failure.metadata:type_name -> quorate.v1.Failure.MetadataEntry
+	30, // 23: quorate.v1.Failure.metadata:type_name -> quorate.v1.Failure.MetadataEntry
 	0,  // 24: quorate.v1.QueryRequest.consistency:type_name -> quorate.v1.Consistency
-	29, // 25: quorate.v1.QueryRequest.route:type_name -> quorate.v1.Route
-	31, // 26: quorate.v1.QueryResponse.outcome:type_name -> quorate.v1.Outcome
-	24, // 27: quorate.v1.WatchResponse.started:type_name -> quorate.v1.WatchStarted
-	26, // 28: quorate.v1.WatchResponse.event:type_name -> quorate.v1.Event
-	27, // 29: quorate.v1.WatchResponse.missed:type_name -> quorate.v1.EventsMissed
-	25, // 30: quorate.v1.WatchResponse.progress:type_name -> quorate.v1.WatchProgress
-	30, // 31: quorate.v1.Event.position:type_name -> quorate.v1.Position
-	1,  // 32: quorate.v1.Commands.Submit:input_type -> quorate.v1.SubmitRequest
-	11, // 33: quorate.v1.Commands.SubmitStream:input_type -> quorate.v1.SubmitStreamRequest
-	13, // 34: quorate.v1.Commands.Batch:input_type -> quorate.v1.BatchRequest
-	4,  // 35: quorate.v1.Commands.OpenSession:input_type -> quorate.v1.OpenSessionRequest
-	6,  // 36: quorate.v1.Commands.KeepSession:input_type -> quorate.v1.KeepSessionRequest
-	8,  // 37: quorate.v1.Commands.CloseSession:input_type -> quorate.v1.CloseSessionRequest
-	20, // 38: quorate.v1.Commands.Query:input_type -> quorate.v1.QueryRequest
-	22, // 39: quorate.v1.Commands.Watch:input_type -> quorate.v1.WatchRequest
-	10, // 40: quorate.v1.Commands.Submit:output_type -> quorate.v1.SubmitResponse
-	12, // 41: quorate.v1.Commands.SubmitStream:output_type -> quorate.v1.SubmitStreamResponse
-	17, // 42: quorate.v1.Commands.Batch:output_type -> quorate.v1.BatchResponse
-	5,  // 43: quorate.v1.Commands.OpenSession:output_type -> quorate.v1.OpenSessionResponse
-	7,  // 44: quorate.v1.Commands.KeepSession:output_type -> quorate.v1.KeepSessionResponse
-	9,  // 45: quorate.v1.Commands.CloseSession:output_type -> quorate.v1.CloseSessionResponse
-	21, // 46: quorate.v1.Commands.Query:output_type -> quorate.v1.QueryResponse
-	23, // 47: quorate.v1.Commands.Watch:output_type -> quorate.v1.WatchResponse
-	40, // [40:48] is the sub-list for method output_type
-	32, // [32:40] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	31, // 25: quorate.v1.QueryRequest.route:type_name -> quorate.v1.Route
+	33, // 26: quorate.v1.QueryResponse.outcome:type_name -> quorate.v1.Outcome
+	31, // 27: quorate.v1.LiveQueryRequest.route:type_name -> quorate.v1.Route
+	21, // 28: quorate.v1.LiveQueryResponse.answer:type_name -> quorate.v1.QueryResponse
+	26, // 29: quorate.v1.WatchResponse.started:type_name -> quorate.v1.WatchStarted
+	28, // 30: quorate.v1.WatchResponse.event:type_name -> quorate.v1.Event
+	29, // 31: quorate.v1.WatchResponse.missed:type_name -> quorate.v1.EventsMissed
+	27, // 32: quorate.v1.WatchResponse.progress:type_name -> quorate.v1.WatchProgress
+	32, // 33: quorate.v1.Event.position:type_name -> quorate.v1.Position
+	1,  // 34: quorate.v1.Commands.Submit:input_type -> quorate.v1.SubmitRequest
+	11, // 35: quorate.v1.Commands.SubmitStream:input_type -> quorate.v1.SubmitStreamRequest
+	13, // 36: quorate.v1.Commands.Batch:input_type -> quorate.v1.BatchRequest
+	4,  // 37: quorate.v1.Commands.OpenSession:input_type -> quorate.v1.OpenSessionRequest
+	6,  // 38: quorate.v1.Commands.KeepSession:input_type -> quorate.v1.KeepSessionRequest
+	8,  // 39: quorate.v1.Commands.CloseSession:input_type -> quorate.v1.CloseSessionRequest
+	20, // 40: quorate.v1.Commands.Query:input_type -> quorate.v1.QueryRequest
+	22, // 41: quorate.v1.Commands.LiveQuery:input_type -> quorate.v1.LiveQueryRequest
+	24, // 42: quorate.v1.Commands.Watch:input_type -> quorate.v1.WatchRequest
+	10, // 43: quorate.v1.Commands.Submit:output_type -> quorate.v1.SubmitResponse
+	12, // 44: quorate.v1.Commands.SubmitStream:output_type -> quorate.v1.SubmitStreamResponse
+	17, // 45: quorate.v1.Commands.Batch:output_type -> quorate.v1.BatchResponse
+	5,  // 46: quorate.v1.Commands.OpenSession:output_type -> quorate.v1.OpenSessionResponse
+	7,  // 47: quorate.v1.Commands.KeepSession:output_type -> quorate.v1.KeepSessionResponse
+	9,  // 48: quorate.v1.Commands.CloseSession:output_type -> quorate.v1.CloseSessionResponse
+	21, // 49: quorate.v1.Commands.Query:output_type -> quorate.v1.QueryResponse
+	23, // 50: quorate.v1.Commands.LiveQuery:output_type -> quorate.v1.LiveQueryResponse
+	25, // 51: quorate.v1.Commands.Watch:output_type -> quorate.v1.WatchResponse
+	43, // [43:52] is the sub-list for method output_type
+	34, // [34:43] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_quorate_v1_commands_proto_init() }
@@ -2438,26 +2561,26 @@ func file_quorate_v1_commands_proto_init() {
 		(*BatchedAnswer_Failure)(nil),
 	}
 	file_quorate_v1_commands_proto_msgTypes[20].OneofWrappers = []any{}
-	file_quorate_v1_commands_proto_msgTypes[21].OneofWrappers = []any{
+	file_quorate_v1_commands_proto_msgTypes[23].OneofWrappers = []any{
 		(*WatchRequest_After)(nil),
 		(*WatchRequest_AfterIndex)(nil),
 		(*WatchRequest_FromOldest)(nil),
 		(*WatchRequest_Consumer)(nil),
 	}
-	file_quorate_v1_commands_proto_msgTypes[22].OneofWrappers = []any{
+	file_quorate_v1_commands_proto_msgTypes[24].OneofWrappers = []any{
 		(*WatchResponse_Started)(nil),
 		(*WatchResponse_Event)(nil),
 		(*WatchResponse_Missed)(nil),
 		(*WatchResponse_Progress)(nil),
 	}
-	file_quorate_v1_commands_proto_msgTypes[25].OneofWrappers = []any{}
+	file_quorate_v1_commands_proto_msgTypes[27].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_quorate_v1_commands_proto_rawDesc), len(file_quorate_v1_commands_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   28,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

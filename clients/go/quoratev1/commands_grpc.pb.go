@@ -26,6 +26,7 @@ const (
 	Commands_KeepSession_FullMethodName  = "/quorate.v1.Commands/KeepSession"
 	Commands_CloseSession_FullMethodName = "/quorate.v1.Commands/CloseSession"
 	Commands_Query_FullMethodName        = "/quorate.v1.Commands/Query"
+	Commands_LiveQuery_FullMethodName    = "/quorate.v1.Commands/LiveQuery"
 	Commands_Watch_FullMethodName        = "/quorate.v1.Commands/Watch"
 )
 
@@ -89,6 +90,15 @@ type CommandsClient interface {
 	CloseSession(ctx context.Context, in *CloseSessionRequest, opts ...grpc.CallOption) (*CloseSessionResponse, error)
 	// Runs a read-only query on the group's state machine.
 	Query(ctx context.Context, in *QueryRequest, opts ...grpc.CallOption) (*QueryResponse, error)
+	// Streams a query's answer: first the current one, and then a new one whenever it differs. Available on every node
+	// that holds a replica. The query always runs with the caller's identity, and at most every 100 ms, so intermediate
+	// answers can be skipped. A rejection or a trap is an answer too, and does not end the stream.
+	//
+	// The stream ends with `GROUP_NOT_READY` when replication to this replica stalls or the replica stops, with the errors
+	// of `Query` when the routing key moves to another range, and with `TOKEN_INVALID` when the caller's token or JWT
+	// stops being valid. To continue, send the same request to any node. The first answer is linearizable, so it is never
+	// older than one of an earlier stream.
+	LiveQuery(ctx context.Context, in *LiveQueryRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[LiveQueryResponse], error)
 	// Streams the events that the group's plugin emits. Available on every node that holds a replica. The watch ends with
 	// `GROUP_NOT_READY` when replication to this replica stalls. To continue on any node, pass the last cursor as `after`.
 	//
@@ -187,9 +197,28 @@ func (c *commandsClient) Query(ctx context.Context, in *QueryRequest, opts ...gr
 	return out, nil
 }
 
+func (c *commandsClient) LiveQuery(ctx context.Context, in *LiveQueryRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[LiveQueryResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Commands_ServiceDesc.Streams[2], Commands_LiveQuery_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[LiveQueryRequest, LiveQueryResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Commands_LiveQueryClient = grpc.ServerStreamingClient[LiveQueryResponse]
+
 func (c *commandsClient) Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Commands_ServiceDesc.Streams[2], Commands_Watch_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Commands_ServiceDesc.Streams[3], Commands_Watch_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -266,6 +295,15 @@ type CommandsServer interface {
 	CloseSession(context.Context, *CloseSessionRequest) (*CloseSessionResponse, error)
 	// Runs a read-only query on the group's state machine.
 	Query(context.Context, *QueryRequest) (*QueryResponse, error)
+	// Streams a query's answer: first the current one, and then a new one whenever it differs. Available on every node
+	// that holds a replica. The query always runs with the caller's identity, and at most every 100 ms, so intermediate
+	// answers can be skipped. A rejection or a trap is an answer too, and does not end the stream.
+	//
+	// The stream ends with `GROUP_NOT_READY` when replication to this replica stalls or the replica stops, with the errors
+	// of `Query` when the routing key moves to another range, and with `TOKEN_INVALID` when the caller's token or JWT
+	// stops being valid. To continue, send the same request to any node. The first answer is linearizable, so it is never
+	// older than one of an earlier stream.
+	LiveQuery(*LiveQueryRequest, grpc.ServerStreamingServer[LiveQueryResponse]) error
 	// Streams the events that the group's plugin emits. Available on every node that holds a replica. The watch ends with
 	// `GROUP_NOT_READY` when replication to this replica stalls. To continue on any node, pass the last cursor as `after`.
 	//
@@ -308,6 +346,9 @@ func (UnimplementedCommandsServer) CloseSession(context.Context, *CloseSessionRe
 }
 func (UnimplementedCommandsServer) Query(context.Context, *QueryRequest) (*QueryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Query not implemented")
+}
+func (UnimplementedCommandsServer) LiveQuery(*LiveQueryRequest, grpc.ServerStreamingServer[LiveQueryResponse]) error {
+	return status.Error(codes.Unimplemented, "method LiveQuery not implemented")
 }
 func (UnimplementedCommandsServer) Watch(*WatchRequest, grpc.ServerStreamingServer[WatchResponse]) error {
 	return status.Error(codes.Unimplemented, "method Watch not implemented")
@@ -437,6 +478,17 @@ func _Commands_Query_Handler(srv interface{}, ctx context.Context, dec func(inte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Commands_LiveQuery_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(LiveQueryRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(CommandsServer).LiveQuery(m, &grpc.GenericServerStream[LiveQueryRequest, LiveQueryResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Commands_LiveQueryServer = grpc.ServerStreamingServer[LiveQueryResponse]
+
 func _Commands_Watch_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(WatchRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -488,6 +540,11 @@ var Commands_ServiceDesc = grpc.ServiceDesc{
 			Handler:       _Commands_Batch_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
+		},
+		{
+			StreamName:    "LiveQuery",
+			Handler:       _Commands_LiveQuery_Handler,
+			ServerStreams: true,
 		},
 		{
 			StreamName:    "Watch",

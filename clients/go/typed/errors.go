@@ -49,6 +49,9 @@ type InvalidArgumentsError struct {
 // An UnknownMethodError means that the group's plugin does not have the method.
 type UnknownMethodError struct{ Rejected[None] }
 
+// A ForbiddenError means that the method's access list excludes the caller.
+type ForbiddenError struct{ Rejected[None] }
+
 // DefineRejection makes calls report a rejection code as a *T. T embeds [Rejected].
 func DefineRejection[T any, P interface {
 	*T

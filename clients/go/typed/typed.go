@@ -32,6 +32,7 @@ func NewGroup(untyped *quorate.Group) *Group {
 		rejections:  map[string]func(*Rejection) error{},
 		routingKeys: map[string]string{},
 	}
+	DefineRejection[ForbiddenError](g, "FORBIDDEN")
 	DefineRejection[InvalidArgumentsError](g, "INVALID_ARGUMENTS")
 	DefineRejection[UnknownMethodError](g, "UNKNOWN_METHOD")
 	return g

@@ -105,6 +105,13 @@ func encodeReply(reply quorate.Reply, err error) (object, error) {
 	return fields, err
 }
 
+func encodeAnswer(answer quorate.Answer, err error, more bool) (object, error) {
+	if !more || err != nil {
+		return encodeItem(nil, err, more)
+	}
+	return encodeReply(answer.Reply, answer.Err)
+}
+
 func encodeItem(item quorate.Item, err error, more bool) (object, error) {
 	if !more || errors.Is(err, quorate.ErrClosed) {
 		return object{"result": "end"}, nil

@@ -17,7 +17,7 @@ import (
 type driver struct{ clients, tokens, streams, cancels sync.Map }
 
 type stream struct {
-	next func() (quorate.Item, error, bool)
+	next func() (object, error)
 	stop func()
 }
 
@@ -42,7 +42,7 @@ func (d *driver) handle(r *request) (object, error) {
 			cancel()
 		}
 	case "next":
-		return encodeItem(get[stream](&d.streams, r.Stream).next())
+		return get[stream](&d.streams, r.Stream).next()
 	case "stop":
 		get[stream](&d.streams, r.Stream).stop()
 	default:
@@ -97,11 +97,15 @@ func (d *driver) call(client *quorate.Client, r *request) (object, error) {
 			return nil, err
 		}
 		next, stop := iter.Pull2(watch.All())
-		d.streams.Store(r.Stream, stream{next, func() { stop(); watch.Close() }})
+		d.streams.Store(r.Stream, stream{func() (object, error) { return encodeItem(next()) }, func() { stop(); watch.Close() }})
 		return object{"cursor": watch.Cursor()}, nil
 	case "follow":
 		next, stop := iter.Pull2(group.FollowWith(context.Background(), r.Payload, r.watchOptions()...))
-		d.streams.Store(r.Stream, stream{next, stop})
+		d.streams.Store(r.Stream, stream{func() (object, error) { return encodeItem(next()) }, stop})
+		return nil, nil
+	case "live":
+		next, stop := iter.Pull2(group.Live(context.Background(), r.Payload))
+		d.streams.Store(r.Stream, stream{func() (object, error) { return encodeAnswer(next()) }, stop})
 		return nil, nil
 	case "create-consumer":
 		created, err := group.CreateConsumer(ctx, r.Name, quorate.ConsumerConfig{FromOldest: r.FromOldest})

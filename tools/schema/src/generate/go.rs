@@ -138,7 +138,7 @@ impl<'a> GoFile<'a> {
     fn write_methods(&mut self, client: &str) {
         let mut members = Scope::new(["Group", "Watch"]);
         let methods = &self.description.methods;
-        // The plugin's own names take precedence over the derived `Follow` methods.
+        // The plugin's own names take precedence over the derived `Follow` and `Live` methods.
         let names: Vec<_> =
             methods.iter().map(|method| members.claim(&exported_name(&method.name))).collect();
         for (method, name) in methods.iter().zip(names) {
@@ -184,6 +184,15 @@ impl<'a> GoFile<'a> {
         );
         let code = format!("type {snapshot} = typed.Snapshot[{result}]");
         self.declare(&format!("{snapshot} holds a result of the query {wire}."), None, &code);
+        let live = members.claim(&format!("Live{name}"));
+        let parameters = format!("ctx context.Context, {parameter}");
+        let code = format!(
+            "func (c *{client}) {live}({}) iter.Seq2[typed.Answer[{result}], error] {{\n\
+             \treturn typed.Live[{result}](ctx, c.group, {wire}, {args})\n}}",
+            parameters.trim_end_matches(", ")
+        );
+        let summary = format!("{live} yields each new answer to the query {wire}. See [typed.Live].");
+        self.declare(&summary, None, &code);
     }
 
     /// Declares a type for each event, and returns the statements that register them.

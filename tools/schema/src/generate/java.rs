@@ -96,7 +96,7 @@ impl JavaClass<'_> {
     fn write_methods(&mut self, client: &str) {
         let mut members = member_scope("group watch");
         let methods = &self.description.methods;
-        // The plugin's own names take precedence over the derived `follow` methods.
+        // The plugin's own names take precedence over the derived `follow` and `live` methods.
         let names: Vec<_> = methods.iter().map(|method| members.claim(&camel_case(&method.name))).collect();
         for (method, name) in methods.iter().zip(names) {
             self.write_method(method, &name, &mut members);
@@ -142,6 +142,8 @@ impl JavaClass<'_> {
         if method.kind == MethodKind::Query {
             let follow = members.claim(&format!("follow{}", pascal_case(name)));
             let snapshot = self.names.claim(&(pascal_case(name) + "Snapshot"));
+            let live = members.claim(&format!("live{}", pascal_case(name)));
+            // Importing `LiveQuery` would rename a plugin's type of that name.
             self.body += &format!(
                 "
     /** Delivers a {{@link {snapshot}}} and then later events. See {{@link TypedGroup#follow}}. */
@@ -151,6 +153,11 @@ impl JavaClass<'_> {
 
     /** The result of the query {wire} at a log index. It supersedes all earlier items. */
     public record {snapshot}({unboxed} value, long index) implements TypedItem {{}}
+
+    /** Delivers each new answer to the query {wire}. See {{@link TypedGroup#live}}. */
+    public io.quorate.client.LiveQuery<{boxed}> {live}({only_parameter}) {{
+        return group.live({call});
+    }}
 "
             );
         }

@@ -124,6 +124,11 @@ func (c *Awkward) FollowFollow(ctx context.Context, topics ...string) iter.Seq2[
 // FollowSnapshot holds a result of the query "follow".
 type FollowSnapshot = typed.Snapshot[Tree]
 
+// LiveFollow yields each new answer to the query "follow". See [typed.Live].
+func (c *Awkward) LiveFollow(ctx context.Context) iter.Seq2[typed.Answer[Tree], error] {
+	return typed.Live[Tree](ctx, c.group, "follow", FollowArgs{})
+}
+
 // Names calls the query "names".
 func (c *Awkward) Names(ctx context.Context, args NamesArgs, options ...quorate.QueryOption) (PageRow, error) {
 	return typed.Query[PageRow](ctx, c.group, "names", args, options...)
@@ -136,6 +141,11 @@ func (c *Awkward) FollowNames(ctx context.Context, args NamesArgs, topics ...str
 
 // NamesSnapshot holds a result of the query "names".
 type NamesSnapshot = typed.Snapshot[PageRow]
+
+// LiveNames yields each new answer to the query "names". See [typed.Live].
+func (c *Awkward) LiveNames(ctx context.Context, args NamesArgs) iter.Seq2[typed.Answer[PageRow], error] {
+	return typed.Live[PageRow](ctx, c.group, "names", args)
+}
 
 // Pair calls the query "pair".
 func (c *Awkward) Pair(ctx context.Context, options ...quorate.QueryOption) (PairResult, error) {
@@ -150,6 +160,11 @@ func (c *Awkward) FollowPair(ctx context.Context, topics ...string) iter.Seq2[qu
 // PairSnapshot holds a result of the query "pair".
 type PairSnapshot = typed.Snapshot[PairResult]
 
+// LivePair yields each new answer to the query "pair". See [typed.Live].
+func (c *Awkward) LivePair(ctx context.Context) iter.Seq2[typed.Answer[PairResult], error] {
+	return typed.Live[PairResult](ctx, c.group, "pair", PairArgs{})
+}
+
 // Shapes calls the query "shapes".
 func (c *Awkward) Shapes(ctx context.Context, args Shapes, options ...quorate.QueryOption) (Shapes, error) {
 	return typed.Query[Shapes](ctx, c.group, "shapes", args, options...)
@@ -163,6 +178,11 @@ func (c *Awkward) FollowShapes(ctx context.Context, args Shapes, topics ...strin
 // ShapesSnapshot holds a result of the query "shapes".
 type ShapesSnapshot = typed.Snapshot[Shapes]
 
+// LiveShapes yields each new answer to the query "shapes". See [typed.Live].
+func (c *Awkward) LiveShapes(ctx context.Context, args Shapes) iter.Seq2[typed.Answer[Shapes], error] {
+	return typed.Live[Shapes](ctx, c.group, "shapes", args)
+}
+
 // Total calls the query "total".
 func (c *Awkward) Total(ctx context.Context, options ...quorate.QueryOption) (*uint64, error) {
 	return typed.Query[*uint64](ctx, c.group, "total", TotalArgs{}, options...)
@@ -175,6 +195,11 @@ func (c *Awkward) FollowTotal(ctx context.Context, topics ...string) iter.Seq2[q
 
 // TotalSnapshot holds a result of the query "total".
 type TotalSnapshot = typed.Snapshot[*uint64]
+
+// LiveTotal yields each new answer to the query "total". See [typed.Live].
+func (c *Awkward) LiveTotal(ctx context.Context) iter.Seq2[typed.Answer[*uint64], error] {
+	return typed.Live[*uint64](ctx, c.group, "total", TotalArgs{})
+}
 
 // ConstructorEvent is the event "constructor".
 type ConstructorEvent struct {

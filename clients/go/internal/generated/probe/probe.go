@@ -98,6 +98,11 @@ func (c *Probe) FollowGet(ctx context.Context, args GetArgs, topics ...string) i
 // GetSnapshot holds a result of the query "get".
 type GetSnapshot = typed.Snapshot[*Row]
 
+// LiveGet yields each new answer to the query "get". See [typed.Live].
+func (c *Probe) LiveGet(ctx context.Context, args GetArgs) iter.Seq2[typed.Answer[*Row], error] {
+	return typed.Live[*Row](ctx, c.group, "get", args)
+}
+
 // List calls the query "list".
 func (c *Probe) List(ctx context.Context, args ListArgs, options ...quorate.QueryOption) (ListResult, error) {
 	return typed.Query[ListResult](ctx, c.group, "list", args, options...)
@@ -110,6 +115,11 @@ func (c *Probe) FollowList(ctx context.Context, args ListArgs, topics ...string)
 
 // ListSnapshot holds a result of the query "list".
 type ListSnapshot = typed.Snapshot[ListResult]
+
+// LiveList yields each new answer to the query "list". See [typed.Live].
+func (c *Probe) LiveList(ctx context.Context, args ListArgs) iter.Seq2[typed.Answer[ListResult], error] {
+	return typed.Live[ListResult](ctx, c.group, "list", args)
+}
 
 // Native calls the query "native".
 func (c *Probe) Native(ctx context.Context, args Values, options ...quorate.QueryOption) (string, error) {
@@ -124,6 +134,11 @@ func (c *Probe) FollowNative(ctx context.Context, args Values, topics ...string)
 // NativeSnapshot holds a result of the query "native".
 type NativeSnapshot = typed.Snapshot[string]
 
+// LiveNative yields each new answer to the query "native". See [typed.Live].
+func (c *Probe) LiveNative(ctx context.Context, args Values) iter.Seq2[typed.Answer[string], error] {
+	return typed.Live[string](ctx, c.group, "native", args)
+}
+
 // Whoami calls the query "whoami".
 func (c *Probe) Whoami(ctx context.Context, options ...quorate.QueryOption) (*Caller, error) {
 	return typed.Query[*Caller](ctx, c.group, "whoami", WhoamiArgs{}, options...)
@@ -136,6 +151,11 @@ func (c *Probe) FollowWhoami(ctx context.Context, topics ...string) iter.Seq2[qu
 
 // WhoamiSnapshot holds a result of the query "whoami".
 type WhoamiSnapshot = typed.Snapshot[*Caller]
+
+// LiveWhoami yields each new answer to the query "whoami". See [typed.Live].
+func (c *Probe) LiveWhoami(ctx context.Context) iter.Seq2[typed.Answer[*Caller], error] {
+	return typed.Live[*Caller](ctx, c.group, "whoami", WhoamiArgs{})
+}
 
 // AddedEvent is the event "added". A counter changed.
 type AddedEvent struct {

@@ -215,6 +215,11 @@ public final class Awkward {
     /** The result of the query "follow" at a log index. It supersedes all earlier items. */
     public record FollowSnapshot(Tree value, long index) implements TypedItem {}
 
+    /** Delivers each new answer to the query "follow". See {@link TypedGroup#live}. */
+    public io.quorate.client.LiveQuery<Tree> liveFollow() {
+        return group.live("follow", FollowArgs.CODEC, new FollowArgs(), Tree.CODEC);
+    }
+
     /** Calls the query "names". */
     public CompletableFuture<PageRow> names(NamesArgs args) {
         return names(args, QueryOptions.linearizable());
@@ -232,6 +237,11 @@ public final class Awkward {
 
     /** The result of the query "names" at a log index. It supersedes all earlier items. */
     public record NamesSnapshot(PageRow value, long index) implements TypedItem {}
+
+    /** Delivers each new answer to the query "names". See {@link TypedGroup#live}. */
+    public io.quorate.client.LiveQuery<PageRow> liveNames(NamesArgs args) {
+        return group.live("names", NamesArgs.CODEC, args, PageRow.CODEC);
+    }
 
     /** Calls the query "pair". */
     public CompletableFuture<PairResult> pair() {
@@ -251,6 +261,11 @@ public final class Awkward {
     /** The result of the query "pair" at a log index. It supersedes all earlier items. */
     public record PairSnapshot(PairResult value, long index) implements TypedItem {}
 
+    /** Delivers each new answer to the query "pair". See {@link TypedGroup#live}. */
+    public io.quorate.client.LiveQuery<PairResult> livePair() {
+        return group.live("pair", PairArgs.CODEC, new PairArgs(), PairResult.CODEC);
+    }
+
     /** Calls the query "shapes". */
     public CompletableFuture<Shapes> shapes(Shapes args) {
         return shapes(args, QueryOptions.linearizable());
@@ -269,6 +284,11 @@ public final class Awkward {
     /** The result of the query "shapes" at a log index. It supersedes all earlier items. */
     public record ShapesSnapshot(Shapes value, long index) implements TypedItem {}
 
+    /** Delivers each new answer to the query "shapes". See {@link TypedGroup#live}. */
+    public io.quorate.client.LiveQuery<Shapes> liveShapes(Shapes args) {
+        return group.live("shapes", Shapes.CODEC, args, Shapes.CODEC);
+    }
+
     /** Calls the query "total". */
     public CompletableFuture<BigInteger> total() {
         return total(QueryOptions.linearizable());
@@ -286,6 +306,11 @@ public final class Awkward {
 
     /** The result of the query "total" at a log index. It supersedes all earlier items. */
     public record TotalSnapshot(BigInteger value, long index) implements TypedItem {}
+
+    /** Delivers each new answer to the query "total". See {@link TypedGroup#live}. */
+    public io.quorate.client.LiveQuery<BigInteger> liveTotal() {
+        return group.live("total", TotalArgs.CODEC, new TotalArgs(), Codec.UINT64.nullable());
+    }
 
     /** Returns a client whose calls send null for one argument. See {@link TypedGroup#withNull}. */
     public Awkward withNull(String... path) {

@@ -159,6 +159,11 @@ public final class Probe {
     /** The result of the query "get" at a log index. It supersedes all earlier items. */
     public record GetSnapshot(Row value, long index) implements TypedItem {}
 
+    /** Delivers each new answer to the query "get". See {@link TypedGroup#live}. */
+    public io.quorate.client.LiveQuery<Row> liveGet(GetArgs args) {
+        return group.live("get", GetArgs.CODEC, args, Row.CODEC.nullable());
+    }
+
     /** Calls the query "list". */
     public CompletableFuture<ListResult> list(ListArgs args) {
         return list(args, QueryOptions.linearizable());
@@ -176,6 +181,11 @@ public final class Probe {
 
     /** The result of the query "list" at a log index. It supersedes all earlier items. */
     public record ListSnapshot(ListResult value, long index) implements TypedItem {}
+
+    /** Delivers each new answer to the query "list". See {@link TypedGroup#live}. */
+    public io.quorate.client.LiveQuery<ListResult> liveList(ListArgs args) {
+        return group.live("list", ListArgs.CODEC, args, ListResult.CODEC);
+    }
 
     /** Calls the query "native". */
     public CompletableFuture<String> native_(Values args) {
@@ -195,6 +205,11 @@ public final class Probe {
     /** The result of the query "native" at a log index. It supersedes all earlier items. */
     public record NativeSnapshot(String value, long index) implements TypedItem {}
 
+    /** Delivers each new answer to the query "native". See {@link TypedGroup#live}. */
+    public io.quorate.client.LiveQuery<String> liveNative(Values args) {
+        return group.live("native", Values.CODEC, args, Codec.TEXT);
+    }
+
     /** Calls the query "whoami". */
     public CompletableFuture<Caller> whoami() {
         return whoami(QueryOptions.linearizable());
@@ -212,6 +227,11 @@ public final class Probe {
 
     /** The result of the query "whoami" at a log index. It supersedes all earlier items. */
     public record WhoamiSnapshot(Caller value, long index) implements TypedItem {}
+
+    /** Delivers each new answer to the query "whoami". See {@link TypedGroup#live}. */
+    public io.quorate.client.LiveQuery<Caller> liveWhoami() {
+        return group.live("whoami", WhoamiArgs.CODEC, new WhoamiArgs(), Caller.CODEC.nullable());
+    }
 
     /** Returns a client whose calls send null for one argument. See {@link TypedGroup#withNull}. */
     public Probe withNull(String... path) {

@@ -3,7 +3,9 @@ package io.quorate.acceptance;
 import com.google.gson.FieldNamingPolicy;
 import com.google.gson.Gson;
 import com.google.gson.GsonBuilder;
+import com.google.protobuf.ByteString;
 import io.quorate.client.Group;
+import io.quorate.client.LiveQuery;
 import io.quorate.client.QuorateClient;
 import io.quorate.client.Reply;
 import io.quorate.client.Watch;
@@ -20,6 +22,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Supplier;
 
 /** The conformance driver. Its protocol is described in tests/clients/README.md. */
 final class Driver {
@@ -27,9 +30,11 @@ final class Driver {
             .setFieldNamingPolicy(FieldNamingPolicy.LOWER_CASE_WITH_UNDERSCORES)
             .create();
 
+    private record Stream(Supplier<CompletableFuture<Response>> next, Runnable stop) {}
+
     private final Map<String, QuorateClient> clients = new ConcurrentHashMap<>();
     private final Map<String, String> tokens = new ConcurrentHashMap<>();
-    private final Map<String, Watch> watches = new ConcurrentHashMap<>();
+    private final Map<String, Stream> streams = new ConcurrentHashMap<>();
     private final Map<Long, CompletableFuture<Reply>> commands = new ConcurrentHashMap<>();
 
     public static void main(String[] args) {
@@ -71,8 +76,9 @@ final class Driver {
             case "query" -> group.query(request.bytes(), request.queryOptions()).thenApply(Response::of);
             case "watch" -> register(request, group.watch(request.watchOptions()));
             case "follow" -> register(request, group.follow(request.bytes(), request.watchOptions()));
-            case "next" -> watches.get(request.stream()).next().thenApply(Response::of);
-            case "stop" -> perform(watches.get(request.stream())::close);
+            case "live" -> perform(() -> register(request, group.live(request.bytes())));
+            case "next" -> streams.get(request.stream()).next().get();
+            case "stop" -> perform(streams.get(request.stream()).stop());
             case "create-consumer" ->
                 (request.fromOldest()
                                 ? group.createConsumerFromOldest(request.name())
@@ -105,9 +111,13 @@ final class Driver {
 
     private CompletableFuture<Response> register(Request request, CompletableFuture<Watch> opening) {
         return opening.thenApply(watch -> {
-            watches.put(request.stream(), watch);
+            streams.put(request.stream(), new Stream(() -> watch.next().thenApply(Response::of), watch::close));
             return Response.ok().with("cursor", watch.cursor());
         });
+    }
+
+    private void register(Request request, LiveQuery<ByteString> live) {
+        streams.put(request.stream(), new Stream(() -> live.next().thenApply(Response::of), live::close));
     }
 
     private static CompletableFuture<Response> perform(Runnable action) {

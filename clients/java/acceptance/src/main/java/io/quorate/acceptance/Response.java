@@ -1,6 +1,7 @@
 package io.quorate.acceptance;
 
 import com.google.protobuf.ByteString;
+import io.quorate.client.Answer;
 import io.quorate.client.ConsumerInfo;
 import io.quorate.client.QueryReply;
 import io.quorate.client.QuorateException;
@@ -14,6 +15,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletionException;
 
@@ -38,6 +40,14 @@ record Response(Map<String, Object> fields) {
 
     static Response of(QueryReply reply) {
         return result("reply").payload(reply.payload()).with("index", reply.index());
+    }
+
+    static Response of(Optional<Answer<ByteString>> next) {
+        if (next.isEmpty()) {
+            return result("end");
+        }
+        Answer<ByteString> answer = next.get();
+        return answer.error() == null ? of(new QueryReply(answer.value(), answer.index())) : of(answer.error());
     }
 
     static Response of(List<ConsumerInfo> consumers) {

@@ -24,6 +24,7 @@ final class Cluster {
             Duration timeout,
             Duration sessionTimeout,
             Duration watchIdleTimeout,
+            Duration liveIdleTimeout,
             boolean batching,
             boolean useProxy) {}
 
@@ -37,10 +38,13 @@ final class Cluster {
     final Map<String, RoutedOperation.Fetch> rangeFetches = new HashMap<>();
     final Set<Operation<?>> operations = new HashSet<>();
     final Set<Subscription> subscriptions = new HashSet<>();
+    final Set<AnswerSource> liveQueries = new HashSet<>();
     /** The index of the address at which a call starts if it knows no leader. */
     int preferred;
     /** A cluster that has accepted an idempotency key is finalized, so it has no older nodes. */
     boolean acceptsKeys;
+    /** Whether the token is known to be an end user's JWT, which permits neither sessions nor range maps. */
+    boolean endUser;
 
     boolean closed;
     private final Map<String, Connection> connections = new HashMap<>();
@@ -63,6 +67,16 @@ final class Cluster {
         return connection;
     }
 
+    /** Returns whether a call was refused because the caller is an end user, and remembers that. */
+    boolean detectUser(RuntimeException error) {
+        boolean refused = error instanceof QuorateException known
+                && known.reason().equals("PERMISSION_DENIED")
+                && "user".equals(known.metadata().get("jwt"));
+        endUser |= refused;
+        acceptsKeys |= refused; // only a finalized cluster has users
+        return refused;
+    }
+
     /** Makes later calls start at another node. */
     void avoid(String group, String address) {
         leaders.remove(group, address);
@@ -83,6 +97,7 @@ final class Cluster {
         }
         closed = true;
         List.copyOf(subscriptions).forEach(Subscription::close);
+        List.copyOf(liveQueries).forEach(AnswerSource::close);
         List.copyOf(operations).forEach(operation -> operation.fail(Failure.closed()));
         var closing = sessions.values().stream().map(session -> session.close(CLOSE_TIMEOUT));
         // A session that cannot be closed expires.

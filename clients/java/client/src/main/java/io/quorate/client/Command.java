@@ -11,6 +11,8 @@ import io.quorate.v1.SubmitResponse;
 import io.quorate.v1.TrapKind;
 import java.util.List;
 import java.util.Objects;
+import java.util.UUID;
+import java.util.concurrent.TimeUnit;
 
 /** A command. After an ambiguous attempt, it ends with the plugin's outcome or as unknown. */
 final class Command extends RoutedOperation<Reply> implements BatchStream.Request {
@@ -18,12 +20,16 @@ final class Command extends RoutedOperation<Reply> implements BatchStream.Reques
     private static final int RENEWALS_MAX = 3;
 
     private static final int REFUSALS_PER_TICKET = 3;
+    /** An end user's idempotency keys last five minutes, so a later retry could apply a command twice. */
+    private static final long USER_RETRY_NANOS = TimeUnit.MINUTES.toNanos(4);
 
     /** The sequence number in the session; 0 while the command waits for one. */
     long sequence;
 
     private final ByteString payload;
     private final SubmitOptions options;
+    private String key;
+    private boolean usesSession;
     private Session session;
     private int renewals;
     private int refusals;
@@ -32,7 +38,9 @@ final class Command extends RoutedOperation<Reply> implements BatchStream.Reques
         super(cluster, group, routingKey, options.timeout);
         this.payload = Objects.requireNonNull(payload, "command");
         this.options = options;
-        repeatable = options.session || !options.key.isEmpty();
+        key = options.key;
+        usesSession = options.session;
+        repeatable = usesSession || !key.isEmpty();
         reportsUnknown = true;
     }
 
@@ -44,18 +52,24 @@ final class Command extends RoutedOperation<Reply> implements BatchStream.Reques
     @Override
     boolean settles(RuntimeException refusal) {
         // The session stores this refusal as the ticket's answer.
-        return options.session && hasReason(refusal, "WRONG_RANGE");
+        return usesSession && hasReason(refusal, "WRONG_RANGE");
     }
 
     @Override
     boolean repeatableElsewhere() {
         // Unlike a session, the outcome of an idempotency key moves with the routing key.
-        return !options.key.isEmpty();
+        return !key.isEmpty();
     }
 
     @Override
     void beginInRange() {
-        if (options.session) {
+        if (cluster.endUser && repeatable) {
+            key = usesSession ? UUID.randomUUID().toString() : key;
+            usesSession = false;
+            session = null;
+            limitRemaining(USER_RETRY_NANOS);
+        }
+        if (usesSession) {
             sequence = 0;
             session = cluster.sessions.computeIfAbsent(group, name -> new Session(cluster, name));
             session.enter(this);
@@ -66,7 +80,7 @@ final class Command extends RoutedOperation<Reply> implements BatchStream.Reques
 
     @Override
     void send(Attempt attempt) {
-        if (options.key.isEmpty() || cluster.acceptsKeys) {
+        if (key.isEmpty() || cluster.acceptsKeys) {
             transmit(attempt);
         } else {
             KeyProbe.before(attempt, () -> transmit(attempt));
@@ -79,7 +93,7 @@ final class Command extends RoutedOperation<Reply> implements BatchStream.Reques
             return;
         }
         var request =
-                SubmitRequest.newBuilder().setGroup(group).setCommand(payload).setIdempotencyKey(options.key);
+                SubmitRequest.newBuilder().setGroup(group).setCommand(payload).setIdempotencyKey(key);
         if (session != null) {
             request.setTicket(session.ticket(sequence));
         }
@@ -95,7 +109,7 @@ final class Command extends RoutedOperation<Reply> implements BatchStream.Reques
 
     @Override
     public int bytes() {
-        return payload.size() + keyBytes() + group.length() + options.key.length() + options.traceparent.length();
+        return payload.size() + keyBytes() + group.length() + key.length() + options.traceparent.length();
     }
 
     @Override
@@ -104,7 +118,7 @@ final class Command extends RoutedOperation<Reply> implements BatchStream.Reques
                 .setSequence(streamSequence)
                 .setGroup(alias)
                 .setCommand(payload)
-                .setIdempotencyKey(options.key)
+                .setIdempotencyKey(key)
                 .setTimeoutMs(remainingMillis())
                 .setTraceparent(options.traceparent);
         if (session != null) {
@@ -123,7 +137,7 @@ final class Command extends RoutedOperation<Reply> implements BatchStream.Reques
 
     private void applied(Attempt attempt, SubmitResponse response) {
         cluster.leaders.put(group, attempt.connection.address);
-        cluster.acceptsKeys |= !options.key.isEmpty();
+        cluster.acceptsKeys |= !key.isEmpty();
         Outcome outcome = response.getOutcome();
         Position position = Position.of(response.getPosition());
         if (outcome.getTrapped().getKind() == TrapKind.TRAP_KIND_ENTRY_FULL) {
@@ -141,7 +155,7 @@ final class Command extends RoutedOperation<Reply> implements BatchStream.Reques
 
     @Override
     boolean restarts(QuorateException error) {
-        boolean needsNewTicket = false;
+        boolean needsNewTicket = session != null && cluster.detectUser(error);
         if (session != null && hasReason(error, "SESSION_EXPIRED")) {
             session.expired();
             needsNewTicket = renewals++ < RENEWALS_MAX;

@@ -150,10 +150,14 @@ record Failure(QuorateException error, Action action, boolean ambiguous) {
     }
 
     static QuorateException unsupported(String message) {
+        return unsupported(message, "0.3.0");
+    }
+
+    static QuorateException unsupported(String message, String release) {
         return new QuorateException(
                 "NOT_FINALIZED",
                 message,
-                "the node runs a release before 0.3.0",
+                "the node runs a release before " + release,
                 "upgrade all nodes, and then run `quorate cluster finalize`");
     }
 

@@ -93,7 +93,7 @@ public final class Group {
 
     /**
      * Submits a command, and retries until the timeout where that is safe. Concurrent commands may be applied in any
-     * order.
+     * order. For an end user, a random idempotency key replaces the session, and retries end after four minutes.
      *
      * <p>The future fails with {@link RejectionException}, {@link TrapException} or {@link QuorateException} if the
      * state is unchanged, and with {@link UnknownOutcomeException} if it may have changed. Cancelling it stops the
@@ -165,6 +165,24 @@ public final class Group {
                 options.request.getStartCase() == StartCase.START_NOT_SET && !options.request.getProgress(),
                 "follow supports neither a starting point nor progress items");
         return new Subscription(cluster, name, options, Objects.requireNonNull(query, "query"), routingKey).launch();
+    }
+
+    /** Returns a live text query. See {@link #live(ByteString)}. */
+    public LiveQuery<ByteString> live(String query) {
+        return live(ByteString.copyFromUtf8(query));
+    }
+
+    /**
+     * Delivers the answer to a linearizable query, and then a new answer whenever it differs. Intermediate answers can
+     * be skipped. A rejection or a trap is an {@link Answer} too, and does not end the live query.
+     */
+    public LiveQuery<ByteString> live(ByteString query) {
+        return live(query, Function.identity());
+    }
+
+    /** Like {@link #live(ByteString)}, but decodes each answer. If that throws, this and every later read fails. */
+    public <T> LiveQuery<T> live(ByteString query, Function<Answer<ByteString>, Answer<T>> decode) {
+        return new LiveQuery<>(new AnswerSource(cluster, name, routingKey, query), decode);
     }
 
     /**

@@ -35,8 +35,8 @@ abstract class Operation<T> {
     /** Whether the operation failed for a reason that may pass. */
     boolean transientFailure;
 
-    private final long deadlineNanos;
     private final List<Attempt> attempts = new ArrayList<>(1);
+    private long deadlineNanos;
     private BiConsumer<T, RuntimeException> listener;
     private Route route;
     private Attempt newest;
@@ -107,6 +107,11 @@ abstract class Operation<T> {
 
     final long remainingNanos() {
         return deadlineNanos - System.nanoTime();
+    }
+
+    /** Moves the deadline to at most {@code nanos} from now. */
+    final void limitRemaining(long nanos) {
+        deadlineNanos -= Math.max(0, remainingNanos() - nanos);
     }
 
     /** Never 0, which would select the node's default timeout. */

@@ -160,6 +160,7 @@ public final class QuorateClient implements AutoCloseable {
         private Duration timeout = Duration.ofSeconds(10);
         private Duration sessionTimeout = Duration.ZERO; // the node chooses
         private Duration watchIdleTimeout = Duration.ofSeconds(15);
+        private Duration liveIdleTimeout = Duration.ofSeconds(30);
         private boolean batching = true;
         private boolean useProxy;
 
@@ -206,9 +207,13 @@ public final class QuorateClient implements AutoCloseable {
             return this;
         }
 
-        /** Sets the silence after which a watch reconnects. The default is 15 seconds; nodes report every 5. */
+        /**
+         * Sets the silence after which a watch or a live query reconnects. The defaults are 15 and 30 seconds; nodes
+         * report every 5 and 10, respectively.
+         */
         public Builder watchIdleTimeout(Duration limit) {
             watchIdleTimeout = Arguments.duration("watch idle timeout", limit);
+            liveIdleTimeout = watchIdleTimeout;
             return this;
         }
 
@@ -231,7 +236,15 @@ public final class QuorateClient implements AutoCloseable {
          */
         public QuorateClient build() {
             return new QuorateClient(new Cluster.Settings(
-                    addresses, security, tokens, timeout, sessionTimeout, watchIdleTimeout, batching, useProxy));
+                    addresses,
+                    security,
+                    tokens,
+                    timeout,
+                    sessionTimeout,
+                    watchIdleTimeout,
+                    liveIdleTimeout,
+                    batching,
+                    useProxy));
         }
     }
 }

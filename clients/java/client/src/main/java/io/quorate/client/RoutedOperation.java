@@ -29,11 +29,16 @@ abstract class RoutedOperation<T> extends Operation<T> {
 
     /** Returns the group or range at which an operation would start now, or null if that requires fetching the map. */
     static String owner(Cluster cluster, String name, RoutingKey routingKey) {
-        if (routingKey == null || RangeMap.isRange(name)) {
+        if (routingKey == null || RangeMap.isRange(name) || cluster.endUser) {
             return name;
         }
         RangeMap map = cluster.rangeMaps.get(name);
         return map == null ? null : map.owner(routingKey);
+    }
+
+    /** Whether the key has moved, its range was deleted, or the group has become sharded. */
+    static boolean misrouted(RuntimeException error) {
+        return hasReason(error, "WRONG_RANGE", "GROUP_NOT_FOUND", "KEY_REQUIRED", "RANGE_REQUIRED");
     }
 
     /** Starts in the range that {@link #group} names. */
@@ -68,13 +73,18 @@ abstract class RoutedOperation<T> extends Operation<T> {
 
     @Override
     final void fail(RuntimeException error) {
-        // The key has moved, its range was deleted, or the group has become sharded.
+        // The node routes an end user's requests, so no other error can come from a stale map.
         boolean misrouted = routingKey != null
                 && !RangeMap.isRange(name)
-                && hasReason(error, "WRONG_RANGE", "GROUP_NOT_FOUND", "KEY_REQUIRED", "RANGE_REQUIRED");
+                && (cluster.endUser ? hasReason(error, "WRONG_RANGE") : misrouted(error));
         boolean mayBeApplied = ambiguous() && !settles(error);
         if (!misrouted || mayBeApplied && !repeatableElsewhere() || remainingNanos() <= RETRY_MIN_NANOS) {
             super.fail(error);
+            return;
+        }
+        if (cluster.endUser) {
+            reset(error, mayBeApplied);
+            after(Backoff.movingNanos(), this::begin);
             return;
         }
         RangeMap map = cluster.rangeMaps.get(name).redirected(routingKey, group, ((QuorateException) error).metadata());
@@ -117,7 +127,7 @@ abstract class RoutedOperation<T> extends Operation<T> {
         boolean hasMoreTime = awaited.listing.remainingNanos() <= 0 && remainingNanos() > RETRY_MIN_NANOS;
         transientFailure = awaited.listing.transientFailure && !hasMoreTime;
         awaited = null;
-        if (error == null) {
+        if (error == null || cluster.detectUser(error)) {
             begin();
         } else if (hasMoreTime && !cluster.closed) {
             fetchMap();

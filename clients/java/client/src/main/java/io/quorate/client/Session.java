@@ -65,7 +65,7 @@ final class Session {
         return id == null ? withoutAmbiguity(opening.deadlineError()) : Failure.timedOut();
     }
 
-    /** Moves the waiting commands to a new session. Those in flight keep their tickets. */
+    /** Restarts the waiting commands without this session. Those in flight keep their tickets. */
     void expired() {
         cluster.sessions.remove(group, this);
         List<Command> moved = List.copyOf(waiting);
@@ -103,6 +103,10 @@ final class Session {
             id = response.getSession();
             window = Math.max(1, response.getCommandsMax());
             admitWaiting();
+            return;
+        }
+        if (cluster.detectUser(error)) {
+            expired();
             return;
         }
         // A command with a later deadline is not bound by that of the command that started the opening.

@@ -5,7 +5,10 @@ import com.google.gson.JsonElement;
 import com.google.gson.JsonNull;
 import com.google.gson.JsonObject;
 import com.google.gson.JsonPrimitive;
+import com.google.protobuf.ByteString;
+import io.quorate.client.Answer;
 import io.quorate.client.Group;
+import io.quorate.client.LiveQuery;
 import io.quorate.client.QueryOptions;
 import io.quorate.client.QuorateException;
 import io.quorate.client.RejectionException;
@@ -150,6 +153,16 @@ public final class TypedGroup {
                 return snapshot.apply(value, raw.reply().index());
             }
             return decodeEvent(item);
+        });
+    }
+
+    /** Like {@link Group#live(ByteString)}, with typed answers. A {@link DecodeException} fails all later reads. */
+    public <A, R> LiveQuery<R> live(String method, Codec<A> codec, A args, Codec<R> result) {
+        JsonObject request = request(method, codec, args);
+        return routed(method, request).live(ByteString.copyFromUtf8(request.toString()), answer -> {
+            RuntimeException error = answer.error() instanceof RejectionException raw ? specific(raw) : answer.error();
+            R value = error == null ? result.parse(answer.value(), "the result of " + method) : null;
+            return new Answer<>(value, error, answer.index());
         });
     }
 

@@ -1,0 +1,34 @@
+package quorate
+
+import (
+	"crypto/rand"
+	"time"
+)
+
+// An end user's idempotency keys last five minutes, so a later retry could apply a command twice.
+const maxUserRetryTime = 4 * time.Minute
+
+// isUser reports whether the token is known to be an end user's JWT, which permits neither sessions nor range maps.
+func (c *Client) isUser() bool { return c.userRefusal.Load() != nil }
+
+// detectUser reports whether a call was refused because the caller is an end user, and remembers that.
+func (c *Client) detectUser(err error) bool {
+	refusal, ok := err.(*Error)
+	if !ok || refusal.Reason != "PERMISSION_DENIED" || refusal.Metadata["jwt"] != "user" {
+		return false
+	}
+	c.acceptsKeys.Store(true) // Only a finalized cluster has users.
+	c.userRefusal.Store(refusal)
+	return true
+}
+
+// forUser returns a copy that has an idempotency key in place of a ticket, and ends before the key expires.
+func (c command) forUser() *command {
+	if !c.keyed {
+		c.key, c.keyed = rand.Text(), true
+	}
+	if limit := time.Now().Add(maxUserRetryTime); limit.Before(c.deadline) {
+		c.deadline = limit
+	}
+	return &c
+}
