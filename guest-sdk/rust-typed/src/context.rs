@@ -1,7 +1,7 @@
 //! The contexts that typed methods receive: `View` for queries, and `Context` for all others.
 
 use crate::{
-    IndexError, Plugin, Scheduled, Time,
+    IndexError, Plugin, Scheduled, Time, User,
     decode::ValidationError,
     definition::{Answer, TableDefinition},
     index::maintenance::Maintenance,
@@ -62,6 +62,12 @@ impl<'a> View<'a> {
     #[must_use]
     pub fn caller(&self) -> Option<Caller> {
         self.host.caller().map(|raw::Caller { tenant, name, role }| Caller { tenant, name, role })
+    }
+
+    /// Returns the caller if it is an end user. Only a method whose `access` lists `user` can have one.
+    #[must_use]
+    pub fn user(&self) -> Option<User> {
+        User::current(self.host)
     }
 
     /// Returns the routing key to which this call's tables and schedules are scoped.

@@ -24,6 +24,8 @@ pub trait Plugin: Sized + 'static {
     #[doc(hidden)]
     const METHODS: &'static [Method<Self>];
     #[doc(hidden)]
+    const DECLARES_ACCESS: bool = false;
+    #[doc(hidden)]
     const TABLES: &'static [TableDefinition];
     #[doc(hidden)]
     const INDEXES: &'static Indexes = &Indexes::NONE;
@@ -66,6 +68,8 @@ pub struct Method<P> {
     pub name: &'static str,
     pub description: &'static str,
     pub routing_key: Option<&'static str>,
+    /// The kinds of callers in alphabetical order, or `None` for the default.
+    pub access: Option<&'static [&'static str]>,
     pub args: SchemaOf,
     pub result: SchemaOf,
     pub handler: Handler<P>,

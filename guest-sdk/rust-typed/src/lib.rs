@@ -7,6 +7,7 @@
 
 #![expect(clippy::test_attr_in_doctest, reason = "the example is the template, whose test runs elsewhere")]
 
+mod access;
 mod context;
 mod decode;
 mod definition;
@@ -27,6 +28,7 @@ mod table;
 pub mod testing;
 mod wire;
 
+pub use access::User;
 pub use context::{Caller, Context, View};
 pub use definition::{Data, Events, Never, Plugin, Rejections};
 pub use index::{

@@ -1,7 +1,7 @@
 //! Dispatches requests and timers to a plugin's methods.
 
 use crate::{
-    Context, Migration, Plugin, View,
+    Context, Migration, Plugin, View, access,
     context::StoreAccess,
     decode::ValidationError,
     definition::{Answer, Handler, Method},
@@ -28,9 +28,11 @@ pub(crate) fn find<P: Plugin>(request: &Request) -> Option<&'static Method<P>> {
 impl<P: Plugin> raw::StoreMachine for Machine<P> {
     fn apply(&self, context: &raw::Context, store: &mut raw::Store, command: &[u8]) -> Answer {
         let request = Request::parse(command)?;
-        let Some(&Method { handler: Handler::Command(run), routing_key, .. }) = find::<P>(&request) else {
+        let Some(&Method { handler: Handler::Command(run), routing_key, access, .. }) = find::<P>(&request)
+        else {
             return Err(request.unknown_method("command"));
         };
+        access::check::<P>(context, &request.method, access)?;
         let mut context = Context::new(context, store, request.route(routing_key)?, 1);
         context.check_route::<P>(routing_key)?;
         let answer = run(&mut context, &request.args);
@@ -45,9 +47,11 @@ impl<P: Plugin> raw::StoreMachine for Machine<P> {
                 None => Ok(wire::to_bytes(&describe::<P>()).into()),
             };
         }
-        let Some(&Method { handler: Handler::Query(run), routing_key, .. }) = find::<P>(&request) else {
+        let Some(&Method { handler: Handler::Query(run), routing_key, access, .. }) = find::<P>(&request)
+        else {
             return Err(request.unknown_method("query"));
         };
+        access::check::<P>(host, &request.method, access)?;
         let view = View::new::<P>(host, StoreAccess::Read(store), request.route(routing_key)?);
         view.check_route::<P>(routing_key)?;
         view.finish(run(&view, &request.args))

@@ -58,7 +58,8 @@ impl<P: Plugin> Harness<P> {
     /// Returns the plugin's rejection, after discarding the call's effects.
     ///
     /// # Panics
-    /// Panics if the plugin traps or the SDK rejects the arguments. Test those with [`Harness::outcome`].
+    /// Panics if the plugin traps or the SDK rejects the arguments or the caller. Test those with
+    /// [`Harness::outcome`].
     #[track_caller]
     pub fn run<T: DeserializeOwned>(&mut self, call: Call<P, T>) -> Result<T, P::Rejection> {
         match self.outcome(call) {
@@ -96,6 +97,19 @@ impl<P: Plugin> Harness<P> {
     /// Sets the caller of later commands and queries. Initially, there is none.
     pub fn set_caller(&mut self, caller: Option<Caller>) {
         self.raw.set_caller(caller.map(|Caller { tenant, name, role }| raw::Caller { tenant, name, role }));
+    }
+
+    /// Sets the caller to an end user of the group's tenant.
+    ///
+    /// # Panics
+    /// Panics unless `claims` is a JSON object.
+    #[track_caller]
+    pub fn set_user(&mut self, issuer: &str, subject: &str, claims: &str) {
+        assert!(
+            wire::parse(claims.as_bytes()).is_ok_and(|json| json.is_object()),
+            "claims must be a JSON object"
+        );
+        self.raw.set_user(issuer, subject, claims);
     }
 
     /// Returns the log time, which passes only in [`Harness::advance`] and while callbacks run.

@@ -78,6 +78,14 @@ impl Host {
         backend::caller()
     }
 
+    /// Returns the caller's selected claims as a JSON object, or `None` unless the caller is an end user.
+    ///
+    /// Users can call a plugin only if its export macro lists `user`.
+    #[must_use]
+    pub fn claims(&self) -> Option<String> {
+        backend::claims()
+    }
+
     /// Returns the next pseudorandom number, derived from the group and the command's log position. It is the
     /// same on every replica, so do not use it for secrets. Queries and lifecycle callbacks use the position
     /// of the last applied command.

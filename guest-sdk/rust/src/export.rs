@@ -6,7 +6,7 @@ mod entry_points;
 mod glue;
 
 #[cfg(target_arch = "wasm32")]
-pub use entry_points::{Answer, EntryPoints, Lowered, apply, query};
+pub use entry_points::{Answer, EntryPoints, Lowered, admit_users, apply, query};
 #[cfg(target_arch = "wasm32")]
 pub use glue::{MemoryAdapter, MemorySlot, StoreAdapter};
 
@@ -16,13 +16,15 @@ pub use glue::{MemoryAdapter, MemorySlot, StoreAdapter};
 /// exports [`Lifecycle`](crate::Lifecycle), [`StoreTimers`](crate::StoreTimers) and
 /// [`StoreUpgrade`](crate::StoreUpgrade). `resharding` exports [`StoreResharding`](crate::StoreResharding).
 /// `answers` exports [`StoreAnswers`](crate::StoreAnswers).
+///
+/// `user` opens the plugin to end users. It must then check the caller of every command and query.
 #[macro_export]
 macro_rules! export_store_machine {
     ($machine:ty $(, $part:ident)* $(,)?) => {
         #[cfg(target_arch = "wasm32")]
         const _: () = {
             type Exported = $crate::export::StoreAdapter<$machine>;
-            $crate::__export_entry_points!(Exported);
+            $crate::__export_entry_points!(Exported $(, $part)*);
             $($crate::__export_part!(Exported, $part);)*
         };
         $crate::__assert_implements!($machine, $crate::StoreMachine);
@@ -41,13 +43,15 @@ macro_rules! export_store_machine {
 /// also exports [`Lifecycle`](crate::Lifecycle), [`MemoryTimers`](crate::MemoryTimers) and
 /// [`MemoryUpgrade`](crate::MemoryUpgrade). `resharding` exports [`MemoryResharding`](crate::MemoryResharding).
 /// `answers` exports [`MemoryAnswers`](crate::MemoryAnswers).
+///
+/// `user` opens the plugin to end users. It must then check the caller of every command and query.
 #[macro_export]
 macro_rules! export_memory_machine {
     ($machine:ty $(, $part:ident)* $(,)?) => {
         #[cfg(target_arch = "wasm32")]
         const _: () = {
             $crate::__memory_slot!($machine);
-            $crate::__export_entry_points!(Exported);
+            $crate::__export_entry_points!(Exported $(, $part)*);
             $crate::bindings::snapshot::__export_snapshot!(Exported with_types_in $crate::bindings::snapshot);
             $($crate::__export_part!(Exported, $part);)*
         };
@@ -64,6 +68,7 @@ macro_rules! export_memory_machine {
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __export_part {
+    ($exported:ident, user) => {};
     ($exported:ident, lifecycle) => {
         $crate::bindings::lifecycle::__export_lifecycle!($exported with_types_in $crate::bindings::lifecycle);
     };
@@ -118,6 +123,7 @@ macro_rules! __assert_implements {
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __assert_implements_part {
+    ($machine:ty, $timers:ident, $upgrade:ident, $resharding:ident, $answers:ident, user) => {};
     ($machine:ty, $timers:ident, $upgrade:ident, $resharding:ident, $answers:ident, lifecycle) => {
         $crate::__assert_implements!($machine, $crate::Lifecycle);
     };

@@ -15,12 +15,13 @@ use wit_bindgen_rust::Opts;
 
 /// The name and WIT items of each generated world. The worlds are separate, so that a plugin exports only the
 /// interfaces that it implements.
-const WORLDS: [(&str, &str); 12] = [
+const WORLDS: [(&str, &str); 13] = [
     (
         "imports",
         "import quorate:machine/host@0.1.0; import quorate:machine/snapshot-stream@0.1.0; import quorate:machine/store@0.1.0;",
     ),
     ("caller", "import quorate:machine/caller@0.1.0;"),
+    ("user", "import quorate:machine/user@0.1.0;"),
     ("range", "import quorate:machine/range@0.1.0;"),
     ("event-key", "import quorate:machine/event-key@0.1.0;"),
     ("outbox", "import quorate:machine/outbox@0.1.0;"),

@@ -18,6 +18,9 @@ use syn::{Attribute, Error, Expr, ExprLit, Lit, parse_macro_input};
 /// the option `routing_key = ARGUMENT`. A method has the name of its function, unless it has the option
 /// `name = "NAME"`. A callback's last parameter is the `Outcome` of a message.
 ///
+/// An option such as `access = [user, token]` says who may call a command or query: end users, groups or tokens. The
+/// default is `[group, token]`.
+///
 /// The macro adds the function `call()`, whose methods build calls for scheduling, messages and tests.
 #[proc_macro_attribute]
 pub fn plugin(options: TokenStream, item: TokenStream) -> TokenStream {

@@ -3,8 +3,9 @@
 use crate::{conditions, derives, doc_comment, fail, has_name, is_type, take_attributes};
 use proc_macro2::{Span, TokenStream};
 use quote::{format_ident, quote, quote_spanned};
+use std::collections::BTreeSet;
 use syn::{Attribute, FnArg, Ident, ImplItemFn, LitStr, Meta, Pat, Result, ReturnType, Signature, Type};
-use syn::{ext::IdentExt, spanned::Spanned};
+use syn::{ext::IdentExt, parse::Parse, parse::ParseStream, spanned::Spanned};
 
 pub(crate) struct Method {
     /// The definition of the method's argument type.
@@ -14,12 +15,15 @@ pub(crate) struct Method {
     /// The builder method on the type that `call()` returns.
     pub(crate) call: TokenStream,
     pub(crate) has_routing_key: bool,
+    /// The kinds of callers, or `None` for the default.
+    pub(crate) access: Option<BTreeSet<String>>,
 }
 
 #[derive(Default)]
 struct Options {
     name: Option<String>,
     routing_key: Option<Ident>,
+    access: Option<BTreeSet<String>>,
 }
 
 struct Parameter {
@@ -35,7 +39,9 @@ pub(crate) fn expand(plugin: &Type, marker: &Attribute, function: &mut ImplItemF
     let outcome_type = has_name(marker, &["callback"]).then(|| outcome_type(&function.sig)).transpose()?;
     let is_callback = outcome_type.is_some();
     let parameters = parameters(&mut function.sig, is_query, is_callback)?;
-    let Options { name, routing_key } = options(marker, &parameters)?;
+    let Options { name, routing_key, access } = options(marker, &parameters)?;
+    let access = access.filter(|kinds| kinds.iter().ne(["group", "token"]));
+    let kinds = access.as_ref().map_or_else(|| quote!(None), |kinds| quote!(Some(&[#(#kinds),*])));
     let has_routing_key = routing_key.is_some();
     // Mark the routing key argument as used, because the SDK uses it even if the function does not.
     if let Some(key) =
@@ -96,6 +102,7 @@ pub(crate) fn expand(plugin: &Type, marker: &Attribute, function: &mut ImplItemF
             name: #checked_name,
             description: #description,
             routing_key: #routing_key,
+            access: #kinds,
             args: #args_schema::<#record>,
             result: #private::schema::<#result>,
             handler: #private::Handler::#kind(|#context, #json, #outcome| {
@@ -116,7 +123,7 @@ pub(crate) fn expand(plugin: &Type, marker: &Attribute, function: &mut ImplItemF
             #call::new::<#record>(#name, &#packed)
         }
     };
-    Ok(Method { args: quote!(#conditions #args), entry, call, has_routing_key })
+    Ok(Method { args: quote!(#conditions #args), entry, call, has_routing_key, access })
 }
 
 /// Returns the type of a callback's last parameter, which the compiler checks.
@@ -191,8 +198,16 @@ fn options(marker: &Attribute, parameters: &[Parameter]) -> Result<Options> {
         if has_name(marker, &["scheduled", "callback"]) {
             return Err(option.error("expected `name = \"NAME\"`; this method inherits the routing key"));
         }
+        if option.path.is_ident("access") {
+            return match options.access.replace(caller_kinds(option.value()?)?) {
+                Some(_) => Err(option.error("list all kinds of callers in one `access`")),
+                None => Ok(()),
+            };
+        }
         if !option.path.is_ident("routing_key") {
-            return Err(option.error("expected `routing_key = ARGUMENT` or `name = \"NAME\"`"));
+            return Err(
+                option.error("expected `routing_key = ARGUMENT`, `access = [KIND]` or `name = \"NAME\"`")
+            );
         }
         let name: Ident = option.value()?.parse()?;
         // Attributes can change an argument's name in JSON, so if there are any, leave this check to
@@ -207,4 +222,16 @@ fn options(marker: &Attribute, parameters: &[Parameter]) -> Result<Options> {
         Ok(())
     })?;
     Ok(options)
+}
+
+fn caller_kinds(input: ParseStream) -> Result<BTreeSet<String>> {
+    let span = input.span();
+    let list;
+    syn::bracketed!(list in input);
+    let kinds = list.parse_terminated(Ident::parse, syn::Token![,])?;
+    let kinds: BTreeSet<_> = kinds.iter().map(Ident::to_string).collect();
+    if kinds.is_empty() || kinds.iter().any(|kind| !["group", "token", "user"].contains(&kind.as_str())) {
+        return Err(syn::Error::new(span, "expected a non-empty list of `group`, `token` and `user`"));
+    }
+    Ok(kinds)
 }

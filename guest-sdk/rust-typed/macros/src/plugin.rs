@@ -64,6 +64,9 @@ pub(crate) fn expand(options: TokenStream, mut block: ItemImpl) -> Result<TokenS
     let (routed, resharding) = is_routed
         .then(|| (quote!(impl ::quorate_typed::private::Routed for #plugin {}), quote!(resharding)))
         .unzip();
+    let kinds: Vec<_> = methods.iter().filter_map(|method| method.access.as_ref()).flatten().collect();
+    let declares_access = !kinds.is_empty();
+    let user = kinds.iter().any(|kind| *kind == "user").then(|| quote!(user,));
     Ok(quote! {
         #block
 
@@ -75,6 +78,7 @@ pub(crate) fn expand(options: TokenStream, mut block: ItemImpl) -> Result<TokenS
                 type Event = #events;
                 type Rejection = #rejections;
                 const METHODS: &'static [::quorate_typed::private::Method<Self>] = &[#(#entries),*];
+                const DECLARES_ACCESS: bool = #declares_access;
                 const TABLES: &'static [::quorate_typed::private::TableDefinition] = &[#(#tables),*];
                 #indexes
                 #migration
@@ -100,7 +104,7 @@ pub(crate) fn expand(options: TokenStream, mut block: ItemImpl) -> Result<TokenS
                 pub(crate) fn call() -> __Calls { __Calls }
             }
 
-            ::quorate_typed::raw::export_store_machine!(::quorate_typed::Machine<#plugin>, answers, timers, upgrade, #resharding);
+            ::quorate_typed::raw::export_store_machine!(::quorate_typed::Machine<#plugin>, answers, timers, upgrade, #user #resharding);
         };
     })
 }

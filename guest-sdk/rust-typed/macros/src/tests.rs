@@ -18,6 +18,10 @@ fn invalid_plugins_get_explanatory_errors() {
         ("#[query(route = a)] fn f(c: &View, a: String) {}", "expected `routing_key"),
         ("#[scheduled(routing_key = a)] fn f(c: &mut Context<Self>, a: String) {}", "inherits"),
         ("#[callback(routing_key = a)] fn f(c: &mut Context<Self>, a: String, o: O) {}", "inherits"),
+        ("#[query(access = [])] fn f(c: &View) {}", "non-empty list"),
+        ("#[query(access = [users])] fn f(c: &View) {}", "non-empty list"),
+        ("#[query(access = [token], access = [user])] fn f(c: &View) {}", "in one `access`"),
+        ("#[scheduled(access = [user])] fn f(c: &mut Context<Self>) {}", "expected `name"),
         ("#[callback] fn f(c: &mut Context<Self>) {}", "last parameter must be `outcome"),
         ("#[command] #[scheduled] fn f() {}", "one kind"),
         ("#[migrate(version = 0)] fn f() {}", "at least 1"),
@@ -26,6 +30,16 @@ fn invalid_plugins_get_explanatory_errors() {
         let block = syn::parse_str(&format!("impl P {{ {function} }}")).unwrap();
         let error = plugin::expand(TokenStream::new(), block).unwrap_err().to_string();
         assert!(error.contains(expected), "{function}: {error}");
+    }
+}
+
+#[test]
+fn only_a_method_for_users_makes_the_plugin_import_user() {
+    for (option, expected) in [("", false), ("access = [group]", false), ("access = [token, user]", true)] {
+        let block = syn::parse_str(&format!("impl P {{ #[query({option})] fn f(c: &View) {{}} }}")).unwrap();
+        let expansion = plugin::expand(TokenStream::new(), block).unwrap().to_string();
+        let (_, parts) = expansion.split_once("export_store_machine").unwrap();
+        assert_eq!(parts.contains("user"), expected, "{option}");
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tests of the behavior that is specific to the Rust SDK. The probe in `tests/typed/rust` covers the
 //! behavior that all SDKs share.
 
+mod access;
 mod arguments;
 mod definitions;
 mod event_keys;

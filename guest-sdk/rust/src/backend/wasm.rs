@@ -5,9 +5,11 @@ use crate::bindings::event_key::quorate::machine::event_key;
 use crate::bindings::imports::quorate::machine::{host, snapshot_stream, store};
 use crate::bindings::outbox::quorate::machine::outbox;
 use crate::bindings::range::quorate::machine::range;
+use crate::bindings::user::quorate::machine::user;
 use crate::{Bounds, Caller, Group, Level, Message, Pair};
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
+use std::hint::black_box;
 
 pub(crate) fn group() -> Group {
     let group = host::group();
@@ -16,6 +18,23 @@ pub(crate) fn group() -> Group {
 
 pub(crate) fn caller() -> Option<Caller> {
     caller::get().map(|caller::Identity { tenant, name, role }| Caller { tenant, name, role })
+}
+
+type ClaimsImport = fn() -> Option<String>;
+
+thread_local! {
+    /// Only `admit_users` refers to the import, so that reading claims cannot open a plugin to users.
+    static CLAIMS: Cell<Option<ClaimsImport>> = const { Cell::new(None) };
+}
+
+/// Links the imports `user` and `caller`, even if the plugin never calls them.
+pub(crate) fn admit_users() {
+    black_box::<fn() -> Option<Caller>>(caller);
+    CLAIMS.set(Some(black_box::<ClaimsImport>(user::claims)));
+}
+
+pub(crate) fn claims() -> Option<String> {
+    CLAIMS.get()?()
 }
 
 pub(crate) fn routing_key() -> Option<Vec<u8>> {

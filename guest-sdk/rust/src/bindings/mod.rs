@@ -12,3 +12,4 @@ pub mod resharding;
 pub mod snapshot;
 pub mod timers;
 pub mod upgrade;
+pub mod user;

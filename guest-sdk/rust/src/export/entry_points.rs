@@ -88,11 +88,26 @@ pub unsafe fn query<Exported: EntryPoints>(request: *mut u8, length: usize) -> *
     lower(Exported::query(&request))
 }
 
+/// Makes the plugin import `user`. It must run before every command and query.
+pub fn admit_users() {
+    crate::backend::admit_users();
+}
+
+/// Prepares an optional interface for a command or query.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __enter_part {
+    (user) => {
+        $crate::export::admit_users()
+    };
+    ($other:ident) => {};
+}
+
 /// Exports `apply` and `query` under the names that the WIT interface specifies.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __export_entry_points {
-    ($exported:ident) => {
+    ($exported:ident $(, $part:ident)*) => {
         $crate::bindings::machine::__export_machine!($exported with_types_in $crate::bindings::machine);
         const _: () = {
             #[unsafe(export_name = "quorate:machine/machine@0.1.0#apply")]
@@ -103,6 +118,7 @@ macro_rules! __export_entry_points {
                 command: *mut u8,
                 length: usize,
             ) -> *const $crate::export::Lowered {
+                $($crate::__enter_part!($part);)*
                 unsafe { $crate::export::apply::<$exported>(index, ordinal, time_ms, command, length) }
             }
             #[unsafe(export_name = "quorate:machine/machine@0.1.0#query")]
@@ -110,6 +126,7 @@ macro_rules! __export_entry_points {
                 request: *mut u8,
                 length: usize,
             ) -> *const $crate::export::Lowered {
+                $($crate::__enter_part!($part);)*
                 unsafe { $crate::export::query::<$exported>(request, length) }
             }
         };

@@ -117,6 +117,17 @@ macro_rules! common_methods {
         /// Sets the caller of subsequent commands and queries. Initially, there is none.
         pub fn set_caller(&mut self, caller: Option<$crate::Caller>) {
             self.harness.caller = caller;
+            self.harness.host.claims = None;
+        }
+
+        /// Sets the caller to an end user of the group's tenant. `claims` is a JSON object.
+        pub fn set_user(&mut self, issuer: &str, subject: &str, claims: &str) {
+            self.harness.caller = Some($crate::Caller {
+                tenant: self.group().name.split_once('/').map(|(tenant, _)| tenant.to_owned()),
+                name: format!("user:{issuer}:{subject}"),
+                role: "user".to_owned(),
+            });
+            self.harness.host.claims = Some(claims.to_owned());
         }
 
         /// Sets the routing key of subsequent commands and queries. Initially, there is none.

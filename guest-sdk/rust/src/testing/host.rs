@@ -73,6 +73,8 @@ pub(crate) struct MemoryHost {
     pub(crate) group: Group,
     /// The caller of the command or query in progress.
     pub(crate) caller: Option<Caller>,
+    /// The claims of that caller, if it is a user.
+    pub(crate) claims: Option<String>,
     /// The routing key of the command or query in progress.
     pub(crate) routing_key: Option<Vec<u8>>,
     pub(crate) is_hashed: bool,
@@ -99,6 +101,7 @@ impl Default for MemoryHost {
         Self {
             group: Group { id: 1, name: "test/group".into() },
             caller: None,
+            claims: None,
             routing_key: None,
             is_hashed: false,
             bounds: Bounds::ALL,
@@ -168,6 +171,12 @@ pub(crate) fn group() -> Group {
 
 pub(crate) fn caller() -> Option<Caller> {
     with_current_host(|host| host.caller.clone())
+}
+
+pub(crate) fn claims() -> Option<String> {
+    with_current_host(|host| {
+        (host.caller.as_ref()?.role == "user").then(|| host.claims.as_deref().unwrap_or("{}").to_owned())
+    })
 }
 
 pub(crate) fn routing_key() -> Option<Vec<u8>> {

@@ -36,6 +36,16 @@ struct Order {
     code: Option<String>,
 }
 
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct Profile {
+    issuer: String,
+    subject: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    org: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    note: Option<String>,
+}
+
 #[events]
 #[derive(Debug, PartialEq)]
 enum Event {
@@ -258,6 +268,19 @@ impl Probe {
     #[query]
     fn whoami(ctx: &View) -> Option<Caller> {
         ctx.caller()
+    }
+
+    #[command(access = [user])]
+    fn note(ctx: &mut Context<Self>, text: String) {
+        let user = ctx.user().expect("only users have access");
+        Self::ROWS.put(ctx, (user.subject, 0_i64), &Row { value: text });
+    }
+
+    #[query(access = [user, token])]
+    fn profile(ctx: &View) -> Option<Profile> {
+        let user = ctx.user()?;
+        let note = Self::ROWS.get(ctx, (&user.subject, 0_i64)).map(|row| row.value);
+        Some(Profile { org: user.claim("org"), note, issuer: user.issuer, subject: user.subject })
     }
 
     #[command]
