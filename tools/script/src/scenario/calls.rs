@@ -120,9 +120,10 @@ impl Scenario<'_> {
             let calls = if first.is_query {
                 vec![self.query(group, &first.bytes, first.key.as_ref())?]
             } else {
+                let caller = self.step_caller();
                 let commands = batch.iter().map(|Request { bytes, key, .. }| {
                     Command::new(bytes.clone())
-                        .with_caller(self.step_caller())
+                        .with_caller(caller.clone())
                         .with_route(key.clone().map(Route::to))
                 });
                 let calls =
