@@ -112,6 +112,7 @@ fn responses(
     };
     stream::iter([Ok(Some(first))])
         .chain(rest)
+        .map(move |next| if is_user { next.map_err(users::redact_error) } else { next })
         .map(move |next| Ok(v1::LiveQueryResponse { answer: next?.map(encode) }))
         .boxed()
 }
