@@ -110,7 +110,6 @@ impl commands_server::Commands for ScriptedGroup {
     type SubmitStreamStream = BoxStream<'static, Result<v1::SubmitStreamResponse, Status>>;
     type LiveQueryStream = BoxStream<'static, Result<v1::LiveQueryResponse, Status>>;
     type WatchStream = BoxStream<'static, Result<v1::WatchResponse, Status>>;
-    type LiveQueryStream = BoxStream<'static, Result<v1::LiveQueryResponse, Status>>;
     type BatchStream = BoxStream<'static, Result<v1::BatchResponse, Status>>;
 
     async fn submit_stream(
@@ -169,13 +168,6 @@ impl commands_server::Commands for ScriptedGroup {
     }
 
     async fn query(&self, _: Request<v1::QueryRequest>) -> Result<Response<v1::QueryResponse>, Status> {
-        unsupported()
-    }
-
-    async fn live_query(
-        &self,
-        _: Request<v1::LiveQueryRequest>,
-    ) -> Result<Response<Self::LiveQueryStream>, Status> {
         unsupported()
     }
 
