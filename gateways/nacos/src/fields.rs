@@ -8,7 +8,8 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 pub(crate) fn contains_token(text: &str) -> bool {
-    mask_tokens(text) != text
+    // An application's own JWTs are allowed. Only they contain dots.
+    text.split('.').any(|part| mask_tokens(part) != part)
 }
 
 /// The largest page size or offset. Plugins count in 32 bits.

@@ -1,4 +1,4 @@
-//! The reasons for which a JWT is not accepted.
+//! The reasons for which a JWT is not accepted, and the masking of JWTs in text.
 
 /// The check that a JWT failed. It contains no part of the JWT, so it is safe to log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -42,4 +42,25 @@ impl JwtRefusal {
             Self::Role => "role",
         }
     }
+}
+
+/// Replaces every JWT in `text`, even a truncated one. Returns `None` if there is none.
+pub(crate) fn mask_jwts(text: &str) -> Option<String> {
+    // The base64 of `{` followed by a quote, a space or a line break. Both the header and the claims start so.
+    let is_object = |part: &str| ["eyJ", "eyA", "ewo", "ew0"].iter().any(|start| part.starts_with(start));
+    let is_base64 = |next: char| next.is_ascii_alphanumeric() || next == '-' || next == '_';
+    let (mut masked, mut copied, mut scanned) = (String::new(), 0, 0);
+    for (start, _) in text.match_indices('e') {
+        if start < scanned || !is_object(&text[start..]) {
+            continue;
+        }
+        let mut rest = text[start..].trim_start_matches(is_base64);
+        if rest.strip_prefix('.').is_some_and(is_object) {
+            rest = rest.trim_start_matches(|next| is_base64(next) || next == '.');
+            masked.extend([&text[copied..start], "jwt_***"]);
+            copied = text.len() - rest.len();
+        }
+        scanned = text.len() - rest.len();
+    }
+    (copied > 0).then(|| masked + &text[copied..])
 }

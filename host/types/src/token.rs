@@ -114,9 +114,14 @@ fn parse_number(text: &str) -> Option<u64> {
 /// Replaces every token in `text` with `quorate_ID_***`. The ID is not secret, and is needed to revoke the token.
 ///
 /// Truncated and mistyped tokens are masked too, because they may contain the secret. Text without a token is returned
-/// unchanged.
+/// unchanged. A JWT is replaced with `jwt_***`.
 #[must_use]
 pub fn mask_tokens(text: &str) -> Cow<'_, str> {
+    let masked = mask_secrets(text);
+    crate::jwt::mask_jwts(&masked).map_or(masked, Cow::Owned)
+}
+
+fn mask_secrets(text: &str) -> Cow<'_, str> {
     let (mut masked, mut copied) = (String::new(), 0);
     for (start, _) in text.match_indices(PREFIX) {
         if start >= copied
@@ -221,6 +226,17 @@ mod tests {
             let mut changed = valid.clone();
             changed[offset..=offset].make_ascii_uppercase();
             assert!(changed.parse::<TokenText>().is_err(), "{changed}");
+        }
+    }
+
+    #[test]
+    fn jwts_are_masked_and_other_base64_is_kept() {
+        let jwt = "eyJhbGciOiJFZERTQSJ9.eyJzdWIiOiJhZGEifQ.c2ln-_";
+        assert_eq!(mask_tokens(&format!("é %20{jwt}, {}…", &jwt[..30])), "é %20jwt_***, jwt_***…");
+        for unchanged in
+            ["eyJhbGciOiJFZERTQSJ9", "keyJar.example.com", "framework-of-the-company.example.com"]
+        {
+            assert_eq!(mask_tokens(unchanged), unchanged);
         }
     }
 
