@@ -1,7 +1,7 @@
 //! Defines the commands that change the catalog, and their replies.
 
 use crate::{
-    AccessChange, CatalogError, CatalogMembers, Group, LifecycleChange, NewSharded, Node, NodeStatus,
+    AccessChange, CatalogError, CatalogMembers, Group, Issuer, LifecycleChange, NewSharded, Node, NodeStatus,
     PlacementChange, PublishedPlugin, RangeChange, Requester, Resharding, Tenant, Token, Tombstone, wire,
 };
 use bytes::Bytes;
@@ -316,6 +316,7 @@ pub enum CatalogReply {
     /// The token that was created or changed.
     Token(Token),
     TokenRevoked(TokenId),
+    Issuer(Arc<Issuer>),
     /// The policy for clients without a token, after the change.
     Security(SecurityState),
     /// The change was made, and has no result.

@@ -1,5 +1,6 @@
 //! Defines the errors with which the catalog refuses a change.
 
+use crate::IssuerName;
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::catalog::v1;
@@ -120,6 +121,12 @@ pub enum CatalogError {
     /// No token has this ID: it was revoked, or has not been created yet.
     #[error("there is no token {token}: run `quorate token list` to see the tokens")]
     TokenUnknown { token: TokenId },
+    /// No issuer has this name, or it has another URL than the change requires.
+    #[error("there is no issuer {name}")]
+    IssuerUnknown { name: IssuerName },
+    /// An issuer of this name exists with other settings.
+    #[error("issuer {name} already exists with other settings")]
+    IssuerExists { name: IssuerName },
     /// The change would exceed one of the tenant's quotas.
     #[error("tenant {tenant} would exceed its quota: {quota} would be {value}, and the limit is {max}")]
     QuotaExceeded {

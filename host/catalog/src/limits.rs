@@ -29,6 +29,18 @@ pub const TENANT_TOKENS_MAX: usize = 1_000;
 pub const MESSAGE_GRANTS_MAX: usize = 10_000;
 /// The maximum number of message grants per receiving tenant, so that one cannot exhaust the cluster's limit.
 pub const TENANT_MESSAGE_GRANTS_MAX: usize = 1_000;
+/// The maximum number of issuers of one tenant, and of the cluster's own.
+pub const TENANT_ISSUERS_MAX: usize = 16;
+/// The maximum size of the keys and settings of one tenant's issuers, and of the cluster's own.
+pub const TENANT_ISSUER_BYTES_MAX: usize = 128 << 10;
+/// The maximum size of the keys and settings of all tenants' issuers.
+pub const ISSUER_BYTES_MAX: usize = 16 << 20;
+/// The maximum number of an issuer's groups, claims, role rules or scopes.
+pub const ISSUER_LIST_ITEMS_MAX: usize = 64;
+/// The maximum length of each text in an issuer's settings.
+pub const ISSUER_TEXT_BYTES_MAX: usize = 512;
+/// The rate limit of an end user on each node, unless the issuer sets another.
+pub const USER_REQUESTS_PER_SECOND_DEFAULT: u32 = 20;
 /// The maximum length of a token's name.
 pub const TOKEN_NAME_BYTES_MAX: usize = 63;
 /// The maximum number of upgrades in a group's history. The oldest are dropped first.

@@ -2,6 +2,7 @@
 
 mod access;
 mod errors;
+mod issuers;
 mod lifecycle;
 mod members;
 pub(crate) mod placement;
@@ -140,7 +141,7 @@ impl TryFrom<v1::Command> for CatalogCommand {
         Ok(Self {
             actor: command.actor,
             change: change.try_into()?,
-            requester: command.requester.map(Into::into),
+            requester: command.requester.map(TryInto::try_into).transpose()?,
         })
     }
 }
@@ -341,6 +342,7 @@ impl From<&CatalogReply> for v1::Reply {
             CatalogReply::TenantDeleted(name) => Done::TenantDeleted(name.to_string()),
             CatalogReply::GroupPaused(name) => Done::GroupPaused(name.to_string()),
             CatalogReply::Token(token) => Done::Token(token.into()),
+            CatalogReply::Issuer(issuer) => Done::Issuer(issuer.as_ref().into()),
             CatalogReply::TokenRevoked(token) => Done::TokenRevoked(token.0),
             CatalogReply::Security(security) => Done::Security(access::wire_security(*security)),
         };
@@ -372,6 +374,7 @@ impl TryFrom<v1::Reply> for CatalogReply {
             Done::TenantDeleted(name) => Self::TenantDeleted(parse(&name)?),
             Done::GroupPaused(name) => Self::GroupPaused(parse(&name)?),
             Done::Token(token) => Self::Token(token.try_into()?),
+            Done::Issuer(issuer) => Self::Issuer(crate::Issuer::try_from(issuer)?.into()),
             Done::TokenRevoked(token) => Self::TokenRevoked(TokenId(token)),
             Done::Security(security) => Self::Security(access::security(&security)),
         })

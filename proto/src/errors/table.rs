@@ -300,6 +300,12 @@ errors! {
         cause: "groups are named tenant/name and plugins tenant/name@version",
         remedy: "correct the name",
     }
+    /// No issuer has this name.
+    ISSUER_NOT_FOUND {
+        code: NOT_FOUND,
+        cause: "the issuer was deleted, was replaced by one with another URL, or never existed",
+        remedy: "list the issuers with `quorate issuer list`",
+    }
     /// The request has no routing key. It had no effect.
     KEY_REQUIRED {
         code: INVALID_ARGUMENT,

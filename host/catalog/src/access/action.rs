@@ -9,7 +9,7 @@ use std::fmt;
 /// The authorization that an action requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Requirement {
-    /// No token, because load balancers have none.
+    /// No token, because load balancers and the sign-in page have none.
     Nothing,
     /// Any valid token.
     Token,
@@ -88,6 +88,7 @@ actions! {
     KeepSession = "quorate.v1.Commands/KeepSession", Requirement::Role(Write);
     CloseSession = "quorate.v1.Commands/CloseSession", Requirement::Role(Write);
     Query = "quorate.v1.Commands/Query", Requirement::Role(Read);
+    LiveQuery = "quorate.v1.Commands/LiveQuery", Requirement::Role(Read);
     Watch = "quorate.v1.Commands/Watch", Requirement::Role(Read);
 
     CreateConsumer = "quorate.v1.Consumers/Create", Requirement::Role(Publish);
@@ -202,6 +203,13 @@ actions! {
     AllowMessages = "quorate.v1.Access/AllowMessages", Requirement::Role(Admin);
     DisallowMessages = "quorate.v1.Access/DisallowMessages", Requirement::Role(Admin);
     ListMessageGrants = "quorate.v1.Access/ListMessageGrants", Requirement::Role(Admin);
+
+    CreateIssuer = "quorate.v1.Issuers/CreateIssuer", Requirement::Role(Admin);
+    // Whoever sets the keys can sign in as anyone.
+    SetIssuerKeys = "quorate.v1.Issuers/SetIssuerKeys", Requirement::Role(Admin);
+    ListIssuers = "quorate.v1.Issuers/ListIssuers", Requirement::Role(Admin);
+    DeleteIssuer = "quorate.v1.Issuers/DeleteIssuer", Requirement::Role(Admin);
+    ListSignInProviders = "quorate.v1.Issuers/ListSignInProviders", Requirement::Nothing;
 }
 
 impl Action {
@@ -224,6 +232,7 @@ impl Action {
             | Self::KeepSession
             | Self::CloseSession
             | Self::Query
+            | Self::LiveQuery
             | Self::Watch
             | Self::ServeEndpoint
             | Self::ListConsumers
@@ -263,6 +272,7 @@ impl Action {
             | Self::ListTenants
             | Self::ListTokens
             | Self::ListMessageGrants
+            | Self::ListIssuers
             | Self::ListAudit
             | Self::ListRefusals
             | Self::WatchAudit => Some(ManagementKind::Read),
@@ -304,6 +314,12 @@ impl Action {
         matches!(self, Self::ServeEndpoint | Self::Watch | Self::Acknowledge)
     }
 
+    /// Whether end users may perform this action, on the groups of their issuer.
+    #[must_use]
+    pub fn allows_users(self) -> bool {
+        matches!(self, Self::Submit | Self::Query | Self::Batch | Self::LiveQuery)
+    }
+
     /// The names of the roles that permit this action. `admin` is the tenant role, and `cluster-admin` the
     /// cluster role.
     pub fn roles(self) -> impl Iterator<Item = &'static str> {
@@ -329,6 +345,6 @@ impl Action {
 
     /// Whether a paused group refuses this action. Existing sessions can still be kept alive and closed.
     pub(super) fn is_blocked_by_pause(self) -> bool {
-        matches!(self, Self::Submit | Self::SubmitStream | Self::OpenSession | Self::Query)
+        matches!(self, Self::Submit | Self::SubmitStream | Self::OpenSession | Self::Query | Self::LiveQuery)
     }
 }

@@ -1,12 +1,14 @@
 //! Decides whether a caller may perform an action. All authorization goes through this module.
 
-use super::{Action, Grant, Requirement};
+use super::{Action, Grant, Operator, Requirement, User};
 use crate::CatalogState;
-use quorate_types::{GroupName, PluginReference, SecurityState, SecurityStep, TenantName, TokenId};
-use std::net::SocketAddr;
+use quorate_types::{
+    GroupName, JwtRefusal, PluginReference, SecurityState, SecurityStep, TenantName, TokenId,
+};
+use std::{net::SocketAddr, sync::Arc};
 
 /// The authenticated identity behind a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Principal {
     /// A client that presented no token.
     Anonymous,
@@ -14,10 +16,45 @@ pub enum Principal {
     Token(TokenId),
     /// A local client that runs as the same operating system user as the node.
     Local,
+    /// A client with a JWT of one of the cluster's issuers.
+    Operator(Arc<Operator>),
+    /// A client with a JWT of a tenant's issuer.
+    User(Arc<User>),
+    /// A client whose JWT names the issuers of too many tenants to try them all. It can access nothing until it
+    /// addresses a group, and that tenant's issuer verifies it as a [`Principal::User`].
+    UnverifiedUser,
+}
+
+/// Identifies the holder of a role across requests, even if an operator's JWT is renewed.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RoleHolder {
+    Token(TokenId),
+    Operator { issuer_id: u64, name: String },
+}
+
+impl Principal {
+    /// Whether the client is an end user, or claims to be one.
+    #[must_use]
+    pub fn is_user(&self) -> bool {
+        matches!(self, Self::User(_) | Self::UnverifiedUser)
+    }
+
+    /// Returns `None` for a client that has no role.
+    #[must_use]
+    pub fn role_holder(&self) -> Option<RoleHolder> {
+        match self {
+            Self::Token(id) => Some(RoleHolder::Token(*id)),
+            Self::Operator(operator) => Some(RoleHolder::Operator {
+                issuer_id: operator.issuer_id,
+                name: operator.identity.name().to_owned(),
+            }),
+            Self::Anonymous | Self::Local | Self::User(_) | Self::UnverifiedUser => None,
+        }
+    }
 }
 
 /// The identity and network address of a request's sender.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
     pub principal: Principal,
     /// The remote address of the connection, which may be that of a load balancer.
@@ -116,6 +153,36 @@ pub enum Denied {
     /// The group or its tenant is paused, and accepts no commands or queries.
     #[error("group {name} or its tenant is paused")]
     Paused { name: GroupName },
+    /// An end user called a plugin that does not import `user`.
+    #[error("the group's plugin is closed to end users")]
+    PluginClosedToUsers,
+    /// The JWT failed a check, or is no longer valid.
+    #[error("the JWT is not valid: {0}")]
+    JwtInvalid(#[from] JwtRefusal),
+    /// An end user requested something that needs a role.
+    #[error("end users can only send commands without a session, queries and live queries")]
+    ActionClosedToUsers,
+    /// An end user addressed a group of a tenant that has not registered their issuer.
+    #[error("the JWT's issuer is not registered in the group's tenant")]
+    UserOfOtherTenant,
+    /// An end user addressed a group that their issuer does not list. This does not reveal whether it exists.
+    #[error("the group is not among the groups of the JWT's issuer")]
+    GroupClosedToUsers,
+}
+
+impl Denied {
+    /// The stable name of the check that a JWT or its user failed, for an error's metadata.
+    #[must_use]
+    pub fn jwt_check(&self) -> Option<&'static str> {
+        Some(match self {
+            Self::JwtInvalid(refusal) => refusal.name(),
+            Self::ActionClosedToUsers => "user",
+            Self::UserOfOtherTenant => "tenant",
+            Self::GroupClosedToUsers => "group",
+            Self::PluginClosedToUsers => "plugin",
+            _ => return None,
+        })
+    }
 }
 
 const REVOKED: Denied = Denied::TokenInvalid { cause: "it was revoked" };
@@ -154,16 +221,24 @@ impl CatalogState {
     }
 
     /// Returns the grant of the caller's token, or an error if the token is missing, revoked or expired.
-    /// `None` means that the caller needs no token, and is unrestricted.
-    pub fn grant(&self, caller: &Caller, context: &AuthContext) -> Result<Option<&Grant>, Denied> {
-        match caller.principal {
+    /// `None` means that the caller needs no token, and is unrestricted. End users have no grant, and get an error.
+    pub fn grant<'a>(
+        &'a self,
+        caller: &'a Caller,
+        context: &AuthContext,
+    ) -> Result<Option<&'a Grant>, Denied> {
+        match &caller.principal {
+            Principal::User(_) | Principal::UnverifiedUser => Err(Denied::ActionClosedToUsers),
+            Principal::Operator(operator) => {
+                self.access().check_operator(operator, context.time_ms).map(|()| Some(&operator.grant))
+            }
             Principal::Local => Ok(None),
             Principal::Anonymous if self.security(context).step == SecurityStep::Required => {
                 Err(Denied::TokenMissing)
             }
             Principal::Anonymous => Ok(None),
             Principal::Token(id) => {
-                let token = self.access().token(id).ok_or(REVOKED)?;
+                let token = self.access().token(*id).ok_or(REVOKED)?;
                 if token.expires_ms.is_some_and(|expires_ms| expires_ms <= context.time_ms) {
                     return Err(Denied::TokenInvalid { cause: "it has expired" });
                 }
@@ -174,10 +249,25 @@ impl CatalogState {
 
     /// The caller as plugins see it; `None` without a token. A revoked token is an error, and never anonymous.
     pub fn identity(&self, caller: &Caller) -> Result<Option<quorate_types::Caller>, Denied> {
-        let Principal::Token(id) = caller.principal else { return Ok(None) };
-        let token = self.access().token(id).ok_or(REVOKED)?;
-        let tenant = token.grant.tenant().map(TenantName::as_str);
-        Ok(Some(quorate_types::Caller::new(tenant, &token.name, token.grant.role_name())))
+        match &caller.principal {
+            Principal::Anonymous | Principal::Local => Ok(None),
+            Principal::Token(id) => {
+                let token = self.access().token(*id).ok_or(REVOKED)?;
+                Ok(Some(token.grant.identity(&token.name)))
+            }
+            Principal::Operator(operator) => Ok(Some(operator.identity.clone())),
+            Principal::User(user) => Ok(Some(user.identity.clone())),
+            Principal::UnverifiedUser => Err(JwtRefusal::Issuer.into()),
+        }
+    }
+
+    /// Checks that the caller's token or issuer still exists, whether or not its credential has expired.
+    pub fn check_not_revoked(&self, caller: &Caller) -> Result<(), Denied> {
+        match &caller.principal {
+            Principal::Anonymous => Ok(()),
+            Principal::User(user) => self.access().check_user(user, Action::Query, ResourceScope::Any, 0),
+            _ => self.grant(caller, &AuthContext::default()).map(drop),
+        }
     }
 
     /// Checks that the caller may run this plugin in a group: it must belong to the caller's tenant, or to a
@@ -213,8 +303,10 @@ impl CatalogState {
         if action.requirement() == Requirement::Nothing {
             return Ok(());
         }
-        if let Some(grant) = self.grant(caller, context)? {
-            check_grant(grant, action, scope)?;
+        match &caller.principal {
+            Principal::User(user) => self.access().check_user(user, action, scope, context.time_ms)?,
+            Principal::UnverifiedUser if action.allows_users() && scope == ResourceScope::Any => {}
+            _ => self.grant(caller, context)?.map_or(Ok(()), |grant| check_grant(grant, action, scope))?,
         }
         match scope {
             ResourceScope::Group(name) if action.is_blocked_by_pause() && self.is_paused(name) => {

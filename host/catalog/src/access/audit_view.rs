@@ -30,10 +30,17 @@ enum Scope<'a> {
 impl CatalogState {
     /// The view of a caller whose role permits reading the audit log. A revoked token sees nothing.
     #[must_use]
-    pub fn audit_view(&self, reader: Principal) -> AuditView<'_> {
-        let Principal::Token(id) = reader else { return AuditView(Scope::Everything) };
-        let Some(token) = self.access().token(id) else { return AuditView(Scope::Nothing) };
-        token.grant.tenant().map_or(AuditView(Scope::Everything), |own| self.tenant_audit_view(own.as_str()))
+    pub fn audit_view(&self, reader: &Principal) -> AuditView<'_> {
+        let grant = match reader {
+            Principal::Anonymous | Principal::Local => return AuditView(Scope::Everything),
+            Principal::Token(id) => self.access().token(*id).map(|token| &token.grant),
+            Principal::Operator(operator) => {
+                self.access().check_operator(operator, 0).is_ok().then_some(&operator.grant)
+            }
+            Principal::User(_) | Principal::UnverifiedUser => None,
+        };
+        let Some(grant) = grant else { return AuditView(Scope::Nothing) };
+        grant.tenant().map_or(AuditView(Scope::Everything), |own| self.tenant_audit_view(own.as_str()))
     }
 
     /// The view of the tenant that has this name now: its own records since its creation.

@@ -1,17 +1,20 @@
 //! Defines the catalog changes to tenants, tokens and the security setting.
 
-use super::{Grant, MessageGrant, Principal, Quotas, Token};
+use super::{Grant, IssuerName, MessageGrant, NewIssuer, Operator, Principal, Quotas, Token};
 use quorate_types::{
     GroupLimits, GroupName, Level, NodeId, PerNodeResources, Rates, SecretDigest, SecurityStep, TenantName,
     TokenId,
 };
+use std::sync::Arc;
 
 /// The client on whose behalf a change is proposed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Requester {
     /// The client's token, if it presented one.
     pub token: Option<TokenId>,
-    /// The client's address. Without a token, an empty address means a local client that runs as the node's
+    /// The operator, if the client presented a JWT instead.
+    pub operator: Option<Arc<Operator>>,
+    /// The client's address. Without either, an empty address means a local client that runs as the node's
     /// user.
     pub address: String,
 }
@@ -20,6 +23,9 @@ impl Requester {
     /// Returns the identity to authorize the change for.
     #[must_use]
     pub fn principal(&self) -> Principal {
+        if let Some(operator) = &self.operator {
+            return Principal::Operator(operator.clone());
+        }
         match self.token {
             Some(token) => Principal::Token(token),
             None if self.address.is_empty() => Principal::Local,
@@ -42,7 +48,8 @@ pub enum AccessChange {
         paused: Option<bool>,
         quotas: Option<Quotas>,
     },
-    /// Deletes a tenant that has no groups, together with its plugins, its tokens and the message grants that name it.
+    /// Deletes a tenant that has no groups, together with its plugins, tokens and issuers, and the message grants
+    /// and role rules that name it.
     DeleteTenant {
         name: TenantName,
     },
@@ -76,6 +83,17 @@ pub enum AccessChange {
     AllowMessages(MessageGrant),
     /// Revokes exactly this message grant. Idempotent.
     DisallowMessages(MessageGrant),
+    /// Registers or replaces an issuer. Idempotent.
+    CreateIssuer(Box<NewIssuer>),
+    /// Replaces an issuer's keys, and records that they are current. If `url` is set, the issuer must have it.
+    SetIssuerKeys {
+        name: IssuerName,
+        keys: String,
+        url: Option<String>,
+    },
+    DeleteIssuer {
+        name: IssuerName,
+    },
 }
 
 impl AccessChange {
@@ -95,7 +113,11 @@ impl AccessChange {
             | Self::CreateToken(NewToken { grant: Grant::Backup { .. }, .. })
             | Self::ChangeToken { grant: Grant::Backup { .. }, .. } => return Level::BACKUPS,
             Self::ChangeToken { .. } | Self::RecordSecurityPersisted { .. } => return Level::ROLE_CHANGES,
-            Self::AllowMessages(_) | Self::DisallowMessages(_) => return Level::RELEASE_0_4,
+            Self::AllowMessages(_)
+            | Self::DisallowMessages(_)
+            | Self::CreateIssuer(_)
+            | Self::SetIssuerKeys { .. }
+            | Self::DeleteIssuer { .. } => return Level::RELEASE_0_4,
             _ => return Level::TENANTS,
         };
         // Only the names matter: every release accepts a cap above the limit's upper bound.

@@ -154,6 +154,9 @@ impl CatalogState {
             AccessChange::DisallowMessages(grant) => {
                 (Action::DisallowMessages, grant.receiver.resource_scope())
             }
+            AccessChange::CreateIssuer(new) => (Action::CreateIssuer, new.name.resource_scope()),
+            AccessChange::SetIssuerKeys { name, .. } => (Action::SetIssuerKeys, name.resource_scope()),
+            AccessChange::DeleteIssuer { name } => (Action::DeleteIssuer, name.resource_scope()),
             AccessChange::RecordSecurityPersisted { .. } => return None,
         })
     }

@@ -1,12 +1,13 @@
 //! The catalog's records of tenants and tokens.
 
-use super::MessageGrant;
+use super::{Issuer, MessageGrant};
 use quorate_types::{
-    GroupId, NodeId, PerNodeResources, Rates, SecretDigest, SecurityState, TenantName, TokenId,
+    Caller, GroupId, NodeId, PerNodeResources, Rates, SecretDigest, SecurityState, TenantName, TokenId,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
+    sync::Arc,
 };
 
 /// A token's role within its tenant. Each role includes the permissions of the previous ones.
@@ -55,8 +56,13 @@ impl TenantRole {
 }
 
 impl Grant {
+    /// Returns the caller that plugins see for the named holder of this grant.
+    pub(crate) fn identity(&self, name: &str) -> Caller {
+        Caller::new(self.tenant().map(TenantName::as_str), name, self.role_name())
+    }
+
     /// The name of the role, without the tenant.
-    pub(super) fn role_name(&self) -> &'static str {
+    fn role_name(&self) -> &'static str {
         match self {
             Self::Tenant { role, .. } => role.name(),
             Self::Operator => "operator",
@@ -151,7 +157,8 @@ pub struct Token {
     pub index: u64,
 }
 
-/// The catalog's access control state: tenants, tokens, message grants, paused groups, and whether clients need a token.
+/// The catalog's access control state: tenants, tokens, issuers, message grants, paused groups, and
+/// whether clients need a token.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AccessState {
     pub(crate) last_token_id: u64,
@@ -161,6 +168,9 @@ pub struct AccessState {
     pub(crate) paused_groups: BTreeSet<GroupId>,
     pub(crate) security_persisted_by: BTreeSet<NodeId>,
     pub(crate) message_grants: BTreeSet<MessageGrant>,
+    pub(crate) last_issuer_id: u64,
+    /// By [owner](super::IssuerName::owner). Each list is sorted by name, and not empty.
+    pub(crate) issuers: BTreeMap<String, Vec<Arc<Issuer>>>,
 }
 
 impl AccessState {

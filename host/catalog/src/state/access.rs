@@ -85,6 +85,11 @@ impl CatalogState {
             AccessChange::RecordSecurityPersisted { node } => self.record_security_persisted(*node),
             AccessChange::AllowMessages(grant) => self.allow_messages(grant),
             AccessChange::DisallowMessages(grant) => self.disallow_messages(grant),
+            AccessChange::CreateIssuer(new) => self.create_issuer(new, position.time_ms),
+            AccessChange::SetIssuerKeys { name, keys, url } => {
+                self.set_issuer_keys(name, keys, url.as_deref(), position.time_ms)
+            }
+            AccessChange::DeleteIssuer { name } => self.delete_issuer(name),
         }
     }
 
@@ -144,8 +149,8 @@ impl CatalogState {
         Ok((CatalogReply::Tenant(tenant), audit_text))
     }
 
-    /// Deletes a tenant with its plugins, its tokens, the message grants that name it and the retained data of its
-    /// deleted groups, so that a later tenant with the same name does not inherit them.
+    /// Deletes a tenant with its plugins, tokens and issuers, the grants and rules that name it, and the retained
+    /// data of its deleted groups, so that a later tenant with the same name does not inherit them.
     fn delete_tenant(&mut self, name: &TenantName, time_ms: u64) -> ChangeResult {
         self.require_tenant(name)?;
         let is_own = |plugin: &PluginReference| plugin.name.tenant() == name.as_str();
@@ -166,6 +171,7 @@ impl CatalogState {
         own_plugins.iter().for_each(|plugin| drop(plugins.remove(plugin)));
         let access = Arc::make_mut(&mut self.access);
         access.tenants.remove(name);
+        access.remove_issuers_and_rules_of(name);
         access.tokens.retain(|_, token| token.grant.tenant() != Some(name));
         access
             .message_grants

@@ -10,6 +10,7 @@ mod decisions;
 mod deletion;
 mod groups;
 mod imports;
+mod issuers;
 mod journal;
 mod level;
 mod lookup;

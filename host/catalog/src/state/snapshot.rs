@@ -81,7 +81,8 @@ impl CatalogState {
         for tombstone in state.tombstones {
             decoded.tombstones.push(tombstone.try_into()?);
         }
-        for record in state.audit.into_iter().map(crate::AuditRecord::from) {
+        for record in state.audit {
+            let record = crate::AuditRecord::try_from(record)?;
             let records =
                 if record.requester.is_some() { &mut decoded.audit } else { &mut decoded.system_audit };
             records.push(record);

@@ -90,12 +90,12 @@ fn recreated_tenant_sees_only_its_own_audit_records() {
         create_token(Grant::Admin),
     ];
     for (ordinal, change) in (0..).zip(changes) {
-        let requester = Some(Requester { token: None, address: String::new() });
+        let requester = Some(Requester { token: None, operator: None, address: String::new() });
         let command = CatalogCommand { actor: "root".to_owned(), change, requester };
         state.apply(Position { index: 1, ordinal, time_ms: 5 }, &command).expect("a valid change");
     }
     let visible = |token| -> Vec<u32> {
-        let view = state.audit_view(Principal::Token(TokenId(token)));
+        let view = state.audit_view(&Principal::Token(TokenId(token)));
         state.audit().filter(|record| view.is_visible(record)).map(|record| record.position.ordinal).collect()
     };
     assert!(visible(1).is_empty(), "the token of the deleted tenant");
@@ -257,6 +257,7 @@ fn forwarded_change_is_authorized_for_original_requester() {
     let authorize_from = |state: &CatalogState, token: Option<u64>, from: &str, change: Change| {
         let requester = token.map(|token| Requester {
             token: Some(token).filter(|token| *token > 0).map(TokenId),
+            operator: None,
             address: from.to_owned(),
         });
         let command = CatalogCommand { actor: "node 2".to_owned(), change, requester };
@@ -389,7 +390,8 @@ fn other_tenants_can_run_only_shared_plugins() {
     let forwarded = |state: &CatalogState| {
         let upgrade = Change::UpgradeGroup { name: group("other/b"), plugin: "acme/kv@1".parse().ok() };
         [create_group("other/new", "acme/kv@1", &[1]), upgrade].map(|change| {
-            let requester = Requester { token: Some(TokenId(7)), address: "10.0.0.9:1".to_owned() };
+            let requester =
+                Requester { token: Some(TokenId(7)), operator: None, address: "10.0.0.9:1".to_owned() };
             let command = CatalogCommand { actor: "node 2".to_owned(), change, requester: Some(requester) };
             state.allow_change(&command, &AuthContext::default()).is_ok()
         })
@@ -483,7 +485,8 @@ fn access_state_round_trips_and_is_omitted_when_empty() {
         access_change(AccessChange::DeleteTenant { name: tenant("other") }),
     ];
     for change in changes {
-        let requester = Some(Requester { token: Some(TokenId(6)), address: "10.0.0.9:1".to_owned() });
+        let requester =
+            Some(Requester { token: Some(TokenId(6)), operator: None, address: "10.0.0.9:1".to_owned() });
         let command = CatalogCommand { actor: "ada".to_owned(), change, requester };
         assert_eq!(CatalogCommand::decode(&command.encode()), Ok(command.clone()));
         let outcome = state.apply(Position { index: 10, ..Position::default() }, &command);
@@ -536,7 +539,8 @@ fn generated_page_lists_the_required_role_of_each_method() {
     let rows = Action::ALL.iter().map(|action| {
         let backup = if action.allows_backup_role() { ", or backup" } else { "" };
         let gateway = if action.allows_gateway_role() { ", or gateway" } else { "" };
-        format!("| `{}` | {}{backup}{gateway} |\n", action.method(), action.requirement())
+        let user = if action.allows_users() { ", or an end user" } else { "" };
+        format!("| `{}` | {}{backup}{gateway}{user} |\n", action.method(), action.requirement())
     });
     let expected = format!("{before}{TABLE_HEAD}{}", rows.collect::<String>());
     if std::env::var_os("QUORATE_WRITE_DOCS").is_some() {

@@ -340,7 +340,7 @@ fn node_and_plugin_counts_are_limited() {
 fn history_is_bounded_and_system_records_do_not_evict_user_records() {
     let mut state = sample_catalog();
     let drain_for_ada = |state: &mut CatalogState, node, time_ms| {
-        let requester = Some(Requester { token: None, address: "10.0.0.9:1".into() });
+        let requester = Some(Requester { token: None, operator: None, address: "10.0.0.9:1".into() });
         let command = CatalogCommand { actor: "ada".into(), change: drain(node), requester };
         state.apply(Position { index: 10, ordinal: 0, time_ms }, &command).expect("a valid change");
     };

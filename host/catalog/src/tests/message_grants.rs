@@ -57,7 +57,8 @@ fn grant_allows_only_matching_names_in_one_direction() {
 fn changes_need_finalization_and_the_receivers_admin_and_are_audited_once() {
     let mut state = with_tokens();
     let by = |token, change| {
-        let requester = Some(Requester { token: Some(TokenId(token)), address: String::new() });
+        let requester =
+            Some(Requester { token: Some(TokenId(token)), operator: None, address: String::new() });
         CatalogCommand { actor: "ada".into(), change, requester }
     };
     for change in [allow, disallow] {

@@ -5,6 +5,7 @@ mod broken;
 mod changes;
 mod fixtures;
 mod indexes;
+mod issuers;
 mod level;
 mod lifecycle;
 mod limits_on_disk;

@@ -38,6 +38,8 @@ fn sample_errors() -> Vec<CatalogError> {
         CatalogError::CapacityExceeded { resource: "groups".into(), max: 5 },
         CatalogError::TenantUnknown { tenant: "acme".parse().expect("a name") },
         CatalogError::TenantInUse { tenant: "acme".parse().expect("a name"), group: name() },
+        CatalogError::IssuerUnknown { name: "acme/login".parse().unwrap() },
+        CatalogError::IssuerExists { name: "staff".parse().unwrap() },
         CatalogError::TokenUnknown { token: TokenId(8) },
         CatalogError::QuotaExceeded {
             tenant: "acme".parse().expect("a name"),

@@ -2,8 +2,8 @@
 
 use super::{malformed, parse};
 use crate::{
-    AccessChange, AccessState, CatalogError, Grant, MessageGrant, NewToken, Quotas, Requester, Tenant,
-    TenantRole, Token,
+    AccessChange, AccessState, CatalogError, Grant, Issuer, MessageGrant, NewIssuer, NewToken, Operator,
+    Quotas, Requester, Tenant, TenantRole, Token,
 };
 use quorate_proto::catalog::v1;
 use quorate_types::{
@@ -36,13 +36,20 @@ fn wire_step(step: SecurityStep) -> i32 {
 
 impl From<&Requester> for v1::Requester {
     fn from(requester: &Requester) -> Self {
-        Self { token: requester.token.map_or(0, |token| token.0), from: requester.address.clone() }
+        Self {
+            token: requester.token.map_or(0, |token| token.0),
+            from: requester.address.clone(),
+            operator: requester.operator.as_deref().map(Into::into),
+        }
     }
 }
 
-impl From<v1::Requester> for Requester {
-    fn from(requester: v1::Requester) -> Self {
-        Self { token: nonzero(requester.token).map(TokenId), address: requester.from }
+impl TryFrom<v1::Requester> for Requester {
+    type Error = CatalogError;
+
+    fn try_from(requester: v1::Requester) -> Result<Self, CatalogError> {
+        let operator = requester.operator.map(Operator::try_from).transpose()?.map(Into::into);
+        Ok(Self { token: nonzero(requester.token).map(TokenId), operator, address: requester.from })
     }
 }
 
@@ -209,6 +216,8 @@ impl From<&AccessState> for v1::Access {
             paused_groups: access.paused_groups.iter().map(|group| group.0).collect(),
             security_kept_by: access.security_persisted_by.iter().map(|node| node.0).collect(),
             message_grants: access.message_grants().map(Into::into).collect(),
+            issuers: access.issuers().map(Into::into).collect(),
+            last_issuer: access.last_issuer_id,
         }
     }
 }
@@ -219,6 +228,7 @@ impl TryFrom<v1::Access> for AccessState {
     fn try_from(access: v1::Access) -> Result<Self, CatalogError> {
         let mut decoded = Self {
             last_token_id: access.last_token,
+            last_issuer_id: access.last_issuer,
             security: security(&access.security.unwrap_or_default()),
             paused_groups: access.paused_groups.into_iter().map(GroupId).collect(),
             security_persisted_by: access.security_kept_by.into_iter().map(NodeId).collect(),
@@ -234,6 +244,9 @@ impl TryFrom<v1::Access> for AccessState {
         }
         for grant in access.message_grants {
             decoded.message_grants.insert(grant.try_into()?);
+        }
+        for issuer in access.issuers {
+            decoded.insert_issuer(Issuer::try_from(issuer)?.into());
         }
         Ok(decoded)
     }
@@ -274,6 +287,18 @@ impl From<&AccessChange> for v1::ChangeAccess {
             AccessChange::RecordSecurityPersisted { node } => Change::NoteSecurityKept(node.0),
             AccessChange::AllowMessages(grant) => Change::AllowMessages(grant.into()),
             AccessChange::DisallowMessages(grant) => Change::DisallowMessages(grant.into()),
+            AccessChange::CreateIssuer(new) => Change::CreateIssuer(v1::CreateIssuer {
+                name: new.name.to_string(),
+                settings: Some((&new.settings).into()),
+                keys: new.keys.clone(),
+                replace: new.replace,
+            }),
+            AccessChange::SetIssuerKeys { name, keys, url } => Change::SetIssuerKeys(v1::SetIssuerKeys {
+                name: name.to_string(),
+                keys: keys.clone(),
+                url: url.clone(),
+            }),
+            AccessChange::DeleteIssuer { name } => Change::DeleteIssuer(name.to_string()),
         };
         Self { change: Some(change) }
     }
@@ -315,6 +340,16 @@ impl TryFrom<v1::ChangeAccess> for AccessChange {
             Change::NoteSecurityKept(node) => Self::RecordSecurityPersisted { node: NodeId(node) },
             Change::AllowMessages(grant) => Self::AllowMessages(grant.try_into()?),
             Change::DisallowMessages(grant) => Self::DisallowMessages(grant.try_into()?),
+            Change::CreateIssuer(new) => Self::CreateIssuer(Box::new(NewIssuer {
+                name: parse(&new.name)?,
+                settings: new.settings.unwrap_or_default().try_into()?,
+                keys: new.keys,
+                replace: new.replace,
+            })),
+            Change::SetIssuerKeys(v1::SetIssuerKeys { name, keys, url }) => {
+                Self::SetIssuerKeys { name: parse(&name)?, keys, url }
+            }
+            Change::DeleteIssuer(name) => Self::DeleteIssuer { name: parse(&name)? },
         })
     }
 }

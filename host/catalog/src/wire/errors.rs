@@ -52,6 +52,8 @@ impl From<&CatalogError> for v1::Refusal {
             CatalogError::TenantInUse { tenant, group } => {
                 Reason::TenantInUse(v1::TenantOf { tenant: tenant.to_string(), group: group.to_string() })
             }
+            CatalogError::IssuerUnknown { name } => Reason::IssuerUnknown(name.to_string()),
+            CatalogError::IssuerExists { name } => Reason::IssuerExists(name.to_string()),
             CatalogError::TokenUnknown { token } => Reason::TokenUnknown(token.0),
             CatalogError::QuotaExceeded { tenant, quota, value, max } => {
                 Reason::QuotaExceeded(v1::QuotaExceeded { tenant: tenant.to_string(), quota, value, max })
@@ -120,6 +122,8 @@ impl TryFrom<v1::Refusal> for CatalogError {
             Reason::TenantInUse(details) => {
                 Self::TenantInUse { tenant: parse(&details.tenant)?, group: parse(&details.group)? }
             }
+            Reason::IssuerUnknown(name) => Self::IssuerUnknown { name: parse(&name)? },
+            Reason::IssuerExists(name) => Self::IssuerExists { name: parse(&name)? },
             Reason::TokenUnknown(token) => Self::TokenUnknown { token: TokenId(token) },
             Reason::QuotaExceeded(details) => Self::QuotaExceeded {
                 tenant: parse(&details.tenant)?,

@@ -214,15 +214,17 @@ impl From<&AuditRecord> for v1::AuditRecord {
     }
 }
 
-impl From<v1::AuditRecord> for AuditRecord {
-    fn from(record: v1::AuditRecord) -> Self {
+impl TryFrom<v1::AuditRecord> for AuditRecord {
+    type Error = CatalogError;
+
+    fn try_from(record: v1::AuditRecord) -> Result<Self, CatalogError> {
         let position = Position { index: record.index, ordinal: record.ordinal, time_ms: record.time_ms };
-        Self {
+        Ok(Self {
             position,
             actor: record.actor,
             description: record.change,
-            requester: record.requester.map(Into::into),
+            requester: record.requester.map(TryInto::try_into).transpose()?,
             tenant: record.tenant,
-        }
+        })
     }
 }

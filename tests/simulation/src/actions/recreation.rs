@@ -84,7 +84,7 @@ impl Simulation {
                 AccessChange::ChangeTenant { name, shares_plugins: Some(true), paused: None, quotas: None },
             ),
         };
-        let requester = Some(Requester { token: None, address: String::new() });
+        let requester = Some(Requester { token: None, operator: None, address: String::new() });
         let command = CatalogCommand { actor: actor.into(), change: Change::Access(change), requester };
         self.submit_command(leader, GroupId::CATALOG, Command::new(command.encode()));
     }

@@ -34,7 +34,7 @@ fn with_tokens() -> TestCatalog {
 
 fn requested_by(token: TokenId, change: Change) -> CatalogCommand {
     CatalogCommand {
-        requester: Some(Requester { token: Some(token), address: String::new() }),
+        requester: Some(Requester { token: Some(token), operator: None, address: String::new() }),
         ..command(change)
     }
 }
@@ -74,7 +74,7 @@ fn a_tenant_sees_the_decisions_about_its_own_groups() {
         catalog.decide([1, 5].map(|id| catalog.plan(id, Repair, move_replica(3, 4))).into()),
         [true, true]
     );
-    let view = catalog.state.audit_view(Principal::Token(TENANT));
+    let view = catalog.state.audit_view(&Principal::Token(TENANT));
     let visible = catalog.state.audit().filter(|record| view.is_visible(record));
     assert_eq!(
         visible.map(|record| (&*record.actor, &*record.description)).collect::<Vec<_>>(),
