@@ -6,7 +6,7 @@ use super::{
     api_request::{impl_api_request, impl_list_request},
     audit, tenancy, validate,
 };
-use quorate_catalog::{AccessChange, AuditRecord, CatalogState, Principal, Tenant};
+use quorate_catalog::{AccessChange, AuditRecord, CatalogState, Grant, Principal, Tenant};
 use quorate_proto::v1;
 use quorate_runtime::{Deadline, NodeHandle};
 use quorate_types::{GroupName, NodeId, SecurityStep, TenantName, TenantShares, TokenId};
@@ -246,6 +246,13 @@ impl v1::access_server::Access for Api {
                      not be undone";
                 return Err(validate::invalid("step", detail));
             }
+            if step == SecurityStep::Required && matches!(auth.caller().principal, Principal::Operator(_)) {
+                let state = self.node.tenants.state(deadline).await?;
+                if state.access().tokens().all(|token| token.grant != Grant::Admin) {
+                    let detail = "create a cluster admin token first, for when the provider is down";
+                    return Err(validate::invalid("step", detail));
+                }
+            }
             let without: Vec<NodeId> = request.without_nodes.into_iter().map(NodeId).collect();
             self.node.tenants.set_security(step, &without, deadline).await?;
             Ok(v1::SetSecurityResponse {})
@@ -259,7 +266,7 @@ impl v1::access_server::Access for Api {
     ) -> Result<Response<v1::ListAuditResponse>, Status> {
         self.handle_with_auth(request, |request, deadline, auth| async move {
             let state = self.node.tenants.state(deadline).await?;
-            let view = state.audit_view(auth.caller().principal);
+            let view = state.audit_view(&auth.caller().principal);
             let count = match usize::try_from(request.count) {
                 Ok(0) | Err(_) => usize::MAX,
                 Ok(count) => count,
@@ -279,10 +286,10 @@ impl v1::access_server::Access for Api {
         &self,
         request: Request<v1::GetCallerRequest>,
     ) -> Result<Response<v1::GetCallerResponse>, Status> {
-        self.handle_with_auth(request, |_, _, auth| async move {
-            let token = self.node.authorizer.token_of(&auth.caller());
-            Ok(v1::GetCallerResponse { token: token.as_ref().map(tenancy::token) })
-        })
+        self.handle_with_auth(
+            request,
+            |_, _, auth| async move { Ok(tenancy::caller(&self.node, &auth.caller())) },
+        )
         .await
     }
 
@@ -293,7 +300,7 @@ impl v1::access_server::Access for Api {
         self.handle_with_auth(request, |request, _, auth| async move {
             let mut refusals = self.node.authorizer.audit_log.list().await?;
             let state = self.node.tenants.local_state();
-            let view = state.audit_view(auth.caller().principal);
+            let view = state.audit_view(&auth.caller().principal);
             refusals.retain(|refusal| {
                 view.is_refusal_visible(refusal) && matches_tenant(&refusal.tenant, &request.tenant)
             });

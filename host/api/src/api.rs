@@ -8,7 +8,7 @@ use super::{
     forks::Forks,
     gate::ShutdownGate,
     http::PeerChannels,
-    trace,
+    trace, users,
 };
 use futures::future::BoxFuture;
 use quorate_catalog::{AnyResource, Requirement};
@@ -95,11 +95,15 @@ impl Api {
     {
         let _in_flight = self.gate.enter()?;
         let deadline = deadline::for_request(request.metadata(), &self.node.config.current());
-        let auth = AuthContext::authenticate(
+        // The handler refuses a name without a tenant.
+        let user_group = request.get_ref().user_group().filter(|group| group.contains('/'));
+        let is_rate_limited = user_group.is_some();
+        let auth = AuthContext::authenticate_for(
             &self.node,
             request.metadata(),
             request.extensions(),
             Req::ACTION,
+            user_group,
             deadline,
         )
         .await?;
@@ -113,7 +117,13 @@ impl Api {
             matches!(Req::ACTION.requirement(), Requirement::Operator | Requirement::RoleOrOperator(_));
         let redactor = is_operator_action.then(|| auth.clone());
         let caller = auth.caller();
-        let result = on_behalf_of(caller, handler(message, deadline, auth)).await;
+        if is_rate_limited {
+            self.node.authorizer.admit_user_request(&caller).map_err(ApiError::from)?;
+        }
+        let result = on_behalf_of(caller.clone(), handler(message, deadline, auth)).await;
+        if is_rate_limited && result.as_ref().is_err_and(users::is_redirection) {
+            self.node.authorizer.refund_user_request(&caller);
+        }
         if Req::IS_LIST {
             // Authorize again, because the list may come from a newer catalog state, in which the caller's
             // tenant was deleted and its name reused.
@@ -124,6 +134,7 @@ impl Api {
         }
         let result = result.map_err(|error| match redactor {
             Some(auth) => auth.redact_error(error),
+            None if caller.principal.is_user() => users::redact_error(error),
             None => error,
         });
         Ok(Response::new(result?))

@@ -24,6 +24,11 @@ pub(super) trait ApiRequest {
         ""
     }
 
+    /// The addressed group, if end users may send the message. It then counts against their rate limit.
+    fn user_group(&self) -> Option<&str> {
+        None
+    }
+
     /// Starts the call's audit record. Returns `None` if the call is not audited, typically because it
     /// changes nothing.
     fn audit(&self, _auth: &AuthContext) -> Option<PendingAuditRecord> {
@@ -34,10 +39,11 @@ pub(super) trait ApiRequest {
 /// Implements `ApiRequest` for each row. A row has these parts, in order:
 ///
 /// - The message type and its action: `Message => Action`.
+/// - `users(field)` if end users may send the message, with the field that names the group.
 /// - An optional audit clause, which says which calls the node audits, and names the audited object:
 ///   - `audit_failures group(field)`, `audit_failures tenant(field)`, `audit_failures plugin(field)`,
-///     `audit_failures pattern(field)` or `audit_failures cluster` audits only failed calls, because a catalog
-///     entry records a successful one.
+///     `audit_failures pattern(field)`, `audit_failures issuer(field)` or `audit_failures cluster` audits only
+///     failed calls, because a catalog entry records a successful one.
 ///   - `audit group(field)` audits successful calls too. Use it if the call does not change the catalog.
 /// - Any number of `, field by method` pairs. Each method of `AuthContext` authorizes the value of its field.
 macro_rules! impl_api_request {
@@ -50,9 +56,13 @@ macro_rules! impl_api_request {
     (@record $auth:ident, pattern($text:expr)) => {
         $text.parse::<quorate_catalog::GroupPattern>().ok().map(|pattern| $auth.audit(&pattern))
     };
+    (@record $auth:ident, issuer($text:expr)) => {
+        $text.parse::<quorate_catalog::IssuerName>().ok().map(|issuer| $auth.audit(&issuer))
+    };
     (@record $auth:ident, cluster) => { $auth.audit_tenant("") };
     ($(
         $message:ty => $action:ident
+            $(users($user_group:ident))?
             $(audit group($group:ident))?
             $(audit_failures $kind:ident $(($subject:ident))?)?
             $(, $field:ident by $check:ident)*;
@@ -64,6 +74,8 @@ macro_rules! impl_api_request {
                 $(_auth.$check(stringify!($field), &self.$field)?;)*
                 Ok(())
             }
+
+            $(fn user_group(&self) -> Option<&str> { Some(&self.$user_group) })?
 
             $(fn subject(&self) -> &str { &self.$group })?
             $($(fn subject(&self) -> &str { &self.$subject })?)?

@@ -55,10 +55,10 @@ pub(super) fn start(
                 }
             }
             messages = tokio::select! {
-                _ = poll_timer.tick() => changes_after(&node.tenants.local_state(), reader, &tenant, &mut seen),
+                _ = poll_timer.tick() => changes_after(&node.tenants.local_state(), &reader, &tenant, &mut seen),
                 refusal = refusals.recv() => match refusal {
                     Ok(refusal) if matches_tenant(&refusal.tenant, &tenant)
-                        && node.tenants.local_state().audit_view(reader).is_refusal_visible(&refusal) => {
+                        && node.tenants.local_state().audit_view(&reader).is_refusal_visible(&refusal) => {
                         vec![Some(Message::Refusal(tenancy::refusal(refusal)))]
                     }
                     Ok(_) => Vec::new(),
@@ -92,7 +92,7 @@ fn last_position(state: &CatalogState) -> Option<AuditPosition> {
 /// `seen`. A `Missed` message comes first if records in between were already dropped.
 fn changes_after(
     state: &CatalogState,
-    reader: Principal,
+    reader: &Principal,
     tenant: &str,
     seen: &mut AuditPosition,
 ) -> Vec<Option<Message>> {

@@ -1,15 +1,23 @@
 //! Authenticates the caller of a request, and checks its permissions.
 
 use super::{ApiError, proxies, tenancy, validate};
-use quorate_catalog::{Action, Allowed, AnyResource, Caller, CatalogState, GroupPattern, Principal, Scoped};
-use quorate_runtime::{Deadline, Destination, NodeHandle, PendingAuditRecord, RequestError};
+use quorate_catalog::{
+    Action, Allowed, AnyResource, Caller, CatalogState, GroupPattern, IssuerName, Principal, Scoped,
+};
+use quorate_jwt::Jwt;
+use quorate_runtime::{
+    Deadline, Destination, NodeHandle, PendingAuditRecord, PresentedJwt, RequestError, UserStreamGuard,
+};
 use quorate_tls::ConnectionInfo;
 use quorate_types::{GroupId, GroupName, PluginReference, TenantName, TokenId, TokenText};
-use std::net::SocketAddr;
-use tonic::{codegen::http::Extensions, metadata::MetadataMap};
+use std::{net::SocketAddr, sync::Arc};
+use tonic::{
+    codegen::http::{Extensions, HeaderMap},
+    metadata::MetadataMap,
+};
 
-/// The only accepted scheme in the `authorization` metadata. Other schemes, and tokens that are not in
-/// Quorate's format, count as no token, so that a cluster that requires no tokens keeps ignoring them.
+/// The only accepted scheme in the `authorization` metadata. Other schemes, and tokens that are neither
+/// Quorate's nor JWTs, count as no token, so that a cluster that requires no tokens keeps ignoring them.
 const BEARER_PREFIX: &str = "bearer ";
 
 /// The metadata key under which a forwarding node passes on the client's address.
@@ -21,17 +29,20 @@ pub(super) const FORWARDED_CLIENT_KEY: &str = "quorate-called-from-bin";
 pub(super) struct AuthContext {
     node: NodeHandle,
     caller: Caller,
+    /// The JWT that authenticated the caller.
+    jwt: Option<Arc<PresentedJwt>>,
     action: Action,
     /// The only tenant that the caller may see, or `None` if it may see all tenants.
     visible_tenant: Option<TenantName>,
 }
 
-/// Returns the Quorate token in the `authorization` metadata, if there is one.
-pub(super) fn bearer_token(metadata: &MetadataMap) -> Option<&str> {
+/// Returns the Quorate token or JWT in the `authorization` metadata, if there is one.
+pub(super) fn bearer_token(metadata: &HeaderMap) -> Option<&str> {
     let value = metadata.get("authorization")?.to_str().ok()?;
     let (scheme, token) = value.split_at_checked(BEARER_PREFIX.len())?;
-    (scheme.eq_ignore_ascii_case(BEARER_PREFIX) && TokenText::has_token_prefix(token.trim()))
-        .then(|| token.trim())
+    let token = token.trim();
+    let is_known = TokenText::has_token_prefix(token) || Jwt::is_jwt(token);
+    (scheme.eq_ignore_ascii_case(BEARER_PREFIX) && is_known).then_some(token)
 }
 
 /// Returns the client's address: the one that a forwarding node or a trusted proxy reported, or else the
@@ -53,10 +64,31 @@ impl AuthContext {
         action: Action,
         deadline: Deadline,
     ) -> Result<Self, ApiError> {
-        let from = client_address(node, metadata, extensions);
-        let caller = node.authorizer.identify(bearer_token(metadata), from, action, deadline).await?;
+        Self::authenticate_for(node, metadata, extensions, action, None, deadline).await
+    }
+
+    /// Like `authenticate`, for a call that end users may make. The tenant of `group` verifies a user's JWT.
+    pub(super) async fn authenticate_for(
+        node: &NodeHandle,
+        metadata: &MetadataMap,
+        extensions: &Extensions,
+        action: Action,
+        group: Option<&str>,
+        deadline: Deadline,
+    ) -> Result<Self, ApiError> {
+        let (from, mut token) = (client_address(node, metadata, extensions), bearer_token(metadata.as_ref()));
+        let by_jwt = match token.take_if(|text| !TokenText::has_token_prefix(text)) {
+            Some(text) => node.authorizer.identify_jwt(text, group, from, action, deadline).await?,
+            None => None,
+        };
+        let (caller, jwt) = match by_jwt {
+            Some((caller, jwt)) => (caller, Some(jwt)),
+            None => (node.authorizer.identify(token, from, action, deadline).await?, None),
+        };
         node.authorizer.allow(&caller, action, AnyResource)?;
-        let visible_tenant = node.authorizer.visible_tenant(&caller)?;
+        // End users list nothing, and must not use up the connection quota that the tenant's tokens need.
+        let visible_tenant =
+            if caller.principal.is_user() { None } else { node.authorizer.visible_tenant(&caller)? };
         // Count only direct connections against the tenant's quota, because those of forwarding nodes and
         // trusted proxies are shared between tenants.
         if let (Some(tenant), Some(connection)) = (&visible_tenant, extensions.get::<ConnectionInfo>())
@@ -64,11 +96,28 @@ impl AuthContext {
         {
             node.quotas.count_connection(tenant, connection)?;
         }
-        Ok(Self { node: node.clone(), caller, action, visible_tenant })
+        Ok(Self { node: node.clone(), caller, jwt, action, visible_tenant })
     }
 
     pub(super) fn caller(&self) -> Caller {
-        self.caller
+        self.caller.clone()
+    }
+
+    /// Whether the caller is an end user.
+    pub(super) fn is_user(&self) -> bool {
+        self.caller.principal.is_user()
+    }
+
+    /// Returns the caller of a request within a stream. An end user's identity depends on the addressed group.
+    pub(super) fn caller_for(&self, group: &GroupName) -> Result<Caller, RequestError> {
+        let Some(jwt) = self.jwt.as_ref().filter(|_| self.is_user()) else { return Ok(self.caller()) };
+        let principal = self.node.authorizer.principal_for(jwt, Some(&group.to_string()))?;
+        Ok(Caller { principal, address: self.caller.address })
+    }
+
+    /// Counts the call as one of an end user's open streams, until the guard is dropped. Others need no guard.
+    pub(super) fn admit_stream(&self) -> Result<Option<UserStreamGuard>, ApiError> {
+        Ok(self.node.authorizer.admit_user_stream(&self.caller)?)
     }
 
     /// The caller as plugins see it. Streams look it up for each message, because a token's role can change.
@@ -128,6 +177,11 @@ impl AuthContext {
     /// Parses `tenant/name` or `tenant/*` in a request field, and authorizes the call's action on that tenant.
     pub(super) fn authorize_pattern(&self, field: &'static str, text: &str) -> Result<(), ApiError> {
         self.authorize(validate::name::<GroupPattern>(field, text)?).map(drop)
+    }
+
+    /// Parses the issuer name in a request field, and authorizes the call's action on its tenant, or on the cluster.
+    pub(super) fn authorize_issuer(&self, field: &'static str, text: &str) -> Result<(), ApiError> {
+        self.authorize(validate::name::<IssuerName>(field, text)?).map(drop)
     }
 
     /// Parses the tenant name in a request field, and authorizes the call's action on that tenant. An empty
@@ -231,8 +285,10 @@ impl AuthContext {
 
     /// Resolves with the error once the caller loses the permission for this call, so that a stream can end.
     pub(super) fn revoked(&self) -> impl Future<Output = ApiError> + Send + use<> {
-        let Self { node, caller, action, .. } = self.clone();
-        async move { ApiError::from(node.authorizer.wait_until_unauthorized(caller, action).await) }
+        let Self { node, caller, jwt, action, .. } = self.clone();
+        async move {
+            ApiError::from(node.authorizer.wait_until_unauthorized(caller, jwt.as_deref(), action).await)
+        }
     }
 }
 
@@ -241,17 +297,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_quorate_bearer_tokens_are_recognized() {
+    fn only_bearer_tokens_and_jwts_are_recognized() {
         let read = |value: &'static str| {
-            let mut metadata = MetadataMap::new();
+            let mut metadata = HeaderMap::new();
             metadata.insert("authorization", value.parse().expect("a valid header value"));
             bearer_token(&metadata).map(str::to_owned)
         };
         assert_eq!(read("Bearer quorate_1"), Some("quorate_1".to_owned()));
         assert_eq!(read("bearer  quorate_1"), Some("quorate_1".to_owned()));
+        assert_eq!(read("Bearer e30.e30."), Some("e30.e30.".to_owned()));
         for other in ["Basic YTpi", "Bearer", "Bearer eyJhbGciOiJIUzI1NiJ9"] {
             assert_eq!(read(other), None, "{other}");
         }
-        assert_eq!(bearer_token(&MetadataMap::new()), None);
+        assert_eq!(bearer_token(&HeaderMap::new()), None);
     }
 }

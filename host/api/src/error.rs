@@ -186,11 +186,22 @@ impl ApiError {
             metadata.insert(reason::metadata::QUOTA.to_owned(), quota.clone());
             metadata.extend(max.map(|max| (reason::metadata::QUOTA_MAX.to_owned(), max.to_string())));
         }
-        if let Self::Request(RequestError::RateExceeded { exceeded, .. }) = self {
+        if let Self::Request(
+            RequestError::RateExceeded { exceeded, .. } | RequestError::UserRateExceeded(exceeded),
+        ) = self
+        {
             let retry_after_ms = exceeded.retry_after.as_millis().to_string();
             metadata.insert(reason::metadata::QUOTA.to_owned(), exceeded.quota.to_owned());
             metadata.insert(reason::metadata::QUOTA_MAX.to_owned(), exceeded.max.to_string());
             metadata.insert(reason::metadata::RETRY_AFTER_MS.to_owned(), retry_after_ms);
+        }
+        if let Self::Request(RequestError::UserStreamsExceeded { max }) = self {
+            metadata.insert(reason::metadata::QUOTA.to_owned(), "user_streams".to_owned());
+            metadata.insert(reason::metadata::QUOTA_MAX.to_owned(), max.to_string());
+        }
+        if let Self::Request(RequestError::Denied(denied)) = self {
+            metadata
+                .extend(denied.jwt_check().map(|check| (reason::metadata::JWT.to_owned(), check.to_owned())));
         }
         if let Self::Request(RequestError::RangeRefused { name, refusal }) = self {
             use reason::metadata::{NEIGHBOR, RANGE, RANGE_END, RANGE_GENERATION, RANGE_START};

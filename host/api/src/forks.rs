@@ -7,7 +7,7 @@ use quorate_backup::{
     replay::ReplayOptions,
     restore::{RestoreOptions, RestoredGroup, Restorer},
 };
-use quorate_catalog::Principal;
+use quorate_catalog::RoleHolder;
 use quorate_client::{Client, ClientConfig};
 use quorate_proto::{errors, reason, v1};
 use quorate_runtime::RequestError;
@@ -36,7 +36,7 @@ type Outcome = watch::Receiver<Option<Result<RestoredGroup, BackupError>>>;
 struct Operation {
     /// The request that started the fork, with its `operation` set. A client polls the fork by repeating it.
     request: v1::ForkGroupRequest,
-    principal: Principal,
+    owner: Option<RoleHolder>,
     outcome: Outcome,
 }
 
@@ -49,11 +49,11 @@ impl Forks {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn find(&self, principal: Principal, request: &v1::ForkGroupRequest) -> Option<Outcome> {
+    fn find(&self, owner: Option<&RoleHolder>, request: &v1::ForkGroupRequest) -> Option<Outcome> {
         let operations = self.lock();
         let found = operations
             .iter()
-            .find(|operation| operation.principal == principal && operation.request == *request);
+            .find(|operation| operation.owner.as_ref() == owner && operation.request == *request);
         found.map(|operation| operation.outcome.clone())
     }
 }
@@ -82,7 +82,11 @@ async fn fork(call: Call, mut request: v1::ForkGroupRequest) -> Result<v1::ForkG
     }
     let unknown =
         || BackupError::new(errors::FORK_NOT_FOUND, "no fork matches the request and its operation");
-    let mut outcome = call.api.forks.find(call.auth.caller().principal, &request).ok_or_else(unknown)?;
+    let mut outcome = call
+        .api
+        .forks
+        .find(call.auth.caller().principal.role_holder().as_ref(), &request)
+        .ok_or_else(unknown)?;
     let mut response = v1::ForkGroupResponse { operation: request.operation, ..Default::default() };
     if let Ok(finished) = timeout(call.deadline.remaining() / 2, outcome.wait_for(Option::is_some)).await {
         let result = finished.ok().and_then(|result| result.clone());
@@ -127,7 +131,7 @@ fn start(call: &Call, request: &mut v1::ForkGroupRequest) -> Result<(), ApiError
     request.operation = format!("{}-{}", call.local_node(), call.api.node.authorizer.time_ms());
     operations.push_front(Operation {
         request: request.clone(),
-        principal: call.auth.caller().principal,
+        owner: call.auth.caller().principal.role_holder(),
         outcome,
     });
     operations.truncate(OPERATIONS_MAX);

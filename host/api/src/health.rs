@@ -7,7 +7,7 @@ use std::sync::{
 use tonic_health::{ServingStatus, server::HealthReporter};
 
 /// The service names that a health check accepts. The empty name means the whole server.
-const SERVICES: [&str; 14] = [
+const SERVICES: [&str; 15] = [
     "",
     "quorate.v1.Plugins",
     "quorate.v1.Groups",
@@ -16,6 +16,7 @@ const SERVICES: [&str; 14] = [
     "quorate.v1.Endpoints",
     "quorate.v1.Nodes",
     "quorate.v1.Access",
+    "quorate.v1.Issuers",
     "quorate.v1.Backups",
     "quorate.v1.Tables",
     "quorate.v1.Imports",

@@ -94,7 +94,7 @@ impl AuthContext {
     }
 
     fn is_operator(&self) -> bool {
-        matches!(self.caller().principal, Principal::Token(_))
+        matches!(self.caller().principal, Principal::Token(_) | Principal::Operator(_))
             && self.visible_tenant().is_none()
             && !self.is_admin()
     }

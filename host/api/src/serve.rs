@@ -101,6 +101,7 @@ impl ApiServer {
             .add_service(with_size_limit!(v1::commands_server::CommandsServer::new(api.clone())))
             .add_service(with_size_limit!(v1::consumers_server::ConsumersServer::new(api.clone())))
             .add_service(with_size_limit!(v1::access_server::AccessServer::new(api.clone())))
+            .add_service(with_size_limit!(v1::issuers_server::IssuersServer::new(api.clone())))
             .add_service(with_size_limit!(v1::backups_server::BackupsServer::new(api.clone())))
             .add_service(with_size_limit!(v1::tables_server::TablesServer::new(api.clone())))
             .add_service(with_size_limit!(v1::imports_server::ImportsServer::new(api.clone())))

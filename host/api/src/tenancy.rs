@@ -1,7 +1,7 @@
 //! Converts tenants, tokens and audit records between `quorate.v1` messages and the catalog's types.
 
 use super::{ApiError, validate};
-use quorate_catalog::{AuditRecord, Grant, Quotas, Tenant, TenantRole, Token, wording};
+use quorate_catalog::{AuditRecord, Caller, Grant, Principal, Quotas, Tenant, TenantRole, Token, wording};
 use quorate_proto::v1;
 use quorate_replica::ports::GroupLimits;
 use quorate_runtime::{AnonymousClient, NodeHandle, RequestError, TokenSpec};
@@ -148,9 +148,9 @@ pub(super) fn quotas(quotas: v1::Quotas) -> Result<Quotas, ApiError> {
     })
 }
 
-/// Converts a token's public fields. Its text and the hash of its secret are never included.
-pub(super) fn token(token: &Token) -> v1::Token {
-    let role = match &token.grant {
+/// Converts a grant to its tenant, which is empty for the cluster, and its role.
+pub(super) fn tenant_and_role(grant: &Grant) -> (String, i32) {
+    let role = match grant {
         Grant::Tenant { role: TenantRole::Read, .. } => v1::TokenRole::Read,
         Grant::Tenant { role: TenantRole::Write, .. } => v1::TokenRole::Write,
         Grant::Tenant { role: TenantRole::Publish, .. } => v1::TokenRole::Publish,
@@ -159,11 +159,29 @@ pub(super) fn token(token: &Token) -> v1::Token {
         Grant::Backup { .. } => v1::TokenRole::Backup,
         Grant::Gateway { .. } => v1::TokenRole::Gateway,
     };
+    (grant.tenant().map(ToString::to_string).unwrap_or_default(), role.into())
+}
+
+/// Describes the caller. An operator who signed in appears as a token with the ID 0.
+pub(super) fn caller(node: &NodeHandle, caller: &Caller) -> v1::GetCallerResponse {
+    let Principal::Operator(operator) = &caller.principal else {
+        let token = node.authorizer.token_of(caller).as_ref().map(token);
+        return v1::GetCallerResponse { token, issuer: String::new() };
+    };
+    let (tenant, role) = tenant_and_role(&operator.grant);
+    let expires_ms = operator.expires_ms.saturating_sub(quorate_jwt::LEEWAY_MS);
+    let token = v1::Token { name: operator.actor(), tenant, role, expires_ms, ..v1::Token::default() };
+    v1::GetCallerResponse { token: Some(token), issuer: operator.issuer().to_owned() }
+}
+
+/// Converts a token's public fields. Its text and the hash of its secret are never included.
+pub(super) fn token(token: &Token) -> v1::Token {
+    let (tenant, role) = tenant_and_role(&token.grant);
     v1::Token {
         id: token.id.0,
         name: token.name.clone(),
-        tenant: token.grant.tenant().map(ToString::to_string).unwrap_or_default(),
-        role: role.into(),
+        tenant,
+        role,
         expires_ms: token.expires_ms.unwrap_or_default(),
         created_ms: token.created_ms,
         created_by: wording::actor(&token.created_by).to_owned(),

@@ -1,7 +1,7 @@
 //! The errors that a request can fail with. Each variant carries its values and message. Its reason code,
 //! cause and remedy are in [the table of errors](quorate_proto::errors).
 
-use quorate_catalog::Denied;
+use quorate_catalog::{Denied, IssuerName};
 use quorate_machine::PluginRefusal;
 use quorate_node::quotas::RateExceeded;
 use quorate_proto::errors::{self, ErrorKind};
@@ -312,6 +312,18 @@ pub enum RequestError {
     /// No token has the requested ID.
     #[error("token {token} not found")]
     TokenNotFound { token: TokenId },
+    /// No issuer has the requested name, or it has another URL than the request requires.
+    #[error("issuer {name} not found")]
+    IssuerNotFound { name: IssuerName },
+    /// An issuer of this name exists with other settings.
+    #[error("issuer {name} already exists with other settings")]
+    IssuerExists { name: IssuerName },
+    /// An end user has exceeded their rate limit. The request had no effect.
+    #[error("the user has reached the limit of {} requests per second; retry in {:.1?}", .0.max, .0.retry_after)]
+    UserRateExceeded(RateExceeded),
+    /// An end user has too many open streams.
+    #[error("the user has reached the limit of {max} open streams on this node")]
+    UserStreamsExceeded { max: u64 },
     /// The request would exceed one of the tenant's quotas.
     #[error("{detail}")]
     QuotaExceeded {
@@ -367,7 +379,7 @@ impl RequestError {
             Self::MemberNotFound { .. } => errors::MEMBER_NOT_FOUND,
             Self::TransferFailed { .. } => errors::TRANSFER_FAILED,
             Self::RecoveryRefused { .. } => errors::RECOVERY_REFUSED,
-            Self::NameTaken { .. } => errors::NAME_TAKEN,
+            Self::NameTaken { .. } | Self::IssuerExists { .. } => errors::NAME_TAKEN,
             Self::VersionTaken { .. } => errors::VERSION_TAKEN,
             Self::PluginInUse { .. } => errors::PLUGIN_IN_USE,
             Self::CommandTooLarge { .. } => errors::COMMAND_TOO_LARGE,
@@ -437,16 +449,25 @@ impl RequestError {
             Self::QueryFailed { .. } => errors::QUERY_FAILED,
             Self::SnapshotFailed { .. } => errors::SNAPSHOT_FAILED,
             Self::Denied(Denied::TokenMissing) => errors::TOKEN_MISSING,
-            Self::Denied(Denied::TokenInvalid { .. }) => errors::TOKEN_INVALID,
+            Self::Denied(Denied::TokenInvalid { .. } | Denied::JwtInvalid(_)) => errors::TOKEN_INVALID,
             Self::Denied(
-                Denied::InsufficientRole { .. } | Denied::OtherTenant { .. } | Denied::PluginNotShared { .. },
+                Denied::InsufficientRole { .. }
+                | Denied::OtherTenant { .. }
+                | Denied::PluginNotShared { .. }
+                | Denied::ActionClosedToUsers
+                | Denied::UserOfOtherTenant
+                | Denied::GroupClosedToUsers
+                | Denied::PluginClosedToUsers,
             ) => errors::PERMISSION_DENIED,
             Self::Denied(Denied::Paused { .. }) => errors::PAUSED,
             Self::PermissionsOutdated { .. } => errors::RIGHTS_OUTDATED,
             Self::TenantNotFound { .. } => errors::TENANT_NOT_FOUND,
             Self::TenantInUse { .. } => errors::TENANT_IN_USE,
             Self::TokenNotFound { .. } => errors::TOKEN_NOT_FOUND,
-            Self::QuotaExceeded { .. } => errors::QUOTA_EXCEEDED,
+            Self::IssuerNotFound { .. } => errors::ISSUER_NOT_FOUND,
+            Self::QuotaExceeded { .. } | Self::UserRateExceeded(_) | Self::UserStreamsExceeded { .. } => {
+                errors::QUOTA_EXCEEDED
+            }
             Self::ShuttingDown => errors::SHUTTING_DOWN,
             Self::Internal { .. } => errors::INTERNAL,
         }
@@ -466,6 +487,14 @@ impl RequestError {
                 "session timeouts are limited because a session uses memory until it ends"
             }
             Self::RateExceeded { .. } => "a cluster admin has set a rate limit for the tenant",
+            Self::UserRateExceeded(_) | Self::UserStreamsExceeded { .. } => {
+                "each end user is limited, so that one cannot slow down the others"
+            }
+            Self::IssuerExists { .. } => "an issuer's settings change only if it is replaced",
+            Self::Denied(Denied::JwtInvalid(_)) => "a JWT must be current, and signed by a registered issuer",
+            Self::Denied(denied) if denied.jwt_check().is_some() => {
+                "end users reach only what their issuer and the group's plugin open to them"
+            }
             _ => self.kind().cause,
         }
     }
@@ -487,6 +516,22 @@ impl RequestError {
                  tenant's plugins: `quorate tenant share {}`",
                 plugin.name.tenant()
             ),
+            Self::Denied(Denied::JwtInvalid(_)) => {
+                "sign in again; if that fails too, an admin can check the issuer with `quorate issuer list`"
+                    .to_owned()
+            }
+            Self::Denied(Denied::UserOfOtherTenant | Denied::GroupClosedToUsers) => {
+                "check the group's name; an admin can see the issuer's groups with `quorate issuer list`"
+                    .to_owned()
+            }
+            Self::Denied(Denied::PluginClosedToUsers) => {
+                "upgrade the group to a plugin that imports `user`, or use a token".to_owned()
+            }
+            Self::IssuerExists { .. } => "choose another name, or pass `--replace`".to_owned(),
+            Self::UserRateExceeded(_) => {
+                "retry after the given delay; an admin can raise the issuer's `--rate`".to_owned()
+            }
+            Self::UserStreamsExceeded { .. } => "close the live queries that are no longer needed".to_owned(),
             Self::RateExceeded { tenant, .. } => format!(
                 "retry after the given delay, or ask for a higher quota: `quorate tenant describe {tenant}` \
                  shows usage and quotas"

@@ -2,6 +2,7 @@
 //! leader.
 
 use quorate_catalog::{Caller, Principal, Requester};
+use quorate_types::TokenId;
 
 tokio::task_local! {
     static CALLER: Caller;
@@ -15,7 +16,7 @@ pub fn on_behalf_of<W: Future>(caller: Caller, work: W) -> impl Future<Output = 
 
 /// Returns the caller of the current task, or `None` if the node acts on its own.
 pub(crate) fn current_caller() -> Option<Caller> {
-    CALLER.try_with(|caller| *caller).ok()
+    CALLER.try_with(Caller::clone).ok()
 }
 
 /// Returns the current caller in the form that catalog changes carry, or `None` if the node acts on its own.
@@ -25,12 +26,14 @@ pub(crate) fn current_requester() -> Option<Requester> {
     let address = caller
         .address
         .map(|address| if address.port() == 0 { address.ip().to_string() } else { address.to_string() });
-    match caller.principal {
+    let (token, operator, address) = match caller.principal {
         // An anonymous requester without an address would be mistaken for the node's local user.
-        Principal::Anonymous => Some(Requester { token: None, address: address? }),
-        Principal::Local => Some(Requester { token: None, address: String::new() }),
-        Principal::Token(token) => {
-            Some(Requester { token: Some(token), address: address.unwrap_or_default() })
-        }
-    }
+        Principal::Anonymous => (None, None, Some(address?)),
+        Principal::Local => (None, None, None),
+        Principal::Token(token) => (Some(token), None, address),
+        Principal::Operator(operator) => (None, Some(operator), address),
+        // End users never change the catalog. No token has this ID, so the leader would refuse them.
+        Principal::User(_) | Principal::UnverifiedUser => (Some(TokenId(u64::MAX)), None, address),
+    };
+    Some(Requester { token, operator, address: address.unwrap_or_default() })
 }

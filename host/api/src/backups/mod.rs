@@ -70,7 +70,7 @@ impl ApiRequest for v1::DownloadPluginRequest {
 impl Api {
     /// Records the start of an export, because a client that cancels it may still have read most of the data.
     fn audit_export(&self, auth: &AuthContext, name: &GroupName) {
-        if self.node.backups.should_name_export_in_audit(auth.caller().principal) {
+        if self.node.backups.should_name_export_in_audit(&auth.caller().principal) {
             auth.audit(name).finish(None);
         } else {
             auth.audit(&name.tenant().parse::<TenantName>().ok()).finish(None);
@@ -113,7 +113,7 @@ impl v1::backups_server::Backups for Api {
             let kind = if wants_entries { TransferKind::Follow } else { TransferKind::Positions };
             let permit = backups.transfers.admit(kind, auth.visible_tenant())?;
             let tenant = auth.visible_tenant().cloned();
-            if wants_entries && backups.should_audit_follow(auth.caller().principal) {
+            if wants_entries && backups.should_audit_follow(&auth.caller().principal) {
                 auth.audit(&tenant).finish(None);
             }
             self.stream(&auth, permit, backups.follow(tenant, follower, cursors), messages::follow_response)

@@ -1,7 +1,8 @@
 //! Extracts the caller's credentials, trace context and deadline from an HTTP request, for the gRPC services.
 
 use super::error::HttpError;
-use crate::proxies;
+use crate::{auth::bearer_token, proxies};
+use quorate_jwt::Jwt;
 use quorate_runtime::{Deadline, LiveConfig};
 use quorate_tls::ConnectionInfo;
 use quorate_types::{TRACEPARENT, TRACESTATE};
@@ -90,6 +91,11 @@ impl HttpCaller {
     /// The client's address.
     pub(super) fn address(&self) -> Option<SocketAddr> {
         proxies::client_address(&self.extensions)
+    }
+
+    /// Whether the client sent a JWT, and so may be an end user.
+    pub(super) fn has_jwt(&self) -> bool {
+        bearer_token(&self.metadata).is_some_and(Jwt::is_jwt)
     }
 
     /// Whether the request arrived over TLS.

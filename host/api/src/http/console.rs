@@ -4,6 +4,7 @@ use super::{
     error::HttpError,
     response::{HttpResponse, build_response, text_response},
 };
+use quorate_catalog::AccessState;
 use std::{
     hash::{DefaultHasher, Hasher},
     sync::OnceLock,
@@ -24,8 +25,16 @@ static FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/console_fil
 /// The hash of each file, computed on first use so that unused files are never paged in.
 static HASHES: [OnceLock<u64>; FILES.len()] = [const { OnceLock::new() }; FILES.len()];
 
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
-    base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
+/// Returns the Content Security Policy. Besides this node, the console may call only the providers' token endpoints.
+fn policy(access: &AccessState) -> HeaderValue {
+    let origins = access.issuers_of("").filter_map(|issuer| issuer.settings.sign_in.as_ref()?.token_origin());
+    let origins: String = origins.flat_map(|origin| [" ", origin]).collect();
+    let policy = format!(
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'{origins}; \
+         base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
+    );
+    policy.try_into().unwrap_or(HeaderValue::from_static("default-src 'none'"))
+}
 
 /// Redirects `/console` to `/console/`. The location is relative, so it keeps a proxy's path prefix.
 pub(super) fn redirect() -> HttpResponse {
@@ -35,7 +44,7 @@ pub(super) fn redirect() -> HttpResponse {
 }
 
 /// Responds with the named file, or with the page itself if the name is empty.
-pub(super) fn file(name: &str, request: &HeaderMap) -> Result<HttpResponse, HttpError> {
+pub(super) fn file(name: &str, request: &HeaderMap, access: &AccessState) -> Result<HttpResponse, HttpError> {
     let name = if name.is_empty() { "index.html" } else { name };
     let find = |name: &str| FILES.iter().position(|(known, _)| *known == name);
     let Some((plain, content_type)) = find(name).zip(content_type(name)) else {
@@ -51,8 +60,8 @@ pub(super) fn file(name: &str, request: &HeaderMap) -> Result<HttpResponse, Http
     } else if compressed.is_some() {
         response.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     }
+    response.headers_mut().insert(CONTENT_SECURITY_POLICY, policy(access));
     let fixed = [
-        (CONTENT_SECURITY_POLICY, POLICY),
         (X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (REFERRER_POLICY, "no-referrer"),
         // Browsers must revalidate, because an upgrade changes the files.

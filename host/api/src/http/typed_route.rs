@@ -32,12 +32,14 @@ const DESCRIPTIONS_MAX: usize = 256;
 
 /// Recent descriptions, by group and plugin; `None` for a plugin that is not typed.
 #[derive(Default)]
-pub(super) struct Descriptions(Mutex<HashMap<(GroupId, PluginDigest), Cached>>);
+pub(super) struct Descriptions(Mutex<HashMap<Key, Cached>>);
 
+/// The flag marks the entries for callers with a JWT, so that end users never affect the requests of tokens.
+type Key = (GroupId, PluginDigest, bool);
 type Cached = (Instant, Option<Arc<Description>>);
 
 impl Descriptions {
-    fn lock(&self) -> MutexGuard<'_, HashMap<(GroupId, PluginDigest), Cached>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<Key, Cached>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -82,12 +84,10 @@ impl HttpApi {
         group: &str,
         request: &[u8],
     ) -> Result<Option<v1::Route>, HttpError> {
-        let id = self
-            .node
-            .placement
-            .state()
-            .zip(group.parse().ok())
-            .and_then(|(state, name)| state.record_named(&name).map(|record| (record.id, record.digest)));
+        let has_jwt = caller.has_jwt();
+        let id = self.node.placement.state().zip(group.parse().ok()).and_then(|(state, name)| {
+            state.record_named(&name).map(|record| (record.id, record.digest, has_jwt))
+        });
         let is_fresh = |(fetched_at, _): &Cached| fetched_at.elapsed() < DESCRIPTION_LIFETIME;
         let cached = id.and_then(|id| self.descriptions.lock().get(&id).cloned()).filter(is_fresh);
         let description = if let Some((_, description)) = cached {
@@ -96,7 +96,9 @@ impl HttpApi {
             let description = self.description(caller, group).await?.map(Arc::new);
             let mut cache = self.descriptions.lock();
             cache.retain(|_, cached| is_fresh(cached));
-            if let Some(id) = id.filter(|_| cache.len() < DESCRIPTIONS_MAX) {
+            // A plugin may reject one user, which says nothing about the others.
+            let is_shareable = description.is_some() || !has_jwt;
+            if let Some(id) = id.filter(|_| is_shareable && cache.len() < DESCRIPTIONS_MAX) {
                 cache.insert(id, (Instant::now(), description.clone()));
             }
             description

@@ -55,7 +55,7 @@ pub(super) async fn audit(
     }
     let (state, search) = (call.catalog().await?, Search::new(&request.contains));
     let _permit = call.admit().await?;
-    let view = state.audit_view(call.auth.caller().principal);
+    let view = state.audit_view(&call.auth.caller().principal);
     let matches = state
         .audit()
         .filter(|record| view.is_visible(record) && matches_tenant(&record.tenant, &request.tenant))
@@ -111,7 +111,7 @@ pub(super) async fn permissions(
         roles: action.roles().map(str::to_owned).collect(),
     });
     Ok(v1::GetPermissionsResponse {
-        token: node.authorizer.token_of(&caller).as_ref().map(tenancy::token),
+        token: tenancy::caller(node, &caller).token,
         methods: methods.collect(),
         security: tenancy::security(node).step,
         coverage: Some(call.coverage()),

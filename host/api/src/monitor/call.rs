@@ -54,7 +54,7 @@ impl Call {
         Fut: Future<Output = Result<Resp, ApiError>> + Send + 'a,
     {
         let (token, extensions) =
-            (bearer_token(request.metadata()).map(str::to_owned), request.extensions().clone());
+            (bearer_token(request.metadata().as_ref()).map(str::to_owned), request.extensions().clone());
         api.handle_with_auth(request, move |message, deadline, auth| {
             let (subject, is_stale) =
                 (message.subject().to_owned(), !api.node.nodes.reaches_catalog_leader());

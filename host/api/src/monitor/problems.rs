@@ -31,6 +31,10 @@ pub(super) async fn list(
     conditions.extend(
         scopes.filter(|scope| state.is_backup_overdue(scope, coverage.time_ms)).map(Condition::BackupOverdue),
     );
+    let issuers =
+        state.access().issuers().filter(|issuer| matches_tenant(issuer.name.owner(), &request.tenant));
+    let stale = issuers.filter(|issuer| issuer.has_stale_keys(coverage.time_ms));
+    conditions.extend(stale.map(|issuer| Condition::IssuerKeysStale(&issuer.name)));
     for tenant in
         state.access().tenants().filter(|tenant| matches_tenant(tenant.name.as_str(), &request.tenant))
     {

@@ -76,7 +76,7 @@ async fn scan(
         .read(position, before, move |layout, store| layout.scan(store, &selection, cursor.as_ref(), limit))
         .await?;
     // Any page counts, because a client can make up a page token.
-    if api.node.backups.should_audit_scan(auth.caller().principal, target.id) {
+    if api.node.backups.should_audit_scan(&auth.caller().principal, target.id) {
         auth.audit(&target.name).finish(None);
     }
     Ok(v1::ScanTableResponse {

@@ -38,7 +38,7 @@ pub(super) fn reason_of(status: &Status) -> String {
 }
 
 /// Skips a stream's messages, and returns the error that ends it.
-async fn final_error<T>(stream: &mut Streaming<T>) -> Status {
+pub(super) async fn final_error<T>(stream: &mut Streaming<T>) -> Status {
     loop {
         match stream.message().await {
             Ok(message) => drop(message.expect("the stream ends with an error")),
@@ -103,7 +103,7 @@ impl TenantCluster {
         Channel::from_shared(address).expect("an address").connect().await.expect("the client connects")
     }
 
-    async fn change_quotas(&self, quotas: v1::Quotas) {
+    pub(super) async fn change_quotas(&self, quotas: v1::Quotas) {
         let name = "acme".to_owned();
         let request =
             v1::ChangeTenantRequest { name, quotas: Some(quotas), ..v1::ChangeTenantRequest::default() };

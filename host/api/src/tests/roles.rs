@@ -1,6 +1,9 @@
 //! Calls every method with every role, over both gRPC and HTTP.
 
-use super::authorization::{TenantCluster, reason_of, with_token};
+use super::{
+    authorization::{TenantCluster, reason_of, with_token},
+    issuers::{jwt, operator_jwt, operator_settings, user_settings},
+};
 use crate::http::methods::{METHODS, accepts_json};
 use bytes::Buf;
 use prost::Message;
@@ -172,6 +175,8 @@ struct Tokens<'a> {
     tenant_backup: String,
     cluster_backup: String,
     gateway: String,
+    user: String,
+    sso_operator: String,
 }
 
 impl<'a> Tokens<'a> {
@@ -189,7 +194,11 @@ impl<'a> Tokens<'a> {
         let tenant_backup = cluster.create_token("acme", TokenRole::Backup).await;
         let cluster_backup = cluster.create_token("", TokenRole::Backup).await;
         let gateway = cluster.create_token("acme", TokenRole::Gateway).await;
-        Self { cluster, tenant_tokens, operator, tenant_backup, cluster_backup, gateway }
+        cluster.register("acme/login", user_settings("acme/*"), 1).await;
+        cluster.register("staff", operator_settings(), 1).await;
+        tenant_tokens.push((TenantRole::Admin, operator_jwt("acme")));
+        let (user, sso_operator) = (jwt(1, &serde_json::json!({})), operator_jwt("sre"));
+        Self { cluster, tenant_tokens, operator, tenant_backup, cluster_backup, gateway, user, sso_operator }
     }
 
     /// Returns the name and token of each kind of caller, with the reason why `action` must be denied to it,
@@ -212,6 +221,10 @@ impl<'a> Tokens<'a> {
         }
         let is_allowed = !matches!(requirement, Requirement::Role(_) | Requirement::ClusterAdmin);
         all.push(("operator".to_owned(), self.operator.as_str(), refused(is_allowed)));
+        all.push(("operator with a JWT".to_owned(), self.sso_operator.as_str(), refused(is_allowed)));
+        let is_allowed = requirement == Requirement::Nothing
+            || matches!(action, Action::Submit | Action::Query | Action::Batch | Action::LiveQuery);
+        all.push(("end user".to_owned(), self.user.as_str(), refused(is_allowed)));
         let is_allowed = matches!(requirement, Requirement::Nothing | Requirement::Token)
             || BACKUP_ACTIONS.contains(&action);
         all.push((

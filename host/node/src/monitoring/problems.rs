@@ -3,7 +3,7 @@
 //! The texts never quote a plugin, because operators may not see tenants' data.
 
 use super::{HealthIssue, group_problems::group_problem, is_nearly_full};
-use quorate_catalog::{BackupScope, Quotas};
+use quorate_catalog::{BackupScope, IssuerName, Quotas};
 use quorate_types::{GroupName, Level, MachineKind, NodeId, TenantShare};
 use std::fmt::Display;
 
@@ -22,6 +22,7 @@ pub enum Condition<'a> {
     CertificateAlarm(NodeId, &'a str),
     Unfinalized,
     BackupOverdue(&'a BackupScope),
+    IssuerKeysStale(&'a IssuerName),
     Quota {
         tenant: &'a str,
         quota: &'static str,
@@ -127,6 +128,7 @@ impl Condition<'_> {
                 "Upgrade all nodes, and then run `quorate cluster finalize`. That rules out a rollback.",
             ),
             Self::BackupOverdue(scope) => overdue_backup(scope),
+            Self::IssuerKeysStale(name) => stale_keys(name),
             Self::Quota { tenant, quota, used, max } => {
                 let state = if used < max { "is close to" } else { "has reached" };
                 let text = format!("Tenant {tenant} {state} its {quota} quota ({used} of {max}).");
@@ -162,6 +164,15 @@ fn missing_gateway(name: &GroupName) -> Problem {
         group: Some(name.clone()),
         tenant: Some(tenant.to_owned()),
         ..Problem::new("nacos_gateway_missing", text, remedy)
+    }
+}
+
+fn stale_keys(name: &IssuerName) -> Problem {
+    let text = format!("The keys of issuer {name} are stale, so a key rotation would lock its users out.");
+    let remedy = format!("Run `quorate issuer sync {name}`, and keep it running with `--every 5m`.");
+    Problem {
+        tenant: name.tenant().map(ToString::to_string),
+        ..Problem::new("issuer_keys_stale", text, remedy)
     }
 }
 

@@ -15,6 +15,7 @@ mod measuring;
 mod meter;
 mod throttling;
 mod token_bucket;
+mod users;
 
 pub use allocator::QuotaAllocator;
 pub use eviction::Eviction;
@@ -24,3 +25,4 @@ pub use management::{Admitted, ManagementQueue};
 pub use measuring::MeasurementSchedule;
 pub use meter::{Meter, RateExceeded};
 pub use throttling::{Load, update_throttling};
+pub use users::{USER_STREAMS_MAX, UserLimits};

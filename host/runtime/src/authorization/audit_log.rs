@@ -118,14 +118,14 @@ impl AuditLog {
         denied: &Denied,
     ) {
         // A request that is refused because its group is paused is not audited as a denial, since the caller
-        // does have the permission.
-        if matches!(denied, Denied::Paused { .. }) {
+        // does have the permission. End users are so many that their denials would displace all others.
+        if matches!(denied, Denied::Paused { .. }) || caller.principal.is_user() {
             return;
         }
         let reason = RequestError::from(denied.clone()).reason().to_owned();
         let refusal = LocalAuditRecord { reason, ..new_record(state, caller, action, target) };
         self.add(
-            if refusal.token.is_some() {
+            if refusal.token.is_some() || matches!(caller.principal, Principal::Operator(_)) {
                 AuditCategory::Authenticated
             } else {
                 AuditCategory::Unauthenticated
@@ -256,15 +256,19 @@ fn new_record(
     action: Action,
     target: ResourceScope<'_>,
 ) -> LocalAuditRecord {
-    let token = match caller.principal {
-        Principal::Token(id) => state.access().token(id),
-        Principal::Anonymous | Principal::Local => None,
+    let holder = match &caller.principal {
+        Principal::Token(id) => {
+            state.access().token(*id).map(|token| (token.name.clone(), Some(*id), token.grant.tenant()))
+        }
+        Principal::Operator(operator) => Some((operator.actor(), None, operator.grant.tenant())),
+        Principal::Anonymous | Principal::Local | Principal::User(_) | Principal::UnverifiedUser => None,
     };
+    let (actor, token, tenant) = holder.unwrap_or_default();
     LocalAuditRecord {
-        actor: token.map(|token| token.name.clone()).unwrap_or_default(),
-        token: token.map(|token| token.id),
+        actor,
+        token,
         client_ip: address(caller.address),
-        tenant: token.and_then(|token| token.grant.tenant()).map(ToString::to_string).unwrap_or_default(),
+        tenant: tenant.map(ToString::to_string).unwrap_or_default(),
         method: action.method().to_owned(),
         target: describe_target(target),
         ..LocalAuditRecord::default()

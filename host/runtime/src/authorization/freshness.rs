@@ -15,6 +15,9 @@ pub(super) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 /// is current.
 const FIRST_ATTEMPT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
+/// How long a request waits for the catalog to catch up before its JWT is refused or ignored.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Tracks the age of the local copy of the catalog, and refreshes it with quorum reads.
 pub(super) struct CatalogFreshness {
     cluster: Arc<Cluster>,
@@ -23,6 +26,8 @@ pub(super) struct CatalogFreshness {
     age: Mutex<PermissionsAge>,
     /// Allows only one token check at a time to refresh the catalog.
     refresh_lock: tokio::sync::Mutex<()>,
+    /// When the last completed quorum read of `try_catch_up` began. Locked during the next one.
+    caught_up_at: tokio::sync::Mutex<Duration>,
 }
 
 impl CatalogFreshness {
@@ -34,6 +39,7 @@ impl CatalogFreshness {
             registry,
             age: Mutex::new(age),
             refresh_lock: tokio::sync::Mutex::default(),
+            caught_up_at: tokio::sync::Mutex::default(),
         }
     }
 
@@ -55,6 +61,21 @@ impl CatalogFreshness {
     pub(super) async fn catch_up(&self, index: u64, deadline: Deadline) -> Result<(), RequestError> {
         let _guard = self.refresh_lock.lock().await;
         if self.applied_index() < index { self.confirm(deadline).await } else { Ok(()) }
+    }
+
+    /// Tries to apply every change that was committed before this call. Concurrent calls share their quorum reads,
+    /// so a flood of invalid JWTs causes only one at a time.
+    pub(super) async fn try_catch_up(&self, deadline: Deadline) {
+        let called_at = clock::monotonic();
+        let catch_up = async {
+            let mut caught_up_at = self.caught_up_at.lock().await;
+            let now = clock::monotonic();
+            if *caught_up_at <= called_at && self.confirm(deadline).await.is_ok() {
+                *caught_up_at = now;
+            }
+        };
+        // Without a quorum, the local copy decides.
+        let _ = tokio::time::timeout(CATCH_UP_TIMEOUT.min(deadline.remaining() / 2), catch_up).await;
     }
 
     /// Confirms that the local copy of the catalog is current, with a linearizable read.
@@ -83,7 +104,8 @@ impl CatalogFreshness {
     /// Confirms with a quorum read that the local catalog is current, if such a read is due. Records a
     /// failure to reach a quorum, so that the read is retried.
     pub(super) async fn confirm_if_due(&self) {
-        let has_tokens = self.cluster.catalog_state().access().tokens().next().is_some();
+        let state = self.cluster.catalog_state();
+        let has_tokens = state.access().tokens().next().is_some() || state.access().has_issuers();
         if !self.age().is_refresh_due(clock::monotonic(), has_tokens) {
             return;
         }

@@ -7,10 +7,15 @@ mod anonymous_clients;
 mod audit_log;
 mod background_refresh;
 mod freshness;
+mod jwt_cache;
+mod jwt_callers;
+mod presented_jwt;
 mod tenants;
 
 pub use anonymous_clients::AnonymousClient;
 pub use audit_log::{AuditLog, PendingAuditRecord};
+pub use jwt_callers::UserStreamGuard;
+pub use presented_jwt::PresentedJwt;
 pub use tenants::{Tenants, TokenSpec};
 
 use crate::{
@@ -18,9 +23,11 @@ use crate::{
 };
 use anonymous_clients::AnonymousClients;
 use freshness::{CONFIRM_TIMEOUT, CatalogFreshness};
+use jwt_cache::JwtCache;
 use quorate_catalog::{
     Action, Allowed, AnyResource, AuthContext, Caller, CatalogState, Denied, Principal, Scoped, Token,
 };
+use quorate_node::quotas::UserLimits;
 use quorate_storage::DataDirectory;
 use quorate_types::{PluginReference, SecurityState, SecurityStep, TenantName, TokenText};
 use std::{
@@ -41,6 +48,8 @@ pub struct Authorizer {
     persisted_security: Mutex<Option<SecurityState>>,
     freshness: CatalogFreshness,
     anonymous_clients: AnonymousClients,
+    jwts: Mutex<JwtCache>,
+    user_limits: Arc<Mutex<UserLimits>>,
     /// The audit log of this node.
     pub audit_log: Arc<AuditLog>,
 }
@@ -52,6 +61,8 @@ crate::thread_safety::impl_send_sync!(Authorizer {
     persisted_security,
     freshness,
     anonymous_clients,
+    jwts,
+    user_limits,
     audit_log
 });
 
@@ -73,6 +84,8 @@ impl Authorizer {
             directory,
             persisted_security: Mutex::new(persisted_security),
             anonymous_clients: AnonymousClients::default(),
+            jwts: Mutex::default(),
+            user_limits: Arc::default(),
         }
     }
 
@@ -81,9 +94,13 @@ impl Authorizer {
     }
 
     /// Returns the inputs of an authorization decision other than the catalog. Reads the clock only for
-    /// tokens, since nothing else expires.
-    fn access_context(&self, principal: Principal) -> AuthContext {
-        let time_ms = if matches!(principal, Principal::Token(_)) { clock::now().wall_ms } else { 0 };
+    /// tokens and JWTs, since nothing else expires.
+    fn access_context(&self, principal: &Principal) -> AuthContext {
+        let time_ms = if matches!(principal, Principal::Anonymous | Principal::Local) {
+            0
+        } else {
+            clock::now().wall_ms
+        };
         AuthContext { time_ms, persisted_security: self.persisted_security().unwrap_or_default() }
     }
 
@@ -170,7 +187,7 @@ impl Authorizer {
 
     /// Returns the authentication mode, which determines how this node treats clients without a token.
     pub fn security(&self) -> SecurityState {
-        self.state().security(&self.access_context(Principal::Anonymous))
+        self.state().security(&self.access_context(&Principal::Anonymous))
     }
 
     /// Returns this node's time, in milliseconds since the Unix epoch.
@@ -200,7 +217,7 @@ impl Authorizer {
         target: T,
     ) -> Result<Allowed<T>, RequestError> {
         let state = self.state();
-        state.allow_or_return(caller, action, target, &self.access_context(caller.principal)).map_err(
+        state.allow_or_return(caller, action, target, &self.access_context(&caller.principal)).map_err(
             |(denied, target)| {
                 self.audit_log.record_denial(&state, caller, action, target.resource_scope(), &denied);
                 denied.into()
@@ -215,7 +232,7 @@ impl Authorizer {
 
     /// Whether `caller` would be allowed to perform `action`. Records nothing in the audit log.
     pub fn is_allowed(&self, caller: &Caller, action: Action) -> bool {
-        self.state().allow(caller, action, AnyResource, &self.access_context(caller.principal)).is_ok()
+        self.state().allow(caller, action, AnyResource, &self.access_context(&caller.principal)).is_ok()
     }
 
     /// Checks whether `caller` may make a group run `plugin`. A denial is recorded in the audit log under
@@ -230,7 +247,7 @@ impl Authorizer {
         plugin: &PluginReference,
     ) -> Result<(), RequestError> {
         let state = self.state();
-        state.allow_plugin(caller, plugin, &self.access_context(caller.principal)).map_err(|denied| {
+        state.allow_plugin(caller, plugin, &self.access_context(&caller.principal)).map_err(|denied| {
             self.audit_log.record_denial(&state, caller, action, plugin.resource_scope(), &denied);
             denied.into()
         })
@@ -238,7 +255,7 @@ impl Authorizer {
 
     /// Whether `plugin` is listed for `caller` as a plugin that its groups may run.
     pub fn is_plugin_visible(&self, caller: &Caller, plugin: &PluginReference) -> bool {
-        self.state().allow_plugin(caller, plugin, &self.access_context(caller.principal)).is_ok()
+        self.state().allow_plugin(caller, plugin, &self.access_context(&caller.principal)).is_ok()
     }
 
     /// Returns the only tenant that `caller` may see, or `None` if it may see all tenants.
@@ -248,7 +265,7 @@ impl Authorizer {
     pub fn visible_tenant(&self, caller: &Caller) -> Result<Option<TenantName>, RequestError> {
         let state = self.state();
         Ok(state
-            .grant(caller, &self.access_context(caller.principal))?
+            .grant(caller, &self.access_context(&caller.principal))?
             .and_then(|grant| grant.tenant().cloned()))
     }
 
@@ -267,11 +284,19 @@ impl Authorizer {
     }
 
     /// Waits until a caller with an open stream is no longer authorized, and returns the reason.
-    pub async fn wait_until_unauthorized(&self, caller: Caller, action: Action) -> RequestError {
+    pub async fn wait_until_unauthorized(
+        &self,
+        mut caller: Caller,
+        jwt: Option<&PresentedJwt>,
+        action: Action,
+    ) -> RequestError {
         loop {
             tokio::time::sleep(RECHECK_INTERVAL).await;
             let refreshed = match caller.principal {
-                Principal::Token(_) => self.freshness.refresh(Deadline::after(CONFIRM_TIMEOUT)).await,
+                Principal::Token(_)
+                | Principal::Operator(_)
+                | Principal::User(_)
+                | Principal::UnverifiedUser => self.freshness.refresh(Deadline::after(CONFIRM_TIMEOUT)).await,
                 Principal::Anonymous => {
                     // Keep the client on the list of clients without a token, because requiring tokens would
                     // cut off its stream too.
@@ -280,6 +305,9 @@ impl Authorizer {
                 }
                 Principal::Local => Ok(()),
             };
+            if let Some(Err(denied)) = jwt.map(|jwt| self.recheck_jwt(jwt, &mut caller, action)) {
+                return denied.into();
+            }
             if let Err(error) = refreshed.and_then(|()| self.allow(&caller, action, AnyResource)) {
                 return error;
             }

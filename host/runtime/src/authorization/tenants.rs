@@ -195,6 +195,9 @@ impl Tenants {
                 AccessChange::ChangeTenant { .. } => "this quota",
                 AccessChange::ImportTokens(_) => "restoring tokens",
                 AccessChange::AllowMessages(_) | AccessChange::DisallowMessages(_) => "a message grant",
+                AccessChange::CreateIssuer(_)
+                | AccessChange::SetIssuerKeys { .. }
+                | AccessChange::DeleteIssuer { .. } => "an issuer",
                 _ => "this role",
             };
             self.catalog.require_finalized(level, feature, deadline).await?;

@@ -31,7 +31,7 @@ use bytes::Bytes;
 use quorate_catalog::{CatalogState, Group, Principal};
 use quorate_node::backup::{AuditLimiter, may_download};
 use quorate_storage::RaftStore;
-use quorate_types::{ClusterId, GroupId, NodeId, PluginDigest, TenantName, TokenId};
+use quorate_types::{ClusterId, GroupId, NodeId, PluginDigest, TenantName};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The maximum size of a chunk, in bytes. Chunks are encoded and encrypted on the threads that also serve commands.
@@ -112,25 +112,18 @@ impl Backups {
     }
 
     /// Counts an export, and returns whether its audit record names the group rather than only the tenant.
-    pub fn should_name_export_in_audit(&self, caller: Principal) -> bool {
-        lock(&self.audit).should_name_export(clock::monotonic(), token_of(caller))
+    pub fn should_name_export_in_audit(&self, caller: &Principal) -> bool {
+        lock(&self.audit).should_name_export(clock::monotonic(), caller.role_holder())
     }
 
     /// Counts a poll for log entries, and returns whether it gets an audit record.
-    pub fn should_audit_follow(&self, caller: Principal) -> bool {
-        lock(&self.audit).should_record_follow(clock::monotonic(), token_of(caller))
+    pub fn should_audit_follow(&self, caller: &Principal) -> bool {
+        lock(&self.audit).should_record_follow(clock::monotonic(), caller.role_holder())
     }
 
     /// Counts a page of one of the group's tables, and returns whether it gets an audit record.
-    pub fn should_audit_scan(&self, caller: Principal, group: GroupId) -> bool {
-        lock(&self.audit).should_record_scan(clock::monotonic(), token_of(caller), group)
-    }
-}
-
-fn token_of(caller: Principal) -> Option<TokenId> {
-    match caller {
-        Principal::Token(token) => Some(token),
-        Principal::Anonymous | Principal::Local => None,
+    pub fn should_audit_scan(&self, caller: &Principal, group: GroupId) -> bool {
+        lock(&self.audit).should_record_scan(clock::monotonic(), caller.role_holder(), group)
     }
 }
 

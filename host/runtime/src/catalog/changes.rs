@@ -127,7 +127,10 @@ impl Catalog {
         let actor = match requester.as_ref().map(Requester::principal) {
             None => format!("node {node}"),
             Some(Principal::Local) => format!("the user of node {node}"),
-            Some(Principal::Anonymous) => wording::ANONYMOUS_ACTOR.to_owned(),
+            Some(Principal::Anonymous | Principal::User(_) | Principal::UnverifiedUser) => {
+                wording::ANONYMOUS_ACTOR.to_owned()
+            }
+            Some(Principal::Operator(operator)) => operator.actor(),
             Some(Principal::Token(id)) => {
                 state.access().token(id).map_or_else(|| format!("token {id}"), |token| token.name.clone())
             }
@@ -301,6 +304,8 @@ fn catalog_error(error: CatalogError) -> RequestError {
         }
         CatalogError::TenantUnknown { tenant } => RequestError::TenantNotFound { tenant },
         CatalogError::TenantInUse { tenant, group } => RequestError::TenantInUse { tenant, group },
+        CatalogError::IssuerUnknown { name } => RequestError::IssuerNotFound { name },
+        CatalogError::IssuerExists { name } => RequestError::IssuerExists { name },
         CatalogError::TokenUnknown { token } => RequestError::TokenNotFound { token },
         CatalogError::QuotaExceeded { quota, max, .. } => {
             RequestError::QuotaExceeded { quota, max: Some(max), detail }

@@ -15,9 +15,7 @@ use crate::{
     requests::Requests,
     view::{GroupView, MembersChangeView},
 };
-use quorate_catalog::{
-    AuthContext, Caller, CatalogReply, CatalogState, Change, Group, Principal, catalog_group,
-};
+use quorate_catalog::{CatalogReply, CatalogState, Change, Group, catalog_group};
 use quorate_types::{GroupId, GroupName, NodeId};
 use std::{collections::BTreeSet, sync::Arc};
 use tokio_util::sync::CancellationToken;
@@ -94,8 +92,8 @@ impl Catalog {
         lookup: impl Fn(&CatalogState) -> Option<T>,
     ) -> Result<Option<T>, RequestError> {
         let state = self.cluster.catalog_state();
-        if let Some(caller @ Caller { principal: Principal::Token(_), .. }) = current_caller() {
-            state.grant(&caller, &AuthContext::default())?;
+        if let Some(caller) = current_caller() {
+            state.check_not_revoked(&caller)?;
         }
         Ok(lookup(&state))
     }

@@ -97,6 +97,12 @@ def make_consistent(operation, body):
         case "Access.AllowMessages" | "Access.DisallowMessages":
             # The tenants must differ.
             body |= {"sender": "another-tenant/*", "receiver": GROUP}
+        case "Issuers.CreateIssuer":
+            # The valid settings depend on the form of the name.
+            settings = {"url": "https://id.example", "audience": "shop", "groups": [GROUP]}
+            body |= {"name": GROUP, "settings": settings, "keys": KNOWN["keys"]}
+        case "Issuers.SetIssuerKeys":
+            body["keys"] = KNOWN["keys"]
         case "Access.SetSecurity":
             body["step"] = "SECURITY_STEP_REQUIRED"
         case "Nodes.Remove" | "Nodes.Drain":

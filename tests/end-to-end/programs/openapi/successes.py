@@ -76,6 +76,13 @@ json("Access.RevokeToken", id=token["id"])
 json("Access.AllowMessages", sender="shop/orders", receiver="acme/*")
 assert json("Access.ListMessageGrants", tenant="acme")["grants"] == [{"sender": "shop/orders", "receiver": "acme/*"}]
 json("Access.DisallowMessages", sender="shop/orders", receiver="acme/*")
+keys = dumps({"keys": [{"kty": "OKP", "crv": "Ed25519", "kid": "one", "x": "A" * 43}]})
+issuer_settings = {"url": "https://id.example", "audience": "shop", "groups": ["acme/*"]}
+json("Issuers.CreateIssuer", name="acme/login", settings=issuer_settings, keys=keys)
+assert json("Issuers.SetIssuerKeys", name="acme/login", keys=keys)["issuer"]["keyIds"] == ["one"]
+assert json("Issuers.ListIssuers", tenant="acme")["issuers"][0]["settings"] == issuer_settings
+json("Issuers.ListSignInProviders")
+json("Issuers.DeleteIssuer", name="acme/login")
 json("Access.DeleteTenant", name="acme")
 assert json("Access.ListAudit", count=1)["records"]
 json("Access.ListRefusals", count=1)
@@ -195,4 +202,4 @@ known = {operation.ok().definition.raw["operationId"] for operation in schema.ge
 assert known - succeeded == STREAMS, f"operations that never succeeded: {known - succeeded}"
 session = json("Commands.OpenSession", group=group, timeoutMs=600_000)["session"]
 known = {"group": group, "plugin": "test/counter@test", "node": status["id"], "session": session, "cursor": cursor}
-print(dumps({"token": root["text"], "known": known}))
+print(dumps({"token": root["text"], "known": known | {"keys": keys}}))

@@ -28,10 +28,12 @@ impl HttpApi {
     }
 
     /// Returns the metrics of the API layer itself.
-    fn api_metrics(&self) -> [Family; 6] {
+    fn api_metrics(&self) -> [Family; 7] {
         let (uploads, watches) = self.api.uploads_and_watches();
         let plain = self.connections.count_plaintext();
         let labels = |source: &str| vec![("by", source.to_owned())];
+        let (state, now_ms) = (self.node.tenants.local_state(), self.node.authorizer.time_ms());
+        let stale_issuers = state.access().issuers().filter(|issuer| issuer.has_stale_keys(now_ms)).count();
         [
             Family::gauge(
                 "quorate_connections",
@@ -52,6 +54,11 @@ impl HttpApi {
                 "quorate_tokens_required",
                 "1 if clients must authenticate with a token, 0 if the node accepts clients without one.",
                 u64::from(self.requires_tokens()),
+            ),
+            Family::gauge(
+                "quorate_issuers_stale",
+                "Issuers whose keys have not been synchronized in time.",
+                stale_issuers,
             ),
             Family::gauge("quorate_watches", "Open event watches.", watches),
             Family::gauge("quorate_uploads", "Plugin uploads in progress.", uploads),

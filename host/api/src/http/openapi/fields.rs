@@ -139,6 +139,11 @@ pub(super) fn constraints(message: &str, field: &str) -> Constraints {
         ("AllowMessagesRequest" | "DisallowMessagesRequest", "sender" | "receiver") => {
             Constraints::required().with_keywords(pattern(format!("^{0}/({0}|[*])$", name_part_pattern())))
         }
+        ("CreateIssuerRequest" | "SetIssuerKeysRequest" | "DeleteIssuerRequest", "name") => {
+            Constraints::required().with_keywords(pattern(format!("^({0}/)?{0}$", name_part_pattern())))
+        }
+        ("CreateIssuerRequest" | "SetIssuerKeysRequest", "settings" | "keys")
+        | ("IssuerSettings", "url" | "audience") => Constraints::required(),
         // An empty name selects all tenants.
         ("ListTenantsRequest", "name") | (_, "tenant") => {
             Constraints::from_keywords(pattern(format!("^({})?$", name_part_pattern())))

@@ -8,6 +8,7 @@ mod paths;
 use super::methods::{Methods, accepts_json};
 use messages::{Direction, Messages, comment};
 use prost_reflect::MethodDescriptor;
+use quorate_catalog::{Action, Requirement};
 use serde_json::{Value, json};
 
 const VERSION: &str = "3.1.0";
@@ -41,7 +42,11 @@ pub(super) fn document(methods: &Methods, requires_tokens: bool) -> Value {
     let messages = Messages::new(methods);
     let mut paths = paths::operations();
     for (path, method) in methods.all().filter(|(_, method)| accepts_json(method)) {
-        paths.insert(path.clone(), operation(method, &messages));
+        let mut operation = operation(method, &messages);
+        if Action::from_path(path).is_some_and(|action| action.requirement() == Requirement::Nothing) {
+            operation["post"]["security"] = json!([]);
+        }
+        paths.insert(path.clone(), operation);
     }
     let token = json!({ "token": [] });
     let security = if requires_tokens { json!([token]) } else { json!([{}, token]) };

@@ -1,0 +1,128 @@
+//! Limits the request rate and the open streams of each end user on one node.
+
+use super::RateExceeded;
+use quorate_catalog::User;
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    sync::Arc,
+    time::Duration,
+};
+
+/// The maximum number of live queries and `Batch` streams of one user on one node.
+pub const USER_STREAMS_MAX: u64 = 100;
+/// An idle user may send the requests of this period at once.
+const BURST: Duration = Duration::from_secs(2);
+/// The maximum number of one issuer's users whose recent requests are tracked. Further users must wait.
+const ACTIVE_USERS_MAX: usize = 100_000;
+/// The shortest retry delay that is returned.
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(50);
+
+/// The usage of all end users, by issuer ID and subject, so that a new JWT does not reset it. Times are monotonic.
+#[derive(Debug, Default)]
+pub struct UserLimits {
+    /// When each user's token bucket is full again. Users with a full bucket need no entry.
+    full_at: BTreeMap<u64, BTreeMap<Arc<str>, Duration>>,
+    next_sweep: Duration,
+    streams: BTreeMap<(u64, Arc<str>), u64>,
+}
+
+impl UserLimits {
+    /// Counts one request, unless it exceeds the user's rate limit.
+    pub fn admit_request(&mut self, user: &User, now: Duration) -> Result<(), RateExceeded> {
+        if now >= self.next_sweep {
+            self.next_sweep = now + BURST;
+            self.full_at.retain(|_, users| {
+                users.retain(|_, full_at| *full_at > now);
+                !users.is_empty()
+            });
+        }
+        let exceeded = |delay: Duration| RateExceeded {
+            quota: "user_requests_per_second",
+            max: user.requests_per_second_max.into(),
+            retry_after: delay.max(RETRY_DELAY_MIN),
+        };
+        let users = self.full_at.entry(user.issuer_id).or_default();
+        if users.len() >= ACTIVE_USERS_MAX && !users.contains_key(&user.subject) {
+            return Err(exceeded(BURST));
+        }
+        let full_at = users.entry(user.subject.clone()).or_default();
+        let debt = full_at.saturating_sub(now) + request_cost(user);
+        if debt > BURST {
+            return Err(exceeded(debt - BURST));
+        }
+        *full_at = now + debt;
+        Ok(())
+    }
+
+    /// Takes back the count of an admitted request.
+    pub fn refund_request(&mut self, user: &User) {
+        if let Some(full_at) =
+            self.full_at.get_mut(&user.issuer_id).and_then(|users| users.get_mut(&user.subject))
+        {
+            *full_at = full_at.saturating_sub(request_cost(user));
+        }
+    }
+
+    /// Counts a stream until [`close_stream`](Self::close_stream). Returns false if the user has too many.
+    pub fn open_stream(&mut self, user: &User) -> bool {
+        let count = self.streams.entry((user.issuer_id, user.subject.clone())).or_default();
+        let is_admitted = *count < USER_STREAMS_MAX;
+        *count += u64::from(is_admitted);
+        is_admitted
+    }
+
+    /// Stops counting a stream.
+    pub fn close_stream(&mut self, user: &User) {
+        match self.streams.entry((user.issuer_id, user.subject.clone())) {
+            Entry::Occupied(mut count) if *count.get() > 1 => *count.get_mut() -= 1,
+            Entry::Occupied(count) => _ = count.remove(),
+            Entry::Vacant(_) => {}
+        }
+    }
+}
+
+fn request_cost(user: &User) -> Duration {
+    Duration::from_secs(1) / user.requests_per_second_max.max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_types::Caller;
+
+    fn user(issuer_id: u64, subject: &str) -> User {
+        let (tenant, identity) = ("acme".parse().unwrap(), Caller::user("acme", "login", subject, "{}"));
+        User {
+            tenant,
+            issuer_id,
+            subject: subject.into(),
+            expires_ms: 0,
+            requests_per_second_max: 5,
+            identity,
+        }
+    }
+
+    #[test]
+    fn each_user_has_a_rate_limit_and_idle_users_are_forgotten() {
+        let (mut limits, ada, second) = (UserLimits::default(), user(1, "ada"), Duration::from_secs(1));
+        let mut admitted =
+            |user: &User, now| (0..50).filter(|_| limits.admit_request(user, now).is_ok()).count();
+        for user in [&ada, &user(1, "bob"), &user(2, "ada")] {
+            assert_eq!(admitted(user, Duration::ZERO), 10);
+        }
+        assert_eq!([1, 2].map(|seconds| admitted(&ada, second * seconds)), [5, 5]);
+        assert_eq!(limits.full_at.values().flatten().count(), 1);
+        assert_eq!(limits.admit_request(&ada, second * 2).unwrap_err().retry_after, second / 5);
+        limits.refund_request(&ada);
+        assert_eq!(limits.admit_request(&ada, second * 2), Ok(()));
+    }
+
+    #[test]
+    fn each_user_has_a_stream_limit() {
+        let (mut limits, ada) = (UserLimits::default(), user(1, "ada"));
+        assert!((0..USER_STREAMS_MAX).all(|_| limits.open_stream(&ada)));
+        assert!(!limits.open_stream(&ada) && limits.open_stream(&user(2, "ada")));
+        (0..USER_STREAMS_MAX).for_each(|_| limits.close_stream(&ada));
+        assert_eq!(limits.streams.len(), 1);
+    }
+}
