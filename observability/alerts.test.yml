@@ -282,6 +282,21 @@ tests:
               summary: "An upgrade of Quorate has not been finalized for a week"
               runbook: docs/operate/alerts.md#quorateupgradeunfinalized
       - { alertname: QuorateUpgradeUnfinalized, eval_time: 7d13h, exp_alerts: [] }
+  # One node is cut off from the catalog. On the other, an issuer's keys are stale for ten minutes.
+  - interval: 1m
+    input_series:
+      - { series: 'quorate_issuers_stale{instance="one"}', values: "1x30" }
+      - { series: 'quorate_issuers_stale{instance="two"}', values: "0x9 1x9 0x10" }
+    alert_rule_test:
+      - { alertname: QuorateIssuerKeysStale, eval_time: 14m, exp_alerts: [] }
+      - alertname: QuorateIssuerKeysStale
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "The keys of an issuer are no longer synchronized with its provider"
+              runbook: docs/operate/alerts.md#quorateissuerkeysstale
+      - { alertname: QuorateIssuerKeysStale, eval_time: 22m, exp_alerts: [] }
   # After 20 minutes, one backup service stops making progress, and another one dies.
   - interval: 1m
     input_series:

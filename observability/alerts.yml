@@ -242,6 +242,15 @@ groups:
         annotations:
           summary: "An upgrade of Quorate has not been finalized for a week"
           runbook: docs/operate/alerts.md#quorateupgradeunfinalized
+      - alert: QuorateIssuerKeysStale
+        # The minimum ignores a node whose copy of the catalog is behind.
+        expr: min(quorate_issuers_stale) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The keys of an issuer are no longer synchronized with its provider"
+          runbook: docs/operate/alerts.md#quorateissuerkeysstale
       - alert: QuorateBackupBehind
         expr: quorate_backup_lag_seconds > quorate_backup_lag_limit_seconds or up{job="quorate-backup"} == 0 or absent(quorate_backup_lag_seconds or up{job="quorate-backup"} == 0)
         for: 5m
