@@ -108,13 +108,6 @@ impl AuthContext {
         self.caller.principal.is_user()
     }
 
-    /// Returns the caller of a request within a stream. An end user's identity depends on the addressed group.
-    pub(super) fn caller_for(&self, group: &GroupName) -> Result<Caller, RequestError> {
-        let Some(jwt) = self.jwt.as_ref().filter(|_| self.is_user()) else { return Ok(self.caller()) };
-        let principal = self.node.authorizer.principal_for(jwt, Some(&group.to_string()))?;
-        Ok(Caller { principal, address: self.caller.address })
-    }
-
     /// Counts the call as one of an end user's open streams, until the guard is dropped. Others need no guard.
     pub(super) fn admit_stream(&self) -> Result<Option<UserStreamGuard>, ApiError> {
         Ok(self.node.authorizer.admit_user_stream(&self.caller)?)

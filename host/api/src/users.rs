@@ -5,7 +5,7 @@ use super::{ApiError, auth::AuthContext};
 use quorate_catalog::Denied;
 use quorate_proto::{
     errors, reason,
-    v1::{self, batched_answer::Result as Answer, outcome},
+    v1::{self, outcome},
 };
 use quorate_runtime::RequestError;
 
@@ -26,38 +26,19 @@ pub(super) fn is_redirection(error: &ApiError) -> bool {
     matches!(error.reason(), reason::NOT_LEADER | reason::KEY_REQUIRED)
 }
 
-/// Returns a replacement for the errors that may quote a plugin, or a range's bounds, which are others' routing keys.
-fn redacted_error(reason: &str) -> Option<ApiError> {
+/// Replaces the errors that may quote a plugin, or a range's bounds, which are others' routing keys.
+pub(super) fn redact_error(error: ApiError) -> ApiError {
     let sensitive =
         [errors::WRONG_RANGE, errors::GROUP_NOT_READY, errors::REPLICA_FAILED, errors::QUERY_FAILED];
-    let kind = sensitive.into_iter().find(|kind| kind.reason == reason)?;
-    Some(
-        RequestError::Relayed { kind, message: format!("the request failed with {reason}; {REDACTED}") }
-            .into(),
-    )
-}
-
-pub(super) fn redact_error(error: ApiError) -> ApiError {
-    redacted_error(error.reason()).unwrap_or(error)
+    let Some(kind) = sensitive.into_iter().find(|kind| kind.reason == error.reason()) else { return error };
+    RequestError::Relayed { message: format!("the request failed with {}; {REDACTED}", kind.reason), kind }
+        .into()
 }
 
 /// Removes a trap's message, which contains the plugin's stack trace.
 pub(super) fn redact_outcome(outcome: &mut Option<v1::Outcome>) {
-    if let Some(v1::Outcome { result: Some(outcome::Result::Trapped(trap)) }) = outcome {
+    if let Some(v1::Outcome { result: Some(outcome::Result::Trapped(trap)), .. }) = outcome {
         REDACTED.clone_into(&mut trap.message);
-    }
-}
-
-pub(super) fn redact_answer(answer: &mut v1::BatchedAnswer) {
-    match &mut answer.result {
-        Some(Answer::Applied(applied)) => redact_outcome(&mut applied.outcome),
-        Some(Answer::Queried(queried)) => redact_outcome(&mut queried.outcome),
-        Some(Answer::Failure(failure)) => {
-            if let Some(error) = redacted_error(&failure.reason) {
-                *failure = error.to_failure();
-            }
-        }
-        None => {}
     }
 }
 

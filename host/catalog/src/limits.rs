@@ -33,7 +33,7 @@ pub const TENANT_MESSAGE_GRANTS_MAX: usize = 1_000;
 pub const TENANT_ISSUERS_MAX: usize = 16;
 /// The maximum size of the keys and settings of one tenant's issuers, and of the cluster's own.
 pub const TENANT_ISSUER_BYTES_MAX: usize = 128 << 10;
-/// The maximum size of the keys and settings of all tenants' issuers.
+/// The size of the keys and settings of all issuers beyond which no tenant can add one.
 pub const ISSUER_BYTES_MAX: usize = 16 << 20;
 /// The maximum number of an issuer's groups, claims, role rules or scopes.
 pub const ISSUER_LIST_ITEMS_MAX: usize = 64;

@@ -7,7 +7,7 @@
 mod answers;
 mod queries;
 
-use super::{ApiError, api::Api, auth::AuthContext, deadline, error_details, users, validate};
+use super::{ApiError, api::Api, auth::AuthContext, deadline, error_details, validate};
 use answers::{AnswerQueue, command_answer, failure_answer};
 use futures::{
     FutureExt, StreamExt,
@@ -15,20 +15,16 @@ use futures::{
     stream::{self, BoxStream, FuturesUnordered},
 };
 use queries::{Completion, QUERY_BATCH_MAX, QueryBatch};
-use quorate_catalog::{Action, Allowed, Caller, Principal};
+use quorate_catalog::{Action, Allowed};
 use quorate_proto::{
     batch::{GROUPS_MAX, UNANSWERED_BYTES_MAX, UNANSWERED_MAX},
     v1,
 };
 use quorate_runtime::{
-    BatchedCommand, Batches, Deadline, NodeHandle, RequestError, Span, UserStreamGuard, in_trace,
-    on_behalf_of,
+    BatchedCommand, Batches, Deadline, NodeHandle, RequestError, Span, in_trace, on_behalf_of,
 };
 use quorate_types::{GroupName, Route, TraceContext};
-use std::{
-    collections::{BTreeMap, btree_map::Entry},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 use tokio::time::Instant;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 use tonic::{Status, Streaming};
@@ -48,7 +44,6 @@ pub(super) fn serve(
         auth,
         requests,
         groups: BTreeMap::new(),
-        user_streams: BTreeMap::new(),
         batches: Batches::new(api.node.requests.clone()),
         unbatched: FuturesUnordered::new(),
         unbatched_count: 0,
@@ -68,8 +63,6 @@ struct BatchStream {
     requests: Streaming<v1::BatchRequest>,
     /// The group name for each number that the client has defined, or the error if the name is invalid.
     groups: BTreeMap<u32, Result<GroupName, ApiError>>,
-    /// An end user's stream counts against their limit with each issuer that has authenticated a request, by its ID.
-    user_streams: BTreeMap<u64, Option<UserStreamGuard>>,
     batches: Batches,
     /// Requests that bypass `batches`: queries, and commands that must wait for a catalog refresh.
     unbatched: FuturesUnordered<BoxFuture<'static, Completion>>,
@@ -87,10 +80,7 @@ struct BatchStream {
 impl BatchStream {
     async fn next(&mut self) -> Option<Result<v1::BatchResponse, Status>> {
         loop {
-            if let Some(mut response) = self.answers.pop_message() {
-                if self.auth.is_user() {
-                    response.answers.iter_mut().for_each(users::redact_answer);
-                }
+            if let Some(response) = self.answers.pop_message() {
                 return Some(Ok(response));
             }
             let is_answered = self.batches.unanswered() == 0 && self.unbatched.is_empty();
@@ -163,7 +153,6 @@ impl BatchStream {
             let bytes = command.len();
             match capacity
                 .reserve(bytes)
-                .and_then(|()| self.auth.authorize_ticket(ticket.as_ref()))
                 .and_then(|()| validate::command(command, ticket, &idempotency_key, route))
             {
                 Ok(command) => {
@@ -208,67 +197,31 @@ impl BatchStream {
     }
 
     /// Looks up a group by its number in this stream, and checks that the caller may currently perform
-    /// `action` on it. Returns it with the caller, which for an end user depends on the group.
-    fn authorized_group(
-        &mut self,
-        number: u32,
-        action: Action,
-    ) -> Result<(Allowed<GroupName>, Caller), ApiError> {
+    /// `action` on it.
+    fn authorized_group(&self, number: u32, action: Action) -> Result<Allowed<GroupName>, ApiError> {
         let unknown =
             || validate::invalid("group", format!("group number {number} is not defined in this stream"));
-        let name = self.groups.get(&number).ok_or_else(unknown)?.clone()?;
-        let caller = self.auth.caller_for(&name)?;
-        let name = self.node.authorizer.allow(&caller, action, name)?;
-        if let Principal::User(user) = &caller.principal
-            && let Entry::Vacant(slot) = self.user_streams.entry(user.issuer_id)
-        {
-            slot.insert(self.node.authorizer.admit_user_stream(&caller)?);
-        }
-        Ok((name, caller))
-    }
-
-    /// Applies an end user's rate limit to these requests. Answers those beyond it, and returns how many precede them.
-    fn admit(&mut self, caller: &Caller, mut sequences: impl ExactSizeIterator<Item = u64>) -> usize {
-        let count = sequences.len();
-        if !caller.principal.is_user() {
-            return count;
-        }
-        for admitted in 0..count {
-            if let Err(error) = self.node.authorizer.admit_user_request(caller) {
-                let error = error.into();
-                self.answers.extend(sequences.map(|sequence| failure_answer(sequence, &error)));
-                return admitted;
-            }
-            sequences.next();
-        }
-        count
+        self.auth.authorize_action(action, self.groups.get(&number).ok_or_else(unknown)?.clone()?)
     }
 
     fn submit(&mut self, group: u32, mut commands: Vec<BatchedCommand>) {
-        let allowed = self
-            .authorized_group(group, Action::Submit)
-            .and_then(|(name, caller)| Ok((name, self.node.authorizer.identity(&caller)?, caller)));
-        let (name, identity, caller) = match allowed {
+        let allowed =
+            self.authorized_group(group, Action::Submit).and_then(|name| Ok((name, self.auth.identity()?)));
+        let (name, caller) = match allowed {
             Ok(allowed) => allowed,
             Err(error) => {
                 self.answers.extend(commands.iter().map(|command| failure_answer(command.sequence, &error)));
                 return;
             }
         };
-        let admitted = self.admit(&caller, commands.iter().map(|command| command.sequence));
-        if admitted == 0 {
-            return;
-        }
-        commands.truncate(admitted);
         for batched in &mut commands {
-            batched.command.set_caller(identity.clone());
+            batched.command.set_caller(caller.clone());
         }
         // Resolve the name every time, because the group may have been deleted and re-created.
         let known = self.node.routing.resolve_locally(&name);
         let alone = commands
             .extract_if(.., |batched| known.is_none() || !self.node.requests.is_available(&batched.command));
-        let alone: Vec<_> =
-            alone.map(|command| self.submit_unbatched(name.clone(), caller.clone(), command)).collect();
+        let alone: Vec<_> = alone.map(|command| self.submit_unbatched(name.clone(), command)).collect();
         self.unbatched_count += alone.len();
         self.unbatched.extend(alone);
         let Some(known) = known else { return };
@@ -285,7 +238,6 @@ impl BatchStream {
     fn submit_unbatched(
         &self,
         name: Allowed<GroupName>,
-        caller: Caller,
         command: BatchedCommand,
     ) -> BoxFuture<'static, Completion> {
         let node = self.node.clone();
@@ -295,42 +247,37 @@ impl BatchStream {
             let outcome = node.routing.submit(&name, command, deadline).await;
             command_answer(sequence, outcome.map_err(ApiError::from)).into()
         };
-        in_span(span, on_behalf_of(caller, work))
+        in_span(span, on_behalf_of(self.auth.caller(), work))
     }
 
     /// Starts queries that differ only in their payloads and their `Route`s (routing keys).
     fn query(&mut self, similar: &mut [v1::BatchedQuery], span: Option<Span>) {
-        if let Err(error) = self.try_query(similar, span) {
-            self.answers.extend(similar.iter().map(|query| failure_answer(query.sequence, &error)));
+        let routes = similar.iter_mut().map(|query| query.route.take());
+        let routes =
+            routes.map(|route| route.map(|v1::Route { key, before }| Route { key, before })).collect();
+        let Some(first) = similar.first() else { return };
+        let queries =
+            validate::consistency(first.consistency, first.max_staleness_ms).and_then(|consistency| {
+                Ok(QueryBatch {
+                    group: self.authorized_group(first.group, Action::Query)?,
+                    caller: self.auth.identity()?,
+                    consistency,
+                    deadline: Deadline::after(self.timeout(first.timeout_ms)),
+                    sequences: similar.iter().map(|query| query.sequence).collect(),
+                    requests: similar.iter().map(|query| query.request.clone()).collect(),
+                    routes,
+                })
+            });
+        match queries {
+            Ok(queries) => {
+                self.unbatched_count += similar.len();
+                self.unbatched
+                    .push(in_span(span, on_behalf_of(self.auth.caller(), queries.run(self.node.clone()))));
+            }
+            Err(error) => {
+                self.answers.extend(similar.iter().map(|query| failure_answer(query.sequence, &error)));
+            }
         }
-    }
-
-    fn try_query(&mut self, similar: &mut [v1::BatchedQuery], span: Option<Span>) -> Result<(), ApiError> {
-        let Some(first) = similar.first() else { return Ok(()) };
-        let consistency = validate::consistency(first.consistency, first.max_staleness_ms)?;
-        let deadline = Deadline::after(self.timeout(first.timeout_ms));
-        let (group, caller) = self.authorized_group(first.group, Action::Query)?;
-        let identity = self.node.authorizer.identity(&caller)?;
-        let count = self.admit(&caller, similar.iter().map(|query| query.sequence));
-        if count == 0 {
-            return Ok(());
-        }
-        let admitted = &mut similar[..count];
-        let routes = admitted.iter_mut().map(|query| query.route.take());
-        let queries = QueryBatch {
-            group,
-            caller: identity,
-            consistency,
-            deadline,
-            routes: routes
-                .map(|route| route.map(|v1::Route { key, before }| Route { key, before }))
-                .collect(),
-            sequences: admitted.iter().map(|query| query.sequence).collect(),
-            requests: admitted.iter().map(|query| query.request.clone()).collect(),
-        };
-        self.unbatched_count += count;
-        self.unbatched.push(in_span(span, on_behalf_of(caller, queries.run(self.node.clone()))));
-        Ok(())
     }
 }
 

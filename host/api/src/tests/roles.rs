@@ -223,7 +223,7 @@ impl<'a> Tokens<'a> {
         all.push(("operator".to_owned(), self.operator.as_str(), refused(is_allowed)));
         all.push(("operator with a JWT".to_owned(), self.sso_operator.as_str(), refused(is_allowed)));
         let is_allowed = requirement == Requirement::Nothing
-            || matches!(action, Action::Submit | Action::Query | Action::Batch | Action::LiveQuery);
+            || matches!(action, Action::Submit | Action::Query | Action::LiveQuery);
         all.push(("end user".to_owned(), self.user.as_str(), refused(is_allowed)));
         let is_allowed = matches!(requirement, Requirement::Nothing | Requirement::Token)
             || BACKUP_ACTIONS.contains(&action);

@@ -2,7 +2,6 @@
 
 use super::{
     authorization::{TenantCluster, final_error, with_token},
-    batches::{BatchClient, command},
     issuers::{jwt, user_settings},
     test_server::TEST_TIMEOUT,
 };
@@ -108,14 +107,8 @@ async fn tenants_with_the_same_provider_cannot_affect_each_others_users() {
             expected
         );
     }
-    let mut batch = BatchClient::open(&cluster.server, &jwt(1, &json!({}))).await.unwrap();
-    for (key, expected) in [(2, reason::TOKEN_INVALID), (1, of_c.as_str())] {
-        cluster.set_key("c/login", key).await;
-        let ticketed = v1::BatchedCommand { ticket: Some(v1::Ticket::default()), ..command(3, 0, "x") };
-        batch.send(&[(0, "acme/shop"), (1, "c/shop")], [command(1, 0, "x"), command(2, 1, "x"), ticketed]);
-        let answers: Vec<_> = batch.answers(3).await.into_values().collect();
-        assert_eq!(answers, [ADA, expected, reason::PERMISSION_DENIED]);
-    }
+    cluster.set_key("c/login", 1).await;
+    assert_eq!(submit(&cluster, "c/shop", &jwt(1, &json!({}))).await, of_c);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -151,15 +144,12 @@ async fn rate_limit_counts_each_operation_of_each_user() {
     let cluster = start(&["acme/shop"]).await;
     let settings = v1::IssuerSettings { requests_per_second_max: 1, ..user_settings("acme/*") };
     cluster.register("acme/login", settings, 1).await;
-    let mut batch = BatchClient::open(&cluster.server, &jwt(1, &json!({}))).await.unwrap();
-    let started = Instant::now();
-    batch.send(&[(0, "acme/shop")], (0..100).map(|sequence| command(sequence, 0, "x")));
-    for sequence in 100..200 {
-        batch.send_query(v1::BatchedQuery { sequence, request: "x".into(), ..Default::default() });
+    let (ada, started, mut admitted) = (jwt(1, &json!({})), Instant::now(), 0);
+    for method in ["Commands/Submit", "Commands/Query"].repeat(20) {
+        let response = cluster.call(method, &ada, json!({"group": "acme/shop"})).await;
+        admitted += u64::from(response["reason"] != reason::QUOTA_EXCEEDED);
     }
-    let admitted =
-        batch.answers(200).await.into_values().filter(|answer| answer != reason::QUOTA_EXCEEDED).count();
-    assert!((2..=2 + started.elapsed().as_secs()).contains(&(admitted as u64)), "{admitted}");
+    assert!((2..=2 + started.elapsed().as_secs()).contains(&admitted), "{admitted}");
     let bob = jwt(1, &json!({"sub": "bob"}));
     assert_eq!(submit(&cluster, "acme/shop", &bob).await, ADA.replace("ada", "bob"));
     while !submit(&cluster, "acme/shop", &bob).await.contains(reason::metadata::RETRY_AFTER_MS) {

@@ -317,7 +317,7 @@ impl Action {
     /// Whether end users may perform this action, on the groups of their issuer.
     #[must_use]
     pub fn allows_users(self) -> bool {
-        matches!(self, Self::Submit | Self::Query | Self::Batch | Self::LiveQuery)
+        matches!(self, Self::Submit | Self::Query | Self::LiveQuery)
     }
 
     /// The names of the roles that permit this action. `admin` is the tenant role, and `cluster-admin` the

@@ -160,7 +160,7 @@ pub enum Denied {
     #[error("the JWT is not valid: {0}")]
     JwtInvalid(#[from] JwtRefusal),
     /// An end user requested something that needs a role.
-    #[error("end users can only send commands without a session, queries and live queries")]
+    #[error("end users can only send single commands without a session, queries and live queries")]
     ActionClosedToUsers,
     /// An end user addressed a group of a tenant that has not registered their issuer.
     #[error("the JWT's issuer is not registered in the group's tenant")]

@@ -11,6 +11,8 @@ use crate::{
 use quorate_types::TenantName;
 use std::sync::Arc;
 
+const PERMISSIONS_TEXT_BYTES_MAX: usize = 1_024;
+
 impl CatalogState {
     pub(super) fn create_issuer(&mut self, new: &NewIssuer, time_ms: u64) -> ChangeResult {
         let NewIssuer { name, settings, keys, replace } = new;
@@ -48,7 +50,10 @@ impl CatalogState {
         };
         self.check_issuer_size(&issuer)?;
         Arc::make_mut(&mut self.access).last_issuer_id = id;
-        let audit_text = format!("issuer {name} {verb} with the URL {url} and the audience {audience}");
+        let audit_text = format!(
+            "issuer {name} {verb} with the URL {url} and the audience {audience}, for {}",
+            permissions_text(settings)
+        );
         Ok((self.store_issuer(issuer), Some(audit_text)))
     }
 
@@ -96,8 +101,8 @@ impl CatalogState {
             own_bytes,
             TENANT_ISSUER_BYTES_MAX,
         )?;
-        // Tenants must not be able to block a key rotation for operators.
-        if name.tenant().is_none() {
+        // Tenants must not be able to block the issuers of operators, or each other's key rotations.
+        if name.tenant().is_none() || issuer.keys_version > 0 {
             return Ok(());
         }
         check_capacity("bytes of issuers", size_with(&mut self.access.issuers()), ISSUER_BYTES_MAX)
@@ -124,6 +129,19 @@ impl AccessState {
             }
         }
     }
+}
+
+/// Summarizes an issuer's role rules or groups for the audit log. Cluster roles come first, so that they are not cut off.
+fn permissions_text(settings: &IssuerSettings) -> String {
+    let mut rules: Vec<_> = settings.roles.iter().collect();
+    rules.sort_by_key(|rule| rule.grant.tenant().is_some());
+    let rules =
+        rules.into_iter().map(|RoleRule { claim, value, grant }| format!("{claim}:{value} as {grant}"));
+    let mut text = Vec::from_iter(rules.chain(settings.groups.iter().map(ToString::to_string))).join(", ");
+    if text.len() > PERMISSIONS_TEXT_BYTES_MAX {
+        text.replace_range(text.floor_char_boundary(PERMISSIONS_TEXT_BYTES_MAX).., "...");
+    }
+    text
 }
 
 fn owner_text(name: &IssuerName) -> String {

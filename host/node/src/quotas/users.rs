@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-/// The maximum number of live queries and `Batch` streams of one user on one node.
+/// The maximum number of live queries of one user on one node.
 pub const USER_STREAMS_MAX: u64 = 100;
 /// An idle user may send the requests of this period at once.
 const BURST: Duration = Duration::from_secs(2);

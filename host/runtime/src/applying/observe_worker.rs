@@ -161,7 +161,6 @@ impl ObserveWorker {
         self.shared.log.write_lines(applied, &call.logs, trace);
         if let Outcome::Trapped(trap) = &call.outcome {
             self.shared.log.record_trap(applied, "query", trap);
-            tracing::info!(group = %self.shared.info.name, %trap, "query trapped");
         }
     }
 
@@ -169,6 +168,10 @@ impl ObserveWorker {
         self.record_usage(&CallTally::from_calls(&calls));
         let results = calls.into_iter().map(|call| {
             self.log_query(applied, &call, ticket.trace.as_ref());
+            // Live queries omit this line, because their reruns would flood the node's log.
+            if let Outcome::Trapped(trap) = &call.outcome {
+                tracing::info!(group = %self.shared.info.name, %trap, "query trapped");
+            }
             QueryResult { applied, outcome: call.outcome, fuel: call.fuel }
         });
         let results = results.collect();

@@ -8,7 +8,11 @@ use quorate_types::{JwtRefusal, Level, SecurityStep};
 use std::{
     net::SocketAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
+
+/// How often a JWT of an unknown provider makes a node of an open cluster look for a new issuer.
+const FOREIGN_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -54,10 +58,9 @@ impl Authorizer {
         let is_final = match &result {
             Ok(Principal::UnverifiedUser) => false,
             Ok(_) | Err(Denied::JwtInvalid(JwtRefusal::Expired)) => true,
-            // A proxy may add its own JWT to every request, and those must not all wait for a quorum.
             Err(_) => {
                 self.state().level() < Level::RELEASE_0_4
-                    || is_cached && !self.requires_tokens() && is_ignored()
+                    || !self.requires_tokens() && is_ignored() && !self.claim_foreign_check()
             }
         };
         if !is_final {
@@ -77,9 +80,9 @@ impl Authorizer {
                 return Err(error);
             }
         };
-        // In a secured cluster, forged JWTs must not evict verified ones.
+        // Forged JWTs must not evict verified ones.
         let is_verified = matches!(principal, Some(Principal::User(_) | Principal::Operator(_)));
-        if !is_cached && (is_verified || !self.requires_tokens()) {
+        if !is_cached && is_verified {
             lock(&self.jwts).insert(jwt.clone());
         }
         Ok(principal.map(|principal| (Caller { principal, address: from }, jwt)))
@@ -93,34 +96,19 @@ impl Authorizer {
         !self.state().access().has_issuers() || !self.requires_tokens()
     }
 
-    /// Returns the holder of a JWT for a request to `group`, according to this node's copy of the catalog.
-    ///
-    /// # Errors
-    /// If the JWT is refused, or the group's tenant has not registered its issuer.
-    pub fn principal_for(&self, jwt: &PresentedJwt, group: Option<&str>) -> Result<Principal, Denied> {
-        jwt.principal(self.state().access(), group, self.time_ms())
+    /// Whether a JWT that would be ignored may wait for the catalog to catch up. A proxy may add its own JWT to
+    /// every request, and those must not all wait for a quorum.
+    fn claim_foreign_check(&self) -> bool {
+        let (mut due, now) = (lock(&self.foreign_check_due), clock::monotonic());
+        let is_due = *due <= now;
+        if is_due {
+            *due = now + FOREIGN_CHECK_INTERVAL;
+        }
+        is_due
     }
 
-    /// Checks that the JWT of an open stream is still signed by a key of its issuer.
-    pub(super) fn recheck_jwt(
-        &self,
-        jwt: &PresentedJwt,
-        caller: &mut Caller,
-        action: Action,
-    ) -> Result<(), Denied> {
-        let Err(refusal) = jwt.check_key(self.state().access(), &caller.principal, self.time_ms()) else {
-            return Ok(());
-        };
-        // A user's `Batch` stream belongs to no tenant, so one tenant cannot end it while another accepts the JWT.
-        if action == Action::Batch
-            && caller.principal.is_user()
-            && let Ok(Principal::User(user)) = self.principal_for(jwt, None)
-            && !matches!(&caller.principal, Principal::User(old) if old.tenant == user.tenant)
-        {
-            caller.principal = Principal::User(user);
-            return Ok(());
-        }
-        Err(refusal.into())
+    fn principal_for(&self, jwt: &PresentedJwt, group: Option<&str>) -> Result<Principal, Denied> {
+        jwt.principal(self.state().access(), group, self.time_ms())
     }
 
     /// Counts a request against the caller's rate limit, if the caller is an end user.

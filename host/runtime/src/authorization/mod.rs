@@ -47,6 +47,8 @@ pub struct Authorizer {
     /// The authentication mode that is stored in the data directory. `None` until the node has learned it.
     persisted_security: Mutex<Option<SecurityState>>,
     freshness: CatalogFreshness,
+    /// The monotonic time from which a JWT of an unknown provider may cause a quorum read again.
+    foreign_check_due: Mutex<Duration>,
     anonymous_clients: AnonymousClients,
     jwts: Mutex<JwtCache>,
     user_limits: Arc<Mutex<UserLimits>>,
@@ -60,6 +62,7 @@ crate::thread_safety::impl_send_sync!(Authorizer {
     directory,
     persisted_security,
     freshness,
+    foreign_check_due,
     anonymous_clients,
     jwts,
     user_limits,
@@ -83,6 +86,7 @@ impl Authorizer {
             catalog,
             directory,
             persisted_security: Mutex::new(persisted_security),
+            foreign_check_due: Mutex::default(),
             anonymous_clients: AnonymousClients::default(),
             jwts: Mutex::default(),
             user_limits: Arc::default(),
@@ -286,7 +290,7 @@ impl Authorizer {
     /// Waits until a caller with an open stream is no longer authorized, and returns the reason.
     pub async fn wait_until_unauthorized(
         &self,
-        mut caller: Caller,
+        caller: Caller,
         jwt: Option<&PresentedJwt>,
         action: Action,
     ) -> RequestError {
@@ -305,8 +309,10 @@ impl Authorizer {
                 }
                 Principal::Local => Ok(()),
             };
-            if let Some(Err(denied)) = jwt.map(|jwt| self.recheck_jwt(jwt, &mut caller, action)) {
-                return denied.into();
+            if let Some(Err(refusal)) =
+                jwt.map(|jwt| jwt.check_key(self.state().access(), &caller.principal, self.time_ms()))
+            {
+                return Denied::from(refusal).into();
             }
             if let Err(error) = refreshed.and_then(|()| self.allow(&caller, action, AnyResource)) {
                 return error;

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The maximum number of issuers that are tried for a request that addresses no group.
 const CANDIDATES_MAX: usize = 2;
-/// The maximum number of issuers that verify one JWT. It bounds the work for a stream that addresses many tenants.
+/// The maximum number of issuers that verify one JWT. It bounds the work for a client that addresses many tenants.
 const VERIFICATIONS_MAX: usize = 8;
 /// The maximum number of values in the claim `aud`.
 const AUDIENCES_MAX: usize = 32;
@@ -19,6 +19,8 @@ pub struct PresentedJwt {
     url: String,
     /// The unverified claim `aud`.
     audiences: Vec<String>,
+    /// The unverified claim `azp`: the OAuth client that received the JWT.
+    client_id: Option<String>,
     verifications: Mutex<Vec<Verification>>,
 }
 
@@ -49,6 +51,7 @@ impl PresentedJwt {
             text: text.into(),
             url: jwt.issuer().to_owned(),
             audiences,
+            client_id: jwt.unverified_claim("azp").as_str().map(str::to_owned),
             verifications: Mutex::default(),
         })
     }
@@ -59,7 +62,11 @@ impl PresentedJwt {
 
     /// Whether the JWT claims to be from this issuer, and for its audience.
     fn names(&self, issuer: &Issuer) -> bool {
-        issuer.settings.url == self.url && self.audiences.contains(&issuer.settings.audience)
+        let settings = &issuer.settings;
+        // Another application that a person signs in to must not get that person's role.
+        let is_for_other_client =
+            settings.sign_in.is_some() && self.client_id.as_ref().is_some_and(|id| *id != settings.audience);
+        settings.url == self.url && self.audiences.contains(&settings.audience) && !is_for_other_client
     }
 
     /// Whether any issuer has the JWT's URL.
