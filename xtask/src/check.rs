@@ -7,7 +7,7 @@ use crate::{
     workspaces::{self, cargo_for},
 };
 use anyhow::Result;
-use std::{path::Path, process::Command, thread};
+use std::{path::Path, process::Command};
 
 const CARGO_DENY_VERSION: &str = "0.19.0";
 
@@ -21,14 +21,8 @@ pub(crate) fn run() -> Result<()> {
         let arguments = ["--locked", "--workspace", "--all-targets", "--", DENY_WARNINGS];
         cargo::run(cargo_for(manifest, "clippy", &arguments)?.env("CARGO_TERM_PROGRESS_WHEN", "never"))?;
     }
-    // Install cargo-deny concurrently. Rustdoc leaves a core idle, because only one crate at a time can write
-    // the search index.
-    let deny = thread::scope(|scope| {
-        let deny = scope.spawn(|| tools::install_pinned("cargo-deny", CARGO_DENY_VERSION));
-        check_documentation()?;
-        deny.join().expect("installing does not panic")
-    })?;
-    check_dependencies(&deny)?;
+    check_documentation()?;
+    check_dependencies(&tools::install_pinned("cargo-deny", CARGO_DENY_VERSION)?)?;
     console::check()?;
     Libraries::all().check()
 }
@@ -44,6 +38,7 @@ fn check_documentation() -> Result<()> {
             .env("RUSTC_WORKSPACE_WRAPPER", driver)
             .env("CLIPPY_ARGS", format!("{DENY_WARNINGS}__CLIPPY_HACKERY__"));
     }
+    command.env("RUSTDOC", paths::checkout().join("xtask/lint-rustdoc"));
     cargo::run(command.env("RUSTDOCFLAGS", DENY_WARNINGS))
 }
 
