@@ -74,6 +74,6 @@ fn browser_script(name: &str, server: &Server) -> Result<Command> {
     server
         .set_environment(&mut command)
         .env(CHROMIUM_VARIABLE, browser)
-        .env("QUORATE_COMPILED", paths::cache()?.join("compiled"));
+        .env("QUORATE_COMPILED", paths::compiled()?);
     Ok(command)
 }

@@ -34,6 +34,12 @@ pub(crate) fn secondary_target() -> Result<PathBuf> {
     Ok(cache()?.join("plugins-target"))
 }
 
+/// Returns the cache of compiled plugins that the tests' nodes and engines share. It is not the command line's
+/// cache: together they exceed the size limit, so each run would evict its code before the next one needs it.
+pub(crate) fn compiled() -> Result<PathBuf> {
+    Ok(cache()?.join("compiled-for-tests"))
+}
+
 /// Returns the path of the `quorate` binary that [`crate::cargo::build_server`] builds.
 pub(crate) fn binary() -> Result<PathBuf> {
     Ok(target()?.join("debug/quorate"))

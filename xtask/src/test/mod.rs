@@ -138,7 +138,7 @@ fn prepare(releases: &[&str]) -> Result<Command> {
     let server = Server { binary: paths::binary()?, plugins: plugins::build()? };
     server.set_environment(&mut tests).envs(Libraries::all().install()?);
     // Share a cache of compiled plugins, because hundreds of nodes run the same few.
-    tests.env("QUORATE_COMPILED", paths::cache()?.join("compiled"));
+    tests.env("QUORATE_COMPILED", paths::compiled()?);
     for package in [unpacked::PROMETHEUS, unpacked::NGINX] {
         package.provide(&mut tests).unwrap_or_else(|error| print_progress(&format!("{error:#}")));
     }

@@ -56,8 +56,6 @@ pub(crate) const COMPONENT_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// The maximum number of concurrent instances while a plugin is tested for determinism: the instances whose
 /// results are compared, and those that run alongside them to expose nondeterminism.
 const TRIAL_INSTANCES: u32 = 16;
-/// The maximum size of the user's cache of compiled code. A Python plugin takes 60 MiB.
-pub(super) const CODE_CACHE_BYTES_MAX: u64 = 512 << 20;
 /// How long an interrupted compiler may take to exit before its files are removed.
 const INTERRUPT_GRACE: Duration = Duration::from_secs(1);
 
@@ -205,11 +203,7 @@ pub(super) fn trial_engine_for(groups: usize) -> Result<Engine, Failure> {
     let config = EngineConfig { instances_max, ..EngineConfig::default() };
     // Cache compiled code, because a Python plugin takes seconds to compile and is tested and checked
     // repeatedly.
-    let code_cache = compiled_directory().map(|directory| CodeCacheConfig {
-        directory,
-        owner: None,
-        bytes_max: CODE_CACHE_BYTES_MAX,
-    });
+    let code_cache = compiled_directory().map(CodeCacheConfig::shared);
     Engine::new(&EngineConfig { code_cache, ..config.clone() })
         // Continue without the cache if its directory is unusable, for example because another user owns it.
         .or_else(|_| Engine::new(&config))

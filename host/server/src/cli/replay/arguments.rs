@@ -7,7 +7,7 @@ use crate::cli::{
     },
     exit::Exit,
     failure::Failure,
-    local_plugin::{CODE_CACHE_BYTES_MAX, compiled_directory},
+    local_plugin::compiled_directory,
 };
 use clap::{ArgGroup, Args};
 use quorate_backup::{
@@ -81,10 +81,9 @@ impl ScratchArguments {
     /// Returns the replay options. Compiled code is cached in the same directory as for
     /// `quorate plugin check`.
     pub(crate) fn options(&self) -> ReplayOptions {
-        let cache = |directory| CodeCacheConfig { directory, owner: None, bytes_max: CODE_CACHE_BYTES_MAX };
         ReplayOptions {
             scratch: self.scratch.clone(),
-            code_cache: compiled_directory().map(cache),
+            code_cache: compiled_directory().map(CodeCacheConfig::shared),
             engine: None,
         }
     }
