@@ -267,21 +267,6 @@ tests:
             exp_annotations:
               summary: "Groups have had frequent leader elections in the last 15 minutes"
               runbook: docs/operate/alerts.md#quorateleaderschange
-  # An upgrade is finalized after seven and a half days.
-  - interval: 10m
-    input_series:
-      - series: 'quorate_upgrade_unfinalized{instance="one"}'
-        values: "1x1080 0x12"
-    alert_rule_test:
-      - { alertname: QuorateUpgradeUnfinalized, eval_time: 6d, exp_alerts: [] }
-      - alertname: QuorateUpgradeUnfinalized
-        eval_time: 7d1h
-        exp_alerts:
-          - exp_labels: { severity: warning }
-            exp_annotations:
-              summary: "An upgrade of Quorate has not been finalized for a week"
-              runbook: docs/operate/alerts.md#quorateupgradeunfinalized
-      - { alertname: QuorateUpgradeUnfinalized, eval_time: 7d13h, exp_alerts: [] }
   # One node is cut off from the catalog. On the other, an issuer's keys are stale for ten minutes.
   - interval: 1m
     input_series:

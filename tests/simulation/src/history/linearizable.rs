@@ -49,6 +49,10 @@ const STATES_MAX: usize = 200_000;
 /// order.
 #[must_use]
 pub fn check(operations: &[Operation]) -> Linearizability {
+    search(operations, STATES_MAX)
+}
+
+fn search(operations: &[Operation], states_max: usize) -> Linearizability {
     let mut operations: Vec<&Operation> = operations.iter().collect();
     // A read without a result constrains nothing.
     operations.retain(|operation| operation.action != Action::Read || operation.value.is_some());
@@ -56,7 +60,7 @@ pub fn check(operations: &[Operation]) -> Linearizability {
     let mut seen = HashSet::new();
     let mut stack = vec![(vec![0_u64; operations.len().div_ceil(64)], 0_i64)];
     while let Some((mut linearized, mut sum)) = stack.pop() {
-        if seen.len() >= STATES_MAX {
+        if seen.len() >= states_max {
             return Linearizability::Undecided;
         }
         while let Some(index) = forced_next(&operations, &linearized, sum) {
@@ -210,6 +214,6 @@ mod tests {
         let mut history: Vec<Operation> = (0..40).map(|index| lost(1 << index, index + 1)).collect();
         // No subset of the amounts gives this sum, so the search would have to try them all.
         history.push(read(100, 101, (1 << 40) + 1));
-        assert_eq!(check(&history), Linearizability::Undecided);
+        assert_eq!(search(&history, 1_000), Linearizability::Undecided);
     }
 }

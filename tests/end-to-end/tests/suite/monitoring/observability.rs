@@ -112,7 +112,8 @@ fn every_alert_links_to_its_manual_section() {
 
 #[test]
 fn every_alert_has_a_prometheus_rule_test_in_which_it_fires() {
-    let (rules, tests) = (read("observability/alerts.yml"), read("observability/alerts.test.yml"));
+    let files = ["observability/alerts.test.yml", "observability/alerts-days.test.yml"];
+    let (rules, tests) = (read("observability/alerts.yml"), files.map(read).concat());
     let firing = tests.split("alertname: ").skip(1).filter(|test| test.contains("exp_labels"));
     let firing: BTreeSet<&str> = firing.filter_map(|test| test.split([',', '\n']).next()).collect();
     let alerts = values_after(&rules, "- alert:");
@@ -120,7 +121,7 @@ fn every_alert_has_a_prometheus_rule_test_in_which_it_fires() {
     assert_eq!(firing, alerts, "left: alerts that fire in a test, right: all alerts");
     let directory = repository().join("observability");
     promtool(["check", "rules"], |command| command.arg(directory.join("alerts.yml")));
-    promtool(["test", "rules"], |command| command.arg(directory.join("alerts.test.yml")));
+    promtool(["test", "rules"], |command| command.args(files.map(|file| repository().join(file))));
 }
 
 /// Returns the metric lines that the alert rules for failing requests and plugins use.
