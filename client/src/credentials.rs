@@ -4,7 +4,7 @@ use crate::{ClientError, reason};
 use quorate_tls::RootCertificates;
 use std::{
     fmt,
-    sync::{Arc, PoisonError, RwLock},
+    sync::{Arc, PoisonError, RwLock, atomic::{AtomicBool, Ordering}},
 };
 use tonic::{
     Request, Status,
@@ -39,9 +39,19 @@ pub(crate) struct Credentials {
     token: Arc<RwLock<Option<Token>>>,
     /// The trusted CA certificates, or `None` to connect without TLS.
     authorities: Arc<RwLock<Option<RootCertificates>>>,
+    is_user: Arc<AtomicBool>,
 }
 
 impl Credentials {
+    /// Returns whether a node has refused a session, a range map or `Batch`, because the client is an end user.
+    pub(crate) fn is_user(&self) -> bool {
+        self.is_user.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn mark_as_user(&self) {
+        self.is_user.store(true, Ordering::Relaxed);
+    }
+
     /// Sets the trusted CA certificates from PEM data, which enables TLS for new connections.
     pub(crate) fn set_authorities(&self, authorities: &[u8]) -> Result<(), ClientError> {
         let parsed = RootCertificates::from_pem(authorities)

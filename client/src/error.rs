@@ -95,6 +95,11 @@ impl ClientError {
             && self.metadata.get(reason::metadata::JWT).is_some_and(|check| check == "user")
     }
 
+    /// Returns whether the exceeded quota is an end user's request rate, rather than a quota of the tenant.
+    pub(crate) fn is_user_rate_limit(&self) -> bool {
+        self.metadata.get(reason::metadata::QUOTA).is_some_and(|quota| quota == "user_requests_per_second")
+    }
+
     /// Returns the retry delay that the node requested, or zero if it specified none.
     pub(crate) fn retry_after(&self) -> Duration {
         let delay_ms =

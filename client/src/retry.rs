@@ -297,6 +297,9 @@ impl<'a> Route<'a> {
             reason::OVERLOADED | reason::SESSION_WINDOW_FULL => {
                 RetryDecision::Retry(self.backoff.next_delay().max(error.retry_after()))
             }
+            reason::QUOTA_EXCEEDED if error.is_user_rate_limit() => {
+                RetryDecision::Retry(self.backoff.next_delay().max(error.retry_after()))
+            }
             reason::RANGE_MOVING => {
                 RetryDecision::Retry(self.moving_backoff.next_delay().max(error.retry_after()))
             }

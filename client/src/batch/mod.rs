@@ -10,7 +10,7 @@ mod send_queue;
 mod shared_timers;
 
 use crate::{
-    ClientError, attempt_error::AttemptError, credentials::AuthenticatedChannel, last_contact::LastContact,
+    ClientError, attempt_error::AttemptError, credentials::{AuthenticatedChannel, Credentials}, last_contact::LastContact,
 };
 use in_flight::{InFlight, NoAnswer, Notification, RequestResult, Responder};
 use quorate_proto::{
@@ -121,18 +121,19 @@ pub(crate) struct BatchStream {
     last_contact: Arc<LastContact>,
     /// Set once the node has reported that it does not implement the `Batch` method.
     is_unsupported: Arc<AtomicBool>,
+    credentials: Credentials,
     /// Limits the unanswered requests to the number that the node accepts.
     permits: Arc<Semaphore>,
 }
 
 impl BatchStream {
-    pub(crate) fn new(address: &str, channel: AuthenticatedChannel, last_contact: Arc<LastContact>) -> Self {
+    pub(crate) fn new(address: &str, channel: AuthenticatedChannel, last_contact: Arc<LastContact>, credentials: Credentials) -> Self {
         Self {
             address: address.to_owned(),
             channel,
             stream: Mutex::default(),
             last_contact,
-            is_unsupported: Arc::default(),
+            is_unsupported: Arc::default(), credentials,
             permits: Arc::new(Semaphore::new(UNANSWERED_MAX)),
         }
     }
@@ -228,7 +229,7 @@ impl BatchStream {
     }
 
     fn is_unsupported(&self) -> bool {
-        self.is_unsupported.load(Ordering::Relaxed)
+        self.is_unsupported.load(Ordering::Relaxed) || self.credentials.is_user()
     }
 
     fn open(&self, first: QueuedRequest) -> OpenStream {
@@ -241,7 +242,7 @@ impl BatchStream {
         // The task must not capture `self`, so that the stream ends when the connection is dropped.
         let (address, channel) = (self.address.clone(), self.channel.clone());
         let (last_contact, is_unsupported) = (self.last_contact.clone(), self.is_unsupported.clone());
-        tokio::spawn(run_stream(address, channel, send_queue, in_flight, last_contact, is_unsupported));
+        tokio::spawn(run_stream(address, channel, send_queue, in_flight, last_contact, is_unsupported, self.credentials.clone()));
         open
     }
 }
@@ -254,6 +255,7 @@ async fn run_stream(
     in_flight: Arc<InFlight>,
     last_contact: Arc<LastContact>,
     is_unsupported: Arc<AtomicBool>,
+    credentials: Credentials,
 ) {
     let messages = outgoing::messages(send_queue, in_flight.clone());
     // The response size limit is checked for each answer, not for the whole message.
@@ -286,7 +288,13 @@ async fn run_stream(
             is_unsupported.store(true, Ordering::Relaxed);
             return in_flight.fail_all(&NoAnswer::Unsent);
         }
-        Err(status) => AttemptError::from_status(&address, &status),
+        Err(status) => match AttemptError::from_status(&address, &status) {
+            AttemptError::Reported(error) if error.is_denied_to_users() => {
+                credentials.mark_as_user();
+                return in_flight.fail_all(&NoAnswer::Unsent);
+            }
+            failed => failed,
+        },
     };
     in_flight.fail_all(&NoAnswer::StreamFailed(failed));
 }

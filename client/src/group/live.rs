@@ -21,7 +21,7 @@ use std::{
     task::{Context, Poll},
     time::Duration,
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 use tonic::{Status, Streaming};
 
 /// Three times the interval at which a node sends keep-alive messages.
@@ -82,7 +82,7 @@ impl GroupHandle {
         Ok(Live(ItemStream::new(answers.take_until(Client::clone(&self.client).closed()))))
     }
 
-    /// Starts a call within the client's deadline. Unlike other calls, it also waits for a rate limit.
+    /// Starts a call within the client's deadline.
     async fn start_live(&self, query: &Bytes) -> Result<(LiveCall, Queried), ClientError> {
         let start = |range: Arc<SharedSession>, deadline| async move {
             let route = self.route.as_ref().map(wire_route);
@@ -91,25 +91,9 @@ impl GroupHandle {
             let call = Call { leader_only: false, deadline, ..read };
             self.client.call(call, |attempt| LiveCall::start(attempt, request.clone())).await
         };
-        let (config, started) = (self.client.config(), Instant::now());
-        let time_left = || config.deadline.saturating_sub(started.elapsed());
-        let mut backoff = Backoff::new(config.backoff_min, config.backoff_max);
-        loop {
-            let error = match self.with_deadline(time_left()).send_routed(Deduplication::None, start).await {
-                Ok((call, answer)) => return Ok((call, answer.try_into()?)),
-                Err(error) => error,
-            };
-            let delay = backoff.next_delay().max(error.retry_after());
-            if !is_rate_limit(&error) || time_left().saturating_sub(delay) <= config.attempt_time_min {
-                return Err(error);
-            }
-            sleep(delay).await;
-        }
+        let (call, answer) = self.send_routed(Deduplication::None, start).await?;
+        Ok((call, answer.try_into()?))
     }
-}
-
-fn is_rate_limit(error: &ClientError) -> bool {
-    error.reason == reason::QUOTA_EXCEEDED && error.metadata.contains_key(reason::metadata::RETRY_AFTER_MS)
 }
 
 /// A `LiveQuery` call that has delivered its first answer.
@@ -195,7 +179,8 @@ impl LiveReader {
 
     fn is_temporary(&self, error: &ClientError) -> bool {
         let has_moved = error.reason == reason::WRONG_RANGE && range_id(self.group.name()).is_none();
-        error.is_transient() || is_rate_limit(error) || has_moved
+        // A node may still count the previous call towards a quota of streams.
+        error.is_transient() || error.reason == reason::QUOTA_EXCEEDED || has_moved
     }
 }
 

@@ -12,7 +12,6 @@ use std::{
     mem,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
@@ -34,7 +33,6 @@ const DEFAULT_TIMEOUT_MS: u64 = 0;
 pub(crate) struct SharedSessions {
     groups: Mutex<FxHashMap<String, Arc<SharedSession>>>,
     closed: SetOnce<()>,
-    is_user: AtomicBool,
 }
 
 /// The session of one group or range. It is opened by the first command, and again after it has expired.
@@ -60,15 +58,6 @@ impl SharedSessions {
         let session = Arc::new(SharedSession { group: group.to_owned(), ..SharedSession::default() });
         groups.insert(group.to_owned(), session.clone());
         session
-    }
-
-    /// Returns whether a node has refused a session or a range map, because the client is an end user.
-    pub(super) fn is_user(&self) -> bool {
-        self.is_user.load(Ordering::Relaxed)
-    }
-
-    pub(super) fn mark_as_user(&self) {
-        self.is_user.store(true, Ordering::Relaxed);
     }
 
     pub(super) fn is_closed(&self) -> bool {

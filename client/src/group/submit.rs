@@ -31,11 +31,12 @@ impl GroupHandle {
     /// [`ClientError::outcome_unknown`] returns `true` if a response was lost, and no retry succeeded before the
     /// deadline or the expiry of the session. After any other error, the command was not applied and will not be.
     pub async fn submit(&self, command: impl Into<Bytes>) -> Result<Submitted, ClientError> {
-        let (command, sessions, started) = (command.into(), self.client.sessions(), Instant::now());
-        if !sessions.is_user() {
+        let (command, started) = (command.into(), Instant::now());
+let credentials = self.client.connections().credentials();
+        if !credentials.is_user() {
             let send = |range, deadline| self.submit_in_session(range, &command, deadline);
             match self.send_routed(Deduplication::Session, send).await {
-                Err(error) if error.is_denied_to_users() => sessions.mark_as_user(),
+                Err(error) if error.is_denied_to_users() => credentials.mark_as_user(),
                 result => return result,
             }
         }
@@ -47,7 +48,7 @@ impl GroupHandle {
         let random = RandomState::new();
         let key = format!("{:016x}{:016x}", random.hash_one(0), random.hash_one(1));
         let submitted =
-            self.with_deadline(deadline.min(USER_DEADLINE_MAX)).submit_with_key(&key, command).await;
+            self.with_deadline(deadline).submit_with_key(&key, command).await;
         submitted.map_err(|error| error.with_remedy_if_unknown(UNKNOWN_OUTCOME_REMEDY))
     }
 
@@ -96,6 +97,9 @@ impl GroupHandle {
     /// For the group's `idempotency_retention_ms`, any client that repeats the key and the command receives the first
     /// outcome, even a rejection or a trap, with [`Submitted::repeated`] set.
     ///
+    /// An end user's keys are their own, and last five minutes. Once the client has learned that it is an end user, it
+    /// limits the deadline to four minutes.
+    ///
     /// # Errors
     /// Returns `IDEMPOTENCY_KEY_REUSED` if the key belongs to a different command, `IDEMPOTENCY_KEYS_FULL` if the group
     /// cannot store it, and `NOT_FINALIZED` if the cluster does not support keys yet. After an
@@ -112,7 +116,9 @@ impl GroupHandle {
                 || SubmitRequest { idempotency_key: key.to_owned(), ..self.request(&range, command) };
             client.send_request(self.call(&range, RetryPolicy::Deduplicated, deadline), request).await
         };
-        let response = self.send_routed(Deduplication::IdempotencyKey, send).await;
+        let is_user = client.connections().credentials().is_user();
+        let limited = (is_user && client.config().deadline > USER_DEADLINE_MAX).then(|| self.with_deadline(USER_DEADLINE_MAX));
+        let response = limited.as_ref().unwrap_or(self).send_routed(Deduplication::IdempotencyKey, send).await;
         let response =
             response.map_err(|error| error.with_remedy_if_unknown("retry with the same idempotency key"))?;
         client.connections().key_support.confirm();

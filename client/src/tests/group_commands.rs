@@ -69,6 +69,8 @@ async fn command_of_an_end_user_is_not_retried_after_its_key_has_expired() {
     let client = client_with([&node], ClientConfig { deadline, attempt_time_min, ..config() });
     let error = client.group(GROUP).submit("x").await.expect_err("no time");
     assert_eq!((&*error.reason, node.submit.call_count()), (reason::DEADLINE_EXCEEDED, 0));
+    let error = client.group(GROUP).submit_with_key("k", "x").await.expect_err("no time");
+    assert_eq!((&*error.reason, node.submit.call_count()), (reason::DEADLINE_EXCEEDED, 0));
 }
 
 #[tokio::test]

@@ -2,7 +2,7 @@
 
 use super::{
     Action, Call, Method,
-    service::{Connection, Fault, Messages, decode, queried},
+    service::{Connection, Fault, Messages, decode, failure, queried},
 };
 use crate::lock;
 use bytes::Bytes;
@@ -29,6 +29,11 @@ pub(super) fn serve(
         if state.lacks_batch {
             return Err(Fault::Unimplemented);
         }
+    }
+    // Every JWT counts as an end user's.
+    if base.authorization.starts_with("Bearer eyJ") {
+        let check = (reason::metadata::JWT, "user".to_owned());
+        return Err(Fault::Stream(failure(reason::PERMISSION_DENIED, Some(check))));
     }
     let mut groups = HashMap::new();
     let calls = requests.scan((), |(), message| ready(message.ok())).flat_map(move |message| {

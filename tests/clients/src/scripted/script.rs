@@ -101,8 +101,8 @@ pub enum Action {
     Ranges(Box<ListRangesResponse>),
     /// Fails with `OVERLOADED` and this retry delay.
     Throttle(Duration),
-    /// Fails with `QUOTA_EXCEEDED` and a short retry delay.
-    RateLimit,
+    /// Fails with `QUOTA_EXCEEDED` for this quota, and a short retry delay.
+    Quota(&'static str),
     /// Fails with `PERMISSION_DENIED`, as a node does if an end user calls a method that is only for tokens.
     DenyUser,
     /// Fails without a reason, as a proxy does: `UNAVAILABLE` or HTTP 503.

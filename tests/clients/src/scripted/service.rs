@@ -139,8 +139,10 @@ impl Connection {
                     Some((metadata::RETRY_AFTER_MS, delay.as_millis().to_string())),
                 );
             }
-            Action::RateLimit => {
-                return fail(reason::QUOTA_EXCEEDED, Some((metadata::RETRY_AFTER_MS, "1".to_owned())));
+            Action::Quota(quota) => {
+                let mut refusal = failure(reason::QUOTA_EXCEEDED, Some((metadata::QUOTA, quota.to_owned())));
+                refusal.metadata.insert(metadata::RETRY_AFTER_MS.to_owned(), "1".to_owned());
+                return Err(Fault::Call(refusal));
             }
             Action::DenyUser => {
                 return fail(reason::PERMISSION_DENIED, Some((metadata::JWT, "user".to_owned())));

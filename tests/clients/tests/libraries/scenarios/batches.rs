@@ -13,6 +13,7 @@ pub(super) fn all() -> Vec<Scenario> {
         a_broken_stream_retries_only_unanswered_commands_with_tickets: With("batch"),
         messages_stay_small_and_large_commands_use_submit: With("batch"),
         a_node_without_batch_gets_unary_calls: With("batch"),
+        an_end_user_falls_back_to_unary_calls: With("batch"),
     ]
 }
 
@@ -59,6 +60,15 @@ async fn messages_stay_small_and_large_commands_use_submit(context: &Context) {
     }
     let largest = nodes.statistics().batch_message_bytes_max;
     assert!((1..=MESSAGE_BYTES_MAX).contains(&largest), "the largest message has {largest} bytes");
+}
+
+async fn an_end_user_falls_back_to_unary_calls(context: &Context) {
+    let (nodes, client) = (&context.nodes, context.client_with(json!({"token": "eyJ0.e30.c2ln"})).await);
+    client.submit_with("a", json!({"session": false})).await.is("reply a");
+    client.submit("b").await.is("reply b");
+    client.query("c").await.is("reply c");
+    assert_eq!(nodes.statistics().batch_streams, 1);
+    assert!(nodes.calls(Method::OpenSession).is_empty(), "the client remembers that it is a user");
 }
 
 async fn a_node_without_batch_gets_unary_calls(context: &Context) {

@@ -25,13 +25,13 @@ async fn a_live_query_yields_every_kind_of_answer_and_reconnects_without_duplica
     let rejection = || Outcome::Rejection("a".into());
     let trap = Outcome::Trapped(Trapped { kind: TrapKind::OutOfFuel.into(), message: "trap".to_owned() });
     let script = [
-        RateLimit,
+        Quota("user_requests_per_second"),
         Answers(vec![reply("a")], Some(GROUP_NOT_READY)),
         Answers(vec![rejection()], Some(TOKEN_INVALID)),
         Answers(vec![rejection()], Some(TOKEN_INVALID)),
         Answers(vec![rejection(), trap, reply("b")], Some(WRONG_RANGE)),
         Fail(RANGE_MOVING),
-        RateLimit,
+        Fail(QUOTA_EXCEEDED),
         Answers(vec![reply("b"), reply("a")], Some(TOKEN_INVALID)),
         Fail(TOKEN_INVALID),
     ];

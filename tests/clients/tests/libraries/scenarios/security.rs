@@ -50,7 +50,7 @@ async fn a_user_needs_neither_a_session_nor_a_range_map(context: &Context) {
     let (nodes, client) = (&context.nodes, context.client_with(json!({"token": jwt})).await.for_key("k"));
     nodes.script(Method::OpenSession, [DenyUser]);
     nodes.script(Method::Ranges, [DenyUser]);
-    nodes.script(Method::Submit, [Fail(OUTCOME_UNKNOWN), Fail(WRONG_RANGE), Succeed]);
+    nodes.script(Method::Submit, [Quota("user_requests_per_second"), Fail(OUTCOME_UNKNOWN), Fail(WRONG_RANGE), Succeed]);
     client.submit("a").await.is("reply a");
     let (first, calls_before) = (nodes.last(Method::Submit), nodes.log().len());
     for call in nodes.calls(Method::Submit) {
@@ -64,6 +64,8 @@ async fn a_user_needs_neither_a_session_nor_a_range_map(context: &Context) {
     assert_ne!(nodes.last(Method::Submit).key, first.key);
     Kind::AtMostOnce.send(&client).await.is("reply a");
     assert_eq!(nodes.last(Method::Submit).key, "");
+    nodes.script(Method::Submit, [Quota("requests_per_second"), Succeed]);
+    client.submit("a").await.is("error QUOTA_EXCEEDED");
     // Without a range map, this reason can only refer to the group itself.
     nodes.script(Method::Submit, [Fail(GROUP_NOT_FOUND), Succeed]);
     client.submit("a").await.is("error GROUP_NOT_FOUND");
