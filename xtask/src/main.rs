@@ -83,8 +83,8 @@ enum Command {
     /// Benchmark a cluster of real processes, or compare it with other systems
     Bench {
         /// The benchmark and its arguments: load, growth, neighbour, shares, failover, density, placement, snapshot, metrics,
-        /// backup, clients, console, protection, nacos, ranges, indexes, retention, machine, messages or peers; add
-        /// --help for its options
+        /// backup, clients, console, protection, nacos, ranges, indexes, retention, machine, messages, users or peers;
+        /// add --help for its options
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
@@ -132,7 +132,7 @@ fn main() -> anyhow::Result<()> {
         Command::Fuzz(arguments) => fuzz::run(arguments),
         Command::Bench { arguments } => match arguments.split_first() {
             Some((first, others)) if first == "peers" => peers::run("compare", others),
-            Some((first, others)) if first == "messages" => peers::run("messages", others),
+            Some((first, others)) if first == "messages" || first == "users" => peers::run(first, others),
             // Run the comparison with RheaKV even if the benchmark misses a performance goal.
             Some((first, [])) if first == "ranges" => {
                 bench::run(&arguments).and(peers::run("compare", &["--scenario=ranges".to_owned()]))

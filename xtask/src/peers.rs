@@ -1,4 +1,5 @@
-//! `cargo xtask bench peers`, `bench messages` and `profile`: builds and runs the harness in `benchmarks/peers`.
+//! `cargo xtask bench peers`, `bench messages`, `bench users` and `profile`: builds and runs the harness in
+//! `benchmarks/peers`.
 
 use crate::{
     cargo::{self, print_progress},

@@ -1,5 +1,5 @@
-//! `cargo xtask bench peers`, `bench messages` and `profile`: runs Quorate and other systems, each as three nodes
-//! on this machine, under the same load. `README.md` describes the method.
+//! `cargo xtask bench peers`, `bench messages`, `bench users` and `profile`: runs Quorate and other systems, each as
+//! three nodes on this machine, under the same load. `README.md` describes the method.
 
 mod compare;
 mod cpu_time;
@@ -7,9 +7,11 @@ mod figures;
 mod load;
 mod messages;
 mod profile;
+mod report;
 mod results;
 mod scenario;
 mod systems;
+mod users;
 
 use clap::{Parser, Subcommand};
 use futures::future::select_all;
@@ -30,6 +32,9 @@ enum Command {
     /// Measure messages between two groups against plain commands and against Restate
     #[command(override_usage = "cargo xtask bench messages [OPTIONS]")]
     Messages(messages::Arguments),
+    /// Measure JWTs against tokens, and the cost and delay of live queries
+    #[command(override_usage = "cargo xtask bench users [OPTIONS]")]
+    Users(users::Arguments),
     /// Profile Quorate under load, as a flame graph or as text
     #[command(override_usage = "cargo xtask profile [OPTIONS]")]
     Profile(profile::Arguments),
@@ -59,6 +64,7 @@ async fn run(command: &Command) -> anyhow::Result<()> {
     match command {
         Command::Compare(arguments) => compare::run(arguments).await,
         Command::Messages(arguments) => messages::run(arguments).await,
+        Command::Users(arguments) => users::run(arguments).await,
         Command::Profile(arguments) => profile::run(arguments).await,
         Command::Load(arguments) => load::run(arguments).await,
     }

@@ -1,12 +1,12 @@
 //! `cargo xtask bench messages`: measures messages between two groups against their goals.
 
 mod parts;
-mod report;
 
 use crate::{
     compare::{Pair, warm_up},
     figures::{print_line, print_progress},
     load::{Load, Operation, Protocol, group},
+    report::Report,
     results::{self, CpuTicks, Results},
     systems::{self, BenchConfig, Nodes, RunningSystem, System},
 };
@@ -14,7 +14,6 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, ValueEnum, value_parser};
 use parts::{Part, Plugin};
 use quorate_cluster::wait;
-use report::Report;
 use std::{
     mem,
     path::{Path, PathBuf},

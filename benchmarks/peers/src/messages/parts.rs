@@ -1,11 +1,10 @@
 //! The parts of the benchmark: the systems that each compares, its load and its goals.
 
-use super::report::Goal::{self, AtLeast, AtMost};
-use crate::load::{
+use crate::{report::Goal::{self, AtLeast, AtMost}, load::{
     Arrival::{self, Callers, Poisson},
     Protocol,
     Workload::{self, Command, ConfirmedTransfer, Transfer},
-};
+}};
 use clap::ValueEnum;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

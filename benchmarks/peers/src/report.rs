@@ -3,9 +3,9 @@
 use crate::figures::{format_summary, median, table};
 use comfy_table::Table;
 
-/// A bound on the median ratio of a comparison's rounds.
+/// A bound on the median of a comparison's rounds.
 #[derive(Clone, Copy)]
-pub(super) enum Goal {
+pub(crate) enum Goal {
     AtLeast(f64),
     AtMost(f64),
 }
@@ -26,35 +26,40 @@ impl Goal {
     }
 }
 
-pub(super) struct Report {
-    pub(super) table: Table,
-    pub(super) goals_missed: usize,
+pub(crate) struct Report {
+    pub(crate) table: Table,
+    pub(crate) goals_missed: usize,
 }
 
 impl Report {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { table: table(vec!["Comparison", "Medians", "Ratio", "Goal", "Result"], 1), goals_missed: 0 }
     }
 
     /// Adds the ratio of each round's first figure to its second. There must be at least one round.
-    pub(super) fn add_ratio(&mut self, title: &str, rounds: &[[f64; 2]], goal: Option<Goal>) {
+    pub(crate) fn add_ratio(&mut self, title: &str, rounds: &[[f64; 2]], goal: Option<Goal>) {
         let ratios = || rounds.iter().map(|[ours, theirs]| ours / theirs);
         let medians = [0, 1].map(|side| format_summary(median(rounds.iter().map(|round| round[side]))));
-        let result = goal.map(|goal| {
-            let verdict = self.verdict(median(ratios()).is_some_and(|ratio| goal.is_met_by(ratio)));
-            let met = ratios().filter(|ratio| goal.is_met_by(*ratio)).count();
-            format!("{verdict} ({met} of {} rounds pass)", rounds.len())
-        });
-        self.table.add_row([
-            title.to_owned(),
-            medians.join(" / "),
-            format_summary(ratios()),
-            goal.map(Goal::title).unwrap_or_default(),
-            result.unwrap_or_default(),
-        ]);
+        let [goal, result] = self.judge(&Vec::from_iter(ratios()), goal);
+        self.table.add_row([title.to_owned(), medians.join(" / "), format_summary(ratios()), goal, result]);
     }
 
-    pub(super) fn add_check(&mut self, title: &str, goal: &str, is_met: bool) {
+    /// Adds a figure that has no baseline. The goal applies to the figure itself.
+    pub(crate) fn add_figure(&mut self, title: &str, rounds: impl Iterator<Item = f64>, goal: Option<Goal>) {
+        let rounds = Vec::from_iter(rounds);
+        let [goal, result] = self.judge(&rounds, goal);
+        self.table.add_row([title.to_owned(), format_summary(rounds), String::new(), goal, result]);
+    }
+
+    /// Returns the cells of the goal and of the result.
+    fn judge(&mut self, rounds: &[f64], goal: Option<Goal>) -> [String; 2] {
+        let Some(goal) = goal else { return Default::default() };
+        let verdict = self.verdict(median(rounds.iter().copied()).is_some_and(|figure| goal.is_met_by(figure)));
+        let met = rounds.iter().filter(|figure| goal.is_met_by(**figure)).count();
+        [goal.title(), format!("{verdict} ({met} of {} rounds pass)", rounds.len())]
+    }
+
+    pub(crate) fn add_check(&mut self, title: &str, goal: &str, is_met: bool) {
         let verdict = self.verdict(is_met);
         self.table.add_row([title, "", "", goal, verdict]);
     }
