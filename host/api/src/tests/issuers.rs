@@ -159,6 +159,8 @@ async fn operator_signs_in_and_is_named_in_the_audit_log() {
     );
 
     assert_eq!(cluster.call("Access/GetCaller", &stranger, json!({})).await["jwt"], "role");
+    let of_other_client = jwt(1, &json!({"aud": ["wiki", "quorate"], "azp": "wiki", "teams": ["acme"]}));
+    assert_eq!(cluster.call("Access/GetCaller", &of_other_client, json!({})).await["jwt"], "audience");
     let token =
         json!({"name": ACTOR, "role": "TOKEN_ROLE_ADMIN", "expiresMs": format!("{EXPIRY_SECONDS}000")});
     assert_eq!(
