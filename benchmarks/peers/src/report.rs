@@ -54,7 +54,8 @@ impl Report {
     /// Returns the cells of the goal and of the result.
     fn judge(&mut self, rounds: &[f64], goal: Option<Goal>) -> [String; 2] {
         let Some(goal) = goal else { return Default::default() };
-        let verdict = self.verdict(median(rounds.iter().copied()).is_some_and(|figure| goal.is_met_by(figure)));
+        let verdict =
+            self.verdict(median(rounds.iter().copied()).is_some_and(|figure| goal.is_met_by(figure)));
         let met = rounds.iter().filter(|figure| goal.is_met_by(**figure)).count();
         [goal.title(), format!("{verdict} ({met} of {} rounds pass)", rounds.len())]
     }

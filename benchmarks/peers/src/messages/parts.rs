@@ -1,10 +1,13 @@
 //! The parts of the benchmark: the systems that each compares, its load and its goals.
 
-use crate::{report::Goal::{self, AtLeast, AtMost}, load::{
-    Arrival::{self, Callers, Poisson},
-    Protocol,
-    Workload::{self, Command, ConfirmedTransfer, Transfer},
-}};
+use crate::{
+    load::{
+        Arrival::{self, Callers, Poisson},
+        Protocol,
+        Workload::{self, Command, ConfirmedTransfer, Transfer},
+    },
+    report::Goal::{self, AtLeast, AtMost},
+};
 use clap::ValueEnum;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

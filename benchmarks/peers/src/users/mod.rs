@@ -72,7 +72,8 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
 
 async fn measure(arguments: &Arguments, part: Part, component: &Path, report: &mut Report) -> Result<()> {
     let settings = vec![parse_setting(WATCHERS_SETTING).map_err(Error::msg)?];
-    let config = BenchConfig { groups: 1, settings, component: Some(component.into()), ..BenchConfig::default() };
+    let config =
+        BenchConfig { groups: 1, settings, component: Some(component.into()), ..BenchConfig::default() };
     let system = System::Quorate.start(&config).await?;
     let Nodes::Quorate(quorate) = &system.nodes else { bail!("only Quorate has users") };
     let leader = quorate.leader().await?;
@@ -87,11 +88,13 @@ async fn measure(arguments: &Arguments, part: Part, component: &Path, report: &m
     for round in 0..count {
         for side in [round % 2, 1 - round % 2] {
             let is_baseline = side == 1;
-            let credential = if is_baseline && part == Part::Jwt { Credential::Token } else { Credential::Jwt };
+            let credential =
+                if is_baseline && part == Part::Jwt { Credential::Token } else { Credential::Jwt };
             let rows = if is_baseline { Vec::new() } else { part.followed_rows() };
             let mut readers = Readers::open(&application, &rows).await?;
             for (&load, rounds) in part.loads().iter().zip(&mut samples) {
-                let sample = sample::take(&application, credential, load, &mut readers, &nodes, duration).await?;
+                let sample =
+                    sample::take(&application, credential, load, &mut readers, &nodes, duration).await?;
                 let name = if is_baseline { "baseline" } else { "measured" };
                 print_progress(&format!("{load}, round {} of {count}, {name}: {sample}", round + 1));
                 rounds[round][side] = sample;

@@ -68,12 +68,20 @@ impl Part {
         report.add_ratio("Nodes' CPU cores", &both(|sample| sample.node_cores), None);
         report.add_ratio("Generator's share of CPU time, in %", &both(Sample::generator_percent), None);
         if self == Self::Jwt {
-            report.add_ratio("Nodes' CPU µs per command", &both(Sample::cpu_us_per_command), Some(AtMost(1.1)));
+            report.add_ratio(
+                "Nodes' CPU µs per command",
+                &both(Sample::cpu_us_per_command),
+                Some(AtMost(1.1)),
+            );
             return;
         }
         let answers = measured(|sample| sample.answers_per_second);
         if self == Self::FanOut {
-            report.add_figure("Answers per second and user", answers.map(|all| all / self.users() as f64), None);
+            report.add_figure(
+                "Answers per second and user",
+                answers.map(|all| all / self.users() as f64),
+                None,
+            );
         } else {
             report.add_figure("Answers per second", answers, None);
         }

@@ -46,7 +46,8 @@ impl Readers {
             readers.all.push(Reader { row, answers });
         }
         readers.check_final(&application.totals()).await?;
-        let check = async || application.check_live_queries(rows.len()).await.map_err(|error| format!("{error:#}"));
+        let check =
+            async || application.check_live_queries(rows.len()).await.map_err(|error| format!("{error:#}"));
         wait::until("the node has exactly these live queries", WAIT_TIMEOUT, check).await?;
         Ok(readers)
     }

@@ -66,7 +66,12 @@ impl Sample {
 
 impl fmt::Display for Sample {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{:.0} commands/s, {:.0} CPU µs each", self.commands_per_second, self.cpu_us_per_command())?;
+        write!(
+            formatter,
+            "{:.0} commands/s, {:.0} CPU µs each",
+            self.commands_per_second,
+            self.cpu_us_per_command()
+        )?;
         if self.answers_per_second > 0.0 {
             write!(formatter, ", {:.0} answers/s, p99 {:.0} ms", self.answers_per_second, self.delay_p99_ms)?;
         }
@@ -113,8 +118,10 @@ pub(super) async fn take(
 ) -> Result<Sample> {
     let mut highest = application.totals();
     let (users, start) = (highest.len(), Instant::now());
-    let schedule = Arc::new(Schedule { credential, load, users, start, next: 0.into(), is_stopped: false.into() });
-    let callers: JoinSet<_> = (0..CALLERS).map(|_| schedule.clone().run_caller(application.clone())).collect();
+    let schedule =
+        Arc::new(Schedule { credential, load, users, start, next: 0.into(), is_stopped: false.into() });
+    let callers: JoinSet<_> =
+        (0..CALLERS).map(|_| schedule.clone().run_caller(application.clone())).collect();
     sleep(LEAD_IN).await;
     let (before, from) = (read_cpu(nodes)?, Instant::now());
     sleep(duration).await;
