@@ -150,7 +150,13 @@ fn known_seed(bug: Bug) -> Option<u64> {
         | Bug::AdoptTwice
         | Bug::ReleaseAfterClose
         | Bug::CutIgnoresAnswers
-        | Bug::CutIgnoresFloors => Some(3),
+        | Bug::CutIgnoresFloors
+        | Bug::ForgetEmptyInterval
+        | Bug::MissChangeDuringRerun
+        | Bug::LiveStaysAfterSplit
+        | Bug::ShareAnswer
+        | Bug::KeyWithoutUser => Some(3),
+        Bug::CheckOnlyAtOpen => Some(2),
         _ => None,
     }
 }

@@ -487,6 +487,24 @@ coverage! {
     messages_restored = "messages: restored in flight";
     /// Forks of a state with pending messages.
     outboxes_forked = "messages: forks with pending messages";
+    /// Runs of live queries after their first.
+    live_reruns = "live: reruns";
+    /// Live answers that were compared with a fresh query.
+    live_answers_compared = "live: answers compared";
+    /// Live answers for a key that was absent in the previous answer.
+    live_keys_created = "live: absent keys created";
+    /// Batches of live queries during which their replica applied entries.
+    live_batches_overtaken = "live: batches overtaken by entries";
+    /// Live queries that were open while their replica installed a snapshot.
+    live_streams_restored = "live: streams across snapshots";
+    /// Live queries that ended because a split or merge moved their key.
+    live_streams_moved = "live: streams ended by resharding";
+    /// Live queries that ended because their node crashed, or their replica stopped or failed.
+    live_streams_lost = "live: streams lost with replicas";
+    /// Live queries that ended because their issuer was deleted or replaced.
+    live_streams_revoked = "live: streams revoked";
+    /// Commands whose idempotency key another end user had chosen too.
+    user_keys_shared = "live: idempotency keys of several users";
     /// Client histories that were checked for linearizability.
     histories = "histories checked";
     /// Client histories that were too complex for the checker to decide.

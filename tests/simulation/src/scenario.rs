@@ -12,6 +12,8 @@ pub enum Scenario {
     Ranges,
     /// Messages between groups, one of which is split and merged.
     Messages,
+    /// Live queries and commands of end users, on a group that is split and merged.
+    Live,
 }
 
 impl Scenario {
@@ -20,13 +22,13 @@ impl Scenario {
     pub(crate) fn events_per_step(self) -> usize {
         match self {
             Self::General => 1,
-            Self::Placement | Self::Ranges | Self::Messages => 4,
+            Self::Placement | Self::Ranges | Self::Messages | Self::Live => 4,
         }
     }
 
     /// Whether the scenario splits and merges a sharded group.
     pub(crate) fn has_ranges(self) -> bool {
-        matches!(self, Self::Ranges | Self::Messages)
+        matches!(self, Self::Ranges | Self::Messages | Self::Live)
     }
 
     /// Returns the scenario's name on the command line.
@@ -36,6 +38,7 @@ impl Scenario {
             Self::Placement => "placement",
             Self::Ranges => "ranges",
             Self::Messages => "messages",
+            Self::Live => "live",
         }
     }
 

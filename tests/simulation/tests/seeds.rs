@@ -2,7 +2,7 @@
 //! plants every bug, with an optimized build.
 
 use quorate_simulation::{
-    Bug, Scenario, Settings, catch,
+    Bug, Invariant, Scenario, Settings, catch,
     large_cluster::{Measurements, measure},
     run, run_seeds, shrink,
 };
@@ -74,6 +74,41 @@ fn ranges_scenario_is_deterministic() {
     assert_eq!(outcome.violation, None);
     assert!(outcome.coverage.slices_adopted > 0);
     assert_eq!(outcome.trace_hash, run(&settings).trace_hash);
+}
+
+#[test]
+fn live_scenario_violates_no_invariant_and_reaches_its_coverage_counters() {
+    let settings = Settings { scenario: Scenario::Live, ..Settings::new(0, STEPS) };
+    let campaign = run_seeds(&settings, 8, 1, 1, &|_| {});
+    for (settings, outcome) in &campaign.failures {
+        assert_eq!(outcome.violation, None, "{}", settings.command());
+    }
+    // Few seeds reach this counter, so only the endurance test requires it.
+    let unreached = campaign.unreached_counters(Scenario::Live);
+    assert!(matches!(unreached[..], [] | ["live: streams across snapshots"]), "{unreached:?}");
+}
+
+#[test]
+fn live_scenario_is_deterministic() {
+    let settings = Settings { scenario: Scenario::Live, ..Settings::new(3, STEPS / 4) };
+    let outcome = run(&settings);
+    assert_eq!(outcome.violation, None);
+    assert!(outcome.coverage.live_reruns > 0);
+    assert_eq!(outcome.trace_hash, run(&settings).trace_hash);
+}
+
+#[test]
+fn live_scenario_catches_its_planted_bugs() {
+    for (bug, invariant) in [
+        (Bug::ForgetEmptyInterval, Invariant::LiveAnswersCurrent),
+        (Bug::MissChangeDuringRerun, Invariant::LiveAnswersCurrent),
+        (Bug::LiveStaysAfterSplit, Invariant::LiveAnswersCurrent),
+        (Bug::ShareAnswer, Invariant::UsersIsolated),
+        (Bug::KeyWithoutUser, Invariant::UsersIsolated),
+        (Bug::CheckOnlyAtOpen, Invariant::RevokedStreamsEnd),
+    ] {
+        assert_eq!(catch(bug, 1, SEEDS_PER_BUG, STEPS / 2).invariant(), Some(invariant), "{bug}");
+    }
 }
 
 #[test]

@@ -73,5 +73,6 @@ fn simulator() -> Result<()> {
     run("--scenario placement --seeds 30 --everywhere")?;
     run("--scenario ranges --seeds 20 --everywhere")?;
     run("--scenario messages --seeds 50 --everywhere")?;
+    run("--scenario live --seeds 50 --everywhere")?;
     run("--planted")
 }

@@ -198,6 +198,14 @@ invariants! {
     CutConsistent = "a joint restore is consistent";
     /// A fork delivers none of its source's messages, and its own only after its outbox is released.
     ForksIsolated = "a fork affects no other group";
+    /// Unless a rerun is pending, a live query's last answer equals a fresh query on its replica.
+    LiveAnswersCurrent = "a live answer equals a fresh query";
+    /// A live query's first answer is linearizable, and each later one is newer than the one before.
+    LiveAnswersAdvance = "live answers never go back";
+    /// No end user receives another's answer, or the stored outcome of another's command.
+    UsersIsolated = "no user gets another's answer";
+    /// A node ends a user's streams once it knows that their issuer was deleted or replaced.
+    RevokedStreamsEnd = "a removed issuer's streams end";
     /// Once the faults end, the cluster heals and serves requests.
     Available = "a cluster without faults is available";
     /// Nothing panics.

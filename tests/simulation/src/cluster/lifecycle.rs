@@ -97,7 +97,9 @@ impl Simulation {
             cluster: "simulated".to_owned(),
             configured_nodes: self.plan.configured_nodes(),
             labels: match self.settings.scenario {
-                Scenario::General | Scenario::Ranges | Scenario::Messages => Labels::default(),
+                Scenario::General | Scenario::Ranges | Scenario::Messages | Scenario::Live => {
+                    Labels::default()
+                }
                 Scenario::Placement => self.placement.profile.labels(id),
             },
         };

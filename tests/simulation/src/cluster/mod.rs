@@ -114,6 +114,10 @@ impl Simulation {
         if settings.scenario.has_ranges() {
             without.extend(ranges.adapt_plan(&mut plan));
         }
+        if settings.scenario == Scenario::Live {
+            // A recovery may lose entries, so that answers do go back.
+            without.insert(FaultKind::QuorumLoss);
+        }
         let faults = Faults::draw(settings.seed, &without);
         plan.backups = plan.backups.filter(|_| faults.is_enabled(FaultKind::Backups));
         let mut simulation = Self {

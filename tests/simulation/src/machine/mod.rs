@@ -115,6 +115,10 @@ impl Plugin for SimulatedPlugin {
         true
     }
 
+    fn imports_user(&self) -> bool {
+        self.counters.is_some()
+    }
+
     fn state_version(&self) -> u32 {
         state_version(self.version)
     }

@@ -82,6 +82,8 @@ impl Simulation {
         self.save_outside_checkpoint(id, group);
         if group.is_catalog() {
             self.run_driver(id);
+        } else if self.has_live() {
+            self.poll_live(id, group);
         }
     }
 
@@ -441,6 +443,8 @@ impl Simulation {
         self.coverage.snapshots_installed += 1;
         let Some(local) = self.local_replica(id, group) else { return };
         let (applied, kind, state) = (local.applied().clone(), local.kind, local.state.clone());
+        let streams = local.live.answered_streams();
+        self.coverage.live_streams_restored += streams;
         let state_fingerprint =
             if kind == MachineKind::Store { pairs_fingerprint(&state.pairs()) } else { None };
         if !self.is_exempt_from_checks(id, group) {

@@ -35,6 +35,7 @@ use crate::{
     disk::{Disk, LogHistory, LogQueue, SnapshotStore, StateDatabase},
     machine::{CompiledPlugins, SimulatedPlugin},
     placement::LocalDriver,
+    ranges::LiveHost,
 };
 use quorate_catalog::CatalogHandle;
 use quorate_consensus::{ClockReport, Input, RaftMessage, RequestId, Role};
@@ -147,6 +148,7 @@ pub(crate) struct LocalReplica {
     pub(crate) applier: Applier<Waiter>,
     pub(crate) observer: ObserverDriver,
     pub(crate) feed: Feed,
+    pub(crate) live: LiveHost,
     pub(crate) apply_queue: VecDeque<ApplyInput>,
     pub(crate) observe_queue: VecDeque<ObserveWork>,
     /// The lifecycle events that the plugin must receive, in order.

@@ -12,7 +12,7 @@ use crate::{
 };
 use bytes::Bytes;
 use quorate_consensus::{Command, Input, RequestId, Role};
-use quorate_node::{ObserveEffect, ObserverDriver, QueryOutcome};
+use quorate_node::{ObserveEffect, ObserverDriver, QueryOutcome, live::Batch};
 use quorate_replica::{
     Observer, ReadPoint, ReplicaFault,
     ports::{EmptyView, LifecycleEvent, Outcome},
@@ -36,6 +36,7 @@ pub(crate) enum ObserveWork {
         event: LifecycleEvent,
     },
     RetryCallbacks(ReadPoint),
+    Live(Batch),
     Replace(Observer),
     Release,
 }
@@ -72,6 +73,7 @@ impl Simulation {
                     driver.run_pending_callbacks(&point, effects);
                 });
             }
+            ObserveWork::Live(batch) => self.run_live_batch(id, group, batch),
             ObserveWork::Replace(observer) => {
                 self.run_callbacks(id, group, |driver, effects| driver.replace_observer(observer, effects));
             }

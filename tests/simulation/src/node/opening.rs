@@ -8,6 +8,7 @@ use crate::{
     events::Event,
     machine::{PluginVersions, SimulatedPlugin, find_by_digest},
     planted::Bug,
+    ranges::LiveHost,
 };
 use quorate_catalog::{CatalogPlugin, Group, catalog_digest, catalog_group};
 use quorate_consensus::{RaftState, Role};
@@ -139,6 +140,7 @@ impl Simulation {
                 ApplyInput::LocalSnapshots(self.nodes[&id].snapshot_policy()),
             ]),
             observe_queue: VecDeque::new(),
+            live: LiveHost::default(),
             expected_callbacks: VecDeque::new(),
             timer_generations: BTreeMap::new(),
             role: Role::Follower,

@@ -301,6 +301,18 @@ bugs! {
     WaitForOutboxSpace = "wait-for-outbox-space";
     /// A full inbox also blocks the sender's oldest message, whose answer would free it.
     BudgetBlocksOldest = "budget-blocks-oldest";
+    /// A live query does not depend on the intervals in which it found no key.
+    ForgetEmptyInterval = "forget-empty-interval";
+    /// A change that is applied while a live query runs does not make it stale.
+    MissChangeDuringRerun = "miss-change-during-rerun";
+    /// A live query stays open on a range that no longer owns its routing key.
+    LiveStaysAfterSplit = "live-stays-after-split";
+    /// Equal live queries in a batch all get the answer for the first one's caller.
+    ShareAnswer = "share-answer";
+    /// All end users share one namespace of idempotency keys.
+    KeyWithoutUser = "key-without-user";
+    /// A live query is authorized only when it opens.
+    CheckOnlyAtOpen = "check-only-at-open";
 }
 
 impl Bug {
@@ -343,6 +355,12 @@ impl Bug {
             | Self::ForkDelivers
             | Self::WaitForOutboxSpace
             | Self::BudgetBlocksOldest => Scenario::Messages,
+            Self::ForgetEmptyInterval
+            | Self::MissChangeDuringRerun
+            | Self::LiveStaysAfterSplit
+            | Self::ShareAnswer
+            | Self::KeyWithoutUser
+            | Self::CheckOnlyAtOpen => Scenario::Live,
             _ => Scenario::General,
         }
     }
@@ -392,6 +410,10 @@ impl Bug {
             Self::RecoveredKeepsBounds => Some(PlantedBug::RecoveredKeepsBounds),
             Self::DeleteRangeWithSessions => Some(PlantedBug::DeleteRangeWithSessions),
             Self::MergeEventsOutOfOrder => Some(PlantedBug::MergeEventsOutOfOrder),
+            Self::ForgetEmptyInterval => Some(PlantedBug::ForgetEmptyInterval),
+            Self::MissChangeDuringRerun => Some(PlantedBug::MissChangeDuringRerun),
+            Self::LiveStaysAfterSplit => Some(PlantedBug::LiveStaysAfterSplit),
+            Self::ShareAnswer => Some(PlantedBug::ShareAnswer),
             _ => None,
         }
     }

@@ -26,6 +26,7 @@ impl Simulation {
             Some(Reply::Outcome(Outcome::Range(RangeRefusal::WrongRange(Box::new(range.redirect())))));
         match (bug, &mut call.payload) {
             (Bug::BoundsBeforeReadIndex, Payload::Query(key, _)) if !owns(&route(key)) => return redirect,
+            (Bug::KeyWithoutUser, Payload::Command(command)) => self.share_idempotency_key(command),
             (_, Payload::Command(Command::Apply { bytes, routing, .. })) => {
                 match (bug, owns(routing.route()?)) {
                     (Bug::BoundsAtProposalOnly, true) => *routing = Routing::Local,

@@ -11,7 +11,7 @@ use crate::{
     node::{ApplyInput, Waiter},
 };
 use quorate_consensus::{Command, Input, ReadMode, Request, RequestId};
-use quorate_node::{QueryOutcome, applying::Answer};
+use quorate_node::{QueryOutcome, applying::Answer, live::LiveId};
 use quorate_replica::{RangeOrder, ReadPoint, ports::Outcome};
 use quorate_types::{GroupId, NodeId, RangeState};
 use std::{sync::Arc, time::Duration};
@@ -34,6 +34,8 @@ pub(crate) enum RangeEvent {
     Expire(RequestId),
     LoseMajority(GroupId),
     Messages(MessageEvent),
+    /// A replica's live queries have work to do.
+    PollLive(NodeId, GroupId),
 }
 
 #[derive(Clone, Debug)]
@@ -48,6 +50,8 @@ pub(crate) struct Call {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum CallOrigin {
     Client(usize),
+    /// The read barrier before a live query.
+    Subscriber(LiveId),
     Resharder(Leader),
     /// The first half of a resharder's refresh of its catalog: a read barrier on the catalog group.
     CatalogBarrier(Leader),
@@ -97,6 +101,8 @@ impl Simulation {
             RangeEvent::Return(CallOrigin::Resharder(leader) | CallOrigin::CatalogBarrier(leader), reply) => {
                 self.handle_resharder_reply(leader, reply);
             }
+            RangeEvent::Return(CallOrigin::Subscriber(id), reply) => self.handle_live_barrier(id, &reply),
+            RangeEvent::PollLive(node, group) => self.poll_live(node, group),
             RangeEvent::Expire(request) => self.end_range_call(request, Reply::Failed),
             RangeEvent::LoseMajority(group) => self.lose_majority(group),
             RangeEvent::Messages(event) => self.handle_message_event(event),

@@ -4,7 +4,9 @@
 use super::{
     KEYS,
     calls::{CallOrigin, Payload, Reply},
-    key, route,
+    key,
+    live::attributed,
+    route,
 };
 use crate::{
     checks::{Invariant, parse_number},
@@ -13,7 +15,7 @@ use crate::{
 use quorate_catalog::ShardedGroup;
 use quorate_consensus::{Command, ReadMode, Ticket};
 use quorate_replica::{ports::Outcome, tables::SessionAnswer};
-use quorate_types::{GroupId, RangeRefusal, SessionId};
+use quorate_types::{Caller, GroupId, RangeRefusal, SessionId};
 use std::collections::BTreeMap;
 
 pub(super) const CLIENTS: usize = 4;
@@ -34,8 +36,9 @@ pub(super) struct Client {
 #[derive(Debug)]
 struct Operation {
     key: String,
-    /// The command text, which is unique to this operation.
+    /// The command text, which is unique among the operations of `user`.
     command: String,
+    user: Option<Caller>,
     kind: Kind,
     /// The range for the next attempt, or `None` to look it up in the range map.
     range: Option<GroupId>,
@@ -57,13 +60,15 @@ impl Client {
 
     /// Returns the operation's next attempt, or a command that opens the session that it needs.
     fn next_attempt(&mut self, sharded: &ShardedGroup) -> Option<(GroupId, Payload)> {
-        let Operation { key, command, kind, range, .. } = self.operation.as_mut()?;
+        let Operation { key, command, user, kind, range, .. } = self.operation.as_mut()?;
         let route = route(key);
         let range =
             *range.get_or_insert_with(|| sharded.range_of(&sharded.partitioning.locate(&route)).group);
         let command = match (kind, self.sessions.get_mut(&range)) {
             (Kind::Read(mode), _) => return Some((range, Payload::Query(key.clone(), *mode))),
-            (Kind::Keyed, _) => Command::keyed(command.clone(), command.parse().expect("a key")),
+            (Kind::Keyed, _) => {
+                Command::keyed(command.clone(), command.parse().expect("a key")).with_caller(user.clone())
+            }
             (Kind::InSession(_), None) => Command::OpenSession { timeout_ms: SESSION_TIMEOUT_MS, scope: 0 },
             (Kind::InSession(ticket), Some((session, last))) => {
                 let ticket = ticket.get_or_insert_with(|| {
@@ -82,7 +87,7 @@ impl Client {
 impl Simulation {
     pub(super) fn run_client(&mut self, index: usize, sharded: &ShardedGroup) {
         if self.ranges.clients[index].operation.is_none() && !self.is_healing {
-            self.ranges.clients[index].operation = self.draw_operation(sharded);
+            self.ranges.clients[index].operation = self.draw_operation(index, sharded);
         }
         let client = &mut self.ranges.clients[index];
         if client.is_waiting {
@@ -101,8 +106,9 @@ impl Simulation {
         self.start_range_call(CallOrigin::Client(index), node, range, payload);
     }
 
-    fn draw_operation(&mut self, sharded: &ShardedGroup) -> Option<Operation> {
-        let (id, key) = (self.next_request_id().0, self.ranges.random_key());
+    fn draw_operation(&mut self, index: usize, sharded: &ShardedGroup) -> Option<Operation> {
+        let id = self.next_request_id().0;
+        let key = if self.has_live() { self.draw_active_key(0) } else { self.ranges.random_key() };
         let random = &mut self.ranges.random;
         let verb = if random.chance(200) {
             format!("arm {}", random.between(1, DEADLINE_MS_MAX))
@@ -114,7 +120,12 @@ impl Simulation {
         let range =
             random.pick(&Vec::from_iter(sharded.groups())).filter(|_| random.chance(MISROUTED_PER_MILLE));
         let min_count = self.ranges.model.max_seen(&key);
-        Some(Operation { command: format!("{verb} #{id} @{key}"), key, kind, range, min_count })
+        let (user, command) = if self.has_live() && matches!(kind, Kind::Keyed) {
+            self.next_user_command(index, &key).map(|(user, command)| (Some(user), command))?
+        } else {
+            (None, format!("{verb} #{id} @{key}"))
+        };
+        Some(Operation { key, command, user, kind, range, min_count })
     }
 
     pub(super) fn handle_client_reply(&mut self, index: usize, reply: Reply) {
@@ -144,8 +155,12 @@ impl Simulation {
             }
             Outcome::Reply(reply) => {
                 self.coverage.routed_requests += 1;
-                let command =
-                    (!matches!(operation.kind, Kind::Read(_))).then_some(operation.command.as_str());
+                let text = attributed(operation.command.as_bytes(), operation.user.as_ref());
+                if operation.user.is_some() && !self.ranges.model.has_applied(&text) {
+                    let description = format!("{operation:?} never ran, but returns {reply:?}");
+                    self.checks.violate(Invariant::UsersIsolated, description);
+                }
+                let command = (!matches!(operation.kind, Kind::Read(_))).then_some(&text[..]);
                 let count = parse_number(&reply).expect("a count");
                 if !self.ranges.model.check_reply(&operation.key, command, operation.min_count, count) {
                     self.checks.violate(Invariant::Linearizable, format!("{operation:?} returns {count}"));

@@ -7,6 +7,7 @@
 mod bugs;
 mod calls;
 mod clients;
+mod live;
 mod messages;
 mod model;
 mod operator;
@@ -15,6 +16,7 @@ mod restore;
 mod watcher;
 
 pub(crate) use calls::{RangeEvent, Reply};
+pub(crate) use live::LiveHost;
 
 use crate::{
     cluster::Simulation,
@@ -37,7 +39,7 @@ const TICK: Duration = Duration::from_millis(50);
 /// back.
 pub(crate) const PLUGIN_FLAW: Flaw = Flaw::AdoptFails(11);
 
-/// The state of the scenario. Of the other scenarios, only the messages scenario uses it.
+/// The state of the scenario. Of the other scenarios, only the messages and live scenarios use it.
 pub(crate) struct Ranges {
     random: Random,
     /// The newest catalog that any node has applied.
@@ -52,6 +54,7 @@ pub(crate) struct Ranges {
     /// The previous slice sent to each target, for the planted bugs that repeat a part of it.
     previous_slices: BTreeMap<GroupId, bytes::Bytes>,
     messages: messages::Messages,
+    live: live::Live,
 }
 
 impl Ranges {
@@ -67,6 +70,7 @@ impl Ranges {
             watcher: None,
             previous_slices: BTreeMap::new(),
             messages: messages::Messages::default(),
+            live: live::Live::default(),
         }
     }
 
@@ -113,6 +117,9 @@ impl Simulation {
         self.push_range_event(TICK, RangeEvent::Tick);
         if self.has_messages() {
             return self.tick_messages();
+        }
+        if self.has_live() {
+            self.tick_live();
         }
         if !self.is_healing {
             self.run_range_action();
@@ -177,6 +184,7 @@ impl Simulation {
         unsettled
             .or_else(|| clients.iter().find_map(clients::Client::describe_pending))
             .or_else(|| watcher.as_ref()?.describe_lag(model))
+            .or_else(|| self.describe_lagging_subscriber())
             .or_else(|| self.compare_counters(&sharded))
     }
 }

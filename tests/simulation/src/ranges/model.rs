@@ -1,7 +1,7 @@
 //! Models the sharded group as one unsharded state. The model follows the entries of all ranges in the order
 //! in which they are first applied.
 
-use super::{KEYS, key};
+use super::{KEYS, key, live::attributed};
 use crate::{
     Coverage,
     checks::{Invariant, parse_number},
@@ -101,13 +101,13 @@ impl Model {
     pub(super) fn check_reply(
         &mut self,
         key: &str,
-        command: Option<&str>,
+        command: Option<&[u8]>,
         min_count: i64,
         count: i64,
     ) -> bool {
         let counter = self.counters.entry(key.to_owned()).or_default();
         counter.max_seen = counter.max_seen.max(count);
-        let is_own = command.is_none_or(|command| self.applied.get(command.as_bytes()) == Some(&count));
+        let is_own = command.is_none_or(|command| self.applied.get(command) == Some(&count));
         counter.is_exempt || (is_own && (min_count..=counter.count).contains(&count))
     }
 
@@ -146,8 +146,11 @@ impl Model {
         let commands =
             if let EntryBody::Commands { commands, .. } = &applied.entry.body { &commands[..] } else { &[] };
         for (index, call) in applied.result.commands.iter().enumerate() {
-            let command = commands.get(index).and_then(|command| command.bytes());
-            call.events.iter().try_for_each(|event| self.increment(range, point.time_ms, command, event))?;
+            let command =
+                commands.get(index).and_then(|command| Some(attributed(command.bytes()?, command.caller())));
+            call.events
+                .iter()
+                .try_for_each(|event| self.increment(range, point.time_ms, command.as_ref(), event))?;
         }
         if commands.is_empty() { self.check_owners() } else { Ok(()) }
     }

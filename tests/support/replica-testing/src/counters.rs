@@ -8,6 +8,7 @@
 //! | `transfer …`, `credit …` | Send and receive messages. See the `bank` module. |
 //! | Any other command | Is rejected. |
 //! | A query | Returns the count, or without a key the bounds that the plugin sees. |
+//! | The query `personal …` | Returns `COUNT for NAME`, with the caller's name. |
 //!
 //! A request without a route can name its key by ending with `@KEY`.
 
@@ -21,7 +22,7 @@ use quorate_replica::{
         LifecycleEvent, Outcome, Plugin, ScanRange, StoreView,
     },
 };
-use quorate_types::{ExecutionVersion, MachineKind, Position, RangeState, Route};
+use quorate_types::{Caller, ExecutionVersion, MachineKind, Position, RangeState, Route};
 use std::{
     io::{Read, Write},
     sync::Arc,
@@ -106,7 +107,7 @@ impl Plugin for CounterPlugin {
     fn start(&self, _: &GroupInfo, _: &GroupLimits) -> Result<Box<dyn Instance>, HostFault> {
         let memory = (self.kind == MachineKind::Memory)
             .then(|| Overlay::for_migration(Arc::new(EmptyView), &GroupLimits::default()));
-        Ok(Box::new(Counters { flaw: self.flaw, memory, range: Arc::default(), route: None }))
+        Ok(Box::new(Counters { flaw: self.flaw, memory, range: Arc::default(), route: None, caller: None }))
     }
 }
 
@@ -149,6 +150,7 @@ struct Counters {
     memory: Option<Overlay>,
     range: Arc<RangeState>,
     route: Option<Route>,
+    caller: Option<Caller>,
 }
 
 /// Returns all pairs in descending order of position.
@@ -215,6 +217,10 @@ impl Counters {
 }
 
 impl Instance for Counters {
+    fn set_caller(&mut self, caller: Option<&Caller>) {
+        self.caller = caller.cloned();
+    }
+
     fn set_route(&mut self, route: &Route) {
         self.route = Some(route.clone());
     }
@@ -326,7 +332,11 @@ impl Instance for Counters {
             Some(memory) => memory.get(&key_position).expect("memory is readable"),
             None => store.get(&key_position)?,
         };
-        Ok(reply(value.map(Counter::decode).unwrap_or_default().count.to_string().into(), Vec::new()))
+        let count = value.map(Counter::decode).unwrap_or_default().count;
+        let caller = self.caller.take().filter(|_| request.starts_with(b"personal"));
+        let text =
+            caller.map_or_else(|| count.to_string(), |caller| format!("{count} for {}", caller.name()));
+        Ok(reply(text.into(), Vec::new()))
     }
 
     fn save(
