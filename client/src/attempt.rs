@@ -134,7 +134,8 @@ impl Attempt {
     }
 
     pub(crate) fn access(&self) -> AccessClient<AuthenticatedChannel> {
-        AccessClient::new(self.connection.channel.clone()).max_decoding_message_size(self.config.answer_bytes_max)
+        AccessClient::new(self.connection.channel.clone())
+            .max_decoding_message_size(self.config.answer_bytes_max)
     }
 
     pub(crate) fn issuers(&self) -> IssuersClient<AuthenticatedChannel> {

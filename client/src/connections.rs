@@ -138,7 +138,12 @@ impl Connections {
         match self.open(address, config, time_left).await {
             Ok(channel) => {
                 let last_contact = Arc::new(LastContact::now());
-                let batches = BatchStream::new(address, channel.clone(), last_contact.clone(), self.credentials.clone());
+                let batches = BatchStream::new(
+                    address,
+                    channel.clone(),
+                    last_contact.clone(),
+                    self.credentials.clone(),
+                );
                 let connection = Arc::new(Connection { channel, batches, last_contact });
                 self.cache(address, &connection);
                 Ok(connection)

@@ -4,7 +4,10 @@ use crate::{ClientError, reason};
 use quorate_tls::RootCertificates;
 use std::{
     fmt,
-    sync::{Arc, PoisonError, RwLock, atomic::{AtomicBool, Ordering}},
+    sync::{
+        Arc, PoisonError, RwLock,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 use tonic::{
     Request, Status,

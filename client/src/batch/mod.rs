@@ -10,7 +10,10 @@ mod send_queue;
 mod shared_timers;
 
 use crate::{
-    ClientError, attempt_error::AttemptError, credentials::{AuthenticatedChannel, Credentials}, last_contact::LastContact,
+    ClientError,
+    attempt_error::AttemptError,
+    credentials::{AuthenticatedChannel, Credentials},
+    last_contact::LastContact,
 };
 use in_flight::{InFlight, NoAnswer, Notification, RequestResult, Responder};
 use quorate_proto::{
@@ -127,13 +130,19 @@ pub(crate) struct BatchStream {
 }
 
 impl BatchStream {
-    pub(crate) fn new(address: &str, channel: AuthenticatedChannel, last_contact: Arc<LastContact>, credentials: Credentials) -> Self {
+    pub(crate) fn new(
+        address: &str,
+        channel: AuthenticatedChannel,
+        last_contact: Arc<LastContact>,
+        credentials: Credentials,
+    ) -> Self {
         Self {
             address: address.to_owned(),
             channel,
             stream: Mutex::default(),
             last_contact,
-            is_unsupported: Arc::default(), credentials,
+            is_unsupported: Arc::default(),
+            credentials,
             permits: Arc::new(Semaphore::new(UNANSWERED_MAX)),
         }
     }
@@ -242,7 +251,15 @@ impl BatchStream {
         // The task must not capture `self`, so that the stream ends when the connection is dropped.
         let (address, channel) = (self.address.clone(), self.channel.clone());
         let (last_contact, is_unsupported) = (self.last_contact.clone(), self.is_unsupported.clone());
-        tokio::spawn(run_stream(address, channel, send_queue, in_flight, last_contact, is_unsupported, self.credentials.clone()));
+        tokio::spawn(run_stream(
+            address,
+            channel,
+            send_queue,
+            in_flight,
+            last_contact,
+            is_unsupported,
+            self.credentials.clone(),
+        ));
         open
     }
 }

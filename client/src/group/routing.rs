@@ -95,7 +95,7 @@ impl GroupHandle {
         not_before: Option<Instant>,
         deadline: Duration,
     ) -> Result<Arc<SharedSession>, ClientError> {
-let credentials = self.open_client()?.connections().credentials();
+        let credentials = self.open_client()?.connections().credentials();
         if !credentials.is_user() {
             match self.load_map(not_before, deadline).await {
                 Err(error) if error.is_denied_to_users() => credentials.mark_as_user(),
@@ -192,7 +192,9 @@ impl RangeSearch<'_> {
             return false;
         }
         // An end user names the group itself, so there is no other name to try.
-        if error.misroute == Some(Misroute::NoSuchRange) && self.group.client.connections().credentials().is_user() {
+        if error.misroute == Some(Misroute::NoSuchRange)
+            && self.group.client.connections().credentials().is_user()
+        {
             return false;
         }
         match self.deduplication {

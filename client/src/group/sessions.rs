@@ -10,9 +10,7 @@ use futures::future::join_all;
 use rustc_hash::FxHashMap;
 use std::{
     mem,
-    sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
-    },
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 use tokio::{

@@ -32,7 +32,7 @@ impl GroupHandle {
     /// deadline or the expiry of the session. After any other error, the command was not applied and will not be.
     pub async fn submit(&self, command: impl Into<Bytes>) -> Result<Submitted, ClientError> {
         let (command, started) = (command.into(), Instant::now());
-let credentials = self.client.connections().credentials();
+        let credentials = self.client.connections().credentials();
         if !credentials.is_user() {
             let send = |range, deadline| self.submit_in_session(range, &command, deadline);
             match self.send_routed(Deduplication::Session, send).await {
@@ -47,8 +47,7 @@ let credentials = self.client.connections().credentials();
         let deadline = self.client.config().deadline.saturating_sub(started.elapsed());
         let random = RandomState::new();
         let key = format!("{:016x}{:016x}", random.hash_one(0), random.hash_one(1));
-        let submitted =
-            self.with_deadline(deadline).submit_with_key(&key, command).await;
+        let submitted = self.with_deadline(deadline).submit_with_key(&key, command).await;
         submitted.map_err(|error| error.with_remedy_if_unknown(UNKNOWN_OUTCOME_REMEDY))
     }
 
@@ -117,8 +116,10 @@ let credentials = self.client.connections().credentials();
             client.send_request(self.call(&range, RetryPolicy::Deduplicated, deadline), request).await
         };
         let is_user = client.connections().credentials().is_user();
-        let limited = (is_user && client.config().deadline > USER_DEADLINE_MAX).then(|| self.with_deadline(USER_DEADLINE_MAX));
-        let response = limited.as_ref().unwrap_or(self).send_routed(Deduplication::IdempotencyKey, send).await;
+        let limited = (is_user && client.config().deadline > USER_DEADLINE_MAX)
+            .then(|| self.with_deadline(USER_DEADLINE_MAX));
+        let response =
+            limited.as_ref().unwrap_or(self).send_routed(Deduplication::IdempotencyKey, send).await;
         let response =
             response.map_err(|error| error.with_remedy_if_unknown("retry with the same idempotency key"))?;
         client.connections().key_support.confirm();

@@ -50,7 +50,10 @@ async fn a_user_needs_neither_a_session_nor_a_range_map(context: &Context) {
     let (nodes, client) = (&context.nodes, context.client_with(json!({"token": jwt})).await.for_key("k"));
     nodes.script(Method::OpenSession, [DenyUser]);
     nodes.script(Method::Ranges, [DenyUser]);
-    nodes.script(Method::Submit, [Quota("user_requests_per_second"), Fail(OUTCOME_UNKNOWN), Fail(WRONG_RANGE), Succeed]);
+    nodes.script(
+        Method::Submit,
+        [Quota("user_requests_per_second"), Fail(OUTCOME_UNKNOWN), Fail(WRONG_RANGE), Succeed],
+    );
     client.submit("a").await.is("reply a");
     let (first, calls_before) = (nodes.last(Method::Submit), nodes.log().len());
     for call in nodes.calls(Method::Submit) {
