@@ -157,7 +157,7 @@ func (b *batchStream) receive(stream grpc.ClientStream) *failure {
 		var message pb.BatchResponse
 		if err := stream.RecvMsg(&message); err != nil {
 			f := b.node.classify(err)
-			if status.Code(err) == codes.Unimplemented {
+			if status.Code(err) == codes.Unimplemented || f.err.deniedToUsers() {
 				b.node.noBatch.Store(true)
 				f.kind = unbatched
 			}

@@ -107,7 +107,7 @@ func (g *Group) submit(ctx context.Context, cmd *command, s *session, sequence u
 			ticket = s.ticket(sequence)
 		}
 		a.probe = cmd.keyed && !g.client.acceptsKeys.Load()
-		if a.probe || !a.node.batches(cmd.payload) {
+		if a.probe || g.client.isUser() || !a.node.batches(cmd.payload) {
 			a.unary(cmd.trace.outgoing(ctx), pb.Commands_Submit_FullMethodName, new(pb.SubmitResponse),
 				&pb.SubmitRequest{Group: g.name, Command: cmd.payload, Ticket: ticket, IdempotencyKey: cmd.key, Route: g.routingKey})
 			return
@@ -154,7 +154,7 @@ func (g *Group) query(ctx context.Context, deadline time.Time, payload []byte, o
 	c := g.client.newCall(g, deadline)
 	c.check = checkOutcome[*pb.QueryResponse]
 	c.start = func(a *attempt) {
-		if !a.node.batches(request.Request) {
+		if g.client.isUser() || !a.node.batches(request.Request) {
 			a.unary(t.outgoing(ctx), pb.Commands_Query_FullMethodName, new(pb.QueryResponse), request)
 			return
 		}

@@ -78,7 +78,8 @@ func (l *liveQuery) next(ctx context.Context) (Answer, error) {
 		var delay time.Duration
 		if refusal, ok := err.(*Error); ok {
 			delay = refusal.retryAfter()
-			retry = retry || refusal.Reason == "QUOTA_EXCEEDED" && refusal.Metadata["retry_after_ms"] != ""
+			// A node may still count the previous stream, and the token's source may recover.
+			retry = retry || l.last != nil && (refusal.Reason == "QUOTA_EXCEEDED" || refusal.Reason == "TOKEN_MISSING")
 		}
 		if !retry && ctx.Err() == nil {
 			return Answer{}, err

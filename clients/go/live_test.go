@@ -61,7 +61,8 @@ func TestLiveYieldsEachAnswerOnceAcrossStreams(t *testing.T) {
 	group := scripted(t,
 		refuseUser,
 		endWith("TOKEN_INVALID", nil, replyOf(`"1"`), forbidden, replyOf(`"2"`)),
-		endWith("QUOTA_EXCEEDED", map[string]string{"retry_after_ms": "1"}),
+		endWith("QUOTA_EXCEEDED", nil),
+		endWith("TOKEN_MISSING", nil),
 		endWith("TOKEN_INVALID", nil, replyOf(`"2"`)),
 		endWith("WRONG_RANGE", nil, replyOf(`"3"`)),
 	)

@@ -92,7 +92,7 @@ const (
 	refused   failureKind = iota // the reason decides what happens next
 	unsent                       // the request did not leave this process
 	lost                         // the node may have executed the request
-	unbatched                    // the node does not implement Batch, and executed nothing
+	unbatched                    // the node lacks Batch or refuses it to an end user, and executed nothing
 )
 
 // open starts a gRPC call without sending a message. Unary calls use it too, because it separates

@@ -95,6 +95,7 @@ func (r *route) avoid(n *node) {
 // failed returns the delay before the next attempt, or false if retrying cannot help.
 func (r *route) failed(n *node, f *failure) (time.Duration, bool) {
 	if f.kind == unbatched {
+		r.client.detectUser(f.err)
 		return 0, true
 	}
 	if r.last == nil || relevance(f.err) >= relevance(r.last) {
@@ -110,7 +111,11 @@ func (r *route) failed(n *node, f *failure) (time.Duration, bool) {
 		}
 		return r.backoff.next(maxBackoff), true
 	}
-	switch policyFor(f.err.Reason) {
+	reaction := policyFor(f.err.Reason)
+	if f.err.Metadata["quota"] == "user_requests_per_second" {
+		reaction = retrySameNode // A tenant's quotas are reported to the caller.
+	}
+	switch reaction {
 	case followLeader:
 		return r.redirect(n, f.err.Metadata["leader_address"]), true
 	case retrySameNode:

@@ -8,13 +8,17 @@ import (
 // An end user's idempotency keys last five minutes, so a later retry could apply a command twice.
 const maxUserRetryTime = 4 * time.Minute
 
-// isUser reports whether the token is known to be an end user's JWT, which permits neither sessions nor range maps.
+// isUser reports whether the token is known to be an end user's JWT, which permits no sessions, range maps or Batch.
 func (c *Client) isUser() bool { return c.userRefusal.Load() != nil }
+
+func (e *Error) deniedToUsers() bool {
+	return e.Reason == "PERMISSION_DENIED" && e.Metadata["jwt"] == "user"
+}
 
 // detectUser reports whether a call was refused because the caller is an end user, and remembers that.
 func (c *Client) detectUser(err error) bool {
 	refusal, ok := err.(*Error)
-	if !ok || refusal.Reason != "PERMISSION_DENIED" || refusal.Metadata["jwt"] != "user" {
+	if !ok || !refusal.deniedToUsers() {
 		return false
 	}
 	c.acceptsKeys.Store(true) // Only a finalized cluster has users.

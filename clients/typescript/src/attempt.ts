@@ -8,6 +8,8 @@ export class Attempt {
   node: string;
   /** Whether the request may have reached `node`. */
   sent = false;
+  /** Whether `node` refused to open a `Batch` stream, because the caller is an end user. */
+  refusedAsUser = false;
   /** The `Batch` stream to which the request is waiting to be written. */
   queuedOn: { readonly accepted: boolean } | undefined;
 

@@ -41,7 +41,7 @@ export class Cluster {
   readonly watchIdleMs: number;
   readonly liveIdleMs: number;
   readonly closed: AbortSignal;
-  /** Whether a node has identified the caller as an end user, who has neither sessions nor range maps. */
+  /** Whether a node has identified the caller as an end user, who has no sessions, range maps or `Batch` streams. */
   isUser = false;
   readonly #origins: string[];
   readonly #tokens: TokenCache;
@@ -110,7 +110,6 @@ export class Cluster {
     const pendingMax = once ? 1 : Math.max(this.#origins.length, 2);
     let origin = this.#preferred;
     let ambiguous = false;
-    // Without a range map, the client cannot track the leaders of a sharded group.
     let mayBatch = !this.isUser;
     let waitMs = Infinity;
     const start = () => {
@@ -211,6 +210,7 @@ export class Cluster {
         const result = await this.http.batches?.send(operation, call, attempt, token);
         // A `GroupRequest` is an `Operation<Result>`.
         if (result) return { attempt, value: requireReply(result) as T };
+        if (attempt.refusedAsUser) this.isUser = true;
         attempt.node = attempt.origin;
       }
       const response = await this.#fetch(operation, call, attempt, token, () => (attempt.sent = true));

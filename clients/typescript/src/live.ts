@@ -12,6 +12,13 @@ import { serverEvents } from "./stream.js";
 import { backoffMs, race } from "./waiting.js";
 import { fromBase64, type Operation, unexpected, withContent } from "./wire.js";
 
+/** Retried only after an answer: a node may still count the previous stream, and the token's source may recover. */
+const RECONNECT_REASONS = new Set(["QUOTA_EXCEEDED", "TOKEN_MISSING"]);
+
+function mayPass(error: unknown): boolean {
+  return isTransient(error) || RECONNECT_REASONS.has(reasonOf(error));
+}
+
 /** A `QueryResponse` in the protobuf JSON mapping. */
 interface QueryResponse {
   applied?: string;
@@ -153,7 +160,8 @@ export class LiveQuery {
       try {
         return await this.#connect(call);
       } catch (error) {
-        if (!call.expired && !isTransient(error) && !this.#keyHasMoved(error)) throw error;
+        if (!call.expired && !mayPass(error) && !this.#keyHasMoved(error)) throw error;
+        await race([], this.#stop.signal, retryAfterMs(error));
       }
     }
   }
@@ -168,7 +176,7 @@ export class LiveQuery {
       }
     } catch (error) {
       // Reconnecting renews a refused token and finds the key's range, or fails if the cause is lasting.
-      const mayRecover = isTransient(error) || isMisrouted(error) || reasonOf(error) === "TOKEN_INVALID";
+      const mayRecover = mayPass(error) || isMisrouted(error) || reasonOf(error) === "TOKEN_INVALID";
       if (error instanceof QuorateError && !mayRecover) throw error;
       await race([], this.#stop.signal, retryAfterMs(error));
       return undefined;

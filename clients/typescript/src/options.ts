@@ -35,7 +35,10 @@ export interface CallOptions {
 
 /** Settings of a command. */
 export interface SubmitOptions extends CallOptions {
-  /** Deduplicates the command across calls and clients, instead of a session: 1 to 255 printable ASCII characters. */
+  /**
+   * Deduplicates the command across calls and clients, instead of a session: 1 to 255 printable ASCII characters.
+   * An end user's keys are their own, and last five minutes.
+   */
   idempotencyKey?: string | undefined;
   /** Uses no session, and does not retry after a lost response. Node.js only, because browsers resend requests. */
   atMostOnce?: boolean | undefined;

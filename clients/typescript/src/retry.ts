@@ -43,8 +43,9 @@ export function isLost(error: unknown): boolean {
 }
 
 export function isBusy(error: unknown): boolean {
-  // Of all quotas, only an end user's rate limit comes with a delay.
-  return BUSY.has(reasonOf(error)) || (reasonOf(error) === "QUOTA_EXCEEDED" && retryAfterMs(error) > 0);
+  // A tenant's quotas are reported to the caller.
+  const isUserRate = error instanceof QuorateError && error.metadata.quota === "user_requests_per_second";
+  return BUSY.has(reasonOf(error)) || isUserRate;
 }
 
 export function isMisrouted(error: unknown): boolean {

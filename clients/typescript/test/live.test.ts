@@ -41,15 +41,16 @@ await test("a live query reconnects, and drops repeated answers", LIMIT, async (
   first.answer("x", 2).response.end();
   for (const reason of ["GROUP_NOT_READY", "WRONG_RANGE", "RANGE_MOVING"])
     (await node.next()).answer("x", 3).end(reason);
-  (await node.next()).refuse("QUOTA_EXCEEDED", { retry_after_ms: "1" });
-  (await node.next()).answer("", 4).end("QUOTA_EXCEEDED");
+  (await node.next()).refuse("QUOTA_EXCEEDED");
+  (await node.next()).refuse("TOKEN_MISSING");
+  (await node.next()).answer("", 4).end("PAUSED");
   assert.deepEqual(await seen, [
     "x@1",
     "RejectionError: x",
     "TrapError: out_of_fuel: loop",
     "x@2",
     "@4",
-    "threw QuorateError: QUOTA_EXCEEDED:",
+    "threw QuorateError: PAUSED:",
   ]);
 });
 
@@ -119,7 +120,7 @@ await test("a user's commands have random keys, and the node routes them", LIMIT
       const exchange = await node.next();
       assert.equal(exchange.request.url, "/v1/groups/a/b/commands?key_hex=6b");
       keys.push(exchange.request.headers["idempotency-key"]);
-      if (reason) exchange.refuse(reason, { retry_after_ms: "1" });
+      if (reason) exchange.refuse(reason, reason === "QUOTA_EXCEEDED" ? { quota: "user_requests_per_second" } : {});
       else exchange.reply("done");
     }
     assert.equal((await reply).text, "done");

@@ -39,15 +39,13 @@ class Cluster:
         self.alarms = Alarms()
         self.timeout = timeout
         self.watch_idle_timeout = watch_idle_timeout
-        # Whether a node has refused a session or a range map, because the client is an end user.
-        self.is_user = False
         # Stops each open watch, follower and live query.
         self.on_close: set[Callable[[], None]] = set()
         self.loop: asyncio.AbstractEventLoop | None = None
         # While the client closes its sessions, it refuses new calls but still has its connections.
         self.closing = False
         self.closed = False
-        self._credentials = credentials
+        self.credentials = credentials
         self._batch = batch
         self._current: dict[str, Connection] = {}
         self._open: set[Connection] = set()
@@ -67,7 +65,7 @@ class Cluster:
     def connection(self, address: str) -> Connection:
         connection = self._current.get(address)
         if connection is None or connection.retired:
-            connection = self._current[address] = Connection(address, self._credentials, self._batch)
+            connection = self._current[address] = Connection(address, self.credentials, self._batch)
             self._open.add(connection)
             connection.closed.add_done_callback(lambda _: self._open.discard(connection))
         return connection

@@ -10,7 +10,7 @@ from google.protobuf.wrappers_pb2 import StringValue
 from ._attempt import Attempt
 from ._batch import PAYLOAD_MAX_BYTES, BatchStream
 from ._credentials import Credentials, Metadata
-from ._errors import QuorateError, local_error
+from ._errors import QuorateError, denied_to_users, local_error
 from ._failure import Failure, from_status, unreachable
 from ._requests import Command, Query
 
@@ -42,6 +42,7 @@ class Connection:
         request = attempt.request
         if (
             self._batch
+            and not self._credentials.is_user
             and isinstance(request, (Command, Query))
             and request.size <= PAYLOAD_MAX_BYTES
             and (self._accepts_keys or not request.key)
@@ -154,6 +155,8 @@ class Connection:
             failure = self.classify(error, accepted=stream.last_response > 0)
             if isinstance(error, grpc.aio.AioRpcError) and not failure.ambiguous:
                 unsupported = error.code() == grpc.StatusCode.UNIMPLEMENTED
+                if denied_to_users(failure.error):
+                    unsupported = self._credentials.is_user = True
         stream.accepting = False
         for attempt in stream.unanswered.values():
             if unsupported:

@@ -38,6 +38,8 @@ class Credentials:
     ) -> None:
         if tls is False and ca_file is not None:
             raise invalid("`ca_file` cannot be combined with `tls=False`")
+        # Whether a node has refused a session, a range map or `Batch`, because the client is an end user.
+        self.is_user = False
         self._token = token if token is None or callable(token) else _validate.token(token)
         self._roots = None if ca_file is None else _read_roots(Path(ca_file))
         self._tls = tls or ca_file is not None

@@ -84,6 +84,7 @@ class AsyncGroup:
             timeout: The time limit in seconds, including all retries.
             idempotency_key: Deduplicates across calls and processes, in place of the session. A repeat
                 within the group's `idempotency_retention_ms` gets the first outcome.
+                An end user's keys are their own, and last five minutes.
             session: If false, a command without a key is not retried once it may have reached a node.
             traceparent: The W3C Trace Context header of the caller's span.
 
@@ -96,15 +97,16 @@ class AsyncGroup:
         deadline = self._cluster.deadline(timeout)
         key = "" if idempotency_key is None else _validate.printable("`idempotency_key`", idempotency_key)
         payload, trace = _validate.payload(command), _validate.traceparent(traceparent)
-        if key or not session or not self._cluster.is_user:
+        credentials = self._cluster.credentials
+        if not credentials.is_user or not (key or session):
             try:
                 return await self._submit(payload, key, session, trace, deadline)
             except QuorateError as error:
                 if key or not session or not denied_to_users(error):
                     raise
-                self._cluster.is_user = True
+                credentials.is_user = True
         deadline = min(deadline, asyncio.get_running_loop().time() + _USER_TIMEOUT_MAX_S)
-        return await self._submit(payload, secrets.token_urlsafe(16), session, trace, deadline)
+        return await self._submit(payload, key or secrets.token_urlsafe(16), session, trace, deadline)
 
     async def _submit(self, payload: bytes, key: str, session: bool, trace: str, deadline: float) -> Reply:
         deduplication: Deduplication = "idempotency_key" if key else "session" if session else None

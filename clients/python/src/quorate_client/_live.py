@@ -7,14 +7,14 @@ from typing import Any, TypeAlias
 import grpc
 
 from . import _outcome
-from ._cluster import RETRY_MIN_S, Cluster
+from ._cluster import Cluster
 from ._connection import Connection
 from ._credentials import Metadata
 from ._errors import QuorateError, Rejected, Trapped, closed, local_error
 from ._failure import Failure
 from ._proto import commands_pb2 as pb
 from ._requests import Query, Request
-from ._route import Route, backoff
+from ._route import Route, backoff, retry_after
 from ._router import MISROUTED, Router
 from ._stream import Open, read
 from ._types import Answer
@@ -25,6 +25,8 @@ _Started: TypeAlias = tuple[_Stream, pb.QueryResponse]
 
 # Nodes send keep-alive messages half as often as the progress messages of a watch.
 _IDLE_TIMEOUT_FACTOR = 2
+# Retried only after an answer: a node may still count the previous stream, and the token source may recover.
+_RECONNECT_REASONS = {"QUOTA_EXCEEDED", "TOKEN_MISSING"}
 
 
 class _Start(Request[_Started]):
@@ -49,12 +51,6 @@ class _Start(Request[_Started]):
             raise
 
 
-def _rate_limit_delay(error: QuorateError) -> float | None:
-    """Returns the delay in seconds that a rate limit asks for, or None for any other error."""
-    hint = error.metadata.get("retry_after_ms", "")
-    return int(hint) / 1000 if error.reason == "QUOTA_EXCEEDED" and hint.isdecimal() else None
-
-
 class LiveReader:
     """Reads only on demand, so that gRPC's flow control bounds the memory of a slow reader."""
 
@@ -69,7 +65,7 @@ class LiveReader:
         self._breaks = 0
 
     async def open(self, deadline: float) -> None:
-        """Starts a stream, and sets `answer`. Unlike other calls, it also waits for a rate limit."""
+        """Starts a stream, and sets `answer`."""
 
         async def start(owner: str) -> None:
             call = Open(self._cluster, _Start(owner, self._query), deadline)
@@ -80,15 +76,7 @@ class LiveReader:
                 self.close()
                 raise closed()
 
-        while True:
-            try:
-                return await self._router.send(self._query.group, self._query.route, deadline, start)
-            except QuorateError as error:
-                hint = _rate_limit_delay(error)
-                delay = self._next_delay(hint)
-                if hint is None or asyncio.get_running_loop().time() + delay + RETRY_MIN_S >= deadline:
-                    raise
-            await asyncio.sleep(delay)
+        await self._router.send(self._query.group, self._query.route, deadline, start)
 
     def close(self) -> None:
         self._stream.cancel()
@@ -121,12 +109,18 @@ class LiveReader:
         self.close()
         route = Route(self._cluster.nodes, self._query.group, endless=True)
         hint = route.retry_delay(self._connection.address, failure)
-        if hint is None:
-            hint = _rate_limit_delay(failure.error)
+        if failure.error.reason in _RECONNECT_REASONS:
+            hint = retry_after(failure.error)
         if hint is None and failure.error.reason not in MISROUTED:
             raise failure.error
-        await asyncio.sleep(self._next_delay(hint))
-        await self.open(math.inf)
+        while True:
+            await asyncio.sleep(self._next_delay(hint))
+            try:
+                return await self.open(math.inf)
+            except QuorateError as error:
+                if error.reason not in _RECONNECT_REASONS:
+                    raise
+                hint = retry_after(error)
 
     def _next_delay(self, hint: float | None) -> float:
         self._breaks += 1

@@ -45,6 +45,12 @@ def backoff(retries: int, limit: float = _BACKOFF_MAX_S) -> float:
     return min(limit, _BACKOFF_MIN_S * (1 << min(retries, 16))) * _jitter.uniform(0.5, 1)
 
 
+def retry_after(error: QuorateError) -> float:
+    """Returns the delay in seconds that the node asks for, or 0."""
+    hint = error.metadata.get("retry_after_ms", "")
+    return float(hint) / 1000 if hint.isdecimal() else 0
+
+
 @dataclass
 class Nodes:
     """Routing state that all calls share. Without a known leader, a call starts at `addresses[preferred]`."""
@@ -97,9 +103,8 @@ class Route:
             return 0
         if reason == "RANGE_MOVING":
             return self.pause(MOVING_BACKOFF_MAX_S)
-        if reason in _BUSY:
-            hint = error.metadata.get("retry_after_ms", "")
-            return max(self.pause(), float(hint) / 1000 if hint.isdecimal() else 0)
+        if reason in _BUSY or error.metadata.get("quota") == "user_requests_per_second":
+            return max(self.pause(), retry_after(error))
         if failure.ambiguous or reason in _TRANSIENT or (self._endless and reason == "DEADLINE_EXCEEDED"):
             self.leave(address)
             return self.pause()

@@ -96,7 +96,7 @@ class Router:
                 pause = 0 if refusals < _REFUSALS_PER_FETCH else backoff(refusals, MOVING_BACKOFF_MAX_S)
                 time_left = deadline - asyncio.get_running_loop().time()
                 # An end user names the group itself, so there is no other name to try.
-                misrouted = {"WRONG_RANGE"} if self._cluster.is_user else MISROUTED
+                misrouted = {"WRONG_RANGE"} if self._cluster.credentials.is_user else MISROUTED
                 if error.reason not in misrouted or time_left <= pause + RETRY_MIN_S:
                     raise error
                 await asyncio.sleep(pause)
@@ -124,13 +124,13 @@ class Router:
 
     async def _list(self, group: str, deadline: float) -> pb.ListRangesResponse:
         """An end user gets the list of an unsharded group, so that the node finds the range."""
-        if not self._cluster.is_user:
+        if not self._cluster.credentials.is_user:
             try:
                 return await self._pages(group, deadline)
             except QuorateError as error:
                 if not denied_to_users(error):
                     raise
-                self._cluster.is_user = True
+                self._cluster.credentials.is_user = True
         return pb.ListRangesResponse()
 
     async def _pages(self, group: str, deadline: float) -> pb.ListRangesResponse:

@@ -108,7 +108,8 @@ export class Connection {
 
   #accept(headers: http2.IncomingHttpHeaders & http2.IncomingHttpStatusHeader): void {
     const isGrpc = headers[":status"] === http2.constants.HTTP_STATUS_OK && headers["content-type"]?.startsWith(GRPC);
-    if (!isGrpc || "grpc-status" in headers) throw new Error("the peer refused the stream");
+    if ("grpc-status" in headers) throw statusError(headers);
+    if (!isGrpc) throw new Error("the peer refused the stream");
     this.#session.setLocalWindowSize(WINDOW_BYTES);
     this.accepted = true;
     this.#listener.writable();

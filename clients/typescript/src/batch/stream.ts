@@ -2,6 +2,7 @@ import { clearInterval, setImmediate, setInterval } from "node:timers";
 import type { Attempt } from "../attempt.js";
 import type { Call } from "../call.js";
 import type { GroupRequest } from "../requests.js";
+import { isClosedToUsers } from "../retry.js";
 import type { Result } from "../wire.js";
 import { Connection, type Target } from "./connection.js";
 import { readAnswers, RequestWriter } from "./messages.js";
@@ -66,6 +67,7 @@ export class BatchStream {
       pong: () => this.#progress(),
       goaway: () => this.retire(),
       end: (error) => {
+        for (const { attempt } of this.#queue) attempt.refusedAsUser = isClosedToUsers(error);
         for (const { reject } of this.#awaited.values()) reject(error);
         this.#awaited.clear();
         this.retire();

@@ -130,7 +130,8 @@ class UserTest {
         var forbidden = ByteString.copyFromUtf8("{\"code\":\"FORBIDDEN\",\"message\":\"\"}");
         script.add(stream ->
                 end(stream, "TOKEN_INVALID", reply("a"), Outcome.newBuilder().setRejection(forbidden), reply("b")));
-        script.add(stream -> refuse(stream, "QUOTA_EXCEEDED", Map.of("retry_after_ms", "1")));
+        script.add(stream -> refuse(stream, "QUOTA_EXCEEDED", Map.of()));
+        script.add(stream -> refuse(stream, "TOKEN_MISSING", Map.of()));
         script.add(stream -> end(stream, "TOKEN_INVALID", reply("b").setFuel(7)));
         script.add(stream -> end(stream, "WRONG_RANGE", reply("c")));
         try (var live = new Probe(group).liveNative(Probe.Values.builder().build())) {

@@ -125,10 +125,12 @@ final class AnswerSource {
     private void interrupted(RuntimeException error, boolean mayPass) {
         long delayNanos =
                 error instanceof QuorateException known ? Failure.of(known).retryAfterNanos() : 0;
-        boolean rateLimited = delayNanos > 0 && Operation.hasReason(error, "QUOTA_EXCEEDED");
+        // A node may still count the previous stream, and the token's source may recover.
+        boolean mayRecover = last != null
+                && (Operation.hasReason(error, "QUOTA_EXCEEDED") || Operation.hasReason(error, "TOKEN_MISSING"));
         // A key never returns to a range that the application has named.
         boolean moved = last != null && Operation.hasReason(error, "WRONG_RANGE") && !RangeMap.isRange(name);
-        if (mayPass || rateLimited || moved) {
+        if (mayPass || mayRecover || moved) {
             disconnect();
             timer = cluster.loop.schedule(Math.max(delayNanos, backoff.nextNanos()), this::connect);
             return;

@@ -43,7 +43,7 @@ final class Cluster {
     int preferred;
     /** A cluster that has accepted an idempotency key is finalized, so it has no older nodes. */
     boolean acceptsKeys;
-    /** Whether the token is known to be an end user's JWT, which permits neither sessions nor range maps. */
+    /** Whether the token is known to be an end user's JWT, which permits no sessions, range maps or Batch. */
     boolean endUser;
 
     boolean closed;

@@ -14,6 +14,7 @@ final class Connection {
     private static final long RECONNECT_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
     private static final long CONNECT_NANOS = TimeUnit.SECONDS.toNanos(10);
 
+    final Cluster cluster;
     final String address;
     final ManagedChannel channel;
     final CallOptions options;
@@ -25,6 +26,7 @@ final class Connection {
     private BatchStream stream;
 
     Connection(Cluster cluster, String address) {
+        this.cluster = cluster;
         this.address = address;
         loop = cluster.loop;
         timeoutNanos = cluster.settings.timeout().toNanos();
@@ -43,7 +45,7 @@ final class Connection {
     }
 
     boolean batches(int bytes) {
-        return batching && bytes <= BATCHED_BYTES_MAX;
+        return batching && !cluster.endUser && bytes <= BATCHED_BYTES_MAX;
     }
 
     BatchStream stream() {

@@ -35,9 +35,11 @@ record Failure(QuorateException error, Action action, boolean ambiguous) {
     }
 
     static Failure of(QuorateException error) {
+        boolean isUserRate = "user_requests_per_second".equals(error.metadata().get("quota"));
         Action action = switch (error.reason()) {
             case "NOT_LEADER" -> Action.REDIRECT;
             case "OVERLOADED", "SESSION_WINDOW_FULL" -> Action.WAIT;
+            case "QUOTA_EXCEEDED" -> isUserRate ? Action.WAIT : Action.FAIL;
             case "RANGE_MOVING" -> Action.AWAIT_MOVE;
             case "GROUP_NOT_READY",
                     "NOT_FOUNDED",
