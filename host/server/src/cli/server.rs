@@ -50,7 +50,7 @@ pub(super) fn client(arguments: &ServerArguments, config: ClientConfig) -> Resul
     match explicit_token(arguments)? {
         Some(token) => client.replace_token(&token).map_err(usage)?,
         None => {
-            login::attach(&client, &selected_addresses(&arguments.server), authorities(arguments).is_some())?
+            login::attach(&client, &selected_addresses(&arguments.server), authorities(arguments).is_some())?;
         }
     }
     Ok(client)
