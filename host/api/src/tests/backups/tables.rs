@@ -23,7 +23,7 @@ async fn scans_name_their_group_in_the_audit_log_after_many_exports() {
         .module(&format!("(data (i32.const 600) {description:?})"))
         .query(&format!("(call $ok (i32.const 600) (i32.const {}))", description.len()));
     let group = create(&client, "acme/typed", &typed).await.name;
-    while server.node.backups.should_name_export_in_audit(Principal::Anonymous) {}
+    while server.node.backups.should_name_export_in_audit(&Principal::Anonymous) {}
     let request = v1::ScanTableRequest { group, table: "notes".to_owned(), ..Default::default() };
     client.scan_table(request).await.expect("a page");
 
