@@ -14,12 +14,12 @@ mod template;
 
 #[test]
 fn template_lock_file_has_same_dependency_versions_as_tested_cargo_lock() {
-    let packages = |lock: &'static str, plugin| -> Vec<_> {
-        lock.split("\n\n").filter(|package| !package.contains(plugin)).collect()
+    let packages = |lock: &'static str, plugins: &[&str]| -> Vec<_> {
+        lock.split("\n\n").filter(|package| !plugins.iter().any(|plugin| package.contains(plugin))).collect()
     };
     assert_eq!(
-        packages(include_str!("../../template/lock.toml"), "\"NAME\""),
-        packages(include_str!("../../Cargo.lock"), "\"probe-rust\""),
+        packages(include_str!("../../template/lock.toml"), &["\"NAME\""]),
+        packages(include_str!("../../Cargo.lock"), &["\"probe-rust\"", "\"user-counters\""]),
         "copy the changed packages from Cargo.lock to template/lock.toml"
     );
 }
