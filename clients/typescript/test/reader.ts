@@ -40,7 +40,7 @@ export class Reader {
   async run(command: string): Promise<string> {
     const options = { cwd: this.directory, env: this.#env, encoding: "utf8", timeout: STEP_TIMEOUT_MS } as const;
     const patient = command.replace(
-      /^quorate (call|(cluster|group|token) \w+|issuer (create|delete|sync)|plugin upload)/,
+      /^quorate (call|(cluster|group|tenant|token) \w+|issuer (create|delete|sync)|plugin upload)/,
       `$& --timeout ${STEP_TIMEOUT_MS}ms`,
     );
     // The command may call a server in this process.

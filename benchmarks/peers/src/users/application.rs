@@ -52,6 +52,7 @@ pub(super) struct Application {
 impl Application {
     /// Registers an issuer and a token. Each user then writes a row, so the node at `address` caches their JWT.
     pub(super) async fn create(client: &Client, address: &str, users: usize) -> Result<Arc<Self>> {
+        client.create_tenant("peers").await?;
         let token = CreateTokenRequest {
             name: "backend".to_owned(),
             tenant: "peers".to_owned(),
