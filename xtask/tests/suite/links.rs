@@ -33,6 +33,13 @@ fn prose(page: &str) -> impl Iterator<Item = &str> {
     })
 }
 
+/// Removes code spans, in which a call of a generic Go function looks like a link. Keeps a line with an unpaired
+/// backtick whole.
+fn without_inline_code(line: &str) -> String {
+    let is_paired = line.matches('`').count().is_multiple_of(2);
+    if is_paired { line.split('`').step_by(2).collect() } else { line.to_owned() }
+}
+
 /// Returns the URL fragment of a heading.
 fn anchor(heading: &str) -> String {
     let heading = heading.trim_start_matches('#').trim().to_lowercase();
@@ -57,7 +64,7 @@ fn every_local_link_resolves() {
     let mut dead = Vec::new();
     for page in found {
         let text = fs::read_to_string(&page).expect("the page is readable UTF-8");
-        let text = prose(&text).collect::<Vec<_>>().join("\n");
+        let text = prose(&text).map(without_inline_code).collect::<Vec<_>>().join("\n");
         let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
         let dead_links = links.filter(|link| !link.starts_with("http") && !resolves(&page, link));
         dead.extend(dead_links.map(|link| format!("{}: {link}", page.display())));
