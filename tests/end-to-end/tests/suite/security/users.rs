@@ -81,6 +81,30 @@ fn any_file_contains(path: &Path, text: &str) -> bool {
     }
 }
 
+/// Creates the issuer `dev/brief`, and returns the report of its last synchronization.
+async fn stale_keys_are_a_problem_until_synchronized(terminal: &Terminal) -> Value {
+    let create =
+        format!("issuer create dev/brief --issuer {} --audience brief --groups dev/*", terminal.provider);
+    assert_eq!(terminal.json("", &create).await["keys_stale_after_ms"], 86_400_000);
+    terminal.assert_fails("", &format!("{create} --stale-after 2s"), "NAME_TAKEN").await;
+    terminal.json("", &format!("{create} --stale-after 2s --replace")).await;
+    wait::until("the stale keys are a problem", async || {
+        let problems = terminal.spawn("", "cluster problems").finish().await.stdout;
+        let is_reported =
+            problems.contains("issuer_keys_stale") && problems.contains("`quorate issuer sync dev/brief`");
+        if is_reported { Ok(()) } else { Err(problems) }
+    })
+    .await;
+    assert_eq!(terminal.json("", "issuer list").await["issuers"][0]["keys_stale"], true);
+    // Each attempt repeats the remedy, because a stall can make the keys stale again.
+    wait::until("the remedy clears the problem", async || {
+        let synced = terminal.json("", "issuer sync dev/brief --timeout 1m").await;
+        let problems = terminal.spawn("", "cluster problems").finish().await.stdout;
+        if problems.is_empty() || problems.contains("issuer_keys_stale") { Err(problems) } else { Ok(synced) }
+    })
+    .await
+}
+
 #[tokio::test]
 async fn users_and_operators_sign_in_and_no_jwt_is_stored() {
     // No other test uses this address, so its ports stay free during the restart.
@@ -111,22 +135,12 @@ async fn users_and_operators_sign_in_and_no_jwt_is_stored() {
     terminal.assert_fails(&expired, "call dev/probe profile", "expired").await;
     terminal.json("", "backup create archive --cluster --no-encryption").await;
 
-    let create =
-        format!("issuer create dev/brief --issuer {} --audience brief --groups dev/*", terminal.provider);
-    assert_eq!(terminal.json("", &create).await["keys_stale_after_ms"], 86_400_000);
-    terminal.assert_fails("", &format!("{create} --stale-after 1s"), "NAME_TAKEN").await;
-    let created = terminal.json("", &format!("{create} --stale-after 1s --replace")).await;
-    wait::until("the stale keys are a problem", async || {
-        let problems = terminal.spawn("", "cluster problems").finish().await.stdout;
-        if problems.contains("issuer_keys_stale") { Ok(()) } else { Err(problems) }
-    })
-    .await;
-    assert_eq!(terminal.json("", "issuer list").await["issuers"][0]["keys_stale"], true);
+    let refreshed = stale_keys_are_a_problem_until_synchronized(&terminal).await;
 
     // One process loses the provider, and the other starts without a cluster.
     let early = terminal.spawn("", "issuer sync dev/brief --every 1s");
     let synced: Value = serde_json::from_str(&printed(&early, "key_ids").await).expect("JSON");
-    assert!(synced["keys_synced_ms"].as_u64() > created["keys_synced_ms"].as_u64());
+    assert!(synced["keys_synced_ms"].as_u64() > refreshed["keys_synced_ms"].as_u64());
     let mut log = dev.terminate().await.stderr;
     let late = terminal.spawn("", "issuer sync dev/dev --every 1s --timeout 1s");
     printed(&early, "cannot synchronize dev/brief").await;
