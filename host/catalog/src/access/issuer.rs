@@ -104,6 +104,12 @@ impl AccessState {
         !self.issuers.is_empty()
     }
 
+    /// Whether any issuer was ever registered, including deleted ones.
+    #[must_use]
+    pub fn has_ever_had_issuers(&self) -> bool {
+        self.last_issuer_id > 0
+    }
+
     /// Returns a tenant's issuers, or the cluster's if `owner` is empty, sorted by name.
     pub fn issuers_of<'a>(&'a self, owner: &str) -> impl Iterator<Item = &'a Issuer> + use<'a> {
         self.issuers.get(owner).into_iter().flatten().map(Arc::as_ref)

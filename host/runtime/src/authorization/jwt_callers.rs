@@ -93,7 +93,8 @@ impl Authorizer {
     }
 
     fn ignores_foreign_jwts(&self) -> bool {
-        !self.state().access().has_issuers() || !self.requires_tokens()
+        // After the last issuer is deleted, its JWTs must be refused as invalid, so that clients stop retrying.
+        !self.state().access().has_ever_had_issuers() || !self.requires_tokens()
     }
 
     /// Whether a JWT that would be ignored may wait for the catalog to catch up. A proxy may add its own JWT to
