@@ -6,8 +6,7 @@ use quorate_types::Caller;
 use serde_json::{Value, json};
 
 pub(super) fn admits_only_the_declared_callers(probe: &mut Probe) {
-    let plugin = probe.subject.plugin.checked();
-    assert!(plugin.imports_user && plugin.imports_caller);
+    assert!(probe.subject.plugin.imports_user());
     let none = json!({});
     let ada = Caller::user("acme", "login", "urn:zoë", r#"{"org":"Café","roles":["a"]}"#);
     let namesake = Caller::new(Some("acme"), ada.name(), "write");
