@@ -4,7 +4,7 @@ use futures::future::join_all;
 use quorate_client::Client as Admin;
 use quorate_client_conformance::{CALL_TIMEOUT, Client, Driver, Response, Stream};
 use quorate_end_to_end::component;
-use quorate_jwt::{LEEWAY_MS, SigningKey};
+use quorate_jwt::{JWT_BYTES_MAX, LEEWAY_MS, SigningKey};
 use quorate_proto::v1::{
     CreateGroupRequest, CreateIssuerRequest, IssuerSettings, Partitioning, ShardingOptions,
 };
@@ -103,8 +103,10 @@ async fn open_with_expiring_jwt(
 
 /// Returns a JWT that nodes accept until `end_s`, in seconds since the Unix epoch.
 fn jwt(subject: &str, org: &str, end_s: u64) -> String {
+    // Once encoded, the padding brings the JWT close to the size limit.
+    let (exp, padding) = (end_s - LEEWAY_MS / 1_000, "x".repeat(JWT_BYTES_MAX * 7 / 10));
     let claims =
-        json!({"iss": URL, "aud": AUDIENCE, "sub": subject, "org": org, "exp": end_s - LEEWAY_MS / 1_000});
+        json!({"iss": URL, "aud": AUDIENCE, "sub": subject, "org": org, "exp": exp, "padding": padding});
     SigningKey::from_seed(&SEED).sign(&claims)
 }
 

@@ -12,6 +12,7 @@ final class Arguments {
     private static final Duration DURATION_MIN = Duration.ofMillis(1);
     private static final int PORT_MAX = 65_535;
     private static final Pattern PRINTABLE = Pattern.compile("[ -~]{1,255}");
+    private static final Pattern TOKEN = Pattern.compile("[ -~]+");
 
     private Arguments() {}
 
@@ -33,7 +34,14 @@ final class Arguments {
         return value;
     }
 
-    /** The message omits the value, which may be a secret. */
+    /** The node limits the length, because a JWT can have several KiB. The message omits the secret. */
+    static String token(String value) {
+        if (value == null || !TOKEN.matcher(value).matches()) {
+            throw invalid("the token must have one or more printable ASCII characters");
+        }
+        return value;
+    }
+
     static String printable(String name, String value) {
         if (value == null || !PRINTABLE.matcher(value).matches()) {
             throw invalid("the " + name + " must have 1 to 255 printable ASCII characters");

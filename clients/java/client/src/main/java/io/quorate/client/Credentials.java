@@ -48,7 +48,7 @@ final class Credentials extends CallCredentials {
         workers.execute(() -> {
             try {
                 var headers = new Metadata();
-                headers.put(AUTHORIZATION, "Bearer " + Arguments.printable("token", token()));
+                headers.put(AUTHORIZATION, "Bearer " + Arguments.token(token()));
                 applier.apply(headers);
             } catch (QuorateException e) {
                 applier.fail(Status.UNAUTHENTICATED.withCause(e));

@@ -170,7 +170,7 @@ public final class QuorateClient implements AutoCloseable {
 
         /** Authenticates with a fixed token. Surrounding whitespace is ignored. */
         public Builder token(String token) {
-            String valid = Arguments.printable("token", Arguments.trim(Objects.requireNonNull(token, "token")));
+            String valid = Arguments.token(Arguments.trim(Objects.requireNonNull(token, "token")));
             return token(() -> valid);
         }
 
