@@ -13,7 +13,8 @@ use prost_reflect::MessageDescriptor;
 use tonic::codegen::http::{Request, request::Parts};
 
 /// The routes that need no permission, or check it themselves.
-const OPEN_ROUTES: [&str; 4] = ["/healthz", "/readyz", "/metrics", "/openapi.json"];
+const OPEN_ROUTES: [&str; 5] =
+    ["/healthz", "/readyz", "/metrics", "/openapi.json", "/quorate.v1.Issuers/ListSignInProviders"];
 
 /// Returns valid inputs for the initial corpus.
 pub fn seeds() -> Vec<Vec<u8>> {
