@@ -104,7 +104,8 @@ impl Cluster {
                 .map(|chunk| UploadPluginRequest { part: Some(Part::Chunk(chunk.to_vec().into())) }),
         );
         let mut request = Request::new(tokio_stream::iter(parts));
-        request.set_timeout(SETUP_TIMEOUT);
+        // An upload waits for the compilation, which is slow on a busy machine.
+        request.set_timeout(wait::WAIT_TIMEOUT);
         let mut client = PluginsClient::new(self.channel(node).await);
         client.upload(request).await.map(|_| ()).map_err(Box::new)
     }
