@@ -332,7 +332,9 @@ async fn every_node_enforces_permissions_and_ignores_forged_headers() {
     let document: Value = serde_json::from_str(&document).expect("JSON");
     let paths = document["paths"].as_object().expect("paths").keys();
     for method in paths.filter_map(|path| path.strip_prefix("/quorate.v1.")) {
-        assert_eq!(denial_reason(&cluster, 2, method, "").await, Some("TOKEN_MISSING".into()), "{method}");
+        // A person needs the list of providers before signing in.
+        let without_token = (method != "Issuers/ListSignInProviders").then(|| "TOKEN_MISSING".into());
+        assert_eq!(denial_reason(&cluster, 2, method, "").await, without_token, "{method}");
         assert_eq!(denial_reason(&cluster, 2, method, &root).await, None, "{method}");
         for caller in &callers {
             let denial_at = |node| denial_reason(&cluster, node, method, caller);
