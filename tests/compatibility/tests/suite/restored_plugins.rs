@@ -32,7 +32,7 @@ async fn restore_warns_that_old_plugins_repeat_fencing_tokens_and_plugin_upgrade
         assert!(forked.stderr.contains("repeats the message IDs"), "{forked:?}");
 
         run(&["plugin", "upload", "demo/lock@2", &component("lock").to_string_lossy()]);
-        run(&["group", "upgrade", "demo/locks", "demo/lock@2"]);
+        run(&["group", "upgrade", "demo/locks", "demo/lock@2", "--timeout", "120s"]);
         assert!(acquire() > lost);
     }
 }
