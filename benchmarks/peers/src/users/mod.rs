@@ -25,7 +25,8 @@ use std::{
 
 const PLUGIN_FILE: &str = "user-counters.wasm";
 const PLUGIN_SOURCE: &str = "../../tests/support/plugins/user-counters";
-const WATCHERS_SETTING: &str = "limits.watchers_max=10000";
+/// Also covers the previous round, whose closed streams keep their slots until a keep-alive fails.
+const WATCHERS_SETTING: &str = "limits.watchers_max=20000";
 
 #[derive(Args)]
 pub(crate) struct Arguments {
