@@ -22,7 +22,7 @@ import (
 )
 
 // Version is the version of this library.
-const Version = "0.4.0"
+const Version = "0.5.0"
 
 const (
 	defaultTimeout          = 10 * time.Second

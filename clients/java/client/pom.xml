@@ -4,7 +4,7 @@
   <parent>
     <groupId>io.quorate</groupId>
     <artifactId>quorate-parent</artifactId>
-    <version>0.4.0</version>
+    <version>0.5.0</version>
   </parent>
   <artifactId>quorate-client</artifactId>
   <description>The Java client of Quorate</description>

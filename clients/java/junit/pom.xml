@@ -4,7 +4,7 @@
   <parent>
     <groupId>io.quorate</groupId>
     <artifactId>quorate-parent</artifactId>
-    <version>0.4.0</version>
+    <version>0.5.0</version>
   </parent>
   <artifactId>quorate-junit</artifactId>
   <description>A JUnit 5 extension that runs a Quorate node</description>

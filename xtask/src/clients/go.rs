@@ -150,7 +150,7 @@ fn install(workspace: &Workspace) -> Result<Vec<Client>> {
         // With these checksums, Go does not need to reach the checksum database.
         fs::copy(source.join("go.sum"), module.join("go.sum")).context("cannot copy go.sum")?;
         run(&mut go(&module, &["mod", "init", "application"]))?;
-        let dependency = ["-require=quorate/client@v0.4.0", "-replace=quorate/client=../source"];
+        let dependency = ["-require=quorate/client@v0.5.0", "-replace=quorate/client=../source"];
         run(go(&module, &["mod", "edit"]).args(dependency))?;
         download(&mut go(&module, &["mod", "tidy"]))?;
         run(go(&module, &["install", "-buildvcs=false", "./..."]).env("GOBIN", &bin))

@@ -53,7 +53,7 @@ pub(crate) struct Arguments {
 struct Build {
     /// The absolute path of the directory with the programs.
     binaries: PathBuf,
-    /// The release as `--version` prints it, such as `0.4.0 (1a2b3c4d)`.
+    /// The release as `--version` prints it, such as `0.5.0 (1a2b3c4d)`.
     release: String,
     /// The packages of the client libraries.
     libraries: Vec<PathBuf>,
