@@ -44,8 +44,7 @@ impl Api {
     /// Runs a call's handler with the common steps: passes the shutdown gate, authenticates and authorizes
     /// the caller, derives the deadline, and converts errors to a gRPC status.
     ///
-    /// The future is boxed so that the compiler proves it `Send` only once. Proving that for each of a
-    /// hundred methods takes minutes.
+    /// The future is boxed so that the compiler proves it `Send` only once, and not for each method.
     pub(super) fn handle<'a, Req, Resp, Fut>(
         &'a self,
         request: Request<Req>,

@@ -1,8 +1,8 @@
 //! Implements the `quorate.v1.Commands` service: commands, sessions, queries and watches.
 
 use super::{
-    api::Api, api_request::impl_api_request, batch, convert, idempotency, live, submit_stream, users,
-    validate, watch,
+    api::Api, api_request::impl_api_request, batch, convert, idempotency, live, service::service,
+    submit_stream, users, validate, watch,
 };
 use quorate_consensus::Command;
 use quorate_proto::v1;
@@ -23,150 +23,148 @@ impl_api_request! {
     v1::WatchRequest => Watch;
 }
 
-#[tonic::async_trait]
-impl v1::commands_server::Commands for Api {
-    async fn submit(
-        &self,
-        request: Request<v1::SubmitRequest>,
-    ) -> Result<Response<v1::SubmitResponse>, Status> {
-        let key = idempotency::key(request.metadata().as_ref(), &request.get_ref().idempotency_key);
-        self.handle_with_auth(request, |request, deadline, auth| async move {
-            auth.authorize_ticket(request.ticket.as_ref())?;
-            let command = validate::command(request.command, request.ticket, &key?, request.route)?;
-            let group = auth.authorize_group("group", &request.group)?;
-            let command = command.with_caller(auth.identity()?);
-            let mut response = convert::submitted(self.node.routing.submit(&group, command, deadline).await?);
-            if auth.is_user() {
-                users::redact_outcome(&mut response.outcome);
-            }
-            Ok(response)
-        })
-        .await
-    }
+service!(
+    impl v1::commands_server::Commands for Api {
+        type SubmitStreamStream = submit_stream::Responses;
+        type BatchStream = batch::Responses;
+        type LiveQueryStream = live::Responses;
+        type WatchStream = watch::Responses;
 
-    async fn open_session(
-        &self,
-        request: Request<v1::OpenSessionRequest>,
-    ) -> Result<Response<v1::OpenSessionResponse>, Status> {
-        self.handle_with_auth(request, |request, deadline, auth| async move {
-            let v1::OpenSessionRequest { group, timeout_ms } = request;
-            let group = auth.destination(&group, deadline).await?.for_new_session()?;
-            let opened = self.node.requests.open_session(group, timeout_ms, deadline).await?;
-            convert::opened_session(opened.outcome)
-        })
-        .await
-    }
-
-    async fn keep_session(
-        &self,
-        request: Request<v1::KeepSessionRequest>,
-    ) -> Result<Response<v1::KeepSessionResponse>, Status> {
-        self.handle_with_auth(request, |request, deadline, auth| async move {
-            let v1::KeepSessionRequest { group, session, answered_below } = request;
-            let session = validate::session(session)?;
-            let group = auth.authorize_group("group", &group)?;
-            self.node
-                .routing
-                .submit(&group, Command::KeepSession { session, answered_below }, deadline)
-                .await?;
-            Ok(v1::KeepSessionResponse {})
-        })
-        .await
-    }
-
-    async fn close_session(
-        &self,
-        request: Request<v1::CloseSessionRequest>,
-    ) -> Result<Response<v1::CloseSessionResponse>, Status> {
-        self.handle_with_auth(request, |request, deadline, auth| async move {
-            let v1::CloseSessionRequest { group, session } = request;
-            let session = validate::session(session)?;
-            let group = auth.authorize_group("group", &group)?;
-            self.node.routing.submit(&group, Command::CloseSession { session }, deadline).await?;
-            Ok(v1::CloseSessionResponse {})
-        })
-        .await
-    }
-
-    type SubmitStreamStream = submit_stream::Responses;
-
-    async fn submit_stream(
-        &self,
-        request: Request<Streaming<v1::SubmitStreamRequest>>,
-    ) -> Result<Response<Self::SubmitStreamStream>, Status> {
-        self.handle_with_auth(request, |requests, _, auth| async move {
-            let in_flight_max = self.node.config.current().stream_in_flight_max;
-            let gate = self.gate.with_revocation(auth.revoked());
-            let resolver = submit_stream::node_resolver(self.node.clone(), auth);
-            submit_stream::start(resolver, in_flight_max, &gate, requests)
-        })
-        .await
-    }
-
-    type BatchStream = batch::Responses;
-
-    async fn batch(
-        &self,
-        request: Request<Streaming<v1::BatchRequest>>,
-    ) -> Result<Response<Self::BatchStream>, Status> {
-        self.handle_with_auth(request, |requests, _, auth| async move { batch::serve(self, auth, requests) })
+        async fn submit(
+            &self,
+            request: Request<v1::SubmitRequest>,
+        ) -> Result<Response<v1::SubmitResponse>, Status> {
+            let key = idempotency::key(request.metadata().as_ref(), &request.get_ref().idempotency_key);
+            self.handle_with_auth(request, |request, deadline, auth| async move {
+                auth.authorize_ticket(request.ticket.as_ref())?;
+                let command = validate::command(request.command, request.ticket, &key?, request.route)?;
+                let group = auth.authorize_group("group", &request.group)?;
+                let command = command.with_caller(auth.identity()?);
+                let mut response = convert::submitted(self.node.routing.submit(&group, command, deadline).await?);
+                if auth.is_user() {
+                    users::redact_outcome(&mut response.outcome);
+                }
+                Ok(response)
+            })
             .await
+        }
+
+        async fn open_session(
+            &self,
+            request: Request<v1::OpenSessionRequest>,
+        ) -> Result<Response<v1::OpenSessionResponse>, Status> {
+            self.handle_with_auth(request, |request, deadline, auth| async move {
+                let v1::OpenSessionRequest { group, timeout_ms } = request;
+                let group = auth.destination(&group, deadline).await?.for_new_session()?;
+                let opened = self.node.requests.open_session(group, timeout_ms, deadline).await?;
+                convert::opened_session(opened.outcome)
+            })
+            .await
+        }
+
+        async fn keep_session(
+            &self,
+            request: Request<v1::KeepSessionRequest>,
+        ) -> Result<Response<v1::KeepSessionResponse>, Status> {
+            self.handle_with_auth(request, |request, deadline, auth| async move {
+                let v1::KeepSessionRequest { group, session, answered_below } = request;
+                let session = validate::session(session)?;
+                let group = auth.authorize_group("group", &group)?;
+                self.node
+                    .routing
+                    .submit(&group, Command::KeepSession { session, answered_below }, deadline)
+                    .await?;
+                Ok(v1::KeepSessionResponse {})
+            })
+            .await
+        }
+
+        async fn close_session(
+            &self,
+            request: Request<v1::CloseSessionRequest>,
+        ) -> Result<Response<v1::CloseSessionResponse>, Status> {
+            self.handle_with_auth(request, |request, deadline, auth| async move {
+                let v1::CloseSessionRequest { group, session } = request;
+                let session = validate::session(session)?;
+                let group = auth.authorize_group("group", &group)?;
+                self.node.routing.submit(&group, Command::CloseSession { session }, deadline).await?;
+                Ok(v1::CloseSessionResponse {})
+            })
+            .await
+        }
+
+        async fn submit_stream(
+            &self,
+            request: Request<Streaming<v1::SubmitStreamRequest>>,
+        ) -> Result<Response<Self::SubmitStreamStream>, Status> {
+            self.handle_with_auth(request, |requests, _, auth| async move {
+                let in_flight_max = self.node.config.current().stream_in_flight_max;
+                let gate = self.gate.with_revocation(auth.revoked());
+                let resolver = submit_stream::node_resolver(self.node.clone(), auth);
+                submit_stream::start(resolver, in_flight_max, &gate, requests)
+            })
+            .await
+        }
+
+        async fn batch(
+            &self,
+            request: Request<Streaming<v1::BatchRequest>>,
+        ) -> Result<Response<Self::BatchStream>, Status> {
+            self.handle_with_auth(request, |requests, _, auth| async move { batch::serve(self, auth, requests) })
+                .await
+        }
+
+        async fn query(&self, request: Request<v1::QueryRequest>) -> Result<Response<v1::QueryResponse>, Status> {
+            self.handle_with_auth(request, |request, deadline, auth| async move {
+                let consistency = validate::consistency(request.consistency, request.max_staleness_ms)?;
+                let group = auth.authorize_group("group", &request.group)?;
+                let caller = auth.identity()?;
+                let route = validate::route(request.route)?;
+                let querying = self.node.routing.query(
+                    &group,
+                    request.request,
+                    route,
+                    caller.as_ref(),
+                    consistency,
+                    deadline,
+                );
+                let (queried, range) = querying.await?;
+                let mut response = convert::queried(queried, range);
+                if auth.is_user() {
+                    users::redact_outcome(&mut response.outcome);
+                }
+                Ok(response)
+            })
+            .await
+        }
+
+        async fn live_query(
+            &self,
+            request: Request<v1::LiveQueryRequest>,
+        ) -> Result<Response<Self::LiveQueryStream>, Status> {
+            let connection = request.extensions().get::<ConnectionInfo>().cloned();
+            self.handle_with_auth(request, |request, deadline, auth| {
+                live::serve(self, auth, connection, request, deadline)
+            })
+            .await
+        }
+
+        async fn watch(&self, request: Request<v1::WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
+            let last_event = watch::last_event(request.metadata())?;
+            let connection = request.extensions().get::<ConnectionInfo>().cloned();
+            self.handle_with_auth(request, |request, deadline, auth| async move {
+                let name = auth.authorize_group("group", &request.group)?;
+                let spec = watch::spec(request, last_event)?;
+                let (slot, tasks, batch_delay) =
+                    self.node.quotas.admit_watch(name.get().tenant(), connection.as_ref())?;
+                let gate = self.gate.with_revocation(auth.revoked());
+                let opened = tokio::select! {
+                    opened = self.node.routing.watch(&name, &spec, batch_delay, deadline) => opened?,
+                    error = gate.closed() => return Err(error),
+                };
+                watch::start(&tasks, opened, gate, slot)
+            })
+            .await
+        }
     }
-
-    async fn query(&self, request: Request<v1::QueryRequest>) -> Result<Response<v1::QueryResponse>, Status> {
-        self.handle_with_auth(request, |request, deadline, auth| async move {
-            let consistency = validate::consistency(request.consistency, request.max_staleness_ms)?;
-            let group = auth.authorize_group("group", &request.group)?;
-            let caller = auth.identity()?;
-            let route = validate::route(request.route)?;
-            let querying = self.node.routing.query(
-                &group,
-                request.request,
-                route,
-                caller.as_ref(),
-                consistency,
-                deadline,
-            );
-            let (queried, range) = querying.await?;
-            let mut response = convert::queried(queried, range);
-            if auth.is_user() {
-                users::redact_outcome(&mut response.outcome);
-            }
-            Ok(response)
-        })
-        .await
-    }
-
-    type LiveQueryStream = live::Responses;
-
-    async fn live_query(
-        &self,
-        request: Request<v1::LiveQueryRequest>,
-    ) -> Result<Response<Self::LiveQueryStream>, Status> {
-        let connection = request.extensions().get::<ConnectionInfo>().cloned();
-        self.handle_with_auth(request, |request, deadline, auth| {
-            live::serve(self, auth, connection, request, deadline)
-        })
-        .await
-    }
-
-    type WatchStream = watch::Responses;
-
-    async fn watch(&self, request: Request<v1::WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
-        let last_event = watch::last_event(request.metadata())?;
-        let connection = request.extensions().get::<ConnectionInfo>().cloned();
-        self.handle_with_auth(request, |request, deadline, auth| async move {
-            let name = auth.authorize_group("group", &request.group)?;
-            let spec = watch::spec(request, last_event)?;
-            let (slot, tasks, batch_delay) =
-                self.node.quotas.admit_watch(name.get().tenant(), connection.as_ref())?;
-            let gate = self.gate.with_revocation(auth.revoked());
-            let opened = tokio::select! {
-                opened = self.node.routing.watch(&name, &spec, batch_delay, deadline) => opened?,
-                error = gate.closed() => return Err(error),
-            };
-            watch::start(&tasks, opened, gate, slot)
-        })
-        .await
-    }
-}
+);

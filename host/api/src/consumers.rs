@@ -1,6 +1,8 @@
 //! Implements the `quorate.v1.Consumers` service: named cursors in a group's events.
 
-use super::{ApiError, api::Api, api_request::impl_api_request, auth::AuthContext, validate};
+use super::{
+    ApiError, api::Api, api_request::impl_api_request, auth::AuthContext, service::service, validate,
+};
 use quorate_proto::{
     entry::{ConsumerChange, ConsumerCommand},
     v1,
@@ -76,65 +78,66 @@ impl Api {
     }
 }
 
-#[tonic::async_trait]
-impl v1::consumers_server::Consumers for Api {
-    async fn create(
-        &self,
-        request: Request<v1::CreateConsumerRequest>,
-    ) -> Result<Response<v1::CreateConsumerResponse>, Status> {
-        self.handle_with_auth(request, |request, deadline, auth| async move {
-            let change = ConsumerChange::Create { from_oldest: request.from_oldest };
-            let created =
-                self.change_consumer(&auth, &request.group, &request.name, change, deadline).await?;
-            Ok(v1::CreateConsumerResponse { created })
-        })
-        .await
-    }
+service!(
+    impl v1::consumers_server::Consumers for Api {
+        async fn create(
+            &self,
+            request: Request<v1::CreateConsumerRequest>,
+        ) -> Result<Response<v1::CreateConsumerResponse>, Status> {
+            self.handle_with_auth(request, |request, deadline, auth| async move {
+                let change = ConsumerChange::Create { from_oldest: request.from_oldest };
+                let created =
+                    self.change_consumer(&auth, &request.group, &request.name, change, deadline).await?;
+                Ok(v1::CreateConsumerResponse { created })
+            })
+            .await
+        }
 
-    async fn list(
-        &self,
-        request: Request<v1::ListConsumersRequest>,
-    ) -> Result<Response<v1::ListConsumersResponse>, Status> {
-        self.handle_with_auth(request, |request, deadline, auth| async move {
-            let group = match auth.destination(&request.group, deadline).await? {
-                Destination::Group(group) => group,
-                sharded => {
-                    return Ok(totals(self.node.watches.sharded_consumers(sharded.id(), deadline).await?));
-                }
-            };
-            let stream = self.node.requests.retained_events(group, deadline).await?;
-            Ok(stream.map_or_else(Default::default, |stream| v1::ListConsumersResponse {
-                consumers: stream.consumers().map(consumer).collect(),
-                newest_cursor: stream.newest().to_string(),
-            }))
-        })
-        .await
-    }
+        async fn list(
+            &self,
+            request: Request<v1::ListConsumersRequest>,
+        ) -> Result<Response<v1::ListConsumersResponse>, Status> {
+            self.handle_with_auth(request, |request, deadline, auth| async move {
+                let group = match auth.destination(&request.group, deadline).await? {
+                    Destination::Group(group) => group,
+                    sharded => {
+                        return Ok(totals(self.node.watches.sharded_consumers(sharded.id(), deadline).await?));
+                    }
+                };
+                let stream = self.node.requests.retained_events(group, deadline).await?;
+                Ok(stream.map_or_else(Default::default, |stream| v1::ListConsumersResponse {
+                    consumers: stream.consumers().map(consumer).collect(),
+                    newest_cursor: stream.newest().to_string(),
+                }))
+            })
+            .await
+        }
 
-    async fn acknowledge(
-        &self,
-        request: Request<v1::AcknowledgeRequest>,
-    ) -> Result<Response<v1::AcknowledgeResponse>, Status> {
-        self.handle_with_auth(request, |request, deadline, auth| async move {
-            self.acknowledge_cursor(&auth, request, deadline).await?;
-            Ok(v1::AcknowledgeResponse {})
-        })
-        .await
-    }
+        async fn acknowledge(
+            &self,
+            request: Request<v1::AcknowledgeRequest>,
+        ) -> Result<Response<v1::AcknowledgeResponse>, Status> {
+            self.handle_with_auth(request, |request, deadline, auth| async move {
+                self.acknowledge_cursor(&auth, request, deadline).await?;
+                Ok(v1::AcknowledgeResponse {})
+            })
+            .await
+        }
 
-    async fn delete(
-        &self,
-        request: Request<v1::DeleteConsumerRequest>,
-    ) -> Result<Response<v1::DeleteConsumerResponse>, Status> {
-        self.handle_with_auth(request, |request, deadline, auth| async move {
-            let change = ConsumerChange::Delete;
-            let deleted =
-                self.change_consumer(&auth, &request.group, &request.name, change, deadline).await?;
-            Ok(v1::DeleteConsumerResponse { deleted })
-        })
-        .await
+        async fn delete(
+            &self,
+            request: Request<v1::DeleteConsumerRequest>,
+        ) -> Result<Response<v1::DeleteConsumerResponse>, Status> {
+            self.handle_with_auth(request, |request, deadline, auth| async move {
+                let change = ConsumerChange::Delete;
+                let deleted =
+                    self.change_consumer(&auth, &request.group, &request.name, change, deadline).await?;
+                Ok(v1::DeleteConsumerResponse { deleted })
+            })
+            .await
+        }
     }
-}
+);
 
 fn consumer(status: ConsumerStatus) -> v1::Consumer {
     let ConsumerStatus { name, cursor, pending_events, pending_bytes, oldest_pending_ms } = status;

@@ -1,7 +1,8 @@
 //! Implements the `quorate.v1.Endpoints` service, which streams calls to a worker and validates its results.
 
 use crate::{
-    ApiError, api::Api, api_request::impl_api_request, auth::AuthContext, gate::ShutdownGate, validate,
+    ApiError, api::Api, api_request::impl_api_request, auth::AuthContext, gate::ShutdownGate,
+    service::service, validate,
 };
 use bytes::Bytes;
 use quorate_catalog::AnyResource;
@@ -38,41 +39,42 @@ pub(super) fn service(api: Api) -> EndpointsServer<Api> {
     EndpointsServer::new(api).max_decoding_message_size(REQUEST_BYTES_MAX)
 }
 
-#[tonic::async_trait]
-impl Endpoints for Api {
-    type ServeStream = ReceiverStream<ResponseItem>;
+service!(
+    impl Endpoints for Api {
+        type ServeStream = ReceiverStream<ResponseItem>;
 
-    async fn serve(&self, request: Request<Requests>) -> Result<Response<Self::ServeStream>, Status> {
-        let connection = request.extensions().get::<ConnectionInfo>().cloned();
-        self.handle_with_auth(request, |mut requests, deadline, auth| async move {
-            let gate = self.gate.with_revocation(auth.revoked());
-            let first = tokio::select! {
-                first = timeout(deadline.remaining(), requests.message()) => first,
-                error = gate.closed() => return Err(error),
-            };
-            let Ok(Ok(Some(v1::ServeEndpointRequest { message: Some(Message::Registration(first)) }))) =
-                first
-            else {
-                return Err(validate::invalid("registration", "it must be the first message of the stream"));
-            };
-            let (tenant, name, concurrency) = registration(&first)?;
-            auth.authorize_tenant("name", tenant)?;
-            let (slot, tasks, _) = self.node.quotas.admit_watch(tenant, connection.as_ref())?;
-            let guards = (slot, gate.enter()?);
-            let worker = self.node.endpoints.register(tenant, name, concurrency);
-            // With room for the confirmation and all calls, a worker that does not read still times out.
-            let (sender, receiver) = mpsc::channel(concurrency + 1);
-            tasks.spawn(async move {
-                let _guards = guards;
-                if let Err(error) = exchange(worker, requests, &sender, &auth, &gate).await {
-                    gate.send(&sender, Err(error)).await;
-                }
-            });
-            Ok(ReceiverStream::new(receiver))
-        })
-        .await
+        async fn serve(&self, request: Request<Requests>) -> Result<Response<Self::ServeStream>, Status> {
+            let connection = request.extensions().get::<ConnectionInfo>().cloned();
+            self.handle_with_auth(request, |mut requests, deadline, auth| async move {
+                let gate = self.gate.with_revocation(auth.revoked());
+                let first = tokio::select! {
+                    first = timeout(deadline.remaining(), requests.message()) => first,
+                    error = gate.closed() => return Err(error),
+                };
+                let Ok(Ok(Some(v1::ServeEndpointRequest { message: Some(Message::Registration(first)) }))) =
+                    first
+                else {
+                    return Err(validate::invalid("registration", "it must be the first message of the stream"));
+                };
+                let (tenant, name, concurrency) = registration(&first)?;
+                auth.authorize_tenant("name", tenant)?;
+                let (slot, tasks, _) = self.node.quotas.admit_watch(tenant, connection.as_ref())?;
+                let guards = (slot, gate.enter()?);
+                let worker = self.node.endpoints.register(tenant, name, concurrency);
+                // With room for the confirmation and all calls, a worker that does not read still times out.
+                let (sender, receiver) = mpsc::channel(concurrency + 1);
+                tasks.spawn(async move {
+                    let _guards = guards;
+                    if let Err(error) = exchange(worker, requests, &sender, &auth, &gate).await {
+                        gate.send(&sender, Err(error)).await;
+                    }
+                });
+                Ok(ReceiverStream::new(receiver))
+            })
+            .await
+        }
     }
-}
+);
 
 /// Sends calls and receives results, until the worker leaves or the gate closes. Each message is authorized, because
 /// the gate notices a revocation only after a delay, in which a deleted tenant's name could be reused.

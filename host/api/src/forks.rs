@@ -1,7 +1,7 @@
 //! Implements the `quorate.v1.Forks` service. The node runs the same client code as `quorate group fork`,
 //! with the caller's token, so the export and the import are authorized, limited and audited as usual.
 
-use crate::{ApiError, api::Api, api_request::impl_api_request, monitor::Call, validate};
+use crate::{ApiError, api::Api, api_request::impl_api_request, monitor::Call, service::service, validate};
 use quorate_backup::{
     BackupError, Progress,
     replay::ReplayOptions,
@@ -58,15 +58,16 @@ impl Forks {
     }
 }
 
-#[tonic::async_trait]
-impl v1::forks_server::Forks for Api {
-    async fn fork(
-        &self,
-        request: Request<v1::ForkGroupRequest>,
-    ) -> Result<Response<v1::ForkGroupResponse>, Status> {
-        Call::serve(self, request, fork).await
+service!(
+    impl v1::forks_server::Forks for Api {
+        async fn fork(
+            &self,
+            request: Request<v1::ForkGroupRequest>,
+        ) -> Result<Response<v1::ForkGroupResponse>, Status> {
+            Call::serve(self, request, fork).await
+        }
     }
-}
+);
 
 async fn fork(call: Call, mut request: v1::ForkGroupRequest) -> Result<v1::ForkGroupResponse, ApiError> {
     if request.operation.is_empty() {

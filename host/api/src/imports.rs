@@ -7,6 +7,7 @@ use super::{
     auth::AuthContext,
     convert, deadline,
     ranges::requests,
+    service::service,
     tenancy, validate,
 };
 use bytes::Bytes;
@@ -63,109 +64,110 @@ impl ApiRequest for v1::BeginShardedImportRequest {
     }
 }
 
-#[tonic::async_trait]
-impl v1::imports_server::Imports for Api {
-    async fn begin(
-        &self,
-        request: Request<v1::BeginImportRequest>,
-    ) -> Result<Response<v1::BeginImportResponse>, Status> {
-        self.handle(request, |request, deadline| async move {
-            let group = self.node.imports.begin(import_group(request)?, deadline).await?;
-            let node = group.members.first().map_or(0, |member| member.node.0);
-            let previous_plugins = previous_plugins(&group);
-            Ok(v1::BeginImportResponse { group: Some(convert::group(&group)), node, previous_plugins })
-        })
-        .await
-    }
-
-    async fn begin_sharded(
-        &self,
-        request: Request<v1::BeginShardedImportRequest>,
-    ) -> Result<Response<v1::BeginShardedImportResponse>, Status> {
-        self.handle(request, |request, deadline| async move {
-            let v1::BeginShardedImportRequest {
-                partitioning,
-                policy,
-                ranges,
-                replace,
-                paused,
-                previous_plugins: mut previous,
-                state_bytes,
-            } = request;
-            let partitioning = requests::partitioning(partitioning)?;
-            let policy = requests::policy(policy)?.applied_to(RangePolicy::default());
-            let ranges = ranges
-                .into_iter()
-                .map(|range| import_range(range, replace, paused, mem::take(&mut previous)))
-                .collect::<Result<_, _>>()?;
-            let (group, ranges) =
-                self.node.imports.begin_sharded(partitioning, policy, ranges, state_bytes, deadline).await?;
-            let ranges = ranges.iter().map(convert::group).collect();
-            let previous_plugins = previous_plugins(&group);
-            Ok(v1::BeginShardedImportResponse {
-                group: Some(convert::group(&group)),
-                ranges,
-                previous_plugins,
+service!(
+    impl v1::imports_server::Imports for Api {
+        async fn begin(
+            &self,
+            request: Request<v1::BeginImportRequest>,
+        ) -> Result<Response<v1::BeginImportResponse>, Status> {
+            self.handle(request, |request, deadline| async move {
+                let group = self.node.imports.begin(import_group(request)?, deadline).await?;
+                let node = group.members.first().map_or(0, |member| member.node.0);
+                let previous_plugins = previous_plugins(&group);
+                Ok(v1::BeginImportResponse { group: Some(convert::group(&group)), node, previous_plugins })
             })
-        })
-        .await
-    }
-
-    async fn upload(
-        &self,
-        request: Request<Streaming<v1::UploadStateRequest>>,
-    ) -> Result<Response<v1::UploadStateResponse>, Status> {
-        let _in_flight = self.gate.enter()?;
-        let deadline = deadline::for_request(request.metadata(), &self.node.config.current());
-        let auth = AuthContext::authenticate(
-            &self.node,
-            request.metadata(),
-            request.extensions(),
-            Action::UploadState,
-            deadline,
-        )
-        .await?;
-        let receive = Box::pin(self.receive_state(&auth, request.into_inner()));
-        tokio::select! {
-            received = on_behalf_of(auth.caller(), receive) => received?,
-            error = auth.revoked() => return Err(error.into()),
-            error = self.gate.closed() => return Err(error.into()),
+            .await
         }
-        Ok(Response::new(v1::UploadStateResponse {}))
-    }
 
-    async fn finish(
-        &self,
-        request: Request<v1::FinishImportRequest>,
-    ) -> Result<Response<v1::FinishImportResponse>, Status> {
-        self.handle(request, |request, deadline| async move {
-            let progress =
-                self.node.imports.finish(&validate::name("name", &request.name)?, deadline).await?;
-            Ok(v1::FinishImportResponse {
-                is_finished: progress.waits_for.is_none(),
-                group: Some(convert::group(&progress.group)),
-                waits_for: progress.waits_for.unwrap_or_default(),
-                replaced: progress.replaced.map(|name| name.to_string()).unwrap_or_default(),
+        async fn begin_sharded(
+            &self,
+            request: Request<v1::BeginShardedImportRequest>,
+        ) -> Result<Response<v1::BeginShardedImportResponse>, Status> {
+            self.handle(request, |request, deadline| async move {
+                let v1::BeginShardedImportRequest {
+                    partitioning,
+                    policy,
+                    ranges,
+                    replace,
+                    paused,
+                    previous_plugins: mut previous,
+                    state_bytes,
+                } = request;
+                let partitioning = requests::partitioning(partitioning)?;
+                let policy = requests::policy(policy)?.applied_to(RangePolicy::default());
+                let ranges = ranges
+                    .into_iter()
+                    .map(|range| import_range(range, replace, paused, mem::take(&mut previous)))
+                    .collect::<Result<_, _>>()?;
+                let (group, ranges) =
+                    self.node.imports.begin_sharded(partitioning, policy, ranges, state_bytes, deadline).await?;
+                let ranges = ranges.iter().map(convert::group).collect();
+                let previous_plugins = previous_plugins(&group);
+                Ok(v1::BeginShardedImportResponse {
+                    group: Some(convert::group(&group)),
+                    ranges,
+                    previous_plugins,
+                })
             })
-        })
-        .await
-    }
+            .await
+        }
 
-    async fn import_tokens(
-        &self,
-        request: Request<v1::ImportTokensRequest>,
-    ) -> Result<Response<v1::ImportTokensResponse>, Status> {
-        self.handle(request, |request, deadline| async move {
-            let mut tokens = request.tokens.into_iter().map(token).collect::<Result<Vec<_>, _>>()?;
-            tokens.sort_by_key(|token| token.id);
-            for tokens in tokens.chunks(TOKENS_PER_CHANGE_MAX) {
-                self.node.tenants.change(AccessChange::ImportTokens(tokens.to_vec()), deadline).await?;
+        async fn upload(
+            &self,
+            request: Request<Streaming<v1::UploadStateRequest>>,
+        ) -> Result<Response<v1::UploadStateResponse>, Status> {
+            let _in_flight = self.gate.enter()?;
+            let deadline = deadline::for_request(request.metadata(), &self.node.config.current());
+            let auth = AuthContext::authenticate(
+                &self.node,
+                request.metadata(),
+                request.extensions(),
+                Action::UploadState,
+                deadline,
+            )
+            .await?;
+            let receive = Box::pin(self.receive_state(&auth, request.into_inner()));
+            tokio::select! {
+                received = on_behalf_of(auth.caller(), receive) => received?,
+                error = auth.revoked() => return Err(error.into()),
+                error = self.gate.closed() => return Err(error.into()),
             }
-            Ok(v1::ImportTokensResponse {})
-        })
-        .await
+            Ok(Response::new(v1::UploadStateResponse {}))
+        }
+
+        async fn finish(
+            &self,
+            request: Request<v1::FinishImportRequest>,
+        ) -> Result<Response<v1::FinishImportResponse>, Status> {
+            self.handle(request, |request, deadline| async move {
+                let progress =
+                    self.node.imports.finish(&validate::name("name", &request.name)?, deadline).await?;
+                Ok(v1::FinishImportResponse {
+                    is_finished: progress.waits_for.is_none(),
+                    group: Some(convert::group(&progress.group)),
+                    waits_for: progress.waits_for.unwrap_or_default(),
+                    replaced: progress.replaced.map(|name| name.to_string()).unwrap_or_default(),
+                })
+            })
+            .await
+        }
+
+        async fn import_tokens(
+            &self,
+            request: Request<v1::ImportTokensRequest>,
+        ) -> Result<Response<v1::ImportTokensResponse>, Status> {
+            self.handle(request, |request, deadline| async move {
+                let mut tokens = request.tokens.into_iter().map(token).collect::<Result<Vec<_>, _>>()?;
+                tokens.sort_by_key(|token| token.id);
+                for tokens in tokens.chunks(TOKENS_PER_CHANGE_MAX) {
+                    self.node.tenants.change(AccessChange::ImportTokens(tokens.to_vec()), deadline).await?;
+                }
+                Ok(v1::ImportTokensResponse {})
+            })
+            .await
+        }
     }
-}
+);
 
 impl Api {
     async fn receive_state(

@@ -5,6 +5,7 @@ use super::{
     access::matches_tenant,
     api::Api,
     api_request::{impl_api_request, impl_list_request},
+    service::service,
     tenancy, validate,
 };
 use quorate_catalog::{
@@ -27,83 +28,84 @@ impl_list_request! {
     v1::ListIssuersRequest => ListIssuers, tenant;
 }
 
-#[tonic::async_trait]
-impl v1::issuers_server::Issuers for Api {
-    async fn create_issuer(
-        &self,
-        request: Request<v1::CreateIssuerRequest>,
-    ) -> Result<Response<v1::CreateIssuerResponse>, Status> {
-        self.handle(request, |request, deadline| async move {
-            let name = validate::name("name", &request.name)?;
-            let settings = parse_settings(&name, request.settings.unwrap_or_default())?;
-            let new =
-                NewIssuer { name, settings, keys: canonical_keys(&request.keys)?, replace: request.replace };
-            let issuer = self.change_issuer(AccessChange::CreateIssuer(Box::new(new)), deadline).await?;
-            Ok(v1::CreateIssuerResponse { issuer: Some(issuer) })
-        })
-        .await
-    }
-
-    async fn set_issuer_keys(
-        &self,
-        request: Request<v1::SetIssuerKeysRequest>,
-    ) -> Result<Response<v1::SetIssuerKeysResponse>, Status> {
-        self.handle(request, |v1::SetIssuerKeysRequest { name, keys, url }, deadline| async move {
-            let (name, keys) = (validate::name("name", &name)?, canonical_keys(&keys)?);
-            // No issuer can have such a URL, and it must not reach the catalog's log.
-            if url.len() > ISSUER_TEXT_BYTES_MAX || mask_tokens(&url) != url {
-                return Err(RequestError::IssuerNotFound { name }.into());
-            }
-            let change = AccessChange::SetIssuerKeys { name, keys, url: (!url.is_empty()).then_some(url) };
-            Ok(v1::SetIssuerKeysResponse { issuer: Some(self.change_issuer(change, deadline).await?) })
-        })
-        .await
-    }
-
-    async fn list_issuers(
-        &self,
-        request: Request<v1::ListIssuersRequest>,
-    ) -> Result<Response<v1::ListIssuersResponse>, Status> {
-        self.handle(request, |request, deadline| async move {
-            let (state, now_ms) = (self.node.tenants.state(deadline).await?, self.node.authorizer.time_ms());
-            let issuers = state
-                .access()
-                .issuers()
-                .filter(|issuer| matches_tenant(issuer.name.owner(), &request.tenant));
-            Ok(v1::ListIssuersResponse { issuers: issuers.map(|issuer| describe(issuer, now_ms)).collect() })
-        })
-        .await
-    }
-
-    async fn delete_issuer(
-        &self,
-        request: Request<v1::DeleteIssuerRequest>,
-    ) -> Result<Response<v1::DeleteIssuerResponse>, Status> {
-        self.handle(request, |request, deadline| async move {
-            let name = validate::name("name", &request.name)?;
-            self.node.tenants.change(AccessChange::DeleteIssuer { name }, deadline).await?;
-            Ok(v1::DeleteIssuerResponse {})
-        })
-        .await
-    }
-
-    /// Ignores any credential, because a client with an expired one needs this list to sign in again.
-    async fn list_sign_in_providers(
-        &self,
-        _: Request<v1::ListSignInProvidersRequest>,
-    ) -> Result<Response<v1::ListSignInProvidersResponse>, Status> {
-        let state = self.node.tenants.local_state();
-        let providers = state.access().issuers_of("").filter_map(|Issuer { name, settings, .. }| {
-            Some(v1::SignInProvider {
-                name: name.to_string(),
-                url: settings.url.clone(),
-                client_id: settings.audience.clone(),
-                sign_in: Some(describe_sign_in(settings.sign_in.clone()?)),
+service!(
+    impl v1::issuers_server::Issuers for Api {
+        async fn create_issuer(
+            &self,
+            request: Request<v1::CreateIssuerRequest>,
+        ) -> Result<Response<v1::CreateIssuerResponse>, Status> {
+            self.handle(request, |request, deadline| async move {
+                let name = validate::name("name", &request.name)?;
+                let settings = parse_settings(&name, request.settings.unwrap_or_default())?;
+                let new =
+                    NewIssuer { name, settings, keys: canonical_keys(&request.keys)?, replace: request.replace };
+                let issuer = self.change_issuer(AccessChange::CreateIssuer(Box::new(new)), deadline).await?;
+                Ok(v1::CreateIssuerResponse { issuer: Some(issuer) })
             })
-        });
-        Ok(Response::new(v1::ListSignInProvidersResponse { providers: providers.collect() }))
+            .await
+        }
+
+        async fn set_issuer_keys(
+            &self,
+            request: Request<v1::SetIssuerKeysRequest>,
+        ) -> Result<Response<v1::SetIssuerKeysResponse>, Status> {
+            self.handle(request, |v1::SetIssuerKeysRequest { name, keys, url }, deadline| async move {
+                let (name, keys) = (validate::name("name", &name)?, canonical_keys(&keys)?);
+                // No issuer can have such a URL, and it must not reach the catalog's log.
+                if url.len() > ISSUER_TEXT_BYTES_MAX || mask_tokens(&url) != url {
+                    return Err(RequestError::IssuerNotFound { name }.into());
+                }
+                let change = AccessChange::SetIssuerKeys { name, keys, url: (!url.is_empty()).then_some(url) };
+                Ok(v1::SetIssuerKeysResponse { issuer: Some(self.change_issuer(change, deadline).await?) })
+            })
+            .await
+        }
+
+        async fn list_issuers(
+            &self,
+            request: Request<v1::ListIssuersRequest>,
+        ) -> Result<Response<v1::ListIssuersResponse>, Status> {
+            self.handle(request, |request, deadline| async move {
+                let (state, now_ms) = (self.node.tenants.state(deadline).await?, self.node.authorizer.time_ms());
+                let issuers = state
+                    .access()
+                    .issuers()
+                    .filter(|issuer| matches_tenant(issuer.name.owner(), &request.tenant));
+                Ok(v1::ListIssuersResponse { issuers: issuers.map(|issuer| describe(issuer, now_ms)).collect() })
+            })
+            .await
+        }
+
+        async fn delete_issuer(
+            &self,
+            request: Request<v1::DeleteIssuerRequest>,
+        ) -> Result<Response<v1::DeleteIssuerResponse>, Status> {
+            self.handle(request, |request, deadline| async move {
+                let name = validate::name("name", &request.name)?;
+                self.node.tenants.change(AccessChange::DeleteIssuer { name }, deadline).await?;
+                Ok(v1::DeleteIssuerResponse {})
+            })
+            .await
+        }
+
+        /// Ignores any credential, because a client with an expired one needs this list to sign in again.
+        async fn list_sign_in_providers(
+            &self,
+            _: Request<v1::ListSignInProvidersRequest>,
+        ) -> Result<Response<v1::ListSignInProvidersResponse>, Status> {
+            let state = self.node.tenants.local_state();
+            let providers = state.access().issuers_of("").filter_map(|Issuer { name, settings, .. }| {
+                Some(v1::SignInProvider {
+                    name: name.to_string(),
+                    url: settings.url.clone(),
+                    client_id: settings.audience.clone(),
+                    sign_in: Some(describe_sign_in(settings.sign_in.clone()?)),
+                })
+            });
+            Ok(Response::new(v1::ListSignInProvidersResponse { providers: providers.collect() }))
+        }
     }
-}
+);
 
 impl Api {
     async fn change_issuer(

@@ -38,6 +38,7 @@ mod ranges;
 mod redact;
 mod reload;
 mod serve;
+mod service;
 mod submit_stream;
 mod tables;
 mod tenancy;

@@ -20,6 +20,7 @@ pub(crate) use call::Call;
 use crate::{
     api::Api,
     api_request::{impl_api_request, impl_list_request},
+    service::service,
 };
 use quorate_proto::v1;
 use tonic::{Request, Response, Status};
@@ -52,18 +53,17 @@ impl_list_request! {
 }
 
 /// Implements the service from rows of the form `method(Request) -> Response = handler`.
-macro_rules! service {
+macro_rules! methods {
     ($($method:ident($request:ident) -> $response:ident = $handler:path;)+) => {
-        #[tonic::async_trait]
-        impl v1::monitor_server::Monitor for Api {
+        service!(impl v1::monitor_server::Monitor for Api {
             $(async fn $method(&self, request: Request<v1::$request>) -> Result<Response<v1::$response>, Status> {
                 Call::serve(self, request, $handler).await
             })+
-        }
+        });
     };
 }
 
-service! {
+methods! {
     problems(ListProblemsRequest) -> ListProblemsResponse = problems::list;
     nodes(MonitorNodesRequest) -> MonitorNodesResponse = survey::nodes;
     groups(SearchGroupsRequest) -> SearchGroupsResponse = groups::search;

@@ -6,7 +6,7 @@ pub(super) mod requests;
 
 pub use plans::{drain_move, rebalance_plan};
 
-use super::{ApiError, api::Api, api_request::impl_api_request, validate};
+use super::{ApiError, api::Api, api_request::impl_api_request, service::service, validate};
 use quorate_catalog::{CatalogState, PlacementChange};
 use quorate_proto::v1;
 use quorate_runtime::{Deadline, RequestError, placement::Inspection};
@@ -22,67 +22,68 @@ impl_api_request! {
     v1::SetPlacementRequest => SetPlacement audit_failures cluster;
 }
 
-#[tonic::async_trait]
-impl v1::placement_server::Placement for Api {
-    async fn plan(
-        &self,
-        request: Request<v1::PlanPlacementRequest>,
-    ) -> Result<Response<v1::PlanPlacementResponse>, Status> {
-        self.handle(request, |request, deadline| async move {
-            let scope = requests::scope(request)?;
-            Ok(self.node.placement.inspect(deadline, |inspection| plan(inspection, scope)).await??)
-        })
-        .await
-    }
+service!(
+    impl v1::placement_server::Placement for Api {
+        async fn plan(
+            &self,
+            request: Request<v1::PlanPlacementRequest>,
+        ) -> Result<Response<v1::PlanPlacementResponse>, Status> {
+            self.handle(request, |request, deadline| async move {
+                let scope = requests::scope(request)?;
+                Ok(self.node.placement.inspect(deadline, |inspection| plan(inspection, scope)).await??)
+            })
+            .await
+        }
 
-    async fn explain(
-        &self,
-        request: Request<v1::ExplainPlacementRequest>,
-    ) -> Result<Response<v1::ExplainPlacementResponse>, Status> {
-        self.handle_with_auth(request, |request, deadline, auth| async move {
-            // Clients rely on `NOT_FINALIZED` taking precedence over `GROUP_NOT_FOUND`.
-            self.node.placement.current(deadline).await?;
-            let name = validate::name("name", &request.name)?;
-            let group = self.node.placement.find_group(&name, deadline).await?;
-            // Authorize again, because the tenant may have been deleted and re-created during the lookup.
-            auth.authorize(name.clone())?;
-            let explain = move |inspection: &Inspection| plans::explanation(inspection, group, &name);
-            let explanation = self.node.placement.inspect(deadline, explain).await?;
-            Ok(explanation.ok_or(RequestError::GroupNotFound { name: request.name })?)
-        })
-        .await
-    }
+        async fn explain(
+            &self,
+            request: Request<v1::ExplainPlacementRequest>,
+        ) -> Result<Response<v1::ExplainPlacementResponse>, Status> {
+            self.handle_with_auth(request, |request, deadline, auth| async move {
+                // Clients rely on `NOT_FINALIZED` taking precedence over `GROUP_NOT_FOUND`.
+                self.node.placement.current(deadline).await?;
+                let name = validate::name("name", &request.name)?;
+                let group = self.node.placement.find_group(&name, deadline).await?;
+                // Authorize again, because the tenant may have been deleted and re-created during the lookup.
+                auth.authorize(name.clone())?;
+                let explain = move |inspection: &Inspection| plans::explanation(inspection, group, &name);
+                let explanation = self.node.placement.inspect(deadline, explain).await?;
+                Ok(explanation.ok_or(RequestError::GroupNotFound { name: request.name })?)
+            })
+            .await
+        }
 
-    async fn history(
-        &self,
-        request: Request<v1::PlacementHistoryRequest>,
-    ) -> Result<Response<v1::PlacementHistoryResponse>, Status> {
-        self.handle(request, |request, deadline| async move {
-            let count = requests::history_count(request.count)?;
-            let catalog = self.node.placement.current(deadline).await?;
-            let group = match request.group.as_str() {
-                "" => None,
-                name => {
-                    let name = validate::name("group", name)?;
-                    Some((self.node.placement.find_group(&name, deadline).await?, name))
-                }
-            };
-            Ok(v1::PlacementHistoryResponse { decisions: messages::history(&catalog, group.as_ref(), count) })
-        })
-        .await
-    }
+        async fn history(
+            &self,
+            request: Request<v1::PlacementHistoryRequest>,
+        ) -> Result<Response<v1::PlacementHistoryResponse>, Status> {
+            self.handle(request, |request, deadline| async move {
+                let count = requests::history_count(request.count)?;
+                let catalog = self.node.placement.current(deadline).await?;
+                let group = match request.group.as_str() {
+                    "" => None,
+                    name => {
+                        let name = validate::name("group", name)?;
+                        Some((self.node.placement.find_group(&name, deadline).await?, name))
+                    }
+                };
+                Ok(v1::PlacementHistoryResponse { decisions: messages::history(&catalog, group.as_ref(), count) })
+            })
+            .await
+        }
 
-    async fn set(
-        &self,
-        request: Request<v1::SetPlacementRequest>,
-    ) -> Result<Response<v1::SetPlacementResponse>, Status> {
-        self.handle(request, |request, deadline| async move {
-            let catalog = self.catalog_after(requests::control(&request)?, deadline).await?;
-            Ok(v1::SetPlacementResponse { status: Some(messages::status(&catalog)) })
-        })
-        .await
+        async fn set(
+            &self,
+            request: Request<v1::SetPlacementRequest>,
+        ) -> Result<Response<v1::SetPlacementResponse>, Status> {
+            self.handle(request, |request, deadline| async move {
+                let catalog = self.catalog_after(requests::control(&request)?, deadline).await?;
+                Ok(v1::SetPlacementResponse { status: Some(messages::status(&catalog)) })
+            })
+            .await
+        }
     }
-}
+);
 
 fn plan(inspection: &Inspection, scope: Scope) -> Result<v1::PlanPlacementResponse, RequestError> {
     let mut response = v1::PlanPlacementResponse::default();

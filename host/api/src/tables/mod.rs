@@ -5,7 +5,9 @@ mod messages;
 mod reading;
 mod tokens;
 
-use super::{ApiError, api::Api, api_request::impl_api_request, auth::AuthContext, validate};
+use super::{
+    ApiError, api::Api, api_request::impl_api_request, auth::AuthContext, service::service, validate,
+};
 use bytes::Bytes;
 use quorate_proto::v1;
 use quorate_runtime::Deadline;
@@ -20,22 +22,23 @@ impl_api_request! {
     v1::ScanTableRequest => ScanTable;
 }
 
-#[tonic::async_trait]
-impl v1::tables_server::Tables for Api {
-    async fn list(
-        &self,
-        request: Request<v1::ListTablesRequest>,
-    ) -> Result<Response<v1::ListTablesResponse>, Status> {
-        self.handle_with_auth(request, |request, deadline, auth| list(self, auth, request, deadline)).await
-    }
+service!(
+    impl v1::tables_server::Tables for Api {
+        async fn list(
+            &self,
+            request: Request<v1::ListTablesRequest>,
+        ) -> Result<Response<v1::ListTablesResponse>, Status> {
+            self.handle_with_auth(request, |request, deadline, auth| list(self, auth, request, deadline)).await
+        }
 
-    async fn scan(
-        &self,
-        request: Request<v1::ScanTableRequest>,
-    ) -> Result<Response<v1::ScanTableResponse>, Status> {
-        self.handle_with_auth(request, |request, deadline, auth| scan(self, auth, request, deadline)).await
+        async fn scan(
+            &self,
+            request: Request<v1::ScanTableRequest>,
+        ) -> Result<Response<v1::ScanTableResponse>, Status> {
+            self.handle_with_auth(request, |request, deadline, auth| scan(self, auth, request, deadline)).await
+        }
     }
-}
+);
 
 async fn list(
     api: &Api,
