@@ -18,10 +18,10 @@ const ALL_DATA_TESTS: &str =
     "test(=pages::every_page_with_commands_is_tested) | (package(=xtask) & test(/^(docs|package)::/))";
 /// The tests that start the server.
 const SERVER_TESTS: &str = "package(/^quorate-(benchmarks|client-conformance|compatibility|end-to-end|nacos-clients)$/) | \
-                        test(/^test::suites::(console|.*_client)$/) | (package(=xtask) & test(/^package::/))";
+                        test(/^test::runners::(console|.*_client)$/) | (package(=xtask) & test(/^package::/))";
 /// The tests of the client library `LANGUAGE`. `quorate-schema` is included because its tests compare the
 /// generated clients.
-const CLIENT_TESTS: &str = "test(=test::suites::LANGUAGE_client) | package(/^quorate-(client-conformance|schema)$/) | \
+const CLIENT_TESTS: &str = "test(=test::runners::LANGUAGE_client) | package(/^quorate-(client-conformance|schema)$/) | \
                          (package(=quorate-compatibility) & test(/^libraries::/))";
 
 /// Packages that can affect any test, because they build the plugins or run the tests.
@@ -140,14 +140,14 @@ impl Workspace {
         match (self.owner(path), client) {
             (_, Some((language, _))) => vec![CLIENT_TESTS.replace("LANGUAGE", language)],
             (None, _) if path.starts_with("console/") => {
-                vec!["test(=test::suites::console)".to_owned(), package("quorate-api")]
+                vec!["test(=test::runners::console)".to_owned(), package("quorate-api")]
             }
             (Some((_, relative_path)), _) if is_test(relative_path) => vec![self.tests_in(path)],
             (Some((name, _)), _) if !GLOBAL_PACKAGES.contains(&name) => {
                 let dependents = self.dependents(name);
                 let suites = [
                     ("quorate-server", SERVER_TESTS),
-                    ("quorate-client", "test(=test::suites::documentation_examples)"),
+                    ("quorate-client", "test(=test::runners::documentation_examples)"),
                 ];
                 let suites = suites.into_iter().filter(|(needed, _)| dependents.contains(needed));
                 dependents

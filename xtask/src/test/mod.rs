@@ -1,10 +1,10 @@
 //! `cargo xtask test`: builds the tests and their prerequisites, runs them with nextest, and prints a summary.
 //!
-//! Suites with other runners are wrapped as Rust tests in `suites.rs`, so that nextest schedules all work.
+//! Suites with other runners are wrapped as Rust tests in `runners.rs`, so that nextest schedules all work.
 
 mod changed;
 #[cfg(test)]
-mod suites;
+mod runners;
 mod summary;
 
 use crate::{
