@@ -147,8 +147,8 @@ const RESTRICTED_LIBRARIES: [(&str, &[&str]); 6] = [
     ("rocksdb", &["storage"]),
     ("wasmtime", &["machine"]),
     ("tokio-rustls", &["tls"]),
-    ("tokio", &["api", "cluster", "demo", "runtime", "server", "tls", "transport"]),
-    ("tonic", &["api", "runtime", "server", "transport"]),
+    ("tokio", &["api", "cli", "cluster", "demo", "runtime", "tls", "transport"]),
+    ("tonic", &["api", "cli", "runtime", "transport"]),
 ];
 
 #[test]

@@ -10,7 +10,7 @@ use std::{
 };
 
 /// The pairs of a package and a dependency that its own sources never mention.
-const ALLOWED_UNUSED: [(&str, &str); 6] = [
+const ALLOWED_UNUSED: [(&str, &str); 7] = [
     // Used by generated code.
     ("quorate-nacos", "prost"),
     ("quorate-nacos", "tonic-prost"),
@@ -18,8 +18,9 @@ const ALLOWED_UNUSED: [(&str, &str); 6] = [
     ("quorate-proto", "tonic-prost"),
     // The server lists these only to enable the features that tests need in other dependencies, which avoids
     // recompiling those.
-    ("quorate-server", "anyhow"),
-    ("quorate-server", "regex-syntax"),
+    ("quorate-cli", "anyhow"),
+    ("quorate-cli", "once_cell"),
+    ("quorate-cli", "regex-syntax"),
 ];
 
 fn list(value: &Value) -> impl Iterator<Item = &Value> {
@@ -62,7 +63,8 @@ fn every_dependency_is_used() {
                 .as_str()
                 .or(dependency["name"].as_str())
                 .expect("a dependency has a name");
-            names.insert(name.replace('-', "_"), name);
+            let library = if name == "quorate-cli" { "quorate_server" } else { name };
+            names.insert(library.replace('-', "_"), name);
         }
         for target in list(&package["targets"]) {
             let source = Path::new(target["src_path"].as_str().expect("a target has a source"));

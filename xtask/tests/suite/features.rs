@@ -3,26 +3,28 @@
 
 use std::{collections::BTreeSet, fs, path::Path, process::Command};
 
-/// Returns the external dependencies of the selected packages, each with its version and features.
-fn dependencies(packages: &str, edges: &str) -> BTreeSet<String> {
+/// Returns the dependencies of the selected packages, each with its version and features.
+fn dependencies(packages: &[&str], edges: &str) -> BTreeSet<String> {
     let output = Command::new(env!("CARGO"))
-        .args(["tree", "--locked", "--offline", "--prefix=none", "--format={p} {f}", packages, edges])
+        .args(["tree", "--locked", "--offline", "--prefix=none", "--format={p} {f}", edges])
+        .args(packages)
         .output()
         .expect("cargo runs");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let tree = String::from_utf8(output.stdout).expect("cargo prints UTF-8");
-    let external = tree.lines().filter(|line| !line.contains("(/"));
+    let libraries = tree.lines().filter(|line| !line.starts_with("quorate-server "));
     // Cargo marks repeated packages with `(*)`.
-    external.map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+    libraries.map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
 }
 
 fn assert_same_features(server_edges: &str, test_edges: &str) {
-    let server = dependencies("--package=quorate-server", server_edges);
-    let tests = dependencies("--workspace", test_edges);
+    let mut server = dependencies(&["--package=quorate-server"], server_edges);
+    server.extend(dependencies(&["--package=quorate-server", "--no-default-features"], server_edges));
+    let tests = dependencies(&["--workspace"], test_edges);
     let recompiled: Vec<_> = server.difference(&tests).collect();
     assert!(
         recompiled.is_empty(),
-        "the tests enable more features of these dependencies; enable them in quorate-server too: \
+        "the tests enable more features of these dependencies; enable them in quorate-cli too: \
              {recompiled:?}"
     );
     assert!(server.iter().any(|name| name.starts_with("wasmtime ")), "{server:?}");

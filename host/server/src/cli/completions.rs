@@ -1,10 +1,10 @@
 //! `quorate completions`: shell completion scripts for both programs.
 
 use super::{
+    NacosCommand,
     failure::Failure,
     output::{Output, Report},
 };
-use crate::release::RELEASE;
 use clap::{Args, ValueEnum};
 use clap_complete::Shell;
 use serde::Serialize;
@@ -37,10 +37,14 @@ impl Report for Completions {
     }
 }
 
-pub(super) fn run(arguments: &CompletionsArguments, output: Output) -> Result<(), Failure> {
+pub(super) fn run(
+    arguments: &CompletionsArguments,
+    output: Output,
+    nacos: NacosCommand,
+) -> Result<(), Failure> {
     let mut command = match arguments.program {
         Program::Quorate => super::command(),
-        Program::QuorateNacos => quorate_nacos::command(RELEASE),
+        Program::QuorateNacos => super::nacos::definition(nacos)?,
     };
     let name = command.get_name().to_owned();
     // Buffered, because the generator panics if standard output is closed.

@@ -86,7 +86,7 @@ mod tests {
             assert_eq!(
                 page, expected,
                 "the page is outdated; regenerate it with QUORATE_WRITE_DOCS=1 cargo test -p \
-                     quorate-server generated_page"
+                     quorate-cli generated_page"
             );
         }
     }

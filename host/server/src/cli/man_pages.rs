@@ -1,6 +1,7 @@
 //! Implements `quorate man-pages`, which writes one man page for each command of both programs.
 
 use super::{
+    NacosCommand,
     failure::Failure,
     output::{Output, Report},
 };
@@ -33,18 +34,19 @@ impl Report for ManPages {
     }
 }
 
-pub(super) fn run(arguments: &ManPagesArguments, output: Output) -> Result<(), Failure> {
-    let files = write_all(&arguments.directory).map_err(|error| {
+pub(super) fn run(arguments: &ManPagesArguments, output: Output, nacos: NacosCommand) -> Result<(), Failure> {
+    let programs = [super::command(), super::nacos::definition(nacos)?];
+    let files = write_all(programs, &arguments.directory).map_err(|error| {
         let message = format!("cannot write man pages to {}: {error}", arguments.directory.display());
         Failure::new(reason::FILE_FAILED, message).remedy("specify a writable directory")
     })?;
     output.print(&ManPages { files })
 }
 
-fn write_all(directory: &Path) -> io::Result<Vec<PathBuf>> {
+fn write_all(programs: [clap::Command; 2], directory: &Path) -> io::Result<Vec<PathBuf>> {
     fs::create_dir_all(directory)?;
     let mut files = Vec::new();
-    for program in [super::command(), quorate_nacos::command(RELEASE)] {
+    for program in programs {
         let mut program = program.disable_help_subcommand(true);
         // Gives subcommands their full names and the global options.
         program.build();

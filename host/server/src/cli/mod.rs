@@ -100,9 +100,12 @@ pub fn command() -> clap::Command {
     Arguments::command()
 }
 
+/// Returns the clap definition of `quorate-nacos` for a release. It is `None` in a build without the gateway.
+pub type NacosCommand = Option<fn(&'static str) -> clap::Command>;
+
 /// Parses the command line, runs the command, and returns the exit code.
 #[must_use]
-pub fn main() -> ExitCode {
+pub fn main(nacos: NacosCommand) -> ExitCode {
     if let Some(help_result) = help::handle_help_errors(env::args_os()) {
         return match help_result {
             Ok(()) => Exit::Success.into(),
@@ -128,11 +131,11 @@ pub fn main() -> ExitCode {
             Command::Dev(dev) if dev.plugin.directory.is_some() => LogMode::PluginDevelopment,
             _ => LogMode::Node,
         };
-        let result = run(arguments, output, log_mode);
+        let result = run(arguments, output, log_mode, nacos);
         logging::finish(result.as_ref().err().map(|failure| output.format_failure(failure)).as_deref());
         return result.map_or_else(|failure| failure.exit.into(), ExitCode::from);
     }
-    match run(arguments, output, LogMode::Command) {
+    match run(arguments, output, LogMode::Command, nacos) {
         Ok(exit) => exit.into(),
         Err(failure) => {
             output.print_failure(&failure);
@@ -141,7 +144,12 @@ pub fn main() -> ExitCode {
     }
 }
 
-fn run(arguments: Arguments, output: Output, log_mode: LogMode) -> Result<Exit, Failure> {
+fn run(
+    arguments: Arguments,
+    output: Output,
+    log_mode: LogMode,
+    nacos: NacosCommand,
+) -> Result<Exit, Failure> {
     let log = match arguments.command {
         Command::Serve(_) | Command::Gateway(_) => NODE_LOG_FILTER,
         Command::Backup(ref command) if matches!(**command, backup::BackupCommand::Run(_)) => NODE_LOG_FILTER,
@@ -169,12 +177,12 @@ fn run(arguments: Arguments, output: Output, log_mode: LogMode) -> Result<Exit, 
         .enable_all()
         .build()
         .map_err(|error| Failure::new(reason::INTERNAL, format!("failed to start threads: {error}")))?;
-    let result = runtime.block_on(dispatch(arguments.command, output));
+    let result = runtime.block_on(dispatch(arguments.command, output, nacos));
     runtime.shutdown_timeout(shutdown_timeout);
     result
 }
 
-async fn dispatch(command: Command, output: Output) -> Result<Exit, Failure> {
+async fn dispatch(command: Command, output: Output, nacos: NacosCommand) -> Result<Exit, Failure> {
     match command {
         Command::Serve(arguments) => start::serve(&arguments).await?,
         Command::Dev(arguments) => dev::run(arguments, output).await?,
@@ -204,9 +212,9 @@ async fn dispatch(command: Command, output: Output) -> Result<Exit, Failure> {
         Command::Audit(command) => audit::run(command, output).await?,
         Command::SupportBundle(arguments) => support_bundle::run(&arguments, output).await?,
         Command::Certificates(command) => certificates::run(command, output)?,
-        Command::Completions(arguments) => completions::run(&arguments, output)?,
+        Command::Completions(arguments) => completions::run(&arguments, output, nacos)?,
         Command::Library(arguments) => library::run(&arguments, output)?,
-        Command::ManPages(arguments) => man_pages::run(&arguments, output)?,
+        Command::ManPages(arguments) => man_pages::run(&arguments, output, nacos)?,
     }
     Ok(Exit::Success)
 }

@@ -1,6 +1,7 @@
-//! Starts the Nacos gateway as a child process, for `quorate dev --nacos`.
+//! The program `quorate-nacos`, which `quorate` documents, and starts for `quorate dev --nacos`.
 
-use super::failure::Failure;
+use super::{NacosCommand, failure::Failure};
+use crate::release::RELEASE;
 use quorate_proto::reason;
 use std::{
     env, io,
@@ -11,6 +12,15 @@ use std::{
 /// The gateway's default listen address.
 pub(super) const ADDRESS: &str = "127.0.0.1:8848";
 const PROGRAM: &str = "quorate-nacos";
+const BUILD_REMEDY: &str = "run `cargo xtask build` in the source tree";
+
+/// Returns the gateway's command line, for completions and man pages.
+pub(super) fn definition(nacos: NacosCommand) -> Result<clap::Command, Failure> {
+    nacos.map(|command| command(RELEASE)).ok_or_else(|| {
+        Failure::new(reason::INVALID_ARGUMENT, format!("this build does not include {PROGRAM}"))
+            .remedy(BUILD_REMEDY)
+    })
+}
 
 /// Locates the gateway's executable, which is installed in the same directory as `quorate`.
 pub(super) fn find() -> Result<PathBuf, Failure> {
@@ -20,7 +30,7 @@ pub(super) fn find() -> Result<PathBuf, Failure> {
             reason::FILE_FAILED,
             format!("{PROGRAM} was not found in the directory of the quorate executable"),
         )
-        .remedy(format!("copy {PROGRAM} into that directory from your Quorate build or installation"))
+        .remedy(format!("copy {PROGRAM} into that directory from your installation, or {BUILD_REMEDY}"))
     })
 }
 

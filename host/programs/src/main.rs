@@ -8,5 +8,8 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    quorate_server::cli::main()
+    #[cfg(feature = "nacos")]
+    return quorate_server::cli::main(Some(quorate_nacos::command));
+    #[cfg(not(feature = "nacos"))]
+    quorate_server::cli::main(None)
 }

@@ -1,9 +1,6 @@
-//! Sets `QUORATE_RELEASE` to the version and commit that `--version` prints, and embeds the plugin templates.
+//! Sets `QUORATE_RELEASE` to the version and commit that `--version` prints.
 //!
-//! Only this package depends on the commit, so a new commit recompiles no other crate of the product.
-
-#[path = "build/templates.rs"]
-mod templates;
+//! Only `host/server` and `host/programs` run this, so a new commit recompiles no other crate of the product.
 
 use std::{env, error::Error, path::Path, process::Command};
 
@@ -15,7 +12,7 @@ const ARCHIVED_COMMIT: &str = "$Format:%H$";
 /// depends on the clone.
 const COMMIT_DIGITS: usize = 8;
 
-fn main() -> Result<(), Box<dyn Error>> {
+pub(crate) fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-env-changed={COMMIT_VARIABLE}");
     let commit = match env::var(COMMIT_VARIABLE).ok().filter(|given| !given.is_empty()) {
         Some(given) => Some(abbreviate(&given).ok_or_else(|| {
@@ -25,7 +22,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     };
     let suffix = commit.map(|commit| format!(" ({commit})")).unwrap_or_default();
     println!("cargo::rustc-env=QUORATE_RELEASE={}{suffix}", env::var("CARGO_PKG_VERSION")?);
-    templates::generate()
+    Ok(())
 }
 
 fn abbreviate(commit: &str) -> Option<String> {
