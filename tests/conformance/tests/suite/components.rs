@@ -42,16 +42,13 @@ pub(crate) fn subject(language: &str, name: &str) -> Option<PluginUnderTest> {
 
 /// Returns the component `NAME.wasm`, or `None` if its language is skipped.
 pub(crate) fn component_unless_skipped(language: &str, name: &str) -> Option<PluginUnderTest> {
-    if let Ok(reason) = fs::read_to_string(directory().join(format!("{language}.skipped"))) {
-        report_skipped(name, &reason);
-        return None;
-    }
-    Some(component(&format!("{name}.wasm")))
+    (!skip_if_unbuildable(language)).then(|| component(&format!("{name}.wasm")))
 }
 
-/// Whether the machine lacks the toolchain of a language.
-pub(crate) fn is_skipped(language: &str) -> bool {
-    directory().join(format!("{language}.skipped")).exists()
+/// Returns whether this machine cannot build plugins in `language`. If so, reports the test as skipped.
+pub(crate) fn skip_if_unbuildable(language: &str) -> bool {
+    let reason = fs::read_to_string(directory().join(format!("{language}.skipped")));
+    reason.inspect(|reason| report_skipped(&format!("plugins in {language}"), reason)).is_ok()
 }
 
 /// Returns the compiled plugin for a file in the components directory.

@@ -38,6 +38,12 @@ macro_rules! languages {
             }
 
             #[test]
+            fn raw_plugin_does_not_import_user() {
+                use crate::components::{checked, skip_if_unbuildable};
+                assert!(skip_if_unbuildable(LANGUAGE) || !checked(LANGUAGE, "dictionary").imports_user);
+            }
+
+            #[test]
             fn balance_plugin_is_deterministic() {
                 crate::determinism::assert_deterministic(LANGUAGE, "balance");
             }

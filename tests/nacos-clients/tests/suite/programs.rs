@@ -3,6 +3,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -91,7 +92,9 @@ pub(crate) fn java(project: &str, class: &str) -> ProgramCommand {
     // Maven can run without a JDK, so check for the compiler separately.
     try_run(Command::new("javac").arg("-version"))?;
     let source = source(project);
-    let directory = install(&format!("java-{project}"), |directory| {
+    let mut dependencies = DefaultHasher::new();
+    fs::read(source.join("pom.xml")).expect("the project has a pom.xml").hash(&mut dependencies);
+    let directory = install(&format!("java-{project}-{:x}", dependencies.finish()), |directory| {
         let output = format!("-DoutputDirectory={}", directory.join("lib").display());
         let maven = ["-q", "-B", "dependency:copy-dependencies", "-DincludeScope=runtime", &output];
         try_run(Command::new("mvn").args(maven).current_dir(&source))

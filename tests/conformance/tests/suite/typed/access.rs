@@ -1,7 +1,6 @@
 //! Tests who may call the methods of typed plugins, and that raw plugins stay closed to users.
 
 use super::probe::{Probe, assert_same, rejection, request};
-use crate::components::{checked, is_skipped};
 use quorate_types::Caller;
 use serde_json::{Value, json};
 
@@ -52,12 +51,5 @@ fn assert_every_method_checks(probe: &mut Probe, kind: &str) {
                 "{kind}, {name}: {found}"
             );
         }
-    }
-}
-
-#[test]
-fn raw_plugins_do_not_import_user() {
-    for language in ["rust", "c", "go", "js", "python"].into_iter().filter(|language| !is_skipped(language)) {
-        assert!(!checked(language, "dictionary").imports_user, "{language}");
     }
 }

@@ -34,36 +34,51 @@ fn build_and_test_templates(language: &str) {
     assert!(failed.stderr.contains("expected the reply \"7\", found the reply \"1\""), "{failed:?}");
 }
 
-#[test]
-fn typed_templates_pass_their_script_and_generate_client() {
-    for (toolchain, option) in
-        [("rust", "--lang=rust"), ("js", "--lang=ts"), ("python", "--lang=python"), ("go", "--lang=go")]
-    {
-        if skip_if_unbuildable(toolchain) {
-            continue;
-        }
-        // A fixed path, because Rust dependencies are cached by the plugin's directory.
-        let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("typed-template");
-        fs::remove_dir_all(&directory).ok();
-        fs::create_dir_all(&directory).expect("the directory is created");
-        let run = |arguments: &[&str]| {
-            let output = quorate_in(&directory, "127.0.0.1:1", arguments, "");
-            assert_eq!(output.code, 0, "{option}, {arguments:?}: {output:?}");
-            output.stdout
-        };
-        run(&["plugin", "new", "counters", "--typed", option]);
-        run(&["plugin", "build", "counters"]);
-        run(&["plugin", "test", "counters.wasm", "counters/tests.toml"]);
-        let report = run(&["simulate", "counters", "--seeds=2"]);
-        assert!(
-            report.contains("passed 2 seeds") && !report.contains("never succeeded: counters.add"),
-            "{option}: {report}"
-        );
-        let client = run(&["client", "generate", "--lang", "ts", "counters.wasm"]);
-        for part in ["amount: number;", "Promise<number>", "value: number;", "next?: string", "NEGATIVE"] {
-            assert!(client.contains(part), "{option}: {part} is not in {client}");
-        }
+fn build_and_test_typed_template(toolchain: &str, option: &str) {
+    if skip_if_unbuildable(toolchain) {
+        return;
     }
+    // A fixed path, because Rust dependencies are cached by the plugin's directory.
+    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("typed-template-{toolchain}"));
+    fs::remove_dir_all(&directory).ok();
+    fs::create_dir_all(&directory).expect("the directory is created");
+    let run = |arguments: &[&str]| {
+        let output = quorate_in(&directory, "127.0.0.1:1", arguments, "");
+        assert_eq!(output.code, 0, "{option}, {arguments:?}: {output:?}");
+        output.stdout
+    };
+    run(&["plugin", "new", "counters", "--typed", option]);
+    run(&["plugin", "build", "counters"]);
+    run(&["plugin", "test", "counters.wasm", "counters/tests.toml"]);
+    let report = run(&["simulate", "counters", "--seeds=2"]);
+    assert!(
+        report.contains("passed 2 seeds") && !report.contains("never succeeded: counters.add"),
+        "{option}: {report}"
+    );
+    let client = run(&["client", "generate", "--lang", "ts", "counters.wasm"]);
+    for part in ["amount: number;", "Promise<number>", "value: number;", "next?: string", "NEGATIVE"] {
+        assert!(client.contains(part), "{option}: {part} is not in {client}");
+    }
+}
+
+#[test]
+fn typed_template_in_rust_passes_its_script_and_generates_a_client() {
+    build_and_test_typed_template("rust", "--lang=rust");
+}
+
+#[test]
+fn typed_template_in_typescript_passes_its_script_and_generates_a_client() {
+    build_and_test_typed_template("js", "--lang=ts");
+}
+
+#[test]
+fn typed_template_in_python_passes_its_script_and_generates_a_client() {
+    build_and_test_typed_template("python", "--lang=python");
+}
+
+#[test]
+fn typed_template_in_go_passes_its_script_and_generates_a_client() {
+    build_and_test_typed_template("go", "--lang=go");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::*;
 use quorate_client::{Event, EventStream, Outcome, WatchItem, WatchOptions};
-use quorate_end_to_end::skip_if_unbuildable;
+use quorate_end_to_end::{precompile, skip_if_unbuildable};
 use std::collections::BTreeSet;
 
 /// Returns the IDs and routing keys of the first `count` retained events.
@@ -51,33 +51,48 @@ async fn next_event(watch: &mut EventStream) -> Event {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn events_emitted_by_scheduled_calls_carry_routing_key_in_every_language() {
-    let cluster = cluster(1).await;
-    for (toolchain, probe) in
-        [("rust", "probe-rust"), ("go", "probe-go"), ("js", "probe-typescript"), ("python", "probe-python")]
-    {
-        if skip_if_unbuildable(toolchain) {
-            continue;
-        }
-        // Compiling an interpreter can take longer than `Cluster::upload` waits.
-        let (reference, file) = (format!("test/{probe}@1"), component(probe).display().to_string());
-        let uploaded = cluster.quorate(&["plugin", "upload", &reference, &file, "--timeout", "10min"]);
-        assert_eq!(uploaded.code, 0, "{uploaded:?}");
-        // In a hashed group, a key differs from the position under which its calls are stored.
-        json(&cluster, &format!("group create test/{probe} --plugin {reference} --hashed 1"));
-        let group = handle(&cluster, probe);
-        let mut all = group.watch(WatchOptions::default()).await.expect("the watch starts");
-        let mut zoe_watch = group.watch(WatchOptions::default().key("zoë")).await.expect("the watch starts");
-        for key in ["ada", "zoë"] {
-            let args = serde_json::json!({ "route": key, "id": "a", "at": "2020-01-01T00:00:00.000Z" });
-            let plan = serde_json::json!({ "method": "plan", "args": args }).to_string();
-            let answer = group.for_key(key).submit(plan).await.expect("applied");
-            assert!(matches!(answer.outcome, Outcome::Reply(_)), "{probe}: {answer:?}");
-            assert_eq!(next_event(&mut all).await.key, Some(key.into()), "{probe}");
-        }
-        assert_eq!(next_event(&mut zoe_watch).await.key, Some("zoë".into()), "{probe}");
+async fn assert_events_of_scheduled_calls_carry_routing_key(toolchain: &str, probe: &str) {
+    if skip_if_unbuildable(toolchain) {
+        return;
     }
+    let (reference, file) = (format!("test/{probe}@1"), component(probe).display().to_string());
+    precompile(&component(probe));
+    let cluster = cluster(1).await;
+    let uploaded = cluster.quorate(&["plugin", "upload", &reference, &file]);
+    assert_eq!(uploaded.code, 0, "{uploaded:?}");
+    // In a hashed group, a key differs from the position under which its calls are stored.
+    json(&cluster, &format!("group create test/{probe} --plugin {reference} --hashed 1"));
+    let group = handle(&cluster, probe);
+    let mut all = group.watch(WatchOptions::default()).await.expect("the watch starts");
+    let mut zoe_watch = group.watch(WatchOptions::default().key("zoë")).await.expect("the watch starts");
+    for key in ["ada", "zoë"] {
+        let args = serde_json::json!({ "route": key, "id": "a", "at": "2020-01-01T00:00:00.000Z" });
+        let plan = serde_json::json!({ "method": "plan", "args": args }).to_string();
+        let answer = group.for_key(key).submit(plan).await.expect("applied");
+        assert!(matches!(answer.outcome, Outcome::Reply(_)), "{probe}: {answer:?}");
+        assert_eq!(next_event(&mut all).await.key, Some(key.into()), "{probe}");
+    }
+    assert_eq!(next_event(&mut zoe_watch).await.key, Some("zoë".into()), "{probe}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn events_of_scheduled_calls_carry_routing_key_in_rust() {
+    assert_events_of_scheduled_calls_carry_routing_key("rust", "probe-rust").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn events_of_scheduled_calls_carry_routing_key_in_go() {
+    assert_events_of_scheduled_calls_carry_routing_key("go", "probe-go").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn events_of_scheduled_calls_carry_routing_key_in_typescript() {
+    assert_events_of_scheduled_calls_carry_routing_key("js", "probe-typescript").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn events_of_scheduled_calls_carry_routing_key_in_python() {
+    assert_events_of_scheduled_calls_carry_routing_key("python", "probe-python").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
