@@ -1,6 +1,6 @@
 //! Runs Cargo and other programs, and prints their command lines.
 
-use crate::{paths, rocksdb};
+use crate::{estimates, paths, rocksdb, setup};
 use anyhow::{Context, Result, bail};
 use std::{
     env,
@@ -9,10 +9,6 @@ use std::{
     process::Command,
     time::{Duration, Instant},
 };
-
-/// The environment variable that points the RocksDB crate to a prebuilt library, so that it does not compile
-/// its own.
-const ROCKSDB_LIB_DIR_VARIABLE: &str = "ROCKSDB_LIB_DIR";
 
 /// The prefixes of the environment variables that `cargo run` sets to describe the xtask package itself.
 const PACKAGE_VARIABLE_PREFIXES: [&str; 2] = ["CARGO_MANIFEST_", "CARGO_PKG_"];
@@ -38,9 +34,7 @@ pub(crate) fn tool(program: &Path) -> Result<Command> {
 }
 
 fn with_rocksdb(mut command: Command) -> Result<Command> {
-    if env::var_os(ROCKSDB_LIB_DIR_VARIABLE).is_none() {
-        command.env(ROCKSDB_LIB_DIR_VARIABLE, rocksdb::library()?).env("ROCKSDB_STATIC", "1");
-    }
+    rocksdb::provide_for_development(&mut command)?;
     Ok(command)
 }
 
@@ -61,16 +55,27 @@ fn in_checkout(program: &OsStr) -> Result<Command> {
     Ok(command)
 }
 
+/// Selects the package of `quorate` and `quorate-nacos`. It enables the same features of its dependencies as the
+/// whole workspace, so a build that also selects it shares their code with all other builds.
+pub(crate) const SERVER: &str = "--package=quorate-server";
+
 /// Builds the binaries `quorate` and `quorate-nacos`.
-///
-/// Their dependencies have the same features as in a build of the whole workspace, which can therefore reuse
-/// them.
 pub(crate) fn build_server() -> Result<()> {
-    let mut command = cargo("build", &["--locked", "--package", "quorate-server"])?;
-    print_progress(
-        "building the server: the first build takes 5 to 14 minutes on 2 cores, later builds take seconds",
-    );
-    run(&mut command)
+    build_server_with(&[])
+}
+
+/// Builds only `quorate`, unless `quorate-nacos` has been built before and would become outdated.
+pub(crate) fn build_server_without_nacos() -> Result<()> {
+    build_server_with(if paths::nacos_binary()?.exists() { &[] } else { &["--no-default-features"] })
+}
+
+fn build_server_with(arguments: &[&str]) -> Result<()> {
+    setup::ensure_server_dependencies()?;
+    let mut command = cargo("build", &["--locked", SERVER])?;
+    if !paths::binary()?.exists() {
+        print_progress(&format!("building the server: {}", estimates::DEMO));
+    }
+    run(command.args(arguments))
 }
 
 /// Prints a command and runs it to completion. Fails if it exits with an error.
@@ -97,9 +102,9 @@ pub(crate) fn output(command: &mut Command) -> Result<String> {
         .with_context(|| format!("{} printed invalid UTF-8", CommandLine(command)))
 }
 
-/// Runs git in the checkout, and returns its standard output.
+/// Runs git in the repository, and returns its standard output.
 pub(crate) fn git(arguments: &[&str]) -> Result<String> {
-    output(Command::new("git").args(arguments).current_dir(paths::checkout()))
+    output(Command::new("git").args(arguments).current_dir(paths::repository()))
 }
 
 /// Returns whether a program runs and exits successfully. Its output is discarded.

@@ -41,7 +41,7 @@ fn check_release_scripts() -> Result<()> {
     cargo::run(Command::new(&shellcheck).current_dir(paths::checkout()).arg("packaging/verify.sh"))?;
     let mut actionlint = Command::new(install("actionlint", ACTIONLINT_VERSION)?);
     actionlint.current_dir(paths::checkout()).arg("-shellcheck").arg(shellcheck);
-    cargo::run(actionlint.arg(".github/workflows/release.yml"))
+    cargo::run(actionlint.args([".github/workflows/release.yml", ".github/workflows/tests.yml"]))
 }
 
 fn check_documentation() -> Result<()> {

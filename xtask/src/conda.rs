@@ -9,10 +9,15 @@ use std::{fs, path::PathBuf, process::Command};
 
 const INSTALLERS: [&str; 3] = ["micromamba", "mamba", "conda"];
 
+/// Returns the directory in which [`install`] installs a package.
+pub(crate) fn prefix(package: &str, version: &str) -> Result<PathBuf> {
+    Ok(paths::cache()?.join(format!("{package}-{version}")))
+}
+
 /// Installs a package unless it is cached, and returns the directory of its programs.
 pub(crate) fn install(package: &str, version: &str) -> Result<PathBuf> {
     let cache = paths::cache()?;
-    let directory = cache.join(format!("{package}-{version}"));
+    let directory = prefix(package, version)?;
     if !directory.exists() {
         let installer = INSTALLERS.into_iter().find(|name| succeeds(Command::new(name).arg("--version")));
         let installer = installer.context("micromamba, mamba and conda are not installed")?;

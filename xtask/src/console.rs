@@ -2,12 +2,12 @@
 
 use crate::{
     availability::{download, or_skip, unavailable},
-    cargo,
+    build_copy, cargo,
     clients::{
         Server,
         typescript::{CHROMIUM_VARIABLE, check_toolchain, chromium, npm},
     },
-    paths, stamp,
+    paths, stamp, versions,
 };
 use anyhow::{Context, Result};
 use clap::ValueEnum;
@@ -26,8 +26,8 @@ pub(crate) enum Task {
 pub(crate) fn run(task: Task) -> Result<()> {
     match task {
         Task::Build => cargo::run(&mut script("build")?),
-        Task::Check => check(),
-        Task::Test => test(&Server::find_or_build()?),
+        Task::Check => build_copy::within(check),
+        Task::Test => build_copy::within(|| test(&Server::find_or_build()?)),
     }
 }
 
@@ -36,9 +36,12 @@ pub(crate) fn check() -> Result<()> {
         // This script generates one of the inputs of the check.
         cargo::run(&mut script("types")?)?;
         let inputs = ["console", "console/dist"].map(|path| paths::checkout().join(path));
-        stamp::run_if_changed(&paths::cache()?.join("console-check.stamp"), inputs, || {
-            cargo::run(&mut script("check")?)
-        })
+        stamp::run_if_changed(
+            &paths::cache()?.join("console-check.stamp"),
+            &versions::of("js"),
+            inputs,
+            || cargo::run(&mut script("check")?),
+        )
     };
     or_skip("the console's checks", check())
 }

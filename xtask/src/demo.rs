@@ -1,6 +1,6 @@
 //! `cargo xtask demo`: runs the demo scenarios on real processes with real input.
 
-use crate::{cargo, paths, plugins, released, seaweedfs, setup};
+use crate::{build_copy, cargo, paths, plugins, released, seaweedfs, setup};
 use anyhow::Result;
 use std::process::Command;
 
@@ -9,23 +9,27 @@ const END_TO_END: &str = "quorate-end-to-end";
 /// Runs the selected demo. The default one needs only the server binary, which embeds its plugins and its
 /// input.
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
-    setup::ensure_server_dependencies()?;
-    cargo::build_server()?;
-    match arguments {
-        [subject] if subject == "nacos" => nacos(),
-        [subject] if subject == "upgrade" => upgrade(),
-        [subject] if subject == "restore" => restore(),
-        [subject] if subject == "heal" => heal(),
-        [subject] if subject == "ranges" => ranges(),
-        [subject] if subject == "bank" => bank(),
-        _ => cargo::run(Command::new(paths::binary()?).arg("demo").args(arguments)),
-    }
+    let demo = match arguments {
+        [subject] if subject == "nacos" => nacos,
+        [subject] if subject == "upgrade" => upgrade,
+        [subject] if subject == "restore" => restore,
+        [subject] if subject == "heal" => heal,
+        [subject] if subject == "ranges" => ranges,
+        [subject] if subject == "bank" => bank,
+        _ => {
+            build_copy::within(cargo::build_server_without_nacos)?;
+            // This demo can keep its cluster running, so it must not hold the build lock.
+            return cargo::run(Command::new(paths::binary()?).arg("demo").args(arguments));
+        }
+    };
+    build_copy::within(demo)
 }
 
 /// Runs the tests in which published Nacos client libraries use the gateway, including during node failures,
 /// and shows the tests' output.
 fn nacos() -> Result<()> {
-    let package = ["--locked", "--package", "quorate-nacos-clients", "--test", "suite"];
+    cargo::build_server()?;
+    let package = ["--locked", cargo::SERVER, "--package", "quorate-nacos-clients", "--test", "suite"];
     let test = [&package[..], &["programs_with", "--", "--nocapture"]].concat();
     cargo::run(cargo::cargo("test", &test)?.env("QUORATE_BINARY", paths::binary()?))
 }
@@ -63,9 +67,11 @@ fn bank() -> Result<()> {
 
 fn test_command(package: &str, filter: &str) -> Result<Command> {
     setup::ensure_dependencies()?;
+    cargo::build_server_without_nacos()?;
     plugins::build_only("counter")?;
     let components = plugins::build_only("kv")?;
-    let mut test = cargo::cargo("test", &["--locked", "--package", package, "--test", "suite"])?;
+    let mut test =
+        cargo::cargo("test", &["--locked", cargo::SERVER, "--package", package, "--test", "suite"])?;
     test.args([filter, "--", "--nocapture"]);
     test.env("QUORATE_BINARY", paths::binary()?).env("QUORATE_PLUGINS", components);
     Ok(test)

@@ -9,7 +9,7 @@ use anyhow::Result;
 pub(crate) fn run() -> Result<()> {
     setup::ensure_dependencies()?;
     for manifest in workspaces::all() {
-        let arguments = ["--fix", "--allow-dirty", "--workspace", "--all-targets"];
+        let arguments = ["--fix", "--allow-dirty", "--allow-no-vcs", "--workspace", "--all-targets"];
         cargo::run(&mut cargo_for(manifest, "clippy", &arguments)?)?;
     }
     workspaces::format(&[])

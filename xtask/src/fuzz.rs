@@ -1,6 +1,7 @@
 //! `cargo xtask fuzz`: runs the parsers under libFuzzer. See `tests/fuzz/README.md`.
 
 use crate::{
+    build_copy,
     cargo::{self, cargo, print_progress},
     paths, setup, tools,
 };
@@ -28,7 +29,7 @@ const TARGETS: [(&str, &str, &str); 7] = [
     ("identifiers", "quorate-api", "fuzz::identifiers"),
     ("http_request", "quorate-api", "fuzz::http_request"),
     ("nacos_request", "quorate-nacos", "fuzz"),
-    ("command_file", "quorate-server", "cli::fuzz"),
+    ("command_file", "quorate-cli", "cli::fuzz"),
 ];
 
 #[derive(clap::Args)]
@@ -52,7 +53,7 @@ pub(crate) fn run(Arguments { targets, seconds, input, no_run }: Arguments) -> R
     if let Some(input) = &input {
         ensure!(input.is_file(), "{} is not a file", input.display());
     }
-    let fuzzer = &Fuzzer::build()?;
+    let fuzzer = &build_copy::within(Fuzzer::build)?;
     if no_run {
         return Ok(());
     }
@@ -106,7 +107,7 @@ impl Fuzzer {
         let (mut manifest, main) = (template("Cargo.toml.in")?, template("target.rs")?);
         for (name, package, module) in TARGETS {
             manifest.push_str(&format!("\n[[bin]]\nname = \"{name}\"\npath = \"{name}.rs\"\n"));
-            let library = package.replace('-', "_");
+            let library = if package == "quorate-cli" { "quorate_server" } else { package }.replace('-', "_");
             let source = format!("{main}\nextern crate {library};\nuse {library}::{module} as harness;\n");
             self.write_if_changed(&format!("{name}.rs"), &source)?;
         }

@@ -10,7 +10,7 @@ const VERSION: &str = "4.2.0";
 /// The environment variable that names the directory of `helm`. Tests read it too.
 const DIRECTORY_VARIABLE: &str = "QUORATE_HELM";
 
-fn directory() -> Result<PathBuf> {
+pub(crate) fn directory() -> Result<PathBuf> {
     if let Some(directory) = env::var_os(DIRECTORY_VARIABLE) {
         return Ok(directory.into());
     }

@@ -44,6 +44,11 @@ pub(crate) const ALL: [Language; 5] = [
     },
 ];
 
+/// Returns the names of all plugin languages.
+pub(crate) fn names() -> [&'static str; 5] {
+    ALL.map(|language| language.name)
+}
+
 impl Language {
     /// Checks that this machine can build plugins in the language. The error is a one-line reason.
     pub(crate) fn check_toolchain(&self) -> Result<(), String> {

@@ -4,6 +4,7 @@
 
 mod availability;
 mod bench;
+mod build_copy;
 mod cargo;
 mod check;
 mod clients;
@@ -12,6 +13,7 @@ mod conda;
 mod console;
 mod demo;
 mod docs;
+mod estimates;
 mod fix;
 mod fuzz;
 mod go;
@@ -22,6 +24,7 @@ mod parallel;
 mod paths;
 mod peers;
 mod plugins;
+mod profile;
 mod release;
 mod released;
 mod rocksdb;
@@ -32,9 +35,11 @@ mod stamp;
 mod test;
 mod tools;
 mod unpacked;
+mod versions;
 mod workspaces;
 
 use clap::{Parser, Subcommand};
+use profile::Profile;
 
 #[derive(Parser)]
 #[command(
@@ -55,7 +60,9 @@ enum Command {
         #[arg(long)]
         go: bool,
     },
-    /// Build everything and run the demo on three nodes
+    /// Build `quorate` and `quorate-nacos` for development
+    Build,
+    /// Build the server and run the demo on three nodes
     Demo {
         /// `upgrade` shows a rolling upgrade from the previous release, `restore` a disaster recovery from S3, `heal`
         /// automatic repair and balancing, `ranges` automatic splits and merges, `bank` exactly-once transfers, and
@@ -63,7 +70,7 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Run every test, or those that a change can affect
+    /// Run the first tier of tests, all tests, or those that a change can affect
     Test(test::Arguments),
     /// Check, test or regenerate the Python, TypeScript, Go and Java client libraries
     Clients(clients::Arguments),
@@ -83,6 +90,9 @@ enum Command {
     Fuzz(fuzz::Arguments),
     /// Benchmark a cluster of real processes, or compare it with other systems
     Bench {
+        /// Measure the release profile, as published figures do, instead of one that builds in minutes
+        #[arg(long)]
+        release: bool,
         /// The benchmark and its arguments: load, growth, neighbour, shares, failover, density, placement, snapshot, metrics,
         /// backup, clients, console, protection, nacos, ranges, indexes, retention, machine, messages, users or peers;
         /// add --help for its options
@@ -125,37 +135,49 @@ enum Command {
 fn main() -> anyhow::Result<()> {
     match Arguments::parse().command {
         Command::Setup { go } => setup::run(go),
+        Command::Build => build_copy::within(cargo::build_server),
         Command::Demo { arguments } => demo::run(&arguments),
-        Command::Test(arguments) => test::run(&arguments),
+        Command::Test(arguments) => build_copy::within(|| test::run(&arguments)),
         Command::Clients(arguments) => clients::run(&arguments),
         Command::Console { task } => console::run(task),
         Command::Sim { arguments } => sim::run(&arguments),
         Command::Fuzz(arguments) => fuzz::run(arguments),
-        Command::Bench { arguments } => match arguments.split_first() {
-            Some((first, others)) if first == "peers" => peers::run("compare", others),
-            Some((first, others)) if first == "messages" || first == "users" => peers::run(first, others),
-            // Run the comparison with RheaKV even if the benchmark misses a performance goal.
-            Some((first, [])) if first == "ranges" => {
-                bench::run(&arguments).and(peers::run("compare", &["--scenario=ranges".to_owned()]))
-            }
-            _ => bench::run(&arguments),
-        },
-        Command::Profile { arguments } => peers::run("profile", &arguments),
-        Command::Endurance { arguments } => {
-            let run_on_cluster = || bench::run(&[&["endurance".to_owned()], &arguments[..]].concat());
+        Command::Bench { release, arguments } => {
+            // These write figures to the manual.
+            let publishes = arguments.iter().any(|word| word == "--publish" || word == "growth");
+            let profile = if release || publishes { Profile::Release } else { Profile::Optimized };
             match arguments.split_first() {
-                Some((first, names)) if first == "tests" => test::endurance(names),
-                Some(_) => run_on_cluster(),
-                None => test::endurance(&[]).and(run_on_cluster()),
+                Some((first, others)) if first == "peers" => peers::run(profile, "compare", others),
+                Some((first, others)) if first == "messages" || first == "users" => {
+                    peers::run(profile, first, others)
+                }
+                // Run the comparison with RheaKV even if the benchmark misses a performance goal.
+                Some((first, [])) if first == "ranges" => bench::run(profile, &arguments).and(peers::run(
+                    profile,
+                    "compare",
+                    &["--scenario=ranges".to_owned()],
+                )),
+                _ => bench::run(profile, &arguments),
             }
         }
-        Command::Dashboard => bench::run(&[bench::DASHBOARD.to_owned()]),
+        Command::Profile { arguments } => peers::run(Profile::Release, "profile", &arguments),
+        Command::Endurance { arguments } => {
+            let run_tests = |names| build_copy::within(|| test::endurance(names));
+            let run_on_cluster =
+                || bench::run(Profile::Optimized, &[&["endurance".to_owned()], &arguments[..]].concat());
+            match arguments.split_first() {
+                Some((first, names)) if first == "tests" => run_tests(names),
+                Some(_) => run_on_cluster(),
+                None => run_tests(&[]).and(run_on_cluster()),
+            }
+        }
+        Command::Dashboard => bench::run(Profile::Optimized, &[bench::DASHBOARD.to_owned()]),
         Command::Docs => docs::run(),
         Command::Release => release::run(),
         Command::Package(arguments) => package::run(arguments),
         Command::Components { check: true } => components::check(),
         Command::Components { check: false } => components::rebuild(),
-        Command::Check => check::run(),
-        Command::Fix => fix::run(),
+        Command::Check => build_copy::within(check::run),
+        Command::Fix => build_copy::editing(fix::run),
     }
 }

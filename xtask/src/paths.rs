@@ -1,13 +1,19 @@
 //! The paths of the checkout, and of the build outputs in the cache outside it.
 
+use crate::build_copy;
 use anyhow::{Context, Result};
 use std::{
     env,
     path::{Path, PathBuf},
 };
 
-/// Returns the root of the checkout.
+/// Returns the root of the sources to build: their copy within [`build_copy::within`], and otherwise the repository.
 pub(crate) fn checkout() -> &'static Path {
+    build_copy::current().unwrap_or_else(repository)
+}
+
+/// Returns the root of the developer's own files and git history.
+pub(crate) fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask/ is inside the checkout")
 }
 
@@ -24,7 +30,7 @@ pub(crate) fn cache() -> Result<PathBuf> {
 /// Returns Cargo's target directory, which is in the cache unless `CARGO_TARGET_DIR` is set.
 pub(crate) fn target() -> Result<PathBuf> {
     match env::var_os("CARGO_TARGET_DIR").filter(|value| !value.is_empty()) {
-        Some(target) => Ok(checkout().join(target)),
+        Some(target) => Ok(repository().join(target)),
         None => Ok(cache()?.join("target")),
     }
 }
@@ -45,19 +51,14 @@ pub(crate) fn binary() -> Result<PathBuf> {
     Ok(target()?.join("debug/quorate"))
 }
 
-/// Returns the path of a binary built with the `release` profile.
-pub(crate) fn release_binary(name: &str) -> Result<PathBuf> {
-    Ok(target()?.join("release").join(name))
+/// Returns the path of the `quorate-nacos` binary that [`crate::cargo::build_server`] builds.
+pub(crate) fn nacos_binary() -> Result<PathBuf> {
+    Ok(target()?.join("debug/quorate-nacos"))
 }
 
-/// Returns the path of the debug build of `benchmarks`.
-pub(crate) fn benchmarks() -> Result<PathBuf> {
-    Ok(target()?.join("debug/examples/benchmarks"))
-}
-
-/// Returns the path of the release build of `benchmarks`.
-pub(crate) fn release_benchmarks() -> Result<PathBuf> {
-    Ok(target()?.join("release/examples/benchmarks"))
+/// Returns the directory with `COMMIT/quorate` for each earlier release that has been built.
+pub(crate) fn released() -> Result<PathBuf> {
+    Ok(cache()?.join("released"))
 }
 
 /// Returns the path of the `peers` harness, which compares Quorate with other systems.

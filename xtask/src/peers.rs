@@ -3,7 +3,9 @@
 
 use crate::{
     cargo::{self, print_progress},
-    go, paths, release, setup,
+    go, languages, paths,
+    profile::Profile,
+    release, setup,
     workspaces::{PEERS, cargo_for},
 };
 use anyhow::{Context, Result};
@@ -19,7 +21,7 @@ use std::{
 const BINARY_VARIABLE: &str = "QUORATE_BINARY";
 
 /// Builds the harness, and runs its subcommand `command` with `arguments`. See its `--help`.
-pub(crate) fn run(command: &str, arguments: &[String]) -> Result<()> {
+pub(crate) fn run(profile: Profile, command: &str, arguments: &[String]) -> Result<()> {
     cargo::run(&mut cargo_for(PEERS, "build", &["--locked", "--release", "--example", "peers"])?)?;
     let mut peers = Command::new(paths::peers()?);
     peers.arg(command).args(arguments);
@@ -27,12 +29,12 @@ pub(crate) fn run(command: &str, arguments: &[String]) -> Result<()> {
         return cargo::run(&mut peers);
     }
     setup::ensure_dependencies()?;
-    setup::install_language_dependencies();
+    setup::install_language_dependencies(&languages::names());
     let cache = paths::cache()?.join("peers");
     // Avoid the system's temporary directory, which may be a tmpfs, where syncs cost nothing.
     let data = cache.join("data");
     fs::create_dir_all(&data).with_context(|| format!("cannot create {}", data.display()))?;
-    let quorate = quorate_binary()?;
+    let quorate = quorate_binary(profile)?;
     cargo::run(
         peers
             .env(BINARY_VARIABLE, quorate)
@@ -42,11 +44,15 @@ pub(crate) fn run(command: &str, arguments: &[String]) -> Result<()> {
     )
 }
 
-/// Returns the binary to measure: an optimized release build, unless `QUORATE_BINARY` is set.
-fn quorate_binary() -> Result<PathBuf> {
+/// Returns the binary to measure, which it builds unless `QUORATE_BINARY` is set.
+fn quorate_binary(profile: Profile) -> Result<PathBuf> {
     if let Some(binary) = env::var_os(BINARY_VARIABLE) {
         print_progress(&format!("measuring {}, set by {BINARY_VARIABLE}", binary.display()));
         return Ok(binary.into());
+    }
+    if profile == Profile::Optimized {
+        cargo::run(&mut profile.build()?)?;
+        return profile.binary("quorate");
     }
     release::run()?;
     Ok(paths::release()?.join("quorate"))

@@ -1,6 +1,11 @@
 //! Builds the repository's plugins, as `quorate plugin build` does.
 
-use crate::{cargo::print_progress, languages, parallel::for_each_parallel, paths, stamp};
+use crate::{
+    cargo::{self, plain_cargo, print_progress},
+    languages,
+    parallel::for_each_parallel,
+    paths, stamp, versions,
+};
 use anyhow::{Context, Result};
 use std::{
     env, fs,
@@ -38,15 +43,13 @@ pub(crate) const TYPED_PLUGINS: [(&str, &str, &str); 4] = [
 ];
 
 /// The sources of the toolchain, which every build depends on.
-const TOOLCHAIN_INPUTS: [&str; 8] = [
+const TOOLCHAIN_INPUTS: [&str; 6] = [
     "tools/toolchain/src",
     "tools/toolchain/Cargo.toml",
     "guest-sdk/go/toolchain",
     "guest-sdk/js/toolchain",
     "guest-sdk/python/toolchain",
     "wit",
-    "Cargo.lock",
-    "Cargo.toml",
 ];
 /// The workspaces and SDKs that plugins in Rust share.
 const RUST_INPUTS: [&str; 6] = [
@@ -58,55 +61,77 @@ const RUST_INPUTS: [&str; 6] = [
     "guest-sdk/values",
 ];
 
-/// Builds all plugins, and returns the output directory. It contains `NAME.wasm` for each plugin, and
-/// `LANGUAGE-NAME.wasm` for the examples. If this machine cannot build a language, `LANGUAGE.skipped`
-/// contains the reason instead.
-pub(crate) fn build() -> Result<PathBuf> {
-    let directory = paths::plugins()?;
-    fs::create_dir_all(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
-    let rust_builds =
-        RUST_PLUGINS.map(|(source, name)| (source.to_owned(), directory.join(format!("{name}.wasm"))));
-    let mut language_builds = Vec::new();
-    // Reverse the order to put Rust last, because its builds would wait for the standard library (see below).
-    for language in languages::ALL.into_iter().rev() {
-        let skipped = directory.join(format!("{}.skipped", language.name));
-        if let Err(reason) = language.check_toolchain() {
-            print_progress(&format!("plugins in {} cannot be built: {reason}", language.title));
-            fs::write(&skipped, reason).with_context(|| format!("cannot write {}", skipped.display()))?;
-            continue;
-        }
-        // Remove the marker that an earlier run may have left.
-        fs::remove_file(&skipped).ok();
-        // A Python component is slow to build, so the SDK's own tests run `notes` natively.
-        let examples =
-            EXAMPLE_PLUGINS.into_iter().filter(|&name| (language.name, name) != ("python", "notes"));
-        language_builds.extend(examples.map(|name| {
-            let component = directory.join(format!("{}-{name}.wasm", language.name));
-            (format!("examples/plugins/{}/{name}", language.name), component)
-        }));
-        for (_, source, name) in
-            TYPED_PLUGINS.into_iter().filter(|(plugin_language, ..)| *plugin_language == language.name)
-        {
-            language_builds.push((source.to_owned(), directory.join(format!("{name}.wasm"))));
-        }
+/// The reason with which a test skips a language that it has not declared.
+pub(crate) const NOT_REQUESTED: &str = "xtask/src/test/suites.rs does not list this language for the test";
+
+/// A plugin of the repository.
+struct Plugin {
+    language: &'static str,
+    source: String,
+    /// The component's name, without `.wasm`.
+    name: String,
+}
+
+/// Returns the plugins in a language.
+fn written_in(language: &'static str) -> Vec<Plugin> {
+    let mut plugins = Vec::new();
+    let mut add = |source: &str, name: &str| {
+        plugins.push(Plugin { language, source: source.into(), name: name.into() })
+    };
+    for (_, source, name) in TYPED_PLUGINS.into_iter().filter(|(other, ..)| *other == language) {
+        add(source, name);
+    }
+    if language == "rust" {
+        RUST_PLUGINS.into_iter().for_each(|(source, name)| add(source, name));
+    } else {
         // The `bank` example covers messages in Rust.
-        if language.name != "rust" {
-            let component = directory.join(format!("{}-relay.wasm", language.name));
-            language_builds.push((format!("tests/conformance/relay/{}", language.name), component));
-        }
-        // `tests/execution` has committed components for the other languages, but the Python component is too
-        // large to commit.
-        if language.name == "python" {
-            language_builds
-                .push(("tests/execution/programs/python".to_owned(), directory.join("python-corpus.wasm")));
+        add(&format!("tests/conformance/relay/{language}"), &format!("{language}-relay"));
+    }
+    // A Python component is slow to build, so the SDK's own tests run `notes` natively.
+    for name in EXAMPLE_PLUGINS.into_iter().filter(|&name| (language, name) != ("python", "notes")) {
+        add(&format!("examples/plugins/{language}/{name}"), &format!("{language}-{name}"));
+    }
+    // `tests/execution` has committed components for the other languages, but Python's is too large to commit.
+    if language == "python" {
+        add("tests/execution/programs/python", "python-corpus");
+    }
+    plugins
+}
+
+/// Returns the paths of the components in a language.
+pub(crate) fn components(language: &'static str) -> Result<Vec<PathBuf>> {
+    written_in(language).iter().map(Plugin::component).collect()
+}
+
+/// Like [`build`], for all languages.
+pub(crate) fn build_all() -> Result<PathBuf> {
+    build(&languages::names())
+}
+
+/// Builds the plugins in these languages, and returns the output directory. It contains `NAME.wasm` for each plugin,
+/// and `LANGUAGE-NAME.wasm` for the examples. For a language that was not built, `LANGUAGE.skipped` contains the
+/// reason, so that no test uses its outdated components.
+pub(crate) fn build(names: &[&str]) -> Result<PathBuf> {
+    let directory = paths::plugins()?;
+    let mut plugins = Vec::new();
+    for language in languages::ALL {
+        let skipped = directory.join(format!("{}.skipped", language.name));
+        if !names.contains(&language.name) {
+            stamp::write(&skipped, NOT_REQUESTED)?;
+        } else if let Err(reason) = language.check_toolchain() {
+            print_progress(&format!("plugins in {} cannot be built: {reason}", language.title));
+            stamp::write(&skipped, reason)?;
+        } else {
+            fs::remove_file(&skipped).ok();
+            plugins.extend(written_in(language.name));
         }
     }
     // Start one Rust plugin first and the others last. It may have to build the standard library, which
     // blocks all other Rust builds.
-    let (first, others) = rust_builds.split_at(1);
-    let builds = [first, &language_builds[..], others].concat();
-    for_each_parallel(builds, |(source, component)| build_if_changed(&source, &component))?;
-    Ok(directory)
+    if let Some((_, others)) = plugins.split_first_mut() {
+        others.sort_by_key(|plugin| plugin.language == "rust");
+    }
+    build_changed(plugins)
 }
 
 /// Returns the directory of prebuilt plugins that `QUORATE_PLUGINS` names. A benchmark needs it if the older
@@ -117,30 +142,41 @@ pub(crate) fn prebuilt() -> Option<PathBuf> {
     Some(directory)
 }
 
-/// Builds only the named plugin, and returns the output directory.
+/// Builds only the named Rust plugin, and returns the output directory.
 pub(crate) fn build_only(name: &str) -> Result<PathBuf> {
-    let directory = paths::plugins()?;
-    fs::create_dir_all(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
-    let found = RUST_PLUGINS.iter().find(|(_, built)| *built == name);
-    let (source, _) = found.with_context(|| format!("no plugin is named {name}"))?;
-    build_if_changed(source, &directory.join(format!("{name}.wasm")))?;
-    Ok(directory)
+    let found = written_in("rust").into_iter().find(|plugin| plugin.name == name);
+    build_changed(vec![found.with_context(|| format!("no plugin is named {name}"))?])
 }
 
-fn build_if_changed(source: &str, component: &Path) -> Result<()> {
-    let stamp = component.with_extension("stamp");
-    // Force a rebuild if the component is missing or was replaced after the stamp was written.
-    let modified = |path: &Path| path.metadata().and_then(|metadata| metadata.modified()).ok();
-    if modified(component).is_none_or(|built| Some(built) > modified(&stamp)) {
-        fs::remove_file(&stamp).ok();
+fn build_changed(plugins: Vec<Plugin>) -> Result<PathBuf> {
+    let arguments = ["--locked", "--package=quorate-toolchain", "--edges=no-dev", "--prefix=none"];
+    let libraries = cargo::output(&mut plain_cargo("tree", &arguments)?)?;
+    for_each_parallel(plugins, |plugin| plugin.build_if_changed(&libraries))?;
+    paths::plugins()
+}
+
+impl Plugin {
+    fn component(&self) -> Result<PathBuf> {
+        Ok(paths::plugins()?.join(format!("{}.wasm", self.name)))
     }
-    // A plugin in another language contains a symlink to its SDK, so only Rust needs extra inputs.
-    let is_rust = paths::checkout().join(source).join("Cargo.toml").exists();
-    let inputs =
-        [source].into_iter().chain(TOOLCHAIN_INPUTS).chain(RUST_INPUTS.into_iter().filter(|_| is_rust));
-    stamp::run_if_changed(&stamp, inputs.map(|input| paths::checkout().join(input)), || {
-        build_one(source, component)
-    })
+
+    /// `libraries` lists the versions of the toolchain's dependencies.
+    fn build_if_changed(&self, libraries: &str) -> Result<()> {
+        let component = self.component()?;
+        let stamp = component.with_extension("stamp");
+        // Force a rebuild if the component is missing or was replaced after the stamp was written.
+        let modified = |path: &Path| path.metadata().and_then(|metadata| metadata.modified()).ok();
+        if modified(&component).is_none_or(|built| Some(built) > modified(&stamp)) {
+            fs::remove_file(&stamp).ok();
+        }
+        // A plugin in another language contains a symlink to its SDK, so only Rust needs extra inputs.
+        let sdk = RUST_INPUTS.into_iter().filter(|_| self.language == "rust");
+        let inputs = [&*self.source].into_iter().chain(TOOLCHAIN_INPUTS).chain(sdk);
+        let versions = versions::of(self.language) + libraries;
+        stamp::run_if_changed(&stamp, &versions, inputs.map(|input| paths::checkout().join(input)), || {
+            build_one(&self.source, &component)
+        })
+    }
 }
 
 pub(crate) fn build_one(source: &str, component: &Path) -> Result<()> {

@@ -2,29 +2,25 @@
 //! separate files.
 
 use crate::{
-    cargo::{self, cargo, print_progress},
-    paths, setup,
+    cargo::{self, print_progress},
+    paths,
+    profile::Profile,
+    setup,
 };
 use anyhow::{Context, Result};
 use std::{fs, process::Command};
-
-/// Cargo arguments that add line tables for backtraces and profilers. They are not in the profile, because
-/// other release builds do not need them.
-pub(crate) const WITH_LINE_TABLES: [&str; 2] = ["--config", "profile.release.debug='line-tables-only'"];
 
 const BINARIES: [&str; 2] = ["quorate", "quorate-nacos"];
 
 pub(crate) fn run() -> Result<()> {
     setup::ensure_dependencies()?;
     print_progress("building an optimized quorate: about 20 minutes on 2 cores");
-    cargo::run(
-        cargo("build", &["--locked", "--release", "--package", "quorate-server"])?.args(WITH_LINE_TABLES),
-    )?;
+    cargo::run(&mut Profile::Release.build()?)?;
     let directory = paths::release()?;
     fs::create_dir_all(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
     for binary in BINARIES {
         // The binary links to its debug file by name, and tools look for that file in the binary's directory.
-        let (built, debug_file) = (paths::release_binary(binary)?, format!("{binary}.debug"));
+        let (built, debug_file) = (Profile::Release.binary(binary)?, format!("{binary}.debug"));
         let objcopy = |arguments: &[&str], file: &str| {
             let mut objcopy = Command::new("objcopy");
             cargo::run(objcopy.current_dir(&directory).args(arguments).arg(&built).arg(file))

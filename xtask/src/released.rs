@@ -3,7 +3,7 @@
 use crate::{
     availability::unavailable,
     cargo::{self, git, print_progress, succeeds},
-    languages, paths, plugins,
+    languages, paths, plugins, rocksdb,
 };
 use anyhow::{Context, Result, ensure};
 use std::{
@@ -13,10 +13,12 @@ use std::{
     process::{Command, Stdio},
 };
 
-/// The commit of the previous release, 0.3.0.
-pub(crate) const PREVIOUS: &str = "650fa76b";
-/// The commits of all releases.
-pub(crate) const ALL: [&str; 3] = [PREVIOUS, "68d249b4", "b854ea1"];
+/// The commit of the previous release, 0.4.0.
+pub(crate) const PREVIOUS: &str = "b21e07db";
+/// The commits of the releases before that.
+pub(crate) const OLDER: [&str; 3] = [FIRST_TYPED, "68d249b4", "b854ea1"];
+/// The first release with typed SDKs, 0.3.0.
+const FIRST_TYPED: &str = "650fa76b";
 
 /// The environment variable that names the directory with `COMMIT/quorate` for each built release.
 const RELEASES_VARIABLE: &str = "QUORATE_RELEASES";
@@ -25,7 +27,7 @@ const RELEASES_VARIABLE: &str = "QUORATE_RELEASES";
 ///
 /// Fails with [`crate::availability::Unavailable`] if the git history lacks the commit, except in CI.
 pub(crate) fn provide(commit: &str, tests: &mut Command) -> Result<()> {
-    let releases = paths::cache()?.join("released");
+    let releases = paths::released()?;
     let directory = releases.join(commit);
     fs::create_dir_all(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
     let lock = File::create(directory.join("lock")).context("cannot create the release's build lock")?;
@@ -33,8 +35,8 @@ pub(crate) fn provide(commit: &str, tests: &mut Command) -> Result<()> {
     if !is_runnable(&directory.join("quorate")) {
         build_server(commit, &directory)?;
     }
-    if commit == PREVIOUS {
-        build_probes(&directory)?;
+    if [PREVIOUS, FIRST_TYPED].contains(&commit) {
+        build_probes(commit, &directory)?;
     }
     tests.env(RELEASES_VARIABLE, releases);
     Ok(())
@@ -46,15 +48,15 @@ fn is_runnable(binary: &Path) -> bool {
     succeeds(Command::new(binary).arg("--version"))
 }
 
-/// Builds the previous release's typed test plugins (`probe`) with that release's own toolchain and SDKs.
-fn build_probes(directory: &Path) -> Result<()> {
+/// Builds a release's typed test plugins (`probe`) with that release's own toolchain and SDKs.
+fn build_probes(commit: &str, directory: &Path) -> Result<()> {
     for (language, source, name) in plugins::TYPED_PLUGINS {
         let component = directory.join(format!("{name}.wasm"));
         let is_ready =
             || languages::ALL.iter().any(|known| known.name == language && known.check_toolchain().is_ok());
         if !component.exists() && is_ready() {
             let mut build = Command::new(directory.join("quorate"));
-            let source = unpack(PREVIOUS, directory)?.join(source);
+            let source = unpack(commit, directory)?.join(source);
             cargo::run(build.args(["plugin", "build"]).arg(source).arg("--out").arg(component))?;
         }
     }
@@ -73,9 +75,8 @@ fn build_server(commit: &str, directory: &Path) -> Result<()> {
     print_progress(&format!("building the server at {commit} (once, 3 to 15 minutes on 2 cores)"));
     let arguments = ["--locked", "--package", "quorate-server", "--bin", "quorate"];
     let mut build = cargo::cargo("build", &arguments)?;
-    if rocksdb_version(&source)? != rocksdb_version(paths::checkout())? {
-        build.env_remove("ROCKSDB_LIB_DIR").env_remove("ROCKSDB_STATIC");
-    }
+    rocksdb::withhold_if_different(&source, &mut build)?;
+    build.env("CARGO_PROFILE_DEV_DEBUG", "false");
     build.current_dir(&source).env("CARGO_TARGET_DIR", &target).env("CARGO_INCREMENTAL", "0");
     cargo::run(build.env("QUORATE_COMMIT", hash))?;
     fs::rename(target.join("debug/quorate"), directory.join("quorate"))
@@ -120,7 +121,7 @@ fn unpack(commit: &str, directory: &Path) -> Result<PathBuf> {
     create_atomically(&source, |source| {
         resolve(commit)?;
         let mut archive = Command::new("git");
-        archive.args(["archive", "--format=tar", commit]).current_dir(paths::checkout());
+        archive.args(["archive", "--format=tar", commit]).current_dir(paths::repository());
         let mut archive = archive.stdout(Stdio::piped()).spawn().context("cannot start git")?;
         let files = archive.stdout.take().context("cannot capture the output of git")?;
         // `--touch` makes the sources newer than any local crate among the copied dependencies.
@@ -141,11 +142,4 @@ fn create_atomically(directory: &Path, fill: impl FnOnce(&Path) -> Result<()>) -
     fs::create_dir_all(&unfinished).with_context(|| format!("cannot create {}", unfinished.display()))?;
     fill(&unfinished)?;
     fs::rename(&unfinished, directory).with_context(|| format!("cannot create {}", directory.display()))
-}
-
-/// Returns the version line of RocksDB's crate in the lock file of a checkout.
-fn rocksdb_version(checkout: &Path) -> Result<Option<String>> {
-    let lock = fs::read_to_string(checkout.join("Cargo.lock")).context("cannot read a lock file")?;
-    let mut lines = lock.lines().skip_while(|line| *line != "name = \"librocksdb-sys\"");
-    Ok(lines.nth(1).map(str::to_owned))
 }

@@ -33,10 +33,10 @@ fn missing_for_server() -> Vec<&'static str> {
     PACKAGES.iter().filter(|(_, indicator)| !is_available(indicator)).map(|&(package, _)| package).collect()
 }
 
-/// Installs the missing dependencies of every plugin language, if possible. A failure only causes that
+/// Installs the missing dependencies of these plugin languages, if possible. A failure only causes that
 /// language to be skipped.
-pub(crate) fn install_language_dependencies() {
-    for language in languages::ALL {
+pub(crate) fn install_language_dependencies(names: &[&str]) {
+    for language in languages::ALL.iter().filter(|language| names.contains(&language.name)) {
         if language.check_toolchain().is_ok() {
             continue;
         }
@@ -91,7 +91,7 @@ pub(crate) fn is_root() -> bool {
 /// Runs `cargo xtask setup`. `with_go` also installs Go.
 pub(crate) fn run(with_go: bool) -> Result<()> {
     ensure_dependencies()?;
-    install_language_dependencies();
+    install_language_dependencies(&languages::names());
     if with_go {
         go::install()?;
     }

@@ -1,6 +1,7 @@
 //! `cargo xtask sim`: builds and runs the deterministic cluster simulator.
 
 use crate::{
+    build_copy,
     cargo::{self, plain_cargo},
     paths,
 };
@@ -9,7 +10,7 @@ use std::process::Command;
 
 /// Builds the simulator and runs it with `arguments`. See its `--help`.
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
-    build()?;
+    build_copy::within(build)?;
     cargo::run(Command::new(paths::simulation()?).args(arguments))
 }
 
@@ -27,7 +28,7 @@ const OPTIMIZED_CRATES: [&str; 9] = [
     "quorate-types",
 ];
 
-fn build() -> Result<()> {
+pub(crate) fn build() -> Result<()> {
     let optimized = OPTIMIZED_CRATES
         .iter()
         .flat_map(|name| ["--config".to_owned(), format!("profile.dev.package.{name}.opt-level=3")]);

@@ -1,6 +1,6 @@
 //! Skips a build or a check whose inputs have not changed.
 //!
-//! Stamps hash contents, not paths or modification times, so they stay valid in a new clone. Tests are never stamped.
+//! Stamps hash contents, not paths or modification times, so they stay valid in a new clone.
 
 use anyhow::{Context, Result};
 use sha2::{Digest, Sha256};
@@ -23,22 +23,28 @@ const IGNORED: [&str; 9] = [
     "target",
 ];
 
-/// Runs `work`, unless the file `stamp` records that it last succeeded with the same content of `inputs`, which are files
-/// or directories.
-pub(crate) fn run_if_changed(
-    stamp: &Path,
-    inputs: impl IntoIterator<Item = PathBuf>,
-    work: impl FnOnce() -> Result<()>,
-) -> Result<()> {
-    let mut digest = Sha256::new();
+/// Returns a digest of `text` and of the content of `inputs`, which are files or directories.
+pub(crate) fn digest(text: &str, inputs: impl IntoIterator<Item = PathBuf>) -> Result<String> {
+    let mut digest = Sha256::new_with_prefix(text);
     for input in inputs {
         for (path, content) in read_tree(&input)? {
-            digest.update(format!("{}\0{}\0", path.display(), content.len()));
+            digest.update(format!("\0{}\0{}\0", path.display(), content.len()));
             digest.update(content);
         }
     }
-    let digest = digest.finalize().to_vec();
-    if fs::read(stamp).is_ok_and(|stored| stored == digest) {
+    Ok(format!("{:x}", digest.finalize()))
+}
+
+/// Runs `work`, unless the file `stamp` records that it last succeeded with the same `versions` of its tools and the
+/// same content of `inputs`.
+pub(crate) fn run_if_changed(
+    stamp: &Path,
+    versions: &str,
+    inputs: impl IntoIterator<Item = PathBuf>,
+    work: impl FnOnce() -> Result<()>,
+) -> Result<()> {
+    let digest = digest(versions, inputs)?;
+    if fs::read_to_string(stamp).is_ok_and(|stored| stored == digest) {
         return Ok(());
     }
     // A step that fails halfway has invalidated its previous output.

@@ -36,7 +36,7 @@ pub(crate) fn cargo_for(manifest: &str, subcommand: &str, arguments: &[&str]) ->
         cargo(subcommand, &[])?
     } else {
         let mut command = plain_cargo(subcommand, &["--manifest-path", manifest])?;
-        command.env("CARGO_TARGET_DIR", paths::secondary_target()?);
+        command.env("CARGO_TARGET_DIR", paths::secondary_target()?).env("CARGO_PROFILE_DEV_DEBUG", "false");
         command
     };
     command.args(arguments);

@@ -84,7 +84,7 @@ fn install(workspace: &Workspace) -> Result<Vec<Client>> {
     Ok(vec![Client {
         name: "java",
         driver: java("io.quorate.acceptance.Driver"),
-        quickstart: java("Quickstart"),
+        quickstart: java("io.quorate.acceptance.WarmQuickstart"),
     }])
 }
 

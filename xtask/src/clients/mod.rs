@@ -6,7 +6,7 @@ pub(crate) mod python;
 pub(crate) mod typescript;
 mod workspace;
 
-use crate::{availability::or_skip, cargo, paths, plugins, setup};
+use crate::{availability::or_skip, build_copy, cargo, paths, plugins, setup};
 use anyhow::{Context, Result, ensure};
 use clap::{Args, ValueEnum};
 use std::{
@@ -65,7 +65,6 @@ impl Server {
         let binary = match from_env("QUORATE_BINARY") {
             Some(binary) => binary?,
             None => {
-                setup::ensure_server_dependencies()?;
                 cargo::build_server()?;
                 paths::binary()?
             }
@@ -74,7 +73,7 @@ impl Server {
             Some(plugins) => plugins?,
             None => {
                 setup::ensure_dependencies()?;
-                plugins::build()?
+                plugins::build(&["rust"])?
             }
         };
         ensure!(binary.is_file(), "QUORATE_BINARY is not a file: {}", binary.display());
@@ -117,10 +116,12 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let mut libraries =
         if arguments.languages.is_empty() { Libraries::all() } else { Libraries::only(&arguments.languages) };
     match arguments.task {
-        None => libraries.check().and_then(|()| libraries.test(&Server::find_or_build()?)),
+        None => {
+            build_copy::within(|| libraries.check().and_then(|()| libraries.test(&Server::find_or_build()?)))
+        }
         Some(Task::Check) => libraries.check(),
         Some(Task::Install) => libraries.install().map(|variables| print_exports(&variables)),
-        Some(Task::Test) => libraries.test(&Server::find_or_build()?),
+        Some(Task::Test) => build_copy::within(|| libraries.test(&Server::find_or_build()?)),
         Some(Task::Generate) => libraries
             .for_each(|language, workspace| language.generate.map_or(Ok(()), |generate| generate(workspace))),
     }

@@ -5,6 +5,7 @@ pub(super) use crate::stamp::write;
 use crate::{
     paths,
     stamp::{self, read_tree},
+    versions,
 };
 use anyhow::{Context, Result, ensure};
 use std::{
@@ -48,7 +49,12 @@ impl Workspace {
         let name = self.source.file_name().unwrap_or_default();
         let tasks = paths::checkout().join("xtask/src/clients").join(name).with_extension("rs");
         let inputs = inputs.iter().map(|input| self.source.join(input)).chain([tasks]);
-        stamp::run_if_changed(&self.cache.join(format!("{step}.stamp")), inputs, work)
+        stamp::run_if_changed(
+            &self.cache.join(format!("{step}.stamp")),
+            &versions::of(&name.to_string_lossy()),
+            inputs,
+            work,
+        )
     }
 }
 

@@ -1,4 +1,4 @@
-//! Compiles RocksDB once for all profiles, as a unity build.
+//! Compiles the RocksDB source that `librocksdb-sys` bundles, once for all profiles, as a unity build.
 //!
 //! The `librocksdb-sys` crate compiles 343 files separately, each of which parses the same headers and
 //! instantiates the same templates. Combining them into a few large translation units takes a fifth of the
@@ -77,10 +77,14 @@ const CRC32C_OVERRIDE: (&str, &str) = ("util/crc32c.cc", include_str!("crc32c.cc
 const COMPILER: &str = "g++";
 const LIBRARY: &str = "librocksdb.a";
 
+pub(super) fn is_compiled() -> Result<bool> {
+    Ok(Source::find()?.output_directory()?.join(LIBRARY).exists())
+}
+
 /// Returns the directory of `librocksdb.a`, for `ROCKSDB_LIB_DIR`. Compiles the library unless it is cached.
-pub(crate) fn library() -> Result<PathBuf> {
+pub(super) fn library() -> Result<PathBuf> {
     let source = Source::find()?;
-    let directory = paths::cache()?.join("rocksdb").join(source.cache_key()?);
+    let directory = source.output_directory()?;
     let library = directory.join(LIBRARY);
     if library.exists() {
         return Ok(directory);
@@ -124,20 +128,20 @@ impl Source {
             .map_or(&Value::Null, |node| &node["features"]);
         ensure!(
             *features == Value::from(FEATURES.as_slice()),
-            "RocksDB has the features {features}: adapt FEATURES and FLAGS in xtask/src/rocksdb/mod.rs"
+            "RocksDB has the features {features}: adapt FEATURES and FLAGS in xtask/src/rocksdb/bundled.rs"
         );
         Ok(Self { packages: [rocksdb, lz4], directory, lz4_headers: lz4_directory.join("liblz4/lib") })
     }
 
-    /// Returns the cache key: a digest of all inputs that determine the library.
-    fn cache_key(&self) -> Result<String> {
+    /// Returns the library's directory in the cache, which is named after a digest of all its inputs.
+    fn output_directory(&self) -> Result<PathBuf> {
         // `-v` prints the compiler's version, target and configuration.
         let compiler = Command::new(COMPILER).arg("-v").output().context("cannot start g++")?;
         let recipe = format!(
             "{:?} {:?} {FLAGS:?} {UNIT_COUNT} {EXCLUDED_PREFIXES:?} {CRC32C_OVERRIDE:?}",
             self.packages, compiler.stderr
         );
-        Ok(format!("{:x}", Sha256::digest(recipe)))
+        Ok(paths::cache()?.join("rocksdb").join(format!("{:x}", Sha256::digest(recipe))))
     }
 
     /// Compiles the library in the directory `work`, and returns its path.

@@ -1,15 +1,9 @@
 //! Selects the tests that a change can affect. A path that no rule covers selects all tests.
 
-use crate::{
-    cargo::{self, git, plain_cargo, print_progress},
-    paths,
-};
-use anyhow::{Context, Result};
-use serde_json::Value;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    path::Path,
-};
+use super::packages::Workspace;
+use crate::cargo::{git, print_progress};
+use anyhow::Result;
+use std::collections::BTreeSet;
 
 /// The tests that check the repository as a whole, such as its links, architecture and manifests.
 const REPOSITORY_TESTS: &str = "binary_id(=xtask::suite)";
@@ -32,15 +26,8 @@ const DATA_DIRECTORIES: [&str; 3] = ["docs/", "observability/", "packaging/"];
 const SHARED_SOURCES: [(&str, &str); 2] =
     [("quorate-node", "quorate-node-planted"), ("quorate-replica-testing", "quorate-replica")];
 
-pub(super) struct AffectedTests {
-    /// A filterset for nextest.
-    pub(super) filter: String,
-    /// False if the filterset is known to select none of [`super::SYSTEM_TESTS`].
-    pub(super) has_system_tests: bool,
-}
-
-/// Selects the tests that the changes since `revision` can affect. Returns `None` if nothing has changed.
-pub(super) fn select(revision: Option<&str>) -> Result<Option<AffectedTests>> {
+/// Returns a filterset of the tests that the changes since `revision` can affect, or `None` if nothing has changed.
+pub(super) fn select(revision: Option<&str>) -> Result<Option<String>> {
     let upstream = || git(&["merge-base", "HEAD", "@{upstream}"]).unwrap_or_else(|_| "HEAD".to_owned());
     let base = revision.map_or_else(upstream, str::to_owned);
     let tracked = git(&["diff", "-z", "--name-only", "--no-renames", "--end-of-options", base.trim(), "--"])?;
@@ -55,47 +42,10 @@ pub(super) fn select(revision: Option<&str>) -> Result<Option<AffectedTests>> {
     for path in paths {
         filters.extend(workspace.affected_by(path));
     }
-    let has_system_tests = filters.iter().any(|filter| !workspace.selects_only_unit_tests(filter));
-    Ok(Some(AffectedTests { filter: Vec::from_iter(filters).join(" | "), has_system_tests }))
+    Ok(Some(Vec::from_iter(filters).join(" | ")))
 }
-
-struct Package {
-    /// The package's directory, relative to the checkout, with a trailing slash.
-    directory: String,
-    /// The names of the package's dependencies, including dev-dependencies.
-    dependencies: BTreeSet<String>,
-}
-
-/// The packages of the main workspace, by name.
-struct Workspace(BTreeMap<String, Package>);
 
 impl Workspace {
-    fn read() -> Result<Self> {
-        let metadata = cargo::output(&mut plain_cargo("metadata", &["--no-deps", "--format-version=1"])?)?;
-        let metadata: Value = serde_json::from_str(&metadata)?;
-        let package = |package: &Value| {
-            let directory = Path::new(package["manifest_path"].as_str()?).parent()?;
-            let directory = format!("{}/", directory.strip_prefix(paths::checkout()).ok()?.display());
-            let names = package["dependencies"]
-                .as_array()?
-                .iter()
-                .filter_map(|dependency| dependency["name"].as_str());
-            let dependencies = names.map(str::to_owned).collect();
-            Some((package["name"].as_str()?.to_owned(), Package { directory, dependencies }))
-        };
-        let packages = metadata["packages"].as_array().and_then(|all| all.iter().map(package).collect());
-        packages.map(Self).context("cargo metadata printed an unexpected format")
-    }
-
-    /// Returns the innermost package that contains a path, and the path relative to that package.
-    fn owner<'a>(&self, path: &'a str) -> Option<(&str, &'a str)> {
-        let owners = self
-            .0
-            .iter()
-            .filter_map(|(name, package)| Some((&**name, path.strip_prefix(&package.directory)?)));
-        owners.min_by_key(|(_, relative_path)| relative_path.len())
-    }
-
     /// Returns a package and its transitive dependents.
     fn dependents<'a>(&'a self, name: &'a str) -> BTreeSet<&'a str> {
         let (mut found, mut pending) = (BTreeSet::new(), vec![name]);
@@ -147,6 +97,7 @@ impl Workspace {
                 let dependents = self.dependents(name);
                 let suites = [
                     ("quorate-server", SERVER_TESTS),
+                    ("quorate-simulation", "test(/^test::runners::simulator::/)"),
                     ("quorate-client", "test(=test::runners::documentation_examples)"),
                 ];
                 let suites = suites.into_iter().filter(|(needed, _)| dependents.contains(needed));
@@ -184,15 +135,6 @@ impl Workspace {
             None => package(name),
         }
     }
-
-    /// Returns whether a filter selects only a package that needs no server or plugins.
-    fn selects_only_unit_tests(&self, filter: &str) -> bool {
-        let is_product = |package: &Package| {
-            !["benchmarks/", "tests/", "xtask/"].iter().any(|top| package.directory.starts_with(top))
-        };
-        filter == REPOSITORY_TESTS
-            || self.0.iter().any(|(name, found)| is_product(found) && filter == package(name))
-    }
 }
 
 fn package(name: &str) -> String {
@@ -220,8 +162,11 @@ fn readers(path: &str) -> Vec<String> {
 
 /// Returns the files that match a pattern. `git grep` fails if there are none, so errors are ignored.
 fn grep(syntax: &str, pattern: &str, paths: &[&str]) -> Vec<String> {
-    let found =
-        git(&[&["grep", "--untracked", "--files-with-matches", syntax, "-e", pattern, "--"], paths].concat());
+    let found = git(&[
+        &["grep", "--no-index", "--exclude-standard", "--files-with-matches", syntax, "-e", pattern, "--"],
+        paths,
+    ]
+    .concat());
     found.unwrap_or_default().lines().map(str::to_owned).collect()
 }
 
@@ -235,7 +180,7 @@ mod tests {
         let cases: [(&str, &[&str], &[&str]); 11] = [
             (
                 "host/node/src/lib.rs",
-                &["=quorate-node)", "=quorate-runtime)", "=quorate-simulation)", SERVER_TESTS],
+                &["=quorate-node)", "=quorate-runtime)", "::simulator::", SERVER_TESTS],
                 &["=quorate-consensus)"],
             ),
             (

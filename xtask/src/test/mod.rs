@@ -1,158 +1,158 @@
-//! `cargo xtask test`: builds the tests and their prerequisites, runs them with nextest, and prints a summary.
+//! `cargo xtask test`: builds the selected tests and what they need, runs them with nextest, and prints a summary.
 //!
-//! Suites with other runners are wrapped as Rust tests in `runners.rs`, so that nextest schedules all work.
+//! The first tier always runs. The second tier (`suites.rs`) runs with `--all`, except for the tests that have
+//! passed with the same inputs (`results.rs`). Suites in other languages are wrapped as Rust tests (`runners.rs`),
+//! so that nextest schedules all work.
 
 mod changed;
+mod needs;
+mod nextest;
+mod packages;
+mod results;
 #[cfg(test)]
 mod runners;
+mod suites;
 mod summary;
 
 use crate::{
-    availability::or_skip,
     cargo::{self, cargo, print_progress},
-    clients::{Libraries, Server, typescript},
-    helm, paths, plugins, released, seaweedfs, setup, tools, unpacked,
+    estimates, paths, setup,
 };
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use clap::Args;
-use std::{env, fs, process::Command, thread::available_parallelism};
+use nextest::{Nextest, Test};
+use results::{Keys, Passed};
+use std::collections::BTreeMap;
 use summary::Summary;
 
-const NEXTEST_VERSION: &str = "0.9.132";
-/// The path of nextest's JUnit report, as set in `.config/nextest.toml`.
-const REPORT_PATH: &str = "target/nextest/default/junit.xml";
-
-/// Overrides the number of concurrent tests.
-const THREADS_VARIABLE: &str = "NEXTEST_TEST_THREADS";
-/// Concurrent tests per core. It exceeds one because tests with clusters also wait for elections, disks and
-/// processes.
-const TESTS_PER_CORE: usize = 2;
-
-/// A filterset of the tests that need more than their own binary: the server, built plugins, client libraries
-/// or other tools.
-const SYSTEM_TESTS: &str = "(package(/^quorate-(benchmarks|client-conformance|compatibility|conformance|end-to-end|execution|\
-                      nacos-clients)$/) | binary_id(=xtask::example/xtask) | binary_id(=quorate-toolchain::plugins))";
-/// A filterset of the tests that run earlier releases. Those for releases before the previous one are ignored
-/// by default.
-const RELEASE_TESTS: &str =
-    "(package(=quorate-compatibility) & test(/^(data::unfinalized|released_nodes|rolling_upgrade)::/))";
+const EVERY_TEST: &str = "all()";
+const NO_MATCH: &str = "no test matches the given names";
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// Run only the tests that the changes since REVISION can affect, including uncommitted ones [default: the
-    /// commit where this branch left its upstream, or else HEAD]
-    #[arg(long, value_name = "REVISION", require_equals = true, conflicts_with = "released")]
+    /// Also run the second tier: all languages, the browser, the previous release and the whole simulator
+    #[arg(long, conflicts_with_all = ["changed", "released"])]
+    all: bool,
+    /// Run the tests of the second tier even if they have passed with the same inputs
+    #[arg(long)]
+    no_cache: bool,
+    /// Run only the tests of both tiers that the changes since REVISION can affect, including uncommitted ones
+    /// [default: the commit where this branch left its upstream, or else HEAD]
+    #[arg(long, value_name = "REVISION", require_equals = true, conflicts_with_all = ["released", "names"])]
     changed: Option<Option<String>>,
     /// Run only the upgrades from all earlier releases; builds those releases first
     #[arg(long)]
     released: bool,
-    /// Run only the tests whose names contain one of these
+    /// Run only the tests of both tiers whose names contain one of these, even if they have passed before
     names: Vec<String>,
 }
 
-pub(crate) fn run(arguments: &Arguments) -> Result<()> {
-    let mut run = Run { names: &arguments.names, summary: Summary::default() };
-    if let Some(revision) = &arguments.changed {
-        let Some(affected) = changed::select(revision.as_deref())? else {
-            print_progress("nothing has changed; to include commits, use --changed=REVISION");
-            return Ok(());
-        };
-        build()?;
-        // Run the quick tests first, and stop if one fails.
-        let quick = format!("({}) - {SYSTEM_TESTS}", affected.filter);
-        if run.nextest(&mut nextest()?, &quick, "default")? && affected.has_system_tests {
-            print_progress(
-                "the affected unit tests have passed; continuing with the tests on real nodes and plugins",
-            );
-            let system = format!("({}) & {SYSTEM_TESTS}", affected.filter);
-            run.nextest(&mut prepare(&[released::PREVIOUS])?, &system, "default")?;
-        }
-    } else if arguments.released {
-        build()?;
-        run.nextest(&mut prepare(&released::ALL)?, RELEASE_TESTS, "all")?;
-    } else {
-        build()?;
-        run.nextest(&mut prepare(&[released::PREVIOUS])?, "all()", "default")?;
+pub(crate) fn run(Arguments { all, no_cache, changed, released, names }: &Arguments) -> Result<()> {
+    if let Some(revision) = changed {
+        return run_changed(revision.as_deref(), !no_cache);
+    }
+    let mut run = Run::build(names)?;
+    let mut tests = run.nextest.list(EVERY_TEST, names)?;
+    if names.is_empty() {
+        let unused = suites::unused_phrases(&tests);
+        ensure!(unused.is_empty(), "xtask/src/test/suites.rs lists tests that do not exist: {unused:?}");
+    }
+    tests.retain(|test| if *released { suites::runs_earlier_release(test) } else { !test.is_ignored });
+    ensure!(!tests.is_empty(), NO_MATCH);
+    let is_selection = *released || !names.is_empty();
+    if !all && !is_selection {
+        tests.iter().filter_map(suites::second_tier_title).for_each(|title| run.summary.add_left_out(title));
+        tests.retain(|test| suites::second_tier_title(test).is_none());
+    }
+    run.execute(&tests, !no_cache && !is_selection)?;
+    run.finish()
+}
+
+fn run_changed(revision: Option<&str>, uses_cache: bool) -> Result<()> {
+    let Some(filter) = changed::select(revision)? else {
+        print_progress("nothing has changed; to include commits, use --changed=REVISION");
+        return Ok(());
+    };
+    let mut run = Run::build(&[])?;
+    let tests = run.nextest.list(&filter, &[])?.into_iter().filter(|test| !test.is_ignored);
+    let (quick, others): (Vec<_>, Vec<_>) = tests.partition(|test| suites::needs(test).is_empty());
+    run.execute(&quick, uses_cache)?;
+    if !run.summary.has_failures() {
+        run.execute(&others, uses_cache)?;
     }
     run.finish()
 }
 
 /// Runs the tests that are marked `#[ignore]` because they take too long for every run.
 pub(crate) fn endurance(names: &[String]) -> Result<()> {
-    let mut run = Run { names, summary: Summary::default() };
-    build()?;
-    run.nextest(&mut prepare(&[])?, &format!("not {RELEASE_TESTS}"), "only")?;
+    let mut run = Run::build(names)?;
+    let mut tests = run.nextest.list(EVERY_TEST, names)?;
+    tests.retain(|test| test.is_ignored && !suites::runs_earlier_release(test));
+    ensure!(!tests.is_empty(), NO_MATCH);
+    run.execute(&tests, false)?;
     run.finish()
 }
 
-struct Run<'a> {
-    names: &'a [String],
+struct Run {
+    nextest: Nextest,
     summary: Summary,
 }
 
-impl Run<'_> {
-    /// Runs the tests that match a filterset, and returns whether none has failed. `ignored` is nextest's `--run-ignored`.
-    fn nextest(&mut self, nextest: &mut Command, filter: &str, ignored: &str) -> Result<bool> {
-        let report = paths::checkout().join(REPORT_PATH);
-        fs::remove_file(&report).ok();
-        nextest.args(["--filterset", filter, "--run-ignored", ignored]).args(self.names);
-        let status = nextest.status().context("cannot start nextest")?;
-        let report = fs::read_to_string(report).with_context(|| format!("nextest failed with {status}"))?;
-        self.summary.add(&report)?;
-        ensure!(status.success() || self.summary.has_failures(), "nextest failed with {status}");
-        Ok(status.success())
+impl Run {
+    /// Prepares a run of the packages that may contain the named tests, or of all packages.
+    fn build(names: &[String]) -> Result<Self> {
+        setup::ensure_server_dependencies()?;
+        let packages = if names.is_empty() {
+            print_progress(&format!("building the tests: {}", estimates::TEST));
+            // One command builds the server too, so that neither waits for the other with an idle core.
+            cargo::run(&mut cargo("build", &["--locked", "--workspace", "--bins", "--tests"])?)?;
+            vec!["--workspace".to_owned()]
+        } else {
+            let workspace = packages::Workspace::read()?;
+            let packages = workspace.defining(names)?;
+            ensure!(!packages.is_empty(), NO_MATCH);
+            packages
+                .iter()
+                .map(|name| format!("--package={name}"))
+                .chain([cargo::SERVER.to_owned()])
+                .collect()
+        };
+        Ok(Self { nextest: Nextest::install(packages)?, summary: Summary::default() })
+    }
+
+    /// Provides what the tests need, and runs each once unless its result is cached.
+    fn execute(&mut self, tests: &[Test], uses_cache: bool) -> Result<()> {
+        let mut command = self.nextest.command("run")?;
+        needs::provide(&tests.iter().flat_map(suites::needs).collect(), &mut command)?;
+        let (mut keys, mut passed) =
+            (Keys::default(), Passed::read(paths::cache()?.join("passed-tests.json")));
+        let (mut pending, mut pending_keys) = (Vec::new(), BTreeMap::new());
+        for test in tests {
+            if let Some(title) = suites::second_tier_title(test) {
+                let key = keys.of(test)?;
+                if uses_cache && passed.contains(&test.id(), &key) {
+                    self.summary.add_cached(title);
+                    continue;
+                }
+                pending_keys.insert(test.id(), key);
+            }
+            pending.push(test);
+        }
+        if pending.is_empty() {
+            return Ok(());
+        }
+        // A failure must not leave an earlier pass behind, even if the run is then interrupted.
+        passed.update(&pending_keys, |_| false)?;
+        let finished = self.summary.add(&nextest::run(command, &pending)?)?;
+        passed.update(&pending_keys, |id| self.summary.has_passed(id))?;
+        ensure!(finished == pending.len(), "nextest ran {finished} of {} tests", pending.len());
+        Ok(())
     }
 
     #[expect(clippy::print_stdout, reason = "the summary is the command's output")]
     fn finish(self) -> Result<()> {
-        ensure!(self.names.is_empty() || !self.summary.is_empty(), "no test matches the given names");
         println!("{}", self.summary);
         ensure!(!self.summary.has_failures(), "tests have failed; their output is above");
         Ok(())
     }
-}
-
-/// Builds the server and the tests in one command, so that neither waits for the other with an idle core.
-fn build() -> Result<()> {
-    setup::ensure_dependencies()?;
-    let mut command = cargo("build", &["--locked", "--workspace", "--bins", "--tests"])?;
-    print_progress("building the server and the tests: the first build takes 15 to 30 minutes on 2 cores");
-    cargo::run(command.args(["--example", "quorate-rust-driver", "--example", "quorate-rust-quickstart"]))
-}
-
-fn nextest() -> Result<Command> {
-    let mut command = cargo::tool(&tools::install_pinned("cargo-nextest", NEXTEST_VERSION)?)?;
-    command.args(["nextest", "run", "--locked", "--workspace", "--tests", "--no-tests=pass"]);
-    if env::var_os(THREADS_VARIABLE).is_none() {
-        let cores = available_parallelism().map_or(1, usize::from);
-        command.env(THREADS_VARIABLE, (cores * TESTS_PER_CORE).to_string());
-    }
-    Ok(command)
-}
-
-/// Builds or installs the prerequisites of [`SYSTEM_TESTS`], and returns a nextest command that provides
-/// them. A test whose prerequisite is unavailable reports itself as skipped.
-fn prepare(releases: &[&str]) -> Result<Command> {
-    setup::install_language_dependencies();
-    let mut tests = nextest()?;
-    let server = Server { binary: paths::binary()?, plugins: plugins::build()? };
-    server.set_environment(&mut tests).envs(Libraries::all().install()?);
-    // Share a cache of compiled plugins, because hundreds of nodes run the same few.
-    tests.env("QUORATE_COMPILED", paths::compiled()?);
-    for package in [unpacked::PROMETHEUS, unpacked::NGINX] {
-        package.provide(&mut tests).unwrap_or_else(|error| print_progress(&format!("{error:#}")));
-    }
-    seaweedfs::provide_or_skip(&mut tests);
-    helm::provide(&mut tests).unwrap_or_else(|error| print_progress(&format!("{error:#}")));
-    if let Err(error) = setup::ensure_installed(&["bind9-dnsutils"]) {
-        print_progress(&format!("cannot test with dig: {error:#}"));
-    }
-    // Two suites need Chromium, and would otherwise install it concurrently.
-    if let Err(error) = typescript::check_toolchain().and_then(|()| typescript::chromium()) {
-        print_progress(&format!("cannot test in a browser: {error:#}"));
-    }
-    for &commit in releases {
-        or_skip(&format!("release {commit}"), released::provide(commit, &mut tests))?;
-    }
-    Ok(tests)
 }

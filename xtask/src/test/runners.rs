@@ -3,11 +3,11 @@
 use crate::{
     cargo::{self, cargo},
     clients::{Libraries, Server},
-    console, sim,
+    console, paths,
     workspaces::{self, cargo_for},
 };
 use anyhow::{Result, ensure};
-use std::env;
+use std::{env, process::Command};
 
 /// Returns the server that `cargo xtask test` has built.
 fn server() -> Result<Server> {
@@ -64,15 +64,41 @@ fn documentation_examples() -> Result<()> {
 }
 
 /// Runs the optimized simulator with many seeds. `tests/simulation` itself has only short runs of each
-/// scenario, and injects only some of the bugs.
-#[test]
-#[ignore = "endurance"]
-fn simulator() -> Result<()> {
-    let run = |line: &str| sim::run(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());
-    run("--seeds 500 --everywhere")?;
-    run("--scenario placement --seeds 30 --everywhere")?;
-    run("--scenario ranges --seeds 20 --everywhere")?;
-    run("--scenario messages --seeds 50 --everywhere")?;
-    run("--scenario live --seeds 50 --everywhere")?;
-    run("--planted")
+/// scenario, and plants only some of the bugs.
+mod simulator {
+    use super::*;
+
+    fn run(arguments: &str) -> Result<()> {
+        cargo::run(Command::new(paths::simulation()?).args(arguments.split(' ')))
+    }
+
+    #[test]
+    fn general() -> Result<()> {
+        run("--seeds 500 --everywhere")
+    }
+
+    #[test]
+    fn placement() -> Result<()> {
+        run("--scenario placement --seeds 30 --everywhere")
+    }
+
+    #[test]
+    fn ranges() -> Result<()> {
+        run("--scenario ranges --seeds 20 --everywhere")
+    }
+
+    #[test]
+    fn messages() -> Result<()> {
+        run("--scenario messages --seeds 50 --everywhere")
+    }
+
+    #[test]
+    fn live() -> Result<()> {
+        run("--scenario live --seeds 50 --everywhere")
+    }
+
+    #[test]
+    fn planted_bugs() -> Result<()> {
+        run("--planted")
+    }
 }

@@ -1,7 +1,11 @@
 //! The closing summary of a test run, from nextest's JUnit reports.
 
+use crate::plugins::NOT_REQUESTED;
 use anyhow::{Context, Result};
-use std::{collections::BTreeSet, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 /// How many of the slowest tests are listed.
 const SLOWEST_COUNT: usize = 15;
@@ -19,10 +23,16 @@ struct Test {
 pub(super) struct Summary {
     /// The tests, slowest first.
     tests: Vec<Test>,
+    /// The number of tests in each suite that had passed with the same inputs.
+    cached: BTreeMap<&'static str, usize>,
+    /// The number of tests in each suite that only `--all` runs.
+    left_out: BTreeMap<&'static str, usize>,
 }
 
 impl Summary {
-    pub(super) fn add(&mut self, report: &str) -> Result<()> {
+    /// Adds the tests of a report, and returns their number.
+    pub(super) fn add(&mut self, report: &str) -> Result<usize> {
+        let count_before = self.tests.len();
         let document = roxmltree::Document::parse(report).context("nextest wrote an invalid report")?;
         for case in document.descendants().filter(|node| node.has_tag_name("testcase")) {
             let attribute = |name| case.attribute(name).with_context(|| format!("a test has no {name}"));
@@ -31,16 +41,25 @@ impl Summary {
             self.tests.push(Test {
                 name: format!("{} {}", attribute("classname")?, attribute("name")?),
                 seconds: attribute("time")?.parse().context("a test has an invalid time")?,
-                has_failed: child("failure").or(child("error")).is_some(),
+                has_failed: child("failure").or(child("error")).is_some() || stderr.contains(NOT_REQUESTED),
                 skipped: quorate_skip::parse_reports(stderr).map(str::to_owned).collect(),
             });
         }
         self.tests.sort_by(|left, right| right.seconds.total_cmp(&left.seconds));
-        Ok(())
+        Ok(self.tests.len() - count_before)
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.tests.is_empty()
+    pub(super) fn add_cached(&mut self, suite: &'static str) {
+        *self.cached.entry(suite).or_default() += 1;
+    }
+
+    pub(super) fn add_left_out(&mut self, suite: &'static str) {
+        *self.left_out.entry(suite).or_default() += 1;
+    }
+
+    /// Returns whether a test has passed without skipping any part.
+    pub(super) fn has_passed(&self, name: &str) -> bool {
+        self.tests.iter().any(|test| test.name == name && !test.has_failed && test.skipped.is_empty())
     }
 
     pub(super) fn has_failures(&self) -> bool {
@@ -56,6 +75,15 @@ impl fmt::Display for Summary {
         writeln!(out, "\nSlowest tests:")?;
         for test in self.tests.iter().take(SLOWEST_COUNT) {
             writeln!(out, "{:>7.1} s  {}", test.seconds, test.name)?;
+        }
+        for (title, suites) in [
+            ("left out, which `cargo xtask test --all` runs", &self.left_out),
+            ("cached, because their inputs are unchanged; `--no-cache` runs them", &self.cached),
+        ] {
+            if !suites.is_empty() {
+                writeln!(out, "\n{} {title}:", suites.values().sum::<usize>())?;
+            }
+            suites.iter().try_for_each(|(suite, count)| writeln!(out, "{count:>7}  {suite}"))?;
         }
         for (title, tests) in [("Skipped, in whole or in part", &skipped), ("Failed", &failed)] {
             if !tests.is_empty() {
@@ -75,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn test_with_missing_prerequisite_counts_as_skipped() {
+    fn skipped_cached_and_left_out_tests_do_not_count_as_passed() {
         let report = r#"<testsuites><testsuite>
             <testcase classname="a" name="quick" time="0.1"><system-err>3 skipped</system-err></testcase>
             <testcase classname="a" name="go" time="2"><system-err>log
@@ -86,12 +114,22 @@ SKIPPED: Go: it is &lt; 1.26</system-err></testcase>
         let mut summary = Summary::default();
         summary.add(report).unwrap();
         assert!(summary.has_failures());
+        assert_eq!(["a quick", "a go", "b wrong"].map(|name| summary.has_passed(name)), [true, false, false]);
+        summary.add_left_out("Helm");
+        summary.add_cached("Java");
+        summary.add_cached("Java");
         let expected = "
 Slowest tests:
    30.0 s  b wrong
     2.0 s  a go
     0.1 s  a quick
     0.0 s  b unstarted
+
+1 left out, which `cargo xtask test --all` runs:
+      1  Helm
+
+2 cached, because their inputs are unchanged; `--no-cache` runs them:
+      2  Java
 
 Skipped, in whole or in part:
   a go

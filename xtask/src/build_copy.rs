@@ -1,0 +1,212 @@
+//! Runs development builds in a copy of the sources, which is synchronized by content.
+//!
+//! Cargo rebuilds a crate whose files have new timestamps, and tests embed the paths of their packages. The copy has
+//! a fixed path, and only changed files are written to it. So a fresh clone in which `host/api` differs rebuilds only
+//! that crate and its dependents, and all other binaries stay identical, which keeps their cached test results
+//! valid. The copy has no git history, so a commit alone rebuilds nothing. Edits during a run do not affect it.
+
+use crate::{cargo::print_progress, paths};
+use anyhow::{Context, Result};
+use std::{
+    collections::BTreeSet,
+    env,
+    fs::{self, File},
+    io,
+    os::unix::fs::{PermissionsExt, symlink},
+    path::{Path, PathBuf},
+    sync::RwLock,
+};
+
+/// The history, and the output of tools. They are neither copied nor removed from the copy.
+const NOT_SOURCES: [&str; 6] = [".git", ".venv", "__pycache__", "node_modules", "quorate-dev", "target"];
+/// The environment variables with which tests rewrite generated files.
+const REWRITE_VARIABLES: [&str; 3] = ["QUORATE_RECORD", "QUORATE_UPDATE_BINDINGS", "QUORATE_WRITE_DOCS"];
+
+static CURRENT: RwLock<Option<&'static Path>> = RwLock::new(None);
+
+/// Returns the copy while [`within`] runs.
+pub(crate) fn current() -> Option<&'static Path> {
+    *CURRENT.read().expect("the lock is not poisoned")
+}
+
+/// Updates the copy, and runs `work` with it as [`paths::checkout`]. Other commands wait meanwhile.
+pub(crate) fn within<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
+    run(REWRITE_VARIABLES.iter().any(|name| env::var_os(name).is_some()), work)
+}
+
+/// Like [`within`], but copies the files that `work` changes back to the repository.
+pub(crate) fn editing<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
+    run(true, work)
+}
+
+fn run<T>(copies_back: bool, work: impl FnOnce() -> Result<T>) -> Result<T> {
+    let copy = paths::cache()?.join("source");
+    fs::create_dir_all(&copy).with_context(|| format!("cannot create {}", copy.display()))?;
+    let copy: &'static Path = Box::leak(copy.canonicalize()?.into_boxed_path());
+    let lock = File::create(copy.with_extension("lock")).context("cannot create the build lock")?;
+    if lock.try_lock().is_err() {
+        print_progress(&format!("waiting for another command that builds in {}", copy.display()));
+        lock.lock().context("cannot acquire the build lock")?;
+    }
+    synchronize(paths::repository(), copy)?;
+    *CURRENT.write().expect("the lock is not poisoned") = Some(copy);
+    let result = if copies_back { copying_back(copy, paths::repository(), work) } else { work() };
+    *CURRENT.write().expect("the lock is not poisoned") = None;
+    result
+}
+
+/// Runs `work`, and then copies the files that it has changed, even if it has failed.
+fn copying_back<T>(copy: &Path, repository: &Path, work: impl FnOnce() -> Result<T>) -> Result<T> {
+    let read = || -> Result<BTreeSet<_>> {
+        list(copy)?.into_iter().map(|path| Ok((Content::read(&copy.join(&path))?, path))).collect()
+    };
+    let before = read()?;
+    let result = work();
+    for (content, path) in read()?.difference(&before) {
+        print_progress(&format!("updating {}", path.display()));
+        content.write(&repository.join(path))?;
+    }
+    result
+}
+
+fn synchronize(from: &Path, to: &Path) -> Result<()> {
+    let sources = list(from)?;
+    for deleted in list(to)?.difference(&sources) {
+        let path = to.join(deleted);
+        fs::remove_file(&path).with_context(|| format!("cannot remove {}", path.display()))?;
+        // This stops at the first directory that is not empty.
+        path.ancestors().skip(1).take_while(|parent| *parent != to).try_for_each(fs::remove_dir).ok();
+    }
+    for path in sources {
+        let (content, copy) = (Content::read(&from.join(&path))?, to.join(path));
+        if !Content::read(&copy).is_ok_and(|copied| copied == content) {
+            content.write(&copy)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the relative paths of the source files and symbolic links below `root`.
+pub(crate) fn list(root: &Path) -> Result<BTreeSet<PathBuf>> {
+    // Some CI systems keep caches inside the checkout.
+    let is_cache = |path: &Path| {
+        let cargo_home = env::var_os("CARGO_HOME").map(PathBuf::from);
+        path.join("CACHEDIR.TAG").exists()
+            || paths::cache().into_iter().chain(cargo_home).any(|cache| cache.starts_with(path))
+    };
+    let (mut found, mut pending) = (BTreeSet::new(), vec![root.to_owned()]);
+    while let Some(directory) = pending.pop() {
+        for entry in
+            fs::read_dir(&directory).with_context(|| format!("cannot list {}", directory.display()))?
+        {
+            let entry = entry?;
+            let (path, kind) = (entry.path(), entry.file_type()?);
+            if NOT_SOURCES.iter().any(|name| entry.file_name() == *name) {
+                continue;
+            }
+            if kind.is_file() || kind.is_symlink() {
+                found.insert(path.strip_prefix(root)?.to_owned());
+            } else if kind.is_dir() && !is_cache(&path) {
+                pending.push(path);
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// What git records of a file.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Content {
+    File { bytes: Vec<u8>, is_executable: bool },
+    Link(PathBuf),
+}
+
+impl Content {
+    fn read(path: &Path) -> Result<Self> {
+        let read = || -> io::Result<Self> {
+            let metadata = path.symlink_metadata()?;
+            if metadata.is_symlink() {
+                return path.read_link().map(Self::Link);
+            }
+            Ok(Self::File {
+                bytes: fs::read(path)?,
+                is_executable: metadata.permissions().mode() & 0o100 != 0,
+            })
+        };
+        read().with_context(|| format!("cannot read {}", path.display()))
+    }
+
+    fn write(&self, path: &Path) -> Result<()> {
+        let write = || {
+            fs::remove_file(path).or_else(|_| fs::remove_dir_all(path)).ok();
+            path.parent().map_or(Ok(()), fs::create_dir_all)?;
+            match self {
+                Self::Link(target) => symlink(target, path),
+                Self::File { bytes, is_executable } => {
+                    fs::write(path, bytes)?;
+                    fs::set_permissions(
+                        path,
+                        fs::Permissions::from_mode(if *is_executable { 0o755 } else { 0o644 }),
+                    )
+                }
+            }
+        };
+        write().with_context(|| format!("cannot write {}", path.display()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::stamp::write;
+    use std::time::UNIX_EPOCH;
+    use tempfile::TempDir;
+
+    fn tree(files: &[(&str, &str)]) -> TempDir {
+        let root = TempDir::new().unwrap();
+        for (path, text) in files {
+            write(&root.path().join(path), text).unwrap();
+            File::open(root.path().join(path)).unwrap().set_modified(UNIX_EPOCH).unwrap();
+        }
+        root
+    }
+
+    #[test]
+    fn only_changed_files_get_new_timestamps() {
+        let from = tree(&[
+            ("same", "1"),
+            ("edited", "2"),
+            ("script", "3"),
+            ("now/directory", "4"),
+            (".git/HEAD", ""),
+        ]);
+        let to = tree(&[
+            ("same", "1"),
+            ("edited", "0"),
+            ("script", "3"),
+            ("now", ""),
+            ("old/a", ""),
+            ("target/b", ""),
+        ]);
+        let (from, to) = (from.path(), to.path());
+        symlink("now", from.join("link")).unwrap();
+        fs::set_permissions(from.join("script"), fs::Permissions::from_mode(0o700)).unwrap();
+
+        synchronize(from, to).unwrap();
+        for path in ["same", "edited", "script", "now/directory", "link"] {
+            assert_eq!(Content::read(&to.join(path)).unwrap(), Content::read(&from.join(path)).unwrap());
+            let is_untouched = to.join(path).metadata().unwrap().modified().unwrap() == UNIX_EPOCH;
+            assert_eq!(is_untouched, path == "same", "{path}");
+        }
+        assert_eq!(["old", ".git", "target/b"].map(|path| to.join(path).exists()), [false, false, true]);
+    }
+
+    #[test]
+    fn copying_back_keeps_edits_to_other_files() {
+        let repository = tree(&[("page", "old"), ("code", "edited meanwhile")]);
+        let copy = tree(&[("page", "old"), ("code", "old")]);
+        copying_back(copy.path(), repository.path(), || write(&copy.path().join("page"), "new")).unwrap();
+        let texts = ["page", "code"].map(|path| fs::read_to_string(repository.path().join(path)).unwrap());
+        assert_eq!(texts, ["new", "edited meanwhile"]);
+    }
+}
