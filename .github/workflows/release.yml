@@ -1,4 +1,4 @@
-# Builds and verifies a release from its tag. The files become an artifact of the run; nothing is published.
+# Tests, builds and verifies a release from its tag. The files become an artifact of the run; nothing is published.
 name: Release
 
 on:
@@ -9,7 +9,11 @@ permissions:
   contents: read
 
 jobs:
+  tests:
+    uses: ./.github/workflows/tests.yml
+
   package:
+    needs: tests
     runs-on: ubuntu-24.04
     timeout-minutes: 150
     container:

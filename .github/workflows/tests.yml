@@ -1,0 +1,50 @@
+# Runs every check without cached results, including those that take too long for each change.
+name: Tests
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_call:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    strategy:
+      fail-fast: false
+      matrix:
+        command:
+          - .ci/run --no-cache
+          - cargo xtask test --released
+          - cargo xtask endurance
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    container:
+      image: rust:1.95-bookworm
+      # The tests of power loss mount file systems, and killed processes need a parent that reaps them.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # Earlier releases are built from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: clients/go/go.mod
+          cache: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - name: Install the linters, Java and Python
+        run: |
+          rustup component add clippy rustfmt
+          apt-get update
+          apt-get install --yes --no-install-recommends default-jdk-headless maven python3-venv
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: ${{ matrix.command }}
