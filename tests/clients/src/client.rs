@@ -110,12 +110,7 @@ impl Client {
 
     /// Opens a live query, which must succeed.
     pub async fn live(&self, query: &str) -> Stream {
-        self.try_live(query).await.checked()
-    }
-
-    /// Opens a live query. A failure is in [`Stream::opened`], or is the first item if the library opens it lazily.
-    pub async fn try_live(&self, query: &str) -> Stream {
-        self.open("live", with_payload(query, json!({}))).await
+        self.open("live", with_payload(query, json!({}))).await.checked()
     }
 
     /// Changes the token that the client's callback returns.

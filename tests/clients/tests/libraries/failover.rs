@@ -174,7 +174,7 @@ async fn make_leader(cluster: &Cluster, node: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commands_apply_exactly_once_and_watchers_miss_no_events_during_failovers() {
+async fn all_languages_apply_commands_exactly_once_and_miss_no_events_during_failovers() {
     let configuration = "[snapshots]\nentries = 40\nlog_margin_entries = 5\n".to_owned();
     let mut cluster = Cluster::start_with(Settings { configuration, ..Settings::default() }).await;
     cluster.upload("counter").await;

@@ -189,7 +189,7 @@ async fn failures(probe: &Probe) {
 }
 
 #[test]
-fn field_names_that_are_not_valid_identifiers_round_trip_through_json() {
+fn field_names_that_are_not_rust_identifiers_round_trip_through_json() {
     let json =
         json!({"class": "\"\\u0022\n*/", "type": "1", "": "a", "a-b": "b", "a_b": "c", "q\"\\`,\n${x}": "d"});
     let fields: awkward::Fields = serde_json::from_value(json.clone()).unwrap();
@@ -197,7 +197,7 @@ fn field_names_that_are_not_valid_identifiers_round_trip_through_json() {
 }
 
 #[test]
-fn a_new_enum_value_can_be_read_but_not_sent() {
+fn a_new_value_of_a_rust_enum_can_be_read_but_not_sent() {
     let values: Values = serde_json::from_str(r#"{"color": "blue"}"#).unwrap();
     assert_eq!(values.color, Some(Color::Unrecognized));
     assert!(serde_json::to_value(values).is_err());

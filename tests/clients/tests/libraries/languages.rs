@@ -8,6 +8,25 @@ use tokio::process::Command;
 
 const DRIVERS: [&str; 6] = ["rust", "python", "python_asyncio", "typescript", "go", "java"];
 
+/// The optimizing compiler and a concurrent collector would compete with a short-lived JVM's own threads.
+const JVM_OPTIONS: &str = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC";
+
+/// Defines one test per driver, which has the driver's name and calls an `async fn(&Arc<Driver>)`.
+macro_rules! test_each_driver {
+    ($test:ident) => {
+        $crate::languages::test_each_driver!($test: rust, python, python_asyncio, typescript, go, java);
+    };
+    ($test:ident: $($name:ident),+) => {$(
+        #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        async fn $name() {
+            if let Some(driver) = $crate::languages::driver(stringify!($name)).await {
+                $test(&driver).await;
+            }
+        }
+    )+};
+}
+pub(crate) use test_each_driver;
+
 /// The path of an example of this crate, relative to the test binary in `deps/`.
 fn rust_example(kind: &str) -> String {
     let test = env::current_exe().expect("the test binary has a path");
@@ -30,7 +49,7 @@ fn command(kind: &str, name: &str) -> Option<Command> {
         return None;
     };
     let mut command = Command::new(program);
-    command.args(arguments).kill_on_drop(true);
+    command.args(arguments).env("JDK_JAVA_OPTIONS", JVM_OPTIONS).kill_on_drop(true);
     // A developer's own cluster settings must not reach the library.
     command.env_remove("QUORATE_SERVER").env_remove("QUORATE_TOKEN").env_remove("QUORATE_AUTHORITIES");
     Some(command)

@@ -9,5 +9,5 @@ mod resharding;
 mod runner;
 mod scenarios;
 mod secured;
-mod stalls;
+mod time_scales;
 mod users;

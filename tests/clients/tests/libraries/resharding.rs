@@ -148,7 +148,7 @@ impl Change {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commands_apply_exactly_once_while_ranges_split_and_merge() {
+async fn all_languages_apply_commands_exactly_once_while_ranges_split_and_merge() {
     use Change::*;
     let cluster = Cluster::start().await;
     cluster.upload("kv").await;

@@ -1,21 +1,19 @@
-//! Runs scripted scenarios concurrently against one driver, each with its own nodes.
+//! Runs scripted scenarios against one driver, each once and with its own nodes.
+//!
+//! Scenarios take turns, so that no attempt queues in the driver behind the work of others until its node seems silent.
+//! Only those that wait for a timer overlap.
 
-use crate::stalls;
-use futures::{FutureExt, StreamExt, future::BoxFuture, stream};
-use quorate_client_conformance::{
-    Client, Driver,
-    scripted::{Action, Method, Nodes},
-};
-use quorate_proto::reason;
+use futures::{FutureExt, future::BoxFuture};
+use quorate_client_conformance::{Client, Driver, scripted::Nodes};
 use serde_json::{Value, json};
 use std::{
     env,
     fmt::Write as _,
-    io::{self, Write as _},
-    mem,
     sync::Arc,
+    time::{Duration, Instant},
 };
-use tokio::sync::Mutex;
+use tokio::{sync::Mutex, task::JoinHandle, time::sleep};
+use tokio_util::sync::CancellationToken;
 
 /// The group that clients address by default.
 pub(crate) const GROUP: &str = "acme/orders";
@@ -23,8 +21,8 @@ pub(crate) const GROUP: &str = "acme/orders";
 /// Selects the scenarios whose names contain its value.
 const FILTER_VARIABLE: &str = "QUORATE_SCENARIO";
 
-/// Scenarios mostly wait for timeouts, so many can share a core. A later pass runs only those that a stall may have failed.
-const CONCURRENCY_BY_PASS: [usize; 3] = [24, 4, 1];
+/// Spaces out the waiting scenarios, so that their timers do not all expire together.
+const STAGGER: Duration = Duration::from_millis(100);
 
 const REPORTED_CALLS_MAX: usize = 12;
 
@@ -35,9 +33,15 @@ pub(crate) struct Context {
     /// Whether clients use the `Batch` stream.
     pub(crate) batch: bool,
     clients: Mutex<Vec<Client>>,
+    waiting: CancellationToken,
 }
 
 impl Context {
+    /// Lets the next scenario start, because the rest of this one mostly waits for a timer.
+    pub(crate) fn start_waiting(&self) {
+        self.waiting.cancel();
+    }
+
     /// A client that knows all nodes.
     pub(crate) async fn client(&self) -> Client {
         self.client_with(json!({})).await
@@ -100,22 +104,38 @@ impl Scenario {
         }
     }
 
-    /// Returns a report if the scenario fails.
-    async fn run(&self, driver: Arc<Driver>, batch: bool) -> Option<String> {
-        let context =
-            Arc::new(Context { driver, nodes: Nodes::start().await, batch, clients: Mutex::default() });
-        let result = tokio::spawn((self.body)(context.clone())).await;
-        let (calls, closing) = (context.nodes.log(), context.clone());
-        let error = result.and(tokio::spawn(async move { closing.close().await }).await).err()?;
-        let panic = error.into_panic();
-        let message = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref().copied());
-        let mut report =
-            format!("FAILED {} (batch: {batch})\n  {}\n", self.name, message.unwrap_or_default());
-        for (number, call) in calls.iter().enumerate().skip(calls.len().saturating_sub(REPORTED_CALLS_MAX)) {
-            writeln!(report, "    call {number} at {call:?}").expect("writing to a string succeeds");
+    /// Runs the scenario until it ends or starts waiting. The task returns a report if the scenario fails.
+    async fn take_turn(&self, driver: Arc<Driver>, batch: bool) -> JoinHandle<Option<String>> {
+        let (clients, waiting) = Default::default();
+        let context = Arc::new(Context { driver, nodes: Nodes::start().await, batch, clients, waiting });
+        let outcome = report_failure(self.name.clone(), context.clone(), (self.body)(context.clone()));
+        let ended = CancellationToken::new();
+        let running = ended.clone().drop_guard();
+        let task = tokio::spawn(outcome.inspect(move |_| drop(running)));
+        tokio::select! {
+            () = ended.cancelled() => {}
+            () = context.waiting.cancelled() => sleep(STAGGER).await,
         }
-        Some(report)
+        task
     }
+}
+
+/// Runs a scenario's body and closes its clients. Returns a report if either panics.
+async fn report_failure(name: String, context: Arc<Context>, body: BoxFuture<'static, ()>) -> Option<String> {
+    let start = Instant::now();
+    let result = tokio::spawn(body).await;
+    let (calls, batch, elapsed) = (context.nodes.log(), context.batch, start.elapsed());
+    let error = result.and(tokio::spawn(async move { context.close().await }).await).err()?;
+    let panic = error.into_panic();
+    let message = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref().copied());
+    let mut report =
+        format!("FAILED {name} (batch: {batch}) after {elapsed:.1?}\n  {}\n", message.unwrap_or_default());
+    for (number, call) in calls.iter().enumerate().skip(calls.len().saturating_sub(REPORTED_CALLS_MAX)) {
+        let time = call.received.unwrap_or(start) - start;
+        writeln!(report, "    call {number} after {time:.1?} at {call:?}")
+            .expect("writing to a string succeeds");
+    }
+    Some(report)
 }
 
 /// Lists functions of type `async fn(&Context)` as scenarios.
@@ -126,48 +146,21 @@ macro_rules! scenarios {
 }
 pub(crate) use scenarios;
 
-/// Runs the scenarios, and then panics with all failures.
-pub(crate) async fn run(driver: &Arc<Driver>, mut scenarios: Vec<Scenario>) {
+/// Runs the warm-up and the selected scenarios, and then panics with all failures.
+pub(crate) async fn run(driver: &Arc<Driver>, warm_up: Vec<Scenario>, mut scenarios: Vec<Scenario>) {
     let filter = env::var(FILTER_VARIABLE).unwrap_or_default();
     scenarios.retain(|scenario| scenario.name.contains(&filter));
     assert!(!scenarios.is_empty(), "{FILTER_VARIABLE} matches no scenario");
 
-    // A runtime that is still loading its code could mistake its own delay for a silent node.
-    let warm_up = Scenario::new("warm-up", Runs::PerTransport, |context| async move {
-        let client = context.client().await;
-        context.nodes.script(Method::Query, [Action::Fail(reason::NOT_LEADER), Action::Succeed]);
-        client.submit("a").await.is("reply a");
-        client.submit_with("a", json!({"idempotency_key": "k"})).await.is("reply a");
-        client.for_key("k").query("a").await.is("reply a");
-        client.watch(json!({})).await.stop().await;
-    });
-    for batch in warm_up.transports(driver) {
-        if let Some(report) = warm_up.run(driver.clone(), batch).await {
-            panic!("{report}");
+    let mut tasks = Vec::new();
+    for scenario in warm_up.iter().chain(&scenarios) {
+        for batch in scenario.transports(driver) {
+            tasks.push(scenario.take_turn(driver.clone(), batch).await);
         }
     }
-
-    let runs = scenarios
-        .iter()
-        .flat_map(|scenario| scenario.transports(driver).into_iter().map(move |batch| (scenario, batch)));
-    let mut runs: Vec<_> = runs.collect();
-    let (total, mut failures) = (runs.len(), Vec::new());
-    for concurrency in CONCURRENCY_BY_PASS {
-        let pass = stream::iter(mem::take(&mut runs)).map(|(scenario, batch)| async move {
-            (scenario, batch, stalls::detect(driver, scenario.run(driver.clone(), batch)).await)
-        });
-        for (scenario, batch, (report, stalled)) in
-            pass.buffer_unordered(concurrency).collect::<Vec<_>>().await
-        {
-            let Some(report) = report else { continue };
-            if stalled && concurrency > 1 {
-                // Unlike `eprintln!`, this is visible even if the test passes.
-                let _ = write!(io::stderr(), "{}: repeating after a possible stall: {report}", driver.name);
-                runs.push((scenario, batch));
-            } else {
-                failures.push(report);
-            }
-        }
+    let (total, mut failures) = (tasks.len(), Vec::new());
+    for task in tasks {
+        failures.extend(task.await.expect("a scenario's panic is caught"));
     }
     assert!(
         failures.is_empty(),

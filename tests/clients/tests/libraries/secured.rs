@@ -1,13 +1,12 @@
 //! Every operation of every library, on a real node that requires TLS and tokens.
 
-use crate::{languages, users};
-use futures::future::join_all;
+use crate::{languages::test_each_driver, users};
 use quorate_client::{Client as Admin, ClientConfig};
 use quorate_client_conformance::{CALL_TIMEOUT, Client, Driver};
 use quorate_end_to_end::{Cluster, Settings, component};
 use quorate_proto::v1::{CreateTokenRequest, SecurityStep, TokenRole};
 use serde_json::json;
-use std::{path::PathBuf, sync::Arc};
+use std::{path::Path, sync::Arc};
 
 const TENANT: &str = "acme";
 
@@ -23,8 +22,9 @@ async fn token(admin: &Admin, name: &str, tenant: &str, role: TokenRole) -> (u64
     (created.token.expect("the token's record").id, created.text)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_operation_works_with_tls_and_tokens() {
+test_each_driver!(every_operation_works_with_tls_and_tokens);
+
+async fn every_operation_works_with_tls_and_tokens(driver: &Arc<Driver>) {
     let cluster = Cluster::start_with(Settings { nodes: 1, encrypted: true, ..Settings::default() }).await;
     let admin =
         cluster.client(ClientConfig { deadline: CALL_TIMEOUT, ..ClientConfig::default() }).expect("a client");
@@ -34,21 +34,17 @@ async fn every_operation_works_with_tls_and_tokens() {
         admin.set_security(step).await.expect("the next security step");
     }
     let ca_file = cluster.ca_file().expect("the cluster uses TLS");
-    let drivers = languages::drivers().await;
-    let runs =
-        drivers.iter().map(|driver| tokio::spawn(exercise(driver.clone(), admin.clone(), ca_file.clone())));
-    let results = drivers.iter().zip(join_all(runs).await);
-    let failed: Vec<_> =
-        results.filter(|(_, result)| result.is_err()).map(|(driver, _)| driver.name).collect();
-    assert!(failed.is_empty(), "failed: {failed:?}");
-    users::exercise(&drivers, &admin, &ca_file).await;
+    // The users' JWTs expire while the other operations run.
+    let users = users::sign_in(driver, &admin, &ca_file).await;
+    exercise(driver, &admin, &ca_file).await;
+    users::exercise(&users, &admin).await;
 }
 
-async fn exercise(driver: Arc<Driver>, admin: Admin, ca_file: PathBuf) {
+async fn exercise(driver: &Arc<Driver>, admin: &Admin, ca_file: &Path) {
     let name = driver.name.replace('_', "-");
     let (group, plugin) = (format!("{TENANT}/{name}"), format!("{TENANT}/{name}@1"));
-    let connect = |options| Client::connect(&driver, admin.addresses(), &group, options);
-    let (first_id, first) = token(&admin, &name, TENANT, TokenRole::Publish).await;
+    let connect = |options| Client::connect(driver, admin.addresses(), &group, options);
+    let (first_id, first) = token(admin, &name, TENANT, TokenRole::Publish).await;
     let client = connect(json!({"ca_file": ca_file, "token": first})).await;
 
     client.call("upload", json!({"plugin": plugin, "file": ca_file})).await.is("error PLUGIN_NOT_WASM");
@@ -65,14 +61,14 @@ async fn exercise(driver: Arc<Driver>, admin: Admin, ca_file: PathBuf) {
     load(&client).await;
 
     connect(json!({"ca_file": ca_file})).await.query("get").await.is("error TOKEN_MISSING");
-    let (_, read_only) = token(&admin, &format!("{name}-read"), TENANT, TokenRole::Read).await;
+    let (_, read_only) = token(admin, &format!("{name}-read"), TENANT, TokenRole::Read).await;
     let reader = connect(json!({"ca_file": ca_file, "token": read_only})).await;
     reader.query("get").await.is("reply");
     reader.submit("add 1").await.is("error PERMISSION_DENIED");
 
     // The watch and the session outlive the token with which they were opened.
     let watch = client.watch(json!({})).await;
-    let (second_id, second) = token(&admin, &format!("{name}-next"), TENANT, TokenRole::Write).await;
+    let (second_id, second) = token(admin, &format!("{name}-next"), TENANT, TokenRole::Write).await;
     client.set_token(&second).await;
     admin.revoke_token(first_id).await.expect("the token exists");
     let value = client.submit("add 1").await.is("reply").number();

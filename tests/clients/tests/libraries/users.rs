@@ -1,8 +1,8 @@
-//! Every library as an end user of a sharded group. It runs on the node of `secured`.
+//! A library as two end users of a sharded group. It runs on the node of `secured`.
 
 use futures::future::join_all;
 use quorate_client::Client as Admin;
-use quorate_client_conformance::{CALL_TIMEOUT, Client, Driver, Response, Stream};
+use quorate_client_conformance::{Client, Driver, Response, Stream};
 use quorate_end_to_end::component;
 use quorate_jwt::{JWT_BYTES_MAX, LEEWAY_MS, SigningKey};
 use quorate_proto::v1::{
@@ -18,17 +18,36 @@ const AUDIENCE: &str = "notes";
 const SEED: [u8; 32] = [7; 32];
 const PROFILE: &str = r#"{"method":"profile","args":{}}"#;
 const HOUR_S: u64 = 3_600;
+/// The lifetime of a user's first JWT, within which a warm driver only has to open a live query.
+const LIFETIME_S: u64 = 12;
 
-pub(crate) async fn exercise(drivers: &[Arc<Driver>], admin: &Admin, ca_file: &Path) {
+pub(crate) struct User {
+    subject: &'static str,
+    client: Client,
+    live: Stream,
+}
+
+/// Returns users whose live queries were opened with JWTs that expire soon.
+pub(crate) async fn sign_in(driver: &Arc<Driver>, admin: &Admin, ca_file: &Path) -> Vec<User> {
     deploy(admin).await.expect("a group and an issuer");
-    let users = join_all(drivers.iter().map(|driver| async move {
-        let (client, live) = open_with_expiring_jwt(driver, admin.addresses(), ca_file).await;
-        read_and_write(&client, &live, driver.name).await;
-        (client, live)
-    }))
-    .await;
+    let open = async |subject: &'static str, lifetime_s: u64| {
+        let options = json!({"ca_file": ca_file, "token": jwt(subject, "old", now_s() + lifetime_s)});
+        let client = Client::connect(driver, admin.addresses(), GROUP, options).await.for_key("");
+        let live = client.live(PROFILE).await;
+        assert_eq!(profile(live.next().await)["org"], "old", "{subject}");
+        client.set_token(&jwt(subject, "new", now_s() + HOUR_S)).await;
+        User { subject, client, live }
+    };
+    // The driver loads its code, and the group starts, before a short lifetime begins.
+    open("warm-up", HOUR_S).await.live.stop().await;
+    vec![open("ada", LIFETIME_S).await, open("bob", LIFETIME_S).await]
+}
+
+/// Checks that the users continue with their next JWTs, until their issuer is deleted.
+pub(crate) async fn exercise(users: &[User], admin: &Admin) {
+    join_all(users.iter().map(read_and_write)).await;
     admin.delete_issuer(ISSUER).await.expect("the issuer exists");
-    for (client, live) in users {
+    for User { client, live, .. } in users {
         live.yields(&["error TOKEN_INVALID"]).await;
         client.query(PROFILE).await.is("error TOKEN_INVALID");
     }
@@ -55,7 +74,7 @@ async fn deploy(admin: &Admin) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn read_and_write(client: &Client, live: &Stream, subject: &str) {
+async fn read_and_write(User { subject, client, live }: &User) {
     // Only the second JWT has this claim, so the library has reconnected with it.
     assert_eq!(profile(live.next().await)["org"], "new", "{subject}");
     // All users send the same idempotency key, with different commands.
@@ -67,38 +86,11 @@ async fn read_and_write(client: &Client, live: &Stream, subject: &str) {
         client.submit_with(note.to_string(), options).await.is("reply");
         assert_eq!(profile(live.next().await)["note"], text);
     }
-    assert_eq!(profile(client.query(PROFILE).await)["subject"], subject);
+    assert_eq!(profile(client.query(PROFILE).await)["subject"], *subject);
     client.try_watch(json!({})).await.is("error PERMISSION_DENIED");
     let forbidden = client.live(r#"{"method":"whoami","args":{}}"#).await;
     forbidden.yields(&["rejection"]).await;
     forbidden.stop().await;
-}
-
-/// Opens a live query with a JWT that is about to expire, and gives the token callback its successor. Doubles the
-/// lifetime if the machine is too slow to do both in time.
-async fn open_with_expiring_jwt(
-    driver: &Arc<Driver>,
-    addresses: &[String],
-    ca_file: &Path,
-) -> (Client, Stream) {
-    let (subject, mut lifetime_s) = (driver.name, 3);
-    loop {
-        let end_s = now_s() + lifetime_s;
-        let options = json!({"ca_file": ca_file, "token": jwt(subject, "old", end_s)});
-        let client = Client::connect(driver, addresses, GROUP, options).await.for_key("");
-        let live = client.try_live(PROFILE).await;
-        assert!(lifetime_s < CALL_TIMEOUT.as_secs(), "no answer in time: {}", live.opened);
-        if live.opened.result() == "ok" {
-            let first = live.next().await;
-            client.set_token(&jwt(subject, "new", end_s + HOUR_S)).await;
-            if now_s() < end_s {
-                assert_eq!(profile(first)["org"], "old", "{subject}");
-                return (client, live);
-            }
-        }
-        client.close().await;
-        lifetime_s *= 2;
-    }
 }
 
 /// Returns a JWT that nodes accept until `end_s`, in seconds since the Unix epoch.

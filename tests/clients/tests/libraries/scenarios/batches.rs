@@ -29,9 +29,12 @@ async fn callers_and_groups_share_one_stream(context: &Context) {
 async fn a_broken_stream_retries_only_unanswered_commands_with_tickets(context: &Context) {
     let (nodes, client) = (&context.nodes, context.client_of(0).await);
     let other = client.group("acme/other");
+    // With the sessions and the stream open, the ignored commands wait for only one round trip.
+    tokio::join!(submit_concurrently(&client, 1), submit_concurrently(&other, 1));
+    let earlier = nodes.calls(Method::Submit).len();
     nodes.script(Method::Submit, [Ignore, Ignore, Succeed]);
     let answer_one_and_break = async {
-        nodes.received(Method::Submit, 2).await;
+        nodes.received(Method::Submit, earlier + 2).await;
         client.submit("answered").await.is("reply answered");
         nodes.disconnect();
     };

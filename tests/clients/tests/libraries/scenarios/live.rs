@@ -1,7 +1,9 @@
 //! Live queries.
 
-use super::routing::SHORT_TIMEOUT_MS;
-use crate::runner::{Context, Runs::*, Scenario, scenarios};
+use crate::{
+    runner::{Context, Runs::*, Scenario, scenarios},
+    time_scales::SILENCE_MS,
+};
 use quorate_client_conformance::scripted::{Action::*, Method};
 use quorate_proto::{
     reason::*,
@@ -48,10 +50,14 @@ async fn a_live_query_yields_every_kind_of_answer_and_reconnects_without_duplica
 }
 
 async fn a_live_query_leaves_a_silent_node_and_ends_with_its_client(context: &Context) {
-    let client = context.client_with(json!({"watch_idle_ms": SHORT_TIMEOUT_MS})).await;
-    context.nodes.script(Method::LiveQuery, ["a", "b"].map(|payload| Answers(vec![reply(payload)], None)));
+    let client = context.client_with(json!({"watch_idle_ms": SILENCE_MS})).await;
+    context.nodes.script(Method::LiveQuery, [Answers(vec![reply("a")], None)]);
     let live = client.live("get").await;
-    live.yields(&["reply a", "reply b"]).await;
+    live.yields(&["reply a"]).await;
+    // Only a new call gets this answer.
+    context.nodes.script(Method::LiveQuery, [Answers(vec![reply("b")], None)]);
+    context.start_waiting();
+    live.yields(&["reply b"]).await;
     context.close().await;
     live.yields(&["end"]).await;
 }

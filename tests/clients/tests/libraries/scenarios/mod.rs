@@ -10,36 +10,29 @@ mod retries;
 mod routing;
 mod security;
 mod sessions;
+mod warm_up;
 mod watches;
 
-use crate::{languages, runner};
+use crate::{languages::test_each_driver, runner};
+use quorate_client_conformance::Driver;
+use std::sync::Arc;
 
-async fn run(name: &'static str) {
-    let Some(driver) = languages::driver(name).await else { return };
-    // The scenarios that wait longest start first.
+test_each_driver!(run);
+
+async fn run(driver: &Arc<Driver>) {
+    // The categories with waiting scenarios start first, so that the others run in the meantime.
     let categories = [
         routing::all(),
-        retries::all(),
-        security::all(),
-        watches::all(),
-        live::all(),
         sessions::all(),
         ranges::all(),
+        watches::all(),
+        live::all(),
+        retries::all(),
         reasons::all(),
         follow::all(),
+        security::all(),
         batches::all(),
         requests::all(),
     ];
-    runner::run(&driver, categories.into_iter().flatten().collect()).await;
+    runner::run(driver, warm_up::all(), categories.into_iter().flatten().collect()).await;
 }
-
-macro_rules! tests {
-    ($($driver:ident),+) => {$(
-        #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-        async fn $driver() {
-            run(stringify!($driver)).await;
-        }
-    )+};
-}
-
-tests!(rust, python, python_asyncio, typescript, go, java);

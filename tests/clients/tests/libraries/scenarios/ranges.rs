@@ -3,7 +3,10 @@
 use super::{
     follow::state, retries::Kind, routing::expire, sessions::submit_concurrently, watches::all_watches_end,
 };
-use crate::runner::{Context, GROUP, Runs::*, Scenario, scenarios};
+use crate::{
+    runner::{Context, GROUP, Runs::*, Scenario, scenarios},
+    time_scales::EXPIRING_TIMEOUT_MS,
+};
 use bytes::Bytes;
 use quorate_client_conformance::{
     Client,
@@ -15,6 +18,7 @@ use quorate_proto::{
 };
 use quorate_types::ROUTING_KEY_BYTES_MAX;
 use serde_json::json;
+use std::collections::BTreeSet;
 
 const KINDS: [Kind; 4] = [Kind::Session, Kind::Keyed, Kind::AtMostOnce, Kind::Query];
 
@@ -53,7 +57,7 @@ fn page(partitioning: Partitioning, starts: &[(u64, &[u8])]) -> ListRangesRespon
     }
 }
 
-fn ordered(starts: &[(u64, &[u8])]) -> Action {
+pub(super) fn ordered(starts: &[(u64, &[u8])]) -> Action {
     Ranges(page(Partitioning::Ordered, starts).into())
 }
 
@@ -169,9 +173,9 @@ async fn callers_share_one_map_and_one_session_per_range(context: &Context) {
     tokio::join!(submit_concurrently(&lower, 8), submit_concurrently(&upper, 8));
     context.close().await;
     assert_eq!(visited(context, Method::Ranges), [0]);
-    for method in [Method::OpenSession, Method::CloseSession] {
-        assert!(matches!(visited(context, method)[..], [1, 2] | [2, 1]), "{method:?}");
-    }
+    assert!(matches!(visited(context, Method::OpenSession)[..], [1, 2] | [2, 1]));
+    // `close` has a short timeout of its own, so it may soon send a request to a second node.
+    assert_eq!(BTreeSet::from_iter(visited(context, Method::CloseSession)), [1, 2].into());
 }
 
 async fn redirects_of_a_split_and_a_merge_update_the_range_map(context: &Context) {
@@ -206,10 +210,10 @@ async fn a_long_chain_of_redirects_fetches_the_range_map(context: &Context) {
 async fn endless_redirects_between_ranges_back_off_and_end_at_the_deadline(context: &Context) {
     context.nodes.script(Method::Ranges, [ordered(&[(1, b"")])]);
     context.nodes.on(Method::Submit, |call| Moved("m", 3 - range_of(call)));
-    let (response, timeout) = expire(context, &context.client().await.for_key("x")).await;
+    let response = expire(context, &context.client().await.for_key("x")).await;
     // The deadline may pass during an attempt.
     assert!(matches!(response.result(), "error" | "unknown"), "{response}");
-    assert!(visited(context, Method::Submit).len() as u128 <= timeout.as_millis() / 10);
+    assert!(visited(context, Method::Submit).len() as u64 <= EXPIRING_TIMEOUT_MS / 10);
 }
 
 async fn pages_of_ranges_come_from_one_version_of_the_map(context: &Context) {

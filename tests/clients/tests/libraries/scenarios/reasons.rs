@@ -55,8 +55,7 @@ const PERMANENT: &[&str] = &[
 /// Covered by the modules `retries`, `sessions`, `security` and `routing`, in this order.
 const SPECIAL: &[&str] = &[OUTCOME_UNKNOWN, SESSION_EXPIRED, TOKEN_INVALID, UNREACHABLE];
 
-#[test]
-fn every_api_error_reason_belongs_to_exactly_one_category() {
+fn assert_every_reason_has_one_category() {
     let classified = [TRANSIENT, NODE_LOCAL, PERMANENT, SPECIAL].concat();
     for kind in errors::ALL {
         let count = classified.iter().filter(|reason| **reason == kind.reason).count();
@@ -65,6 +64,7 @@ fn every_api_error_reason_belongs_to_exactly_one_category() {
 }
 
 pub(super) fn all() -> Vec<Scenario> {
+    assert_every_reason_has_one_category();
     let mut all = scenarios![
         a_permanent_reason_is_returned_with_cause_and_remedy: PerTransport,
         a_node_local_reason_is_returned_after_every_node_gave_it: PerTransport,

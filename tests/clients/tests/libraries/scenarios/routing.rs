@@ -1,7 +1,10 @@
 //! Leader discovery, failover, backoff and deadlines.
 
 use super::retries::Kind;
-use crate::runner::{Context, GROUP, Runs::*, Scenario, scenarios};
+use crate::{
+    runner::{Context, GROUP, Runs::*, Scenario, scenarios},
+    time_scales::{EXPIRING_TIMEOUT_MS, LATENESS_MAX, SHORT_TIMEOUT_MS, SILENCE_MS, SLOW},
+};
 use quorate_client_conformance::{
     Client, Response,
     scripted::{Action::*, Call, Method},
@@ -11,22 +14,14 @@ use serde_json::json;
 use std::time::{Duration, Instant};
 use tokio::{net::TcpSocket, time::sleep};
 
-/// Longer than a client waits for a silent node.
-const SLOW: Duration = Duration::from_secs(5);
-
-/// The timeout of calls that are meant to expire.
-pub(super) const SHORT_TIMEOUT_MS: u64 = 1_000;
-
-/// Clients leave a frozen node after about 2 s. The rest is a margin for a busy machine.
-const FAILOVER_MAX: Duration = Duration::from_secs(9);
-
 pub(super) fn all() -> Vec<Scenario> {
     let mut all = scenarios![
+        attempts_share_one_deadline_and_stop_at_it: PerTransport,
         slow_requests_succeed_on_a_healthy_node: PerTransport,
         a_node_that_is_frozen_from_the_start_is_skipped: Once,
         a_frozen_node_makes_an_at_most_once_command_unknown: PerTransport,
         a_timeout_is_an_unknown_outcome_for_a_command_and_an_error_for_a_query: PerTransport,
-        attempts_share_one_deadline_and_stop_at_it: PerTransport,
+        every_sent_command_is_unknown_at_its_deadline: PerTransport,
         a_deadline_after_a_refusal_is_an_error: PerTransport,
         the_retry_delay_of_a_node_is_honored: PerTransport,
         a_refused_connection_is_not_ambiguous: PerTransport,
@@ -47,22 +42,15 @@ fn interval(first: &Call, second: &Call) -> Duration {
     second.received.expect("a recorded call") - first.received.expect("a recorded call")
 }
 
-/// Submits a command that is meant to expire, and returns its result and timeout. Doubles the timeout if the machine is
-/// too slow for an attempt to arrive in the first half of it.
-pub(super) async fn expire(context: &Context, client: &Client) -> (Response, Duration) {
-    let mut timeout_ms = SHORT_TIMEOUT_MS;
-    loop {
-        let (start, timeout) = (Instant::now(), Duration::from_millis(timeout_ms));
-        let command = format!("expire {timeout_ms}");
-        let response = client.submit_with(&command, json!({"timeout_ms": timeout_ms})).await;
-        assert!(start.elapsed() < timeout + FAILOVER_MAX, "the timeout was ignored: {response}");
-        let is_early = |call: &Call| call.payload == command && call.received < Some(start + timeout / 2);
-        if context.nodes.calls(Method::Submit).iter().any(is_early) {
-            return (response, timeout);
-        }
-        assert!(timeout < FAILOVER_MAX, "no attempt arrived: {response}");
-        timeout_ms *= 2;
-    }
+/// Submits a command that reaches a node and then expires. Other scenarios run in the meantime.
+pub(super) async fn expire(context: &Context, client: &Client) -> Response {
+    context.start_waiting();
+    let latest = Instant::now() + Duration::from_millis(EXPIRING_TIMEOUT_MS) + LATENESS_MAX;
+    let response = client.submit_with("expire", json!({"timeout_ms": EXPIRING_TIMEOUT_MS})).await;
+    assert!(Instant::now() < latest, "the timeout was ignored: {response}");
+    let attempts = context.nodes.calls(Method::Submit);
+    assert!(attempts.iter().any(|call| call.payload == "expire"), "no attempt arrived: {response}");
+    response
 }
 
 async fn slow_requests_succeed_on_a_healthy_node(context: &Context) {
@@ -74,6 +62,7 @@ async fn slow_requests_succeed_on_a_healthy_node(context: &Context) {
         Some(_) => Delay(SLOW.saturating_sub(first.get_or_insert_with(Instant::now).elapsed())),
         None => Delay(SLOW),
     });
+    context.start_waiting();
     let requests = [Kind::Session, Kind::AtMostOnce, Kind::Query].map(|kind| kind.send(&client));
     for response in futures::future::join_all(requests).await {
         response.is("reply a");
@@ -84,11 +73,13 @@ async fn slow_requests_succeed_on_a_healthy_node(context: &Context) {
 async fn requests_fail_over_from_a_frozen_node(context: &Context, kind: Kind) {
     let (nodes, client) = (&context.nodes, context.client().await);
     nodes.script(kind.method(), [Freeze, Succeed]);
+    context.start_waiting();
     kind.send(&client).await.is("reply a");
     let attempts = nodes.calls(kind.method());
     assert_eq!(attempts[0].ticket, attempts[1].ticket);
     let failover = interval(&attempts[0], &attempts[1]);
-    assert!(failover < FAILOVER_MAX, "the client stayed with a frozen node for {failover:?}");
+    let failover_max = Duration::from_millis(SILENCE_MS) + LATENESS_MAX;
+    assert!(failover < failover_max, "the client stayed with a frozen node for {failover:?}");
     // This command cannot be retried, so it succeeds only if the client now avoids the frozen node.
     Kind::AtMostOnce.send(&client).await.is("reply a");
 }
@@ -96,6 +87,7 @@ async fn requests_fail_over_from_a_frozen_node(context: &Context, kind: Kind) {
 async fn a_node_that_is_frozen_from_the_start_is_skipped(context: &Context) {
     context.nodes.freeze(0);
     let (writer, watcher) = (context.client().await, context.client().await);
+    context.start_waiting();
     let (response, watch) = tokio::join!(writer.submit("a"), watcher.watch(json!({})));
     response.is("reply a");
     watch.stop().await;
@@ -105,10 +97,8 @@ async fn a_frozen_node_makes_an_at_most_once_command_unknown(context: &Context) 
     let (nodes, client) = (&context.nodes, context.client().await);
     client.query("connect").await.is("reply");
     nodes.script(Method::Submit, [Freeze, Succeed]);
-    client
-        .submit_with("a", json!({"session": false, "timeout_ms": SLOW.as_secs() * 1_000}))
-        .await
-        .is("unknown");
+    context.start_waiting();
+    client.submit_with("a", json!({"session": false, "timeout_ms": EXPIRING_TIMEOUT_MS})).await.is("unknown");
     assert_eq!(nodes.calls(Method::Submit).len(), 1);
     Kind::AtMostOnce.send(&client).await.is("reply a");
 }
@@ -117,22 +107,40 @@ async fn a_timeout_is_an_unknown_outcome_for_a_command_and_an_error_for_a_query(
     let (nodes, client) = (&context.nodes, context.client().await);
     nodes.script(Method::Submit, [Ignore]);
     nodes.script(Method::Query, [Ignore]);
-    expire(context, &client).await.0.is("unknown");
+    expire(context, &client).await.is("unknown");
     client.query_with("a", json!({"timeout_ms": SHORT_TIMEOUT_MS})).await.is("error");
+}
+
+/// At the deadline, the library's timer races with the transport's. Many commands make both orders likely.
+async fn every_sent_command_is_unknown_at_its_deadline(context: &Context) {
+    const COMMANDS: usize = 64;
+    let (nodes, client) = (&context.nodes, context.client().await);
+    client.query("connect").await.is("reply");
+    nodes.script(Method::Submit, [Ignore]);
+    let options = json!({"session": false, "timeout_ms": EXPIRING_TIMEOUT_MS});
+    let commands = futures::future::join_all((0..COMMANDS).map(|_| client.submit_with("a", options.clone())));
+    let arrival = async {
+        nodes.received(Method::Submit, COMMANDS).await;
+        context.start_waiting();
+    };
+    for response in tokio::join!(commands, arrival).0 {
+        response.is("unknown");
+    }
+    assert_eq!(nodes.calls(Method::Submit).len(), COMMANDS);
 }
 
 async fn attempts_share_one_deadline_and_stop_at_it(context: &Context) {
     let (nodes, client) = (&context.nodes, context.client().await);
     nodes.script(Method::Submit, [Fail(OUTCOME_UNKNOWN)]);
-    let (response, timeout) = expire(context, &client).await;
-    response.is("unknown");
+    expire(context, &client).await.is("unknown");
+    let timeout = Duration::from_millis(EXPIRING_TIMEOUT_MS);
     let attempts = nodes.calls(Method::Submit);
     for attempt in &attempts {
         // gRPC libraries round timeouts up.
         assert!(attempt.timeout.is_some_and(|sent| sent <= timeout * 11 / 10), "timeout of {attempt:?}");
     }
     // One attempt may still be in transit.
-    sleep(Duration::from_secs(2)).await;
+    sleep(SLOW).await;
     assert!(nodes.calls(Method::Submit).len() <= attempts.len() + 1, "attempts after the deadline");
 }
 
@@ -140,13 +148,15 @@ async fn a_deadline_after_a_refusal_is_an_error(context: &Context) {
     let (nodes, client) = (&context.nodes, context.client().await);
     client.submit("connect").await.is("reply");
     nodes.script(Method::Submit, [Throttle(Duration::from_secs(3_600))]);
-    client.submit_with("a", json!({"timeout_ms": SLOW.as_secs() * 1_000})).await.is("error OVERLOADED");
+    context.start_waiting();
+    client.submit_with("a", json!({"timeout_ms": EXPIRING_TIMEOUT_MS})).await.is("error OVERLOADED");
     assert_eq!(nodes.last(Method::Submit).attempt, 0);
 }
 
 async fn the_retry_delay_of_a_node_is_honored(context: &Context) {
     let delay = Duration::from_millis(500);
     context.nodes.script(Method::Submit, [Throttle(delay), Succeed]);
+    context.start_waiting();
     context.client().await.submit("a").await.is("reply a");
     let attempts = context.nodes.calls(Method::Submit);
     let waited = interval(&attempts[0], &attempts[1]);
@@ -162,7 +172,8 @@ async fn a_refused_connection_is_not_ambiguous(context: &Context) {
     let client = context.client_with(json!({"addresses": [down, context.nodes.addresses()[0]]})).await;
     Kind::AtMostOnce.send(&client).await.is("reply a");
 
-    let client = context.client_with(json!({"addresses": [down], "timeout_ms": 2 * SHORT_TIMEOUT_MS})).await;
+    let client = context.client_with(json!({"addresses": [down], "timeout_ms": EXPIRING_TIMEOUT_MS})).await;
+    context.start_waiting();
     let requests = [Kind::Session, Kind::Keyed, Kind::AtMostOnce, Kind::Query].map(|kind| kind.send(&client));
     for response in futures::future::join_all(requests).await {
         response.is("error UNREACHABLE");
@@ -202,6 +213,7 @@ async fn redirect_loops_cause_backoff(context: &Context) {
         let is_elected = first.get_or_insert_with(Instant::now).elapsed() > Duration::from_secs(1);
         if is_elected { Succeed } else { Redirect(usize::from(call.node == 0)) }
     });
+    context.start_waiting();
     context.client().await.submit("a").await.is("reply a");
     let attempts = context.nodes.calls(Method::Submit).len();
     assert!(attempts <= ATTEMPTS_PER_SECOND_MAX, "{attempts} attempts in one second");

@@ -1,7 +1,10 @@
 //! Tokens and TLS.
 
-use super::{retries::Kind, routing::SHORT_TIMEOUT_MS};
-use crate::runner::{Context, GROUP, Runs::*, Scenario, scenarios};
+use super::retries::Kind;
+use crate::{
+    runner::{Context, GROUP, Runs::*, Scenario, scenarios},
+    time_scales::SILENCE_MS,
+};
 use quorate_client_conformance::{
     CALL_TIMEOUT, Client,
     scripted::{Action::*, Method, Step::Abort, event, started},
@@ -16,7 +19,7 @@ use std::{
 use tempfile::NamedTempFile;
 
 const TOKEN: &str = "secret-one";
-const LOOPBACK: &str = "127.0.0.1";
+pub(super) const LOOPBACK: &str = "127.0.0.1";
 const OTHER_NAME: &str = "other.invalid";
 
 pub(super) fn all() -> Vec<Scenario> {
@@ -132,13 +135,13 @@ async fn a_watch_survives_several_token_rotations(context: &Context) {
 }
 
 /// A private CA and its PEM file.
-struct Ca {
+pub(super) struct Ca {
     authority: CertificateAuthority,
     file: NamedTempFile,
 }
 
 impl Ca {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let (authority, root) = CertificateAuthority::create("conformance").expect("a CA");
         let file = NamedTempFile::new().expect("a temporary file");
         // As an editor on Windows saves it.
@@ -147,13 +150,13 @@ impl Ca {
         Self { authority, file }
     }
 
-    fn certify(&self, context: &Context, node: usize, name: &str) {
+    pub(super) fn certify(&self, context: &Context, node: usize, name: &str) {
         let identity = self.authority.issue(vec![name.to_owned()], Duration::from_secs(3_600));
         context.nodes.offer_tls(node, &identity.expect("a certificate"));
     }
 
     /// A client that knows one node and trusts this CA.
-    async fn client(&self, context: &Context, node: usize) -> Client {
+    pub(super) async fn client(&self, context: &Context, node: usize) -> Client {
         let address = &context.nodes.addresses()[node];
         context
             .client_with(json!({"addresses": [address], "ca_file": self.file.path(), "token": TOKEN}))
@@ -176,7 +179,7 @@ async fn nothing_is_sent_to_an_unverified_node(context: &Context) {
     ca.certify(context, 1, OTHER_NAME);
     let submit = |node| async move {
         let client = ca.client(context, node).await;
-        client.submit_with("a", json!({"timeout_ms": 2 * SHORT_TIMEOUT_MS})).await.is("error");
+        client.submit_with("a", json!({"timeout_ms": SILENCE_MS})).await.is("error");
     };
     tokio::join!(submit(0), submit(1), submit(2));
     assert!(context.nodes.log().is_empty());
@@ -187,7 +190,13 @@ async fn a_redirect_verifies_the_certificate_of_the_leader(context: &Context) {
     for (node, name) in [LOOPBACK, OTHER_NAME, LOOPBACK].into_iter().enumerate() {
         ca.certify(context, node, name);
     }
-    nodes.script(Method::Submit, [Redirect(1), Redirect(2), Succeed]);
+    // A client returns to node 0 if a handshake fails or is slow.
+    nodes.on(Method::Submit, |call| match (call.node, call.attempt) {
+        (0, 0) => Redirect(1),
+        (0, _) => Redirect(2),
+        _ => Succeed,
+    });
     Kind::AtMostOnce.send(&ca.client(context, 0).await).await.is("reply a");
-    assert_eq!(nodes.log().iter().map(|call| call.node).collect::<Vec<_>>(), [0, 0, 2]);
+    let leaders: Vec<_> = nodes.log().iter().map(|call| call.node).filter(|node| *node != 0).collect();
+    assert_eq!(leaders, [2]);
 }

@@ -1,7 +1,10 @@
 //! Scenarios for the lifecycle of sessions, and for their sequence numbers.
 
-use super::routing::{SHORT_TIMEOUT_MS, expire};
-use crate::runner::{Context, GROUP, Runs::*, Scenario, scenarios};
+use super::routing::expire;
+use crate::{
+    runner::{Context, GROUP, Runs::*, Scenario, scenarios},
+    time_scales::SHORT_TIMEOUT_MS,
+};
 use futures::future::join_all;
 use quorate_client_conformance::{
     CALL_TIMEOUT, Client,
@@ -25,6 +28,7 @@ pub(super) fn all() -> Vec<Scenario> {
         failed_and_expired_commands_release_their_slots: PerTransport,
         a_cancelled_command_releases_its_slot: With("cancel"),
         an_expired_session_is_replaced_once_for_all_callers: PerTransport,
+        a_late_expiry_does_not_discard_the_new_session: PerTransport,
         a_refusal_does_not_prevent_moving_to_a_new_session: Once,
         a_lost_session_is_opened_again: Once,
         a_failure_to_open_a_session_is_never_unknown: Once,
@@ -87,6 +91,7 @@ async fn each_group_has_a_session_that_close_ends(context: &Context) {
 async fn close_is_bounded_if_the_nodes_do_not_respond(context: &Context) {
     context.nodes.script(Method::CloseSession, [Ignore]);
     context.client().await.submit("a").await.is("reply a");
+    context.start_waiting();
     let start = Instant::now();
     context.close().await;
     assert!(start.elapsed() < CALL_TIMEOUT / 2, "close took {:?}", start.elapsed());
@@ -114,6 +119,7 @@ async fn a_full_window_blocks_until_the_oldest_command_completes(context: &Conte
         nodes.received(Method::Submit, 1).await;
         submit_concurrently(&client, WINDOW - 1).await;
         let overflow = async {
+            context.start_waiting();
             // This command is never sent, so its outcome is known.
             client.submit_with("late", json!({"timeout_ms": SHORT_TIMEOUT_MS})).await.is("error");
             for ticket in nodes.calls(Method::Submit).iter().map(Call::ticket) {
@@ -167,7 +173,7 @@ async fn failed_and_expired_commands_release_their_slots(context: &Context) {
     nodes.set_window(1);
     nodes.script(Method::Submit, [Fail(PAUSED), Ignore]);
     client.submit("a").await.is("error PAUSED");
-    expire(context, &client).await.0.is("unknown");
+    expire(context, &client).await.is("unknown");
     assert_nothing_is_open(context, &client).await;
 }
 
@@ -200,6 +206,26 @@ async fn an_expired_session_is_replaced_once_for_all_callers(context: &Context) 
     assert_eq!(moved.collect::<BTreeSet<_>>(), (1..=CALLERS).collect());
 }
 
+/// One command learns that its session has expired only after another has replaced the session.
+async fn a_late_expiry_does_not_discard_the_new_session(context: &Context) {
+    let (nodes, client) = (&context.nodes, context.client().await);
+    let mut is_replaced = false;
+    nodes.on(Method::Submit, move |call| {
+        is_replaced |= session(call) > 1;
+        match session(call) {
+            1 if call.payload == "late" && !is_replaced => Fail(OVERLOADED),
+            1 => Fail(SESSION_EXPIRED),
+            _ => Succeed,
+        }
+    });
+    let replace = async {
+        nodes.received(Method::Submit, 1).await;
+        client.submit("early").await.is("reply early");
+    };
+    tokio::join!(client.submit("late"), replace).0.is("reply late");
+    assert_eq!(nodes.calls(Method::OpenSession).len(), 2, "opened sessions");
+}
+
 async fn a_refusal_does_not_prevent_moving_to_a_new_session(context: &Context) {
     context.nodes.script(Method::Submit, [Fail(NOT_LEADER), Fail(SESSION_EXPIRED), Succeed]);
     context.client().await.submit("a").await.is("reply a");
@@ -218,6 +244,7 @@ async fn a_failure_to_open_a_session_is_never_unknown(context: &Context) {
     nodes.script(Method::OpenSession, [Disconnect, Fail(SESSIONS_FULL)]);
     client.submit("a").await.is("error SESSIONS_FULL");
     nodes.script(Method::OpenSession, [Fail(OUTCOME_UNKNOWN)]);
+    context.start_waiting();
     let error = client.submit_with("a", json!({"timeout_ms": SHORT_TIMEOUT_MS})).await.is("error");
     assert_ne!(error["reason"], OUTCOME_UNKNOWN, "{error}");
     assert!(nodes.calls(Method::Submit).is_empty());

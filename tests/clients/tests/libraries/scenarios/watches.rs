@@ -1,7 +1,10 @@
 //! Starting, resuming and ending watches.
 
-use super::{reasons::TRANSIENT, routing::SHORT_TIMEOUT_MS};
-use crate::runner::{Context, Runs::*, Scenario, scenarios};
+use super::reasons::TRANSIENT;
+use crate::{
+    runner::{Context, Runs::*, Scenario, scenarios},
+    time_scales::{EXPIRING_TIMEOUT_MS, SHORT_TIMEOUT_MS, SILENCE_MS},
+};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use quorate_client_conformance::scripted::{
     Action::*, INDEX, Method, Step::*, event, missed, progress, started,
@@ -59,6 +62,7 @@ pub(super) async fn all_watches_end(context: &Context) {
 
 async fn opening_a_watch_waits_for_the_started_message(context: &Context) {
     context.nodes.script(Method::Watch, [Stream(Vec::new())]);
+    context.start_waiting();
     context.client_with(json!({"timeout_ms": SHORT_TIMEOUT_MS})).await.try_watch(json!({})).await.is("error");
     all_watches_end(context).await;
 }
@@ -122,25 +126,25 @@ async fn a_watch_survives(context: &Context, reason: &'static str) {
 }
 
 async fn resuming_outlasts_the_timeout_and_backs_off(context: &Context) {
-    const TIMEOUT_MS: u64 = 4_000;
-    const ATTEMPTS_MAX: usize = 100;
-    let outage = Duration::from_millis(TIMEOUT_MS + 500);
+    const ATTEMPTS_PER_SECOND_MAX: u64 = 22;
+    let outage = Duration::from_millis(EXPIRING_TIMEOUT_MS) + Duration::from_secs(1);
     let mut first = None;
     context.nodes.on(Method::Watch, move |call| match call.watch.start {
         None => Stream(vec![started("s"), End]),
         Some(_) if first.get_or_insert_with(Instant::now).elapsed() < outage => Fail(GROUP_NOT_READY),
         Some(_) => Stream(vec![started("s"), event(1, "a")]),
     });
-    let watch = context.client_with(json!({"timeout_ms": TIMEOUT_MS})).await.watch(json!({})).await;
+    let watch = context.client_with(json!({"timeout_ms": EXPIRING_TIMEOUT_MS})).await.watch(json!({})).await;
+    context.start_waiting();
     watch.yields(&["event a"]).await;
-    assert!(starts(context).len() <= ATTEMPTS_MAX);
+    assert!(starts(context).len() as u64 <= ATTEMPTS_PER_SECOND_MAX * outage.as_secs());
     watch.stop().await;
 }
 
 async fn a_silent_watch_moves_to_another_node(context: &Context) {
     context.nodes.script(Method::Watch, [vec![started("s")], vec![started("s"), event(1, "a")]].map(Stream));
-    let watch =
-        context.client_with(json!({"watch_idle_ms": 2 * SHORT_TIMEOUT_MS})).await.watch(json!({})).await;
+    let watch = context.client_with(json!({"watch_idle_ms": SILENCE_MS})).await.watch(json!({})).await;
+    context.start_waiting();
     watch.yields(&["event a"]).await;
     let calls = context.nodes.calls(Method::Watch);
     assert_ne!(calls[0].node, calls[1].node);
