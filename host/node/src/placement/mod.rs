@@ -4,6 +4,7 @@
 //! reports and the catalog into facts for `quorate_placement`, and proposes the resulting decisions to the catalog.
 //! The groups' leaders execute accepted moves like any other membership change, so a driver has no durable state.
 
+mod backoff;
 mod creation;
 mod driver;
 mod facts;

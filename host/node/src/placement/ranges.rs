@@ -1,7 +1,12 @@
 //! The driver's rules that change the number of replicas or ranges: resize, split by size, split by load, and merge.
 
 use super::{
-    creation::range_nodes, group_stats::GroupStats, resizing, schedule::PlanClock, smoothing::LOAD_WINDOW_MIN,
+    backoff::{Direction, backoff_until_ms},
+    creation::range_nodes,
+    group_stats::GroupStats,
+    resizing,
+    schedule::PlanClock,
+    smoothing::LOAD_WINDOW_MIN,
 };
 use quorate_catalog::{
     CatalogState, Group, Range, RangeNodes, RangePolicy, Resharding, ReshardingGoal, ShardedGroup,
@@ -26,12 +31,6 @@ const MERGE_DIVISOR: u64 = 4;
 /// When a range with ascending keys is split, it keeps the threshold size minus `1 / HEADROOM_DIVISOR` of it,
 /// as headroom for its values to grow.
 const HEADROOM_DIVISOR: u64 = 10;
-/// The backoff during which the driver does not reshard two ranges again, after their resharding failed or
-/// was stopped.
-const FAILURE_BACKOFF_MS: u64 = 600_000;
-/// The backoff doubles with each consecutive failure, this many times at most, because every failed split
-/// leaves an empty range behind.
-const FAILURE_BACKOFF_DOUBLINGS_MAX: usize = 7;
 /// The shortest wait for a merge. A range's load is unknown at first after its bounds have changed.
 const MERGE_DELAY_MIN: Duration = LOAD_WINDOW_MIN.saturating_add(Duration::from_secs(2));
 
@@ -51,6 +50,9 @@ struct MeasuredRange<'a> {
     entry: &'a Range,
     facts: &'a GroupFacts,
     report: &'a RangeReport,
+    /// These are `false` during a backoff.
+    may_split: bool,
+    may_merge: bool,
 }
 
 impl MeasuredRange<'_> {
@@ -92,7 +94,7 @@ pub(super) fn plan_ranges(
         .collect();
     let all =
         groups.iter().flat_map(|(policy, ranges)| ranges.iter().flatten().map(move |range| (policy, range)));
-    let mut all: Vec<_> = all.collect();
+    let mut all: Vec<_> = all.filter(|(_, range)| range.may_split).collect();
     // The writers of a range that is far above its threshold are throttled, so that range is split first.
     all.sort_by_key(|(policy, range)| Reverse(range.report.bytes / policy.split_bytes.max(1)));
     for (policy, range) in all {
@@ -102,22 +104,15 @@ pub(super) fn plan_ranges(
     }
     for (policy, ranges) in &groups {
         for pair in ranges.windows(2) {
-            if let [Some(lower), Some(upper)] = pair {
+            if let [Some(lower), Some(upper)] = pair
+                && lower.may_merge
+                && upper.may_merge
+            {
                 planner.merge(policy, lower, upper);
             }
         }
     }
     planner.plan
-}
-
-/// Returns when a range's backoff after failed or stopped reshardings ends, in milliseconds since the Unix
-/// epoch, or 0 if there is none.
-fn backoff_until_ms(sharded: &ShardedGroup, range: GroupId) -> u64 {
-    let history = sharded.finished.iter().rev().filter(|finished| finished.resharding.involves(range));
-    let mut failed =
-        history.take_while(|finished| finished.failure.is_some() || finished.resharding.is_stopping);
-    let Some(last) = failed.next() else { return 0 };
-    last.ended_ms.saturating_add(FAILURE_BACKOFF_MS << failed.count().min(FAILURE_BACKOFF_DOUBLINGS_MAX))
 }
 
 /// Whether the keys of `source` keep their number of copies in `target`, and their nodes if they are pinned.
@@ -210,11 +205,13 @@ impl<'a> Planner<'a> {
     ) -> Vec<Option<MeasuredRange<'a>>> {
         let groups = &self.facts.groups;
         let measured = sharded.ranges.iter().map(|entry| {
-            let is_backing_off = self.clock.is_before_wall(backoff_until_ms(sharded, entry.group));
+            let [may_split, may_merge] = [Direction::Split, Direction::Merge].map(|direction| {
+                !self.clock.is_before_wall(backoff_until_ms(&sharded.finished, entry.group, direction))
+            });
             let facts = &groups[groups.binary_search_by_key(&entry.group, |group| group.id).ok()?];
             let report = stats.group(entry.group)?.latest.range.as_deref()?;
             let is_current = report.bounds == entry.bounds && sharded.resharding_of(entry.group).is_none();
-            (is_current && !is_backing_off).then_some(MeasuredRange { entry, facts, report })
+            is_current.then_some(MeasuredRange { entry, facts, report, may_split, may_merge })
         });
         measured.collect()
     }

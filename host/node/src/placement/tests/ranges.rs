@@ -7,6 +7,7 @@ use quorate_catalog::{
 };
 use quorate_types::{
     GroupId, NodeId, PlacementAction, PlacementDecision, PlacementMode, PlacementRule, RangeReport,
+    ReshardingFailure,
 };
 use std::time::Duration;
 
@@ -17,6 +18,17 @@ impl Cluster {
         let mut cluster = Self::new(5, &[[1, 2, 3]]);
         cluster.set_fixed(false);
         cluster.measure(bytes);
+        cluster
+    }
+
+    /// Returns a cluster with two ranges, of which the lower has begun to split again.
+    fn in_second_split() -> Self {
+        let mut cluster = Self::with_range(2 * GIB);
+        cluster.run(2);
+        cluster.finish(None);
+        cluster.measure(0);
+        cluster.report().bytes = 2 * GIB;
+        assert_eq!(cluster.goals_after(10, 0), [ReshardingGoal::Bytes(GIB)]);
         cluster
     }
 
@@ -140,6 +152,50 @@ fn obstacles_to_a_split_are_respected_and_explained() {
     assert_eq!(cluster.goals_after(590, 0), []);
     cluster.assert_explains("whale");
     assert_eq!(cluster.goals_after(20, 0), [ReshardingGoal::Bytes(GIB)]);
+}
+
+#[test]
+fn failed_split_does_not_delay_a_merge() {
+    for cause in [&ReshardingFailure::Indivisible.to_string(), "a key is too large"] {
+        let mut cluster = Cluster::in_second_split();
+        cluster.finish(Some(cause));
+        cluster.measure(0);
+        assert_eq!(cluster.goals_after(40, 0), [ReshardingGoal::Merge], "{cause}");
+    }
+}
+
+#[test]
+fn failed_merge_delays_merges_but_not_a_split() {
+    let mut cluster = Cluster::with_range(2 * GIB);
+    cluster.run(2);
+    cluster.finish(None);
+    cluster.measure(0);
+    assert_eq!(cluster.goals_after(40, 0), [ReshardingGoal::Merge]);
+    cluster.finish(Some("the target refused a slice"));
+    assert_eq!(cluster.goals_after(100, 0), []);
+    cluster.report().bytes = 2 * GIB;
+    assert_eq!(cluster.goals_after(10, 0), [ReshardingGoal::Bytes(GIB)]);
+}
+
+#[test]
+fn stopped_split_also_delays_a_merge() {
+    let mut cluster = Cluster::in_second_split();
+    cluster.apply(Change::Ranges(RangeChange::Stop("acme/g1".parse().unwrap())));
+    cluster.finish(Some(&ReshardingFailure::Indivisible.to_string()));
+    cluster.measure(0);
+    assert_eq!(cluster.goals_after(590, 0), []);
+    assert_eq!(cluster.goals_after(50, 0), [ReshardingGoal::Merge]);
+}
+
+#[test]
+fn split_that_found_too_few_keys_is_retried_early_only_once() {
+    let mut cluster = Cluster::with_range(2 * GIB);
+    cluster.run(2);
+    for quiet_seconds in [5, 1_190] {
+        cluster.finish(Some(&ReshardingFailure::Indivisible.to_string()));
+        assert_eq!(cluster.goals_after(quiet_seconds, 0), []);
+        assert_eq!(cluster.goals_after(20, 0), [ReshardingGoal::Bytes(GIB)]);
+    }
 }
 
 #[test]
