@@ -2,7 +2,7 @@
 
 use crate::quotas::MeasurementSchedule;
 use quorate_catalog::{CatalogState, ShardedGroup};
-use quorate_types::GroupId;
+use quorate_types::{GroupId, RangeState};
 use std::{collections::BTreeMap, time::Duration};
 
 /// A measurement becomes inaccurate once the size of the later commands exceeds `1 / DRIFT_DIVISOR` of the
@@ -42,6 +42,21 @@ impl RangeSize {
             && self.measured > policy.split_bytes.saturating_mul(OVERSIZED_FACTOR)
     }
 
+    /// Returns whether the [estimate](Self::estimate) would mislead until the next measurement: keys have moved
+    /// since the one at `measured_index`, or the range may have outgrown its split threshold.
+    #[must_use]
+    pub fn is_stale(&self, sharded: &ShardedGroup, range: &RangeState, measured_index: u64) -> bool {
+        let policy = sharded.effective_policy();
+        range.closed_through < range.newest_resharding()
+            || range.resized_at_index > measured_index
+            || (!policy.is_fixed && self.may_have_passed(policy.split_bytes))
+    }
+
+    fn may_have_passed(&self, threshold_bytes: u64) -> bool {
+        !self.is_accurate()
+            && (self.measured..self.measured.saturating_add(self.written)).contains(&threshold_bytes)
+    }
+
     /// Returns the best estimate of the range's size, in bytes.
     #[must_use]
     pub fn estimate(&self) -> u64 {
@@ -70,8 +85,7 @@ impl SizeChecks {
             return false;
         }
         let unmeasured_for = now.saturating_sub(*self.changed_at.entry(range).or_insert(now));
-        let may_have_grown = !size.is_accurate()
-            && (size.measured..size.measured.saturating_add(size.written)).contains(&policy.split_bytes);
+        let may_have_grown = size.may_have_passed(policy.split_bytes);
         // A single small command can delete or add any amount of data.
         let routine_ms = policy.split_after_ms.max(size.measured / ROUTINE_BYTES_PER_MS);
         let is_old = unmeasured_for >= Duration::from_millis(routine_ms.min(policy.merge_after_ms / 2));

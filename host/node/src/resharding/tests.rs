@@ -294,3 +294,17 @@ fn range_size_is_measured_when_it_may_have_crossed_a_threshold() {
     assert_eq!([is_due(1, 200), is_due(2, 300), is_due(3, 300)], [false, true, false]);
     assert_eq!([is_due(9_000, 0), is_due(10_000, 1), is_due(10_900, 1)], [false, false, true]);
 }
+
+#[test]
+fn range_size_is_stale_after_keys_moved_or_if_it_may_have_passed_the_threshold() {
+    let (world, mut range) = (World::new(), RangeState::default());
+    let is_stale = |range: &RangeState, written_mib: u64, measured_index| {
+        let size = RangeSize { measured: 800 << 20, written: written_mib << 20, is_outdated: false };
+        size.is_stale(world.sharded(), range, measured_index)
+    };
+    assert_eq!([is_stale(&range, 200, 5), is_stale(&range, 300, 5)], [false, true]);
+    range.progress.resharding = 1;
+    assert!(is_stale(&range, 0, 5), "keys are moving");
+    (range.closed_through, range.resized_at_index) = (1, 9);
+    assert_eq!([is_stale(&range, 0, 8), is_stale(&range, 0, 9)], [true, false]);
+}

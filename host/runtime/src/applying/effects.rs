@@ -151,7 +151,10 @@ impl ApplyWorker {
             progress.retained_changed_at = progress.applied.index;
         }
         progress.timer_traps = replica.timer_traps().clone();
-        progress.bytes_since_measurement = replica.bytes_since_snapshot();
+        let written = mem::replace(&mut progress.bytes_since_measurement, replica.bytes_since_snapshot());
+        if progress.bytes_since_measurement < written {
+            progress.written_before_measurement = (previous.index, written);
+        }
         let (index, is_frozen) = (progress.applied.index, progress.applied.poison.is_frozen());
         let has_advanced = progress.applied.term != previous.term
             || progress.applied.configuration != previous.configuration

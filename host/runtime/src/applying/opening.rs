@@ -148,6 +148,7 @@ impl ReplicaOpener {
             keys_crowded_until_ms: replica.applied().tables.keys.crowded_until_ms(replica.limits()),
             moved_at_measurement: ReplicaProgress::moved_bytes(replica.applied()),
             bytes_since_measurement: 0,
+            written_before_measurement: (0, 0),
             retained_change: replica.applied().tables.retained_bytes(),
             retained_changed_at: 0,
             snapshot_failure: None,

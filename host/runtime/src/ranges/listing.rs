@@ -33,7 +33,7 @@ pub struct RangeView {
     /// flight.
     pub entry: Option<Range>,
     pub leader: Option<NodeId>,
-    /// The last measured size of the plugin's state.
+    /// The last measured size of the plugin's state, unless it is stale.
     pub bytes: Option<u64>,
     /// The range's load, in microseconds of CPU time per second.
     pub load: Option<u64>,
@@ -93,7 +93,7 @@ impl Ranges {
                 } else {
                     self.resharders.likely_leader(group.id)
                 },
-                bytes: reply.map(|reply| reply.bytes),
+                bytes: reply.filter(|reply| !reply.is_size_stale).map(|reply| reply.bytes),
                 load: reply.and_then(|reply| reply.load),
                 waits_for: reply
                     .filter(|_| sharded.retired.iter().any(|retired| retired.group == group.id))

@@ -9,6 +9,7 @@ use crate::{
     view::{ReplicaState, SnapshotFailureView},
     waiters::PendingRead,
 };
+use quorate_catalog::ShardedGroup;
 use quorate_consensus::Role;
 use quorate_node::{
     LeaderTerm, RoleChange,
@@ -65,6 +66,9 @@ pub(crate) struct ReplicaProgress {
     pub(crate) moved_at_measurement: (u64, u64),
     /// The total size of the commands applied since the measurement.
     pub(crate) bytes_since_measurement: u64,
+    /// The applied index and `bytes_since_measurement` just before the latest measurement began, which resets
+    /// that count before its result is known.
+    pub(crate) written_before_measurement: (u64, u64),
     /// The bytes by which retained events and idempotency keys may have grown or shrunk since the state's
     /// size was measured. The next field is the log index of the last such change.
     pub(crate) retained_change: u64,
@@ -104,6 +108,15 @@ impl ReplicaProgress {
             || self.applied.range.as_ref().is_some_and(|range| range.resized_at_index > self.measured_index);
         let measured = self.remaining_bytes().saturating_sub(self.measured_table_bytes.unwrap_or(0));
         RangeSize { measured, written: self.bytes_since_measurement, is_outdated }
+    }
+
+    /// See [`RangeSize::is_stale`].
+    pub(crate) fn is_range_size_stale(&self, sharded: &ShardedGroup) -> bool {
+        let (mut size, (index, written)) = (self.range_size(), self.written_before_measurement);
+        if self.measured_index < index {
+            size.written = size.written.saturating_add(written);
+        }
+        self.applied.range.as_ref().is_some_and(|range| size.is_stale(sharded, range, self.measured_index))
     }
 
     pub(crate) fn record_size(&mut self, size: StateSize) {

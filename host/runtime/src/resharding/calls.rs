@@ -120,13 +120,22 @@ impl Resharders {
             Some(Ask::Figures(_)) | None => load = cluster.reporter().load(range),
         }
         let replica = self.router.leading_replica(range)?;
-        let bytes = replica.shared.progress().range_size().estimate();
+        let catalog = cluster.catalog_state();
+        let sharded = catalog.group(range).and_then(|group| catalog.sharded_of(group));
+        let (bytes, is_size_stale) = {
+            let progress = replica.shared.progress();
+            (
+                progress.range_size().estimate(),
+                sharded.is_some_and(|sharded| progress.is_range_size_stale(sharded)),
+            )
+        };
         let obstacle = self.obstacles().get(&range).copied();
-        let deletion = self.with_facts(&cluster.catalog_state(), &replica.shared, deletion_waits_for);
+        let deletion = self.with_facts(&catalog, &replica.shared, deletion_waits_for);
         Ok(RangeReply {
             leader: cluster.node().0,
             state: replica.shared.applied_point().range.as_deref().map(Into::into),
             bytes,
+            is_size_stale,
             load,
             waits_for: obstacle.or(deletion).unwrap_or_default().to_owned(),
             ..RangeReply::default()
