@@ -2,9 +2,15 @@
 
 use crate::plan::{BaseName, HistoryId, ResolveError, Target};
 use quorate_client::ClientError;
-use quorate_proto::errors::{self, ErrorKind};
+use quorate_proto::{
+    errors::{self, ErrorKind},
+    reason::metadata,
+};
 use std::fmt::Display;
 use tokio::task::JoinError;
+
+/// The text with which the TLS library refuses a server's certificate.
+pub(crate) const UNTRUSTED_CERTIFICATE: &str = "invalid peer certificate";
 
 /// The result of a backup operation.
 pub type Result<T, E = BackupError> = std::result::Result<T, E>;
@@ -32,6 +38,8 @@ pub enum RecoveryHint {
     AvoidBase(HistoryId, BaseName),
     /// The archive is full, but pruning may free space.
     FreeSpace,
+    /// The cluster or the store is unavailable, and may return.
+    Wait,
 }
 
 impl BackupError {
@@ -86,8 +94,12 @@ impl BackupError {
     pub(crate) fn damaged_base(&self) -> Option<(&HistoryId, BaseName)> {
         match self.recovery_hint.as_deref()? {
             RecoveryHint::AvoidBase(history, base) => Some((history, *base)),
-            RecoveryHint::FreeSpace => None,
+            RecoveryHint::FreeSpace | RecoveryHint::Wait => None,
         }
+    }
+
+    pub(crate) fn is_outage(&self) -> bool {
+        self.recovery_hint.as_deref() == Some(&RecoveryHint::Wait)
     }
 
     pub(crate) fn is_archive_full(&self) -> bool {
@@ -97,12 +109,14 @@ impl BackupError {
 
 impl From<ClientError> for BackupError {
     fn from(error: ClientError) -> Self {
+        let is_outage = (error.is_transient() || error.metadata.contains_key(metadata::RETRY_AFTER_MS))
+            && !error.message.contains(UNTRUSTED_CERTIFICATE);
         Self {
             reason: error.reason,
             message: error.message,
             cause: error.cause,
             remedy: error.cure,
-            recovery_hint: None,
+            recovery_hint: is_outage.then(|| RecoveryHint::Wait.into()),
         }
     }
 }

@@ -6,6 +6,7 @@ use super::{
 };
 use crate::{
     BackupError, RecoveryHint, Result,
+    error::UNTRUSTED_CERTIFICATE,
     plan::{HistoryPart, ObjectName, Scope},
 };
 use bytes::{Bytes, BytesMut};
@@ -195,6 +196,9 @@ pub(super) fn check_level(subject: impl Display, level: u32) -> Result<()> {
     Err(BackupError::new(errors::ARCHIVE_FORMAT_UNSUPPORTED, message))
 }
 
+/// The HTTP statuses of a store that is overloaded or temporarily down.
+const OUTAGE_STATUSES: [u16; 6] = [408, 429, 500, 502, 503, 504];
+
 pub(super) fn store_error(action: &str, subject: impl Display, error: &StoreError) -> BackupError {
     let text = error_chain(error).last().map(ToString::to_string).unwrap_or_default();
     // A response body can echo the request, including its session token, so only the error code is kept.
@@ -209,6 +213,10 @@ pub(super) fn store_error(action: &str, subject: impl Display, error: &StoreErro
         .any(|cause| matches!(cause.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded))
         || summary.contains("507 Insufficient Storage")
         || code.ends_with("QuotaExceeded");
+    let is_outage = error_chain(error)
+        .filter_map(|cause| cause.downcast_ref::<reqwest::Error>())
+        .any(|cause| !cause.is_builder())
+        || OUTAGE_STATUSES.iter().any(|status| summary.contains(&format!("status code: {status}")));
     let message = format!("cannot {action} {subject}: {}", detail.trim_end_matches([':', ' ']));
     let unavailable = BackupError::new(errors::ARCHIVE_UNAVAILABLE, &message);
     if is_full {
@@ -219,7 +227,7 @@ pub(super) fn store_error(action: &str, subject: impl Display, error: &StoreErro
             )
     } else if is_denied {
         BackupError::new(errors::ARCHIVE_CREDENTIALS_INVALID, message)
-    } else if summary.contains("invalid peer certificate") {
+    } else if summary.contains(UNTRUSTED_CERTIFICATE) {
         unavailable
             .with_cause(
                 "the store's TLS certificate is expired, names another host, or comes from an unknown CA",
@@ -228,7 +236,7 @@ pub(super) fn store_error(action: &str, subject: impl Display, error: &StoreErro
                 "check the endpoint; for a private CA, name its certificate in the variable SSL_CERT_FILE",
             )
     } else {
-        unavailable
+        BackupError { recovery_hint: is_outage.then(|| RecoveryHint::Wait.into()), ..unavailable }
     }
 }
 

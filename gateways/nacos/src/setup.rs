@@ -26,6 +26,14 @@ fn needs_finalization(error: &ClientError) -> bool {
     [reason::NOT_FINALIZED, reason::PLUGIN_FOREIGN_IMPORT].contains(&error.reason.as_str())
 }
 
+/// Returns whether the setup may succeed later. That includes overloaded and broken nodes, and rate limits.
+fn is_temporary(error: &ClientError) -> bool {
+    error.outcome_unknown()
+        || is_outage(error)
+        || error.is_transient()
+        || error.metadata.contains_key(reason::metadata::RETRY_AFTER_MS)
+}
+
 impl DataKind {
     /// Returns the built-in plugin that stores this kind of data.
     fn component(self) -> &'static [u8] {
@@ -72,7 +80,7 @@ pub(crate) async fn set_up(
 ) -> Result<Partitioning, ClientError> {
     loop {
         match create_missing(client, tenant, wanted).await {
-            Err(error) if error.outcome_unknown() || is_outage(&error) => {
+            Err(error) if is_temporary(&error) => {
                 tracing::warn!("waiting for the cluster: {error}");
                 sleep(RETRY_DELAY).await;
             }
@@ -170,4 +178,27 @@ async fn create_groups(
         }
     }
     Ok(created)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_client::ClientConfig;
+
+    #[test]
+    fn setup_waits_for_overloaded_or_broken_nodes_but_not_for_permission() {
+        let Err(mut error) = Client::lazy(Vec::<String>::new(), ClientConfig::default()) else {
+            panic!("a client needs an address");
+        };
+        for (code, reason, expected) in [
+            (Code::ResourceExhausted, reason::OVERLOADED, true),
+            (Code::ResourceExhausted, reason::STORAGE_FULL, true),
+            (Code::FailedPrecondition, reason::REPLICA_FAILED, true),
+            (Code::ResourceExhausted, reason::QUOTA_EXCEEDED, false),
+            (Code::PermissionDenied, reason::PERMISSION_DENIED, false),
+        ] {
+            (error.code, error.reason) = (code, reason.to_owned());
+            assert_eq!(is_temporary(&error), expected, "{reason}");
+        }
+    }
 }

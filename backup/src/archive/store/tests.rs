@@ -4,6 +4,7 @@ use super::*;
 use crate::archive::{Credentials, location::Variables, objects::store_error};
 use hyper::{Request, Response, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
+use object_store::{RetryConfig, aws::AmazonS3Builder};
 use std::{
     convert::Infallible,
     env, fs, future,
@@ -11,7 +12,10 @@ use std::{
     sync::atomic::{AtomicU32, Ordering},
 };
 use tempfile::NamedTempFile;
-use tokio::{net::TcpListener, time::sleep};
+use tokio::{
+    net::{TcpListener, TcpSocket},
+    time::sleep,
+};
 
 const CHECKSUM: &str = "x-amz-checksum-sha256";
 
@@ -55,6 +59,30 @@ async fn put(store: &Store) -> Result<()> {
 
 fn authorization(request: &Request<Incoming>) -> &str {
     request.headers().get("authorization").map_or("", |value| value.to_str().unwrap())
+}
+
+#[tokio::test]
+async fn only_an_unreachable_or_busy_store_counts_as_an_outage() {
+    quorate_tls::install_default_provider();
+    let is_outage = async |url: String| {
+        let store = AmazonS3Builder::new()
+            .with_endpoint(url)
+            .with_allow_http(true)
+            .with_bucket_name("bucket")
+            .with_access_key_id("id")
+            .with_secret_access_key("secret")
+            .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() });
+        let error = store.build().unwrap().put(&"object".into(), "content".into()).await.unwrap_err();
+        store_error("write", "object", &error).is_outage()
+    };
+    for (status, expected) in
+        [(429, true), (503, true), (400, false), (403, false), (404, false), (507, false)]
+    {
+        assert_eq!(is_outage(serve(move |_| (status, "")).await).await, expected, "{status}");
+    }
+    let not_listening = TcpSocket::new_v4().unwrap();
+    not_listening.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    assert!(is_outage(format!("http://{}", not_listening.local_addr().unwrap())).await);
 }
 
 #[tokio::test]

@@ -5,6 +5,7 @@
 
 mod groups;
 mod publish;
+mod waiting;
 
 use super::{
     Capture, ExportedBase, Metrics,
@@ -106,10 +107,7 @@ pub struct BackupService {
 
 impl BackupService {
     /// Reads the progress of earlier backups, and records the retention period in the archive.
-    ///
-    /// # Errors
-    /// Fails if the scope does not exist, or the catalog or the archive is inaccessible.
-    pub async fn start(client: &Client, archive: &Archive, options: ServiceOptions) -> Result<Self> {
+    async fn try_start(client: &Client, archive: &Archive, options: ServiceOptions) -> Result<Self> {
         let view = CatalogView::read(client, &options.scope, ViewOptions::default()).await?;
         let capture = Capture::prepare(client, archive, &options.scope, &view, &Progress::default()).await?;
         let (export_starts_sender, export_starts) = mpsc::unbounded_channel();

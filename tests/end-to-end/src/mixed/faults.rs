@@ -13,11 +13,7 @@ impl MixedRun {
     pub(super) async fn inject_faults(&self, mut random: Rng) {
         while !self.is_ending.get() {
             sleep(Duration::from_millis(random.u64(FAULT_INTERVAL_MS))).await;
-            // The service exits if the cluster is unavailable when it starts. Restart it, as a service
-            // manager would.
-            if self.backup_service.borrow_mut().as_mut().is_some_and(|service| !service.is_running()) {
-                self.restart_backup_service();
-            }
+            self.assert_backup_service_runs();
             let node = random.choice(self.members.borrow().iter().copied()).expect("the cluster has nodes");
             let duration = Duration::from_millis(random.u64(FAULT_DURATION_MS));
             match random.u8(..5) {
@@ -41,22 +37,16 @@ impl MixedRun {
         }
     }
 
-    pub(super) fn restart_backup_service(&self) {
-        let mut service = self.backup_service.borrow_mut();
-        if let Some(mut old) = service.take() {
-            let was_unavailable = |log: String| {
-                !log.contains("panicked")
-                    && ["UNREACHABLE", "NO_QUORUM", "DEADLINE_EXCEEDED"]
-                        .iter()
-                        .any(|reason| log.contains(reason))
-            };
-            assert!(
-                old.is_running() || was_unavailable(old.log()),
-                "the backup service ended: {}",
-                old.log()
-            );
+    pub(super) fn assert_backup_service_runs(&self) {
+        if let Some(service) = self.backup_service.borrow_mut().as_mut() {
+            assert!(service.is_running(), "the backup service ended: {}", service.log());
         }
-        *service = Some(self.admin.spawn(
+    }
+
+    pub(super) fn restart_backup_service(&self) {
+        self.assert_backup_service_runs();
+        drop(self.backup_service.take());
+        *self.backup_service.borrow_mut() = Some(self.admin.spawn(
             "backup run archive --cluster --key-file backup.key --token-file backup.token --continuous --every 20s \
              --poll-interval 1s",
         ));

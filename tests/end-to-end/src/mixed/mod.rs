@@ -94,6 +94,7 @@ pub async fn run(seed: u64, duration: Duration) -> Totals {
         run.audit(tracked).await;
     }
     run.await_health().await;
+    run.assert_backup_service_runs();
     run.totals.take()
 }
 

@@ -28,8 +28,8 @@ pub(super) const PERIODS: RangeInclusive<Duration> =
 const POLL_INTERVALS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(300);
 
 const HELP: &str = "\
-The service keeps no local state, and resumes from the archive. It backs up new groups as they appear. Once started, \
-it retries after node and store failures.
+The service keeps no local state, and resumes from the archive. It backs up new groups as they appear. It waits \
+for an unavailable cluster or store, also at its start.
 
 With --continuous, SIGTERM archives the remaining commands for up to 20 seconds. Exit code 0 then means that every \
 command acknowledged before the signal is archived.
@@ -93,14 +93,16 @@ pub(super) async fn run(arguments: &RunArguments, output: Output) -> Result<(), 
     let archive = arguments.archive.open_for_writing()?;
     let listener = metrics_server::listen(arguments.metrics_listen).await?;
     let stop = stop_on_signals_debounced(SIGNAL_DEBOUNCE)?;
-    let runner = BackupService::start(&client, &archive, options).await?;
-    // Serve metrics only after a successful start: a service that repeatedly fails to start must have no
-    // metrics, so that the alert fires.
+    // A service that waits counts as ready, so that it does not hold up the machine's boot.
+    let notify_ready = || notify(&[NotifyState::Ready]);
+    let runner = BackupService::start(&client, &archive, options, &stop, notify_ready).await?;
+    // Serve metrics only after a successful start: a service that cannot start must have no metrics,
+    // so that the alert fires.
     if let Some(listener) = listener {
         let metrics = runner.metrics();
         tokio::spawn(metrics_server::serve(listener, move || metrics.encode()));
     }
-    notify(&[NotifyState::Ready]);
+    notify_ready();
     let archived_until_ms = runner.run(stop.cancelled()).await?;
     output.print(&RunReport { archived_until_ms })
 }

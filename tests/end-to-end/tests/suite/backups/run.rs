@@ -72,6 +72,41 @@ pub(super) async fn archive(fixture: &Fixture, group: &str, command: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn backup_service_waits_for_the_cluster_until_a_signal_or_a_permanent_error() {
+    let mut fixture = fixture(1, "").await;
+    fixture.cluster.node_mut(1).kill();
+    let mut services = ["--cluster", "--tenant test", "test/missing"].map(|scope| {
+        fixture.spawn(&format!("backup run ARCHIVE {scope} --poll-interval 100ms --timeout 2s"))
+    });
+    for service in &mut services {
+        wait::until("the service has tried twice", async || {
+            assert!(service.is_running(), "{}", service.log());
+            (service.log().matches("cannot start").count() >= 2).then_some(()).ok_or_else(|| service.log())
+        })
+        .await;
+    }
+    let [waiting, stopped, misspelled] = services;
+    let output = stopped.terminate().await;
+    assert!(output.code == 1 && output.stderr.contains("BACKUP_INCOMPLETE"), "{output:?}");
+
+    fixture.cluster.node_mut(1).start();
+    let output = misspelled.finish().await;
+    assert!(output.code == 1 && output.stderr.contains("GROUP_NOT_FOUND"), "{output:?}");
+    wait_for_log(&waiting, "completed a backup", 1).await;
+    stop(waiting).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backup_service_does_not_wait_for_a_cluster_with_an_untrusted_certificate() {
+    let fixture = Fixture::start_with(Settings { nodes: 1, encrypted: true, ..Settings::default() }).await;
+    let config = fixture.cluster.node(1).config_file().display().to_string();
+    fixture.ok(&format!("certificates create --config '{config}' --folder other"));
+    let service = fixture.spawn("backup run ARCHIVE --cluster --authorities other/authorities.pem");
+    let output = service.finish().await;
+    assert!(output.code == 1 && output.stderr.contains("not signed by a trusted CA"), "{output:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn archived_log_has_no_gap_after_archive_outage_or_backup_service_kill_or_stop() {
     let fixture = fixture(1, SHORT_LOGS).await;
     fixture.fails("backup run ARCHIVE --cluster --keep 0s", "must be between");
