@@ -1,13 +1,13 @@
 //! Tests of the query consistency levels: how fresh their results are, and when they need a quorum.
 
 use super::{
-    cluster::{Cluster, query_counter, wait_until},
+    cluster::{Cluster, query_counter},
     machines::counter,
 };
 use crate::{Consistency, Deadline, NodeHandle};
 use bytes::Bytes;
 use quorate_types::GroupId;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const WITHIN_A_MINUTE: Consistency = Consistency::Bounded { max_staleness: Duration::from_secs(60) };
 const WITHIN_A_MILLISECOND: Consistency = Consistency::Bounded { max_staleness: Duration::from_millis(1) };
@@ -53,13 +53,15 @@ async fn bounded_staleness_query_needs_quorum_only_when_local_state_is_too_stale
     cluster.stop(2).await;
     let node = cluster.node(3);
     assert_eq!(query_error(&node, group, Consistency::Linearizable).await, Some("NO_QUORUM"));
-    // Retry, because on a slow machine the query may wait long enough to report `NO_QUORUM`.
-    wait_until("a short deadline yields DEADLINE_EXCEEDED instead of NO_QUORUM", || async {
-        let short = Duration::from_millis(50);
-        let refused = query_error_within(short, &node, group, Consistency::Linearizable).await;
-        (refused == Some("DEADLINE_EXCEEDED")).then_some(())
-    })
-    .await;
+    let started = Instant::now();
+    let refused =
+        query_error_within(Duration::from_millis(50), &node, group, Consistency::Linearizable).await;
+    // The reason depends on how long the query really waited.
+    let outlasted_election = started.elapsed() > node.config.current().election_timeout;
+    assert!(
+        refused == Some("DEADLINE_EXCEEDED") || (outlasted_election && refused == Some("NO_QUORUM")),
+        "{refused:?}"
+    );
     assert_eq!(
         query_counter(&node, group, WITHIN_A_MINUTE).await.0,
         1,

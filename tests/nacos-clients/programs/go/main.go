@@ -14,6 +14,8 @@ import (
 	"github.com/nacos-group/nacos-sdk-go/v2/common/constant"
 	"github.com/nacos-group/nacos-sdk-go/v2/model"
 	"github.com/nacos-group/nacos-sdk-go/v2/vo"
+
+	"nacosclient/write"
 )
 
 const timeout = 120 * time.Second
@@ -57,12 +59,8 @@ func configs(param vo.NacosClientParam) {
 	client, err := clients.NewConfigClient(param)
 	check("a config client", true, err)
 	app := vo.ConfigParam{DataId: "go.json", Group: "clients", Content: `{"a":1}`}
-	// Retry, because the client times out after 3 seconds and the machine may be heavily loaded.
-	published := func() bool {
-		ok, err := client.PublishConfig(app)
-		return err == nil && ok
-	}
-	until("the config is published", published)
+	publish := func() (bool, error) { return client.PublishConfig(app) }
+	write.Within(timeout, "publish", publish)
 	content, err := client.GetConfig(vo.ConfigParam{DataId: "go.json", Group: "clients"})
 	check("get "+content, content == app.Content, err)
 	content, err = client.GetConfig(vo.ConfigParam{DataId: "unknown", Group: "clients"})
@@ -72,13 +70,12 @@ func configs(param vo.NacosClientParam) {
 		OnChange: func(_, _, _, data string) { received.CompareAndSwap(false, data == "2") }})
 	check("listen", true, err)
 	app.Content = "2"
-	until("the config is published again", published)
+	write.Within(timeout, "publish again", publish)
 	until("the listener is notified", received.Load)
 	page, err := client.SearchConfig(vo.SearchConfigParam{Search: "accurate", DataId: "go.json", Group: "clients", PageNo: 1, PageSize: 10})
 	check("search", err == nil && page.TotalCount == 1 && page.PageItems[0].Content == "2", err)
-	until("the config is deleted", func() bool {
-		ok, err := client.DeleteConfig(vo.ConfigParam{DataId: "go.json", Group: "clients"})
-		return err == nil && ok
+	write.Within(timeout, "delete", func() (bool, error) {
+		return client.DeleteConfig(vo.ConfigParam{DataId: "go.json", Group: "clients"})
 	})
 	client.CloseClient()
 }

@@ -19,6 +19,27 @@ use tokio::{
 const COMMANDS_PATH: &str = "/v1/groups/test/count/commands";
 /// The source address of the test's clients, which no node uses.
 const CLIENT_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
+/// Within this time, a follower forwards a command.
+const FORWARDING_MS: u64 = 3_000;
+/// Above [`FORWARDING_MS`], so that a follower still forwards to a leader that has just been paused.
+const ELECTION_MS: u64 = 5_000;
+
+/// Settings with which only the test's faults cause elections.
+fn stable_leaders(configuration: &str) -> Settings {
+    let configuration = format!("{configuration}[timeouts]\nelection_ms = {ELECTION_MS}\n");
+    Settings { configuration, ..Settings::default() }
+}
+
+/// Pauses the leader while a follower is connected to it, and returns both.
+async fn pause_leader(cluster: &Cluster) -> (u64, u64) {
+    let leader = cluster.leader("count").await;
+    let other = cluster.nodes().iter().find(|node| node.is_running() && node.id() != leader);
+    let follower = other.expect("two of three nodes are running").id();
+    let response = submit(cluster, follower, "").await;
+    assert_eq!(response.status, 200, "{response:?}");
+    cluster.node(leader).pause();
+    (leader, follower)
+}
 
 async fn cluster_with_counter() -> Cluster {
     let cluster = Cluster::start().await;
@@ -55,8 +76,7 @@ async fn open_session(cluster: &Cluster, node: u64) -> String {
 
 #[tokio::test]
 async fn followers_forward_commands_and_redirect_only_on_request() {
-    let configuration = "[http]\nadvertise = \"localhost:PORT\"\n".to_owned();
-    let mut cluster = Cluster::prepare(&Settings { configuration, ..Settings::default() });
+    let mut cluster = Cluster::prepare(&stable_leaders("[http]\nadvertise = \"localhost:PORT\"\n"));
     let port = |address: &str| address.rsplit_once(':').expect("a port").1.to_owned();
     for node in cluster.nodes() {
         node.reconfigure("PORT", &port(node.address()));
@@ -72,22 +92,18 @@ async fn followers_forward_commands_and_redirect_only_on_request() {
         let (address, method_and_path) = (cluster.node(node).address(), format!("POST {COMMANDS_PATH}"));
         send_request_from(CLIENT_IP, address, &method_and_path, "quorate-redirect: true\r\n", b"add 0").await
     };
-    wait::until("a follower redirects to the leader", async || {
-        let leader = cluster.leader("count").await;
-        let follower = (1..=3).find(|node| *node != leader).expect("three nodes");
-        let (redirected, applied) = (add_nothing(follower).await, add_nothing(leader).await);
-        // The redirect uses the leader's advertised client address, which differs from its peer address.
-        let location = format!("http://localhost:{}{COMMANDS_PATH}", port(cluster.node(leader).address()));
-        let is_redirected =
-            (redirected.status, redirected.header("location")) == (307, Some(location.as_str()));
-        if is_redirected && applied.body == "3" { Ok(()) } else { Err(format!("{redirected:?} {applied:?}")) }
-    })
-    .await;
+    let leader = cluster.leader("count").await;
+    let (redirected, applied) = (add_nothing(leader % 3 + 1).await, add_nothing(leader).await);
+    // The redirect uses the leader's advertised client address, which differs from its peer address.
+    let location = format!("http://localhost:{}{COMMANDS_PATH}", port(cluster.node(leader).address()));
+    assert_eq!((redirected.status, redirected.header("location")), (307, Some(location.as_str())));
+    assert_eq!(applied.body, "3");
 }
 
 #[tokio::test]
 async fn after_leader_loss_only_commands_with_session_ticket_are_retried() {
-    let mut cluster = cluster_with_counter().await;
+    let mut cluster = Cluster::start_with(stable_leaders("")).await;
+    create_counter(&cluster).await;
     let session = open_session(&cluster, 1).await;
     let leader = cluster.leader("count").await;
     let follower = (1..=3).find(|node| *node != leader).expect("three nodes");
@@ -102,59 +118,34 @@ async fn after_leader_loss_only_commands_with_session_ticket_are_retried() {
         assert_eq!((response.status, response.body.as_str()), (200, "1"), "{}", response.head);
     }
 
-    let lost = wait::until("a leader is lost after receiving a command", async || {
-        let leader = cluster.leader("count").await;
-        let other = cluster.nodes().iter().find(|node| node.is_running() && node.id() != leader);
-        let follower = other.expect("two of three nodes are running").id();
-        // This command opens the follower's connection to the leader.
-        submit(&cluster, follower, "").await;
-        cluster.node(leader).pause();
-        let response = submit(&cluster, follower, "connect-timeout-ms: 500\r\n").await;
-        cluster.node(leader).resume();
-        // On a slow machine, the follower may have detected the leader's loss before it forwarded the
-        // command.
-        if response.status == 409 { Ok(response) } else { Err(format!("{response:?}")) }
-    })
-    .await;
-    assert_eq!(lost.header("quorate-reason"), Some("outcome_unknown"), "{lost:?}");
+    let (_, follower) = pause_leader(&cluster).await;
+    let lost = submit(&cluster, follower, &format!("connect-timeout-ms: {FORWARDING_MS}\r\n")).await;
+    assert_eq!((lost.status, lost.header("quorate-reason")), (409, Some("outcome_unknown")), "{lost:?}");
 }
 
 #[tokio::test]
 async fn possibly_applied_command_reports_unknown_outcome() {
-    let mut cluster = cluster_with_counter().await;
+    let mut cluster = Cluster::start_with(stable_leaders("")).await;
+    create_counter(&cluster).await;
     let leader = cluster.leader("count").await;
     // Without this node, no new leader can be elected once the leader is lost.
     cluster.node_mut(leader % 3 + 1).kill();
     let session = open_session(&cluster, leader).await;
-    let headers = format!("connect-timeout-ms: 5000\r\nquorate-ticket: {session}.1\r\n");
-    let (follower, response) = wait::until("a leader is lost after receiving a command", async || {
-        let leader = cluster.leader("count").await;
-        let other = cluster.nodes().iter().find(|node| node.is_running() && node.id() != leader);
-        let follower = other.expect("two of three nodes are running").id();
-        // This command opens the follower's connection to the leader.
-        submit(&cluster, follower, "").await;
-        cluster.node(leader).pause();
-        let address = cluster.node(follower).address().to_owned();
-        let method_and_path = format!("POST {COMMANDS_PATH}");
-        let kill_leader = async {
-            // The leader receives the command, and is killed before it responds.
-            sleep(Duration::from_secs(1)).await;
-            cluster.node_mut(leader).kill();
-        };
-        let (response, ()) =
-            tokio::join!(send_request(&address, &method_and_path, &headers, b"add 1"), kill_leader);
-        if response.header("quorate-reason") == Some("outcome_unknown") {
-            return Ok((follower, response));
-        }
-        // On a slow machine, the follower may have detected the leader's loss before it forwarded the
-        // command.
-        cluster.node_mut(leader).start();
-        Err(format!("{response:?}"))
-    })
-    .await;
-    assert_eq!(response.status, 503, "{response:?}");
+    // Only a request that outlasts an election reports a missing quorum.
+    let timeout = format!("connect-timeout-ms: {}\r\n", ELECTION_MS + 1_000);
+    let headers = format!("{timeout}quorate-ticket: {session}.1\r\n");
+    let (leader, follower) = pause_leader(&cluster).await;
+    let address = cluster.node(follower).address().to_owned();
+    let method_and_path = format!("POST {COMMANDS_PATH}");
+    let kill_leader = async {
+        // The leader receives the command, and is killed before it responds.
+        sleep(Duration::from_millis(FORWARDING_MS)).await;
+        cluster.node_mut(leader).kill();
+    };
+    let (lost, ()) = tokio::join!(send_request(&address, &method_and_path, &headers, b"add 1"), kill_leader);
+    assert_eq!((lost.status, lost.header("quorate-reason")), (503, Some("outcome_unknown")), "{lost:?}");
     wait::until("the follower notices that there is no leader", async || {
-        let response = submit(&cluster, follower, "connect-timeout-ms: 3000\r\n").await;
+        let response = submit(&cluster, follower, &timeout).await;
         let reports_no_quorum =
             (response.status, response.header("quorate-reason")) == (503, Some("no_quorum"));
         if reports_no_quorum { Ok(()) } else { Err(format!("{response:?}")) }

@@ -89,7 +89,8 @@ async fn stream_commands_are_applied_in_order() {
     let cluster = Cluster::start().await;
     cluster.upload("kv").await;
     cluster.create("pairs", "kv").await;
-    // Retry, because the leader may change while the stream of commands is open.
+    cluster.submit_reply("pairs", "put last none").await;
+    cluster.assert_replicas_converge("pairs").await;
     wait::until("one leader answers all commands", async || {
         let leader = cluster.leader("pairs").await;
         let commands = (0..COMMANDS).map(|sequence| SubmitStreamRequest {
@@ -105,8 +106,14 @@ async fn stream_commands_are_applied_in_order() {
         for sequence in 0..COMMANDS {
             let answer = answers.message().await.expect("no failure").expect("a response to each command");
             assert_eq!(answer.sequence, sequence);
-            let Some(StreamResult::Applied(applied)) = answer.result else {
-                return Err(format!("{answer:?}"));
+            let applied = match answer.result.expect("a result") {
+                StreamResult::Applied(applied) => applied,
+                StreamResult::Failure(failure) => {
+                    // Only an election may interrupt the stream.
+                    let reasons = [reason::NOT_LEADER, reason::OUTCOME_UNKNOWN];
+                    assert!(reasons.contains(&failure.reason.as_str()), "{failure:?}");
+                    return Err(failure.message);
+                }
             };
             let position = applied.position.expect("a position");
             let order = (position.index, position.ordinal);

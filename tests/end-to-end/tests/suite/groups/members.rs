@@ -219,8 +219,13 @@ async fn member_change_survives_leader_kills_and_down_node() {
     wait::until("a command that times out reports that the change continues", async || {
         let output = cluster.quorate(&short_timeout_add);
         assert_ne!(output.code, 0, "{output:?}");
-        // Retry, because a busy machine may not even record the change within the timeout.
-        if output.stderr.contains("MEMBERS_CHANGING") { Ok(()) } else { Err(format!("{output:?}")) }
+        if output.stderr.contains("MEMBERS_CHANGING") {
+            return Ok(());
+        }
+        // The timeout also applies to each request, so one of them may expire first.
+        let timeouts = ["DEADLINE_EXCEEDED", "NOT_LEADER", "NO_QUORUM", "OUTCOME_UNKNOWN", "UNREACHABLE"];
+        assert!(timeouts.iter().any(|reason| output.stderr.contains(reason)), "{output:?}");
+        Err(output.stderr)
     })
     .await;
     // Kill and restart the leader twice while the change is pending.

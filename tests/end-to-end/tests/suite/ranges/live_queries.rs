@@ -2,7 +2,7 @@
 
 use super::*;
 use futures::StreamExt;
-use quorate_client::{Live, LiveOptions, Outcome};
+use quorate_client::{Live, LiveOptions, Outcome, TrapKind};
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
     net::TcpStream,
@@ -15,11 +15,12 @@ const GET: &str = r#"{"method":"get","args":{"route":"zoe","name":"a","number":0
 async fn expect(live: &mut Live, expected: &str) {
     loop {
         let next = timeout(wait::WAIT_TIMEOUT, StreamExt::next(live)).await.expect("an answer arrives");
-        if let Outcome::Reply(bytes) | Outcome::Rejection(bytes) =
-            next.expect("open").expect("no error").outcome
-        {
-            assert!(String::from_utf8_lossy(&bytes).contains(expected), "{bytes:?} lacks {expected}");
-            return;
+        match next.expect("open").expect("no error").outcome {
+            Outcome::Reply(bytes) | Outcome::Rejection(bytes) => {
+                assert!(String::from_utf8_lossy(&bytes).contains(expected), "{bytes:?} lacks {expected}");
+                return;
+            }
+            Outcome::Trapped { kind, message } => assert_eq!(kind, TrapKind::Watchdog, "{message}"),
         }
     }
 }

@@ -6,7 +6,12 @@ use crate::{
 };
 use quorate_end_to_end::{BackgroundProcess, binary, commands_of, component, plain_http::send_request, wait};
 use serde_json::{Value, json};
-use std::{fs, path::Path, process::Command};
+use std::{
+    fs,
+    path::Path,
+    process::Command,
+    time::{Duration, Instant},
+};
 use tempfile::TempDir;
 
 /// Everything except the compiler, which would log every instruction of the plugin.
@@ -87,11 +92,12 @@ fn any_file_contains(path: &Path, text: &str) -> bool {
 
 /// Creates the issuer `dev/brief`, and returns the report of its last synchronization.
 async fn stale_keys_are_a_problem_until_synchronized(terminal: &Terminal) -> Value {
+    const STALE_AFTER: Duration = Duration::from_secs(2);
     let create =
         format!("issuer create dev/brief --issuer {} --audience brief --groups dev/*", terminal.provider);
     assert_eq!(terminal.json("", &create).await["keys_stale_after_ms"], 86_400_000);
-    terminal.assert_fails("", &format!("{create} --stale-after 2s"), "NAME_TAKEN").await;
-    terminal.json("", &format!("{create} --stale-after 2s --replace")).await;
+    terminal.assert_fails("", &format!("{create} --stale-after {STALE_AFTER:?}"), "NAME_TAKEN").await;
+    terminal.json("", &format!("{create} --stale-after {STALE_AFTER:?} --replace")).await;
     wait::until("the stale keys are a problem", async || {
         let problems = terminal.spawn("", "cluster problems").finish().await.stdout;
         let is_reported =
@@ -100,11 +106,15 @@ async fn stale_keys_are_a_problem_until_synchronized(terminal: &Terminal) -> Val
     })
     .await;
     assert_eq!(terminal.json("", "issuer list").await["issuers"][0]["keys_stale"], true);
-    // Each attempt repeats the remedy, because a stall can make the keys stale again.
     wait::until("the remedy clears the problem", async || {
+        let started = Instant::now();
         let synced = terminal.json("", "issuer sync dev/brief --timeout 1m").await;
         let problems = terminal.spawn("", "cluster problems").finish().await.stdout;
-        if problems.is_empty() || problems.contains("issuer_keys_stale") { Err(problems) } else { Ok(synced) }
+        if !problems.is_empty() && !problems.contains("issuer_keys_stale") {
+            return Ok(synced);
+        }
+        assert!(started.elapsed() >= STALE_AFTER, "the keys cannot be stale again yet: {problems}");
+        Err(problems)
     })
     .await
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/nacos-group/nacos-sdk-go/v2/clients/naming_client"
 	"github.com/nacos-group/nacos-sdk-go/v2/common/constant"
 	"github.com/nacos-group/nacos-sdk-go/v2/vo"
+
+	"nacosclient/write"
 )
 
 const timeout = 120 * time.Second
@@ -55,15 +57,10 @@ func main() {
 		Weight: 10, Enable: true, Healthy: true, Ephemeral: true,
 	}
 	configs, naming := services("ada", os.Args[2])
-	done, err := configs.PublishConfig(app)
-	// Retry, because the client times out after 3 seconds and the machine may be heavily loaded.
-	for end := time.Now().Add(timeout); !done && time.Now().Before(end); done, err = configs.PublishConfig(app) {
-		time.Sleep(300 * time.Millisecond)
-	}
-	check("ada publishes", done, err)
+	write.Within(timeout, "ada publishes", func() (bool, error) { return configs.PublishConfig(app) })
 	content, err := configs.GetConfig(app)
 	check("ada reads", content == "a", err)
-	done, err = naming.RegisterInstance(instance)
+	done, err := naming.RegisterInstance(instance)
 	check("ada registers", done, err)
 
 	configs, naming = services("eve", os.Args[3])
