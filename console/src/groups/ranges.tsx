@@ -91,13 +91,17 @@ export function Ranges({ name }: { name: string }): VNode {
 function RangeMap({ page, hashed }: { page: ListRangesResponse; hashed: boolean }): VNode {
   const ranges = page.ranges?.filter(({ bounds }) => bounds) ?? [];
   const hottest = Math.max(HOT_MILLICORES_MIN, ...ranges.map(({ millicores }) => number(millicores)));
+  // A range that is splitting or merging has no size.
+  const sizes = ranges.filter(({ sizeBytes }) => sizeBytes !== undefined).map(({ sizeBytes }) => number(sizeBytes));
+  const meanBytes = sizes.reduce((sum, bytes) => sum + bytes, 0) / Math.max(sizes.length, 1);
   // The table has the same links, so the keyboard skips the map.
   return (
     <>
       <div class="range-map">
         {ranges.map((range) => {
           const text = [keysOf(range, hashed), sizeOf(range), loadOf(range)].join("\n");
-          const style = { flexGrow: String(number(range.sizeBytes) + 1), "--heat": number(range.millicores) / hottest };
+          const bytes = range.sizeBytes === undefined ? meanBytes : number(range.sizeBytes);
+          const style = { flexGrow: String(bytes + 1), "--heat": number(range.millicores) / hottest };
           return (
             <a
               key={range.id}
