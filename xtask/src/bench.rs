@@ -32,7 +32,7 @@ pub(crate) fn run(profile: Profile, arguments: &[String]) -> Result<()> {
     program.args(arguments).env("QUORATE_BINARY", binary).env("QUORATE_PLUGINS", components);
     if needs_drivers {
         let rust = serde_json::to_string(&[profile.binary("examples/quorate-rust-driver")?])?;
-        program.env("QUORATE_DRIVER_RUST", rust).envs(Libraries::all().install()?);
+        program.env("QUORATE_DRIVER_RUST", rust).envs(build_copy::within(|| Libraries::all().install())?);
     }
     if arguments.first().is_some_and(|first| first == DASHBOARD) {
         unpacked::PROMETHEUS.provide(&mut program)?;

@@ -6,9 +6,9 @@
 //! valid. The copy has no git history, so a commit alone rebuilds nothing. Edits during a run do not affect it.
 
 use crate::{cargo::print_progress, paths};
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     env,
     fs::{self, File},
     io,
@@ -55,17 +55,35 @@ fn run<T>(copies_back: bool, work: impl FnOnce() -> Result<T>) -> Result<T> {
     result
 }
 
-/// Runs `work`, and then copies the files that it has changed, even if it has failed.
+/// Runs `work`, and then repeats its changes in the repository, even if it has failed. Files that the developer has
+/// edited meanwhile are left alone.
 fn copying_back<T>(copy: &Path, repository: &Path, work: impl FnOnce() -> Result<T>) -> Result<T> {
-    let read = || -> Result<BTreeSet<_>> {
-        list(copy)?.into_iter().map(|path| Ok((Content::read(&copy.join(&path))?, path))).collect()
+    let read = || -> Result<BTreeMap<_, _>> {
+        list(copy)?.into_iter().map(|path| Ok((path.clone(), Content::read(&copy.join(path))?))).collect()
     };
     let before = read()?;
     let result = work();
-    for (content, path) in read()?.difference(&before) {
+    let after = read()?;
+    let changed = before.keys().chain(after.keys()).filter(|path| before.get(*path) != after.get(*path));
+    let mut conflicts = Vec::new();
+    for path in changed.collect::<BTreeSet<_>>() {
+        let original = repository.join(path);
+        if Content::read(&original).ok().as_ref() != before.get(path) {
+            conflicts.push(path);
+            continue;
+        }
         print_progress(&format!("updating {}", path.display()));
-        content.write(&repository.join(path))?;
+        match after.get(path) {
+            Some(content) => content.write(&original)?,
+            None => {
+                fs::remove_file(&original).with_context(|| format!("cannot remove {}", path.display()))?
+            }
+        }
     }
+    ensure!(
+        conflicts.is_empty(),
+        "{conflicts:?} changed during the run, and were not updated; run the command again"
+    );
     result
 }
 
@@ -115,7 +133,7 @@ pub(crate) fn list(root: &Path) -> Result<BTreeSet<PathBuf>> {
 }
 
 /// What git records of a file.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, PartialEq, Eq)]
 enum Content {
     File { bytes: Vec<u8>, is_executable: bool },
     Link(PathBuf),
@@ -202,10 +220,12 @@ mod tests {
     }
 
     #[test]
-    fn copying_back_keeps_edits_to_other_files() {
+    fn copying_back_keeps_concurrent_edits() {
         let repository = tree(&[("page", "old"), ("code", "edited meanwhile")]);
         let copy = tree(&[("page", "old"), ("code", "old")]);
-        copying_back(copy.path(), repository.path(), || write(&copy.path().join("page"), "new")).unwrap();
+        let rewrite = || ["page", "code"].iter().try_for_each(|path| write(&copy.path().join(path), "new"));
+        let error = copying_back(copy.path(), repository.path(), rewrite).unwrap_err();
+        assert!(error.to_string().starts_with(r#"["code"] changed"#), "{error}");
         let texts = ["page", "code"].map(|path| fs::read_to_string(repository.path().join(path)).unwrap());
         assert_eq!(texts, ["new", "edited meanwhile"]);
     }

@@ -3,7 +3,7 @@
 use crate::{
     build_copy,
     cargo::{self, cargo, print_progress},
-    paths, setup, tools,
+    paths, rocksdb, setup, tools,
 };
 use anyhow::{Context, Result, bail, ensure};
 use std::{
@@ -128,6 +128,7 @@ impl Fuzzer {
         command.args([subcommand, "--dev", "--sanitizer", "none", "--fuzz-dir"]).arg(&self.directory);
         command.env("CARGO_TARGET_DIR", self.directory.join("target"));
         command.env("QUORATE_FUZZ_LIBRARIES", paths::target()?.join("debug"));
+        rocksdb::provide_for_development(&mut command)?;
         Ok(command)
     }
 

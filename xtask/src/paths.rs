@@ -5,6 +5,7 @@ use anyhow::{Context, Result};
 use std::{
     env,
     path::{Path, PathBuf},
+    sync::LazyLock,
 };
 
 /// Returns the root of the sources to build: their copy within [`build_copy::within`], and otherwise the repository.
@@ -14,7 +15,11 @@ pub(crate) fn checkout() -> &'static Path {
 
 /// Returns the root of the developer's own files and git history.
 pub(crate) fn repository() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask/ is inside the checkout")
+    // The value at compile time names another clone if both share a target directory.
+    static PACKAGE: LazyLock<PathBuf> = LazyLock::new(|| {
+        env::var_os("CARGO_MANIFEST_DIR").unwrap_or(env!("CARGO_MANIFEST_DIR").into()).into()
+    });
+    PACKAGE.parent().expect("xtask/ is inside the checkout")
 }
 
 /// Returns the cache directory: `$XDG_CACHE_HOME/quorate`, or `~/.cache/quorate`.
@@ -27,12 +32,10 @@ pub(crate) fn cache() -> Result<PathBuf> {
     Ok(base.join("quorate"))
 }
 
-/// Returns Cargo's target directory, which is in the cache unless `CARGO_TARGET_DIR` is set.
+/// Returns Cargo's target directory. It is never the user's `CARGO_TARGET_DIR`, in which Cargo would mistake builds of
+/// the repository for builds of its copy.
 pub(crate) fn target() -> Result<PathBuf> {
-    match env::var_os("CARGO_TARGET_DIR").filter(|value| !value.is_empty()) {
-        Some(target) => Ok(repository().join(target)),
-        None => Ok(cache()?.join("target")),
-    }
+    Ok(cache()?.join("target"))
 }
 
 /// Returns the target directory that the workspaces other than the main one share.

@@ -52,7 +52,8 @@ const TOOLCHAIN_INPUTS: [&str; 6] = [
     "wit",
 ];
 /// The workspaces and SDKs that plugins in Rust share.
-const RUST_INPUTS: [&str; 6] = [
+const RUST_INPUTS: [&str; 7] = [
+    "Cargo.toml",
     "plugins",
     "tests/support/plugins",
     "examples/plugins/rust",

@@ -3,7 +3,7 @@
 
 use crate::{
     cargo::{self, cargo, plain_cargo},
-    paths, rocksdb,
+    paths, rocksdb, stamp,
 };
 use anyhow::Result;
 use std::{path::PathBuf, process::Command};
@@ -19,6 +19,7 @@ pub(crate) enum Profile {
 impl Profile {
     /// Returns the command that builds `quorate` and `quorate-nacos`.
     pub(crate) fn build(self) -> Result<Command> {
+        self.forget_other_clone()?;
         let mut build = match self {
             Self::Optimized => cargo("build", &[])?,
             Self::Release => {
@@ -36,6 +37,16 @@ impl Profile {
     /// Returns the path of a built program.
     pub(crate) fn binary(self, name: &str) -> Result<PathBuf> {
         Ok(paths::target()?.join(self.name()).join(name))
+    }
+
+    /// Discards the local crates if another clone has built them, because Cargo compares only timestamps.
+    fn forget_other_clone(self) -> Result<()> {
+        stamp::run_if_changed(
+            &self.binary("clone.stamp")?,
+            &paths::repository().to_string_lossy(),
+            [],
+            || cargo::run(&mut plain_cargo("clean", &["--workspace", "--profile", self.name()])?),
+        )
     }
 
     fn name(self) -> &'static str {

@@ -1,7 +1,7 @@
 //! Identifies the installed tools, so that an update invalidates what was built or tested with them.
 
 use crate::go;
-use std::{collections::BTreeMap, ffi::OsStr, process::Command, sync::Mutex};
+use std::{collections::BTreeMap, env, ffi::OsStr, path::PathBuf, process::Command, sync::Mutex};
 
 /// Returns the versions of the compilers and runtimes of a language.
 ///
@@ -11,7 +11,13 @@ pub(crate) fn of(language: &str) -> String {
     static KNOWN: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
     let packages = |names: &[&str]| printed("dpkg-query", &[&["--show"], names].concat());
     let find = || match language {
-        "c" => printed("clang", &["--version"]) + &packages(&quorate_toolchain::c::DEBIAN_PACKAGES),
+        "c" => {
+            let sdk = PathBuf::from(env::var_os("WASI_SDK_PATH").unwrap_or_default());
+            printed(sdk.join("bin/clang"), &["--version"])
+                + &printed("clang", &["--version"])
+                + &packages(&["clang-[0-9]*"])
+                + &packages(&quorate_toolchain::c::DEBIAN_PACKAGES)
+        }
         "go" => {
             printed("go", &["version"])
                 + &printed(go::bin_directory().unwrap_or_default().join("go"), &["version"])

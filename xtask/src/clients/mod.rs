@@ -115,15 +115,18 @@ enum Task {
 pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let mut libraries =
         if arguments.languages.is_empty() { Libraries::all() } else { Libraries::only(&arguments.languages) };
-    match arguments.task {
-        None => {
-            build_copy::within(|| libraries.check().and_then(|()| libraries.test(&Server::find_or_build()?)))
-        }
+    let task = || match arguments.task {
+        None => libraries.check().and_then(|()| libraries.test(&Server::find_or_build()?)),
         Some(Task::Check) => libraries.check(),
         Some(Task::Install) => libraries.install().map(|variables| print_exports(&variables)),
-        Some(Task::Test) => build_copy::within(|| libraries.test(&Server::find_or_build()?)),
+        Some(Task::Test) => libraries.test(&Server::find_or_build()?),
         Some(Task::Generate) => libraries
             .for_each(|language, workspace| language.generate.map_or(Ok(()), |generate| generate(workspace))),
+    };
+    if matches!(arguments.task, Some(Task::Generate)) {
+        build_copy::editing(task)
+    } else {
+        build_copy::within(task)
     }
 }
 

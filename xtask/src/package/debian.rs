@@ -71,7 +71,11 @@ fn library_dependencies(tree: &Tree) -> Result<String> {
     // dpkg-shlibdeps only runs in a directory that looks like a source package.
     tree.write("debian/control", "")?;
     let programs = PROGRAMS.map(|program| format!("usr/bin/{program}"));
-    let printed = output(Command::new("dpkg-shlibdeps").arg("-O").args(programs).current_dir(tree.root()))?;
+    // Tests package a development build, whose RocksDB may be a shared library in the cache.
+    let unpackaged: &[&str] = if cfg!(test) { &["-l/", "--ignore-missing-info"] } else { &[] };
+    let printed = output(
+        Command::new("dpkg-shlibdeps").args(unpackaged).arg("-O").args(programs).current_dir(tree.root()),
+    )?;
     fs::remove_dir_all(tree.root().join("debian")).context("cannot clean up after dpkg-shlibdeps")?;
     let libraries = printed.lines().find_map(|line| line.strip_prefix("shlibs:Depends="));
     libraries.map(str::to_owned).with_context(|| format!("dpkg-shlibdeps printed {printed:?}"))

@@ -98,7 +98,7 @@ impl Workspace {
                 let suites = [
                     ("quorate-server", SERVER_TESTS),
                     ("quorate-simulation", "test(/^test::runners::simulator::/)"),
-                    ("quorate-client", "test(=test::runners::documentation_examples)"),
+                    ("quorate-client", "test(/^test::runners::(documentation_examples|peers_harness)$/)"),
                 ];
                 let suites = suites.into_iter().filter(|(needed, _)| dependents.contains(needed));
                 dependents

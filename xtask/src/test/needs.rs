@@ -95,7 +95,13 @@ impl Need {
         let sources =
             |files: &[&str]| stamp::digest("", files.iter().map(|file| paths::checkout().join(file)));
         Ok(match self {
-            Self::Server => built(vec![paths::binary()?, paths::nacos_binary()?])?,
+            Self::Server => {
+                // The shared libraries can include RocksDB.
+                let libraries = versions::printed("ldd", &[&paths::binary()?.to_string_lossy()]);
+                let libraries =
+                    libraries.split_whitespace().filter(|word| word.starts_with('/')).map(PathBuf::from);
+                built(libraries.chain([paths::binary()?, paths::nacos_binary()?]).collect())?
+            }
             Self::Simulator => built(vec![paths::simulation()?])?,
             Self::RustClient => {
                 let examples = paths::target()?.join("debug/examples");
@@ -107,9 +113,13 @@ impl Need {
                     + &sources(&[&format!("clients/{language}"), "proto/proto", "xtask/src/clients"])?
             }
             Self::Tools(language) => versions::of(language),
-            Self::Release(commit) => built(vec![paths::released()?.join(commit).join("quorate")])?,
+            Self::Release(commit) => {
+                let directory = paths::released()?.join(commit);
+                let probes = plugins::TYPED_PLUGINS.map(|(.., name)| directory.join(format!("{name}.wasm")));
+                built(probes.into_iter().chain([directory.join("quorate")]).collect())?
+            }
             Self::Browser => versions::printed(typescript::chromium().unwrap_or_default(), &["--version"]),
-            Self::Helm => built(helm::directory().into_iter().map(|path| path.join("helm")).collect())?,
+            Self::Helm => versions::printed(helm::directory().unwrap_or_default().join("helm"), &["version"]),
             Self::SeaweedFs => {
                 built(seaweedfs::directory().into_iter().map(|path| path.join("weed")).collect())?
             }

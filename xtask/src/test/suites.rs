@@ -45,10 +45,7 @@ const SUITES: &[Suite] = &[
         &[(CLIENTS, &[]), (COMPATIBILITY, &[]), (END_TO_END, &[]), (XTASK, &["client", "runners::console"])],
         &[Server, Plugins("rust"), Files(&["tests/typed"])],
     ),
-    any_tier(
-        &[(NACOS, &[]), (XTASK, &["package::tests"]), ("quorate-benchmarks", &["end_to_end"])],
-        &[Server],
-    ),
+    any_tier(&[(NACOS, &[]), (XTASK, &["package::tests"])], &[Server]),
     any_tier(&[(CLIENTS, &[])], &[RustClient, Files(&["tests/clients"])]),
     any_tier(&[(CLIENTS, &["quickstarts"])], &[Files(&["client", "docs/libraries.md"])]),
     any_tier(&[(COMPATIBILITY, &[])], &[Files(&["tests/compatibility", "guest-sdk"])]),
@@ -74,7 +71,7 @@ const SUITES: &[Suite] = &[
     second_tier(
         "upgrades from the previous release",
         &[(COMPATIBILITY, &["data::unfinalized", "released_nodes", "rolling_upgrade"])],
-        &[Release(PREVIOUS), Files(&["docs/operate/upgrade.md"])],
+        &[Release(PREVIOUS)],
     ),
     second_tier(
         "the Go client",
@@ -97,7 +94,10 @@ const SUITES: &[Suite] = &[
             (COMPATIBILITY, &["libraries::python"]),
             (XTASK, &["python_client"]),
         ],
-        &[Client("python"), Files(&["guest-sdk/python", "examples/plugins/python"])],
+        &[
+            Client("python"),
+            Files(&["guest-sdk/python", "examples/plugins/python", "docs/plugins/typed-python.md"]),
+        ],
     ),
     second_tier(
         "the TypeScript client",
@@ -180,7 +180,12 @@ const SUITES: &[Suite] = &[
         &[
             Tools("rust"),
             Files(&["plugins", "examples/plugins", "guest-sdk", "tests/support/plugins", "tests/typed"]),
-            Files(&["docs/plugins/typed-rust.md", "xtask/src/workspaces.rs"]),
+            Files(&[
+                "docs/plugins/typed-rust.md",
+                "Cargo.toml",
+                "xtask/src/cargo.rs",
+                "xtask/src/workspaces.rs",
+            ]),
         ],
     ),
     second_tier(
@@ -190,8 +195,9 @@ const SUITES: &[Suite] = &[
             Tools("rust"),
             Files(&[
                 "benchmarks/peers",
-                "benchmarks/charts",
                 "docs/performance.md",
+                "Cargo.toml",
+                "xtask/src/cargo.rs",
                 "xtask/src/workspaces.rs",
             ]),
             Files(&[
