@@ -1,6 +1,7 @@
 """Lists the public API of the client, a generated client and the guest SDK, for tests/compatibility.
 
-Each line is a fact that stays true when a member or an optional parameter is added.
+Each line is a fact that stays true when a member or an optional parameter is added. A new required
+field changes the line "CLASS is constructed from {...}".
 """
 
 import importlib
@@ -24,6 +25,7 @@ MODULES = [
     "quorate.store",
     "quorate.typed",
     "quorate.typed.testing",
+    "quorate.users",
 ]
 PROTOCOLS = re.compile(r"__(init|call|a?iter|a?next|a?enter|a?exit|contains|len|[gs]etitem|delitem)__")
 
@@ -55,7 +57,18 @@ def function_facts(path: str, function: Callable[..., object]) -> Iterator[str]:
     yield f"{path} is {keyword}({', '.join(required)})"
 
 
+def required_fields(cls: type) -> Iterator[str]:
+    """Covers a TypedDict, a NamedTuple, and a class that has no constructor of its own yet."""
+    yield from getattr(cls, "__required_keys__", ())
+    for constructor in filter(inspect.isfunction, (getattr(cls, name) for name in ("__new__", "__init__"))):
+        for parameter in list(inspect.signature(constructor).parameters.values())[1:]:
+            is_variadic = parameter.kind in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD)
+            if parameter.default is parameter.empty and not is_variadic:
+                yield parameter.name
+
+
 def class_facts(path: str, cls: type) -> Iterator[str]:
+    yield f"{path} is constructed from {{{', '.join(sorted(set(required_fields(cls))))}}}"
     for base in cls.__mro__[1:-1]:
         if is_public(base.__name__) and base.__name__ != "Generic":
             yield f"{path} extends {base.__name__}"

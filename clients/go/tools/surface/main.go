@@ -93,15 +93,17 @@ func function(node *ast.FuncDecl) []string {
 func members(node *ast.TypeSpec) []string {
 	var kind string
 	var fields []*ast.Field
+	var facts []string
 	switch definition := node.Type.(type) {
 	case *ast.StructType:
 		kind, fields = "struct", definition.Fields.List
+		facts = unkeyedLiteral(node.Name.Name, fields)
 	case *ast.InterfaceType:
 		kind, fields = "interface", definition.Methods.List
 	default:
 		kind = describe(definition)
 	}
-	facts := []string{"type " + node.Name.Name + " " + kind}
+	facts = append(facts, "type "+node.Name.Name+" "+kind)
 	for _, field := range fields {
 		if len(field.Names) == 0 {
 			facts = append(facts, node.Name.Name+" embeds "+describe(field.Type))
@@ -113,6 +115,25 @@ func members(node *ast.TypeSpec) []string {
 		}
 	}
 	return facts
+}
+
+// unkeyedLiteral lists the fields that a literal without keys must have, in order. Other packages cannot write
+// one for a struct with an unexported field.
+func unkeyedLiteral(structure string, fields []*ast.Field) []string {
+	var names []string
+	for _, field := range fields {
+		if len(field.Names) == 0 {
+			embedded, _, _ := strings.Cut(describe(field.Type), "[")
+			names = append(names, embedded[strings.LastIndexAny(embedded, "*.")+1:])
+		}
+		for _, name := range field.Names {
+			names = append(names, name.Name)
+		}
+	}
+	if slices.ContainsFunc(names, func(name string) bool { return !token.IsExported(name) }) {
+		return nil
+	}
+	return []string{structure + " is constructed from {" + strings.Join(names, ", ") + "}"}
 }
 
 // describe prints a type. It leaves out the names of a function's parameters, which callers cannot depend on.

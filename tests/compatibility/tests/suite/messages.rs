@@ -103,6 +103,20 @@ impl Types {
     }
 }
 
+/// Returns the fields of the Rust struct of each message of the client API. A `oneof` is one field.
+pub(crate) fn client_message_fields() -> BTreeMap<String, BTreeSet<String>> {
+    let structs = Types::read().messages.into_iter().filter_map(|(name, message)| {
+        let fields = message.field.iter().map(|field| oneof_name(&message, field).unwrap_or(field.name()));
+        Some((name.strip_prefix(CLIENT_PACKAGE)?.to_owned(), fields.map(str::to_owned).collect()))
+    });
+    structs.collect()
+}
+
+fn oneof_name<'a>(message: &'a DescriptorProto, field: &FieldDescriptorProto) -> Option<&'a str> {
+    let index = field.oneof_index.filter(|_| !field.proto3_optional())?;
+    Some(message.oneof_decl.get(usize::try_from(index).ok()?)?.name())
+}
+
 /// Removes the leading dot that type names have in descriptors.
 fn full_name(name: &str) -> &str {
     name.trim_start_matches('.')
@@ -116,9 +130,7 @@ fn shape(message: &DescriptorProto, field: &FieldDescriptorProto) -> String {
         _ => "",
     };
     let kind = field.r#type().as_str_name().trim_start_matches("TYPE_").to_lowercase();
-    let oneof = field.oneof_index.filter(|_| !field.proto3_optional());
-    let oneof = oneof.and_then(|index| message.oneof_decl.get(usize::try_from(index).ok()?));
-    let oneof = oneof.map_or(String::new(), |oneof| format!(", a choice of {}", oneof.name()));
+    let oneof = oneof_name(message, field).map_or(String::new(), |name| format!(", a choice of {name}"));
     format!("{cardinality}{kind}{oneof}")
 }
 

@@ -1,6 +1,7 @@
 //! The public items of the Rust libraries, from their syntax. The lint `unreachable_pub` ensures that users can reach every
 //! item that is declared `pub`.
 
+use crate::messages::client_message_fields;
 use quorate_compatibility::assert_still_offered;
 use quote::ToTokens;
 use std::{collections::BTreeSet, fs, path::Path};
@@ -47,12 +48,20 @@ fn function(signature: &Signature) -> String {
         .to_owned()
 }
 
-fn fields(owner: &str, fields: &Fields, is_variant: bool) -> Vec<String> {
+fn literal(owner: &str, names: &BTreeSet<String>) -> String {
+    format!("{owner} is constructed from {{{}}}", Vec::from_iter(names.iter().cloned()).join(", "))
+}
+
+/// Lists each public field. If users can write a literal, which needs every field, also lists them as one fact.
+fn fields(owner: &str, fields: &Fields, attributes: &[Attribute], is_variant: bool) -> Vec<String> {
     let public =
         fields.iter().enumerate().filter(|(_, field)| is_variant || is_public(&field.vis, &field.attrs));
     let name = |position: usize, field: &syn::Field| field.ident.as_ref().map_or(position.to_string(), text);
+    let names: BTreeSet<_> = public.clone().map(|(position, field)| name(position, field)).collect();
+    let is_exhaustive = !attributes.iter().any(|attribute| attribute.path().is_ident("non_exhaustive"));
     public
         .map(|(position, field)| format!("{owner}.{}: {}", name(position, field), text(&field.ty)))
+        .chain((is_exhaustive && names.len() == fields.len()).then(|| literal(owner, &names)))
         .collect()
 }
 
@@ -77,12 +86,12 @@ fn describe(item: &Item) -> (Vec<String>, Vec<String>) {
         Item::Const(item) if is_public(&item.vis, &item.attrs) => named(&item.ident, Vec::new()),
         Item::Type(item) if is_public(&item.vis, &item.attrs) => named(&item.ident, Vec::new()),
         Item::Struct(item) if is_public(&item.vis, &item.attrs) => {
-            named(&item.ident, fields(&text(&item.ident), &item.fields, false))
+            named(&item.ident, fields(&text(&item.ident), &item.fields, &item.attrs, false))
         }
         Item::Enum(item) if is_public(&item.vis, &item.attrs) => {
             let variants = item.variants.iter().flat_map(|variant| {
                 let name = format!("{}::{}", item.ident, variant.ident);
-                fields(&name, &variant.fields, true).into_iter().chain([name])
+                fields(&name, &variant.fields, &variant.attrs, true).into_iter().chain([name])
             });
             named(&item.ident, variants.collect())
         }
@@ -136,6 +145,33 @@ fn add_module(name: &str, path: Option<&str>, file: &Path, facts: &mut BTreeSet<
     }
 }
 
+/// Adds the literals of the protobuf messages that the client's API names.
+fn add_messages(facts: &mut BTreeSet<String>) {
+    let of_client = facts.iter().filter(|fact| fact.starts_with("client:"));
+    let words = of_client.flat_map(|fact| fact.split(|character: char| !character.is_alphanumeric()));
+    let words: BTreeSet<String> = words.map(str::to_owned).collect();
+    for (name, fields) in client_message_fields().iter().filter(|(name, _)| words.contains(*name)) {
+        facts.insert(literal(&format!("client: v1::{name}"), fields));
+    }
+}
+
+#[test]
+fn a_new_field_removes_a_fact_only_if_it_breaks_a_literal() {
+    for (item, added, breaks) in [
+        ("pub struct A { pub a: u8, NEW }", "pub b: u8", true),
+        ("pub struct A { pub a: u8, NEW }", "b: u8", true),
+        ("pub struct A(pub u8, NEW);", "pub u8", true),
+        ("pub enum A { B { a: u8, NEW } }", "b: u8", true),
+        ("#[non_exhaustive] pub enum A { B NEW }", "(u8)", true),
+        ("pub struct A { a: u8, NEW }", "pub b: u8", false),
+        ("#[non_exhaustive] pub struct A { pub a: u8, NEW }", "pub b: u8", false),
+    ] {
+        let [before, after] =
+            ["", added].map(|new| describe(&syn::parse_str(&item.replace("NEW", new)).unwrap()).1);
+        assert_eq!(before.iter().any(|fact| !after.contains(fact)), breaks, "{item} with {added}");
+    }
+}
+
 #[test]
 fn rust_libraries_keep_their_public_api() {
     let mut facts = BTreeSet::new();
@@ -147,5 +183,6 @@ fn rust_libraries_keep_their_public_api() {
             &mut facts,
         );
     }
+    add_messages(&mut facts);
     assert_still_offered("api-rust", &facts);
 }

@@ -35,7 +35,18 @@ final class Surface {
                 System.out.println(name + ": " + part);
             }
             lines.subList(1, lines.size() - 1).forEach(member -> System.out.println(name + ": " + member.strip()));
+            if (header.contains(" extends java.lang.Record")) {
+                System.out.println(name + " is constructed from {" + String.join(", ", components(file)) + "}");
+            }
         }
+    }
+
+    /** A record pattern lists all components, so a new one breaks it even if the old constructor remains. */
+    private static List<String> components(String file) {
+        return javap("-private", file).stream()
+                .filter(line -> line.startsWith("  private final ") && !line.contains("("))
+                .map(line -> line.substring(line.lastIndexOf(' ') + 1, line.length() - 1))
+                .toList();
     }
 
     private static boolean isPublic(List<String> declarations) {
@@ -44,9 +55,13 @@ final class Surface {
 
     /** The header of a class, its public and protected members, and the closing brace. */
     private static List<String> declarations(String file) {
+        return javap("-protected", file);
+    }
+
+    private static List<String> javap(String visibility, String file) {
         StringWriter output = new StringWriter();
         PrintWriter writer = new PrintWriter(output);
-        if (ToolProvider.findFirst("javap").orElseThrow().run(writer, writer, "-protected", file) != 0) {
+        if (ToolProvider.findFirst("javap").orElseThrow().run(writer, writer, visibility, file) != 0) {
             throw new IllegalStateException(output.toString());
         }
         return output.toString()
