@@ -18,6 +18,7 @@ import (
 	"quorate/client/internal/generated/awkward"
 	"quorate/client/internal/generated/probe"
 	released "quorate/client/internal/generated/released"
+	released04 "quorate/client/internal/generated/released04"
 	"quorate/client/quoratetest"
 	"quorate/client/typed"
 )
@@ -148,6 +149,14 @@ func TestProbe(t *testing.T) {
 			must(client.Echo(ctx, must(typed.Unmarshal[probe.Values](string(args))), quorate.IdempotencyKey(key)))
 			isRepeat(t, request, key)
 		}
+	})
+
+	t.Run("a client that 0.4.0 generated sends the same bytes", func(t *testing.T) {
+		old, values := released04.NewProbe(client.Group()), released04.Values{Text: new("<")}
+		equal(t, must(old.Echo(ctx, values, quorate.IdempotencyKey("0.4"))), values)
+		isRepeat(t, `{"method":"echo","args":{"text":"<"}}`, "0.4")
+		_, err := old.Add(ctx, released04.AddArgs{Name: "0.4", Amount: -1})
+		equal(t, as[*released04.NegativeError](t, err).Data.Total, -1)
 	})
 
 	t.Run("a key works across both encodings", func(t *testing.T) {

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, assert_type
 
 import pytest
-from generated import awkward, probe_0_3
+from generated import awkward, probe_0_3, probe_0_4
 from generated.probe import AddedEvent, AsyncProbe, EchoedEvent, Item, NegativeRejection, Probe, Values
 
 from quorate_client import AsyncClient, Client, Group, QuorateError, Rejected, Sharding, typed
@@ -73,6 +73,15 @@ def test_a_client_that_0_3_generated_works_and_sends_the_same_bytes(probe: Probe
         client.fill(route="zoë", name="n", start=0, count=2, value="v", idempotency_key="released")
     assert [row.value.value for row in released.list(route="zoë").rows] == ["v", "v"]
     with pytest.raises(probe_0_3.NegativeRejection):
+        released.add(name="a", amount=-1)
+
+
+def test_a_client_that_0_4_generated_works_and_sends_the_same_bytes(probe: Probe) -> None:
+    released = probe_0_4.Probe(probe.group)
+    assert released.echo(float=3.0, idempotency_key="0.4").float == 3
+    request = '{"method":"echo","args":{"float":3}}'
+    assert probe.group.for_key("").submit(request, idempotency_key="0.4").repeated
+    with pytest.raises(probe_0_4.NegativeRejection):
         released.add(name="a", amount=-1)
 
 

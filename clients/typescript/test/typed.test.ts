@@ -8,6 +8,7 @@ import { startDevNode } from "quorate-client/testing";
 import { type Api, type Shape, TypedGroup } from "quorate-client/typed";
 import { Awkward } from "./generated/awkward.js";
 import { Probe as ReleasedProbe } from "./generated/probe-0.3.js";
+import { Probe as Probe04 } from "./generated/probe-0.4.js";
 import { type Color, Probe, type Values } from "./generated/probe.js";
 import { COUNTER, PROBE } from "./support.js";
 
@@ -123,6 +124,13 @@ await test("a generated client", { timeout: 120_000 }, async (t) => {
       await probe.echo((JSON.parse(request) as { args: Values }).args, { idempotencyKey: `vector-${at}` });
       assert(await isRepeat(request, `vector-${at}`));
     }
+  });
+
+  await t.test("that 0.4.0 generated works, and sends the same bytes", async () => {
+    const [released, map] = [new Probe04(probe.group), { 10: 1n, 9: 2n }];
+    assert.equal((await released.echo({ map }, { idempotencyKey: "0.4" })).map?.[9], 2n);
+    assert(await isRepeat('{"method":"echo","args":{"map":{"10":"1","9":"2"}}}', "0.4"));
+    await assert.rejects(released.add({ name: "0.4", amount: -1 }), { code: "NEGATIVE" });
   });
 
   await t.test("repeats a keyed command across both encodings", async () => {

@@ -1,6 +1,7 @@
 //! Tests that the released environment variables still take effect.
 
 use quorate_end_to_end::{Cluster, Settings, binary, wait};
+use serde_json::Value;
 use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt, path::Path, process::Command};
 use tempfile::TempDir;
 
@@ -78,6 +79,29 @@ fn backups_read_the_name_of_the_key_file_from_the_environment() {
     let output =
         quorate(&["backup", "list", "/no/archive"], &variables).output().expect("the program starts");
     assert!(String::from_utf8_lossy(&output.stderr).contains("/no/backup.key"), "{output:?}");
+}
+
+#[test]
+fn logins_are_read_from_the_directory_that_the_environment_names() {
+    // The name has the SHA-256 digest of the address, which `logout` never contacts.
+    const FILE: &str = "login-7gFm3HERXUjXSvnW--LE3llvn1R05Pk0Dhq0UFgrZIQ.json";
+    for (variable, below) in
+        [("QUORATE_LOGINS", ""), ("XDG_CONFIG_HOME", "quorate/logins"), ("HOME", ".config/quorate/logins")]
+    {
+        let directory = TempDir::with_prefix("quorate-compatibility-").expect("a temporary directory");
+        let logins = directory.path().join(below);
+        fs::create_dir_all(&logins).expect("the directory is created");
+        fs::write(logins.join(FILE), "{}").expect("the login is written");
+        let output = quorate(
+            &["logout", "--output=json", "--server", "127.0.0.1:7300"],
+            &[(variable, directory.path())],
+        )
+        .output();
+        assert!(!logins.join(FILE).exists(), "{variable}: {output:?}");
+        let report: Value =
+            serde_json::from_slice(&output.expect("the program starts").stdout).expect("JSON");
+        assert!(report["removed"] == true && report["servers"][0] == "127.0.0.1:7300", "{report}");
+    }
 }
 
 #[tokio::test]

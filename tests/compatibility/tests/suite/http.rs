@@ -114,13 +114,17 @@ fn add_response(name: &str, response: &HttpResponse, facts: &mut BTreeSet<String
 async fn add_stream(
     name: &str,
     address: &str,
-    path: &str,
+    request: &str,
     headers: &str,
+    body: &str,
     trigger: impl AsyncFn(),
     facts: &mut BTreeSet<String>,
 ) {
     let mut stream = TcpStream::connect(address).await.expect("the node listens");
-    let request = format!("GET {path} HTTP/1.1\r\nhost: {address}\r\n{headers}\r\n");
+    let request = format!(
+        "{request} HTTP/1.1\r\nhost: {address}\r\ncontent-length: {}\r\n{headers}\r\n{body}",
+        body.len()
+    );
     stream.write_all(request.as_bytes()).await.expect("the node reads");
     let mut lines = BufReader::new(stream).lines();
     let mut next_line = async || lines.next_line().await.expect("text").expect("the stream stays open");
@@ -190,9 +194,21 @@ async fn http_keeps_its_routes_statuses_headers_and_fields() {
     );
 
     let emit = async || drop(cluster.submit_reply("faulty", "emit paid 19").await);
-    add_stream("events", leader, &fill("GROUP/events?topic=paid"), "", emit, &mut facts).await;
+    add_stream("events", leader, &fill("GET GROUP/events?topic=paid"), "", "", emit, &mut facts).await;
+    let keyed = fill("POST GROUP/commands?key=ada");
+    let emit = async || drop(send_request(leader, &keyed, "", b"emit paid 19").await);
+    add_stream("events of a key", leader, &fill("GET GROUP/events?key=ada"), "", "", emit, &mut facts).await;
+    add_stream("live query", leader, &fill("POST GROUP/live"), "", "get", async || {}, &mut facts).await;
     // Resumes near the start of the audit log, so the first event is the tenant's first upload.
-    add_stream("audit", leader, "/v1/audit?tenant=test", "Last-Event-ID: 1.0\r\n", async || {}, &mut facts)
-        .await;
+    add_stream(
+        "audit",
+        leader,
+        "GET /v1/audit?tenant=test",
+        "Last-Event-ID: 1.0\r\n",
+        "",
+        async || {},
+        &mut facts,
+    )
+    .await;
     assert_still_offered("http", &facts);
 }

@@ -58,3 +58,19 @@ async fn metrics_keep_their_names_types_and_labels() {
     .await;
     assert_still_offered("metrics", &facts(&pages));
 }
+
+#[test]
+fn gateways_keep_their_documented_metrics() {
+    let pages = [
+        include_str!("../../../../docs/endpoints.md"),
+        include_str!("../../../../docs/nacos/monitoring.md"),
+        include_str!("../../../../docs/webhooks.md"),
+    ];
+    let rows = pages.iter().flat_map(|page| page.lines()).filter(|line| line.starts_with("| `quorate_"));
+    let facts = rows.flat_map(|row| {
+        let mut words = row.split('`').skip(1).step_by(2);
+        let name = words.next().expect("a name");
+        words.map(move |word| format!("{name} has the label or value {word}")).chain([name.to_owned()])
+    });
+    assert_still_offered("metrics-of-gateways", &facts.collect());
+}

@@ -1,6 +1,6 @@
-//! Checks the keys and values of a plugin's project files: `quorate.toml`, which configures the build, and
-//! the script for `quorate plugin test`. The test discovers them from the error for an unknown word, which
-//! lists the valid ones.
+//! Checks the keys and values of a plugin's project files: `quorate.toml`, which configures the build, the
+//! script for `quorate plugin test`, and the files of applications, simulations and gateways. The test discovers
+//! them from the error for an unknown word, which lists the valid ones.
 
 use crate::data::{Release, archive};
 use quorate_compatibility::assert_still_offered;
@@ -8,8 +8,28 @@ use quorate_end_to_end::quorate;
 use std::{collections::BTreeSet, fs, path::Path};
 use tempfile::TempDir;
 
-/// A word that is valid in neither file.
+/// A word that is valid in none of the files.
 const UNKNOWN_WORD: &str = "no-such-word";
+
+/// Files, each with a command that reads it first, and the headers that lead to each of its tables.
+const TABLES: &[(&str, &str, &[&str])] = &[
+    (
+        "quorate-app.toml",
+        "deploy FILE --dry-run",
+        &["", "[plugins.a]", "[groups.a]", "[groups.a.keep_events]"],
+    ),
+    (
+        "gateway.toml",
+        "gateway --config FILE",
+        &["", "[[webhook]]", "[[webhook]] [[webhook.secrets]]", "[[endpoint]]"],
+    ),
+    ("simulation.toml", "simulate --config FILE", &["", "[faults]"]),
+    (
+        "tests.toml",
+        "plugin test FILE FILE",
+        &["[endpoints.a]", "[[invariant]]", "[[case]] [[case.steps]] [case.steps.message]"],
+    ),
+];
 
 /// Returns the valid words that an error message lists.
 fn valid_words(error: &str) -> Vec<&str> {
@@ -47,6 +67,7 @@ fn plugin_files_accept_all_released_keys_and_values() {
         ("[plugin]", format!("{plugin}\n{UNKNOWN_WORD} = 1")),
         ("[plugin] language =", plugin.replace("python", UNKNOWN_WORD)),
         ("[plugin] kind =", plugin.replace("store", UNKNOWN_WORD)),
+        ("[plugin] imports =", format!("{plugin}\nimports = ['{UNKNOWN_WORD}']")),
         ("[plugin] exports =", format!("{plugin}\nexports = ['{UNKNOWN_WORD}']")),
     ] {
         add_valid_words(&format!("quorate.toml {location}"), &build, &file, &text, &mut facts);
@@ -62,6 +83,15 @@ fn plugin_files_accept_all_released_keys_and_values() {
         ),
     ] {
         add_valid_words(&format!("tests.toml {location}"), &test, &script, &text, &mut facts);
+    }
+    for (name, command, tables) in TABLES {
+        let file = directory.path().join(name);
+        let arguments: Vec<&Path> =
+            command.split(' ').map(|word| if word == "FILE" { &file } else { Path::new(word) }).collect();
+        for table in *tables {
+            let text = format!("{}\n{UNKNOWN_WORD} = 1", table.replace(' ', "\n"));
+            add_valid_words(&format!("{name} {table}"), &arguments, &file, &text, &mut facts);
+        }
     }
     assert_still_offered("plugin-files", &facts);
 }

@@ -1,4 +1,4 @@
-//! The stored states of the `naming` and `config` plugins, and of typed plugins in every language.
+//! The stored states of the `naming` and `config` plugins.
 //!
 //! The released plugin writes a state by running the first case of a script in `released/`. The second case then runs
 //! on that state twice: with the released plugin, and with the plugin built from today's source. Today's plugin must
@@ -52,7 +52,7 @@ fn run(replica: &mut InMemoryReplica, time_ms: &mut u64, case: &Case) -> Vec<Vec
 }
 
 /// Returns what today's plugin `name` replied to the second case of the script `released/FILE`.
-fn assert_reads_state(released: &Path, name: &str, file: &str) -> String {
+pub(crate) fn assert_reads_state(released: &Path, name: &str, file: &str) -> String {
     let script = Script::parse(&archive::read_text(file)).expect("a script");
     let [write, read] = &script.cases[..] else { panic!("{file} must have two cases") };
     let code_cache = env::var_os("QUORATE_COMPILED").map(CodeCacheConfig::shared);
@@ -81,7 +81,7 @@ fn assert_reads_state(released: &Path, name: &str, file: &str) -> String {
 }
 
 fn assert_reads_nacos_state(name: &str) {
-    for release in [Release::V0_2, Release::V0_3] {
+    for release in Release::ALL.into_iter().filter(|release| *release >= Release::V0_2) {
         let released = archive::unpack(release);
         assert_reads_state(
             &released.path().join(format!("plugins/{name}.wasm")),
@@ -99,32 +99,4 @@ fn naming_plugin_reads_state_written_by_its_released_versions() {
 #[test]
 fn config_plugin_reads_state_written_by_its_released_versions() {
     assert_reads_nacos_state("config");
-}
-
-/// This also shows that a typed plugin that the release built runs on today's host.
-fn assert_reads_typed_state(language: &str) {
-    let name = format!("probe-{language}");
-    let Some(released) = Release::V0_3.built_file(&format!("{name}.wasm")) else { return };
-    let replies = assert_reads_state(&released, &name, "typed.toml");
-    assert!(replies.contains(r#"[\"soon\",1]"#) && replies.contains(r#"[\"retried\",3]"#), "{replies}");
-}
-
-#[test]
-fn go_sdk_reads_state_written_by_typed_plugin_of_release_0_3() {
-    assert_reads_typed_state("go");
-}
-
-#[test]
-fn python_sdk_reads_state_written_by_typed_plugin_of_release_0_3() {
-    assert_reads_typed_state("python");
-}
-
-#[test]
-fn rust_sdk_reads_state_written_by_typed_plugin_of_release_0_3() {
-    assert_reads_typed_state("rust");
-}
-
-#[test]
-fn typescript_sdk_reads_state_written_by_typed_plugin_of_release_0_3() {
-    assert_reads_typed_state("typescript");
 }

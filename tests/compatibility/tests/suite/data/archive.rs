@@ -3,6 +3,7 @@
 //! (`plugins`).
 
 use lzma_rust2::LzmaReader;
+use quorate_types::Level;
 use std::{
     env,
     fs::{self, File},
@@ -16,15 +17,17 @@ use tempfile::TempDir;
 const UNPACKING_KIB_MAX: u32 = 128 * 1024;
 
 /// A released version.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Release {
     V0_1,
     V0_2,
     V0_3,
+    V0_4,
 }
 
 impl Release {
-    pub(crate) const ALL: [Self; 3] = [Self::V0_1, Self::V0_2, Self::V0_3];
+    pub(crate) const ALL: [Self; 4] = [Self::V0_1, Self::V0_2, Self::V0_3, Self::V0_4];
+    pub(crate) const PREVIOUS: Self = Self::ALL[Self::ALL.len() - 1];
 
     /// The release's Git commit, which is used in the names of the release's files.
     pub(crate) fn commit(self) -> &'static str {
@@ -32,7 +35,23 @@ impl Release {
             Self::V0_1 => "b854ea1",
             Self::V0_2 => "68d249b4",
             Self::V0_3 => "650fa76b",
+            Self::V0_4 => "b21e07db",
         }
+    }
+
+    /// The release's highest level, and its data format at that level.
+    pub(crate) fn level_and_format(self) -> (u32, u32) {
+        match self {
+            Self::V0_1 => (1, 1),
+            Self::V0_2 => (8, 3),
+            Self::V0_3 => (16, 11),
+            Self::V0_4 => (17, 12),
+        }
+    }
+
+    /// Whether this version has a higher level than the release.
+    pub(crate) fn needs_finalization(self) -> bool {
+        self.level_and_format().0 < Level::SUPPORTED_MAX.0
     }
 
     /// Returns the path of a file that `cargo xtask test` has built from the release's commit, such as
@@ -42,8 +61,7 @@ impl Release {
             .map(|releases| Path::new(&releases).join(self.commit()).join(file));
         let path = path.filter(|path| path.exists());
         if path.is_none() {
-            let reason =
-                "it is not built; `cargo xtask test` needs the git history and the toolchain for that";
+            let reason = "it is not built; `cargo xtask test --released` needs the git history and the toolchain for that";
             quorate_skip::report_skipped(&format!("{file} of release {}", self.commit()), reason);
         }
         path

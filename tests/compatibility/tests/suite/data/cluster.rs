@@ -1,7 +1,7 @@
 //! Runs nodes on a copy of the data directories that a released version wrote.
 
 use super::archive::{self, Release};
-use quorate_end_to_end::{Output, ShiftedClock, binary, quorate_in, wait};
+use quorate_end_to_end::{Output, ShiftedClock, binary, quorate_in, run_in, wait};
 use serde_json::Value;
 use std::{
     collections::BTreeMap,
@@ -149,9 +149,10 @@ impl ReleasedCluster {
         quorate_in(self.directory.path(), &self.addresses().join(","), arguments, input)
     }
 
-    /// Runs `quorate` in the directory of the first node of `one` or `three`.
-    pub(crate) fn quorate_in_node(&self, cluster: &str, arguments: &[String]) -> Output {
-        quorate_in(&self.node_directory(cluster, 1), &self.addresses().join(","), arguments, "")
+    /// Runs `quorate` or `quorate-nacos` in the directory of the first node of `one` or `three`.
+    pub(crate) fn run_in_node(&self, cluster: &str, program: &str, arguments: &[String]) -> Output {
+        let program = binary().with_file_name(program);
+        run_in(&program, &self.node_directory(cluster, 1), &self.addresses().join(","), arguments, "")
     }
 
     /// Runs `quorate` against one node.

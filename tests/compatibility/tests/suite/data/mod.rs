@@ -16,6 +16,8 @@ use quorate_end_to_end::wait;
 use quorate_proto::v1::{
     SubmitRequest, SubmitResponse, Ticket, commands_client::CommandsClient, outcome::Result as Answer,
 };
+use quorate_storage::DIRECTORY_FORMAT;
+use quorate_types::Level;
 use serde::Deserialize;
 use serde_json::Value;
 use std::{collections::BTreeMap, time::Duration};
@@ -60,8 +62,12 @@ struct Query {
 
 #[derive(Deserialize)]
 struct Call {
+    /// The default is `quorate`.
+    program: Option<String>,
     arguments: Vec<String>,
     output: Option<String>,
+    /// A text that the output must eventually contain, for example once a message is delivered.
+    contains: Option<String>,
 }
 
 impl Expected {
@@ -204,20 +210,36 @@ async fn assert_gets_cluster_id(released: &ReleasedCluster, cluster: &str) {
 }
 
 /// Runs the recorded `quorate` commands, and asserts that they give the recorded results. They cover
-/// idempotency keys, sharded groups, event consumers and the backup archive.
-fn assert_calls<'a>(released: &ReleasedCluster, cluster: &str, calls: impl IntoIterator<Item = &'a Call>) {
-    for Call { arguments, output } in calls {
-        let found =
-            released.quorate_in_node(cluster, &[arguments, &["--timeout=2min".to_owned()][..]].concat());
-        assert_eq!(found.code, 0, "{arguments:?}: {found:?}");
-        assert!(output.as_ref().is_none_or(|output| *output == found.stdout), "{arguments:?}: {found:?}");
+/// idempotency keys, sharded groups, event consumers, indexes, messages, end users, Nacos and the backup archive.
+async fn assert_calls<'a>(
+    released: &ReleasedCluster,
+    cluster: &str,
+    calls: impl IntoIterator<Item = &'a Call>,
+) {
+    for Call { program, arguments, output, contains } in calls {
+        let timeout = program.is_none().then(|| "--timeout=2min".to_owned());
+        let arguments = [arguments, timeout.as_slice()].concat();
+        wait::until(&format!("{arguments:?} prints {contains:?}"), async || {
+            let found = released.run_in_node(cluster, program.as_deref().unwrap_or("quorate"), &arguments);
+            assert_eq!(found.code, 0, "{arguments:?}: {found:?}");
+            assert!(output.as_ref().is_none_or(|output| *output == found.stdout), "{arguments:?}: {found:?}");
+            if contains.as_ref().is_none_or(|text| found.stdout.contains(text)) {
+                Ok(())
+            } else {
+                Err(found.stdout)
+            }
+        })
+        .await;
     }
 }
 
 /// Asserts that one `cluster finalize` takes a cluster from any earlier release to the newest protocol
 /// version (level) and data format.
-async fn assert_finalizes(released: &ReleasedCluster) {
-    assert_eq!(released.quorate(&["--output=json", "cluster", "version"]).json()["finalized"], false);
+async fn assert_finalizes(released: &ReleasedCluster, release: Release) {
+    assert_eq!(
+        released.quorate(&["--output=json", "cluster", "version"]).json()["finalized"],
+        !release.needs_finalization()
+    );
     let version = wait::until("the upgrade is finalized", async || {
         let output = released.quorate(&["--output=json", "cluster", "finalize", "--timeout=2min"]);
         if output.code == 0 { Ok(output.json()) } else { Err(output.stderr) }
@@ -225,7 +247,7 @@ async fn assert_finalizes(released: &ReleasedCluster) {
     .await;
     assert_eq!(
         (&version["level"], &version["nodes"][0]["data_format"]),
-        (&17.into(), &12.into()),
+        (&Level::SUPPORTED_MAX.0.into(), &DIRECTORY_FORMAT.into()),
         "{version}"
     );
 }
@@ -239,19 +261,20 @@ async fn assert_finalizes_and_moves_to_disk(
 ) {
     let backlog = Backlog::read(&|arguments| released.quorate(arguments), "shop/tally");
     retained::assert_raising_is_refused(&|arguments| released.quorate(arguments), "shop/tally");
-    assert_finalizes(released).await;
+    assert_finalizes(released, Release::V0_3).await;
     for group in ["shop/tally", "shop/ordered"] {
         retained::raise_limits(&|arguments| released.quorate(arguments), group);
     }
-    let assert_intact = |released: &ReleasedCluster| {
+    let assert_intact = async |released: &ReleasedCluster| {
         // The calls repeat the idempotency keys, and then query the totals. A restore cannot be repeated.
-        assert_calls(released, cluster, expected.calls.iter().filter(|call| call.arguments[0] != "backup"));
+        assert_calls(released, cluster, expected.calls.iter().filter(|call| call.arguments[0] != "backup"))
+            .await;
         backlog.assert_unchanged(&|arguments| released.quorate(arguments));
     };
-    assert_intact(released);
+    assert_intact(released).await;
     released.stop_all_but_first(0);
     released.start(cluster, expected.time_ms_after(2 * HOUR)).await;
-    assert_intact(released);
+    assert_intact(released).await;
 }
 
 async fn assert_opens(release: Release, cluster: &str) {
@@ -285,11 +308,13 @@ async fn assert_opens(release: Release, cluster: &str) {
         if timer_fire_count(&released) == 1 { Ok(()) } else { Err("the timer has not fired".to_owned()) }
     })
     .await;
-    assert_calls(&released, cluster, &expected.calls);
+    // `quorate-nacos` does not wait long for a plugin to compile.
+    assert_replicas_running(&released, &Snapshots::new()).await;
+    assert_calls(&released, cluster, &expected.calls).await;
     if release == Release::V0_3 {
         assert_finalizes_and_moves_to_disk(&mut released, cluster, &expected).await;
     } else {
-        assert_finalizes(&released).await;
+        assert_finalizes(&released, release).await;
     }
     released.stop_all_but_first(0);
 
@@ -335,4 +360,14 @@ async fn the_data_directory_and_archive_of_a_stopped_0_3_node_open() {
 #[tokio::test]
 async fn the_data_directories_and_archive_of_three_killed_0_3_nodes_open() {
     assert_opens(Release::V0_3, "three").await;
+}
+
+#[tokio::test]
+async fn the_data_directory_and_archive_of_a_stopped_0_4_node_open() {
+    assert_opens(Release::V0_4, "one").await;
+}
+
+#[tokio::test]
+async fn the_data_directories_and_archive_of_three_killed_0_4_nodes_open() {
+    assert_opens(Release::V0_4, "three").await;
 }

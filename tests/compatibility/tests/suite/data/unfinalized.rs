@@ -1,4 +1,4 @@
-//! Tests a cluster that was upgraded from 0.2.0 to 0.3.0, but has not finalized that upgrade.
+//! Tests a cluster that was upgraded from 0.2.0 to a later release, but has not finalized that upgrade.
 
 use super::{Expected, Release, ReleasedCluster, assert_answers, assert_finalizes};
 use quorate_end_to_end::binary;
@@ -6,7 +6,17 @@ use std::time::Duration;
 
 #[tokio::test]
 async fn cluster_with_unfinalized_upgrade_can_upgrade_again_roll_back_and_finalize_both_together() {
-    let Some(previous) = Release::V0_3.built_file("quorate") else { return };
+    assert_upgrades_through(Release::PREVIOUS).await;
+}
+
+#[tokio::test]
+#[ignore = "run by `cargo xtask test --released`"]
+async fn cluster_with_unfinalized_upgrade_to_0_3_can_upgrade_again_roll_back_and_finalize_both_together() {
+    assert_upgrades_through(Release::V0_3).await;
+}
+
+async fn assert_upgrades_through(release: Release) {
+    let Some(previous) = release.built_file("quorate") else { return };
     let expected = Expected::load(Release::V0_2, "three");
     let mut released = ReleasedCluster::unpack(Release::V0_2).await;
     let phases = [previous.clone(), binary(), previous, binary()];
@@ -24,6 +34,6 @@ async fn cluster_with_unfinalized_upgrade_can_upgrade_again_roll_back_and_finali
         assert_eq!(run(&["query", "demo/unused", "sequence phases"])["reply"], (phase + 1).to_string());
         assert_eq!(run(&["cluster", "version"])["level"], 8);
     }
-    assert_finalizes(&released).await;
+    assert_finalizes(&released, Release::V0_2).await;
     assert_answers(&released, &expected).await;
 }

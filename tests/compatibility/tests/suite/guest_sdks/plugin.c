@@ -1,6 +1,8 @@
 /* A plugin that uses every function and type of the SDK with its released signature. */
+#include "messages.h"
 #include "quorate.h"
 #include "ranges.h"
+#include "users.h"
 
 void *(*allocate)(size_t) = quorate_allocate;
 quorate_bytes (*text)(const char *) = quorate_text;
@@ -53,6 +55,14 @@ quorate_answer (*release_pairs)(const quorate_key_space *, size_t, quorate_relea
     quorate_release_pairs;
 quorate_answer (*adopt_pairs)(quorate_bytes, quorate_pair_function *) = quorate_adopt_pairs;
 
+void (*set_event_key)(quorate_bytes) = quorate_set_event_key;
+bool (*claims)(quorate_bytes *) = quorate_claims;
+void (*send_message)(quorate_message) = quorate_send;
+bool (*is_applied)(quorate_outcome) = quorate_is_applied;
+bool (*is_not_applied)(quorate_outcome) = quorate_is_not_applied;
+
+quorate_outcome outcomes[] = {QUORATE_OUTCOME_UNKNOWN,   QUORATE_OUTCOME_REPLY,   QUORATE_OUTCOME_LONG_REPLY,
+                              QUORATE_OUTCOME_REJECTION, QUORATE_OUTCOME_TRAPPED, QUORATE_OUTCOME_REFUSED};
 quorate_level levels[] = {QUORATE_TRACE, QUORATE_DEBUG, QUORATE_INFO, QUORATE_WARN, QUORATE_ERROR};
 
 static quorate_answer apply(quorate_position position, quorate_bytes command) {
@@ -75,6 +85,12 @@ static quorate_answer release(quorate_release request) {
     return quorate_release_pairs(&space, 1, request, NULL);
 }
 static quorate_answer adopt(uint64_t time_ms, quorate_bytes slice) { return quorate_adopt_pairs(slice, NULL); }
+static quorate_answer answered(quorate_position position, quorate_message_answer answer) {
+    quorate_message message = {
+        .origin = answer.origin, .to = answer.tag, .key = answer.tag, .command = answer.payload, .tag = answer.tag};
+    return quorate_replyf("%d", (int)answer.outcome);
+}
+quorate_answered_function *on_answer = answered;
 static void on_leader(uint64_t term) {}
 static void on_following(uint64_t leader, uint64_t term) {}
 static void on_configuration(uint64_t index, const uint64_t *voters, size_t voter_count, const uint64_t *learners,
@@ -87,6 +103,8 @@ QUORATE_STORE_MACHINE(apply, query)
 #else
 QUORATE_MEMORY_MACHINE(apply, query, save, save)
 #endif
+QUORATE_ANSWERS(answered)
+QUORATE_USERS()
 QUORATE_TIMERS(fired)
 QUORATE_RESHARDING(release, adopt)
 QUORATE_UPGRADE(2, migrate)

@@ -4,5 +4,5 @@ use crate::data::Release;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_is_upgraded_rolled_back_and_finalized_under_load() {
-    super::procedure::run_procedure(Release::V0_3).await;
+    super::procedure::run_procedure(Release::PREVIOUS).await;
 }

@@ -1,4 +1,4 @@
-//! Upgrades from 0.2.0, which skip a release.
+//! Upgrades from 0.2.0, which skip releases.
 
 use super::{NODES, TIMEOUT, Upgrade};
 use crate::data::Release;

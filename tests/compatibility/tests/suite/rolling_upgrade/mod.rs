@@ -6,8 +6,10 @@
 mod demo;
 mod features;
 mod from_0_2;
+mod from_0_3;
 mod moving_to_disk;
 mod procedure;
+mod typed_states;
 
 use quorate_client::{Client, ClientConfig, Outcome};
 use quorate_end_to_end::{Cluster, Settings, run_in, wait};

@@ -1,4 +1,6 @@
 //! Runs the procedure of `docs/operate/upgrade.md`: upgrade, roll back, upgrade again, and finalize.
+//!
+//! While this version has the level of the earlier release, there is nothing to finalize, and a rollback stays possible.
 
 use super::{MACHINES, NODES, Upgrade, features, moving_to_disk::RetainingGroup};
 use crate::data::Release;
@@ -17,10 +19,10 @@ pub(super) async fn run_procedure(release: Release) {
     let mut tenants: &[&str] = &[];
     if release != Release::V0_2 {
         let Some(probe) = release.built_file("probe-rust.wasm") else { return };
-        fs::copy(probe, upgrade.cluster.directory().join("probe.wasm")).unwrap();
+        features::prepare(&upgrade, &probe);
         tenants = &["mixed", "upgraded"];
     }
-    let retaining = (release != Release::V0_2).then(|| RetainingGroup::create(&upgrade, &previous));
+    let retaining = (release == Release::V0_3).then(|| RetainingGroup::create(&upgrade, &previous));
     let upload_typed =
         format!("plugin upload test/typed@1 {} --timeout 2min", component("probe-rust").display());
     let upload_bank = format!("plugin upload test/bank@1 {} --timeout 2min", component("bank").display());
@@ -30,19 +32,17 @@ pub(super) async fn run_procedure(release: Release) {
     upgrade.restart_with(1, &new).await;
     upgrade.restart_with(2, &new).await;
     upgrade.run("cluster version");
-    assert!(
-        upgrade
-            .assert_refused("cluster finalize", "FINALIZATION_BLOCKED")
-            .contains("node 3 runs an older release")
-    );
+    check_early_finalization(&upgrade, release, "node 3 runs an older release");
     if let [mixed, _] = tenants {
-        features::write(&upgrade, &previous, mixed).await;
-        check_mixed_support_bundle(&upgrade).await;
+        features::write(&upgrade, release, &previous, mixed).await;
+        check_mixed_support_bundle(&upgrade, release).await;
     }
     upgrade.restart_with(3, &new).await;
     // Everything that the new release writes now must be readable after the rollback.
     if let [_, upgraded] = tenants {
-        features::write(&upgrade, &new, upgraded).await;
+        features::write(&upgrade, release, &new, upgraded).await;
+    }
+    if let (Release::V0_3, [_, upgraded]) = (release, tenants) {
         upgrade.assert_refused("group placement test/counter --replicas 3", "NOT_FINALIZED");
         // The previous release accepts a cap above the limit's upper bound too.
         upgrade.run(&format!("tenant quota {upgraded} --update --limit idempotency_keys_max=1000001"));
@@ -50,7 +50,7 @@ pub(super) async fn run_procedure(release: Release) {
         upgrade.assert_refused(&upload_bank, "NOT_FINALIZED");
         upgrade.assert_refused("token create gateway --role gateway", "NOT_FINALIZED");
         upgrade.assert_refused(&format!("tenant allow --from test/* --to {upgraded}/*"), "NOT_FINALIZED");
-    } else {
+    } else if release == Release::V0_2 {
         upgrade.assert_refused("group set test/counter --execution 2", "NOT_FINALIZED");
         upgrade.assert_refused(
             "group create test/retries --plugin test/counter@1 --limit timer_retry_ms_max=1000",
@@ -72,16 +72,18 @@ pub(super) async fn run_procedure(release: Release) {
         upgrade.start_with(node, &previous).await;
     }
     assert_eq!(upgrade.cluster.query_reply("later", "get").await, "7");
-    tenants.iter().for_each(|tenant| features::check(&upgrade, &previous, tenant));
+    tenants.iter().for_each(|tenant| features::check(&upgrade, release, &previous, tenant));
     upgrade.end_phase().await;
 
     println!("\n== Upgrade again, and finalize");
     upgrade.restart_with(3, &new).await;
     upgrade.restart_with(2, &new).await;
     assert!(upgrade.cluster.node_mut(1).terminate().success());
-    assert!(upgrade.assert_refused("cluster finalize", "FINALIZATION_BLOCKED").contains("node 1"));
+    if release.needs_finalization() {
+        check_early_finalization(&upgrade, release, "node 1");
+    }
     upgrade.start_with(1, &new).await;
-    assert_eq!(upgrade.json("cluster version")["finalized"], false);
+    assert_eq!(upgrade.json("cluster version")["finalized"], !release.needs_finalization());
     upgrade.run("cluster finalize --timeout 2min");
     upgrade.run("group placement test/counter --replicas 3");
     upgrade.run(&upload_typed);
@@ -92,7 +94,12 @@ pub(super) async fn run_procedure(release: Release) {
     tenants
         .iter()
         .zip([&previous, &new])
-        .for_each(|(tenant, program)| features::check(&upgrade, program, tenant));
+        .for_each(|(tenant, program)| features::check(&upgrade, release, program, tenant));
+    if release >= Release::V0_4 {
+        for tenant in tenants {
+            features::release_outbox(&upgrade, &new, tenant).await;
+        }
+    }
     upgrade.end_phase().await;
 
     if let Some(retaining) = &retaining {
@@ -117,15 +124,20 @@ pub(super) async fn run_procedure(release: Release) {
         upgrade.end_phase().await;
     }
 
-    println!("\n== The previous release now refuses the data directory");
-    let node = upgrade.cluster.node_mut(2);
-    assert!(node.terminate().success());
-    node.set_binary(&previous);
-    node.start();
-    let (status, log) = node.wait_for_exit();
-    assert!(!status.success() && log.contains("FOLDER_OF_OTHER_VERSION"), "{status}: {log}");
-    println!("{}", log.trim_end());
-    upgrade.start_with(2, &new).await;
+    if release.needs_finalization() {
+        println!("\n== The previous release now refuses the data directory");
+        let node = upgrade.cluster.node_mut(2);
+        assert!(node.terminate().success());
+        node.set_binary(&previous);
+        node.start();
+        let (status, log) = node.wait_for_exit();
+        assert!(!status.success() && log.contains("FOLDER_OF_OTHER_VERSION"), "{status}: {log}");
+        println!("{}", log.trim_end());
+        upgrade.start_with(2, &new).await;
+    } else {
+        println!("\n== This version adds no format, so the previous release still opens the data directory");
+        upgrade.restart_with(2, &previous).await;
+    }
     upgrade.end_phase().await;
 
     upgrade.progress.iter().for_each(|progress| progress.stop.store(true, Relaxed));
@@ -146,16 +158,26 @@ pub(super) async fn run_procedure(release: Release) {
     println!("No replica was replaced, and no client saw an error.");
 }
 
-/// Checks that a bundle lacks only the files that node 3, which runs release 0.3.0, cannot provide.
-async fn check_mixed_support_bundle(upgrade: &Upgrade) {
-    let expected =
+/// Checks that `cluster finalize` is blocked, or has no effect if there is no new level.
+fn check_early_finalization(upgrade: &Upgrade, release: Release, blocker: &str) {
+    if release.needs_finalization() {
+        assert!(upgrade.assert_refused("cluster finalize", "FINALIZATION_BLOCKED").contains(blocker));
+    } else {
+        assert_eq!(upgrade.json("cluster finalize --timeout 2min")["level"], release.level_and_format().0);
+    }
+}
+
+/// Checks that a bundle lacks only the files that node 3, which runs `release`, cannot provide.
+async fn check_mixed_support_bundle(upgrade: &Upgrade, release: Release) {
+    let since_0_4 =
         ["history.json", "history-last-hour.json", "timeline.json", "configuration.toml", "log.jsonl"]
             .map(|name| json!({ "path": format!("nodes/3/{name}"), "reason": "NODE_OUTDATED" }));
+    let expected = if release < Release::V0_4 { &since_0_4[..] } else { &[] };
     let path = upgrade.cluster.directory().join("bundle.zip");
     wait::until("the support bundle covers both releases", async || {
         let report = upgrade.json(&format!("support-bundle --out {} --timeout 2min", path.display()));
         fs::remove_file(&path).unwrap();
-        if report["missing"].as_array().unwrap() == &expected { Ok(()) } else { Err(report.to_string()) }
+        if report["missing"].as_array().unwrap() == expected { Ok(()) } else { Err(report.to_string()) }
     })
     .await;
 }

@@ -110,6 +110,17 @@ class TypedTest {
     }
 
     @Test
+    void aClientOfRelease04SendsTheSameBytes() {
+        var old = new released04.generated.Probe(probe.group());
+        var values = released04.generated.Probe.Values.builder().float_(3).build();
+        var key = SubmitOptions.idempotencyKey("0.4");
+        assertEquals(values, old.echo(values, key).join());
+        assertWasSent("{\"method\":\"echo\",\"args\":{\"float\":3}}", key);
+        var add = new released04.generated.Probe.AddArgs("0.4", -1);
+        Support.failure(released04.generated.Probe.NegativeException.class, old.add(add));
+    }
+
+    @Test
     void sendsCanonicalRequests() throws IOException {
         Path file = Path.of(System.getenv("QUORATE_VECTORS")).resolveSibling("requests.json");
         int number = 0;

@@ -2,6 +2,8 @@
 //! against a released cluster's data directories or a new cluster. Each field's path, and the type of its
 //! value, is recorded as a line (a "fact") in a list under `released/`, and must not disappear.
 
+mod since_0_4;
+
 use crate::data::{ADDRESSES, Expected, Release, ReleasedCluster};
 use quorate_compatibility::assert_still_offered;
 use quorate_end_to_end::{Cluster, Output, Settings, binary, component, quorate_in, wait};
