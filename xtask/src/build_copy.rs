@@ -76,7 +76,7 @@ fn copying_back<T>(copy: &Path, repository: &Path, work: impl FnOnce() -> Result
         match after.get(path) {
             Some(content) => content.write(&original)?,
             None => {
-                fs::remove_file(&original).with_context(|| format!("cannot remove {}", path.display()))?
+                fs::remove_file(&original).with_context(|| format!("cannot remove {}", path.display()))?;
             }
         }
     }

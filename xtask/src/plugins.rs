@@ -77,7 +77,7 @@ struct Plugin {
 fn written_in(language: &'static str) -> Vec<Plugin> {
     let mut plugins = Vec::new();
     let mut add = |source: &str, name: &str| {
-        plugins.push(Plugin { language, source: source.into(), name: name.into() })
+        plugins.push(Plugin { language, source: source.into(), name: name.into() });
     };
     for (_, source, name) in TYPED_PLUGINS.into_iter().filter(|(other, ..)| *other == language) {
         add(source, name);

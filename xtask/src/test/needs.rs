@@ -76,7 +76,7 @@ impl Need {
             Self::Client(language) => drop(tests.envs(Libraries::only(&[language]).install()?)),
             Self::Release(commit) => or_skip(&format!("release {commit}"), released::provide(commit, tests))?,
             Self::Browser => {
-                optional(typescript::check_toolchain().and_then(|()| typescript::chromium()).map(drop))
+                optional(typescript::check_toolchain().and_then(|()| typescript::chromium()).map(drop));
             }
             Self::Dig => optional(setup::ensure_installed(&["bind9-dnsutils"])),
             Self::Helm => optional(helm::provide(tests)),

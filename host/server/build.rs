@@ -1,6 +1,8 @@
 //! Embeds the release's name and the plugin templates.
 
+#[path = "build/release.rs"]
 mod release;
+#[path = "build/templates.rs"]
 mod templates;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
