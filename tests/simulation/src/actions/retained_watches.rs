@@ -8,7 +8,10 @@ use crate::{
 use quorate_node::watching::{
     GroupEvent, NextPage, Opening, RetainedReader, Topics, WatchCursor, WatchMessage, WatchSpec, WatchStart,
 };
-use quorate_replica::tables::{RetentionRefusal, StreamError};
+use quorate_replica::{
+    ports::AppliedPoint,
+    tables::{EventStream, RetentionRefusal, StreamError},
+};
 use quorate_types::{ConsumerName, Cursor, GroupId, GroupName, NodeId};
 use std::collections::BTreeMap;
 
@@ -25,6 +28,8 @@ const INDEXES_BEHIND_MAX: u64 = 8;
 const UNCACHED_PER_MILLE: u64 = 500;
 /// The share of uncached reads during which the replica applies further entries.
 const OVERTAKEN_PER_MILLE: u64 = 500;
+/// How many entries a replica may apply during a read of its oldest events.
+const OVERTAKING_ENTRIES_MAX: usize = 16;
 /// The topic of watchers with a filter.
 const TOPIC: &str = "orders";
 
@@ -123,6 +128,7 @@ impl Simulation {
         else {
             return Ok(());
         };
+        self.read_removed_events(&connection, &source)?;
         let source = self.vary_source(source, &connection);
         let stays_open = match &mut connection.stage {
             Stage::Confirming if source.point.index < barrier => true,
@@ -149,6 +155,28 @@ impl Simulation {
             }
         }
         source.without_cache()
+    }
+
+    /// If the store has just removed events from the disk, lets another watcher finish a read of them that began
+    /// before. Ordinary watchers are rarely that far behind.
+    fn read_removed_events(&mut self, other: &Connection, current: &EventSource) -> Result<(), String> {
+        let Connection { node, group, .. } = *other;
+        let oldest = |point: &AppliedPoint| point.tables.events.as_ref().map(EventStream::oldest);
+        let recent = (1..current.point.index).rev().take(OVERTAKING_ENTRIES_MAX);
+        let before_removal = recent
+            .map_while(|index| self.checks.point_at(group, index).filter(|point| point.tables.is_on_disk()))
+            .find(|point| oldest(point) != oldest(&current.point));
+        let Some(point) = before_removal.cloned() else { return Ok(()) };
+        let source = EventSource { point, state: current.state.clone() }.without_cache();
+        let spec = WatchSpec { start: WatchStart::Oldest, ..other.spec.clone() };
+        let mut connection =
+            Connection { node, group, spec, barrier: 0, applied: 0, stage: Stage::Confirming };
+        let mut watcher = RetainedWatcher::default();
+        self.open_watch(&mut watcher, &mut connection, &source)?;
+        if let Stage::Reading(reader) = &mut connection.stage {
+            self.read_page(&mut watcher, group, reader, &connection.spec.topics, &source)?;
+        }
+        Ok(())
     }
 
     /// Compares the start of a watch with the model. Returns whether the connection stays open.
