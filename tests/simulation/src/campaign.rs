@@ -131,32 +131,48 @@ pub fn catch(bug: Bug, first: u64, seeds_max: u64, steps: u64) -> BugSearch {
 fn known_seed(bug: Bug) -> Option<u64> {
     match bug {
         Bug::IneligibleSuccessor => Some(1_269),
+        Bug::FollowAcrossRecovery => Some(1_114),
+        Bug::RefuseNeedlessSnapshot => Some(660),
         Bug::ImportWithoutEvents => Some(283),
-        Bug::FollowAcrossRecovery => Some(262),
+        Bug::RecreateRemovedReplica => Some(206),
         Bug::IgnoreOutgoingVoters => Some(198),
-        Bug::RecreateRemovedReplica => Some(181),
-        Bug::DropPendingRequests => Some(145),
-        Bug::FreshBeforeApplied => Some(84),
-        Bug::OmitLogTime => Some(82),
-        Bug::StaleTransferReport | Bug::RecoverAsUnsharded | Bug::RecoveredKeepsBounds => Some(77),
+        Bug::DropBrokenReplica => Some(126),
+        Bug::StaleTransferReport | Bug::DropVerdict => Some(105),
+        Bug::ImportWithTail => Some(92),
+        Bug::RecoveredKeepsBounds | Bug::RecoverAsUnsharded => Some(77),
         Bug::MonotonicClockJumps => Some(76),
-        Bug::RedirectNotStored => Some(19),
-        Bug::BoundsBeforeSession => Some(15),
-        Bug::AdoptWithoutAdvancingTime => Some(7),
-        Bug::MergeEventsOutOfOrder | Bug::WaitForOutboxSpace | Bug::BudgetBlocksOldest => Some(5),
+        Bug::CompileWithoutBackoff => Some(68),
+        Bug::FreshBeforeApplied => Some(64),
+        Bug::IgnoreFailedSync => Some(60),
+        Bug::UseTornWrite => Some(51),
+        Bug::UnscopedSession | Bug::CallbackOutOfOrder => Some(50),
+        Bug::ReadBeforeFirstCommit | Bug::IsolatedWatch => Some(43),
+        Bug::HideRecovery => Some(39),
+        Bug::GapUnreported | Bug::LeaseOutlivesTimeout => Some(28),
+        Bug::SkipTornCommit | Bug::PromoteEmptyLearner => Some(25),
+        Bug::ForgetVote => Some(23),
+        Bug::AuditByName | Bug::FinalizeWithoutOperator => Some(20),
+        Bug::IgnorePriorities => Some(10),
+        Bug::ReleaseAfterClose => Some(7),
+        Bug::NoBalancingTolerance | Bug::AdoptWithoutHostPairs => Some(6),
+        Bug::CutIgnoresFloors | Bug::WaitForOutboxSpace | Bug::BudgetBlocksOldest => Some(5),
+        Bug::BoundsBeforeReadIndex | Bug::SliceWithoutLastNumber => Some(4),
         Bug::ReclaimSliceOnTimeout
-        | Bug::BoundsAtProposalOnly
-        | Bug::BoundsBeforeReadIndex
         | Bug::AdoptTwice
-        | Bug::ReleaseAfterClose
+        | Bug::AnswerTwice
         | Bug::CutIgnoresAnswers
-        | Bug::CutIgnoresFloors
         | Bug::ForgetEmptyInterval
         | Bug::MissChangeDuringRerun
         | Bug::LiveStaysAfterSplit
         | Bug::ShareAnswer
         | Bug::KeyWithoutUser => Some(3),
-        Bug::CheckOnlyAtOpen => Some(2),
+        Bug::CountDriverStall
+        | Bug::IgnorePeerContact
+        | Bug::AdoptWithoutAdvancingTime
+        | Bug::SliceWithoutRecords
+        | Bug::SliceWithoutOutbox
+        | Bug::FloorWithOldBounds
+        | Bug::CheckOnlyAtOpen => Some(2),
         _ => None,
     }
 }
