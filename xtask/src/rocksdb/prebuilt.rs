@@ -31,6 +31,8 @@ pub(super) fn library(version: &str) -> Result<PathBuf> {
         link.args(["-Xlinker", "-soname", "-Xlinker"]).arg(&library);
         link.args(["-Xlinker", "-rpath", "-Xlinker"]).arg(prefix.join("lib"));
         link.arg("-Wl,--version-script=shared/exports,--gc-sections,--no-undefined,--undefined=rocksdb_open");
+        // The objects come from a newer assembler. GNU ld 2.40 would relax their `push` of an address into a call.
+        link.arg("-Wl,--no-relax");
         cargo::output(link.args(["lib/librocksdb.a", "-Llib"]).args(DEPENDENCIES))?;
         fs::rename(unfinished, &library).with_context(|| format!("cannot write {}", library.display()))?;
     }
