@@ -22,19 +22,28 @@ pub(super) enum Direction {
 /// A failure delays only its own direction, because its cause may call for the opposite: a split fails in an
 /// emptied range, and a merge in a full one. An operator's stop delays both.
 pub(super) fn backoff_until_ms(history: &[FinishedResharding], range: GroupId, direction: Direction) -> u64 {
-    let mut setbacks = history
+    let mut setbacks: Vec<_> = history
         .iter()
         .rev()
         .filter(|finished| finished.resharding.involves(range))
         .take_while(|finished| finished.failure.is_some() || finished.resharding.is_stopping)
-        .filter(|finished| finished.resharding.is_stopping || direction_of(finished) == direction);
-    let Some(last) = setbacks.next() else { return 0 };
-    let backoff_ms = match setbacks.count() {
-        // If the range was not emptied, but has one large key, the next split fails too.
-        0 if found_too_few_keys(last) && !last.resharding.is_stopping => NEEDLESS_SPLIT_BACKOFF_MS,
-        earlier => BACKOFF_MS << earlier.min(DOUBLINGS_MAX),
-    };
-    last.ended_ms.saturating_add(backoff_ms)
+        .filter(|finished| finished.resharding.is_stopping || direction_of(finished) == direction)
+        .collect();
+    // If the range was not emptied, but has one large key, the next split soon fails too. Otherwise the two
+    // failures are unrelated.
+    while let [.., next, oldest] = setbacks[..]
+        && seems_needless(oldest)
+        && next.ended_ms.saturating_sub(oldest.ended_ms) > BACKOFF_MS
+    {
+        setbacks.pop();
+    }
+    match setbacks[..] {
+        [] => 0,
+        [only] if seems_needless(only) => only.ended_ms.saturating_add(NEEDLESS_SPLIT_BACKOFF_MS),
+        [last, ref earlier @ ..] => {
+            last.ended_ms.saturating_add(BACKOFF_MS << earlier.len().min(DOUBLINGS_MAX))
+        }
+    }
 }
 
 fn direction_of(finished: &FinishedResharding) -> Direction {
@@ -44,10 +53,11 @@ fn direction_of(finished: &FinishedResharding) -> Direction {
     }
 }
 
-/// The catalog stores only the text of this failure.
-fn found_too_few_keys(finished: &FinishedResharding) -> bool {
-    finished
-        .failure
-        .as_ref()
-        .is_some_and(|failure| failure.cause == ReshardingFailure::Indivisible.to_string())
+/// Returns whether a split failed because it found too few keys. The catalog stores only the text of this failure.
+fn seems_needless(finished: &FinishedResharding) -> bool {
+    !finished.resharding.is_stopping
+        && finished
+            .failure
+            .as_ref()
+            .is_some_and(|failure| failure.cause == ReshardingFailure::Indivisible.to_string())
 }

@@ -199,6 +199,19 @@ fn split_that_found_too_few_keys_is_retried_early_only_once() {
 }
 
 #[test]
+fn needless_splits_that_are_far_apart_do_not_lengthen_the_backoff() {
+    let mut cluster = Cluster::with_range(2 * GIB);
+    cluster.run(2);
+    for _ in 0..3 {
+        cluster.finish(Some(&ReshardingFailure::Indivisible.to_string()));
+        cluster.measure(0);
+        assert_eq!(cluster.goals_after(700, 0), []);
+        cluster.measure(2 * GIB);
+        assert_eq!(cluster.goals_after(10, 0), [ReshardingGoal::Bytes(GIB)]);
+    }
+}
+
+#[test]
 fn idempotency_keys_count_toward_the_disk_space_of_a_split_and_a_merge() {
     let set_group_bytes = |cluster: &mut Cluster, bytes| {
         cluster.groups.values_mut().for_each(|(_, sample)| sample.bytes = bytes);
