@@ -12,22 +12,23 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The source directory and the component name of each Rust plugin. The slowest builds come first.
+/// The source directory and the component name of each Rust plugin. Workspaces alternate, because each builds only
+/// one plugin at a time.
 const RUST_PLUGINS: [(&str, &str); 15] = [
     ("plugins/naming", "naming"),
+    ("examples/plugins/bank", "bank"),
     ("plugins/config", "config"),
-    ("plugins/counter", "counter"),
-    ("plugins/kv", "kv"),
-    ("plugins/lock", "lock"),
-    ("plugins/queue", "queue"),
     ("tests/support/plugins/faulty", "faulty"),
     ("tests/support/plugins/ledger-memory", "ledger-memory"),
+    ("plugins/kv", "kv"),
     ("tests/support/plugins/ledger-store", "ledger-store"),
     ("tests/support/plugins/tally-memory", "tally-memory"),
+    ("plugins/counter", "counter"),
     ("tests/support/plugins/tally-store", "tally-store"),
+    ("plugins/lock", "lock"),
     ("tests/support/plugins/second-counter", "second-counter"),
+    ("plugins/queue", "queue"),
     ("tests/support/plugins/second-kv", "second-kv"),
-    ("examples/plugins/bank", "bank"),
     ("examples/plugins/greeter", "greeter"),
 ];
 

@@ -7,7 +7,7 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Progress<'a> {
-    /// The build is waiting for another process that builds the standard library or this plugin.
+    /// The build is waiting for another process that builds the standard library or a plugin of this workspace.
     Waiting,
     /// The standard library is being built for WebAssembly. The result is cached for each compiler.
     BuildingSysroot,

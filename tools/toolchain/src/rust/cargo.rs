@@ -12,7 +12,9 @@ use crate::error::BuildError;
 use crate::progress::Progress;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
+use std::collections::BTreeSet;
 use std::env;
+use std::fs;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -37,24 +39,22 @@ pub(crate) struct CargoOutput {
     pub(crate) output: String,
 }
 
-/// Builds the package, and returns the path of its WebAssembly module.
+/// Builds the package, and returns its WebAssembly module.
 pub(crate) fn build(
     manifest: &Manifest,
     toolchain: &ReadyToolchain,
     progress: &mut dyn FnMut(Progress<'_>),
-) -> Result<PathBuf, BuildError> {
-    let target = target_directory(manifest, toolchain);
-    let lock = target.with_added_extension("lock");
-    let _lock = Cache::lock(&lock, progress)?;
+) -> Result<Vec<u8>, BuildError> {
     progress(Progress::Compiling);
-    let cargo = |arguments: &[&str]| cargo_command(manifest, toolchain, arguments);
     let run_error = |source| BuildError::Io { operation: "run", path: toolchain.cargo.clone(), source };
     let to_compile_error = |output| BuildError::Compile {
         package: manifest.package.clone(),
         compiler: toolchain.compiler.clone(),
         output,
     };
-    let metadata = cargo(&["metadata", "--format-version=1"]).output().map_err(run_error)?;
+    let metadata = cargo_command(manifest, toolchain, &["metadata", "--format-version=1"])
+        .output()
+        .map_err(run_error)?;
     if !metadata.status.success() {
         return Err(to_compile_error(String::from_utf8_lossy(&metadata.stderr).into_owned()));
     }
@@ -63,6 +63,15 @@ pub(crate) fn build(
             path: manifest.path.clone(),
             problem: format!("failed to parse cargo's metadata ({error})"),
         })?;
+    let owner = shared_workspace(&metadata).unwrap_or(&manifest.path);
+    let own_flags = plugin_flags(&manifest.directory, cargo_home().as_deref());
+    let target = toolchain.builds_directory.join(target_directory_name(owner, &own_flags));
+    let _lock = Cache::lock(&target.with_added_extension("lock"), progress)?;
+    let cargo = |arguments: &[&str]| {
+        let mut command = cargo_command(manifest, toolchain, arguments);
+        command.env("CARGO_TARGET_DIR", &target);
+        command
+    };
     let sources = Sources::scan(&metadata, &manifest.path, &target)?;
     let stale = sources.take_stale();
     if !stale.is_empty() {
@@ -78,7 +87,7 @@ pub(crate) fn build(
     let mut command =
         cargo(&["build", "--release", "--lib", "--target", TARGET, "--quiet", "--message-format=json"]);
     let mut flags = base_flags(toolchain, &metadata, &target);
-    flags.extend(plugin_flags(&manifest.directory, cargo_home().as_deref()));
+    flags.extend(own_flags);
     command
         .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"))
         // Function names make up a third of a module, and are not used in a cluster.
@@ -105,12 +114,10 @@ pub(crate) fn build(
         return Err(to_compile_error(outcome.output));
     }
     recorded?;
-    module.ok_or(BuildError::NoModule { package: manifest.package.clone(), output: outcome.output })
-}
-
-/// Returns cargo's target directory for this plugin.
-fn target_directory(manifest: &Manifest, toolchain: &ReadyToolchain) -> PathBuf {
-    toolchain.builds_directory.join(target_directory_name(&manifest.package, &manifest.directory))
+    let path =
+        module.ok_or(BuildError::NoModule { package: manifest.package.clone(), output: outcome.output })?;
+    // The lock is still held, so no other build can replace the file.
+    fs::read(&path).map_err(|source| BuildError::Io { operation: "read the built module", path, source })
 }
 
 fn cargo_command(manifest: &Manifest, toolchain: &ReadyToolchain, arguments: &[&str]) -> Command {
@@ -120,7 +127,8 @@ fn cargo_command(manifest: &Manifest, toolchain: &ReadyToolchain, arguments: &[&
         .arg("--manifest-path")
         .arg(&manifest.path)
         .env("RUSTC", &toolchain.rustc)
-        .env("CARGO_TARGET_DIR", target_directory(manifest, toolchain))
+        // Keeps `cargo metadata` from writing to the plugin's directory.
+        .env("CARGO_TARGET_DIR", &toolchain.builds_directory)
         .current_dir(&manifest.directory);
     command
 }
@@ -170,12 +178,26 @@ pub(crate) fn cargo_home() -> Option<PathBuf> {
         .or_else(|| env::var_os("HOME").map(|home| PathBuf::from(home).join(".cargo")))
 }
 
-/// Returns the name of the package's target directory. It includes a hash of the path, so that packages with
-/// the same name do not collide.
-fn target_directory_name(package: &str, directory: &Path) -> String {
-    let digest = Sha256::digest(directory.as_os_str().as_encoded_bytes());
-    let short: String = digest.iter().take(6).map(|byte| format!("{byte:02x}")).collect();
-    format!("{package}-{short}")
+/// Returns the workspace if its plugins can share a target directory, and so their compiled dependencies. Plugins
+/// whose libraries have the same name cannot, because cargo would mistake the module of one for that of the other.
+fn shared_workspace(metadata: &Value) -> Option<&Path> {
+    let targets = metadata["packages"].as_array()?.iter().filter_map(|package| package["targets"].as_array());
+    let is_module = |target: &&Value| {
+        target["crate_types"].as_array().is_some_and(|types| types.contains(&"cdylib".into()))
+    };
+    let mut names = BTreeSet::new();
+    let are_unique = targets
+        .flatten()
+        .filter(is_module)
+        .all(|target| names.insert(target["name"].as_str().map(|name| name.replace('-', "_"))));
+    metadata["workspace_root"].as_str().filter(|_| are_unique).map(Path::new)
+}
+
+/// Returns the name of the target directory for the workspace or plugin at `owner`. Builds with different flags
+/// get different directories, because each would replace the other's dependencies.
+fn target_directory_name(owner: &Path, flags: &[String]) -> String {
+    let digest = Sha256::digest([owner.as_os_str().as_encoded_bytes(), flags.join("\0").as_bytes()].join(&0));
+    digest.iter().take(6).map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Runs cargo to completion. `command` must request JSON messages. Only the compiler's errors are retained,
@@ -297,10 +319,9 @@ mod tests {
     }
 
     #[test]
-    fn packages_with_the_same_name_get_separate_target_directories() {
-        let key = target_directory_name("counter", Path::new("/a/counter"));
-        assert_ne!(key, target_directory_name("counter", Path::new("/b/counter")));
-        assert_eq!(key, target_directory_name("counter", Path::new("/a/counter")));
-        assert!(key.starts_with("counter-"));
+    fn other_workspaces_and_flags_get_separate_target_directories() {
+        let name = |path, flags: &[String]| target_directory_name(Path::new(path), flags);
+        assert_ne!(name("/a/counter", &[]), name("/b/counter", &[]));
+        assert_ne!(name("/a/counter", &[]), name("/a/counter", &["-g".into()]));
     }
 }

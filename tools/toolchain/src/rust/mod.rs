@@ -16,7 +16,6 @@ use crate::error::{BuildError, ComponentError};
 use crate::language::BuildOutput;
 use crate::progress::Progress;
 use crate::timer_retries;
-use std::fs;
 use std::path::Path;
 
 /// The manifest file that identifies a Rust plugin.
@@ -31,13 +30,8 @@ pub(crate) fn build(
     let manifest = manifest::read(directory)?;
     let toolchain = Toolchain::find(directory)?;
     let ready = toolchain.prepare(cache, progress)?;
-    let module_path = cargo::build(&manifest, &ready, progress)?;
+    let module = cargo::build(&manifest, &ready, progress)?;
     progress(Progress::Componentizing);
-    let module = fs::read(&module_path).map_err(|source| BuildError::Io {
-        operation: "read the built module",
-        path: module_path,
-        source,
-    })?;
     let mut component = componentize(&module).map_err(|source| BuildError::Component {
         package: manifest.package.clone(),
         source: explain_browser_imports(source, &manifest, &ready),

@@ -14,16 +14,18 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// The file in cargo's target directory that lists the digests of the last build's sources, one per line.
-const RECORD_FILE: &str = "sources.sha256";
 /// The maximum depth of source directories. Deeper ones are ignored.
 const DEPTH_MAX: usize = 32;
 
 /// The current source files of a plugin's local packages.
-pub(super) struct Sources {
+pub(super) struct Sources(Vec<Package>);
+
+struct Package {
+    id: String,
+    files: Vec<SourceFile>,
+    /// The file that lists the digests of the sources at the package's last build, one per line. All plugins of a
+    /// workspace share it, as they share the compiled package.
     record: PathBuf,
-    /// The files of each package, by package ID.
-    packages: Vec<(String, Vec<SourceFile>)>,
 }
 
 struct SourceFile {
@@ -55,39 +57,50 @@ impl Sources {
                     source,
                 })?;
             }
-            packages.push((id.to_owned(), files));
+            let record = target.join(format!("{}.sources", digest(id.as_bytes())));
+            packages.push(Package { id: id.to_owned(), files, record });
         }
-        Ok(Self { record: target.join(RECORD_FILE), packages })
+        Ok(Self(packages))
     }
 
-    /// Returns the packages to clean before the build. Deletes `RECORD_FILE`, so that all packages are
-    /// cleaned after an interrupted build.
+    /// Returns the packages to clean before the build. Deletes the records, so that all packages are cleaned
+    /// after an interrupted build.
     pub(super) fn take_stale(&self) -> Vec<&str> {
-        let built_at = fs::metadata(&self.record).and_then(|record| record.modified()).ok();
-        let record = fs::read_to_string(&self.record).unwrap_or_default();
-        fs::remove_file(&self.record).ok();
-        let known: BTreeSet<&str> = record.lines().collect();
-        let is_missed = |file: &SourceFile| {
-            !known.contains(file.digest.as_str()) && built_at.is_none_or(|built_at| file.modified <= built_at)
-        };
-        let stale = self.packages.iter().filter(|(_, files)| files.iter().any(is_missed));
-        stale.map(|(id, _)| id.as_str()).collect()
+        let mut stale = Vec::new();
+        for Package { id, files, record } in &self.0 {
+            let built_at = fs::metadata(record).and_then(|record| record.modified()).ok();
+            let digests = fs::read_to_string(record).unwrap_or_default();
+            fs::remove_file(record).ok();
+            let known: BTreeSet<&str> = digests.lines().collect();
+            let is_missed = |file: &SourceFile| {
+                !known.contains(file.digest.as_str())
+                    && built_at.is_none_or(|built_at| file.modified <= built_at)
+            };
+            if files.iter().any(is_missed) {
+                stale.push(id.as_str());
+            }
+        }
+        stale
     }
 
     /// Records that cargo has run on these sources, successfully or not.
     pub(super) fn record(&self) -> Result<(), BuildError> {
-        let files = self.packages.iter().flat_map(|(_, files)| files);
-        let lines: Vec<&str> = files.map(|file| file.digest.as_str()).collect();
-        crate::cache::write_atomically(&self.record, lines.join("\n").as_bytes())
+        self.0.iter().try_for_each(|package| {
+            let lines: Vec<&str> = package.files.iter().map(|file| file.digest.as_str()).collect();
+            crate::cache::write_atomically(&package.record, lines.join("\n").as_bytes())
+        })
     }
+}
+
+fn digest(bytes: &[u8]) -> String {
+    Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Adds the file at `path`, or all files below it that are not hidden.
 fn collect(files: &mut Vec<SourceFile>, path: &Path, depth: usize) -> io::Result<()> {
     if path.is_file() {
         let name = path.as_os_str().as_encoded_bytes();
-        let digest = Sha256::digest([name, b"\0", &fs::read(path)?].concat());
-        let digest = digest.iter().map(|byte| format!("{byte:02x}")).collect();
+        let digest = digest(&[name, b"\0", &fs::read(path)?].concat());
         files.push(SourceFile { digest, modified: fs::metadata(path)?.modified()? });
     } else if path.is_dir() && depth < DEPTH_MAX {
         for entry in fs::read_dir(path)? {

@@ -12,6 +12,7 @@ mod machines;
 mod replica;
 mod timers;
 mod values;
+mod workspaces;
 
 use quorate_machine::{CheckedPlugin, CodeCacheConfig, CompiledPlugin, Engine, EngineConfig};
 use quorate_toolchain::{BuiltPlugin, build_plugin};
