@@ -22,6 +22,7 @@ pub mod power_cuts;
 mod proxy;
 mod quorate;
 pub mod requests;
+mod scenarios;
 mod sessions;
 mod snapshot_files;
 pub mod wait;

@@ -20,6 +20,10 @@ impl IdleSessions {
         idle.get_mut(group).and_then(Vec::pop)
     }
 
+    pub(crate) fn clear(&self) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    }
+
     /// Returns a session to the pool after the command with the ticket `answered` has completed.
     pub(crate) fn put_back(&self, group: &str, answered: Ticket) {
         let sequence = answered.sequence + 1;

@@ -8,8 +8,14 @@ use quorate_proto::{
 use tonic::Code;
 
 #[tokio::test]
-async fn unknown_duplicate_and_invalid_names_get_specific_error_codes() {
+async fn scenarios_without_faults() {
     let cluster = Cluster::start().await;
+    cluster.run(unknown_duplicate_and_invalid_names_get_specific_error_codes).await;
+    cluster.run(command_size_limit_is_exact).await;
+    cluster.run(follower_refuses_command_and_returns_leader_address).await;
+}
+
+async fn unknown_duplicate_and_invalid_names_get_specific_error_codes(cluster: &Cluster) {
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
 
@@ -53,9 +59,7 @@ async fn unknown_duplicate_and_invalid_names_get_specific_error_codes() {
 /// The highest allowed value of a group's `command_bytes_max`.
 const MAX_COMMAND_BYTES: u64 = 16 << 20;
 
-#[tokio::test]
-async fn command_size_limit_is_exact() {
-    let cluster = Cluster::start().await;
+async fn command_size_limit_is_exact(cluster: &Cluster) {
     cluster.upload("kv").await;
     let limits = GroupLimits { command_bytes_max: Some(100), ..Default::default() };
     cluster.create_with("pairs", "kv", limits).await;
@@ -79,11 +83,9 @@ async fn command_size_limit_is_exact() {
     assert_eq!(reason_of(&refused), reason::COMMAND_TOO_LARGE, "{refused:?}");
 }
 
-#[tokio::test]
-async fn follower_refuses_command_and_returns_leader_address() {
+async fn follower_refuses_command_and_returns_leader_address(cluster: &Cluster) {
     use quorate_proto::reason::metadata;
     use tonic_types::StatusExt;
-    let cluster = Cluster::start().await;
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
     cluster.submit_reply("count", "add 1").await;

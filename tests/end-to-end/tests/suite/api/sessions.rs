@@ -26,18 +26,19 @@ const GROUPS: [[&str; 4]; 2] =
 /// The reasons that a node returns if it is not the leader, or lost leadership before it had an outcome.
 const TRANSIENT_REASONS: [&str; 3] = [reason::NOT_LEADER, reason::GROUP_NOT_READY, reason::OUTCOME_UNKNOWN];
 
-/// Starts a cluster that takes snapshots often enough for a restarted node to need one.
-async fn cluster() -> Cluster {
-    let cluster = Cluster::start_with(Settings {
+/// Returns settings with which nodes take snapshots often enough for a restarted node to need one.
+fn frequent_snapshots() -> Settings {
+    Settings {
         configuration: "[snapshots]\nentries = 20\nlog_margin_entries = 5\n".to_owned(),
         ..Settings::default()
-    })
-    .await;
+    }
+}
+
+async fn create_groups(cluster: &Cluster) {
     for [group, plugin, ..] in GROUPS {
         cluster.upload(plugin).await;
         cluster.create(group, plugin).await;
     }
-    cluster
 }
 
 fn client(cluster: &Cluster) -> Client {
@@ -67,7 +68,8 @@ async fn commands_apply_once_while_leaders_are_killed() {
     const CLIENTS: usize = 2;
     const IN_FLIGHT: usize = 4;
     const PHASE: u64 = 100;
-    let mut cluster = cluster().await;
+    let mut cluster = Cluster::start_with(frequent_snapshots()).await;
+    create_groups(&cluster).await;
     let client = client(&cluster);
     let stop = Arc::new(AtomicBool::new(false));
     let (completed, repeated) = (GROUPS.map(|_| Arc::new(AtomicU64::new(0))), Arc::new(AtomicU64::new(0)));
@@ -178,7 +180,8 @@ async fn submit_with_ticket(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retry_is_deduplicated_after_failover_snapshot_and_full_crash() {
-    let mut cluster = cluster().await;
+    let mut cluster = Cluster::start_with(frequent_snapshots()).await;
+    create_groups(&cluster).await;
     for [group, _, command, query] in GROUPS {
         let session = Some(open(&cluster, group, 300_000).await);
         let ticket = Ticket { session, sequence: 1, answered_below: 0 };
@@ -221,13 +224,20 @@ async fn retry_is_deduplicated_after_failover_snapshot_and_full_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn expired_session_is_refused_and_applies_nothing() {
-    let cluster = cluster().await;
+async fn scenarios_without_faults() {
+    let cluster = Cluster::start_with(frequent_snapshots()).await;
+    cluster.run(expired_session_is_refused_and_applies_nothing).await;
+    cluster.run(violations_of_session_rules_get_specific_error_codes).await;
+    cluster.run(cli_submit_once_closes_its_session_and_group_describe_shows_open_sessions).await;
+}
+
+async fn expired_session_is_refused_and_applies_nothing(cluster: &Cluster) {
+    create_groups(cluster).await;
     for [group, _, command, query] in GROUPS {
         let ticket = wait::until("a session survives until its first command", async || {
-            let session = Some(open(&cluster, group, 1_000).await);
+            let session = Some(open(cluster, group, 1_000).await);
             let ticket = Ticket { session, sequence: 1, answered_below: 0 };
-            match submit_with_ticket(&cluster, group, command, ticket).await {
+            match submit_with_ticket(cluster, group, command, ticket).await {
                 Err(status) if reason_of(&status) == reason::SESSION_EXPIRED => Err(status.to_string()),
                 submitted => Ok(submitted.map(|_| ticket).expect("applied")),
             }
@@ -245,14 +255,14 @@ async fn expired_session_is_refused_and_applies_nothing() {
         let applied = cluster.query_reply(group, query).await;
         for sequence in [1, 2] {
             let ticket = Ticket { sequence, ..ticket };
-            let status = submit_with_ticket(&cluster, group, command, ticket)
+            let status = submit_with_ticket(cluster, group, command, ticket)
                 .await
                 .expect_err("the session has expired");
             assert_eq!(reason_of(&status), reason::SESSION_EXPIRED, "{status:?}");
         }
         let keep_request =
             KeepSessionRequest { group: format!("test/{group}"), session: ticket.session, answered_below: 0 };
-        let keep_alive = call_leader(&cluster, group, |mut node| {
+        let keep_alive = call_leader(cluster, group, |mut node| {
             let keep_request = keep_request.clone();
             async move { node.keep_session(keep_request).await }
         });
@@ -265,9 +275,8 @@ async fn expired_session_is_refused_and_applies_nothing() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn violations_of_session_rules_get_specific_error_codes() {
-    let cluster = cluster().await;
+async fn violations_of_session_rules_get_specific_error_codes(cluster: &Cluster) {
+    create_groups(cluster).await;
     let limits = quorate_proto::v1::GroupLimits {
         sessions_max: Some(1),
         session_commands_max: Some(2),
@@ -277,7 +286,7 @@ async fn violations_of_session_rules_get_specific_error_codes() {
     cluster.create_with("narrow", "counter", limits).await;
     let open_with = async |timeout_ms| {
         let request = OpenSessionRequest { group: "test/narrow".to_owned(), timeout_ms };
-        let opened = call_leader(&cluster, "narrow", |mut node| {
+        let opened = call_leader(cluster, "narrow", |mut node| {
             let request = request.clone();
             async move { node.open_session(request).await }
         });
@@ -289,7 +298,7 @@ async fn violations_of_session_rules_get_specific_error_codes() {
     assert_eq!(open_with(0).await.expect_err("only one session is allowed"), reason::SESSIONS_FULL);
     let submit_reason = async |command, sequence, answered_below| {
         let ticket = Ticket { session, sequence, answered_below };
-        let submitted = submit_with_ticket(&cluster, "narrow", command, ticket).await;
+        let submitted = submit_with_ticket(cluster, "narrow", command, ticket).await;
         submitted.map_or_else(|status| reason_of(&status), |_| String::new())
     };
     assert_eq!(submit_reason("add 1", 1, 0).await, "");
@@ -303,7 +312,7 @@ async fn violations_of_session_rules_get_specific_error_codes() {
 
     let close = CloseSessionRequest { group: "test/narrow".to_owned(), session };
     for _ in 0..2 {
-        let closed = call_leader(&cluster, "narrow", |mut node| {
+        let closed = call_leader(cluster, "narrow", |mut node| {
             let close = close.clone();
             async move { node.close_session(close).await }
         });
@@ -313,9 +322,8 @@ async fn violations_of_session_rules_get_specific_error_codes() {
     open_with(0).await.expect("closing freed the slot");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cli_submit_once_closes_its_session_and_group_describe_shows_open_sessions() {
-    let cluster = cluster().await;
+async fn cli_submit_once_closes_its_session_and_group_describe_shows_open_sessions(cluster: &Cluster) {
+    create_groups(cluster).await;
     let output = cluster.quorate(&["submit", "test/count", "add 3", "--once"]);
     assert_eq!((output.code, output.stdout.trim()), (0, "3"), "{output:?}");
     let described = cluster.quorate(&["group", "describe", "test/count"]);
@@ -323,7 +331,7 @@ async fn cli_submit_once_closes_its_session_and_group_describe_shows_open_sessio
         described.code == 0 && !described.stdout.contains("sessions  "),
         "the session is closed: {described:?}"
     );
-    open(&cluster, "count", 60_000).await;
+    open(cluster, "count", 60_000).await;
     let described = cluster.quorate(&["group", "describe", "test/count"]);
     assert!(described.stdout.contains("sessions  1 open"), "{described:?}");
     let refused = cluster.quorate(&["submit", "test/nothing", "add 3", "--once"]);

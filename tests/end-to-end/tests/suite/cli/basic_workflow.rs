@@ -16,8 +16,18 @@ use quorate_proto::{
 use std::fs;
 
 #[tokio::test]
-async fn an_uploaded_plugin_is_listed_on_every_node() {
+async fn scenarios_without_faults() {
     let cluster = Cluster::start().await;
+    cluster.run(an_uploaded_plugin_is_listed_on_every_node).await;
+    cluster.run(commands_change_state_and_every_node_answers_queries).await;
+    cluster.run(rejected_command_changes_nothing).await;
+    cluster.run(group_continues_after_trapped_command).await;
+    cluster.run(stream_commands_are_applied_in_order).await;
+    cluster.run(a_group_is_described_with_every_replica).await;
+    cluster.run(deleted_group_is_removed_and_name_is_reusable).await;
+}
+
+async fn an_uploaded_plugin_is_listed_on_every_node(cluster: &Cluster) {
     cluster.upload("counter").await;
     cluster.upload("kv").await;
     for node in cluster.nodes() {
@@ -35,9 +45,7 @@ async fn an_uploaded_plugin_is_listed_on_every_node() {
     }
 }
 
-#[tokio::test]
-async fn commands_change_state_and_every_node_answers_queries() {
-    let cluster = Cluster::start().await;
+async fn commands_change_state_and_every_node_answers_queries(cluster: &Cluster) {
     cluster.upload("counter").await;
     cluster.upload("kv").await;
     cluster.create("count", "counter").await;
@@ -59,9 +67,7 @@ async fn commands_change_state_and_every_node_answers_queries() {
     cluster.assert_replicas_converge("pairs").await;
 }
 
-#[tokio::test]
-async fn rejected_command_changes_nothing() {
-    let cluster = Cluster::start().await;
+async fn rejected_command_changes_nothing(cluster: &Cluster) {
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
     cluster.submit_reply("count", "add 1").await;
@@ -71,9 +77,7 @@ async fn rejected_command_changes_nothing() {
     assert_eq!(cluster.query_reply("count", "get").await, "1");
 }
 
-#[tokio::test]
-async fn group_continues_after_trapped_command() {
-    let cluster = Cluster::start().await;
+async fn group_continues_after_trapped_command(cluster: &Cluster) {
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
     cluster.submit_reply("count", "add 7").await;
@@ -83,10 +87,8 @@ async fn group_continues_after_trapped_command() {
     cluster.assert_replicas_converge("count").await;
 }
 
-#[tokio::test]
-async fn stream_commands_are_applied_in_order() {
+async fn stream_commands_are_applied_in_order(cluster: &Cluster) {
     const COMMANDS: u64 = 500;
-    let cluster = Cluster::start().await;
     cluster.upload("kv").await;
     cluster.create("pairs", "kv").await;
     cluster.submit_reply("pairs", "put last none").await;
@@ -127,9 +129,7 @@ async fn stream_commands_are_applied_in_order() {
     assert_eq!(cluster.query_reply("pairs", "get last").await, (COMMANDS - 1).to_string());
 }
 
-#[tokio::test]
-async fn a_group_is_described_with_every_replica() {
-    let cluster = Cluster::start().await;
+async fn a_group_is_described_with_every_replica(cluster: &Cluster) {
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
     cluster.submit_reply("count", "add 1").await;
@@ -158,9 +158,7 @@ async fn a_group_is_described_with_every_replica() {
     assert_eq!(replica_ids.len(), 3, "each replica has its own ID");
 }
 
-#[tokio::test]
-async fn deleted_group_is_removed_and_name_is_reusable() {
-    let cluster = Cluster::start().await;
+async fn deleted_group_is_removed_and_name_is_reusable(cluster: &Cluster) {
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
     cluster.submit_reply("count", "add 5").await;

@@ -10,12 +10,16 @@ const TIMEOUT: &str = "60s";
 /// Starts four nodes, creates `test/group` on the first three, and submits three writes.
 async fn group_on_three_of_four_nodes(plugin: &str) -> Cluster {
     let cluster = Cluster::start_with(Settings { nodes: 4, ..Settings::default() }).await;
+    create_on_three_nodes(&cluster, plugin).await;
+    cluster
+}
+
+async fn create_on_three_nodes(cluster: &Cluster, plugin: &str) {
     cluster.upload(plugin).await;
     cluster.create_on("group", plugin, &[1, 2, 3]).await;
     for number in 1..=3 {
-        write(&cluster, plugin, number).await;
+        write(cluster, plugin, number).await;
     }
-    cluster
 }
 
 async fn write(cluster: &Cluster, plugin: &str, number: u64) {
@@ -58,8 +62,18 @@ fn error_reason(output: &Output) -> String {
 }
 
 #[tokio::test]
-async fn node_without_replica_shows_group_leader() {
-    let cluster = group_on_three_of_four_nodes("counter").await;
+async fn scenarios_without_faults() {
+    let cluster = Cluster::start_with(Settings { nodes: 4, ..Settings::default() }).await;
+    cluster.run(node_without_replica_shows_group_leader).await;
+    cluster.run(learner_catches_up_and_is_promoted_to_voter).await;
+    cluster.run(removed_replica_is_destroyed_and_readded_with_new_id).await;
+    cluster.run(one_voter_is_replaced_in_single_change).await;
+    cluster.run(a_whole_group_moves_to_another_node).await;
+    cluster.run(hibernating_group_is_shown_and_can_change_members).await;
+}
+
+async fn node_without_replica_shows_group_leader(cluster: &Cluster) {
+    create_on_three_nodes(cluster, "counter").await;
     for arguments in [&["group", "list"][..], &["group", "describe", "test/group"]] {
         let via_node_4 = ["--server", cluster.node(4).address(), "--output", "json"];
         wait::until("the leader is shown", async || {
@@ -123,10 +137,9 @@ async fn node_joins_group_running_store_machine_as_voter() {
     check_node_joins_as_voter("kv").await;
 }
 
-#[tokio::test]
-async fn learner_catches_up_and_is_promoted_to_voter() {
-    let cluster = group_on_three_of_four_nodes("counter").await;
-    let report = run_members_command(&cluster, &["add", "test/group", "--node", "4", "--learner"]).json();
+async fn learner_catches_up_and_is_promoted_to_voter(cluster: &Cluster) {
+    create_on_three_nodes(cluster, "counter").await;
+    let report = run_members_command(cluster, &["add", "test/group", "--node", "4", "--learner"]).json();
     assert_eq!(
         (nodes_with_role(&report, "voter"), nodes_with_role(&report, "learner")),
         (vec![1, 2, 3], vec![4])
@@ -134,17 +147,17 @@ async fn learner_catches_up_and_is_promoted_to_voter() {
     cluster.assert_replicas_converge("group").await;
     assert_eq!(cluster.replica(4, "group").await.expect("a replica").role(), ReplicaRole::Learner);
     // Adding the learner again changes nothing, and `add` cannot change its role.
-    let again = run_members_command(&cluster, &["add", "test/group", "--node", "4", "--learner"]).json();
+    let again = run_members_command(cluster, &["add", "test/group", "--node", "4", "--learner"]).json();
     assert_eq!(
         (member_placements(&again), &again["change"]),
         (member_placements(&report), &Value::Null),
         "{again}"
     );
     assert_eq!(
-        error_reason(&run_members_command(&cluster, &["add", "test/group", "--node", "4"])),
+        error_reason(&run_members_command(cluster, &["add", "test/group", "--node", "4"])),
         "INVALID_ARGUMENT"
     );
-    let report = run_members_command(&cluster, &["promote", "test/group", "--node", "4"]).json();
+    let report = run_members_command(cluster, &["promote", "test/group", "--node", "4"]).json();
     assert_eq!(nodes_with_role(&report, "voter"), [1, 2, 3, 4]);
     cluster.transfer_leadership("group", 4).await;
     assert_eq!(cluster.submit_reply("group", "add 1").await, "4");
@@ -154,10 +167,9 @@ fn list_members(cluster: &Cluster) -> Value {
     run_members_command(cluster, &["list", "test/group"]).json()
 }
 
-#[tokio::test]
-async fn removed_replica_is_destroyed_and_readded_with_new_id() {
-    let cluster = group_on_three_of_four_nodes("kv").await;
-    let group = group_id(&cluster).await;
+async fn removed_replica_is_destroyed_and_readded_with_new_id(cluster: &Cluster) {
+    create_on_three_nodes(cluster, "kv").await;
+    let group = group_id(cluster).await;
     let output = cluster.quorate(&["group", "snapshot", "test/group"]);
     assert_eq!(output.code, 0, "{output:?}");
     for node in [3, 1] {
@@ -165,41 +177,38 @@ async fn removed_replica_is_destroyed_and_readded_with_new_id() {
         // Make the node the leader first, so that the test covers the removal of a leader.
         cluster.transfer_leadership("group", node).await;
         let report =
-            run_members_command(&cluster, &["remove", "test/group", "--node", &node.to_string()]).json();
+            run_members_command(cluster, &["remove", "test/group", "--node", &node.to_string()]).json();
         assert_eq!(nodes_with_role(&report, "voter").len(), 2, "{report}");
-        wait_until_removed(&cluster, node, group).await;
-        write(&cluster, "kv", 4).await;
-        let report =
-            run_members_command(&cluster, &["add", "test/group", "--node", &node.to_string()]).json();
+        wait_until_removed(cluster, node, group).await;
+        write(cluster, "kv", 4).await;
+        let report = run_members_command(cluster, &["add", "test/group", "--node", &node.to_string()]).json();
         assert_eq!(nodes_with_role(&report, "voter"), [1, 2, 3], "{report}");
         cluster.assert_replicas_converge_on("group", &[1, 2, 3]).await;
         let after = cluster.replica(node, "group").await.expect("a replica").replica;
         assert!(after > before, "{after} and {before}");
     }
-    assert_has_write(&cluster, "kv", 4).await;
+    assert_has_write(cluster, "kv", 4).await;
 }
 
-async fn check_voter_replacement(plugin: &str, voters: &str, expected_voters: &[u64]) {
-    let cluster = group_on_three_of_four_nodes(plugin).await;
-    let group = group_id(&cluster).await;
-    let report = run_members_command(&cluster, &["set", "test/group", "--voters", voters]).json();
+async fn check_voter_replacement(cluster: &Cluster, plugin: &str, voters: &str, expected_voters: &[u64]) {
+    create_on_three_nodes(cluster, plugin).await;
+    let group = group_id(cluster).await;
+    let report = run_members_command(cluster, &["set", "test/group", "--voters", voters]).json();
     assert_eq!(nodes_with_role(&report, "voter"), expected_voters, "{report}");
-    write(&cluster, plugin, 4).await;
-    assert_has_write(&cluster, plugin, 4).await;
+    write(cluster, plugin, 4).await;
+    assert_has_write(cluster, plugin, 4).await;
     cluster.assert_replicas_converge_on("group", expected_voters).await;
     for node in (1..=4).filter(|node| !expected_voters.contains(node)) {
-        wait_until_removed(&cluster, node, group).await;
+        wait_until_removed(cluster, node, group).await;
     }
 }
 
-#[tokio::test]
-async fn one_voter_is_replaced_in_single_change() {
-    check_voter_replacement("counter", "2,3,4", &[2, 3, 4]).await;
+async fn one_voter_is_replaced_in_single_change(cluster: &Cluster) {
+    check_voter_replacement(cluster, "counter", "2,3,4", &[2, 3, 4]).await;
 }
 
-#[tokio::test]
-async fn a_whole_group_moves_to_another_node() {
-    check_voter_replacement("kv", "4", &[4]).await;
+async fn a_whole_group_moves_to_another_node(cluster: &Cluster) {
+    check_voter_replacement(cluster, "kv", "4", &[4]).await;
 }
 
 #[tokio::test]
@@ -301,9 +310,8 @@ async fn invalid_member_changes_are_refused() {
     wait_until_removed(&cluster, 3, group).await;
 }
 
-#[tokio::test]
-async fn hibernating_group_is_shown_and_can_change_members() {
-    let cluster = group_on_three_of_four_nodes("kv").await;
+async fn hibernating_group_is_shown_and_can_change_members(cluster: &Cluster) {
+    create_on_three_nodes(cluster, "kv").await;
     wait::until("every replica hibernates, and is shown as hibernating", || async {
         for node in [1, 2, 3] {
             let replica = cluster.replica(node, "group").await?;
@@ -315,9 +323,9 @@ async fn hibernating_group_is_shown_and_can_change_members() {
         if shown.stdout.contains("hibernating") { Ok(()) } else { Err(format!("{shown:?}")) }
     })
     .await;
-    let report = run_members_command(&cluster, &["set", "test/group", "--voters", "2,3,4"]).json();
+    let report = run_members_command(cluster, &["set", "test/group", "--voters", "2,3,4"]).json();
     assert_eq!(nodes_with_role(&report, "voter"), [2, 3, 4], "{report}");
-    assert_has_write(&cluster, "kv", 3).await;
+    assert_has_write(cluster, "kv", 3).await;
 }
 
 #[tokio::test]

@@ -3,8 +3,13 @@
 use quorate_end_to_end::{Cluster, wait};
 
 #[tokio::test]
-async fn leadership_transfer_to_named_node_loses_no_command() {
+async fn scenarios_without_faults() {
     let cluster = Cluster::start().await;
+    cluster.run(leadership_transfer_to_named_node_loses_no_command).await;
+    cluster.run(leadership_transfer_without_target_picks_another_node).await;
+}
+
+async fn leadership_transfer_to_named_node_loses_no_command(cluster: &Cluster) {
     cluster.upload("counter").await;
     cluster.create("count", "counter").await;
     let mut count = 0;
@@ -28,9 +33,7 @@ async fn leadership_transfer_to_named_node_loses_no_command() {
     cluster.assert_replicas_converge("count").await;
 }
 
-#[tokio::test]
-async fn leadership_transfer_without_target_picks_another_node() {
-    let cluster = Cluster::start().await;
+async fn leadership_transfer_without_target_picks_another_node(cluster: &Cluster) {
     cluster.upload("kv").await;
     cluster.create("pairs", "kv").await;
     let leader = wait::until("another node leads", || async {

@@ -31,14 +31,12 @@ fn create(cluster: &Cluster, plugin: &str, arguments: &[&str]) -> quorate_end_to
     cluster.quorate(&command)
 }
 
-/// Starts a cluster whose group has data replicas on nodes 1 and 2, and a witness on node 3.
-async fn cluster_with_witness() -> Cluster {
-    let cluster = Cluster::start().await;
+/// Creates a group with data replicas on nodes 1 and 2, and a witness on node 3.
+async fn create_with_witness(cluster: &Cluster) {
     cluster.upload("kv").await;
-    let output = create(&cluster, "kv", &["--nodes", "1,2", "--witness-nodes", "3"]);
+    let output = create(cluster, "kv", &["--nodes", "1,2", "--witness-nodes", "3"]);
     assert_eq!(output.code, 0, "{output:?}");
     cluster.submit("group", "put before 1").await;
-    cluster
 }
 
 /// Returns the files in a node's data directory that contain `needle`.
@@ -68,7 +66,8 @@ async fn wait_for_witness_catch_up(cluster: &Cluster, node: u64) {
 
 #[tokio::test]
 async fn witness_stores_no_commands_and_group_survives_data_node_loss() {
-    let mut cluster = cluster_with_witness().await;
+    let mut cluster = Cluster::start().await;
+    create_with_witness(&cluster).await;
     cluster.submit("group", SECRET_COMMAND).await;
     wait_for_witness_catch_up(&cluster, 3).await;
     let needle = "under-the-old-oak";
@@ -106,7 +105,8 @@ async fn witness_stores_no_commands_and_group_survives_data_node_loss() {
 
 #[tokio::test]
 async fn group_survives_witness_crash_and_restart() {
-    let mut cluster = cluster_with_witness().await;
+    let mut cluster = Cluster::start().await;
+    create_with_witness(&cluster).await;
     cluster.node_mut(3).kill();
     cluster.submit("group", "put without-the-witness 1").await;
     cluster.node_mut(3).start();
@@ -120,8 +120,14 @@ async fn group_survives_witness_crash_and_restart() {
 }
 
 #[tokio::test]
-async fn witness_redirects_to_leader_and_never_leads() {
-    let cluster = cluster_with_witness().await;
+async fn scenarios_without_faults() {
+    let cluster = Cluster::start().await;
+    cluster.run(witness_redirects_to_leader_and_never_leads).await;
+    cluster.run(cluster_places_witnesses_automatically).await;
+}
+
+async fn witness_redirects_to_leader_and_never_leads(cluster: &Cluster) {
+    create_with_witness(cluster).await;
     // A client that contacts only the witness is redirected to the leader.
     let witness = cluster.node(3).address().to_owned();
     for arguments in [["submit", "test/group", "put asked 3"], ["query", "test/group", "get before"]] {
@@ -187,15 +193,13 @@ async fn witness_is_added_and_removed() {
     assert_eq!(cluster.submit_reply("group", "add 1").await, "5");
 }
 
-#[tokio::test]
-async fn cluster_places_witnesses_automatically() {
-    let cluster = Cluster::start().await;
+async fn cluster_places_witnesses_automatically(cluster: &Cluster) {
     cluster.upload("counter").await;
-    let output = create(&cluster, "counter", &["--witnesses", "1"]);
+    let output = create(cluster, "counter", &["--witnesses", "1"]);
     assert_eq!(output.code, 0, "{output:?}");
-    let report = members(&cluster, &["list", "test/group"]);
+    let report = members(cluster, &["list", "test/group"]);
     assert_eq!((nodes_with_role(&report, "voter").len(), nodes_with_role(&report, "witness").len()), (2, 1));
     assert_eq!(cluster.submit_reply("group", "add 1").await, "1");
-    let output = create(&cluster, "counter", &["--replicas", "2", "--witnesses", "2"]);
+    let output = create(cluster, "counter", &["--replicas", "2", "--witnesses", "2"]);
     assert_eq!(output.code, 1, "{output:?}");
 }

@@ -6,16 +6,12 @@ use std::fs;
 
 const NEXT_PLUGIN: &str = "test/next@1";
 
-/// Starts a cluster with a group that runs `plugin`, and publishes `next` as `NEXT_PLUGIN`.
-async fn cluster_with_group(plugin: &str, next: &str) -> Cluster {
-    // Only the leader takes requested snapshots, so it must stay the leader even on a busy machine.
-    let configuration = "[timeouts]\nelection_ms = 5000\n".to_owned();
-    let cluster = Cluster::start_with(Settings { configuration, ..Settings::default() }).await;
+/// Creates a group that runs `plugin`, and publishes `next` as `NEXT_PLUGIN`.
+async fn create_group(cluster: &Cluster, plugin: &str, next: &str) {
     cluster.upload(plugin).await;
     let bytes = fs::read(component(next)).expect("the component can be read");
     cluster.upload_bytes(2, NEXT_PLUGIN, &bytes).await.expect("uploaded");
     cluster.create("group", plugin).await;
-    cluster
 }
 
 fn upgrade(cluster: &Cluster, extra_args: &[&str]) -> Output {
@@ -30,48 +26,63 @@ fn current_plugin(cluster: &Cluster) -> String {
 }
 
 #[tokio::test]
-async fn version_with_same_outcomes_is_verified_and_activated() {
-    for (plugin, next, commands) in [
-        ("kv", "second-kv", ["put a 1", "get a", "put b 2"]),
-        ("counter", "second-counter", ["add 1", "subtract 1", "trap"]),
-    ] {
-        let cluster = cluster_with_group(plugin, next).await;
-        cluster.submit("group", commands[0]).await;
-        let output = cluster.quorate(&["group", "snapshot", "test/group"]);
-        assert_eq!(output.code, 0, "{output:?}");
-        for command in commands {
-            cluster.submit("group", command).await;
-        }
-        let verified = upgrade(&cluster, &["--verify-only", "--output", "json"]);
-        assert_eq!(verified.code, 0, "{verified:?}");
-        let report = verified.json();
-        assert_eq!(report["differing"], 0, "{report}");
-        assert_eq!(report["activation_failure"], serde_json::Value::Null);
-        assert!(report["commands"].as_u64() >= Some(3), "{report}");
-        assert!(report["from_index"].as_u64() > Some(1), "from the snapshot: {report}");
-        assert_eq!(current_plugin(&cluster), format!("test/{plugin}@1"), "nothing was changed");
+async fn scenarios_without_faults() {
+    // Only the leader takes requested snapshots, so it must stay the leader even on a busy machine.
+    let configuration = "[timeouts]\nelection_ms = 5000\n".to_owned();
+    let cluster = Cluster::start_with(Settings { configuration, ..Settings::default() }).await;
+    for (plugin, commands) in
+        [("kv", ["put a 1", "get a", "put b 2"]), ("counter", ["add 1", "subtract 1", "trap"])]
+    {
+        cluster
+            .run(async |cluster| {
+                version_with_same_outcomes_is_verified_and_activated(cluster, plugin, commands).await
+            })
+            .await;
+    }
+    cluster.run(version_with_different_outcomes_needs_explicit_acceptance).await;
+    cluster.run(upgrade_verification_detects_migration_that_traps).await;
+}
 
-        let output = upgrade(&cluster, &["--verify"]);
-        assert_eq!(output.code, 0, "{output:?}");
-        assert!(output.stdout.contains("0 differ"), "{output:?}");
-        assert_eq!(current_plugin(&cluster), NEXT_PLUGIN);
-        cluster.assert_replicas_converge("group").await;
-        if plugin == "kv" {
-            // The entries since the newest snapshot were applied by two different versions.
-            let mixed = upgrade(&cluster, &["--verify-only"]);
-            assert_eq!(mixed.code, 1, "{mixed:?}");
-            assert!(mixed.stderr.contains("UPGRADE_UNVERIFIED"), "{mixed:?}");
-        }
+async fn version_with_same_outcomes_is_verified_and_activated(
+    cluster: &Cluster,
+    plugin: &str,
+    commands: [&str; 3],
+) {
+    create_group(cluster, plugin, &format!("second-{plugin}")).await;
+    cluster.submit("group", commands[0]).await;
+    let output = cluster.quorate(&["group", "snapshot", "test/group"]);
+    assert_eq!(output.code, 0, "{output:?}");
+    for command in commands {
+        cluster.submit("group", command).await;
+    }
+    let verified = upgrade(cluster, &["--verify-only", "--output", "json"]);
+    assert_eq!(verified.code, 0, "{verified:?}");
+    let report = verified.json();
+    assert_eq!(report["differing"], 0, "{report}");
+    assert_eq!(report["activation_failure"], serde_json::Value::Null);
+    assert!(report["commands"].as_u64() >= Some(3), "{report}");
+    assert!(report["from_index"].as_u64() > Some(1), "from the snapshot: {report}");
+    assert_eq!(current_plugin(cluster), format!("test/{plugin}@1"), "nothing was changed");
+
+    let output = upgrade(cluster, &["--verify"]);
+    assert_eq!(output.code, 0, "{output:?}");
+    assert!(output.stdout.contains("0 differ"), "{output:?}");
+    assert_eq!(current_plugin(cluster), NEXT_PLUGIN);
+    cluster.assert_replicas_converge("group").await;
+    if plugin == "kv" {
+        // The entries since the newest snapshot were applied by two different versions.
+        let mixed = upgrade(cluster, &["--verify-only"]);
+        assert_eq!(mixed.code, 1, "{mixed:?}");
+        assert!(mixed.stderr.contains("UPGRADE_UNVERIFIED"), "{mixed:?}");
     }
 }
 
-#[tokio::test]
-async fn version_with_different_outcomes_needs_explicit_acceptance() {
-    let cluster = cluster_with_group("counter", "second-counter").await;
+async fn version_with_different_outcomes_needs_explicit_acceptance(cluster: &Cluster) {
+    create_group(cluster, "counter", "second-counter").await;
     cluster.submit("group", "add 1").await;
     // The second version rejects this command with a different message.
     cluster.submit("group", "subtract 5").await;
-    let differs = upgrade(&cluster, &["--verify", "--output", "json"]);
+    let differs = upgrade(cluster, &["--verify", "--output", "json"]);
     assert_eq!(differs.code, 1, "{differs:?}");
     assert!(differs.stderr.contains("UPGRADE_DIFFERS"), "{differs:?}");
     let report: serde_json::Value = serde_json::from_str(&differs.stdout).expect("the report");
@@ -80,22 +91,21 @@ async fn version_with_different_outcomes_needs_explicit_acceptance() {
     assert_eq!((&first["command"], &first["ordinal"]), (&"subtract 5".into(), &0.into()), "{report}");
     assert_eq!(first["before"]["outcome"], "rejection", "{report}");
     assert_eq!(first["after"]["rejection"], "out of range", "{report}");
-    assert_eq!(current_plugin(&cluster), "test/counter@1");
+    assert_eq!(current_plugin(cluster), "test/counter@1");
     assert_eq!(cluster.query_reply("group", "get").await, "1");
 
-    let accepted = upgrade(&cluster, &["--verify", "--accept-differences"]);
+    let accepted = upgrade(cluster, &["--verify", "--accept-differences"]);
     assert_eq!(accepted.code, 0, "{accepted:?}");
     assert!(accepted.stdout.contains("subtract 5"), "the difference is reported: {accepted:?}");
-    assert_eq!(current_plugin(&cluster), NEXT_PLUGIN);
+    assert_eq!(current_plugin(cluster), NEXT_PLUGIN);
 }
 
-#[tokio::test]
-async fn upgrade_verification_detects_migration_that_traps() {
-    let cluster = cluster_with_group("kv", "second-kv").await;
+async fn upgrade_verification_detects_migration_that_traps(cluster: &Cluster) {
+    create_group(cluster, "kv", "second-kv").await;
     cluster.submit("group", "put trap-migrate yes").await;
     let output = cluster.quorate(&["group", "snapshot", "test/group"]);
     assert_eq!(output.code, 0, "{output:?}");
-    let failed = upgrade(&cluster, &["--verify", "--accept-differences"]);
+    let failed = upgrade(cluster, &["--verify", "--accept-differences"]);
     assert_eq!(failed.code, 1, "{failed:?}");
     assert!(failed.stderr.contains("UPGRADE_DIFFERS") && failed.stderr.contains("trapped"), "{failed:?}");
     let history = cluster.quorate(&["group", "history", "test/group", "--output", "json"]).json();

@@ -21,16 +21,15 @@ async fn acquire(cluster: &Cluster, arguments: &str) -> u64 {
     reply.strip_prefix("held ").and_then(|rest| rest.split(' ').next()?.parse().ok()).expect(&reply)
 }
 
-async fn cluster_with_locks() -> Cluster {
-    let cluster = Cluster::start().await;
+async fn create_locks(cluster: &Cluster) {
     cluster.upload("lock").await;
     cluster.create("locks", "lock").await;
-    cluster
 }
 
 #[tokio::test]
 async fn lock_lease_still_expires_when_the_leader_that_granted_it_dies() {
-    let mut cluster = cluster_with_locks().await;
+    let mut cluster = Cluster::start().await;
+    create_locks(&cluster).await;
     let token = acquire(&cluster, "backup eve 600000").await;
     assert_eq!(cluster.submit_reply("locks", "acquire backup ada 2000 600000").await, "waiting 1");
     assert_eq!(cluster.submit_reply("locks", "acquire backup ben 600000 600000").await, "waiting 2");
@@ -47,8 +46,15 @@ async fn lock_lease_still_expires_when_the_leader_that_granted_it_dies() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn timers_are_shown_in_plugin_list_and_group_describe() {
-    let cluster = cluster_with_locks().await;
+async fn scenarios_without_faults() {
+    let cluster = Cluster::start().await;
+    cluster.run(timers_are_shown_in_plugin_list_and_group_describe).await;
+    cluster.run(trapped_timer_raises_alarm_and_is_retried_if_configured).await;
+    cluster.run(queue_message_redelivered_by_timer_notifies_watcher_on_follower).await;
+}
+
+async fn timers_are_shown_in_plugin_list_and_group_describe(cluster: &Cluster) {
+    create_locks(cluster).await;
     let listed = cluster.quorate(&["plugin", "list", "--output", "json"]).json();
     assert_eq!(listed["plugins"][0]["has_timers"], true, "{listed}");
     let described = cluster.quorate(&["group", "describe", "test/locks"]);
@@ -58,9 +64,8 @@ async fn timers_are_shown_in_plugin_list_and_group_describe() {
     assert!(described.stdout.contains("timers  1 pending, the first due "), "{described:?}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trapped_timer_raises_alarm_and_is_retried_if_configured() {
-    let cluster = cluster_with_locks().await;
+async fn trapped_timer_raises_alarm_and_is_retried_if_configured(cluster: &Cluster) {
+    create_locks(cluster).await;
     let run = |command: &str| {
         let output = cluster.quorate(&command.split(' ').collect::<Vec<_>>());
         assert_eq!(output.code, 0, "{command}: {output:?}");
@@ -95,14 +100,15 @@ async fn trapped_timer_raises_alarm_and_is_retried_if_configured() {
     cluster.submit_reply("memory", "set-timer 1 10").await;
     wait_for_description("and will be retried at ", true).await;
     run("group set test/memory --limit events_per_command_max=1");
-    wait_for_note(&cluster, "timer 1").await;
+    wait_for_note(cluster, "timer 1").await;
     wait_for_description("timer 1 trapped", false).await;
     cluster.assert_replicas_converge("memory").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fencing_tokens_keep_increasing_after_forced_recovery_that_loses_entries() {
-    let mut cluster = cluster_with_locks().await;
+    let mut cluster = Cluster::start().await;
+    create_locks(&cluster).await;
     acquire(&cluster, "kept ada 600000").await;
     cluster.assert_replicas_converge("locks").await;
     cluster.node_mut(1).terminate();
@@ -168,7 +174,8 @@ async fn wait_for_note(cluster: &Cluster, expected: &str) {
 
 #[tokio::test]
 async fn lease_expires_after_all_nodes_restart() {
-    let mut cluster = cluster_with_locks().await;
+    let mut cluster = Cluster::start().await;
+    create_locks(&cluster).await;
     assert!(cluster.submit_reply("locks", "acquire backup ada 2000").await.starts_with("held "));
     let token = acquire(&cluster, "other ada 600000").await;
     let nodes: Vec<u64> = cluster.nodes().iter().map(Node::id).collect();
@@ -210,14 +217,12 @@ async fn next_message(events: &mut Streaming<WatchResponse>) -> watch_response::
     message.message.expect("a message")
 }
 
-#[tokio::test]
-async fn queue_message_redelivered_by_timer_notifies_watcher_on_follower() {
-    let cluster = Cluster::start().await;
+async fn queue_message_redelivered_by_timer_notifies_watcher_on_follower(cluster: &Cluster) {
     cluster.upload("queue").await;
     cluster.create("work", "queue").await;
     let leader = cluster.leader("work").await;
     let follower = cluster.nodes().iter().map(Node::id).find(|node| *node != leader).expect("a follower");
-    let mut events = watch(&cluster, follower, "work").await;
+    let mut events = watch(cluster, follower, "work").await;
     let id = cluster.submit_reply("work", "enqueue jobs first").await;
     let assert_delivery = |reply: String, count: u64| {
         assert!(
