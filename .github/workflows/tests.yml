@@ -16,8 +16,8 @@ jobs:
       fail-fast: false
       matrix:
         command:
-          - .ci/run --no-cache
-          - cargo xtask test --released
+          - .ci/run --no-cache --no-skip
+          - cargo xtask test --released --no-skip
           - cargo xtask endurance
     runs-on: ubuntu-24.04
     timeout-minutes: 360

@@ -29,6 +29,7 @@ const EVERY_TEST: &str = "all()";
 const NO_MATCH: &str = "no test matches the given names";
 
 #[derive(Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command")]
 pub(crate) struct Arguments {
     /// Also run the second tier: all languages, the browser, the previous release and the whole simulator
     #[arg(long, conflicts_with_all = ["changed", "released"])]
@@ -36,6 +37,9 @@ pub(crate) struct Arguments {
     /// Run the tests of the second tier even if they have passed with the same inputs
     #[arg(long)]
     no_cache: bool,
+    /// Fail if a test of the second tier is skipped because a prerequisite is unavailable
+    #[arg(long, conflicts_with = "changed")]
+    no_skip: bool,
     /// Run only the tests of both tiers that the changes since REVISION can affect, including uncommitted ones
     /// [default: the commit where this branch left its upstream, or else HEAD]
     #[arg(long, value_name = "REVISION", require_equals = true, conflicts_with_all = ["released", "names"])]
@@ -47,7 +51,7 @@ pub(crate) struct Arguments {
     names: Vec<String>,
 }
 
-pub(crate) fn run(Arguments { all, no_cache, changed, released, names }: &Arguments) -> Result<()> {
+pub(crate) fn run(Arguments { all, no_cache, no_skip, changed, released, names }: &Arguments) -> Result<()> {
     if let Some(revision) = changed {
         return run_changed(revision.as_deref(), !no_cache);
     }
@@ -65,6 +69,10 @@ pub(crate) fn run(Arguments { all, no_cache, changed, released, names }: &Argume
         tests.retain(|test| suites::second_tier_title(test).is_none());
     }
     run.execute(&tests, !no_cache && !is_selection)?;
+    if *no_skip {
+        let second_tier = tests.iter().filter(|test| suites::second_tier_title(test).is_some());
+        second_tier.for_each(|test| run.summary.fail_if_skipped(&test.id()));
+    }
     run.finish()
 }
 

@@ -57,6 +57,12 @@ impl Summary {
         *self.left_out.entry(suite).or_default() += 1;
     }
 
+    pub(super) fn fail_if_skipped(&mut self, name: &str) {
+        for test in self.tests.iter_mut().filter(|test| test.name == name) {
+            test.has_failed |= !test.skipped.is_empty();
+        }
+    }
+
     /// Returns whether a test has passed without skipping any part.
     pub(super) fn has_passed(&self, name: &str) -> bool {
         self.tests.iter().any(|test| test.name == name && !test.has_failed && test.skipped.is_empty())
@@ -141,5 +147,8 @@ Failed:
 
 1 passed, 2 failed, 1 skipped";
         assert_eq!(summary.to_string(), expected);
+        summary.fail_if_skipped("a quick");
+        summary.fail_if_skipped("a go");
+        assert!(summary.to_string().ends_with("1 passed, 3 failed, 0 skipped"));
     }
 }
