@@ -22,28 +22,24 @@ pub(super) enum Direction {
 /// A failure delays only its own direction, because its cause may call for the opposite: a split fails in an
 /// emptied range, and a merge in a full one. An operator's stop delays both.
 pub(super) fn backoff_until_ms(history: &[FinishedResharding], range: GroupId, direction: Direction) -> u64 {
-    let mut setbacks: Vec<_> = history
-        .iter()
-        .rev()
-        .filter(|finished| finished.resharding.involves(range))
-        .take_while(|finished| finished.failure.is_some() || finished.resharding.is_stopping)
-        .filter(|finished| finished.resharding.is_stopping || direction_of(finished) == direction)
-        .collect();
-    // If the range was not emptied, but has one large key, the next split soon fails too. Otherwise the two
-    // failures are unrelated.
-    while let [.., next, oldest] = setbacks[..]
-        && seems_needless(oldest)
-        && next.ended_ms.saturating_sub(oldest.ended_ms) > BACKOFF_MS
-    {
-        setbacks.pop();
-    }
-    match setbacks[..] {
-        [] => 0,
-        [only] if seems_needless(only) => only.ended_ms.saturating_add(NEEDLESS_SPLIT_BACKOFF_MS),
-        [last, ref earlier @ ..] => {
-            last.ended_ms.saturating_add(BACKOFF_MS << earlier.len().min(DOUBLINGS_MAX))
+    let (mut setbacks, mut until_ms) = (0, 0);
+    for finished in history.iter().filter(|finished| finished.resharding.involves(range)) {
+        let is_stopped = finished.resharding.is_stopping;
+        if !is_stopped && finished.failure.is_none() {
+            (setbacks, until_ms) = (0, 0);
+        } else if is_stopped || direction_of(finished) == direction {
+            // If the range was not emptied, but has one large key, the split fails again right after the backoff.
+            let is_repeated = setbacks > 0 && finished.ended_ms.saturating_sub(until_ms) <= BACKOFF_MS;
+            let backoff_ms = if found_too_few_keys(finished) && !is_stopped && !is_repeated {
+                setbacks = 0;
+                NEEDLESS_SPLIT_BACKOFF_MS
+            } else {
+                BACKOFF_MS << setbacks.min(DOUBLINGS_MAX)
+            };
+            (setbacks, until_ms) = (setbacks + 1, finished.ended_ms.saturating_add(backoff_ms));
         }
     }
+    until_ms
 }
 
 fn direction_of(finished: &FinishedResharding) -> Direction {
@@ -53,11 +49,10 @@ fn direction_of(finished: &FinishedResharding) -> Direction {
     }
 }
 
-/// Returns whether a split failed because it found too few keys. The catalog stores only the text of this failure.
-fn seems_needless(finished: &FinishedResharding) -> bool {
-    !finished.resharding.is_stopping
-        && finished
-            .failure
-            .as_ref()
-            .is_some_and(|failure| failure.cause == ReshardingFailure::Indivisible.to_string())
+/// The catalog stores only the text of this failure.
+fn found_too_few_keys(finished: &FinishedResharding) -> bool {
+    finished
+        .failure
+        .as_ref()
+        .is_some_and(|failure| failure.cause == ReshardingFailure::Indivisible.to_string())
 }
