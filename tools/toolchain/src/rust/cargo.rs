@@ -3,7 +3,7 @@
 use super::configuration::plugin_flags;
 use super::dependencies::direct_dependency;
 use super::manifest::Manifest;
-use super::sources::Sources;
+use super::sources::{Sources, digest};
 use super::toolchain::ReadyToolchain;
 use crate::TARGET;
 use crate::cache::Cache;
@@ -11,8 +11,6 @@ use crate::command::clean_command;
 use crate::error::BuildError;
 use crate::progress::Progress;
 use serde_json::Value;
-use sha2::{Digest, Sha256};
-use std::collections::BTreeSet;
 use std::env;
 use std::fs;
 use std::io::{self, BufRead, BufReader, Read};
@@ -45,7 +43,6 @@ pub(crate) fn build(
     toolchain: &ReadyToolchain,
     progress: &mut dyn FnMut(Progress<'_>),
 ) -> Result<Vec<u8>, BuildError> {
-    progress(Progress::Compiling);
     let run_error = |source| BuildError::Io { operation: "run", path: toolchain.cargo.clone(), source };
     let to_compile_error = |output| BuildError::Compile {
         package: manifest.package.clone(),
@@ -63,10 +60,11 @@ pub(crate) fn build(
             path: manifest.path.clone(),
             problem: format!("failed to parse cargo's metadata ({error})"),
         })?;
-    let owner = shared_workspace(&metadata).unwrap_or(&manifest.path);
+    let workspace = metadata["workspace_root"].as_str().map_or(&*manifest.directory, Path::new);
     let own_flags = plugin_flags(&manifest.directory, cargo_home().as_deref());
-    let target = toolchain.builds_directory.join(target_directory_name(owner, &own_flags));
+    let target = toolchain.builds_directory.join(target_directory_name(workspace, &own_flags));
     let _lock = Cache::lock(&target.with_added_extension("lock"), progress)?;
+    progress(Progress::Compiling);
     let cargo = |arguments: &[&str]| {
         let mut command = cargo_command(manifest, toolchain, arguments);
         command.env("CARGO_TARGET_DIR", &target);
@@ -178,26 +176,10 @@ pub(crate) fn cargo_home() -> Option<PathBuf> {
         .or_else(|| env::var_os("HOME").map(|home| PathBuf::from(home).join(".cargo")))
 }
 
-/// Returns the workspace if its plugins can share a target directory, and so their compiled dependencies. Plugins
-/// whose libraries have the same name cannot, because cargo would mistake the module of one for that of the other.
-fn shared_workspace(metadata: &Value) -> Option<&Path> {
-    let targets = metadata["packages"].as_array()?.iter().filter_map(|package| package["targets"].as_array());
-    let is_module = |target: &&Value| {
-        target["crate_types"].as_array().is_some_and(|types| types.contains(&"cdylib".into()))
-    };
-    let mut names = BTreeSet::new();
-    let are_unique = targets
-        .flatten()
-        .filter(is_module)
-        .all(|target| names.insert(target["name"].as_str().map(|name| name.replace('-', "_"))));
-    metadata["workspace_root"].as_str().filter(|_| are_unique).map(Path::new)
-}
-
-/// Returns the name of the target directory for the workspace or plugin at `owner`. Builds with different flags
-/// get different directories, because each would replace the other's dependencies.
-fn target_directory_name(owner: &Path, flags: &[String]) -> String {
-    let digest = Sha256::digest([owner.as_os_str().as_encoded_bytes(), flags.join("\0").as_bytes()].join(&0));
-    digest.iter().take(6).map(|byte| format!("{byte:02x}")).collect()
+/// Returns the name of the target directory in which the plugins of a workspace share their compiled dependencies.
+/// Plugins with different flags get different directories, because each would replace the other's dependencies.
+fn target_directory_name(workspace: &Path, flags: &[String]) -> String {
+    digest(&[workspace.as_os_str().as_encoded_bytes(), flags.join("\0").as_bytes()])
 }
 
 /// Runs cargo to completion. `command` must request JSON messages. Only the compiler's errors are retained,

@@ -29,7 +29,8 @@ struct Package {
 }
 
 struct SourceFile {
-    /// A hash of the file's path and contents.
+    /// A hash of the file's path, time and contents. The time counts, because cargo needs it to update the builds of
+    /// the package that other plugins use with other features.
     digest: String,
     modified: SystemTime,
 }
@@ -57,7 +58,10 @@ impl Sources {
                     source,
                 })?;
             }
-            let record = target.join(format!("{}.sources", digest(id.as_bytes())));
+            // Cargo writes modules with the same name to the same file, and would then mistake one for the other.
+            // With a common record, the build of one such package makes the other stale.
+            let name = module_name(package).unwrap_or(id);
+            let record = target.join(format!("{}.sources", digest(&[name.as_bytes()])));
             packages.push(Package { id: id.to_owned(), files, record });
         }
         Ok(Self(packages))
@@ -92,16 +96,26 @@ impl Sources {
     }
 }
 
-fn digest(bytes: &[u8]) -> String {
-    Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
+fn module_name(package: &Value) -> Option<&str> {
+    let is_module = |target: &&Value| {
+        target["crate_types"].as_array().is_some_and(|types| types.contains(&"cdylib".into()))
+    };
+    package["targets"].as_array()?.iter().find(is_module)?["name"].as_str()
+}
+
+/// Returns a hash of `parts`, in hexadecimal.
+pub(super) fn digest(parts: &[&[u8]]) -> String {
+    const BYTES: usize = 16;
+    Sha256::digest(parts.join(&0)).iter().take(BYTES).map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Adds the file at `path`, or all files below it that are not hidden.
 fn collect(files: &mut Vec<SourceFile>, path: &Path, depth: usize) -> io::Result<()> {
     if path.is_file() {
         let name = path.as_os_str().as_encoded_bytes();
-        let digest = digest(&[name, b"\0", &fs::read(path)?].concat());
-        files.push(SourceFile { digest, modified: fs::metadata(path)?.modified()? });
+        let modified = fs::metadata(path)?.modified()?;
+        let digest = digest(&[name, format!("{modified:?}").as_bytes(), &fs::read(path)?]);
+        files.push(SourceFile { digest, modified });
     } else if path.is_dir() && depth < DEPTH_MAX {
         for entry in fs::read_dir(path)? {
             let entry = entry?;
