@@ -37,6 +37,8 @@ fn nacos() -> Result<()> {
 /// Runs the test of a rolling upgrade from the previous release, and shows its output.
 fn upgrade() -> Result<()> {
     let mut test = test_command("quorate-compatibility", "rolling_upgrade::demo::")?;
+    plugins::build_only("bank")?;
+    plugins::build_only("probe-rust")?;
     released::provide(released::PREVIOUS, &mut test)?;
     cargo::run(&mut test)
 }
