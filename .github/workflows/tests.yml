@@ -44,6 +44,7 @@ jobs:
       - name: Install the linters, Java and Python
         run: |
           rustup component add clippy rustfmt
+          rustup target add wasm32-unknown-unknown
           apt-get update
           apt-get install --yes --no-install-recommends default-jdk-headless maven python3-venv
           git config --global --add safe.directory "$GITHUB_WORKSPACE"

@@ -8,7 +8,7 @@ use crate::{Cluster, wait};
 use std::any::type_name_of_val;
 
 impl Cluster {
-    /// Runs a scenario, and then deletes its groups and plugins from every node.
+    /// Runs a scenario, and then deletes its groups and unpublishes its plugins.
     ///
     /// # Panics
     /// If the scenario fails, or its tenant cannot be deleted.

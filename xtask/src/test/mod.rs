@@ -32,20 +32,20 @@ const NO_MATCH: &str = "no test matches the given names";
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command")]
 pub(crate) struct Arguments {
     /// Also run the second tier: all languages, the browser, the previous release and the whole simulator
-    #[arg(long, conflicts_with_all = ["changed", "released"])]
+    #[arg(long, group = "second_tier", conflicts_with = "changed")]
     all: bool,
     /// Run the tests of the second tier even if they have passed with the same inputs
     #[arg(long)]
     no_cache: bool,
     /// Fail if a test of the second tier is skipped because a prerequisite is unavailable
-    #[arg(long, conflicts_with = "changed")]
+    #[arg(long, requires = "second_tier")]
     no_skip: bool,
     /// Run only the tests of both tiers that the changes since REVISION can affect, including uncommitted ones
     /// [default: the commit where this branch left its upstream, or else HEAD]
     #[arg(long, value_name = "REVISION", require_equals = true, conflicts_with_all = ["released", "names"])]
     changed: Option<Option<String>>,
     /// Run only the upgrades from all earlier releases; builds those releases first
-    #[arg(long)]
+    #[arg(long, group = "second_tier")]
     released: bool,
     /// Run only the tests of both tiers whose names contain one of these, even if they have passed before
     names: Vec<String>,

@@ -30,24 +30,21 @@ async fn scenarios_without_faults() {
     // Only the leader takes requested snapshots, so it must stay the leader even on a busy machine.
     let configuration = "[timeouts]\nelection_ms = 5000\n".to_owned();
     let cluster = Cluster::start_with(Settings { configuration, ..Settings::default() }).await;
-    for (plugin, commands) in
-        [("kv", ["put a 1", "get a", "put b 2"]), ("counter", ["add 1", "subtract 1", "trap"])]
-    {
-        cluster
-            .run(async |cluster| {
-                version_with_same_outcomes_is_verified_and_activated(cluster, plugin, commands).await
-            })
-            .await;
-    }
+    cluster.run(store_machine_with_same_outcomes_is_verified_and_activated).await;
+    cluster.run(memory_machine_with_same_outcomes_is_verified_and_activated).await;
     cluster.run(version_with_different_outcomes_needs_explicit_acceptance).await;
     cluster.run(upgrade_verification_detects_migration_that_traps).await;
 }
 
-async fn version_with_same_outcomes_is_verified_and_activated(
-    cluster: &Cluster,
-    plugin: &str,
-    commands: [&str; 3],
-) {
+async fn store_machine_with_same_outcomes_is_verified_and_activated(cluster: &Cluster) {
+    check_same_outcomes(cluster, "kv", ["put a 1", "get a", "put b 2"]).await;
+}
+
+async fn memory_machine_with_same_outcomes_is_verified_and_activated(cluster: &Cluster) {
+    check_same_outcomes(cluster, "counter", ["add 1", "subtract 1", "trap"]).await;
+}
+
+async fn check_same_outcomes(cluster: &Cluster, plugin: &str, commands: [&str; 3]) {
     create_group(cluster, plugin, &format!("second-{plugin}")).await;
     cluster.submit("group", commands[0]).await;
     let output = cluster.quorate(&["group", "snapshot", "test/group"]);
