@@ -61,7 +61,11 @@ pub(crate) fn build(
             problem: format!("failed to parse cargo's metadata ({error})"),
         })?;
     let workspace = metadata["workspace_root"].as_str().map_or(&*manifest.directory, Path::new);
-    let own_flags = plugin_flags(&manifest.directory, cargo_home().as_deref());
+    let mut own_flags = plugin_flags(&manifest.directory, cargo_home().as_deref());
+    // Cargo ignores the profile of a workspace member, so the plugin would store wrapped values.
+    if manifest.checks_overflow && workspace != manifest.directory {
+        own_flags.push("-Coverflow-checks=on".to_owned());
+    }
     let target = toolchain.builds_directory.join(target_directory_name(workspace, &own_flags));
     let _lock = Cache::lock(&target.with_added_extension("lock"), progress)?;
     progress(Progress::Compiling);

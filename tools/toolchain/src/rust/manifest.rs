@@ -15,6 +15,8 @@ pub(crate) struct Manifest {
     pub(crate) path: PathBuf,
     /// Whether the plugin asks the host to retry a timer whose handler trapped.
     pub(crate) retry_timers: bool,
+    /// Whether the package's own release profile enables overflow checks.
+    pub(crate) checks_overflow: bool,
 }
 
 /// The table `[package.metadata.quorate]`.
@@ -28,6 +30,10 @@ fn parse_metadata(text: &str) -> Result<Metadata, toml::de::Error> {
     let table: Table = text.parse()?;
     let found = table.get("package").and_then(|package| package.get("metadata")?.get("quorate"));
     found.map_or_else(|| Ok(Metadata::default()), |found| found.clone().try_into())
+}
+
+fn overflow_checks(text: &str) -> Option<bool> {
+    text.parse::<Table>().ok()?.get("profile")?.get("release")?.get("overflow-checks")?.as_bool()
 }
 
 pub(crate) fn read(directory: &Path) -> Result<Manifest, BuildError> {
@@ -46,7 +52,13 @@ pub(crate) fn read(directory: &Path) -> Result<Manifest, BuildError> {
         path: path.clone(),
         problem: format!("[package.metadata.quorate] is invalid: {error}"),
     })?;
-    Ok(Manifest { package, directory: resolved, path, retry_timers })
+    Ok(Manifest {
+        package,
+        directory: resolved,
+        path,
+        retry_timers,
+        checks_overflow: overflow_checks(&text) == Some(true),
+    })
 }
 
 /// Checks that the manifest describes a `cdylib` package, and returns the package's name.

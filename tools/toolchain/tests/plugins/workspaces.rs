@@ -5,6 +5,9 @@ use quorate_toolchain::{Progress, build_plugin};
 use std::{fs, path::Path, time::SystemTime};
 use tempfile::TempDir;
 
+/// Only a plugin with overflow checks contains this text.
+const OVERFLOW_MESSAGE: &str = "attempt to add with overflow";
+
 /// Writes a workspace of two greeters, `one` and `two`, which take their greeting from the package `words`.
 fn workspace(library_settings: &str) -> TempDir {
     let root = tempfile::tempdir().unwrap();
@@ -50,6 +53,10 @@ fn plugins_share_compiled_dependencies_and_all_get_their_changes() {
     build(root.path(), "one", "Howdy");
     assert_eq!(build(root.path(), "two", "Howdy"), ["two"]);
     assert!(build(root.path(), "one", "Howdy").is_empty());
+    assert!(
+        !String::from_utf8_lossy(&fs::read(root.path().join("plugin.wasm")).unwrap())
+            .contains(OVERFLOW_MESSAGE)
+    );
 
     // Cargo alone would miss this change, as after a copy that keeps timestamps.
     let words = root.path().join("words/src/lib.rs");
@@ -65,4 +72,10 @@ fn plugins_whose_libraries_have_the_same_name_are_not_confused() {
     for name in ["one", "two", "one"] {
         build(root.path(), name, &format!("from {name}"));
     }
+}
+
+#[test]
+fn member_keeps_the_overflow_checks_of_its_own_profile() {
+    let root = workspace("[profile.release]\noverflow-checks = true");
+    build(root.path(), "one", OVERFLOW_MESSAGE);
 }
