@@ -94,7 +94,7 @@ pub(super) fn plan_ranges(
         .collect();
     let all =
         groups.iter().flat_map(|(policy, ranges)| ranges.iter().flatten().map(move |range| (policy, range)));
-    let mut all: Vec<_> = all.filter(|(_, range)| range.may_split).collect();
+    let mut all: Vec<_> = all.collect();
     // The writers of a range that is far above its threshold are throttled, so that range is split first.
     all.sort_by_key(|(policy, range)| Reverse(range.report.bytes / policy.split_bytes.max(1)));
     for (policy, range) in all {
@@ -280,6 +280,9 @@ impl<'a> Planner<'a> {
         };
         if !range.report.can_reshard {
             return Err("its plugin does not export `resharding`".to_owned());
+        }
+        if !range.may_split {
+            return Err("it waits after a failure or a stop; `quorate group split` does not wait".to_owned());
         }
         let Some(source) = self.catalog.group(range.entry.group).filter(|_| self.is_free(range)) else {
             return Ok(());

@@ -194,6 +194,7 @@ fn split_that_found_too_few_keys_is_retried_early_only_once() {
     for quiet_seconds in [5, 1_190] {
         cluster.finish(Some(&ReshardingFailure::Indivisible.to_string()));
         assert_eq!(cluster.goals_after(quiet_seconds, 0), []);
+        cluster.assert_explains("waits after a failure");
         assert_eq!(cluster.goals_after(20, 0), [ReshardingGoal::Bytes(GIB)]);
     }
 }
