@@ -11,6 +11,8 @@ use tokio::task::JoinError;
 
 /// The text with which the TLS library refuses a server's certificate.
 pub(crate) const UNTRUSTED_CERTIFICATE: &str = "invalid peer certificate";
+/// The text with which the client reports a node that answers TLS in plain text.
+const NODE_WITHOUT_TLS: &str = "does not speak TLS";
 
 /// The result of a backup operation.
 pub type Result<T, E = BackupError> = std::result::Result<T, E>;
@@ -110,7 +112,8 @@ impl BackupError {
 impl From<ClientError> for BackupError {
     fn from(error: ClientError) -> Self {
         let is_outage = (error.is_transient() || error.metadata.contains_key(metadata::RETRY_AFTER_MS))
-            && !error.message.contains(UNTRUSTED_CERTIFICATE);
+            && !error.message.contains(UNTRUSTED_CERTIFICATE)
+            && !error.message.contains(NODE_WITHOUT_TLS);
         Self {
             reason: error.reason,
             message: error.message,

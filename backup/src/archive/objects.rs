@@ -198,6 +198,8 @@ pub(super) fn check_level(subject: impl Display, level: u32) -> Result<()> {
 
 /// The HTTP statuses of a store that is overloaded or temporarily down.
 const OUTAGE_STATUSES: [u16; 6] = [408, 429, 500, 502, 503, 504];
+/// The text with which the TLS library reports an answer in plain text.
+const STORE_WITHOUT_TLS: &str = "InvalidContentType";
 
 pub(super) fn store_error(action: &str, subject: impl Display, error: &StoreError) -> BackupError {
     let text = error_chain(error).last().map(ToString::to_string).unwrap_or_default();
@@ -235,6 +237,10 @@ pub(super) fn store_error(action: &str, subject: impl Display, error: &StoreErro
             .with_remedy(
                 "check the endpoint; for a private CA, name its certificate in the variable SSL_CERT_FILE",
             )
+    } else if summary.contains(STORE_WITHOUT_TLS) {
+        unavailable
+            .with_cause("the store does not speak TLS")
+            .with_remedy("check the endpoint's scheme and port")
     } else {
         BackupError { recovery_hint: is_outage.then(|| RecoveryHint::Wait.into()), ..unavailable }
     }

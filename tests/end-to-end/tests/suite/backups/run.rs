@@ -107,6 +107,27 @@ async fn backup_service_does_not_wait_for_a_cluster_with_an_untrusted_certificat
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn backup_service_does_not_wait_for_tls_from_a_plain_node_or_store() {
+    let fixture = Fixture::start(1).await;
+    let node = fixture.cluster.node(1);
+    fixture.ok(&format!("certificates create --config '{}' --folder other", node.config_file().display()));
+    // The handshake fails before any request, so the node can stand in for a store that serves plain HTTP.
+    let credentials = format!(
+        "access_key_id = 'a'\nsecret_access_key = 'b'\nregion = 'c'\nendpoint = 'https://{}'",
+        node.address()
+    );
+    fs::write(fixture.path("s3.toml"), credentials).expect("a writable file");
+    let services = [
+        "backup run ARCHIVE --cluster --authorities other/authorities.pem",
+        "backup run s3://bucket/archive --cluster --key-file backup.key --credentials s3.toml",
+    ];
+    for service in services.map(|command| fixture.spawn(command)) {
+        let output = service.finish().await;
+        assert!(output.code == 1 && output.stderr.contains("does not speak TLS"), "{output:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn archived_log_has_no_gap_after_archive_outage_or_backup_service_kill_or_stop() {
     let fixture = fixture(1, SHORT_LOGS).await;
     fixture.fails("backup run ARCHIVE --cluster --keep 0s", "must be between");
