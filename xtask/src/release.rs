@@ -14,7 +14,7 @@ const BINARIES: [&str; 2] = ["quorate", "quorate-nacos"];
 
 pub(crate) fn run() -> Result<()> {
     setup::ensure_dependencies()?;
-    print_progress("building an optimized quorate: about 20 minutes on 2 cores");
+    print_progress("building an optimized quorate: about an hour on two 2.0 GHz cores");
     cargo::run(&mut Profile::Release.build()?)?;
     let directory = paths::release()?;
     fs::create_dir_all(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
