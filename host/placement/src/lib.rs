@@ -31,7 +31,7 @@ pub use outcome::{
     DrainMove, DrainStep, Explanation, GroupCounts, NodeStats, NodeVerdict, Plan, PlannedTransfer, Rebalance,
 };
 pub use plan::{PlanOptions, plan};
-pub use reasons::{Obstacle, Problem, Wait, bytes_text, load_text};
+pub use reasons::{Obstacle, Problem, Wait, bytes_text, load_text, nodes_text};
 pub use rules::leaders::rebalance_leaders;
 pub use topology::DEFAULT_SPREAD;
 pub use warnings::{disk_warnings, placement_warnings};

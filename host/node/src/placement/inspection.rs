@@ -10,6 +10,7 @@ use quorate_placement::{
     explain, plan, plan_drain, rebalance_leaders,
 };
 use quorate_types::{GroupId, Member, MemberRole, NodeId, PlacementMode, ReplicaId};
+use std::collections::BTreeSet;
 
 /// A snapshot of what the driver knows. Its methods run the planner, and change nothing.
 #[derive(Clone, Debug)]
@@ -127,6 +128,7 @@ impl Inspection {
                 .problems
                 .extend(problems.map(|problem| Problem::InRange { range, problem: Box::new(problem) }));
         }
+        keep_distinct_merge_obstacles(&mut combined.explanation.problems);
         let planned = self.ranges.decisions.iter().find(|decision| sharded.range(decision.group).is_some());
         combined.explanation.decision = combined.explanation.decision.or_else(|| planned.cloned());
         Some(combined)
@@ -190,4 +192,13 @@ impl Inspection {
         (facts.leader, facts.placement.is_pinned) = (catalog.leader, catalog.is_pinned);
         facts
     }
+}
+
+/// Keeps only the first range for each obstacle to a merge, because one restarted node delays all merges.
+fn keep_distinct_merge_obstacles(problems: &mut Vec<Problem>) {
+    let mut seen = BTreeSet::new();
+    problems.retain(|problem| {
+        let problem = if let Problem::InRange { problem, .. } = problem { problem } else { problem };
+        if let Problem::CannotMerge { reason } = problem { seen.insert(reason.clone()) } else { true }
+    });
 }

@@ -13,7 +13,7 @@ use quorate_catalog::{
     limits::DRIVEN_RESHARDINGS_MAX,
 };
 use quorate_placement::{
-    Candidate, ClusterFacts, GroupFacts, NodeHealth, Plan, Problem, Wait, bytes_text, load_text,
+    Candidate, ClusterFacts, GroupFacts, NodeHealth, Plan, Problem, Wait, bytes_text, load_text, nodes_text,
 };
 use quorate_types::{
     GroupId, MemberRole, NodeId, PlacementAction, PlacementDecision, PlacementRule, RangeReport,
@@ -33,6 +33,7 @@ const MERGE_DIVISOR: u64 = 4;
 const HEADROOM_DIVISOR: u64 = 10;
 /// The shortest wait for a merge. A range's load is unknown at first after its bounds have changed.
 const MERGE_DELAY_MIN: Duration = LOAD_WINDOW_MIN.saturating_add(Duration::from_secs(2));
+const NO_RESHARDING_EXPORT: &str = "its plugin does not export `resharding`";
 
 /// The time since which a rule's condition has held, keyed by rule, range and the range's generation.
 pub(super) type Streaks = BTreeMap<(PlacementRule, GroupId, u64), Duration>;
@@ -105,10 +106,9 @@ pub(super) fn plan_ranges(
     for (policy, ranges) in &groups {
         for pair in ranges.windows(2) {
             if let [Some(lower), Some(upper)] = pair
-                && lower.may_merge
-                && upper.may_merge
+                && let Err(obstacle) = planner.merge(policy, lower, upper)
             {
-                planner.merge(policy, lower, upper);
+                planner.plan.problems.push((lower.entry.group, Problem::CannotMerge { reason: obstacle }));
             }
         }
     }
@@ -229,9 +229,9 @@ impl<'a> Planner<'a> {
         is_steady && !self.claimed.contains(&range.entry.group)
     }
 
-    /// Returns whether another split or merge may start. A resharding without a quorum moves no data, so it
+    /// Checks that another split or merge may start. A resharding without a quorum moves no data, so it
     /// blocks only its own group.
-    fn has_slot(&self, range: &MeasuredRange<'_>) -> bool {
+    fn check_slot(&self, range: &MeasuredRange<'_>) -> Result<(), String> {
         let is_moving = |resharding: &&Resharding| {
             self.has_quorum(resharding.source) && self.has_quorum(resharding.target)
         };
@@ -240,7 +240,10 @@ impl<'a> Planner<'a> {
         let free = sharded.map_or(0, |sharded| self.catalog.free_resharding_slots(sharded));
         let planned =
             self.plan.decisions.iter().filter(|decision| decision.rule != PlacementRule::ReplicaCount);
-        planned.count() < free.min(DRIVEN_RESHARDINGS_MAX.saturating_sub(moving))
+        if planned.count() < free.min(DRIVEN_RESHARDINGS_MAX.saturating_sub(moving)) {
+            return Ok(());
+        }
+        Err(format!("it waits for one of the {DRIVEN_RESHARDINGS_MAX} splits and merges in flight to end"))
     }
 
     fn has_quorum(&self, range: GroupId) -> bool {
@@ -279,7 +282,7 @@ impl<'a> Planner<'a> {
             return Ok(());
         };
         if !range.report.can_reshard {
-            return Err("its plugin does not export `resharding`".to_owned());
+            return Err(NO_RESHARDING_EXPORT.to_owned());
         }
         if !range.may_split {
             return Err("it waits after a failure or a stop; `quorate group split` does not wait".to_owned());
@@ -287,11 +290,7 @@ impl<'a> Planner<'a> {
         let Some(source) = self.catalog.group(range.entry.group).filter(|_| self.is_free(range)) else {
             return Ok(());
         };
-        if !self.has_slot(range) {
-            return Err(format!(
-                "it waits for one of the {DRIVEN_RESHARDINGS_MAX} splits and merges in flight to end"
-            ));
-        }
+        self.check_slot(range)?;
         // With ascending keys, the lower part never grows again, so it can stay nearly full.
         let excess = size.saturating_sub(policy.split_bytes) + policy.split_bytes / HEADROOM_DIVISOR;
         let bytes = if range.report.is_ascending { excess.min(size / 2) } else { size / 2 };
@@ -317,7 +316,13 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
-    fn merge(&mut self, policy: &RangePolicy, lower: &MeasuredRange<'_>, upper: &MeasuredRange<'_>) {
+    /// Decides a merge if one is due. The error describes what prevents it.
+    fn merge(
+        &mut self,
+        policy: &RangePolicy,
+        lower: &MeasuredRange<'_>,
+        upper: &MeasuredRange<'_>,
+    ) -> Result<(), String> {
         let (bytes, load) = (
             lower.report.bytes.saturating_add(upper.report.bytes),
             lower.load().saturating_add(upper.load()),
@@ -328,35 +333,51 @@ impl<'a> Planner<'a> {
             && !self.clock.is_before_wall(crowded_until_ms);
         let delay = Duration::from_millis(policy.merge_after_ms).max(MERGE_DELAY_MIN);
         if upper.entry.is_manual || !is_small || !self.has_held_for(PlacementRule::Merge, upper, delay) {
-            return;
+            return Ok(());
         }
-        let is_disturbed = self
-            .moves
-            .waits
-            .iter()
-            .any(|wait| matches!(wait, Wait::SilentNodes(_) | Wait::UnsettledNodes(_)));
+        if !lower.report.can_reshard {
+            return Err(NO_RESHARDING_EXPORT.to_owned());
+        }
+        if !lower.may_merge || !upper.may_merge {
+            return Err("it waits after a failure or a stop; `quorate group merge` does not wait".to_owned());
+        }
+        self.check_settled()?;
+        let are_free = self.is_free(lower) && self.is_free(upper);
+        let Some(source) = self.catalog.group(lower.entry.group).filter(|_| are_free) else { return Ok(()) };
+        if !keeps_placement(lower.facts, upper.facts) {
+            return Err("its keys would lose replicas, or leave their pinned nodes".to_owned());
+        }
+        self.check_slot(lower)?;
+        self.catalog.check_resharding(source, &ReshardingGoal::Merge).map_err(|error| error.to_string())?;
         let moved_bytes = lower.report.bytes.saturating_add(lower.table_bytes());
-        let is_possible = lower.report.can_reshard
-            && self.is_free(lower)
-            && self.is_free(upper)
-            && self.has_slot(lower)
-            && keeps_placement(lower.facts, upper.facts)
-            && upper.facts.members.iter().all(|member| self.has_disk_space(member.node, moved_bytes))
-            && self
-                .catalog
-                .group(lower.entry.group)
-                .is_some_and(|source| self.catalog.check_resharding(source, &ReshardingGoal::Merge).is_ok());
-        if is_possible && !is_disturbed {
-            let reason = format!(
-                "the range and its upper neighbor hold only {} and use only {}",
-                bytes_text(bytes),
-                load_text(load)
-            );
-            let action =
-                PlacementAction::Merge { generation: lower.entry.generation, target: upper.entry.group };
-            self.claimed.insert(upper.entry.group);
-            self.decide(lower.facts, action, PlacementRule::Merge, reason);
+        let mut nodes = upper.facts.members.iter().map(|member| member.node);
+        if let Some(node) = nodes.find(|node| !self.has_disk_space(*node, moved_bytes)) {
+            let fill_percent = self.facts.settings.disk_fill_percent;
+            return Err(format!("node {node} is dead, or its disk would be over {fill_percent}% full"));
         }
+        let reason = format!(
+            "the range and its upper neighbor hold only {} and use only {}",
+            bytes_text(bytes),
+            load_text(load)
+        );
+        let action = PlacementAction::Merge { generation: lower.entry.generation, target: upper.entry.group };
+        self.claimed.insert(upper.entry.group);
+        self.decide(lower.facts, action, PlacementRule::Merge, reason);
+        Ok(())
+    }
+
+    /// Checks that no node is silent or has just started.
+    fn check_settled(&self) -> Result<(), String> {
+        self.moves.waits.iter().try_for_each(|wait| match wait {
+            Wait::SilentNodes(nodes) => {
+                Err(format!("it waits for {} to respond or be declared dead", nodes_text(nodes)))
+            }
+            Wait::UnsettledNodes(nodes) => Err(format!(
+                "it waits for {} to settle after starting; `quorate placement set --settle` sets the time",
+                nodes_text(nodes)
+            )),
+            _ => Ok(()),
+        })
     }
 
     fn decide(&mut self, facts: &GroupFacts, action: PlacementAction, rule: PlacementRule, reason: String) {

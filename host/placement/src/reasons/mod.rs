@@ -13,7 +13,9 @@ use quorate_types::NodeId;
 /// The maximum number of nodes that a message lists.
 const NAMED_NODES_MAX: usize = 8;
 
-fn nodes_text(nodes: &[NodeId]) -> String {
+/// Formats a list of nodes, such as `nodes 1, 2`.
+#[must_use]
+pub fn nodes_text(nodes: &[NodeId]) -> String {
     let named = nodes.iter().take(NAMED_NODES_MAX).map(NodeId::to_string).collect::<Vec<_>>().join(", ");
     match nodes.len() {
         1 => format!("node {named}"),

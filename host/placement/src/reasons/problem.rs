@@ -74,6 +74,10 @@ pub enum Problem {
     CannotSplit {
         reason: String,
     },
+    /// A range is due for a merge into its upper neighbor, but cannot be merged.
+    CannotMerge {
+        reason: String,
+    },
     ReshardingInFlight,
     ReshardingFailed {
         reason: String,
@@ -119,6 +123,7 @@ impl Problem {
             Self::RecentTransfer => "recent-transfer",
             Self::ReplicaCount { .. } => "replica-count",
             Self::CannotSplit { .. } => "cannot-split",
+            Self::CannotMerge { .. } => "cannot-merge",
             Self::ReshardingInFlight => "resharding-in-flight",
             Self::ReshardingFailed { .. } => "resharding-failed",
             Self::Sharded { .. } => "sharded",
@@ -205,6 +210,9 @@ impl fmt::Display for Problem {
             }
             Self::CannotSplit { reason } => {
                 write!(formatter, "the range should be split, but cannot be: {reason}")
+            }
+            Self::CannotMerge { reason } => {
+                write!(formatter, "the range should be merged, but cannot be: {reason}")
             }
             Self::ReshardingInFlight => formatter.write_str("a split or merge is in flight"),
             Self::ReshardingFailed { reason } => {

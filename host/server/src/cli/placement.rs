@@ -82,7 +82,7 @@ pub(crate) struct SetArguments {
     /// Replace a node's replicas once no node has heard from it for this long.
     #[arg(long, value_name = "TIME", value_parser = parse_ms)]
     dead_after: Option<u64>,
-    /// Spread and balance only once every node has been up for this long.
+    /// Spread, balance and merge only once every node has been up for this long.
     #[arg(long, value_name = "TIME", value_parser = parse_ms)]
     settle: Option<u64>,
     /// Give a node leaders, or a vote in the catalog, once it has been up for this long.

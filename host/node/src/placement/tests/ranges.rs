@@ -62,9 +62,12 @@ impl Cluster {
     }
 
     fn finish(&mut self, failure: Option<&str>) {
-        let (number, border) = (self.sharded().reshardings[0].number, failure.is_none().then(|| "m".into()));
+        let border = if self.sharded().ranges.len() == 1 { "m" } else { "g" };
+        let (number, border) =
+            (self.sharded().reshardings[0].number, failure.is_none().then(|| border.into()));
+        let generation = self.sharded().ranges[0].generation + 1;
         let failure = failure.map(|cause| FailureRecord { is_key_too_large: true, cause: cause.into() });
-        let end = ReshardingEnd { source: FIRST, number, border, generation: 2, moved_bytes: 1, failure };
+        let end = ReshardingEnd { source: FIRST, number, border, generation, moved_bytes: 1, failure };
         self.apply(Change::Ranges(RangeChange::Finish(end)));
     }
 
@@ -79,7 +82,8 @@ impl Cluster {
     #[track_caller]
     fn assert_explains(&mut self, text: &str) {
         let problems = self.inspect().explain_sharded(self.sharded()).unwrap().explanation.problems;
-        assert!(problems.iter().any(|problem| problem.to_string().contains(text)), "{problems:?}");
+        let matching = problems.iter().filter(|problem| problem.to_string().contains(text));
+        assert_eq!(matching.count(), 1, "{problems:?}");
     }
 }
 
@@ -173,8 +177,22 @@ fn failed_merge_delays_merges_but_not_a_split() {
     assert_eq!(cluster.goals_after(40, 0), [ReshardingGoal::Merge]);
     cluster.finish(Some("the target refused a slice"));
     assert_eq!(cluster.goals_after(100, 0), []);
+    cluster.assert_explains("`quorate group merge` does not wait");
     cluster.report().bytes = 2 * GIB;
     assert_eq!(cluster.goals_after(10, 0), [ReshardingGoal::Bytes(GIB)]);
+}
+
+#[test]
+fn merge_waits_for_a_silent_or_restarted_node_and_says_so_once() {
+    let mut cluster = Cluster::in_second_split();
+    cluster.finish(None);
+    cluster.measure(0);
+    cluster.node(5).is_up = false;
+    assert_eq!(cluster.goals_after(40, 0), []);
+    cluster.assert_explains("node 5 to respond");
+    (cluster.node(5).is_up, cluster.node(5).vitals.uptime_ms) = (true, 0);
+    assert_eq!(cluster.goals_after(10, 0), []);
+    cluster.assert_explains("node 5 to settle");
 }
 
 #[test]
@@ -184,7 +202,7 @@ fn stopped_split_also_delays_a_merge() {
     cluster.finish(Some(&ReshardingFailure::Indivisible.to_string()));
     cluster.measure(0);
     assert_eq!(cluster.goals_after(590, 0), []);
-    assert_eq!(cluster.goals_after(50, 0), [ReshardingGoal::Merge]);
+    assert_eq!(cluster.goals_after(20, 0), [ReshardingGoal::Merge]);
 }
 
 #[test]
@@ -203,10 +221,13 @@ fn split_that_found_too_few_keys_is_retried_early_only_once() {
 fn needless_splits_that_are_far_apart_do_not_lengthen_the_backoff() {
     let mut cluster = Cluster::with_range(2 * GIB);
     cluster.run(2);
-    for _ in 0..3 {
-        cluster.finish(Some(&ReshardingFailure::Indivisible.to_string()));
+    let needless = ReshardingFailure::Indivisible.to_string();
+    for (cause, quiet_seconds) in
+        [("a key is too large", 1_300), (&needless, 700), (&needless, 700), (&needless, 10)]
+    {
+        cluster.finish(Some(cause));
         cluster.measure(0);
-        assert_eq!(cluster.goals_after(700, 0), []);
+        assert_eq!(cluster.goals_after(quiet_seconds, 0), []);
         cluster.measure(2 * GIB);
         assert_eq!(cluster.goals_after(10, 0), [ReshardingGoal::Bytes(GIB)]);
     }
@@ -228,6 +249,7 @@ fn idempotency_keys_count_toward_the_disk_space_of_a_split_and_a_merge() {
     cluster.measure(0);
     set_group_bytes(&mut cluster, 200 * GIB);
     assert_eq!(cluster.goals_after(40, 0), []);
+    cluster.assert_explains("full");
     set_group_bytes(&mut cluster, 0);
     assert_eq!(cluster.goals_after(40, 0), [ReshardingGoal::Merge]);
 }
@@ -255,6 +277,9 @@ fn a_range_is_not_merged_into_one_with_fewer_replicas() {
         cluster.finish(None);
         cluster.measure(0);
         assert_eq!(cluster.goals_after(40, 0), expected);
+        if expected.is_empty() {
+            cluster.assert_explains("would lose replicas");
+        }
     }
 }
 

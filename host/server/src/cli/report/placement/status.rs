@@ -102,7 +102,11 @@ impl Report for SettingsReport {
         };
         row("mode", mode, "whether the plan is executed (act) or only shown (advise)");
         row("dead-after", &duration(settings.dead_after_ms), "silence before a node's replicas are replaced");
-        row("settle", &duration(settings.settle_ms), "uptime of every node before spreading and balancing");
+        row(
+            "settle",
+            &duration(settings.settle_ms),
+            "uptime of every node before spreading, balancing and merging",
+        );
         row("warm-up", &duration(settings.warm_up_ms), "uptime before a node receives leaders");
         row("cooldown", &duration(settings.cooldown_ms), "time before a moved group is balanced again");
         row("moves-max", &settings.moves_max, "moves in flight in the cluster");
