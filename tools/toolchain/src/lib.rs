@@ -98,7 +98,7 @@ pub fn build_plugin(
         package,
         component: out.to_path_buf(),
         component_bytes: component.len() as u64,
-        digest: Sha256::digest(&component).iter().map(|byte| format!("{byte:02x}")).collect(),
+        digest: format!("{:x}", Sha256::digest(&component)),
         compiler,
     };
     progress(Progress::Built(&built));

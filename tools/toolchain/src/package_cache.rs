@@ -21,7 +21,7 @@ pub(crate) fn ensure_installed(
     install: impl FnOnce(&Path) -> Result<(), BuildError>,
 ) -> Result<PathBuf, BuildError> {
     let digest = Sha256::new().chain_update(lock).chain_update(extra_key).finalize();
-    let key: String = digest.iter().take(6).map(|byte| format!("{byte:02x}")).collect();
+    let key = format!("{digest:.12x}");
     let directories = cache.directory("toolchains");
     let directory = directories.join(format!("{name}-{key}"));
     let marker = directory.join(COMPLETE_MARKER);

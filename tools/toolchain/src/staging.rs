@@ -65,7 +65,7 @@ impl StagingDirectory {
             digest.update(part.len().to_le_bytes());
             digest.update(part);
         }
-        digest.finalize().iter().map(|byte| format!("{byte:02x}")).collect()
+        format!("{:x}", digest.finalize())
     }
 
     fn hash_file(&mut self, name: &Path, content: &[u8]) {

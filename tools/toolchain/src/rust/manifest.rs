@@ -26,16 +26,6 @@ struct Metadata {
     retry_timers: bool,
 }
 
-fn parse_metadata(text: &str) -> Result<Metadata, toml::de::Error> {
-    let table: Table = text.parse()?;
-    let found = table.get("package").and_then(|package| package.get("metadata")?.get("quorate"));
-    found.map_or_else(|| Ok(Metadata::default()), |found| found.clone().try_into())
-}
-
-fn overflow_checks(text: &str) -> Option<bool> {
-    text.parse::<Table>().ok()?.get("profile")?.get("release")?.get("overflow-checks")?.as_bool()
-}
-
 pub(crate) fn read(directory: &Path) -> Result<Manifest, BuildError> {
     let resolved = directory.canonicalize().map_err(|source| BuildError::Io {
         operation: "resolve",
@@ -46,24 +36,12 @@ pub(crate) fn read(directory: &Path) -> Result<Manifest, BuildError> {
     if !path.is_file() {
         return Err(BuildError::NoManifest { directory: directory.to_path_buf() });
     }
-    let text = text::read(&path)?;
-    let package = check(&text, &path)?;
-    let Metadata { retry_timers } = parse_metadata(&text).map_err(|error| BuildError::CargoManifest {
-        path: path.clone(),
-        problem: format!("[package.metadata.quorate] is invalid: {error}"),
-    })?;
-    Ok(Manifest {
-        package,
-        directory: resolved,
-        path,
-        retry_timers,
-        checks_overflow: overflow_checks(&text) == Some(true),
-    })
+    parse(&text::read(&path)?, resolved, path)
 }
 
-/// Checks that the manifest describes a `cdylib` package, and returns the package's name.
-fn check(text: &str, path: &Path) -> Result<String, BuildError> {
-    let problem = |problem: String| BuildError::CargoManifest { path: path.to_path_buf(), problem };
+/// Parses the manifest, and checks that it describes a `cdylib` package.
+fn parse(text: &str, directory: PathBuf, path: PathBuf) -> Result<Manifest, BuildError> {
+    let problem = |problem: String| BuildError::CargoManifest { path: path.clone(), problem };
     let table: Table = text.parse().map_err(|error: toml::de::Error| problem(error.to_string()))?;
     let package = table.get("package").and_then(Value::as_table).ok_or_else(|| {
         problem(if table.contains_key("workspace") {
@@ -81,25 +59,33 @@ fn check(text: &str, path: &Path) -> Result<String, BuildError> {
     let types = library.and_then(|library| library.get("crate-type").or_else(|| library.get("crate_type")));
     let types: Vec<&str> =
         types.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str).collect();
-    if types.contains(&"cdylib") {
-        return Ok(name.to_owned());
+    if !types.contains(&"cdylib") {
+        let crate_types = if types.is_empty() { "lib".to_owned() } else { types.join(", ") };
+        return Err(BuildError::NotCdylib { path, crate_types });
     }
-    let crate_types = if types.is_empty() { "lib".to_owned() } else { types.join(", ") };
-    Err(BuildError::NotCdylib { path: path.to_path_buf(), crate_types })
+    let metadata = package.get("metadata").and_then(|metadata| metadata.get("quorate"));
+    let Metadata { retry_timers } = metadata
+        .map_or_else(|| Ok(Metadata::default()), |metadata| metadata.clone().try_into())
+        .map_err(|error| problem(format!("[package.metadata.quorate] is invalid: {error}")))?;
+    let overflow_checks =
+        table.get("profile").and_then(|profiles| profiles.get("release")?.get("overflow-checks"));
+    let checks_overflow = overflow_checks.and_then(Value::as_bool) == Some(true);
+    Ok(Manifest { package: name.to_owned(), directory, path, retry_timers, checks_overflow })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn check_text(text: &str) -> Result<String, BuildError> {
-        check(text, Path::new("/p/Cargo.toml"))
+    fn check_text(text: &str) -> Result<Manifest, BuildError> {
+        parse(text, "/p".into(), "/p/Cargo.toml".into())
     }
 
     #[test]
     fn timer_retries_are_opt_in_and_invalid_metadata_is_refused() {
-        let parse_line = |line| parse_metadata(&format!("[package.metadata.quorate]\n{line}"));
-        assert!(!parse_metadata("[package]").unwrap().retry_timers);
+        let plugin = "package.name = 'counter'\nlib.crate-type = ['cdylib']";
+        let parse_line = |line| check_text(&format!("{plugin}\n[package.metadata.quorate]\n{line}"));
+        assert!(!check_text(plugin).unwrap().retry_timers);
         assert!(parse_line("retry_timers = true").unwrap().retry_timers);
         assert!(
             parse_line("retry-timers = true").unwrap_err().to_string().contains("expected `retry_timers`")
@@ -113,7 +99,7 @@ mod tests {
             ["crate-type = [\"cdylib\"]", "crate-type = [\"rlib\", \"cdylib\"]", "crate_type = [\"cdylib\"]"]
         {
             let text = format!("[package]\nname = \"counter\"\n[lib]\n{lib}\n");
-            assert_eq!(check_text(&text).unwrap(), "counter");
+            assert_eq!(check_text(&text).unwrap().package, "counter");
         }
     }
 

@@ -105,8 +105,7 @@ fn module_name(package: &Value) -> Option<&str> {
 
 /// Returns a hash of `parts`, in hexadecimal.
 pub(super) fn digest(parts: &[&[u8]]) -> String {
-    const BYTES: usize = 16;
-    Sha256::digest(parts.join(&0)).iter().take(BYTES).map(|byte| format!("{byte:02x}")).collect()
+    format!("{:.32x}", Sha256::digest(parts.join(&0)))
 }
 
 /// Adds the file at `path`, or all files below it that are not hidden.
