@@ -13,7 +13,7 @@ use std::{fs, process::Command};
 const BINARIES: [&str; 2] = ["quorate", "quorate-nacos"];
 
 pub(crate) fn run() -> Result<()> {
-    setup::ensure_dependencies()?;
+    setup::ensure_server_dependencies()?;
     print_progress("building an optimized quorate: about an hour on two 2.0 GHz cores");
     cargo::run(&mut Profile::Release.build()?)?;
     let directory = paths::release()?;
