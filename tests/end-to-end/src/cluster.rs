@@ -6,6 +6,7 @@ use quorate_proto::v1::{NodeStatusRequest, NodeStatusResponse, nodes_client::Nod
 use std::{
     env,
     ops::{Deref, DerefMut},
+    path::Path,
     sync::atomic::{AtomicBool, Ordering},
 };
 use tonic::transport::Channel;
@@ -53,7 +54,16 @@ impl Cluster {
 
     /// Starts a cluster with the given settings, and waits until it is ready.
     pub async fn start_with(settings: Settings) -> Self {
+        Self::start_binary(&binary(), settings).await
+    }
+
+    /// Like [`Cluster::start_with`], but the nodes run `binary`.
+    ///
+    /// # Panics
+    /// If the cluster does not become ready.
+    pub async fn start_binary(binary: &Path, settings: Settings) -> Self {
         let mut cluster = Self::prepare(&settings);
+        (1..=settings.nodes).for_each(|id| cluster.node_mut(id).set_binary(binary));
         cluster.start_initial_nodes().unwrap_or_else(|error| panic!("{error}"));
         cluster.ready().await;
         cluster

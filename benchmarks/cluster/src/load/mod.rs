@@ -2,7 +2,8 @@
 //! client and the nodes.
 //!
 //! Rounds in which the client batches all callers' commands alternate with rounds in which each command is a
-//! separate call. On a machine with other work, CPU time is more reliable than throughput.
+//! separate call. With `--baseline`, rounds alternate between two server binaries instead. On a machine with other
+//! work, CPU time is more reliable than throughput.
 
 mod round;
 mod turns;
@@ -15,7 +16,7 @@ use clap::Args;
 use quorate_client::ClientConfig;
 use quorate_end_to_end::{Cluster, Node, Settings, component};
 pub(crate) use round::{Loop, Round, Subject};
-use std::{fmt, fs, time::Duration};
+use std::{fmt, fs, path::PathBuf, time::Duration};
 pub(crate) use turns::{Side, print_rounds, ratios, run_alternating};
 
 /// The client's deadline for one command, including retries.
@@ -39,6 +40,9 @@ pub(crate) struct Arguments {
     /// Duration of a round, in seconds
     #[arg(long, default_value_t = 3)]
     seconds: u64,
+    /// Another `quorate` binary to compare this build with
+    #[arg(long, value_name = "BINARY")]
+    baseline: Option<PathBuf>,
 }
 
 /// Options shared by all workloads.
@@ -67,14 +71,27 @@ impl fmt::Display for WorkloadOptions {
 
 pub(crate) async fn run(arguments: &Arguments) {
     let (_cluster, subject) = start(&arguments.shape, false).await;
-    let sides = [
-        Side { name: "unbatched", subject: &subject, batched: false },
-        Side { name: "batched", subject: &subject, batched: true },
-    ];
+    let baseline = match &arguments.baseline {
+        Some(binary) => {
+            let cluster = Cluster::start_binary(binary, Settings::default()).await;
+            Some(populate(cluster, &arguments.shape).await)
+        }
+        None => None,
+    };
+    let unbatched = Side { name: "unbatched", subject: &subject, batched: false };
+    let batched = Side { name: "batched", subject: &subject, batched: true };
+    let comparisons = match &baseline {
+        Some((_, subject)) => {
+            [unbatched, batched].map(|side| [Side { name: "baseline", subject, ..side }, side]).into()
+        }
+        None => vec![[unbatched, batched]],
+    };
     let closed = arguments.callers.iter().map(|callers| Loop::Closed { callers: *callers });
     let open = arguments.rate.iter().map(|rate| Loop::Open { rate: *rate });
     for kind in closed.chain(open) {
-        measure(&sides, kind, arguments).await;
+        for sides in &comparisons {
+            measure(sides, kind, arguments).await;
+        }
     }
 }
 
@@ -85,7 +102,10 @@ pub(crate) async fn start(workload: &WorkloadOptions, encrypted: bool) -> (Clust
 
 /// Like `start`, but with custom cluster settings.
 pub(crate) async fn start_with(workload: &WorkloadOptions, settings: Settings) -> (Cluster, Subject) {
-    let cluster = Cluster::start_with(settings).await;
+    populate(Cluster::start_with(settings).await, workload).await
+}
+
+async fn populate(cluster: Cluster, workload: &WorkloadOptions) -> (Cluster, Subject) {
     let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
     let client = || cluster.client(config).expect("valid addresses");
     let (admin, plugin) = (client(), "test/kv@1");

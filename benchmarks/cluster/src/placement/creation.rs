@@ -9,7 +9,7 @@ use crate::{
 };
 use quorate_client::ClientConfig;
 use quorate_cluster::Settings;
-use quorate_end_to_end::{Cluster, Node};
+use quorate_end_to_end::{Cluster, Node, binary};
 use std::{
     path::Path,
     time::{Duration, Instant},
@@ -32,14 +32,14 @@ struct Measurement {
 
 pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
     print_line(&format!("Creating {} groups on three nodes", arguments.idle_groups));
-    let measured = measure(arguments, None).await;
+    let measured = measure(arguments, &binary()).await;
     goals.require_at_most("seconds until the last response", measured.creation.as_secs_f64(), 30.0, 1);
     goals.require_zero("replicas awake on an idle node", measured.awake);
     let Some(binary) = &arguments.baseline else {
         return print_line("  pass --baseline to measure the additional idle cost");
     };
     print_line("The same measurement with the baseline binary");
-    let baseline = measure(arguments, Some(binary)).await;
+    let baseline = measure(arguments, binary).await;
     print_line(&format!("  creation takes {:.1} times as long", ratio(baseline.creation, measured.creation)));
     goals.require_zero("replicas awake on an idle node", baseline.awake);
     goals.require_at_most(
@@ -50,14 +50,9 @@ pub(super) async fn run(arguments: &Arguments, goals: &mut Goals) {
     );
 }
 
-async fn measure(arguments: &Arguments, binary: Option<&Path>) -> Measurement {
+async fn measure(arguments: &Arguments, binary: &Path) -> Measurement {
     let settings = Settings { placement_acts: true, ..Settings::default() };
-    let mut cluster = Cluster::prepare(&settings);
-    if let Some(binary) = binary {
-        (1..=settings.nodes).for_each(|id| cluster.node_mut(id).set_binary(binary));
-    }
-    cluster.start_initial_nodes().expect("the nodes start");
-    cluster.ready().await;
+    let cluster = Cluster::start_binary(binary, settings).await;
     cluster.upload("kv").await;
     cluster.create("first", "kv").await;
     cluster.submit_reply("first", "put key value").await;
