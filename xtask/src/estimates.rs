@@ -1,7 +1,7 @@
 //! The time and disk space of first runs, in the README's words.
 
-pub(crate) const DEMO: &str = "the first demo takes about 20 minutes and 4 GB on two 2.0 GHz cores";
-pub(crate) const TEST: &str = "the first test run takes about 55 minutes and 8 GB more on two 2.0 GHz cores";
+pub(crate) const DEMO: &str = "the first demo takes about 17 minutes and 5 GB on two 2.0 GHz cores";
+pub(crate) const TEST: &str = "the first test run takes about 47 minutes and 7 GB more on two 2.0 GHz cores";
 
 #[cfg(test)]
 mod tests {
