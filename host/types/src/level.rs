@@ -54,8 +54,10 @@ impl Level {
     /// Every feature of release 0.4.0. Levels 9 to 16 all belong to release 0.3.0, in which
     /// `quorate cluster finalize` raises the level directly to 16.
     pub const RELEASE_0_4: Self = Self(17);
+    /// Every feature of release 0.5.0.
+    pub const RELEASE_0_5: Self = Self(18);
     /// The highest level that this release supports.
-    pub const SUPPORTED_MAX: Self = Self::RELEASE_0_4;
+    pub const SUPPORTED_MAX: Self = Self::RELEASE_0_5;
     /// The highest level that an existing cluster reaches automatically. Higher levels require
     /// `quorate cluster finalize`.
     pub const AUTOMATIC_MAX: Self = Self::MEMORY_QUOTAS;

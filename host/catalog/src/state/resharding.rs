@@ -185,7 +185,15 @@ impl CatalogState {
         let resharding = sharded.reshardings.remove(index);
         let Resharding { source, target, is_manual, .. } = resharding;
         if let Some(border) = &end.border {
-            move_border(&mut sharded, (source, target), border, end.generation, is_manual, time_ms);
+            move_border(
+                &mut sharded,
+                (source, target),
+                border,
+                end.generation,
+                is_manual,
+                self.level,
+                time_ms,
+            );
         }
         if sharded.range(target).is_none() {
             sharded.retired.push(RetiredRange { group: target, since_ms: time_ms });
@@ -224,7 +232,7 @@ impl CatalogState {
         if !is_missing || sharded.resharding_of(source).is_some() {
             return UNCHANGED;
         }
-        move_border(&mut sharded, (source, target), border, generation, false, time_ms);
+        move_border(&mut sharded, (source, target), border, generation, false, self.level, time_ms);
         sharded.version += 1;
         let audit_text =
             format!("bounds of range {} restored from its log", sharded.record.name.range(source));
@@ -300,12 +308,14 @@ fn move_border(
     border: &Bytes,
     generation: u64,
     is_manual: bool,
+    level: Level,
     time_ms: u64,
 ) {
     let ranges = &mut sharded.ranges;
     let shrinks = |range: &Range| range.group == source && range.bounds.ends_above(border);
     let Some(index) = ranges.iter().position(shrinks) else { return };
-    if ranges.get(index + 1).is_none_or(|above| above.group != target) {
+    let is_new_border = ranges.get(index + 1).is_none_or(|above| above.group != target);
+    if is_new_border {
         ranges.insert(index + 1, Range { group: target, ..ranges[index].clone() });
     }
     let [lower, upper, ..] = &mut ranges[index..] else { return };
@@ -313,8 +323,12 @@ fn move_border(
     (lower.bounds.end, upper.bounds.start) = (Some(border.clone()), border);
     lower.generation = generation.max(lower.generation.saturating_add(1));
     upper.generation = lower.generation.max(upper.generation.saturating_add(1));
-    upper.is_manual = if lower.bounds.is_empty() { lower.is_manual } else { is_manual };
+    // A border that only moves, as in an unfinished merge, keeps its origin. Earlier releases overwrite it.
+    if is_new_border || level < Level::RELEASE_0_5 {
+        upper.is_manual = is_manual;
+    }
     if lower.bounds.is_empty() {
+        upper.is_manual = lower.is_manual;
         ranges.remove(index);
         sharded.retired.push(RetiredRange { group: source, since_ms: time_ms });
     }

@@ -32,9 +32,13 @@ pub(super) fn names(state: &CatalogState) -> Vec<String> {
 
 /// A new cluster with the group `acme/a`.
 pub(super) fn new_cluster() -> CatalogState {
+    new_cluster_at(Level::SUPPORTED_MAX)
+}
+
+pub(super) fn new_cluster_at(level: Level) -> CatalogState {
     let mut state = sample_catalog();
     let raise = Change::RaiseLevel {
-        level: Level::SUPPORTED_MAX,
+        level,
         cluster: cluster_id(7),
         supported_by: node_ids(&[1, 2, 3, 4]),
         is_new_cluster: true,

@@ -5,14 +5,14 @@ use super::{
         cancel_upgrade, create_group, delete_group, node_ids, publish, remove_plugin, report_activation,
         rollback, upgrade,
     },
-    lifecycle::{NOW_MS, apply, begin_import, name, names, new_cluster, set_groups_quota},
+    lifecycle::{NOW_MS, apply, begin_import, name, names, new_cluster, new_cluster_at, set_groups_quota},
 };
 use crate::{
     AccessChange, CatalogError, CatalogState, Change, LifecycleChange, NewRange, NewSharded,
     NewShardedImport, RangeChange, RangeNodes, RangePolicy, ReshardingEnd, ReshardingGoal, ShardedGroup,
     limits::IMPORT_STALL_MS_MAX,
 };
-use quorate_types::{Bounds, GroupId, Partitioning};
+use quorate_types::{Bounds, GroupId, Level, Partitioning};
 
 pub(super) fn layout(starts: &[&'static str]) -> NewSharded {
     let Change::CreateGroup(group) = create_group("acme/s", "acme/kv@1", &[1]) else { unreachable!() };
@@ -132,6 +132,21 @@ fn range_map_changes_when_resharding_ends() {
         (&*range_map_text(&state), sharded(&state).removed_count, state.tenant_usage("acme").0),
         ("2[, p)4[p, end)", 1, 2)
     );
+}
+
+#[test]
+fn unfinished_merge_keeps_an_automatic_border_only_after_finalization() {
+    for (level, is_manual) in [(Level::RELEASE_0_4, true), (Level::RELEASE_0_5, false)] {
+        let (mut state, mut layout) = (new_cluster_at(level), layout(&["", "p"]));
+        layout.ranges[1].is_manual = false;
+        let create = Change::Ranges(RangeChange::Create(layout));
+        apply_ok(
+            &mut state,
+            [create, begin_resharding(2, 1, ReshardingGoal::Merge), finish_resharding(2, 1, "g")],
+        );
+        assert_eq!(range_map_text(&state), "2[, g)3[g, end)");
+        assert_eq!(sharded(&state).ranges[1].is_manual, is_manual, "{level}");
+    }
 }
 
 #[test]

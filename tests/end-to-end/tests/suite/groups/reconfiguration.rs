@@ -131,7 +131,7 @@ async fn node_is_caught_up_after_applying_missed_entries() {
     let version = run_json(&cluster, "cluster finalize --timeout 2min");
     assert_eq!(
         (&version["finalized"], &version["nodes"][2]["data_format"]),
-        (&json!(true), &json!(12)),
+        (&json!(true), &json!(13)),
         "{version}"
     );
 
