@@ -153,8 +153,6 @@ impl<'a> Planner<'a> {
             let step = if facts.leader.is_none() || facts.change.is_some() || self.claimed.contains(&facts.id)
             {
                 Err("it has no leader, or its members are changing".to_owned())
-            } else if slots == 0 {
-                Err("it waits for the changes of other groups to end".to_owned())
             } else {
                 resizing::next_step(&self.candidates(), group, facts, fill_percent)
             };
@@ -165,6 +163,10 @@ impl<'a> Planner<'a> {
                 }
                 Ok(PlacementAction::AddReplica { to }) if self.is_at_move_limit(to) => {
                     let obstacle = format!("it waits for other replicas to arrive on node {to}");
+                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, reason: obstacle }));
+                }
+                Ok(_) if slots == 0 => {
+                    let obstacle = "it waits for the changes of other groups to end".to_owned();
                     self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, reason: obstacle }));
                 }
                 Ok(action) => {
@@ -230,7 +232,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Checks that another split or merge may start. A resharding without a quorum moves no data, so it
-    /// blocks only its own group.
+    /// blocks only its own group. This is checked last, so that the wait does not hide a lasting obstacle.
     fn check_slot(&self, range: &MeasuredRange<'_>) -> Result<(), String> {
         let is_moving = |resharding: &&Resharding| {
             self.has_quorum(resharding.source) && self.has_quorum(resharding.target)
@@ -290,7 +292,6 @@ impl<'a> Planner<'a> {
         let Some(source) = self.catalog.group(range.entry.group).filter(|_| self.is_free(range)) else {
             return Ok(());
         };
-        self.check_slot(range)?;
         // With ascending keys, the lower part never grows again, so it can stay nearly full.
         let excess = size.saturating_sub(policy.split_bytes) + policy.split_bytes / HEADROOM_DIVISOR;
         let bytes = if range.report.is_ascending { excess.min(size / 2) } else { size / 2 };
@@ -306,6 +307,7 @@ impl<'a> Planner<'a> {
                 "the new range needs node {node}, whose disk would be over {fill_percent}% full"
             ));
         }
+        self.check_slot(range)?;
         let generation = range.entry.generation;
         self.decide(
             range.facts,
@@ -341,20 +343,23 @@ impl<'a> Planner<'a> {
         if !lower.may_merge || !upper.may_merge {
             return Err("it waits after a failure or a stop; `quorate group merge` does not wait".to_owned());
         }
-        self.check_settled()?;
         let are_free = self.is_free(lower) && self.is_free(upper);
-        let Some(source) = self.catalog.group(lower.entry.group).filter(|_| are_free) else { return Ok(()) };
+        let Some(source) = self.catalog.group(lower.entry.group).filter(|_| are_free) else {
+            return self.check_settled();
+        };
         if !keeps_placement(lower.facts, upper.facts) {
             return Err("its keys would lose replicas, or leave their pinned nodes".to_owned());
         }
-        self.check_slot(lower)?;
         self.catalog.check_resharding(source, &ReshardingGoal::Merge).map_err(|error| error.to_string())?;
+        // A silent node would also fail the check of disk space, with a misleading cause.
+        self.check_settled()?;
         let moved_bytes = lower.report.bytes.saturating_add(lower.table_bytes());
         let mut nodes = upper.facts.members.iter().map(|member| member.node);
         if let Some(node) = nodes.find(|node| !self.has_disk_space(*node, moved_bytes)) {
             let fill_percent = self.facts.settings.disk_fill_percent;
             return Err(format!("node {node} is dead, or its disk would be over {fill_percent}% full"));
         }
+        self.check_slot(lower)?;
         let reason = format!(
             "the range and its upper neighbor hold only {} and use only {}",
             bytes_text(bytes),

@@ -216,7 +216,7 @@ impl fmt::Display for Problem {
             }
             Self::ReshardingInFlight => formatter.write_str("a split or merge is in flight"),
             Self::ReshardingFailed { reason } => {
-                write!(formatter, "the last split or merge failed: {reason}")
+                write!(formatter, "the range's last split or merge failed: {reason}")
             }
             Self::Sharded { ranges, first } => write!(
                 formatter,

@@ -303,14 +303,33 @@ fn splits_without_quorum_do_not_count_toward_concurrent_split_limit() {
         }));
         cluster.run(3);
     }
-    let explained = cluster.inspect().explain_sharded(cluster.catalog.sharded(last).unwrap()).unwrap();
-    let problems = explained.explanation.problems;
-    assert!(
-        problems.iter().any(|problem| problem.to_string().contains("waits for one of the 4")),
-        "{problems:?}"
-    );
+    for (bytes, obstacle) in [(600 * GIB, "full"), (2 * GIB, "waits for one of the 4")] {
+        cluster.groups.get_mut(&last).unwrap().1.range.as_mut().unwrap().bytes = bytes;
+        cluster.run(3);
+        let explained = cluster.inspect().explain_sharded(cluster.catalog.sharded(last).unwrap()).unwrap();
+        let problems = explained.explanation.problems;
+        assert!(problems.iter().any(|problem| problem.to_string().contains(obstacle)), "{problems:?}");
+    }
     [5, 6].into_iter().for_each(|node| cluster.node(node).is_up = false);
     cluster.run(20);
     let explained = cluster.inspect().explain_sharded(cluster.catalog.sharded(last).unwrap());
     assert_eq!(cluster.catalog.sharded(last).unwrap().reshardings.len(), 1, "{explained:?}");
+}
+
+#[test]
+fn unfinished_manual_merge_leaves_the_border_to_the_driver() {
+    let mut cluster = Cluster::with_range(2 * GIB);
+    cluster.run(2);
+    cluster.finish(None);
+    cluster.apply(Change::Ranges(RangeChange::Begin {
+        range: "acme/g1:1".parse().unwrap(),
+        generation: cluster.sharded().ranges[0].generation,
+        goal: ReshardingGoal::Merge,
+        nodes: RangeNodes::default(),
+    }));
+    cluster.apply(Change::Ranges(RangeChange::Stop("acme/g1".parse().unwrap())));
+    cluster.finish(None);
+    assert_eq!(cluster.sharded().ranges[1].bounds.start, "g");
+    cluster.measure(0);
+    assert_eq!(cluster.goals_after(610, 0), [ReshardingGoal::Merge]);
 }
