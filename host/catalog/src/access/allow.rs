@@ -141,8 +141,8 @@ pub enum Denied {
     #[error("the token is not valid: {cause}")]
     TokenInvalid { cause: &'static str },
     /// The token's role does not permit the action.
-    #[error("the token has the role {grant}, but this action requires {requirement}")]
-    InsufficientRole { grant: Grant, requirement: Requirement },
+    #[error("the token has the role {grant}, but this action requires {requirement}{}", or_service_role(*.action, *.requirement))]
+    InsufficientRole { grant: Grant, requirement: Requirement, action: Action },
     /// The resource is outside the token's tenant. This does not reveal whether the resource exists.
     #[error("the token belongs to tenant {own}, and cannot access resources outside it")]
     OtherTenant { own: TenantName },
@@ -188,6 +188,16 @@ impl Denied {
             Self::PluginClosedToUsers => "plugin",
             _ => return None,
         })
+    }
+}
+
+/// Names the narrower role that a service should use for the action, if there is one.
+fn or_service_role(action: Action, requirement: Requirement) -> &'static str {
+    match requirement {
+        Requirement::ClusterAdmin if action.allows_backup_role() => ", or the backup role without a tenant",
+        _ if action.allows_backup_role() => ", or the backup role",
+        _ if action.allows_gateway_role() => ", or the gateway role",
+        _ => "",
     }
 }
 
@@ -361,7 +371,7 @@ fn check_grant(grant: &Grant, action: Action, scope: ResourceScope<'_>) -> Resul
         _ => false,
     };
     if !has_role {
-        return Err(Denied::InsufficientRole { grant: grant.clone(), requirement });
+        return Err(Denied::InsufficientRole { grant: grant.clone(), requirement, action });
     }
     let Some(own_tenant) = grant.tenant() else { return Ok(()) };
     let is_own = match scope {
@@ -372,6 +382,7 @@ fn check_grant(grant: &Grant, action: Action, scope: ResourceScope<'_>) -> Resul
             return Err(Denied::InsufficientRole {
                 grant: grant.clone(),
                 requirement: Requirement::ClusterAdmin,
+                action,
             });
         }
     };

@@ -157,6 +157,21 @@ fn tenant_admin_cannot_create_cluster_tokens() {
 }
 
 #[test]
+fn denial_names_the_role_of_a_service() {
+    let state = with_tokens();
+    for (token, action, owner, ending) in [
+        (1, Action::ExportCatalog, Some(tenant("acme")), "or the backup role"),
+        (4, Action::ExportCatalog, None, "or the backup role without a tenant"),
+        (1, Action::ServeEndpoint, Some(tenant("acme")), "or the gateway role"),
+        (1, Action::CreateToken, Some(tenant("acme")), "the admin role in the tenant"),
+    ] {
+        let caller = caller(Principal::Token(TokenId(token)));
+        let denied = state.allow(&caller, action, owner, &AuthContext::default()).unwrap_err();
+        assert!(denied.to_string().ends_with(ending), "{denied}");
+    }
+}
+
+#[test]
 fn expired_and_revoked_tokens_are_denied() {
     let mut state = with_tokens();
     let authorize = |state: &CatalogState, time_ms| {
