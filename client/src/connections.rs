@@ -9,7 +9,7 @@ use crate::{
     key_support::KeySupport,
     last_contact::LastContact,
 };
-use quorate_tls::{Connector, RootCertificates, is_certificate_refused};
+use quorate_tls::{Connector, RootCertificates, is_certificate_refused, is_server_plain};
 use rustc_hash::FxHashMap;
 use std::{
     error::Error,
@@ -290,8 +290,13 @@ async fn connect(
     tune: fn(Endpoint) -> Endpoint,
 ) -> Result<Channel, ClientError> {
     let failed = |error: tonic::transport::Error| {
-        let make_error =
-            if is_certificate_refused(&error) { ClientError::untrusted } else { ClientError::unreachable };
+        let make_error = if is_certificate_refused(&error) {
+            ClientError::untrusted
+        } else if is_server_plain(&error) {
+            ClientError::without_tls
+        } else {
+            ClientError::unreachable
+        };
         make_error(address, &root_cause(&error))
     };
     let endpoint = Endpoint::from_shared(format!("http://{address}"))

@@ -219,6 +219,14 @@ impl ClientError {
         )
     }
 
+    /// Creates the error for a server that answers a TLS handshake in plain text.
+    pub(crate) fn without_tls(address: &str, detail: &str) -> Self {
+        Self::unreachable(address, detail).with_explanation(
+            "the client was given CA certificates, so it requires TLS",
+            "enable TLS on the node, or connect without `--authorities` and `QUORATE_AUTHORITIES`",
+        )
+    }
+
     /// Creates the error for a call during which no reachable node knew of a leader. The request had no
     /// effect.
     pub(crate) fn no_leader(group: &str, last: Self) -> Self {

@@ -229,6 +229,8 @@ pub(super) fn store_error(action: &str, subject: impl Display, error: &StoreErro
             )
     } else if is_denied {
         BackupError::new(errors::ARCHIVE_CREDENTIALS_INVALID, message)
+            .with_cause("the store does not accept the credentials, or they do not permit this access")
+            .with_remedy("check the access key, its secret and expiry, the region, and the bucket's policy")
     } else if summary.contains(UNTRUSTED_CERTIFICATE) {
         unavailable
             .with_cause(
@@ -240,6 +242,10 @@ pub(super) fn store_error(action: &str, subject: impl Display, error: &StoreErro
     } else if summary.contains(STORE_WITHOUT_TLS) {
         unavailable
             .with_cause("the store does not speak TLS")
+            .with_remedy("check the endpoint's scheme and port")
+    } else if error_chain(error).filter_map(|cause| cause.downcast_ref()).any(hyper::Error::is_parse) {
+        unavailable
+            .with_cause("the endpoint does not speak HTTP/1.1")
             .with_remedy("check the endpoint's scheme and port")
     } else {
         BackupError { recovery_hint: is_outage.then(|| RecoveryHint::Wait.into()), ..unavailable }

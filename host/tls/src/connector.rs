@@ -2,7 +2,7 @@
 
 use crate::{
     Certificates, PlaintextPolicy, TlsError, UnexpectedNode, configs::finish_client_config, files, node_name,
-    provider,
+    peer_verifier::find_wrapped, provider,
 };
 use futures::{FutureExt, future::BoxFuture};
 use http::Uri;
@@ -74,6 +74,16 @@ async fn connect_tcp(uri: &Uri) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("the server does not speak TLS")]
+struct PlainServer;
+
+/// Whether a connection failed because the server answered the handshake in another protocol.
+#[must_use]
+pub fn is_server_plain(error: &(dyn std::error::Error + 'static)) -> bool {
+    find_wrapped::<PlainServer>(error).is_some()
+}
+
 async fn handshake(
     config: Arc<ClientConfig>,
     name: String,
@@ -84,7 +94,7 @@ async fn handshake(
         let tls_error = error.get_ref().and_then(|tls_error| tls_error.downcast_ref::<Error>());
         // rustls reports only the unexpected message, which does not reveal the cause.
         let is_other_protocol = matches!(tls_error, Some(Error::InvalidMessage(_)));
-        if is_other_protocol { io::Error::new(error.kind(), "the server does not speak TLS") } else { error }
+        if is_other_protocol { io::Error::new(error.kind(), PlainServer) } else { error }
     })
 }
 

@@ -22,7 +22,7 @@ mod verify;
 pub use authority::{CertificateAndKey, CertificateAuthority};
 pub use certificates::{Certificates, ServerStream};
 pub use connection::ConnectionInfo;
-pub use connector::{Connector, Duplex, RootCertificates};
+pub use connector::{Connector, Duplex, RootCertificates, is_server_plain};
 pub use error::TlsError;
 pub use files::read_authorities;
 pub use lifetime::{Lifetime, Role};

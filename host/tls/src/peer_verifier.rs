@@ -20,7 +20,7 @@ pub fn is_certificate_refused(error: &(dyn Error + 'static)) -> bool {
 
 /// Finds an error of type `T` inside an `io::Error` in the source chain. `io::Error::source` skips the error
 /// that it wraps.
-fn find_wrapped<'a, T: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a T> {
+pub(crate) fn find_wrapped<'a, T: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a T> {
     let mut next = Some(error);
     while let Some(error) = next {
         let wrapped = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);

@@ -13,6 +13,7 @@ use std::{
 };
 use tempfile::NamedTempFile;
 use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpSocket},
     time::sleep,
 };
@@ -83,6 +84,16 @@ async fn only_an_unreachable_or_busy_store_counts_as_an_outage() {
     let not_listening = TcpSocket::new_v4().unwrap();
     not_listening.bind(([127, 0, 0, 1], 0).into()).unwrap();
     assert!(is_outage(format!("http://{}", not_listening.local_addr().unwrap())).await);
+
+    let other_protocol = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", other_protocol.local_addr().unwrap());
+    let answer = async {
+        let (mut stream, _) = other_protocol.accept().await.unwrap();
+        stream.read_u8().await.unwrap();
+        stream.write_all(b"not HTTP\r\n").await.unwrap();
+        stream
+    };
+    assert!(!tokio::join!(is_outage(url), answer).0);
 }
 
 #[tokio::test]
@@ -127,7 +138,8 @@ async fn rotated_credentials_are_used_unless_incomplete_or_for_another_store() {
     let url =
         serve(|request| (if authorization(request).contains("=second/") { 200 } else { 403 }, "")).await;
     let (store, file) = open(&url).unwrap();
-    assert_eq!(put(&store).await.unwrap_err().reason, "ARCHIVE_CREDENTIALS_INVALID");
+    let error = put(&store).await.unwrap_err();
+    assert!(error.reason == "ARCHIVE_CREDENTIALS_INVALID" && error.remedy.contains("policy"), "{error:?}");
     let other = serve(|_| (404, "")).await;
     for text in
         [credentials("second", &url), "access_key_id = 'thi".to_owned(), credentials("second", &other)]
