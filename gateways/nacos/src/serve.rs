@@ -18,7 +18,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -121,7 +121,9 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
     systemd::notify_ready(stop.clone());
     let tenant = &arguments.tenant;
     let client = callers.gateway_identity().client().clone();
-    let mut set_up = Box::pin(setup::set_up(&client, tenant, arguments.partitioning()));
+    let (obstacle_sender, obstacle) = watch::channel("waiting for the cluster".to_owned());
+    let report = |message| drop(obstacle_sender.send(message));
+    let mut set_up = Box::pin(setup::set_up(&client, tenant, arguments.partitioning(), report));
     let cached = async {
         sleep(CACHED_START_DELAY).await;
         snapshot.as_ref().map(Snapshot::partitioning)
@@ -129,6 +131,7 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
     let (partitioning, is_set_up) = tokio::select! {
         partitioning = &mut set_up => (partitioning?, true),
         Some(partitioning) = cached => (partitioning, false),
+        never = http::waiting::serve(&http_listener, obstacle) => match never {},
         () = stop.cancelled() => return Ok(()),
     };
     let connections_max = open_files::raise_limit(arguments.connections_max());

@@ -73,25 +73,27 @@ impl DataKind {
 
 /// Creates the missing groups, retrying while the cluster is unavailable. Returns the tenant's partitioning.
 /// `wanted` applies only if the tenant has no Nacos groups yet.
+/// `report` receives the cause and the remedy of each wait.
 pub(crate) async fn set_up(
     client: &Client,
     tenant: &str,
     wanted: Partitioning,
+    report: impl Fn(String),
 ) -> Result<Partitioning, ClientError> {
     loop {
-        match create_missing(client, tenant, wanted).await {
-            Err(error) if is_temporary(&error) => {
-                tracing::warn!("waiting for the cluster: {error}");
-                sleep(RETRY_DELAY).await;
-            }
+        let (obstacle, delay) = match create_missing(client, tenant, wanted).await {
+            Err(error) if is_temporary(&error) => (format!("{error}; {}", error.cure), RETRY_DELAY),
             // Keep waiting, because a new cluster enables its newest features (finalizes) by itself when its
             // last node starts.
             Err(error) if needs_finalization(&error) => {
-                tracing::warn!("waiting for the cluster: {FINALIZE_REMEDY}");
-                sleep(FINALIZATION_RETRY_DELAY).await;
+                (FINALIZE_REMEDY.to_owned(), FINALIZATION_RETRY_DELAY)
             }
             result => return result,
-        }
+        };
+        let message = format!("waiting for the cluster: {obstacle}");
+        tracing::warn!("{message}");
+        report(message);
+        sleep(delay).await;
     }
 }
 

@@ -104,15 +104,21 @@ impl Deployment {
     pub async fn add_gateways(&mut self, extra_arguments: &[&[&str]]) {
         let first = self.gateways.len();
         for arguments in extra_arguments {
-            let (port, claim) = claim_port();
-            let log = self.cluster.directory().join(format!("gateway-{port}.log"));
-            let arguments: Vec<String> = arguments.iter().map(|&argument| argument.to_owned()).collect();
-            let process = self.start_gateway(port, &log, &arguments);
-            self.gateways.push(Gateway { process, port, _claim: claim, log, arguments });
+            self.spawn_gateway(arguments);
         }
         for gateway in &self.gateways[first..] {
             self.wait_until_ready(gateway.port).await;
         }
+    }
+
+    /// Starts a gateway without waiting for it, and returns its HTTP port.
+    pub fn spawn_gateway(&mut self, arguments: &[&str]) -> u16 {
+        let (port, claim) = claim_port();
+        let log = self.cluster.directory().join(format!("gateway-{port}.log"));
+        let arguments: Vec<String> = arguments.iter().map(|&argument| argument.to_owned()).collect();
+        let process = self.start_gateway(port, &log, &arguments);
+        self.gateways.push(Gateway { process, port, _claim: claim, log, arguments });
+        port
     }
 
     fn start_gateway(&self, port: u16, log: &Path, arguments: &[String]) -> Child {
@@ -128,7 +134,11 @@ impl Deployment {
             .expect("the gateway starts")
     }
 
-    async fn wait_until_ready(&self, port: u16) {
+    /// Waits for the gateway with this HTTP port.
+    ///
+    /// # Panics
+    /// If it does not become ready.
+    pub async fn wait_until_ready(&self, port: u16) {
         let ready = wait::until("the gateway is ready", WAIT_TIMEOUT, async || {
             let (status, body) = http_request(port, "GET", "/nacos/v1/console/health/readiness")?;
             if status == 200 { Ok(()) } else { Err(body) }

@@ -21,6 +21,7 @@ mod route;
 mod search;
 mod services;
 mod upload;
+pub(crate) mod waiting;
 
 use crate::arguments::HttpOptions;
 use crate::connection_limit::{ConnectionPermit, EXCESS_CONNECTION_TIMEOUT};

@@ -40,6 +40,19 @@ fn render_metrics(limiters: [&ConnectionLimiter; 2]) -> String {
     METRICS.map(metric).concat()
 }
 
+/// Answers the liveness probes and Spring's health check. Returns `None` for any other path.
+pub(super) fn health(path: &str, is_ready: impl FnOnce() -> bool) -> Option<Reply> {
+    Some(match path {
+        "/v1/console/health/liveness" => json!("OK").into(),
+        "/v2/console/health/liveness" | "/v3/admin/core/state/liveness" => json!("ok").into(),
+        "/actuator/health" => {
+            let (code, status) = if is_ready() { (200, "UP") } else { (503, "DOWN") };
+            Reply::Raw(response(code, JSON, json!({ "status": status }).to_string()))
+        }
+        _ => return None,
+    })
+}
+
 impl HttpRequest<'_> {
     /// Returns `None` unless the request is one that this module answers.
     pub(crate) fn probe(&self) -> Option<Result<Reply, Refusal>> {
@@ -47,16 +60,10 @@ impl HttpRequest<'_> {
             return None;
         }
         let reply: Reply = match self.path.as_str() {
-            "/v1/console/health/liveness" => json!("OK").into(),
-            "/v2/console/health/liveness" | "/v3/admin/core/state/liveness" => json!("ok").into(),
             "/v1/console/health/readiness"
             | "/v2/console/health/readiness"
             | "/v3/admin/core/state/readiness" => {
                 return Some(self.readiness().map(|message| json!(message).into()));
-            }
-            "/actuator/health" => {
-                let (code, status) = if self.readiness().is_ok() { (200, "UP") } else { (503, "DOWN") };
-                Reply::Raw(response(code, JSON, json!({ "status": status }).to_string()))
             }
             // Nacos servers expose their metrics at the second path.
             "/metrics" | "/actuator/prometheus" => {
@@ -66,7 +73,7 @@ impl HttpRequest<'_> {
             }
             // Early Java clients use the second path.
             "/serverlist" | "/vipserver/serverlist" => return Some(self.server_list()),
-            _ => return None,
+            path => health(path, || self.readiness().is_ok())?,
         };
         Some(Ok(reply))
     }

@@ -35,6 +35,10 @@ pub(crate) struct HttpRequest<'gateway> {
     remote: SocketAddr,
 }
 
+pub(super) fn without_context(path: &str) -> &str {
+    path.strip_prefix(CONTEXT_PATH).unwrap_or(path)
+}
+
 pub(crate) fn url_decode(text: &str) -> String {
     percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
 }
@@ -67,7 +71,7 @@ impl<'gateway> HttpRequest<'gateway> {
             gateway,
             // hyper omits the body of a response to HEAD.
             method: if head.method == Method::HEAD { Method::GET } else { head.method },
-            path: path.strip_prefix(CONTEXT_PATH).unwrap_or(path).to_owned(),
+            path: without_context(path).to_owned(),
             headers: head.headers,
             parameters: Value::Null,
             upload: None,

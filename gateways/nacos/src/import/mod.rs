@@ -115,7 +115,8 @@ pub(crate) async fn import(
 ) -> Result<ImportSummary, ImportError> {
     let callers = Callers::new(arguments.nodes()?, arguments.token()?.as_ref())?;
     let partitioning =
-        set_up(callers.gateway_identity().client(), &arguments.tenant, arguments.partitioning()).await?;
+        set_up(callers.gateway_identity().client(), &arguments.tenant, arguments.partitioning(), drop)
+            .await?;
     let connections_max = arguments.connections_max();
     let gateway =
         Gateway::new(callers, &arguments.tenant, partitioning, connections_max, CancellationToken::new());

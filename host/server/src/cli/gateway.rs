@@ -68,7 +68,7 @@ pub(super) async fn run(arguments: &GatewayArguments) -> Result<(), Failure> {
     let metrics = Metrics::default();
     if let Some(listener) = metrics_server::listen(arguments.metrics_listen).await? {
         let metrics = metrics.clone();
-        tokio::spawn(metrics_server::serve(listener, move || metrics.encode()));
+        tokio::spawn(metrics_server::serve(listener, move || Some(metrics.encode())));
     }
     let stop = stop_on_signals_debounced(SIGNAL_DEBOUNCE)?;
     // Readiness does not depend on the cluster or the receivers, because a restart cannot repair them.

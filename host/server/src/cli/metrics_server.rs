@@ -29,10 +29,10 @@ pub(super) async fn listen(address: Option<SocketAddr>) -> Result<Option<TcpList
 }
 
 /// Serves `GET /metrics`, without authentication, until the future is dropped. `encode` returns the current
-/// metrics in the Prometheus text format.
+/// metrics in the Prometheus text format, or `None` while the service is starting.
 pub(super) async fn serve<E>(listener: TcpListener, encode: E)
 where
-    E: Fn() -> Result<String, fmt::Error> + Clone + Send + Sync + 'static,
+    E: Fn() -> Option<Result<String, fmt::Error>> + Clone + Send + Sync + 'static,
 {
     http_server::serve(listener, move |request| {
         future::ready(respond(&encode, request.method(), request.uri().path()))
@@ -41,7 +41,7 @@ where
 }
 
 fn respond(
-    encode: impl Fn() -> Result<String, fmt::Error>,
+    encode: impl Fn() -> Option<Result<String, fmt::Error>>,
     method: &Method,
     path: &str,
 ) -> http::Result<Response<String>> {
@@ -56,7 +56,10 @@ fn respond(
             .body(String::new());
     }
     match encode() {
-        Ok(text) => response.header(CONTENT_TYPE, prometheus_text::CONTENT_TYPE).body(text),
-        Err(error) => response.status(StatusCode::INTERNAL_SERVER_ERROR).body(error.to_string()),
+        Some(Ok(text)) => response.header(CONTENT_TYPE, prometheus_text::CONTENT_TYPE).body(text),
+        None => response
+            .status(StatusCode::SERVICE_UNAVAILABLE)
+            .body("The service is starting; its log says what it waits for.\n".to_owned()),
+        Some(Err(error)) => response.status(StatusCode::INTERNAL_SERVER_ERROR).body(error.to_string()),
     }
 }

@@ -210,3 +210,22 @@ async fn programs_with_spring_call_a_provider_that_starts_without_a_quorum() {
         assert!(application.wait().expect("an exit status").success());
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn gateway_that_waits_for_the_cluster_is_alive_and_says_why_it_is_not_ready() {
+    let mut deployment = Deployment::start_node().await;
+    deployment.cluster.node_mut(1).kill();
+    let port = deployment.spawn_gateway(&[]);
+    wait_for_response(port, "GET", "/nacos/v1/console/health/liveness", "OK").await;
+    wait_for_response(port, "GET", "/nacos/v1/console/health/readiness", "that the node is running").await;
+    for (path, expected) in [
+        ("/nacos/v1/console/health/readiness", "waiting for the cluster"),
+        ("/nacos/actuator/health", "DOWN"),
+        ("/nacos/v1/cs/configs?dataId=a&group=b", "waiting for the cluster"),
+    ] {
+        let (status, body) = http_request(port, "GET", path).expect("a response");
+        assert!(status == 503 && body.contains(expected), "{path}: {status} {body}");
+    }
+    deployment.cluster.node_mut(1).start();
+    deployment.wait_until_ready(port).await;
+}

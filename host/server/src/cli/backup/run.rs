@@ -13,13 +13,18 @@ use crate::cli::{
 use clap::Args;
 use humantime::{format_duration, parse_duration};
 use quorate_backup::{
-    capture::{BackupService, ServiceOptions},
+    capture::{BackupService, Metrics, ServiceOptions},
     plan::format_time,
 };
 use quorate_client::ClientConfig;
 use sd_notify::NotifyState;
 use serde::Serialize;
-use std::{net::SocketAddr, ops::RangeInclusive, time::Duration};
+use std::{
+    net::SocketAddr,
+    ops::RangeInclusive,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 /// The bounds of `--every` and `--keep`: one second to 100 years.
 pub(super) const PERIODS: RangeInclusive<Duration> =
@@ -91,17 +96,17 @@ pub(super) async fn run(arguments: &RunArguments, output: Output) -> Result<(), 
     };
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let archive = arguments.archive.open_for_writing()?;
-    let listener = metrics_server::listen(arguments.metrics_listen).await?;
+    // A service that cannot start must have no metrics, so that the alert fires.
+    let metrics = Arc::new(OnceLock::<Arc<Metrics>>::new());
+    if let Some(listener) = metrics_server::listen(arguments.metrics_listen).await? {
+        let metrics = metrics.clone();
+        tokio::spawn(metrics_server::serve(listener, move || Some(metrics.get()?.encode())));
+    }
     let stop = stop_on_signals_debounced(SIGNAL_DEBOUNCE)?;
     // A service that waits counts as ready, so that it does not hold up the machine's boot.
     let notify_ready = || notify(&[NotifyState::Ready]);
     let runner = BackupService::start(&client, &archive, options, &stop, notify_ready).await?;
-    // Serve metrics only after a successful start: a service that cannot start must have no metrics,
-    // so that the alert fires.
-    if let Some(listener) = listener {
-        let metrics = runner.metrics();
-        tokio::spawn(metrics_server::serve(listener, move || metrics.encode()));
-    }
+    metrics.get_or_init(|| runner.metrics());
     notify_ready();
     let archived_until_ms = runner.run(stop.cancelled()).await?;
     output.print(&RunReport { archived_until_ms })

@@ -34,9 +34,18 @@ pub(super) async fn stop(service: BackgroundProcess) {
     assert_eq!(output.code, 0, "{output:?}");
 }
 
+fn metrics_address(service: &BackgroundProcess) -> String {
+    service
+        .log()
+        .split("http://")
+        .nth(1)
+        .and_then(|rest| rest.split('/').next())
+        .expect("an address")
+        .to_owned()
+}
+
 async fn metric(service: &BackgroundProcess, name: &str, is_expected: fn(f64) -> bool) {
-    let log = service.log();
-    let address = log.split("http://").nth(1).and_then(|rest| rest.split('/').next()).expect("an address");
+    let address = &metrics_address(service);
     wait::until(name, async || {
         let page = send_request(address, "GET /metrics", "", b"").await.body;
         let value = page.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
@@ -76,7 +85,9 @@ async fn backup_service_waits_for_the_cluster_until_a_signal_or_a_permanent_erro
     let mut fixture = fixture(1, "").await;
     fixture.cluster.node_mut(1).kill();
     let mut services = ["--cluster", "--tenant test", "test/missing"].map(|scope| {
-        fixture.spawn(&format!("backup run ARCHIVE {scope} --poll-interval 100ms --timeout 2s"))
+        fixture.spawn(&format!(
+            "backup run ARCHIVE {scope} --poll-interval 100ms --timeout 2s --metrics-listen 127.0.0.1:0"
+        ))
     });
     for service in &mut services {
         wait::until("the service has tried twice", async || {
@@ -86,6 +97,7 @@ async fn backup_service_waits_for_the_cluster_until_a_signal_or_a_permanent_erro
         .await;
     }
     let [waiting, stopped, misspelled] = services;
+    assert_eq!(send_request(&metrics_address(&waiting), "GET /metrics", "", b"").await.status, 503);
     let output = stopped.terminate().await;
     assert!(output.code == 1 && output.stderr.contains("BACKUP_INCOMPLETE"), "{output:?}");
 
@@ -121,9 +133,11 @@ async fn backup_service_does_not_wait_for_tls_from_a_plain_node_or_store() {
         "backup run ARCHIVE --cluster --authorities other/authorities.pem",
         "backup run s3://bucket/archive --cluster --key-file backup.key --credentials s3.toml",
     ];
-    for service in services.map(|command| fixture.spawn(command)) {
+    let remedies = ["enable TLS on the node", "check the endpoint's scheme"];
+    for (service, remedy) in services.map(|command| fixture.spawn(command)).into_iter().zip(remedies) {
         let output = service.finish().await;
         assert!(output.code == 1 && output.stderr.contains("does not speak TLS"), "{output:?}");
+        assert!(output.stderr.contains(remedy), "{output:?}");
     }
 }
 
