@@ -37,6 +37,8 @@ const REDIRECT_GRACE_PERIOD: Duration = Duration::from_secs(1);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a gateway that has a cache waits for the cluster before it starts without it.
 const CACHED_START_DELAY: Duration = Duration::from_secs(3);
+/// How long requests stay in the sockets' queues at the start, so that a normal start refuses none.
+const QUEUE_PERIOD: Duration = Duration::from_secs(10);
 
 /// An error that prevents the gateway from starting, or stops it.
 #[derive(Debug, thiserror::Error)]
@@ -111,8 +113,11 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
     let port = arguments.listen.port();
     let grpc_port = port.checked_add(GRPC_PORT_OFFSET).ok_or(StartError::Port(port))?;
     let http_listener = bind(arguments.listen).await?;
-    let grpc_listener = bind(SocketAddr::new(arguments.listen.ip(), grpc_port)).await?;
-    let dns = dns::Server::bind(&arguments.dns).await?;
+    let bind_others = async || {
+        let grpc = bind(SocketAddr::new(arguments.listen.ip(), grpc_port)).await?;
+        Ok::<_, StartError>((grpc, dns::Server::bind(&arguments.dns).await?))
+    };
+    let mut other_sockets = Some(bind_others().await?);
     let callers = Callers::new(arguments.nodes()?, arguments.token()?.as_ref())?;
     let cache = open_cache(arguments, &callers)?;
     let snapshot = cache.as_ref().and_then(|cache| cache.load());
@@ -128,11 +133,21 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
         sleep(CACHED_START_DELAY).await;
         snapshot.as_ref().map(Snapshot::partitioning)
     };
+    let refusing = async {
+        sleep(QUEUE_PERIOD).await;
+        // A closed port makes gRPC and DNS clients try another gateway at once.
+        other_sockets = None;
+        http::waiting::serve(&http_listener, obstacle).await
+    };
     let (partitioning, is_set_up) = tokio::select! {
         partitioning = &mut set_up => (partitioning?, true),
         Some(partitioning) = cached => (partitioning, false),
-        never = http::waiting::serve(&http_listener, obstacle) => match never {},
+        never = refusing => match never {},
         () = stop.cancelled() => return Ok(()),
+    };
+    let (grpc_listener, dns) = match other_sockets {
+        Some(sockets) => sockets,
+        None => bind_others().await?,
     };
     let connections_max = open_files::raise_limit(arguments.connections_max());
     if connections_max < arguments.connections_max() {

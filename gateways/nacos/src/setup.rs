@@ -5,8 +5,9 @@ use crate::upgrade;
 use crate::upstream::is_outage;
 use nacos_rules::config::{CONTENT_BYTES_MAX, LINE_BYTES_MAX};
 use quorate_client::{Client, ClientError, CreateGroupRequest, Group, GroupLimits, reason};
+use std::pin::pin;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tonic::Code;
 
 /// The version under which the built-in plugins are uploaded. Increase it when a released component changes.
@@ -14,9 +15,13 @@ const VERSION: u32 = 3;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The longest that a node waits for a plugin to compile. The gateway cannot serve without its plugins anyway.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
-/// The retry delay while the cluster has not finalized its upgrade, which enables the features that the
-/// plugins need. It is longer than `RETRY_DELAY`, because a node compiles the plugin for each attempt.
-const FINALIZATION_RETRY_DELAY: Duration = Duration::from_secs(5);
+/// How often an attempt that has not ended is reported. Without a quorum, an upload waits for `UPLOAD_TIMEOUT`.
+const SLOW_ATTEMPT_PERIOD: Duration = Duration::from_secs(15);
+const SLOW_ATTEMPT_REMEDY: &str = "the tenant's groups are not ready, because the cluster has no quorum or is still \
+    compiling their plugins; check `quorate cluster problems`";
+/// The retry delay if each attempt uploads a plugin. It is longer than `RETRY_DELAY`, because a node may compile the
+/// plugin each time.
+const UPLOAD_RETRY_DELAY: Duration = Duration::from_secs(5);
 const FINALIZE_REMEDY: &str = "the built-in plugins need a finalized cluster: start all nodes with the gateway's \
     release, then run `quorate cluster finalize`";
 
@@ -80,19 +85,30 @@ pub(crate) async fn set_up(
     wanted: Partitioning,
     report: impl Fn(String),
 ) -> Result<Partitioning, ClientError> {
-    loop {
-        let (obstacle, delay) = match create_missing(client, tenant, wanted).await {
-            Err(error) if is_temporary(&error) => (format!("{error}; {}", error.cure), RETRY_DELAY),
-            // Keep waiting, because a new cluster enables its newest features (finalizes) by itself when its
-            // last node starts.
-            Err(error) if needs_finalization(&error) => {
-                (FINALIZE_REMEDY.to_owned(), FINALIZATION_RETRY_DELAY)
-            }
-            result => return result,
-        };
+    let report = |obstacle: &str| {
         let message = format!("waiting for the cluster: {obstacle}");
         tracing::warn!("{message}");
         report(message);
+    };
+    loop {
+        let mut attempt = pin!(create_missing(client, tenant, wanted));
+        let result = loop {
+            match timeout(SLOW_ATTEMPT_PERIOD, &mut attempt).await {
+                Ok(result) => break result,
+                Err(_) => report(SLOW_ATTEMPT_REMEDY),
+            }
+        };
+        let (obstacle, delay) = match result {
+            Err(error) if error.reason == reason::NOT_ENOUGH_NODES => {
+                (format!("{error}; start the missing nodes, or add others"), UPLOAD_RETRY_DELAY)
+            }
+            Err(error) if is_temporary(&error) => (format!("{error}; {}", error.cure), RETRY_DELAY),
+            // Keep waiting, because a new cluster enables its newest features (finalizes) by itself when its
+            // last node starts.
+            Err(error) if needs_finalization(&error) => (FINALIZE_REMEDY.to_owned(), UPLOAD_RETRY_DELAY),
+            result => return result,
+        };
+        report(&obstacle);
         sleep(delay).await;
     }
 }

@@ -12,18 +12,13 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use std::convert::Infallible;
 use std::future::ready;
-use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::TaskTracker;
 
-/// How long connections stay in the listener's queue at first, so that a normal start refuses nothing.
-const QUEUE_PERIOD: Duration = Duration::from_secs(10);
-
 /// Passes liveness probes, and refuses all other requests with the latest `obstacle`.
 pub(crate) async fn serve(listener: &TcpListener, obstacle: watch::Receiver<String>) -> Infallible {
-    sleep(QUEUE_PERIOD).await;
     let connections = TaskTracker::new();
     loop {
         match listener.accept().await {

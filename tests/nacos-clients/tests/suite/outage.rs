@@ -4,6 +4,7 @@ use super::{checks::Checks, programs::java};
 use quorate_cluster::wait::{self, WAIT_TIMEOUT};
 use quorate_nacos_clients::{Client, Deployment, http_request, ports};
 use std::fs::{self, File};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -226,6 +227,23 @@ async fn gateway_that_waits_for_the_cluster_is_alive_and_says_why_it_is_not_read
         let (status, body) = http_request(port, "GET", path).expect("a response");
         assert!(status == 503 && body.contains(expected), "{path}: {status} {body}");
     }
+    let is_grpc_open = || TcpStream::connect(("127.0.0.1", port + 1000)).is_ok();
+    assert!(!is_grpc_open());
     deployment.cluster.node_mut(1).start();
+    deployment.wait_until_ready(port).await;
+    assert!(is_grpc_open());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn first_gateway_waits_for_a_quorum_and_then_for_enough_nodes() {
+    let mut deployment = Deployment::start_nodes().await;
+    for node in [2, 3] {
+        deployment.cluster.node_mut(node).kill();
+    }
+    let port = deployment.spawn_gateway(&[]);
+    for (obstacle, node) in [("quorum", 2), ("start the missing nodes", 3)] {
+        wait_for_response(port, "GET", "/nacos/v1/console/health/readiness", obstacle).await;
+        deployment.cluster.node_mut(node).start();
+    }
     deployment.wait_until_ready(port).await;
 }
