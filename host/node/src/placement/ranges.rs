@@ -33,6 +33,8 @@ const MERGE_DIVISOR: u64 = 4;
 const HEADROOM_DIVISOR: u64 = 10;
 /// The shortest wait for a merge. A range's load is unknown at first after its bounds have changed.
 const MERGE_DELAY_MIN: Duration = LOAD_WINDOW_MIN.saturating_add(Duration::from_secs(2));
+const CROWDED_KEYS: &str = "the merged range could run out of idempotency keys; wait for them to expire, or raise \
+    `idempotency_keys_max` and `idempotency_bytes_max`";
 const NO_RESHARDING_EXPORT: &str = "its plugin does not export `resharding`";
 
 /// The time since which a rule's condition has held, keyed by rule, range and the range's generation.
@@ -330,11 +332,15 @@ impl<'a> Planner<'a> {
             lower.load().saturating_add(upper.load()),
         );
         let crowded_until_ms = lower.report.keys_crowded_until_ms.max(upper.report.keys_crowded_until_ms);
-        let is_small = bytes < policy.split_bytes / MERGE_DIVISOR
-            && load < policy.split_load / MERGE_DIVISOR
-            && !self.clock.is_before_wall(crowded_until_ms);
+        let is_small = bytes < policy.split_bytes / MERGE_DIVISOR && load < policy.split_load / MERGE_DIVISOR;
+        if upper.entry.is_manual || !is_small {
+            return Ok(());
+        }
+        if self.clock.is_before_wall(crowded_until_ms) {
+            return Err(CROWDED_KEYS.to_owned());
+        }
         let delay = Duration::from_millis(policy.merge_after_ms).max(MERGE_DELAY_MIN);
-        if upper.entry.is_manual || !is_small || !self.has_held_for(PlacementRule::Merge, upper, delay) {
+        if !self.has_held_for(PlacementRule::Merge, upper, delay) {
             return Ok(());
         }
         if !lower.report.can_reshard {

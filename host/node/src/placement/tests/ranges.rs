@@ -98,7 +98,8 @@ fn large_range_splits_once_onto_emptiest_nodes_and_merges_when_small() {
     assert_eq!(cluster.goals_after(40, 0), []);
     cluster.measure(GIB / 9);
     cluster.report().keys_crowded_until_ms = u64::MAX;
-    assert_eq!(cluster.goals_after(40, 0), [], "the merged range could run out of idempotency keys");
+    assert_eq!(cluster.goals_after(40, 0), []);
+    cluster.assert_explains("the merged range could run out of idempotency keys");
     cluster.report().keys_crowded_until_ms = 1;
     assert_eq!(cluster.goals_after(25, 0), []);
     assert_eq!(cluster.goals_after(10, 0), [ReshardingGoal::Merge]);
