@@ -112,6 +112,17 @@ describe("the console, with a mocked server", { skip: noBrowser }, () => {
     });
   });
 
+  test("says what a split waits for, and omits unknown progress", () => {
+    const group = { name: "acme/shop", plugin: "acme/kv@1", sharding: { ranges: 1 } };
+    const reshardings = [{ source: "acme/shop:1", target: "acme/shop:2", waitsFor: "a leader" }];
+    const responses = { "Groups/Describe": () => ({ group }), "Groups/Ranges": () => ({ reshardings }) };
+    return withResponses(responses, async (page) => {
+      await open(page, "groups/acme/shop");
+      await sees(page, "Waiting for: a leader");
+      assert.equal(await page.getByText("B moved").count(), 0);
+    });
+  });
+
   test("explains a typed plugin without tables", () =>
     withResponses({ "Tables/List": () => ({}) }, async (page) => {
       await open(page, "groups/acme/shop/data");

@@ -131,17 +131,19 @@ function Progress({
 }: {
   resharding: Resharding;
 }): VNode {
-  const values = { source, target, size: bytes(movedBytes) };
+  const values = { source, target };
   return (
     <Notice tone="info">
       <div class="problem">
         <div>
-          {merge
-            ? t("Merging {source} into {target}: {size} moved.", values)
-            : t("Splitting {target} from {source}: {size} moved.", values)}
-          <p class="muted">
-            <Prose text={waitsFor} />
-          </p>
+          {merge ? t("Merging {source} into {target}.", values) : t("Splitting {target} from {source}.", values)}{" "}
+          {/* The amount is also 0 while it is unknown, because the source has no leader. */}
+          {Number(movedBytes) > 0 && t("{size} moved.", { size: bytes(movedBytes) })}
+          {waitsFor && (
+            <p class="muted">
+              {t("Waiting for:")} <Prose text={waitsFor} />
+            </p>
+          )}
         </div>
         <Action
           label={t("Stop")}

@@ -17,7 +17,7 @@ use quorate_proto::{
     errors::{self, ErrorKind},
     reason, v1,
 };
-use quorate_types::{GroupName, decode_hex};
+use quorate_types::{GroupName, ReshardingFailure, decode_hex};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -162,8 +162,19 @@ async fn reshard(arguments: ReshardArguments, is_merge: bool, output: Output) ->
         reason::KEY_TOO_LARGE_TO_MOVE => errors::KEY_TOO_LARGE_TO_MOVE,
         _ => errors::RESHARDING_FAILED,
     };
+    let is_indivisible = finished.failure == ReshardingFailure::Indivisible.to_string();
     let row = ReshardingRow::from(finished);
-    if row.is_complete() { output.print(&row) } else { Err(failure(kind, &group, row.to_string())) }
+    if row.is_complete() {
+        return output.print(&row);
+    }
+    let failure = failure(kind, &group, row.to_string());
+    Err(if is_indivisible {
+        failure
+            .cause("a split without a border must leave keys in both ranges")
+            .remedy("choose a border with --at")
+    } else {
+        failure
+    })
 }
 
 /// Waits until a resharding ends. A large range takes minutes, so `timeout` limits only the time without progress.

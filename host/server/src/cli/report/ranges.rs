@@ -169,7 +169,9 @@ impl ReshardingRow {
 impl fmt::Display for ReshardingRow {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { kind, state, source, target, moved_bytes, detail, .. } = self;
-        write!(formatter, "{kind} {state}: {} moved from {source} to {target}", size(*moved_bytes))?;
+        // The amount is also 0 while it is unknown, because the source has no leader.
+        let amount = if *moved_bytes == 0 { String::new() } else { format!("{} moved ", size(*moved_bytes)) };
+        write!(formatter, "{kind} {state}: {amount}from {source} to {target}")?;
         // Escape the text, because a failure may quote the plugin.
         if detail.is_empty() { Ok(()) } else { write!(formatter, "; {}", Payload(detail.clone().into())) }
     }

@@ -89,6 +89,14 @@ async fn tenant_at_storage_quota_can_split(cluster: &Cluster) {
     json(cluster, "tenant quota test --remove groups --remove stored-bytes");
 }
 
+fn split_of_empty_range_names_a_remedy_that_works(cluster: &Cluster) {
+    json(cluster, "group create test/empty --plugin test/ledger-memory@1 --ordered --fixed --replicas 1");
+    let output = run(cluster, "group split test/empty");
+    assert_fails(&output, reason::RESHARDING_FAILED);
+    assert!(output.stderr.contains("--at") && !output.stderr.contains("0 B moved"), "{output:?}");
+    json(cluster, "group split test/empty --at m");
+}
+
 async fn refused_slice_returns_to_source(cluster: &Cluster) {
     create_ledger(cluster, "refused", "--ordered --fixed --replicas 1").await;
     let add =
@@ -142,6 +150,7 @@ async fn splits_work_with_upgrades_and_quotas_and_are_triggered_by_size_or_load(
     upgrades_reach_new_ranges(&cluster).await;
     tenant_at_storage_quota_can_split(&cluster).await;
     refused_slice_returns_to_source(&cluster).await;
+    split_of_empty_range_names_a_remedy_that_works(&cluster);
     consumer_deleted_during_split_stays_deleted(&cluster).await;
     driver_splits_by_size_and_by_load(&cluster).await;
 }
