@@ -72,7 +72,7 @@ fn build_server(commit: &str, directory: &Path) -> Result<()> {
     // copied file.
     create_atomically(&target, copy_dependencies)?;
     let source = unpack(commit, directory)?;
-    print_progress(&format!("building the server at {commit} (once, 3 to 15 minutes on 2 cores)"));
+    print_progress(&format!("building the server at {commit} (once, 3 to 25 minutes on 2 cores)"));
     let arguments = ["--locked", "--package", "quorate-server", "--bin", "quorate"];
     let mut build = cargo::cargo("build", &arguments)?;
     rocksdb::withhold_if_different(&source, &mut build)?;
