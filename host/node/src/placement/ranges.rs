@@ -336,11 +336,10 @@ impl<'a> Planner<'a> {
         if upper.entry.is_manual || !is_small {
             return Ok(());
         }
-        if self.clock.is_before_wall(crowded_until_ms) {
-            return Err(CROWDED_KEYS.to_owned());
-        }
+        let is_crowded = self.clock.is_before_wall(crowded_until_ms);
         let delay = Duration::from_millis(policy.merge_after_ms).max(MERGE_DELAY_MIN);
-        if !self.has_held_for(PlacementRule::Merge, upper, delay) {
+        // The delay begins only when the idempotency keys have room.
+        if !is_crowded && !self.has_held_for(PlacementRule::Merge, upper, delay) {
             return Ok(());
         }
         if !lower.report.can_reshard {
@@ -357,6 +356,9 @@ impl<'a> Planner<'a> {
             return Err("its keys would lose replicas, or leave their pinned nodes".to_owned());
         }
         self.catalog.check_resharding(source, &ReshardingGoal::Merge).map_err(|error| error.to_string())?;
+        if is_crowded {
+            return Err(CROWDED_KEYS.to_owned());
+        }
         // A silent node would also fail the check of disk space, with a misleading cause.
         self.check_settled()?;
         let moved_bytes = lower.report.bytes.saturating_add(lower.table_bytes());

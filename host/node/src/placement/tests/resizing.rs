@@ -2,7 +2,7 @@
 
 use super::cluster::Cluster;
 use quorate_catalog::{Change, MembersEdit, PlacementChange};
-use quorate_types::{GroupId, GroupPlacementEdit, MemberRole, NodeId, PlacementMode, PlacementSettings};
+use quorate_types::{GroupId, GroupPlacementEdit, MemberRole, NodeId, PlacementSettings};
 
 const GROUP: GroupId = GroupId(1);
 
@@ -39,16 +39,16 @@ fn group_returns_to_its_replica_count_after_recovery_from_quorum_loss() {
 
 #[test]
 fn wait_for_a_slot_does_not_hide_a_lack_of_nodes() {
-    let mut cluster = Cluster::new(3, &[[1, 2, 3], [1, 2, 3]]);
-    let settings = PlacementSettings { mode: PlacementMode::Advise, moves_max: 1, ..Default::default() };
+    let mut cluster = Cluster::new(3, &[[1, 2, 3], [2, 3, 1]]);
+    let settings = PlacementSettings { moves_max: 1, ..Default::default() };
     cluster.change(PlacementChange::EditSettings(settings.into()));
+    cluster.run(5);
     cluster.apply(set_replica_count(1));
     for (replicas, obstacle) in
         [(1, "waits for the changes of other groups"), (5, "every node has a replica")]
     {
         let edit = GroupPlacementEdit { replicas: Some(replicas), ..Default::default() };
         cluster.change(PlacementChange::EditGroup { name: "acme/g2".parse().unwrap(), edit });
-        cluster.run(5);
         let problems = cluster.inspect().explain(GroupId(2)).unwrap().explanation.problems;
         assert!(problems.iter().any(|problem| problem.to_string().contains(obstacle)), "{problems:?}");
     }
