@@ -17,8 +17,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
 /// How often an attempt that has not ended is reported. Without a quorum, an upload waits for `UPLOAD_TIMEOUT`.
 const SLOW_ATTEMPT_PERIOD: Duration = Duration::from_secs(15);
-const SLOW_ATTEMPT_REMEDY: &str = "the tenant's groups are not ready, because the cluster has no quorum or is still \
-    compiling their plugins; check `quorate cluster problems`";
+const SLOW_ATTEMPT_REMEDY: &str = "the tenant's groups are not ready, because nodes are unreachable, have no \
+    quorum, or are still compiling the plugins; check `quorate cluster problems`";
 /// The retry delay if each attempt uploads a plugin. It is longer than `RETRY_DELAY`, because a node may compile the
 /// plugin each time.
 const UPLOAD_RETRY_DELAY: Duration = Duration::from_secs(5);
