@@ -158,32 +158,23 @@ impl<'a> Planner<'a> {
             } else {
                 resizing::next_step(&self.candidates(), group, facts, fill_percent)
             };
-            match step {
+            let obstacle = match step {
                 Ok(PlacementAction::AddReplica { to }) if !self.has_disk_space(to, facts.bytes) => {
-                    let obstacle = format!("the disk of node {to} would be over {fill_percent}% full");
-                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, reason: obstacle }));
+                    format!("the disk of node {to} would be over {fill_percent}% full")
                 }
                 Ok(PlacementAction::AddReplica { to }) if self.is_at_move_limit(to) => {
-                    let obstacle = format!("it waits for other replicas to arrive on node {to}");
-                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, reason: obstacle }));
+                    format!("it waits for other replicas to arrive on node {to}")
                 }
-                Ok(_) if slots == 0 => {
-                    let obstacle = "it waits for the changes of other groups to end".to_owned();
-                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, reason: obstacle }));
-                }
+                Ok(_) if slots == 0 => "it waits for the changes of other groups to end".to_owned(),
                 Ok(action) => {
                     slots -= 1;
-                    self.decide(
-                        facts,
-                        action,
-                        PlacementRule::ReplicaCount,
-                        format!("the group should have {wanted} replicas"),
-                    );
+                    let reason = format!("the group should have {wanted} replicas");
+                    self.decide(facts, action, PlacementRule::ReplicaCount, reason);
+                    continue;
                 }
-                Err(obstacle) => {
-                    self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, reason: obstacle }));
-                }
-            }
+                Err(obstacle) => obstacle,
+            };
+            self.plan.problems.push((facts.id, Problem::ReplicaCount { wanted, reason: obstacle }));
         }
     }
 
