@@ -14,7 +14,7 @@ use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, MethodDes
 use quorate_proto::v1;
 use quorate_types::BYTE_ORDER_MARK;
 use serde_json::{Deserializer, Value};
-use std::{collections::BTreeMap, sync::LazyLock};
+use std::{collections::BTreeMap, io, sync::LazyLock};
 use tonic::{
     body::Body,
     codegen::http::{StatusCode, header::CONTENT_TYPE, request::Parts, uri::PathAndQuery},
@@ -74,6 +74,16 @@ pub(super) fn to_json(descriptor: MessageDescriptor, message: Bytes) -> Result<V
     serde_json::to_value(&message).map_err(|error| error.to_string())
 }
 
+/// Whether `value` contains a number of 2^64 or more. prost-reflect would read the lowest of them as `u64::MAX`.
+fn exceeds_64_bits(value: &Value) -> bool {
+    match value {
+        Value::Number(number) => number.is_f64() && number.as_f64() >= Some(2_f64.powi(64)),
+        Value::Array(items) => items.iter().any(exceeds_64_bits),
+        Value::Object(fields) => fields.values().any(exceeds_64_bits),
+        _ => false,
+    }
+}
+
 pub(super) fn from_json(
     descriptor: MessageDescriptor,
     json: &[u8],
@@ -84,6 +94,10 @@ pub(super) fn from_json(
     let mut deserializer = Deserializer::from_slice(json);
     let message = DynamicMessage::deserialize(descriptor, &mut deserializer)?;
     deserializer.end()?;
+    if exceeds_64_bits(&serde_json::from_slice(json)?) {
+        let message = format!("a number exceeds the maximum of {}", u64::MAX);
+        return Err(serde_json::Error::io(io::Error::other(message)));
+    }
     Ok(message)
 }
 
@@ -123,5 +137,21 @@ impl HttpApi {
         let json = to_json(method.output(), response)
             .map_err(|error| HttpError::invalid(StatusCode::INTERNAL_SERVER_ERROR, "the response", error))?;
         Ok(build_response(StatusCode::OK, JSON, json.to_string()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_beyond_64_bits_are_refused_at_any_depth() {
+        let request = METHODS.get("/quorate.v1.Groups/Create").unwrap().input();
+        for template in [r#"{"nodes":[1,N]}"#, r#"{"limits":{"commandBytesMax":N}}"#] {
+            let is_valid =
+                |number| from_json(request.clone(), template.replace('N', number).as_bytes()).is_ok();
+            let numbers = ["1e19", "18446744073709551615", "18446744073709551616", "1.8446744073709552e19"];
+            assert_eq!(numbers.map(is_valid), [true, true, false, false], "{template}");
+        }
     }
 }
