@@ -82,6 +82,10 @@ def make_consistent(operation, body):
         case "Access.CreateToken":
             body["role"] = "TOKEN_ROLE_READ" if body.get("tenant") else "TOKEN_ROLE_OPERATOR"
             body.pop("replaces", None)
+            # Only the role `namespaces` has grants, and it needs a tenant.
+            if grants := body.get("namespaces"):
+                body |= {"role": "TOKEN_ROLE_NAMESPACES", "tenant": TENANT}
+                body["namespaces"] = [grants[0] | {"namespace": "dev"}]
         case "Commands.KeepSession":
             body["answeredBelow"] = 0
         case "Commands.CloseSession":
