@@ -266,7 +266,11 @@ impl<'a> Planner<'a> {
                     "its keys ascend, so the load would move to the new range; use a hashed group".to_owned()
                 );
             }
-            let median = range.report.median.clone().ok_or("most of its requests are for one key")?;
+            let median = range
+                .report
+                .median
+                .clone()
+                .ok_or("most of its requests are for one key, or there are too few to choose a border")?;
             let reason = format!(
                 "the range uses {}, above the threshold of {}",
                 load_text(load),

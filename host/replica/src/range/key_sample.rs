@@ -50,10 +50,21 @@ impl KeySample {
         range.partitioning == Partitioning::Ordered && self.rises.count_ones() >= RISES_MIN
     }
 
+    /// Whether the keys have ascended so far, but are too few for [`Self::is_ascending`].
+    fn may_be_ascending(&self, range: &RangeState) -> bool {
+        let count = u32::try_from(self.keys.len()).unwrap_or(u32::MAX);
+        range.partitioning == Partitioning::Ordered
+            && count < u64::BITS
+            && self.rises.count_ones() * u64::BITS >= RISES_MIN * count
+    }
+
     /// Returns the split point within the range that divides the sample most evenly. Returns `None` if there
     /// are too few keys, or if one key has so much of the load that a split would not help.
     #[must_use]
     pub fn median(&self, range: &RangeState) -> Option<Bytes> {
+        if self.may_be_ascending(range) {
+            return None;
+        }
         let positions = self.keys.iter().map(|key| range.partitioning.position(key));
         let mut positions: Vec<_> = positions.filter(|position| range.bounds.contains(position)).collect();
         positions.sort_unstable();
@@ -97,8 +108,16 @@ mod tests {
     }
 
     #[test]
+    fn ascending_keys_give_no_split_point_before_they_are_detected() {
+        for count in 0..=54 {
+            assert_eq!(median(0..count), None, "{count} keys");
+        }
+        assert_eq!(median((0..20).map(|step| step * 7 % 20)), Some(10));
+    }
+
+    #[test]
     fn hot_key_or_small_sample_gives_no_split_point() {
         assert_eq!(median((0..10).chain([5; 100])), None);
-        assert_eq!(median(0..10), None);
+        assert_eq!(median((0..10).rev()), None);
     }
 }
