@@ -90,6 +90,13 @@ impl Gateway {
             .any(|(naming, configs)| [naming.group.phase(), configs.group.phase()].contains(&Phase::Outage))
     }
 
+    /// Returns a limit of the cluster that currently refuses this gateway's reads.
+    pub(crate) fn exceeded_limit(&self) -> Option<String> {
+        self.partitions().find_map(|(naming, configs)| {
+            naming.group.exceeded_limit().or_else(|| configs.group.exceeded_limit())
+        })
+    }
+
     /// Returns the advertised addresses of this gateway and the other live ones, sorted.
     pub(crate) fn server_list(&self) -> Vec<String> {
         let others = self.naming.entries().flat_map(|(_, naming)| naming.addresses());

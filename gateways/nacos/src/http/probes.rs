@@ -109,9 +109,10 @@ impl HttpRequest<'_> {
             Some(refusal) => {
                 format!("OK, but instance registration is unavailable on this gateway: {refusal}")
             }
-            None if self.gateway.is_degraded() => {
-                "OK, but the cluster is unavailable; serving the last known data".to_owned()
-            }
+            None if self.gateway.is_degraded() => match self.gateway.exceeded_limit() {
+                Some(limit) => format!("OK, but serving the last known data: {limit}"),
+                None => "OK, but the cluster is unavailable; serving the last known data".to_owned(),
+            },
             None => "OK".to_owned(),
         })
     }

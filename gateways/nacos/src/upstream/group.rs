@@ -1,7 +1,7 @@
 //! Monitors one group's availability, and chooses between current data, stale data and a refusal.
 
 use super::silence::{Phase, Silence, TICK};
-use super::{into_reply, is_outage, parse_reply};
+use super::{into_reply, is_outage, parse_reply, probe_query};
 use crate::cache::Origin;
 use crate::callers::Identity;
 use crate::guarded::Guarded;
@@ -10,14 +10,15 @@ use bytes::Bytes;
 use nacos_rules::changes::Changes;
 use quorate_client::Consistency;
 use serde::{Serialize, de::IgnoredAny};
-use serde_json::json;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::sleep;
+use tonic::Code;
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(3);
 const STALE_READ_TIMEOUT: Duration = Duration::from_secs(2);
 const OPTIONAL_READ_TIMEOUT: Duration = Duration::from_millis(400);
 /// After a stale read has failed, optional reads are skipped for this long.
@@ -43,6 +44,8 @@ pub(crate) struct Group {
     has_had_outage: AtomicBool,
     /// A replica that has applied this log index has every change that the probes have seen.
     changed_index: AtomicU64,
+    /// The limit that causes the current silence, with its remedy.
+    exceeded_limit: Guarded<Option<String>>,
     stale_read_failed: Guarded<Option<Instant>>,
     optional_reads: Semaphore,
 }
@@ -54,6 +57,7 @@ impl Group {
             silence: watch::Sender::default(),
             has_had_outage: AtomicBool::new(false),
             changed_index: AtomicU64::new(0),
+            exceeded_limit: Guarded::default(),
             stale_read_failed: Guarded::default(),
             optional_reads: Semaphore::new(OPTIONAL_READS_MAX),
         }
@@ -65,6 +69,10 @@ impl Group {
 
     pub(crate) fn has_had_outage(&self) -> bool {
         self.has_had_outage.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn exceeded_limit(&self) -> Option<String> {
+        self.exceeded_limit.lock().clone().filter(|_| self.phase() != Phase::Available)
     }
 
     pub(crate) fn changed_index(&self) -> u64 {
@@ -132,13 +140,29 @@ impl Group {
                 sleep(PROBE_INTERVAL).await;
             }
         };
-        tokio::join!(count, probe);
+        tokio::join!(count, probe, self.diagnose_silences(identity));
     }
 
-    /// Reads the current revision, which every plugin version answers cheaply.
+    /// Finds out whether a limit causes a silence. A probe cannot tell before the outage begins, because the
+    /// client retries a rate-limited query until its deadline. Never returns.
+    async fn diagnose_silences(&self, identity: &Identity) {
+        loop {
+            self.wait_until(|phase| phase != Phase::Available).await;
+            let client = identity.client().with_deadline(DIAGNOSIS_TIMEOUT);
+            match Box::pin(client.query(&self.name, probe_query().to_string(), Consistency::Lease)).await {
+                Ok(_) => self.record_answer(),
+                Err(error) => {
+                    *self.exceeded_limit.lock() = (error.code == Code::ResourceExhausted)
+                        .then(|| format!("{}; {}", error.message, error.cure));
+                }
+            }
+            sleep(PROBE_INTERVAL).await;
+        }
+    }
+
+    /// Reads the current revision.
     pub(crate) async fn probe(&self, identity: &Identity) -> Result<(u64, Origin), Refusal> {
-        let query = json!({ "changes": { "since": u64::MAX } });
-        let (reply, origin) = self.read(identity, &query, Read::Current).await?;
+        let (reply, origin) = self.read(identity, &probe_query(), Read::Current).await?;
         Ok((parse_reply::<Changes<IgnoredAny>>(&reply)?.revision, origin))
     }
 
@@ -159,10 +183,13 @@ impl Group {
     }
 
     fn unavailable(&self, consequence: &str) -> Refusal {
-        RefusalKind::Unavailable.with_message(format!(
-            "{} has no quorum or is unreachable, {consequence}; retry when the cluster is available",
-            self.name
-        ))
+        let name = &self.name;
+        RefusalKind::Unavailable.with_message(match self.exceeded_limit() {
+            Some(limit) => format!("{name} refuses requests, {consequence}: {limit}"),
+            None => format!(
+                "{name} has no quorum or is unreachable, {consequence}; retry when the cluster is available"
+            ),
+        })
     }
 
     /// Returns the refusal for data that neither a replica nor the cache can provide.

@@ -27,6 +27,11 @@ pub(crate) fn is_outage(error: &ClientError) -> bool {
     }
 }
 
+/// Returns the query for the current revision, which every version of both plugins answers cheaply.
+pub(crate) fn probe_query() -> Value {
+    serde_json::json!({ "changes": { "since": u64::MAX } })
+}
+
 /// Ignores the failure of a stale read, unless the node refused the caller, who must not get cached data either.
 pub(crate) fn unless_forbidden<T>(result: Result<T, Refusal>) -> Result<(), Refusal> {
     result.err().filter(|refusal| refusal.kind == RefusalKind::Forbidden).map_or(Ok(()), Err)

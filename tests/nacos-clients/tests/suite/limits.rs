@@ -62,6 +62,24 @@ async fn connections_over_limit_are_refused_until_slot_frees() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn rate_limit_is_not_reported_as_a_lost_quorum() {
+    let mut deployment = Deployment::start_nodes().await;
+    deployment.run_as_admin(&["tenant", "create", "nacos"]);
+    deployment.add_gateways(&[&[]]).await;
+    let port = deployment.port(0);
+    deployment.run_as_admin(&["tenant", "quota", "nacos", "--fuel-per-second", "1"]);
+    let publish = format!("{CONFIG_PATH}&content=1");
+    for (method, path) in [("POST", publish.as_str()), ("GET", READINESS_PATH)] {
+        let named = wait::until("the gateway names the quota", WAIT_TIMEOUT, async || {
+            let (_, message) = http_request(port, method, path)?;
+            assert!(!message.contains("no quorum"), "{message}");
+            if message.contains("fuel") { Ok(()) } else { Err(message) }
+        });
+        named.await.unwrap_or_else(|error| panic!("{error}"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn gateway_started_over_quota_refuses_registrations_until_quota_is_raised() {
     let mut deployment = Deployment::start_nodes().await;
     deployment.run_as_admin(&["tenant", "create", "nacos"]);
