@@ -2,9 +2,9 @@
 
 use crate::partitioning::{DataKind, Partitioning};
 use crate::upgrade;
-use crate::upstream::is_outage;
+use crate::upstream::{is_outage, probe_query};
 use nacos_rules::config::{CONTENT_BYTES_MAX, LINE_BYTES_MAX};
-use quorate_client::{Client, ClientError, CreateGroupRequest, Group, GroupLimits, reason};
+use quorate_client::{Client, ClientError, Consistency, CreateGroupRequest, Group, GroupLimits, reason};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -186,22 +186,53 @@ async fn create_groups(
         tracing::info!(group = name, plugin, "creating the group");
         let (plugin, limits) = (plugin.clone(), Some(limits));
         let request = CreateGroupRequest { name: name.clone(), plugin, limits, ..Default::default() };
-        match client.create_group(request).await {
-            // Another gateway created the group first.
-            Err(error) if error.code == Code::AlreadyExists => {}
-            result => {
-                result?;
-                created.push(name);
-            }
+        if create_and_wait(client, request).await? {
+            created.push(name);
         }
     }
     Ok(created)
+}
+
+/// Creates a group, and waits until it answers or turns out not to exist. Its nodes may have to compile the plugin
+/// first. Returns `false` if another gateway created it.
+async fn create_and_wait(client: &Client, request: CreateGroupRequest) -> Result<bool, ClientError> {
+    let name = request.name.clone();
+    let result = match client.create_group(request).await {
+        Ok(_) => Ok(true),
+        Err(error) if error.code == Code::AlreadyExists => Ok(false),
+        // Wait in this case too, because the next attempt takes every listed group as ready.
+        Err(error) if error.outcome_unknown() || is_outage(&error) => Err(error),
+        Err(error) => return Err(error),
+    };
+    let query = || Box::pin(client.query(&name, probe_query().to_string(), Consistency::Lease));
+    while query().await.is_err_and(|error| is_outage(&error)) {
+        sleep(RETRY_DELAY).await;
+    }
+    result
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use quorate_client::ClientConfig;
+    use quorate_client_conformance::scripted::{Action, Method, Nodes};
+
+    #[tokio::test]
+    async fn creation_waits_for_a_group_that_may_exist() {
+        for (creation, queries) in [
+            (Action::Fail(reason::NAME_TAKEN), 2),
+            (Action::Disconnect, 2),
+            (Action::Fail(reason::PERMISSION_DENIED), 0),
+        ] {
+            let nodes = Nodes::start().await;
+            nodes.script(Method::CreateGroup, [creation]);
+            nodes.script(Method::Query, [Action::Fail(reason::GROUP_NOT_READY), Action::Succeed]);
+            let client = Client::lazy(nodes.addresses(), ClientConfig::default()).unwrap();
+            let request = CreateGroupRequest { name: "nacos/naming".to_owned(), ..Default::default() };
+            let result = create_and_wait(&client, request).await;
+            assert_eq!(nodes.calls(Method::Query).len(), queries, "{result:?}");
+        }
+    }
 
     #[test]
     fn setup_waits_for_overloaded_or_broken_nodes_but_not_for_permission() {
