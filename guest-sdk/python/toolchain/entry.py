@@ -3,9 +3,15 @@ exports the SDK's classes. The toolchain prepends `KIND`, and `LISTED`, which ho
 
 import sys
 import warnings
+from collections.abc import Callable
+from typing import TYPE_CHECKING, NoReturn
+
+if TYPE_CHECKING:
+    KIND: str = ""
+    LISTED: list[str] = []
 
 # Send each printed line to the node's log immediately.
-sys.stdout.reconfigure(line_buffering=True)
+sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]
 
 import machine as _source  # noqa: E402
 
@@ -31,24 +37,27 @@ _COMMON = ("error", "shutdown", "release", "adopt", "answered")
 _DEFERRED_FLAGS = 0x20 | 0x80 | 0x200
 
 
-def _refuse(reason):
+def _refuse(reason: str) -> NoReturn:
     # The toolchain recognizes the error by the prefix `quorate:`.
     raise TypeError(f"quorate: {reason}")
 
 
-def _is_machine(value):
+def _is_machine(value: object) -> bool:
     is_own_class = isinstance(value, type) and value.__module__ == _source.__name__
     return is_own_class and (hasattr(value, "_applying") or hasattr(value, "_quorate_dispatcher"))
 
 
-def _check(machines):
+def _check(machines: list[type]) -> None:
     base = {"store": "StoreMachine", "memory": "MemoryMachine", "typed": "Machine"}[KIND]
     if len(machines) != 1:
         _refuse(f"machine.py defines {len(machines)} machines; define exactly one `class NAME({base}):`")
     (machine,) = machines
     own = [value for value in machine.__mro__ if not value.__module__.startswith("quorate.") and value is not object]
     if all(value.__name__ != base or value in own for value in machine.__mro__):
-        _refuse(f'quorate.toml sets kind = "{KIND}", but {machine.__name__} in machine.py is not a {base}; change one of them')
+        _refuse(
+            f'quorate.toml sets kind = "{KIND}", but {machine.__name__} in machine.py is not a {base}; '
+            "change one of them"
+        )
     if KIND == "typed":
         if "lifecycle" in LISTED:
             _refuse('a typed machine has no lifecycle callbacks; remove "lifecycle" from quorate.toml')
@@ -64,16 +73,16 @@ def _check(machines):
             missing = [method for method in methods if method not in defined]
             if not defined or (name == "resharding" and missing):
                 _refuse(
-                    f'quorate.toml lists "{name}", but {machine.__name__} in machine.py defines no `{missing[0]}`; define it, '
-                    f'or remove "{name}"'
+                    f'quorate.toml lists "{name}", but {machine.__name__} in machine.py defines no `{missing[0]}`; '
+                    f'define it, or remove "{name}"'
                 )
             continue
         for method in defined:
             if method not in _COMMON:
                 listed = ", ".join(f'"{part}"' for part in [*LISTED, name])
                 _refuse(
-                    f"machine.py has `{method}`, which is never called because quorate.toml does not list \"{name}\"; write "
-                    f"exports = [{listed}] there"
+                    f'machine.py has `{method}`, which is never called because quorate.toml does not list "{name}"; '
+                    f"write exports = [{listed}] there"
                 )
 
 
@@ -81,24 +90,28 @@ _check([value for value in vars(_source).values() if _is_machine(value)])
 
 from quorate.component import Lifecycle, Machine, Snapshot, Timers, Upgrade  # noqa: E402
 
-_interfaces = [Lifecycle, Machine, Snapshot, Timers, Upgrade]
+_interfaces: list[type] = [Lifecycle, Machine, Snapshot, Timers, Upgrade]
 # A project's copy of the SDK may be older than these interfaces.
 if "resharding" in LISTED:
     try:
         from quorate.component import Resharding
     except ImportError:
-        _refuse("the SDK in quorate/ does not support resharding; copy it from a project created by `quorate plugin new`")
+        _refuse(
+            "the SDK in quorate/ does not support resharding; copy it from a project created by `quorate plugin new`"
+        )
     _interfaces.append(Resharding)
 if "answers" in LISTED:
     try:
         from quorate.component import Answers
     except ImportError:
-        _OUTDATED = "the SDK in quorate/ does not support messages; copy it from a project created by `quorate plugin new`"
+        _OUTDATED = (
+            "the SDK in quorate/ does not support messages; copy it from a project created by `quorate plugin new`"
+        )
         if KIND != "typed":
             _refuse(_OUTDATED)
 
         # Every typed plugin has this export, even if its SDK cannot send.
-        class Answers:
+        class Answers:  # type: ignore[no-redef]
             def answered(self, *answer: object) -> None:
                 raise RuntimeError(_OUTDATED)
 
@@ -120,10 +133,10 @@ warnings.filterwarnings("error", "coroutine .* was never awaited", RuntimeWarnin
 sys.unraisablehook = _note_unraisable
 
 
-def _explained(method):
+def _explained(method: Callable[..., object]) -> Callable[..., object]:
     """Explains an import that comes too late, and traps a call that never awaited a coroutine."""
 
-    def explained(*values):
+    def explained(*values: object) -> object:
         try:
             return method(*values)
         except ImportError as error:
@@ -131,7 +144,9 @@ def _explained(method):
             raise
         finally:
             if _never_awaited:
-                raise RuntimeError(f"{_never_awaited.pop()}; a plugin has no event loop, so make the function synchronous")
+                raise RuntimeError(
+                    f"{_never_awaited.pop()}; a plugin has no event loop, so make the function synchronous"
+                )
 
     return explained
 
