@@ -4,7 +4,7 @@ import os
 import sys
 import time
 
-from quorate.memory import MemoryMachine, Rejection
+from quorate.memory import Callback, Context, Host, MemoryMachine, Rejection
 
 LARGEST = 2**64 - 1
 #: The number of recent leader changes to keep.
@@ -14,21 +14,21 @@ RESET = 0
 LEVELS = ("trace", "debug", "info", "warn", "error")
 
 
-def text(data):
+def text(data: bytes) -> str:
     try:
         return data.decode()
     except UnicodeDecodeError:
-        raise Rejection("commands and queries are UTF-8 text")
+        raise Rejection("commands and queries are UTF-8 text") from None
 
 
-def parse_u64(word):
+def parse_u64(word: str) -> int | None:
     """Parses an unsigned 64-bit decimal integer. Returns None if it is invalid."""
     if word.isascii() and word.isdigit() and int(word) <= LARGEST:
         return int(word)
     return None
 
 
-def number(word):
+def number(word: str) -> int:
     found = parse_u64(word)
     if found is None:
         raise Rejection(f"not a whole number from 0 to {LARGEST}: {word}")
@@ -36,18 +36,18 @@ def number(word):
 
 
 class Balance(MemoryMachine):
-    def __init__(self):
+    def __init__(self) -> None:
         self.value = 0
         # The term and log index of each leader change.
-        self.leaders = []
+        self.leaders: list[tuple[int, int]] = []
 
-    def apply(self, context, command):
+    def apply(self, context: Context, command: bytes) -> str | int:
         line = text(command)
         match line.split(" ", 2):
-            case ["say", level, words]:
+            case ["say", level, message]:
                 if level not in LEVELS:
                     raise Rejection(f"unknown level `{level}`")
-                getattr(context, level)(words)
+                getattr(context, level)(message)
                 return "ok"
         if line.startswith("print "):
             print(line.removeprefix("print "), flush=True)
@@ -85,7 +85,7 @@ class Balance(MemoryMachine):
                 raise RuntimeError("the `trap` command always traps")
         raise Rejection(f"unknown command `{line}`")
 
-    def query(self, host, request):
+    def query(self, host: Host, request: bytes) -> str | int:
         match text(request):
             case "get":
                 return self.value
@@ -97,42 +97,42 @@ class Balance(MemoryMachine):
             case line:
                 raise Rejection(f"unknown query `{line}`")
 
-    def change(self, context, verb, changed, amount):
+    def change(self, context: Context, verb: str, changed: int, amount: int) -> int:
         if not 0 <= changed <= LARGEST:
             raise Rejection(f"cannot {verb} {amount}: the value is {self.value} and must stay from 0 to {LARGEST}")
         self.value = changed
         context.emit("changed", self.value)
         return self.value
 
-    def note(self, term, index):
+    def note(self, term: int, index: int) -> None:
         """Records a leader change. A term has only one leader, so duplicates are ignored."""
         if all(known != term for known, _ in self.leaders):
             self.leaders = [*self.leaders, (term, index)][-LEADERS_MAX:]
 
-    def fired(self, context, id):
+    def fired(self, context: Context, id: int) -> None:
         context.emit("reset", self.value)
         self.value = 0
 
-    def save(self):
+    def save(self) -> str:
         leaders = "".join(f"leader {term} {index}\n" for term, index in self.leaders)
         return f"balance 1\nvalue {self.value}\n{leaders}"
 
-    def load(self, saved):
+    def load(self, saved: bytes) -> None:
         match [line.split(" ") for line in text(saved).splitlines()]:
             case [["balance", "1"], ["value", value], *leaders] if parse_u64(value) is not None:
-                self.value = parse_u64(value)
+                self.value = int(value)
             case _:
                 raise Rejection("not a balance snapshot in format 1")
         for leader in leaders:
             match leader:
                 case ["leader", term, index] if None not in (parse_u64(term), parse_u64(index)):
-                    self.leaders.append((parse_u64(term), parse_u64(index)))
+                    self.leaders.append((int(term), int(index)))
                 case _:
                     raise Rejection("invalid leader record")
 
     state_version = 1
 
-    def migrate(self, saved, from_version):
+    def migrate(self, saved: bytes, from_version: int) -> None:
         """State version 0 contained only the value."""
         if from_version != 0:
             raise Rejection(f"unknown state version {from_version}")
@@ -141,7 +141,7 @@ class Balance(MemoryMachine):
             raise Rejection("invalid state for version 0")
         self.value = value
 
-    def leader_start(self, callback, term):
+    def leader_start(self, callback: Callback, term: int) -> None:
         """Only this replica gets the callback, so it proposes a command to record the change on all replicas."""
         callback.info(f"became leader in term {term}")
         callback.propose(f"note-leader {term}")

@@ -2,7 +2,7 @@
 
 from itertools import islice
 
-from quorate.store import Rejection, StoreMachine, from_ordered, ordered
+from quorate.store import Callback, Context, Host, Rejection, Store, StoreMachine, StoreView, from_ordered, ordered
 
 KEY_BYTES_MAX = 1024
 LARGEST = 2**64 - 1
@@ -17,30 +17,30 @@ EXPIRING = b"e"
 ENTRY_0 = b"v"
 
 
-def end_of(word):
+def end_of(word: bytes) -> bytes:
     """Returns the end key of a range. `-` means unbounded."""
     return b"l" if word == b"-" else ENTRY + word
 
 
-def number(word):
+def number(word: bytes) -> int | None:
     """Parses an unsigned 64-bit decimal integer. Returns None if it is invalid."""
     return int(word) if word.isdigit() and int(word) <= LARGEST else None
 
 
-def set_timer(context, store):
+def set_timer(context: Context, store: StoreView) -> None:
     """Sets the timer for the earliest expiry."""
     for key, _ in store.prefix(EXPIRING, page=1):
         context.set_timer(EXPIRY, from_ordered(key[1:]))
         break
 
 
-def put(context, store, key, value):
+def put(context: Context, store: Store, key: bytes, value: bytes) -> str:
     store.put(ENTRY + key, value)
     context.emit("put", key)
     return "ok"
 
 
-def expire(context, store, key, word):
+def expire(context: Context, store: Store, key: bytes, word: bytes) -> str:
     time_ms = number(word)
     if time_ms is None:
         raise Rejection(b"not a time: " + word)
@@ -54,11 +54,11 @@ def expire(context, store, key, word):
     return "ok"
 
 
-def scan(store, start, end, limit, reverse):
+def scan(store: StoreView, start: bytes, end: bytes, limit: bytes, reverse: bool) -> bytes:
     max_count = number(limit)
     if max_count is None:
         raise Rejection(b"not a number: " + limit)
-    lines = []
+    lines: list[bytes] = []
     for key, value in store.range(ENTRY + start, end_of(end), reverse=reverse):
         if len(lines) >= max_count:
             break
@@ -66,8 +66,12 @@ def scan(store, start, end, limit, reverse):
     return b"\n".join(lines)
 
 
+def listed(numbers: list[int]) -> str:
+    return "".join(f" {number}" for number in numbers)
+
+
 class Dictionary(StoreMachine):
-    def apply(self, context, store, command):
+    def apply(self, context: Context, store: Store, command: bytes) -> bytes | str | None:
         match command.split(b" "):
             case [b"trap"]:
                 raise RuntimeError("the `trap` command always traps")
@@ -97,7 +101,7 @@ class Dictionary(StoreMachine):
                 return expire(context, store, key, value)
         raise Rejection(b"unknown command " + verb)
 
-    def query(self, host, store, request):
+    def query(self, host: Host, store: StoreView, request: bytes) -> bytes | int:
         match request.split(b" "):
             case [b"get", key]:
                 value = store.get(ENTRY + key)
@@ -110,10 +114,10 @@ class Dictionary(StoreMachine):
                 return scan(store, start, end, limit, reverse=True)
             case [b"count"]:
                 return sum(1 for _ in store.prefix(ENTRY))
-            case [verb, *_]:
-                raise Rejection(b"unknown query " + verb)
+            case words:
+                raise Rejection(b"unknown query " + words[0])
 
-    def fired(self, context, store, id):
+    def fired(self, context: Context, store: Store, id: int) -> None:
         due = store.range(EXPIRING, EXPIRING + ordered(context.time_ms + 1))
         for stored, _ in islice(due, KEYS_PER_FIRING_MAX):
             key = stored[9:]
@@ -124,33 +128,32 @@ class Dictionary(StoreMachine):
 
     state_version = 1
 
-    def migrate(self, store, from_version):
+    def migrate(self, store: Store, from_version: int) -> None:
         if from_version != 0:
             raise Rejection(f"unknown state version {from_version}")
         for key, value in store.prefix(ENTRY_0):
             store.delete(key)
             store.put(ENTRY + key[1:], value)
 
-    def leader_start(self, callback, store, term):
+    def leader_start(self, callback: Callback, store: StoreView, term: int) -> None:
         callback.info(f"became leader in term {term}")
 
-    def leader_stop(self, callback, store, term):
+    def leader_stop(self, callback: Callback, store: StoreView, term: int) -> None:
         callback.info(f"stopped leading in term {term}")
 
-    def start_following(self, callback, store, leader, term):
+    def start_following(self, callback: Callback, store: StoreView, leader: int, term: int) -> None:
         callback.info(f"started following {leader} in term {term}")
 
-    def stop_following(self, callback, store, leader, term):
+    def stop_following(self, callback: Callback, store: StoreView, leader: int, term: int) -> None:
         callback.info(f"stopped following {leader} in term {term}")
 
-    def configuration_committed(self, callback, store, index, voters, learners):
-        def listed(numbers):
-            return "".join(f" {number}" for number in numbers)
-
+    def configuration_committed(
+        self, callback: Callback, store: StoreView, index: int, voters: list[int], learners: list[int]
+    ) -> None:
         callback.info(f"members at {index}: voters{listed(voters)}, learners{listed(learners)}")
 
-    def error(self, callback, store, message):
+    def error(self, callback: Callback, store: StoreView, message: str) -> None:
         callback.warn(f"stopped: {message}")
 
-    def shutdown(self, callback, store):
+    def shutdown(self, callback: Callback, store: StoreView) -> None:
         callback.info("shutting down")

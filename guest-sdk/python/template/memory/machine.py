@@ -1,11 +1,11 @@
 """A starter memory machine that keeps a running sum."""
 
-from quorate.memory import MemoryMachine, Rejection
+from quorate.memory import Context, Host, MemoryMachine, Rejection
 
 LARGEST = 2**64 - 1
 
 
-def number(text, error_message):
+def number(text: bytes, error_message: str) -> int:
     digits = text.strip()
     # bytes.isdigit accepts only ASCII digits.
     if not digits.isdigit():
@@ -14,11 +14,11 @@ def number(text, error_message):
 
 
 class Sum(MemoryMachine):
-    def __init__(self):
+    def __init__(self) -> None:
         # The state.
         self.sum = 0
 
-    def apply(self, context, command):
+    def apply(self, context: Context, command: bytes) -> int:
         """Adds a number and replies with the new sum. Every replica applies every command, in the same order."""
         larger = self.sum + number(command, "expected a number")
         # Validate first, because a rejection must leave the state unchanged.
@@ -28,14 +28,14 @@ class Sum(MemoryMachine):
         context.emit("added", self.sum)
         return self.sum
 
-    def query(self, host, request):
+    def query(self, host: Host, request: bytes) -> int:
         """Replies to any query with the sum. Queries are read-only."""
         return self.sum
 
-    def save(self):
+    def save(self) -> int:
         """Returns the whole state. Anything omitted is lost at the next checkpoint."""
         return self.sum
 
-    def load(self, saved):
+    def load(self, saved: bytes) -> None:
         """Restores the state that `save` returned."""
         self.sum = number(saved, "the snapshot is not a number")

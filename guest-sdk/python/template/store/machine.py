@@ -1,9 +1,9 @@
 """A starter store machine that counts words."""
 
-from quorate.store import Rejection, StoreMachine, from_ordered, ordered
+from quorate.store import Context, Host, Rejection, Store, StoreMachine, StoreView, from_ordered, ordered
 
 
-def word(text):
+def word(text: bytes) -> str:
     try:
         words = text.decode().split()
     except UnicodeDecodeError:
@@ -13,14 +13,14 @@ def word(text):
     return words[0]
 
 
-def count(store, word):
+def count(store: StoreView, word: str) -> int:
     """Returns the stored count of a word."""
     stored = store.get(word)
     return from_ordered(stored) if stored else 0
 
 
 class Words(StoreMachine):
-    def apply(self, context, store, command):
+    def apply(self, context: Context, store: Store, command: bytes) -> int:
         """Counts a word and replies with its new count. Every replica applies every command, in the same order."""
         key = word(command)
         times = count(store, key) + 1
@@ -28,6 +28,6 @@ class Words(StoreMachine):
         context.emit("counted", key)
         return times
 
-    def query(self, host, store, request):
+    def query(self, host: Host, store: StoreView, request: bytes) -> int:
         """Replies with the count of a word. Queries are read-only."""
         return count(store, word(request))
