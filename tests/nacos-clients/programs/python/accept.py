@@ -5,8 +5,17 @@ import logging
 import sys
 
 from v2.nacos import (
-    BatchRegisterInstanceParam, ClientConfigBuilder, ConfigParam, DeregisterInstanceParam, GRPCConfig,
-    ListInstanceParam, ListServiceParam, NacosConfigService, NacosNamingService, RegisterInstanceParam, SubscribeServiceParam,
+    BatchRegisterInstanceParam,
+    ClientConfigBuilder,
+    ConfigParam,
+    DeregisterInstanceParam,
+    GRPCConfig,
+    ListInstanceParam,
+    ListServiceParam,
+    NacosConfigService,
+    NacosNamingService,
+    RegisterInstanceParam,
+    SubscribeServiceParam,
 )
 
 SERVERS, DIRECTORY = sys.argv[1:3]
@@ -94,7 +103,8 @@ async def naming():
     for item in batch:
         item.service_name = "python-batch"
     assert await service.batch_register_instances(
-        BatchRegisterInstanceParam(service_name="python-batch", group_name="clients", instances=batch))
+        BatchRegisterInstanceParam(service_name="python-batch", group_name="clients", instances=batch)
+    )
     services = await service.list_services(ListServiceParam(group_name="clients", page_no=1, page_size=100))
     assert {"python", "python-batch"} <= set(services.services) and services.count >= 2, services
     gone = DeregisterInstanceParam(service_name="python", group_name="clients", ip="127.0.0.1", port=81)

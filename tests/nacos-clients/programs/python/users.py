@@ -8,7 +8,12 @@ import logging
 import sys
 
 from v2.nacos import (
-    ClientConfigBuilder, ConfigParam, GRPCConfig, NacosConfigService, NacosNamingService, RegisterInstanceParam,
+    ClientConfigBuilder,
+    ConfigParam,
+    GRPCConfig,
+    NacosConfigService,
+    NacosNamingService,
+    RegisterInstanceParam,
 )
 from v2.nacos.common.nacos_exception import NacosException
 
@@ -27,7 +32,8 @@ async def services(user, password):
     builder = ClientConfigBuilder().server_address(SERVERS).log_dir(directory).cache_dir(directory)
     builder.grpc_config(GRPCConfig(grpc_timeout=REQUEST_TIMEOUT_MS))
     config = builder.username(user).password(password).log_level(logging.WARNING).build()
-    return await NacosConfigService.create_config_service(config), await NacosNamingService.create_naming_service(config)
+    config_service = await NacosConfigService.create_config_service(config)
+    return config_service, await NacosNamingService.create_naming_service(config)
 
 
 async def refusal_code(call):
