@@ -1,5 +1,5 @@
 //! Checks the Python client library with ruff and mypy, and tests the installed wheel with pytest. The guest
-//! SDK is checked with the same tools.
+//! SDK and all other Python files are checked with the same tools.
 
 use super::{
     Client, Language, Server,
@@ -8,7 +8,7 @@ use super::{
 use crate::{
     availability::{download, require, unavailable},
     cargo::{run, succeeds},
-    paths,
+    paths, stamp,
 };
 use anyhow::{Context, Result};
 use std::{
@@ -32,26 +32,20 @@ pub(super) const LANGUAGE: Language = Language {
 const TOOLS_VENV: &str = "dev";
 /// The environment with only the wheel, its dependencies and pytest.
 const TEST_VENV: &str = "test";
-/// The annotated parts of the guest SDK, relative to its directory.
-const SDK_SOURCES: [&str; 14] = [
-    "quorate/_host.py",
-    "quorate/component.py",
-    "quorate/messages.py",
-    "quorate/ranges.py",
-    "quorate/typed",
-    "quorate/users.py",
-    "quorate/__init__.pyi",
-    "quorate/memory.pyi",
-    "quorate/store.pyi",
-    "toolchain/sandbox.py",
-    "tests",
-    "../../tests/typed/python/library.py",
-    "../../tests/typed/python/machine.py",
-    "../../tests/typed/python/probe_stub.py",
+const SDK: &str = "guest-sdk/python";
+/// The directories whose Python files are linted with the SDK's settings.
+const LINTED: [&str; 3] = ["examples", "guest-sdk", "tests"];
+/// The directories whose Python files are not source, and so need no annotations.
+const TESTS: [&str; 2] = ["guest-sdk/python/tests", "tests"];
+/// The tests that assert the static types of the SDK and of generated stubs.
+const TYPE_TESTS: [&str; 4] = [
+    "guest-sdk/python/tests/test_callbacks.py",
+    "guest-sdk/python/tests/test_definitions.py",
+    "guest-sdk/python/tests/test_indexes.py",
+    "tests/typed/python/probe_stub.py",
 ];
-const SDK_TEMPLATE: &str = "template/typed";
-/// Test programs, which are linted with the SDK's settings but not type-checked.
-const TEST_PROGRAMS: &str = "tests/end-to-end/programs";
+/// The test plugin that provides the module `machine`, which the SDK and its tests import.
+const PROBE: &str = "tests/typed/python";
 
 fn check_toolchain() -> Result<()> {
     require("Python", Command::new("python3").arg("--version"), (3, 11))?;
@@ -62,42 +56,72 @@ fn check_toolchain() -> Result<()> {
 }
 
 fn check(workspace: &Workspace) -> Result<()> {
-    let others =
-        ["guest-sdk/python", "tests/typed/python", TEST_PROGRAMS].map(|path| paths::checkout().join(path));
-    let inputs = [&[workspace.source.clone(), workspace::protos()], &others[..]].concat();
-    workspace.run_if_changed("check", &inputs, || run_checks(workspace))
+    let files = linted_files()?;
+    let settings = paths::checkout().join(SDK).join("pyproject.toml");
+    let mut inputs = vec![workspace.source.clone(), workspace::protos(), settings];
+    inputs.extend_from_slice(&files);
+    workspace.run_if_changed("check", &inputs, || {
+        let tools = environment(workspace, TOOLS_VENV)?;
+        check_client(workspace, &tools)?;
+        lint(&tools, &files)?;
+        check_types(workspace, &tools, &files)
+    })
 }
 
-fn run_checks(workspace: &Workspace) -> Result<()> {
-    let (tools, copy) = (environment(workspace, TOOLS_VENV)?, workspace.copy_sources()?);
-    run(python(&tools, &workspace.source).args(["tools/generate.py", "--check"]))?;
-    run(python(&tools, &copy).args(["-m", "ruff", "format", "--check"]))?;
-    run(python(&tools, &copy).args(["-m", "ruff", "check"]))?;
-    run(python(&tools, &copy).args(["-m", "mypy"]))?;
-    check_sdk(workspace, &tools)
-}
-
-fn check_sdk(workspace: &Workspace, tools: &Path) -> Result<()> {
-    for task in [&["format", "--check"][..], &["check"]] {
-        run(sdk_tool(tools, "ruff")
-            .args(task)
-            .args(["--no-cache", "--config=pyproject.toml", SDK_TEMPLATE])
-            .args(SDK_SOURCES)
-            .arg(paths::checkout().join(TEST_PROGRAMS)))?;
+/// Returns the absolute paths of the Python files in [`LINTED`].
+fn linted_files() -> Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for directory in LINTED.map(|path| paths::checkout().join(path)) {
+        files.extend(stamp::read_tree(&directory)?.into_keys().map(|path| directory.join(path)));
     }
-    // Check these separately, because the `probe` test plugin and the template each have a module `machine`.
-    for sources in [&SDK_SOURCES[..], &[SDK_TEMPLATE]] {
-        run(sdk_tool(tools, "mypy")
-            .args(["--strict", "--cache-dir"])
-            .arg(workspace.cache.join("sdk-mypy"))
-            .args(sources))?;
+    files.retain(|file| file.extension().is_some_and(|extension| extension == "py" || extension == "pyi"));
+    // Plugins link to the SDK, whose files are already listed.
+    files
+        .retain(|file| !file.ancestors().take_while(|path| *path != paths::checkout()).any(Path::is_symlink));
+    Ok(files)
+}
+
+fn check_client(workspace: &Workspace, tools: &Path) -> Result<()> {
+    let copy = workspace.copy_sources()?;
+    run(python(tools, &workspace.source).args(["tools/generate.py", "--check"]))?;
+    run(python(tools, &copy).args(["-m", "ruff", "format", "--check"]))?;
+    run(python(tools, &copy).args(["-m", "ruff", "check"]))?;
+    run(python(tools, &copy).args(["-m", "mypy"]))
+}
+
+fn lint(tools: &Path, files: &[PathBuf]) -> Result<()> {
+    for task in [&["format", "--check"][..], &["check"]] {
+        run(sdk_tool(tools, "ruff").args(task).args(["--no-cache", "--config=pyproject.toml"]).args(files))?;
+    }
+    Ok(())
+}
+
+/// Type-checks the source among `files`, and [`TYPE_TESTS`].
+fn check_types(workspace: &Workspace, tools: &Path, files: &[PathBuf]) -> Result<()> {
+    let root = paths::checkout();
+    let mypy = || {
+        let mut command = sdk_tool(tools, "mypy");
+        command
+            .args(["--strict", "--follow-imports=silent", "--cache-dir"])
+            .arg(workspace.cache.join("sdk-mypy"));
+        command
+    };
+    let mut sources = files.to_vec();
+    sources.retain(|file| !TESTS.iter().any(|tests| file.starts_with(root.join(tests))));
+    let plugins: Vec<&Path> =
+        sources.iter().filter(|file| file.ends_with("machine.py")).filter_map(|file| file.parent()).collect();
+    let others = sources.iter().filter(|file| !plugins.iter().any(|plugin| file.starts_with(plugin)));
+    run(mypy().env("MYPYPATH", root.join(PROBE)).args(others).args(TYPE_TESTS.map(|path| root.join(path))))?;
+    // Each plugin needs its own run, because all of them have a module `machine`.
+    for plugin in plugins {
+        run(mypy().arg(plugin))?;
     }
     Ok(())
 }
 
 /// Runs a tool in the guest SDK's directory, without writing bytecode to the checkout.
 fn sdk_tool(interpreter: &Path, module: &str) -> Command {
-    let mut command = python(interpreter, &paths::checkout().join("guest-sdk/python"));
+    let mut command = python(interpreter, &paths::checkout().join(SDK));
     command.args(["-B", "-m", module]);
     command
 }
