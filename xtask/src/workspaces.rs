@@ -1,4 +1,4 @@
-//! The Cargo workspaces of the repository: the main one, those of plugins, and that of
+//! The Cargo workspaces of the repository: the main one, those of plugins and test inputs, and that of
 //! `cargo xtask bench peers`. Plugins have separate workspaces so that their directories can be copied
 //! anywhere.
 
@@ -24,9 +24,21 @@ pub(crate) const PLUGINS: [&str; 6] = [
 /// The manifest of the benchmark that compares Quorate with other systems.
 pub(crate) const PEERS: &str = "benchmarks/peers/Cargo.toml";
 
+/// The manifests of test inputs. They are linted, but another project's client may have any dependencies.
+const FIXTURES: [&str; 3] = [
+    "tests/execution/programs/rust/Cargo.toml",
+    "tests/nacos-clients/programs/rust/Cargo.toml",
+    "tests/support/templates/Cargo.toml",
+];
+
+/// Returns the manifests of the workspaces whose dependencies must satisfy `deny.toml`.
+pub(crate) fn audited() -> impl Iterator<Item = &'static str> {
+    [MAIN].into_iter().chain(PLUGINS).chain([PEERS])
+}
+
 /// Returns the manifests of all workspaces.
 pub(crate) fn all() -> impl Iterator<Item = &'static str> {
-    [MAIN].into_iter().chain(PLUGINS).chain([PEERS])
+    audited().chain(FIXTURES)
 }
 
 /// Returns a Cargo command for the workspace of `manifest`. The main workspace has its own target directory,

@@ -9,7 +9,10 @@ fn main() {
     println!("cargo::rerun-if-changed={directory}/libquorate_server.rlib");
     println!("cargo::rerun-if-changed={directory}/libquorate_nacos.rlib");
     println!("cargo::rerun-if-env-changed=ROCKSDB_LIB_DIR");
-    println!("cargo::rustc-link-search=native={}", env::var("ROCKSDB_LIB_DIR").expect("xtask provides RocksDB"));
+    println!(
+        "cargo::rustc-link-search=native={}",
+        env::var("ROCKSDB_LIB_DIR").expect("xtask provides RocksDB")
+    );
     println!("cargo::rustc-link-search=crate={directory}");
     println!("cargo::rustc-link-search=dependency={directory}/deps");
 }

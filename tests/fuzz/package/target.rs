@@ -34,7 +34,7 @@ unsafe impl GlobalAlloc for BoundedAllocator {
 static ALLOCATOR: BoundedAllocator = BoundedAllocator;
 
 fn write_seeds() {
-    let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(env!("CARGO_BIN_NAME"));
+    let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(env!("CARGO_CRATE_NAME"));
     fs::create_dir_all(&corpus).expect("the cache is writable");
     for (number, seed) in harness::seeds().iter().enumerate() {
         fs::write(corpus.join(format!("seed-{number}")), seed).expect("the cache is writable");

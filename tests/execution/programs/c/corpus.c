@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+// The recorded component was built from this code, so it must not change.
+// cppcheck-suppress-begin [memleak, nullPointerOutOfMemory]
 static bool is(quorate_bytes word, const char *text) { return quorate_equal(word, quorate_text(text)); }
 
 static int compare(const void *left, const void *right) { return *(const int *)left - *(const int *)right; }
@@ -36,6 +38,7 @@ static quorate_bytes allocate(uint32_t bytes) {
     memset(block, 1, bytes);
     return quorate_format("%u", bytes);
 }
+// cppcheck-suppress-end [memleak, nullPointerOutOfMemory]
 
 static quorate_answer apply(quorate_position position, quorate_bytes command) {
     (void)position;

@@ -157,6 +157,17 @@ impl Toolchain {
         })
     }
 
+    /// Returns the sysroot that `rustc` needs for WebAssembly, or `None` if it has the target installed.
+    ///
+    /// # Errors
+    /// Fails if the standard library cannot be built.
+    pub fn private_sysroot(
+        &self,
+        progress: &mut dyn FnMut(Progress<'_>),
+    ) -> Result<Option<PathBuf>, BuildError> {
+        Ok(self.prepare(&Cache::open()?, progress)?.sysroot)
+    }
+
     /// Returns the path of `rustc`.
     #[must_use]
     pub fn rustc(&self) -> &Path {

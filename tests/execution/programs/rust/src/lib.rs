@@ -29,7 +29,8 @@ static RECURSE: [fn(u32, Option<&Store>) -> u32; 2] = [recurse, recurse_odd];
 
 impl StoreMachine for Corpus {
     fn apply(&self, context: &Context, store: &mut Store, command: &[u8]) -> Result<Reply, Rejection> {
-        let (verb, number) = str::from_utf8(command).ok().and_then(|text| text.split_once(' ')).ok_or("no number")?;
+        let (verb, number) =
+            str::from_utf8(command).ok().and_then(|text| text.split_once(' ')).ok_or("no number")?;
         let number: u32 = number.parse().map_err(|_| "no number")?;
         let reply = match verb {
             "work" => work(number),
