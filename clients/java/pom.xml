@@ -20,6 +20,7 @@
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <project.build.outputTimestamp>1980-02-01T00:00:00Z</project.build.outputTimestamp>
     <quorate.nacosPrograms>${project.basedir}/../../tests/nacos-clients/programs</quorate.nacosPrograms>
+    <quorate.peers>${project.basedir}/../../benchmarks/peers/java</quorate.peers>
   </properties>
   <build>
     <plugins>
@@ -109,6 +110,7 @@
             <directory>acceptance/src</directory>
             <directory>examples</directory>
             <directory>${quorate.nacosPrograms}</directory>
+            <directory>${quorate.peers}</directory>
           </sourceDirectories>
           <excludes>**/generated/*.java</excludes>
           <consoleOutput>true</consoleOutput>

@@ -11,7 +11,9 @@ public interface Client {
         LOCAL
     }
 
+    /** Writes the value of a key. */
     CompletableFuture<Boolean> put(String key, byte[] value);
 
+    /** Reads a key. A missing key counts as a failure. */
     CompletableFuture<Boolean> get(String key, Read read);
 }

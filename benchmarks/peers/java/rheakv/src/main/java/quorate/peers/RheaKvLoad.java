@@ -27,6 +27,7 @@ public final class RheaKvLoad implements Client {
         }
     }
 
+    /** Runs the workloads from standard input. */
     public static void main(String[] arguments) {
         LoadGenerator.run(arguments, RheaKvLoad::new);
     }

@@ -17,6 +17,7 @@ public final class RheaKvStore {
 
     private RheaKvStore() {}
 
+    /** Runs the store. */
     public static void main(String[] arguments) throws Exception {
         var database = RocksDBOptionsConfigured.newConfigured().withDbPath(arguments[0] + "/db").config();
         var engine = StoreEngineOptionsConfigured.newConfigured()

@@ -19,7 +19,11 @@ final class Request {
 
         Put(String key, byte[] value) {
             byte[] name = key.getBytes(StandardCharsets.UTF_8);
-            command = ByteBuffer.allocate(1 + name.length + value.length).put((byte) name.length).put(name).put(value).array();
+            command = ByteBuffer.allocate(1 + name.length + value.length)
+                .put((byte) name.length)
+                .put(name)
+                .put(value)
+                .array();
         }
 
         /** Reads the key, and leaves the buffer positioned at the value. */

@@ -23,6 +23,7 @@ public final class SofaJraftLoad implements Client {
         connection.init(new CliOptions());
     }
 
+    /** Runs the workloads from standard input. */
     public static void main(String[] arguments) {
         LoadGenerator.run(arguments, SofaJraftLoad::new);
     }

@@ -25,6 +25,7 @@ public final class SofaJraftNode {
     private final Pairs pairs = new Pairs();
     private final CompletableFuture<Node> started = new CompletableFuture<>();
 
+    /** Runs the node. */
     public static void main(String[] arguments) throws Exception {
         new SofaJraftNode().start(Files.createDirectories(Path.of(arguments[0])), arguments[1], arguments[2]);
         System.in.transferTo(OutputStream.nullOutputStream());
