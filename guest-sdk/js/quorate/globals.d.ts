@@ -2,7 +2,8 @@
 // compiler reports the use of any other. Do not combine this file with @types/node, which declares the same names.
 
 /** Writes to the node's log. Output of top-level code is discarded. */
-declare const console: Record<"debug" | "log" | "info" | "warn" | "error", (...values: unknown[]) => void>;
+// eslint-disable-next-line no-var -- Only `var` declares a property of globalThis.
+declare var console: Record<"debug" | "log" | "info" | "warn" | "error", (...values: unknown[]) => void>;
 
 /** Random values that differ for each command and are the same on every replica. They are not secret. */
 declare const crypto: {

@@ -55,7 +55,11 @@ function stage(code, settings) {
   fs.writeFileSync(STAGED, "");
 }
 
-/** Compiles the engine on other threads, runs the staged modules, and resolves to `{ component }` or `{ error }`. */
+/**
+ * Compiles the engine on other threads, and runs the staged modules.
+ *
+ * @returns {Promise<{ component: Uint8Array, error?: undefined } | { component?: undefined, error: Error }>}
+ */
 function snapshot() {
   const jsSource = `import "./${STAGED}"; export * from "./entry.js";`;
   fs.writeFileSync("main.js", jsSource);

@@ -45,7 +45,9 @@ export function instrument(source) {
   const edits = [];
   const program = parse(source, { ecmaVersion: "latest", sourceType: "module", preserveParens: true });
   // Inner functions are visited first and the sort is stable, so functions that end together close in the right order.
-  full(program, (node) => edits.push(...(node.async ? editsOf(node, source) : redundantNaming(node, source))));
+  full(program, (/** @type {any} */ node) =>
+    edits.push(...(node.async ? editsOf(node, source) : redundantNaming(node, source))),
+  );
   let output = "";
   let copied = 0;
   for (const { start, end, text } of edits.sort((one, other) => one.start - other.start)) {

@@ -7,10 +7,11 @@ export function lineTable(code, { sources, mappings }, edits) {
   const records = [];
   let lineStart = 0;
   let nextEdit = 0;
+  /** @type {{ source: number, distance: number } | undefined} */
   let last;
   for (const [line, segments] of decode(mappings).entries()) {
     let shift = 0;
-    for (const [index, [column, source, sourceLine]] of segments.entries()) {
+    for (const [index, [column, source, sourceLine]] of /** @type {number[][]} */ (segments).entries()) {
       for (; edits[nextEdit]?.end <= lineStart + column; nextEdit++) {
         const { start, end, text } = edits[nextEdit];
         if (start >= lineStart) shift += text.length - (end - start);

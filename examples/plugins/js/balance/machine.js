@@ -28,7 +28,7 @@ function number(word) {
 export const { machine, snapshot, lifecycle, timers, upgrade } = memoryMachine({
   // The state: the value, and the term and log index of each leader change.
   value: 0n,
-  leaders: [],
+  leaders: /** @type {[bigint, number | bigint][]} */ ([]),
 
   apply(context, command) {
     const line = decode(command);

@@ -54,7 +54,7 @@ function put(context, store, key, value) {
   return "ok";
 }
 
-function scan(store, [start, end, limit], reverse) {
+function scan(store, /** @type {Uint8Array[]} */ [start, end, limit], reverse) {
   const maxCount = number(limit);
   if (maxCount === null) throw new Rejection(join("not a number: ", limit));
   const parts = [];

@@ -58,7 +58,7 @@ export class Converters {
     return (value) => {
       if (!Array.isArray(value)) return expected("an array");
       if (value.length < itemsMin) return expected(`${itemsMin} items`);
-      const items = [];
+      const items: unknown[] = [];
       try {
         for (let at = 0; at < value.length; at++) {
           items[at] = ((at < leading.length ? leading[at] : undefined) ?? rest)(value[at]);
@@ -163,7 +163,7 @@ export class Converters {
       const candidates = matching.length ? matching : branches;
       // A branch that knows all fields wins over one that would drop some.
       const attempts = new Set([...candidates.map(({ exact }) => exact), ...candidates.map(({ convert }) => convert)]);
-      const failures = [];
+      const failures: string[] = [];
       for (const attempt of attempts) {
         try {
           return attempt(value);

@@ -149,7 +149,7 @@ export class KeyCodec {
   }
 
   private split(key: Binary): (string | number | bigint)[] {
-    const parts = [];
+    const parts: (string | number | bigint)[] = [];
     for (let at = 0, end; at < key.length; at = end) {
       if (key[at] === TEXT_PART && (end = textEnd(key, at)) > at) {
         parts.push(readText(key, at + 1, end));

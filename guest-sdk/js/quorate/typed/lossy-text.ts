@@ -31,7 +31,7 @@ export function lossyText(bytes: Uint8Array): string {
 
 function replacingInvalid(bytes: Uint8Array): string {
   const { length } = bytes;
-  const points = [];
+  const points: number[] = [];
   for (let at = 0, count = 0; at < length;) {
     let point = bytes[at++] ?? 0;
     if (point >= 0xc2 && point <= 0xf4) {

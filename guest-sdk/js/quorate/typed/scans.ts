@@ -101,7 +101,7 @@ export function readPage<P extends Pair>(
   if (after !== undefined && (cursor === undefined || baseBytes + cursor.length > KEY_BYTES_MAX)) {
     throw invalidArguments(new Mismatch("expected the `next` cursor of a page", ["after"]));
   }
-  const rows = [];
+  const rows: { key: unknown; value: unknown }[] = [];
   let last: Pair | undefined;
   let valueBytes = 0;
   for (const pairs of source.scan(base, options, cursor, Math.min(limit + 1, PAGE_BATCH_ROWS_MAX))) {

@@ -93,7 +93,7 @@ export class Writers {
     const write = this.of(item);
     return (value) => {
       if (!isArray(value)) return expected("an array");
-      const items = [];
+      const items: string[] = [];
       try {
         for (let at = 0; at < value.length; at++) items[at] = write(value[at]);
       } catch (error) {

@@ -24,12 +24,12 @@ Object.defineProperty(globalThis, "$quorateAsync", {
   value: { enter: () => unfinished++, leave: () => unfinished--, reject },
 });
 
-// `catch`, `finally`, `Promise.all` and the other combinators call `then`.
-for (const [owner, name] of [
+// `catch`, `finally` and combinators invoke `then`.
+for (const [owner, name] of /** @type {const} */ ([
   [Promise.prototype, "then"],
   [globalThis, "queueMicrotask"],
   [Array, "fromAsync"],
-]) {
+])) {
   const original = owner[name];
   if (!original) continue;
   owner[name] = function (...values) {

@@ -1,4 +1,4 @@
-// `crypto` and `Math.random`, from the host's stream for the current call. Nothing is buffered between calls.
+// `crypto` and `Math.random`, from the host's stream for this call. Nothing is buffered.
 
 import { getRandomBytes } from "wasi:random/random@0.2.0";
 import settings from "./settings.js";
@@ -18,7 +18,7 @@ function draw(length) {
   return getRandomBytes(length);
 }
 
-globalThis.crypto = {
+/** @type {any} */ (globalThis).crypto = {
   getRandomValues(array) {
     if (!ArrayBuffer.isView(array) || array instanceof DataView || array[Symbol.toStringTag].startsWith("Float")) {
       throw new DOMException("getRandomValues expects a typed array of integers", "TypeMismatchError");
