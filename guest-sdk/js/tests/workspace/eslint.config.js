@@ -5,16 +5,25 @@ import ts from "typescript-eslint";
 const GLOBALS = ["console", "DOMException", "process", "TextDecoder", "URL"];
 
 export default defineConfig(
-  { ignores: ["**/globals.d.ts", "*/*/*/**/quorate"] },
+  // Copies of the SDK and of this directory.
+  { ignores: ["build", "*/*/*/**/quorate", "guest-sdk/js/tests/workspace"] },
   {
-    files: ["guest-sdk/js/toolchain/**/*.js", "examples/shop/payments.js"],
+    files: ["**/*.js"],
     extends: [js.configs.recommended],
     languageOptions: { globals: Object.fromEntries(GLOBALS.map((name) => [name, "readonly"])) },
+    rules: { "no-unused-vars": ["error", { varsIgnorePattern: "^_$" }] },
+  },
+  {
+    // A template shows all parameters that a function receives.
+    files: ["guest-sdk/js/template/**/*.js"],
+    rules: { "no-unused-vars": ["error", { args: "none" }] },
   },
   {
     files: ["**/*.ts"],
     extends: [js.configs.recommended, ts.configs.strictTypeChecked, ts.configs.stylisticTypeChecked],
-    languageOptions: { parserOptions: { project: "tsconfig.json", tsconfigRootDir: import.meta.dirname } },
+    languageOptions: {
+      parserOptions: { project: ["tsconfig.json", "tsconfig.engine.json"], tsconfigRootDir: import.meta.dirname },
+    },
     rules: {
       // The rule does not accept `throw ctx.reject()`, whose operand has the type `never`.
       "@typescript-eslint/only-throw-error": "off",

@@ -1,5 +1,5 @@
-//! Checks and tests the typed TypeScript guest SDK and the plugins that use it, with the client's compiler
-//! and linters. This runs on a copy of the sources in the cache.
+//! Checks and tests the JavaScript and TypeScript guest SDK and the plugins that use it, with the client's
+//! compiler and linters. This runs on a copy of the sources in the cache.
 
 use super::{Workspace, download, npm, share_tools, workspace};
 use crate::{cargo, clients::VECTORS, paths, stamp};
@@ -8,15 +8,19 @@ use std::{fs, path::PathBuf};
 
 const SDK: &str = "guest-sdk/js/quorate";
 const TEMPLATE: &str = "guest-sdk/js/template/typed";
+const TOOLCHAIN: &str = "guest-sdk/js/toolchain";
 /// The directory with the npm package and the tools' settings, which becomes the root of the copy.
 const ROOT: &str = "guest-sdk/js/tests/workspace";
 /// The sources to copy. They keep their paths, so that relative imports work.
-const SOURCES: [&str; 7] = [
+const SOURCES: [&str; 10] = [
     "guest-sdk/js",
+    "tests/conformance/relay/js",
+    "tests/execution/programs/js",
     "tests/typed/typescript",
     "examples/bank",
     "examples/booking/checks",
     "examples/booking/seats",
+    "examples/plugins/js",
     "examples/shop",
     "benchmarks/peers/transfers",
 ];
@@ -25,7 +29,11 @@ const INDEX_VECTORS: &str = "tests/typed/indexes.json";
 pub(super) fn check(workspace: &Workspace) -> Result<()> {
     let copy = prepare(workspace)?;
     let inputs = [copy.clone(), workspace.source.join("package-lock.json")];
-    workspace.run_if_changed("sdk-check", &inputs, || cargo::run(&mut npm(&copy, &["run", "check"])))
+    workspace.run_if_changed("sdk-check", &inputs, || {
+        // The optional packages are native binaries without types. Some were never published, which `npm ci` can refuse.
+        download(&mut npm(&copy.join(TOOLCHAIN), &["install", "--no-save", "--omit=optional"]))?;
+        cargo::run(&mut npm(&copy, &["run", "check"]))
+    })
 }
 
 pub(super) fn test(workspace: &Workspace) -> Result<()> {
