@@ -46,6 +46,7 @@ func init() {
 
 //go:nosplit
 //go:wasmexport cabi_realloc
+//lint:ignore U1000 The host calls it.
 func cabiRealloc(old unsafe.Pointer, oldLength, alignment, length uint32) unsafe.Pointer {
 	if early.closed {
 		return abi.Allocate(old, oldLength, alignment, length)

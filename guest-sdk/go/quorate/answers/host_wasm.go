@@ -10,6 +10,7 @@ import (
 )
 
 //go:wasmexport quorate:machine/answers@0.1.0#answered
+//lint:ignore U1000 The host calls it.
 func exportAnswered(
 	index uint64, ordinal uint32, timeMs uint64,
 	origin unsafe.Pointer, originLength uint32,
@@ -28,6 +29,7 @@ func exportAnswered(
 }
 
 //go:wasmexport cabi_post_quorate:machine/answers@0.1.0#answered
+//lint:ignore U1000 The host calls it.
 func exportAnsweredPost(unsafe.Pointer) {
 	abi.End()
 }

@@ -10,6 +10,7 @@ import (
 )
 
 //go:wasmexport quorate:machine/lifecycle@0.1.0#leader-start
+//lint:ignore U1000 The host calls it.
 func exportLeaderStart(term uint64) {
 	if exported.LeaderStart != nil {
 		exported.LeaderStart(&quorate.Callback{}, term)
@@ -18,6 +19,7 @@ func exportLeaderStart(term uint64) {
 }
 
 //go:wasmexport quorate:machine/lifecycle@0.1.0#leader-stop
+//lint:ignore U1000 The host calls it.
 func exportLeaderStop(term uint64) {
 	if exported.LeaderStop != nil {
 		exported.LeaderStop(&quorate.Callback{}, term)
@@ -26,6 +28,7 @@ func exportLeaderStop(term uint64) {
 }
 
 //go:wasmexport quorate:machine/lifecycle@0.1.0#start-following
+//lint:ignore U1000 The host calls it.
 func exportStartFollowing(leader, term uint64) {
 	if exported.StartFollowing != nil {
 		exported.StartFollowing(&quorate.Callback{}, leader, term)
@@ -34,6 +37,7 @@ func exportStartFollowing(leader, term uint64) {
 }
 
 //go:wasmexport quorate:machine/lifecycle@0.1.0#stop-following
+//lint:ignore U1000 The host calls it.
 func exportStopFollowing(leader, term uint64) {
 	if exported.StopFollowing != nil {
 		exported.StopFollowing(&quorate.Callback{}, leader, term)
@@ -42,6 +46,7 @@ func exportStopFollowing(leader, term uint64) {
 }
 
 //go:wasmexport quorate:machine/lifecycle@0.1.0#configuration-committed
+//lint:ignore U1000 The host calls it.
 func exportConfiguration(index uint64, voters unsafe.Pointer, voterCount uint32, learners unsafe.Pointer, learnerCount uint32) {
 	if exported.ConfigurationCommitted != nil {
 		exported.ConfigurationCommitted(&quorate.Callback{}, index,
@@ -51,6 +56,7 @@ func exportConfiguration(index uint64, voters unsafe.Pointer, voterCount uint32,
 }
 
 //go:wasmexport quorate:machine/lifecycle@0.1.0#error
+//lint:ignore U1000 The host calls it.
 func exportError(data unsafe.Pointer, length uint32) {
 	if exported.Error != nil {
 		exported.Error(&quorate.Callback{}, string(abi.At(data, length)))
@@ -59,6 +65,7 @@ func exportError(data unsafe.Pointer, length uint32) {
 }
 
 //go:wasmexport quorate:machine/lifecycle@0.1.0#shutdown
+//lint:ignore U1000 The host calls it.
 func exportShutdown() {
 	if exported.Shutdown != nil {
 		exported.Shutdown(&quorate.Callback{})

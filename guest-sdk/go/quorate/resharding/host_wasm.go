@@ -11,6 +11,7 @@ import (
 )
 
 //go:wasmexport quorate:machine/resharding@0.1.0#release
+//lint:ignore U1000 The host calls it.
 func exportRelease(timeMs uint64, floor unsafe.Pointer, length, size uint32) unsafe.Pointer {
 	border, slice, err := exportedRelease(&quorate.Context{TimeMs: timeMs}, abi.At(floor, length), int(size))
 	if err != nil {
@@ -22,11 +23,13 @@ func exportRelease(timeMs uint64, floor unsafe.Pointer, length, size uint32) uns
 }
 
 //go:wasmexport cabi_post_quorate:machine/resharding@0.1.0#release
+//lint:ignore U1000 The host calls it.
 func exportReleasePost(unsafe.Pointer) {
 	abi.End()
 }
 
 //go:wasmexport quorate:machine/resharding@0.1.0#adopt
+//lint:ignore U1000 The host calls it.
 func exportAdopt(timeMs uint64) unsafe.Pointer {
 	slice := stream.ReadAll()
 	err := exportedAdopt(&quorate.Context{TimeMs: timeMs}, slice)
@@ -35,6 +38,7 @@ func exportAdopt(timeMs uint64) unsafe.Pointer {
 }
 
 //go:wasmexport cabi_post_quorate:machine/resharding@0.1.0#adopt
+//lint:ignore U1000 The host calls it.
 func exportAdoptPost(unsafe.Pointer) {
 	abi.End()
 }

@@ -25,22 +25,26 @@ func storeDeleteRange(start unsafe.Pointer, startLength uint32, hasEnd uint32, e
 func storeScan(start unsafe.Pointer, startLength uint32, hasEnd uint32, end unsafe.Pointer, endLength uint32, limit uint32, reverse uint32, result unsafe.Pointer)
 
 //go:wasmexport quorate:machine/machine@0.1.0#apply
+//lint:ignore U1000 The host calls it.
 func exportApply(index uint64, ordinal uint32, timeMs uint64, data unsafe.Pointer, length uint32) unsafe.Pointer {
 	context := &quorate.Context{Index: index, Ordinal: ordinal, TimeMs: timeMs}
 	return quorate.Answer(exported.Apply(context, Store{}, abi.At(data, length)))
 }
 
 //go:wasmexport cabi_post_quorate:machine/machine@0.1.0#apply
+//lint:ignore U1000 The host calls it.
 func exportApplyPost(unsafe.Pointer) {
 	abi.End()
 }
 
 //go:wasmexport quorate:machine/machine@0.1.0#query
+//lint:ignore U1000 The host calls it.
 func exportQuery(data unsafe.Pointer, length uint32) unsafe.Pointer {
 	return quorate.Answer(exported.Query(quorate.Host{}, View{}, abi.At(data, length)))
 }
 
 //go:wasmexport cabi_post_quorate:machine/machine@0.1.0#query
+//lint:ignore U1000 The host calls it.
 func exportQueryPost(unsafe.Pointer) {
 	abi.End()
 }
