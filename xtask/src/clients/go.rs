@@ -1,19 +1,22 @@
-//! Checks, installs and tests the Go client library. Also runs the native checks of the typed Go SDK, which
-//! use the same tools.
+//! Checks, installs and tests the Go client library. Also lints all other Go code, and runs the native tests of
+//! the typed Go SDK.
 
 use super::{
     Client, Language, Server,
     workspace::{self, Workspace},
 };
 use crate::{
-    availability::{download, require},
+    availability::{download, or_skip, require},
+    build_copy,
     cargo::run,
     paths,
 };
 use anyhow::{Context, Result, ensure};
 use std::{
+    collections::BTreeSet,
     env,
     ffi::{OsStr, OsString},
+    fmt::Write,
     fs,
     path::{Path, PathBuf},
     process::Command,
@@ -36,7 +39,23 @@ const GENERATED_PACKAGE: &str = "quoratev1";
 /// The directory of `probe`, the test plugin of the typed SDK, which also contains the SDK's tests.
 const PROBE: &str = "tests/typed/go";
 const SDK: &str = "guest-sdk/go";
+const TYPED_TEMPLATE: &str = "guest-sdk/go/template/typed";
+/// The file that marks a directory as a plugin.
+const PLUGIN_SOURCE: &str = "machine.go";
 const PROTOS: [&str; 7] = ["commands", "consumers", "groups", "outbox", "plugins", "quorate", "ranges"];
+
+/// A platform for which code is linted. Empty values select the host.
+struct Target {
+    name: &'static str,
+    os: &'static str,
+    architecture: &'static str,
+    vet_flags: &'static [&'static str],
+}
+
+const NATIVE: Target = Target { name: "native", os: "", architecture: "", vet_flags: &[] };
+/// `cabi_realloc` converts an address in static memory to a pointer, and `go vet` cannot ignore a single line.
+const WASM: Target =
+    Target { name: "wasm", os: "wasip1", architecture: "wasm", vet_flags: &["-unsafeptr=false"] };
 
 /// Returns a command that prefers the Go from `cargo xtask setup --go`, and never downloads a toolchain.
 fn program(name: impl AsRef<OsStr>, directory: &Path) -> Command {
@@ -60,66 +79,84 @@ fn check_toolchain() -> Result<()> {
     require("Go", &mut go(Path::new("/"), &["version"]), VERSION_MIN)
 }
 
+/// Checks every Go file in the repository. Each project has its own stamp, because some have large dependencies.
 fn check(workspace: &Workspace) -> Result<()> {
     let checkout = paths::checkout();
-    let inputs = [workspace.source.clone(), workspace::protos(), checkout.join(SDK), checkout.join(PROBE)];
-    workspace.run_if_changed("check", &inputs, || run_checks(workspace))
+    let mut files = build_copy::list(checkout)?;
+    files.retain(|file| file.extension().is_some_and(|extension| extension == "go"));
+    check_format(&files)?;
+    let tools = build_tools(workspace)?;
+    for project in files.iter().map(|file| project_of(file)).collect::<Result<BTreeSet<_>>>()? {
+        let module = module_of(workspace, project)?;
+        let is_guest = project.starts_with(SDK) || module.join(PLUGIN_SOURCE).exists();
+        let targets: &[Target] = if is_guest { &[NATIVE, WASM] } else { &[NATIVE] };
+        let (step, inputs) = (format!("lint/{}", project.display()), [&module, Path::new("tools/go.mod")]);
+        let subject = format!("the lints of {}", project.display());
+        let result = workspace.run_if_changed(&step, &inputs, || lint(workspace, &tools, &module, targets));
+        or_skip(&subject, result).context(subject)?;
+    }
+    workspace.run_if_changed("check", &[&workspace.source, &workspace::protos()], || {
+        workspace::ensure_fresh(&run_generator(workspace, &tools)?, &workspace.source.join(GENERATED_PACKAGE))
+    })
 }
 
-fn run_checks(workspace: &Workspace) -> Result<()> {
-    let source = workspace.copy_sources()?;
-    let directories = ["clients/go", SDK, PROBE];
-    let format = program("gofmt", paths::checkout())
-        .args(["-s", "-d"])
-        .args(directories)
-        .output()
-        .context("cannot start gofmt")?;
+fn check_format(files: &BTreeSet<PathBuf>) -> Result<()> {
+    let mut gofmt = program("gofmt", paths::checkout());
+    let format = gofmt.args(["-s", "-d"]).args(files).output().context("cannot start gofmt")?;
     ensure!(
         format.status.success() && format.stdout.is_empty(),
-        "run `gofmt -s -w {}`:\n{}",
-        directories.join(" "),
+        "run `gofmt -s -w .`:\n{}",
         String::from_utf8_lossy(&[format.stdout, format.stderr].concat())
     );
-    download(&mut go(&source, &["mod", "download"]))?;
-    let tools = build_tools(workspace)?;
-    workspace::ensure_fresh(&run_generator(workspace, &tools)?, &workspace.source.join(GENERATED_PACKAGE))?;
-    let lint = |module: &Path, packages: &[&str]| {
-        run(go(module, &["vet"]).args(packages))?;
-        run(program(tools.join("staticcheck"), module).args(packages))
-    };
-    let [probe, template] = typed_plugins(workspace)?;
-    // Parts of the SDK's other packages are unused outside WebAssembly.
-    lint(
-        &probe,
-        &[
-            ".",
-            "./stub",
-            "quorate/admitusers",
-            "quorate/caller",
-            "quorate/internal/...",
-            "quorate/keyspace",
-            "quorate/outbox",
-            "quorate/ranges",
-            "quorate/typed/...",
-        ],
-    )?;
-    [source.join("tools"), source, template].iter().try_for_each(|module| lint(module, &["./..."]))
+    Ok(())
 }
 
-/// Returns the modules of the probe and of a project created from the typed template.
-fn typed_plugins(workspace: &Workspace) -> Result<[PathBuf; 2]> {
-    let (sdk, project) = (paths::checkout().join(SDK), workspace.cache.join("template"));
-    workspace::mirror(&sdk.join("template/typed"), &project)?;
-    workspace::mirror(&sdk.join("quorate"), &project.join("quorate"))?;
-    Ok([paths::checkout().join(PROBE), project])
+fn lint(workspace: &Workspace, tools: &Path, module: &Path, targets: &[Target]) -> Result<()> {
+    download(&mut go(module, &["mod", "download"]))?;
+    let mut matrix = String::new();
+    for Target { name, os, architecture, vet_flags } in targets {
+        let platform = [("GOOS", os), ("GOARCH", architecture)];
+        run(go(module, &["vet"]).args(*vet_flags).arg("./...").envs(platform))?;
+        writeln!(matrix, "{name}: GOOS={os} GOARCH={architecture}")?;
+    }
+    // With a matrix, code counts as unused only if no target uses it.
+    let path = workspace.cache.join("matrix");
+    workspace::write(&path, matrix)?;
+    run(program(tools.join("staticcheck"), module).args(["-matrix", "./..."]).stdin(fs::File::open(path)?))
+}
+
+/// Returns the directory of the module or plugin that contains `file`. Both are relative to the checkout.
+fn project_of(file: &Path) -> Result<&Path> {
+    let contains = |directory: &Path, name| paths::checkout().join(directory).join(name).exists();
+    file.ancestors()
+        .find(|directory| contains(directory, "go.mod") || contains(directory, PLUGIN_SOURCE))
+        .with_context(|| format!("cannot lint {}, which belongs to no Go module", file.display()))
+}
+
+/// Returns the directory in which Go can build `project`. A plugin without the SDK, such as a template, is completed
+/// in the cache.
+fn module_of(workspace: &Workspace, project: &Path) -> Result<PathBuf> {
+    let source = paths::checkout().join(project);
+    if !source.join(PLUGIN_SOURCE).exists() || source.join("quorate").exists() {
+        return Ok(source);
+    }
+    let (sdk, module) = (paths::checkout().join(SDK), workspace.cache.join("plugins").join(project));
+    workspace::mirror(&source, &module)?;
+    workspace::mirror(&sdk.join("quorate"), &module.join("quorate"))?;
+    if !module.join("go.mod").exists() {
+        fs::copy(sdk.join("template/go.mod"), module.join("go.mod")).context("cannot copy go.mod")?;
+    }
+    Ok(module)
 }
 
 /// Builds the tools that `tools/go.mod` pins, and returns their directory.
 fn build_tools(workspace: &Workspace) -> Result<PathBuf> {
     let module = workspace.copy_sources()?.join("tools");
     let tools = workspace.cache.join("tools");
-    download(&mut go(&module, &["mod", "download"]))?;
-    run(go(&module, &["install", "-buildvcs=false", "tool"]).env("GOBIN", &tools))?;
+    workspace.run_if_changed("tools", &["tools"], || {
+        download(&mut go(&module, &["mod", "download"]))?;
+        run(go(&module, &["install", "-buildvcs=false", "tool"]).env("GOBIN", &tools))
+    })?;
     Ok(tools)
 }
 
@@ -170,7 +207,8 @@ fn api_listing_command(workspace: &Workspace) -> Result<Vec<OsString>> {
 fn test(workspace: &Workspace, server: &Server) -> Result<()> {
     // Go's test cache does not notice a new server binary or new vectors.
     let arguments = ["test", "-count=1", "-timeout=5m", "-vet=off"];
-    for module in typed_plugins(workspace)? {
+    for project in [PROBE, TYPED_TEMPLATE] {
+        let module = module_of(workspace, Path::new(project))?;
         run(go(&module, &arguments).args([".", "quorate/typed/access"]))?;
     }
     let mut tests = go(&workspace.cache.join("application"), &arguments);
