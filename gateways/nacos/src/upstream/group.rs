@@ -109,6 +109,7 @@ impl Group {
     }
 
     pub(crate) fn record_answer(&self) {
+        *self.exceeded_limit.lock() = None;
         self.update(|_| Silence::default());
     }
 
