@@ -47,14 +47,14 @@ impl Workspace {
         work: impl FnOnce() -> Result<()>,
     ) -> Result<()> {
         let name = self.source.file_name().unwrap_or_default();
-        let tasks = paths::checkout().join("xtask/src/clients").join(name).with_extension("rs");
-        let inputs = inputs.iter().map(|input| self.source.join(input)).chain([tasks]);
-        stamp::run_if_changed(
-            &self.cache.join(format!("{step}.stamp")),
-            &versions::of(&name.to_string_lossy()),
-            inputs,
-            work,
-        )
+        let tasks = paths::checkout().join("xtask/src/clients").join(name);
+        let tasks = [tasks.with_extension("rs"), tasks].into_iter().filter(|path| path.exists());
+        let inputs: Vec<_> = inputs.iter().map(|input| self.source.join(input)).chain(tasks).collect();
+        // A stamp ignores the name of an input, but renaming a module can break its imports.
+        let names: Vec<_> =
+            inputs.iter().filter_map(|input| input.strip_prefix(paths::checkout()).ok()).collect();
+        let context = format!("{} {names:?}", versions::of(&name.to_string_lossy()));
+        stamp::run_if_changed(&self.cache.join(format!("{step}.stamp")), &context, inputs, work)
     }
 }
 
