@@ -132,6 +132,13 @@ pub(crate) fn list(root: &Path) -> Result<BTreeSet<PathBuf>> {
     Ok(found)
 }
 
+/// Returns the relative paths of the checkout's source files that have one of these extensions.
+pub(crate) fn with_extensions(extensions: &[&str]) -> Result<BTreeSet<PathBuf>> {
+    let mut files = list(paths::checkout())?;
+    files.retain(|file| extensions.iter().any(|wanted| file.extension().unwrap_or_default() == *wanted));
+    Ok(files)
+}
+
 /// What git records of a file.
 #[derive(Debug, PartialEq, Eq)]
 enum Content {

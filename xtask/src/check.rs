@@ -95,12 +95,6 @@ fn install(name: &str, version: &str) -> Result<PathBuf> {
     }
 }
 
-/// Returns the relative paths of the source files whose absolute path satisfies `select`.
-fn sources(select: impl Fn(&Path) -> bool) -> Result<Vec<PathBuf>> {
-    let root = paths::checkout();
-    Ok(build_copy::list(root)?.into_iter().filter(|path| select(&root.join(path))).collect())
-}
-
 fn lint_c() -> Result<()> {
     let cppcheck = install("cppcheck", CPPCHECK_VERSION)?;
     // An installation that was moved finds its data only next to the program.
@@ -119,22 +113,20 @@ fn lint_c() -> Result<()> {
                 "-Iguest-sdk/c",
                 "-Iguest-sdk/c/quorate",
             ])
-            .args(sources(|path| {
-                path.extension().is_some_and(|extension| extension == "c" || extension == "cc")
-            })?),
+            .args(build_copy::with_extensions(&["c", "cc"])?),
     )
 }
 
 fn is_shell_script(path: &Path) -> bool {
-    path.extension().is_none_or(|extension| extension == "sh")
-        && fs::read_to_string(path).is_ok_and(|text| {
-            text.lines().next().is_some_and(|line| line.starts_with("#!") && line.contains("sh"))
-        })
+    fs::read_to_string(paths::checkout().join(path)).is_ok_and(|text| {
+        text.lines().next().is_some_and(|line| line.starts_with("#!") && line.contains("sh"))
+    })
 }
 
 fn lint_scripts() -> Result<()> {
     let shellcheck = install("shellcheck", SHELLCHECK_VERSION)?;
-    cargo::run(Command::new(&shellcheck).current_dir(paths::checkout()).args(sources(is_shell_script)?))?;
+    let scripts = build_copy::with_extensions(&["", "sh"])?.into_iter().filter(|path| is_shell_script(path));
+    cargo::run(Command::new(&shellcheck).current_dir(paths::checkout()).args(scripts))?;
     let mut actionlint = Command::new(install("actionlint", ACTIONLINT_VERSION)?);
     actionlint.current_dir(paths::checkout()).arg("-shellcheck").arg(shellcheck);
     cargo::run(actionlint.args([".github/workflows/release.yml", ".github/workflows/tests.yml"]))

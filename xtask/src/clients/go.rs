@@ -81,9 +81,7 @@ fn check_toolchain() -> Result<()> {
 
 /// Checks every Go file in the repository. Each project has its own stamp, because some have large dependencies.
 fn check(workspace: &Workspace) -> Result<()> {
-    let checkout = paths::checkout();
-    let mut files = build_copy::list(checkout)?;
-    files.retain(|file| file.extension().is_some_and(|extension| extension == "go"));
+    let files = build_copy::with_extensions(&["go"])?;
     check_format(&files)?;
     let tools = build_tools(workspace)?;
     for project in files.iter().map(|file| project_of(file)).collect::<Result<BTreeSet<_>>>()? {

@@ -7,8 +7,9 @@ use super::{
 };
 use crate::{
     availability::{download, require, unavailable},
+    build_copy,
     cargo::{run, succeeds},
-    paths, stamp,
+    paths,
 };
 use anyhow::{Context, Result};
 use std::{
@@ -70,15 +71,9 @@ fn check(workspace: &Workspace) -> Result<()> {
 
 /// Returns the absolute paths of the Python files in [`LINTED`].
 fn linted_files() -> Result<Vec<PathBuf>> {
-    let mut files = Vec::new();
-    for directory in LINTED.map(|path| paths::checkout().join(path)) {
-        files.extend(stamp::read_tree(&directory)?.into_keys().map(|path| directory.join(path)));
-    }
-    files.retain(|file| file.extension().is_some_and(|extension| extension == "py" || extension == "pyi"));
-    // Plugins link to the SDK, whose files are already listed.
-    files
-        .retain(|file| !file.ancestors().take_while(|path| *path != paths::checkout()).any(Path::is_symlink));
-    Ok(files)
+    let mut files = build_copy::with_extensions(&["py", "pyi"])?;
+    files.retain(|file| LINTED.iter().any(|directory| file.starts_with(directory)));
+    Ok(files.iter().map(|file| paths::checkout().join(file)).collect())
 }
 
 fn check_client(workspace: &Workspace, tools: &Path) -> Result<()> {
