@@ -3,8 +3,8 @@
 
 pub use crate::replicas::LogRecord;
 pub use quorate_node::monitoring::{
-    BacklogStatus, Condition, GroupStatus, Health, HealthIssue, Limit, LimitUsage, Observations,
-    OutboxReport, Problem, ReplicaReport, ReplicaRunState, obstacle_remedy, quota_conditions,
+    BacklogStatus, ClusterFacts, Condition, GroupStatus, Health, HealthIssue, Limit, LimitUsage,
+    Observations, OutboxReport, Problem, ReplicaReport, ReplicaRunState, obstacle_remedy,
 };
 
 use crate::{
@@ -25,6 +25,7 @@ use quorate_types::{GroupId, Level, NodeId};
 use std::{collections::BTreeSet, sync::Arc, time::SystemTime};
 
 /// Summarizes the local replicas. Callers must have checked the client's permissions.
+#[derive(Clone)]
 pub struct Monitor {
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) views: Arc<ReplicaViews>,

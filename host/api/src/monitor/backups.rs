@@ -9,10 +9,7 @@ use quorate_proto::v1;
 const OVERDUE_AFTER_MS_DEFAULT: u64 = 48 * 3_600_000;
 
 /// The backups that cover any part of `tenant`, or all backups if it is empty.
-pub(super) fn visible<'a>(
-    state: &'a CatalogState,
-    tenant: &'a str,
-) -> impl Iterator<Item = &'a BackupRecord> {
+fn visible<'a>(state: &'a CatalogState, tenant: &'a str) -> impl Iterator<Item = &'a BackupRecord> {
     state
         .backups()
         .filter(move |record| record.scope.tenant().is_none_or(|owner| matches_tenant(owner, tenant)))

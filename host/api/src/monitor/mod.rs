@@ -10,7 +10,6 @@ mod history;
 mod log_filter;
 mod logs;
 mod metrics;
-mod nacos;
 mod paging;
 mod problems;
 mod survey;

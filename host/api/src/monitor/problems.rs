@@ -1,17 +1,17 @@
 //! Collects the conditions that need attention.
 
 use super::{
-    Call, backups, nacos,
+    Call,
     paging::{count, page},
     survey::Survey,
 };
-use crate::{ApiError, access::matches_tenant, convert};
+use crate::{ApiError, access::matches_tenant};
 use quorate_proto::v1;
 use quorate_runtime::{
     NodeView,
-    monitor::{Condition, Problem, quota_conditions},
+    monitor::{ClusterFacts, Condition, Problem},
 };
-use quorate_types::Level;
+use quorate_types::{GroupId, Level, NodeId};
 
 pub(super) async fn list(
     mut call: Call,
@@ -23,36 +23,21 @@ pub(super) async fn list(
     let (coverage, observations) = (call.coverage(), survey.observations());
     let sees_cluster = call.auth.visible_tenant().is_none();
 
-    let mut conditions = Vec::new();
+    let applied_time_ms = |node: NodeId, group: GroupId| {
+        let mut replicas = survey.reports.get(&node).into_iter().flat_map(|report| &report.replicas);
+        replicas.find(|replica| replica.group == group.0).map_or(0, |replica| replica.applied_time_ms)
+    };
+    let facts = ClusterFacts {
+        state: &state,
+        usage: &usage,
+        observations: &observations,
+        applied_time_ms: &applied_time_ms,
+        now_ms: coverage.time_ms,
+    };
+    let mut conditions = facts.conditions(|tenant| matches_tenant(tenant, &request.tenant));
     conditions.extend(coverage.stale.then_some(Condition::NoQuorum(call.local_node())));
     conditions
         .extend((sees_cluster && state.level() < Level::SUPPORTED_MAX).then_some(Condition::Unfinalized));
-    let scopes = backups::visible(&state, &request.tenant).map(|record| &record.scope);
-    conditions.extend(
-        scopes.filter(|scope| state.is_backup_overdue(scope, coverage.time_ms)).map(Condition::BackupOverdue),
-    );
-    let issuers =
-        state.access().issuers().filter(|issuer| matches_tenant(issuer.name.owner(), &request.tenant));
-    let stale = issuers.filter(|issuer| issuer.has_stale_keys(coverage.time_ms));
-    conditions.extend(stale.map(|issuer| Condition::IssuerKeysStale(&issuer.name)));
-    for tenant in
-        state.access().tenants().filter(|tenant| matches_tenant(tenant.name.as_str(), &request.tenant))
-    {
-        let (name, share) = (tenant.name.as_str(), usage.get(&tenant.name).copied().unwrap_or_default());
-        conditions.extend(quota_conditions(name, &tenant.quotas, state.tenant_usage(name), share));
-    }
-    for group in state.groups().filter(|group| matches_tenant(group.name.tenant(), &request.tenant)) {
-        let issues = observations.status(group).issues;
-        let (name, kind, level) = (&group.name, group.kind, state.level());
-        conditions.extend(issues.into_iter().map(|issue| Condition::Group { name, kind, level, issue }));
-    }
-    conditions.extend(nacos::missing_gateways(
-        &state,
-        &request.tenant,
-        &survey,
-        &observations,
-        coverage.time_ms,
-    ));
     let mut problems: Vec<_> = conditions.into_iter().filter_map(Condition::problem).collect();
     for node in &survey.nodes {
         problems.extend(node_problems(node, survey.reports.get(&node.id), sees_cluster));
@@ -61,7 +46,7 @@ pub(super) async fn list(
     let critical = count(problems.iter().filter(|problem| problem.is_critical).count());
     let keyed = problems.into_iter().map(|problem| (problem.sort_key(), problem));
     let (problems, next_page_token, total) = page(keyed, request.page_size, &request.page_token)?;
-    let problems = problems.into_iter().map(to_wire).collect();
+    let problems = problems.into_iter().map(v1::Problem::from).collect();
     Ok(v1::ListProblemsResponse { problems, next_page_token, total, coverage: Some(coverage), critical })
 }
 
@@ -93,16 +78,4 @@ fn node_problems(
         problems.extend(condition(node.id, alarm).problem());
     }
     problems
-}
-
-fn to_wire(Problem { kind, is_critical, text, remedy, node, group, tenant }: Problem) -> v1::Problem {
-    v1::Problem {
-        kind: kind.to_owned(),
-        critical: is_critical,
-        text,
-        remedy,
-        node: convert::node_or_zero(node),
-        group: group.map(|name| name.to_string()).unwrap_or_default(),
-        tenant: tenant.unwrap_or_default(),
-    }
 }

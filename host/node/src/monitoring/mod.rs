@@ -1,13 +1,16 @@
 //! Derives the health of groups, and the cluster's problems, from the catalog and the nodes' reports.
 
+mod conditions;
 mod group_problems;
 mod health;
 mod limits;
+mod nacos;
 mod outbox;
 mod problems;
 #[cfg(test)]
 mod tests;
 
+pub use conditions::ClusterFacts;
 pub use health::{GroupStatus, Health, HealthIssue, Observations, ReplicaReport, ReplicaRunState};
 pub use limits::{Limit, LimitUsage, near_limits};
 pub use outbox::{BacklogStatus, OutboxReport, backlog_statuses, obstacle_remedy};

@@ -4,6 +4,7 @@
 
 use super::{HealthIssue, group_problems::group_problem, is_nearly_full};
 use quorate_catalog::{BackupScope, IssuerName, Quotas};
+use quorate_proto::v1;
 use quorate_types::{GroupName, Level, MachineKind, NodeId, TenantShare};
 use std::fmt::Display;
 
@@ -77,6 +78,20 @@ impl Problem {
             self.kind,
             self.text
         )
+    }
+}
+
+impl From<Problem> for v1::Problem {
+    fn from(Problem { kind, is_critical, text, remedy, node, group, tenant }: Problem) -> Self {
+        Self {
+            kind: kind.to_owned(),
+            critical: is_critical,
+            text,
+            remedy,
+            node: node.map_or(0, |node| node.0),
+            group: group.map(|name| name.to_string()).unwrap_or_default(),
+            tenant: tenant.unwrap_or_default(),
+        }
     }
 }
 

@@ -3,35 +3,27 @@
 //! Every gateway renews its lease with a command to each naming group, so an idle log proves that none is running. This
 //! needs no plugin data, and therefore works for operators and with every version of the plugin.
 
-use super::survey::Survey;
-use crate::access::matches_tenant;
+use super::{ClusterFacts, Condition};
 use quorate_catalog::{CatalogState, Group};
-use quorate_runtime::monitor::{Condition, Observations};
 use quorate_types::GroupName;
 use std::collections::BTreeMap;
 
 /// Six times the interval at which a gateway renews its lease.
 const SILENCE_MS_MAX: u64 = 30_000;
 
-/// At most one condition for each tenant that `tenant` selects. A group that is paused or has no leader is left out,
-/// because a running gateway cannot write to it either.
+/// At most one condition for each tenant of `groups`. A group that is paused or has no leader is left out, because a
+/// running gateway cannot write to it either.
 pub(super) fn missing_gateways<'a>(
-    state: &'a CatalogState,
-    tenant: &str,
-    survey: &Survey,
-    observations: &Observations,
-    now_ms: u64,
+    facts: &ClusterFacts<'a>,
+    groups: impl Iterator<Item = &'a Group>,
 ) -> Vec<Condition<'a>> {
+    let ClusterFacts { state, observations, applied_time_ms, now_ms, .. } = *facts;
     let is_idle = |group: &Group| {
-        let report = observations.status(group).leader.and_then(|leader| survey.reports.get(&leader));
-        let replica =
-            report.and_then(|report| report.replicas.iter().find(|replica| replica.group == group.id.0));
-        replica.is_some_and(|replica| {
-            replica.applied_time_ms > 0 && now_ms.saturating_sub(replica.applied_time_ms) > SILENCE_MS_MAX
-        })
+        let time_ms = observations.status(group).leader.map_or(0, |leader| applied_time_ms(leader, group.id));
+        time_ms > 0 && now_ms.saturating_sub(time_ms) > SILENCE_MS_MAX
     };
     let mut conditions = BTreeMap::new();
-    for group in state.groups().filter(|group| matches_tenant(group.name.tenant(), tenant)) {
+    for group in groups {
         if is_registry(state, group) && !state.is_paused(&group.name) && is_idle(group) {
             conditions.entry(group.name.tenant()).or_insert(Condition::NacosGatewayMissing(&group.name));
         }
