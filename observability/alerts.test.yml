@@ -52,6 +52,28 @@ tests:
             exp_annotations:
               summary: "1 requests per second are failing with NO_QUORUM"
               runbook: docs/operate/alerts.md#quoraterequestsfail
+  # One diverged replica is replaced between two scrapes. Another group has no majority to decide which one is wrong.
+  - interval: 1m
+    input_series:
+      - { series: 'quorate_replicas_broken{instance="one"}', values: "0 0 1x59 0x10" }
+      - { series: 'quorate_undecided_divergences_total{instance="two"}', values: "0 0 1x70" }
+    alert_rule_test:
+      - alertname: QuorateReplicasBroken
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: one }
+            exp_annotations:
+              summary: "1 replicas on one have diverged or were corrupt"
+              runbook: docs/operate/alerts.md#quoratereplicasbroken
+      - alertname: QuorateReplicasDisagree
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: two }
+            exp_annotations:
+              summary: "The replicas of a group led by two differ, and no majority agrees"
+              runbook: docs/operate/alerts.md#quoratereplicasdisagree
+      - { alertname: QuorateReplicasBroken, eval_time: 65m, exp_alerts: [] }
+      - { alertname: QuorateReplicasDisagree, eval_time: 65m, exp_alerts: [] }
   # A follower lags for a long time.
   - interval: 1m
     input_series:

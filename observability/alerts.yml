@@ -49,6 +49,20 @@ groups:
         annotations:
           summary: "{{ $value }} replicas on {{ $labels.instance }} have failed"
           runbook: docs/operate/alerts.md#quoratereplicasfailed
+      - alert: QuorateReplicasBroken
+        expr: quorate_replicas_broken > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} replicas on {{ $labels.instance }} have diverged or were corrupt"
+          runbook: docs/operate/alerts.md#quoratereplicasbroken
+      - alert: QuorateReplicasDisagree
+        expr: increase(quorate_undecided_divergences_total[1h]) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "The replicas of a group led by {{ $labels.instance }} differ, and no majority agrees"
+          runbook: docs/operate/alerts.md#quoratereplicasdisagree
       - alert: QuorateDiskFillsUp
         expr: quorate_disk_free_bytes / quorate_disk_size_bytes < 0.1
         for: 10m

@@ -106,6 +106,7 @@ impl ApplyWorker {
                         handles.metrics.state_syncs.add(1);
                         shared.progress().record_durable_index(index);
                     }
+                    Notice::DivergedWithoutMajority { .. } => handles.metrics.undecided_divergences.add(1),
                     Notice::Measured(size) => shared.progress().record_size(size),
                     Notice::MeasurementFailed { reason: message } => {
                         shared.progress().is_unreadable = true;

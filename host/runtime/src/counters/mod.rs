@@ -52,6 +52,8 @@ pub(crate) struct Metrics {
     pub(crate) snapshots_failed: Counter,
     pub(crate) snapshots_restored: Counter,
     pub(crate) state_syncs: Counter,
+    /// Comparisons in which a group's digests differed, and none had a majority.
+    pub(crate) undecided_divergences: Counter,
     /// The number of open live queries.
     pub(crate) live_queries: AtomicUsize,
     pub(crate) live_reruns: Counter,
@@ -80,6 +82,7 @@ impl Metrics {
             snapshots_failed: Counter::default(),
             snapshots_restored: Counter::default(),
             state_syncs: Counter::default(),
+            undecided_divergences: Counter::default(),
             live_queries: AtomicUsize::new(0),
             live_reruns: Counter::default(),
             audit_records_lost: Counter::default(),

@@ -2,6 +2,7 @@
 
 use super::{Family, Labels, NodeMetrics, outboxes, problems, retention};
 use crate::{
+    clock,
     cluster::has_lost_quorum,
     counters::label,
     inbox::RaftStats,
@@ -15,6 +16,9 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, atomic::Ordering},
 };
+
+/// How long a replaced replica still counts as broken. A replacement can finish between two scrapes.
+const REPLACED_REPORTED_MS: u64 = 3_600_000;
 
 /// The number of local replicas in each state.
 #[derive(Debug, Default)]
@@ -84,6 +88,16 @@ impl NodeMetrics {
                 "Replicas hosted on or assigned to this node.",
                 states.map(|(state, count)| (label("state", state), count)),
             ),
+            Family::gauge(
+                "quorate_replicas_broken",
+                "Diverged or corrupt replicas on this node, including those that were replaced in the last hour.",
+                self.broken_replicas(&catalog),
+            ),
+            Family::counter(
+                "quorate_undecided_divergences_total",
+                "Comparisons in which the replicas of a group led by this node differed, and no majority agreed.",
+                self.metrics.undecided_divergences.get(),
+            ),
             Family::gauge("quorate_replicas_leading", "Groups that this node leads.", counts.leading),
             Family::gauge("quorate_groups_frozen", "Frozen groups led by this node.", counts.frozen),
             Family::gauge(
@@ -100,6 +114,14 @@ impl NodeMetrics {
         families.extend(outboxes::families(&replicas, self.config.current().metrics_groups_max));
         families.extend(problems::families(&replicas, &catalog, &self.cluster.reachable()));
         families
+    }
+
+    /// Counts this node's alarms in the catalog, where they outlast a restart.
+    fn broken_replicas(&self, catalog: &CatalogState) -> usize {
+        let since_ms = clock::now().wall_ms.saturating_sub(REPLACED_REPORTED_MS);
+        let alarms = catalog.groups().filter(|group| group.phase.is_active()).flat_map(|group| &group.alarms);
+        let local = alarms.filter(|alarm| alarm.node == self.cluster.node());
+        local.filter(|alarm| alarm.ended_ms == 0 || alarm.ended_ms >= since_ms).count()
     }
 
     /// Returns the per-group series, excluding the catalog.
