@@ -14,6 +14,7 @@ use futures::{StreamExt, stream};
 use object_store::{Error as StoreError, ObjectStoreExt, path::Path};
 use prost::Message;
 use quorate_proto::errors;
+use quorate_tls::reword_tls_error;
 use quorate_types::{ClusterId, Level};
 use std::{error::Error, fmt::Display, io, iter};
 use tokio::task::spawn_blocking;
@@ -206,7 +207,7 @@ pub(super) fn store_error(action: &str, subject: impl Display, error: &StoreErro
     // A response body can echo the request, including its session token, so only the error code is kept.
     let summary = text.split(['<', '{', '\n']).next().unwrap_or_default();
     let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split('<').next()).unwrap_or_default();
-    let detail = format!("{summary}{code}").replace(char::is_control, " ");
+    let detail = format!("{}{code}", reword_tls_error(summary)).replace(char::is_control, " ");
     // `object_store` does not classify the failures of listings, so also match the HTTP status text.
     let is_denied = matches!(error, StoreError::PermissionDenied { .. } | StoreError::Unauthenticated { .. })
         || ["401 Unauthorized", "403 Forbidden"].iter().any(|status| summary.contains(status));

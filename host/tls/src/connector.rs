@@ -2,7 +2,7 @@
 
 use crate::{
     Certificates, PlaintextPolicy, TlsError, UnexpectedNode, configs::finish_client_config, files, node_name,
-    peer_verifier::find_wrapped, provider,
+    peer_verifier::find_wrapped, provider, reword_tls_error,
 };
 use futures::{FutureExt, future::BoxFuture};
 use http::Uri;
@@ -135,6 +135,7 @@ impl Connector {
                 if settings.plain != PlaintextPolicy::Everybody {
                     return Err(error);
                 }
+                let error = reword_tls_error(&error.to_string());
                 tracing::warn!(%node, %error, "TLS handshake failed; connecting to the node without TLS");
                 Ok(Box::new(connect_tcp(&uri).await?))
             }

@@ -85,7 +85,7 @@ fn describe_pem_error(error: &pem::Error) -> String {
 pub(crate) fn root_store(authorities: &[CertificateDer<'static>]) -> Result<RootCertStore, String> {
     let mut roots = RootCertStore::empty();
     for authority in authorities {
-        roots.add(authority.clone()).map_err(|error| error.to_string())?;
+        roots.add(authority.clone()).map_err(|error| crate::reword_tls_error(&error.to_string()))?;
     }
     Ok(roots)
 }

@@ -57,7 +57,9 @@ impl Identity {
                 "the key in {} belongs to another certificate; use the key that this one was issued for",
                 self.key_file.display()
             ),
-            Err(error) => format!("it is not a usable X.509 v3 certificate: {error}"),
+            Err(error) => {
+                crate::reword_tls_error(&format!("it is not a usable X.509 v3 certificate: {error}"))
+            }
         };
         Err(TlsError::in_file(&self.chain_file, reason))
     }

@@ -17,6 +17,7 @@ mod names;
 mod peer_verifier;
 mod settings;
 mod verify;
+mod wording;
 
 #[cfg(feature = "create")]
 pub use authority::{CertificateAndKey, CertificateAuthority};
@@ -30,6 +31,7 @@ pub use names::{certified_names, is_valid_name};
 pub use peer_verifier::{UnexpectedNode, is_certificate_refused};
 pub use settings::{PlaintextPolicy, PlaintextPolicyError, PublicCertificate, TlsSettings, node_name};
 pub use verify::verify_node_certificate;
+pub use wording::reword_tls_error;
 
 use std::sync::Arc;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};

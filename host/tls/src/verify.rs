@@ -1,6 +1,8 @@
 //! Checks a node's own certificates as its peers and clients will, and explains failures.
 
-use crate::{Lifetime, TlsError, files, identity::KEY_TYPES, names::alternative_names, provider};
+use crate::{
+    Lifetime, TlsError, files, identity::KEY_TYPES, names::alternative_names, provider, reword_tls_error,
+};
 use std::{
     slice,
     sync::Arc,
@@ -101,7 +103,7 @@ impl Verifiers {
         let expected = ServerName::try_from(name).map_err(|error| format!("{name}: {error}"))?;
         let time = UnixTime::since_unix_epoch(now.duration_since(UNIX_EPOCH).unwrap_or_default());
         let failed = |error: Error, usage| {
-            explain(&error, chain, name, usage, now).unwrap_or_else(|| error.to_string())
+            explain(&error, chain, name, usage, now).unwrap_or_else(|| reword_tls_error(&error.to_string()))
         };
         let as_server = self.server.verify_server_cert(leaf, intermediates, &expected, &[], time);
         as_server.map_err(|error| failed(error, "serverAuth"))?;

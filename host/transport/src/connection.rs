@@ -150,7 +150,7 @@ fn root_cause(error: &dyn Error) -> String {
     while let Some(source) = error.source() {
         error = source;
     }
-    error.to_string()
+    quorate_tls::reword_tls_error(&error.to_string())
 }
 
 #[cfg(test)]
