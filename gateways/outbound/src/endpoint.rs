@@ -14,6 +14,7 @@ use crate::{
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
 use quorate_client::{CallOutcome, Client, ClientError, ReceivedCall, v1::EndpointCall};
+use quorate_types::CALL_KEY_HEADER;
 use reqwest::{Request, StatusCode};
 use serde_json::json;
 use std::time::{Duration, Instant};
@@ -100,6 +101,9 @@ impl Endpoint {
                 return CallOutcome::Rejection(rejection.to_string().into());
             }
         };
+        // Log the key that the server sees, so that an operator can look the call up there.
+        let sent_key = request.headers().get(CALL_KEY_HEADER).and_then(|value| value.to_str().ok());
+        let key = sent_key.unwrap_or(key).to_owned();
         let failing_for = Duration::from_millis(call.failing_for_ms);
         // After a long outage or hold, the server may have forgotten the idempotency key.
         if failing_for > self.retry_for + LATE_ATTEMPT_MAX {

@@ -3,7 +3,7 @@
 use crate::retry::parse_retry_after;
 use reqwest::{
     Certificate, Client, Response, Url,
-    header::{HeaderMap, RETRY_AFTER},
+    header::{ACCEPT_ENCODING, HeaderMap, HeaderValue, RETRY_AFTER},
     redirect::Policy,
 };
 use std::{
@@ -32,7 +32,7 @@ pub(crate) const CONNECTION_HEADERS: [&str; 9] = [
 /// Fails if the CA certificates are unusable.
 pub fn client(
     url: &Url,
-    headers: HeaderMap,
+    mut headers: HeaderMap,
     authorities: Option<Vec<Vec<u8>>>,
     timeout: Duration,
 ) -> Result<Client, String> {
@@ -41,6 +41,8 @@ pub fn client(
         format!("cannot set up TLS: {reason}; install the system's CA certificates, or set `authorities`")
     };
     quorate_tls::install_default_provider();
+    // Without this header, a server may compress its response. The client could neither read that, nor mask secrets in it.
+    headers.entry(ACCEPT_ENCODING).or_insert(HeaderValue::from_static("identity"));
     // A redirect or a proxy would send the body and the secret headers to a host that is not configured.
     let mut builder = Client::builder()
         .redirect(Policy::none())
@@ -81,5 +83,5 @@ fn root_cause(error: reqwest::Error) -> String {
     while let Some(source) = cause.source() {
         cause = source;
     }
-    cause.to_string()
+    quorate_tls::reword_tls_error(&cause.to_string())
 }

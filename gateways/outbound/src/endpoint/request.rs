@@ -2,6 +2,7 @@
 
 use crate::http::CONNECTION_HEADERS;
 use quorate_client::v1::EndpointCall;
+use quorate_types::{CALL_KEY_HEADER, derive_call_key};
 use reqwest::{
     Method, Request, Url,
     header::{CONTENT_LENGTH, HeaderMap, HeaderName, HeaderValue},
@@ -14,10 +15,9 @@ const HEADERS_MAX: usize = 64;
 const HEADER_NAME_BYTES_MAX: usize = 128;
 /// The number of layers of percent-encoding that a path may have. Each proxy before a server may remove one.
 const ENCODINGS_MAX: usize = 3;
-const IDEMPOTENCY_KEY: &str = "idempotency-key";
-/// The headers that neither a plugin nor the configuration can set. A secret in a compressed or partial response
-/// could not be masked.
-pub(crate) const RESERVED_HEADERS: [&str; 3] = [IDEMPOTENCY_KEY, "accept-encoding", "range"];
+/// The headers that are never copied from a plugin or the configuration. A secret in a compressed or partial
+/// response could not be masked.
+pub(crate) const RESERVED_HEADERS: [&str; 3] = [CALL_KEY_HEADER, "accept-encoding", "range"];
 /// The prefixes of the headers with which servers and proxies replace a request's method, host, path or client.
 const OVERRIDE_PREFIXES: [&str; 10] = [
     "forwarded",
@@ -77,9 +77,11 @@ impl AllowList {
         };
         let mut request = Request::new(method.clone(), self.url(&head.path)?);
         *request.headers_mut() = self.headers(&head.headers)?;
-        let key =
-            HeaderValue::from_str(&call.idempotency_key).map_err(|_| "the idempotency key is invalid")?;
-        request.headers_mut().insert(IDEMPOTENCY_KEY, key);
+        let tenant = call.sender.split('/').next().unwrap_or_default();
+        let own_key = derive_call_key(tenant, head.headers.iter().map(|(name, value)| (&**name, &**value)))?;
+        let key = HeaderValue::from_str(own_key.as_ref().unwrap_or(&call.idempotency_key))
+            .map_err(|_| "the idempotency key is invalid")?;
+        request.headers_mut().insert(CALL_KEY_HEADER, key);
         if !body.is_empty() {
             // A server that ignores the body of such a request would read it as the next request.
             if method.is_safe() {
@@ -120,7 +122,7 @@ impl AllowList {
             return Err(format!("a request has at most {HEADERS_MAX} headers"));
         }
         let mut headers = HeaderMap::new();
-        for (name, value) in given {
+        for (name, value) in given.iter().filter(|(name, _)| !name.eq_ignore_ascii_case(CALL_KEY_HEADER)) {
             let parsed = HeaderName::from_bytes(name.as_bytes()).ok();
             let name = parsed
                 .filter(|_| name.len() <= HEADER_NAME_BYTES_MAX)

@@ -66,7 +66,7 @@ fn paths_stay_within_the_base() {
 fn reserved_headers_and_malformed_messages_are_refused() {
     let allowed = endpoint(BASE).allowed;
     let refusal = |call: EndpointCall| allowed.request(&call).unwrap_err();
-    let reserved = "X-Api-Key x_api.key Host Content-Length Transfer-Encoding Idempotency-Key Accept-Encoding \
+    let reserved = "X-Api-Key x_api.key Host Content-Length Transfer-Encoding Idempotency_Key Accept-Encoding \
         X-HTTP-Method-Override X-Forwarded-Host X-Original-URL";
     for name in reserved.split(' ') {
         assert!(refusal(post("/", &json!({ name: "a" }))).ends_with("is reserved"), "{name}");
@@ -75,6 +75,8 @@ fn reserved_headers_and_malformed_messages_are_refused() {
         (post("/", &json!({ "a": "b\r\nc: d" })), "control character"),
         (post("/", &json!({ "a b": "c" })), "is invalid"),
         (post("/", &json!({ "a": "1", "A": "2" })), "is repeated"),
+        (post("/", &json!({ "idempotency-key": "1", "Idempotency-Key": "2" })), "is repeated"),
+        (post("/", &json!({ "idempotency-key": "" })), "is empty"),
         (post("/", &(0..65).map(|name| (name.to_string(), "a")).collect()), "at most 64"),
         (EndpointCall { key: "a".into(), ..post("/", &json!({})) }, "must be empty"),
         (call(String::new()), "JSON object"),
@@ -84,6 +86,20 @@ fn reserved_headers_and_malformed_messages_are_refused() {
     ] {
         assert!(refusal(call).contains(expected), "{expected}");
     }
+}
+
+#[test]
+fn own_idempotency_key_depends_only_on_its_text_and_the_tenant() {
+    let allowed = endpoint(BASE).allowed;
+    let sent = |sender: &str, name: &str, key: &str| {
+        let call = EndpointCall { sender: sender.to_owned(), ..post("/", &json!({ name: key })) };
+        allowed.request(&call).unwrap().headers()["idempotency-key"].clone()
+    };
+    let expected = "9d5ef8d261cb9806992622808976ce47";
+    assert_eq!(sent("acme/payouts", "Idempotency-Key", "payout-7"), expected);
+    assert_eq!(sent("acme/copy", "idempotency-key", "payout-7"), expected);
+    assert_ne!(sent("other/payouts", "idempotency-key", "payout-7"), expected);
+    assert_ne!(sent("acme/payouts", "idempotency-key", "payout-7\n\u{e9}"), expected);
 }
 
 #[test]
@@ -116,8 +132,14 @@ async fn attempt(response: &str, failing_for_ms: u64) -> CallOutcome {
         while !request.ends_with("\r\n\r\n") {
             request.push(stream.read_u8().await.unwrap().into());
         }
-        for part in ["POST /v1/a?b HTTP", "\nc: d\r", "idempotency-key: key\r", "content-length: 0\r", SECRET]
-        {
+        for part in [
+            "POST /v1/a?b HTTP",
+            "\nc: d\r",
+            "idempotency-key: key\r",
+            "content-length: 0\r",
+            "accept-encoding: identity\r",
+            SECRET,
+        ] {
             assert!(request.contains(part), "{part}: {request}");
         }
         stream.write_all(format!("HTTP/1.1 {response}").as_bytes()).await.unwrap();

@@ -2,7 +2,7 @@
 
 use super::{BODY_BYTES_MAX, PostError, Receiver, ReceiverOptions};
 use bytes::Bytes;
-use quorate_tls::CertificateAuthority;
+use quorate_tls::{CertificateAndKey, CertificateAuthority};
 use reqwest::header::HeaderMap;
 use std::{sync::Arc, time::Duration};
 use tokio::{
@@ -94,12 +94,9 @@ async fn connection_error_does_not_quote_the_url() {
     assert!(error.message.contains("refused") && !error.message.contains("private"), "{error:?}");
 }
 
-#[tokio::test]
-async fn certificate_must_come_from_a_configured_authority() {
+/// Starts a server with this certificate, and returns its URL.
+async fn serve_tls(issued: &CertificateAndKey) -> String {
     quorate_tls::install_default_provider();
-    let (authority, root) = CertificateAuthority::create("receiver").unwrap();
-    let (_, other_root) = CertificateAuthority::create("other").unwrap();
-    let issued = authority.issue(vec!["127.0.0.1".to_owned()], Duration::from_secs(86_400)).unwrap();
     let chain = vec![CertificateDer::from_pem_slice(issued.certificate.as_bytes()).unwrap()];
     let key = PrivateKeyDer::from_pem_slice(issued.key.as_bytes()).unwrap();
     let provider = Arc::clone(tokio_rustls::rustls::crypto::CryptoProvider::get_default().unwrap());
@@ -114,7 +111,23 @@ async fn certificate_must_come_from_a_configured_authority() {
             }
         }
     });
+    url
+}
+
+#[tokio::test]
+async fn self_signed_ca_certificate_of_a_server_is_named_as_the_cause() {
+    let (_, root) = CertificateAuthority::create("receiver").unwrap();
+    let error = post(&serve_tls(&root).await, Some(&root.certificate), LONG).await.unwrap_err();
+    assert!(error.message.contains("it is a CA certificate (CA:TRUE), as self-signed"), "{error:?}");
+}
+
+#[tokio::test]
+async fn certificate_must_come_from_a_configured_authority() {
+    let (authority, root) = CertificateAuthority::create("receiver").unwrap();
+    let (_, other_root) = CertificateAuthority::create("other").unwrap();
+    let issued = authority.issue(vec!["127.0.0.1".to_owned()], Duration::from_secs(86_400)).unwrap();
+    let url = serve_tls(&issued).await;
     post(&url, Some(&root.certificate), LONG).await.unwrap();
     let error = post(&url, Some(&other_root.certificate), LONG).await.unwrap_err();
-    assert!(error.message.contains("certificate"), "{error:?}");
+    assert!(error.message.contains("its issuer is not a trusted CA"), "{error:?}");
 }
