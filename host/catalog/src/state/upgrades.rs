@@ -122,6 +122,59 @@ impl CatalogState {
         group.range.is_some() || self.level() >= Level::RELEASE_0_4
     }
 
+    /// Whether a recovered group has repeated an upgrade or reconfiguration, with the opposite of the recorded
+    /// outcome. The indexes of the two say nothing about their order, because the recovery rewound the log.
+    #[must_use]
+    pub fn is_outcome_reversed(&self, group: &Group, record: &ActivationRecord) -> bool {
+        let is_reversed = |upgrade: &Upgrade| {
+            (upgrade.number, &upgrade.edit) == (record.number, &record.edit)
+                && (upgrade.edit.is_some() || upgrade.digest == record.plugin)
+                && upgrade.outcome.as_ref().is_some_and(|outcome| outcome.index.is_some())
+                && upgrade.has_succeeded() == record.failure.is_some()
+        };
+        self.level() >= Level::RELEASE_0_5 && group.epoch > 0 && group.upgrades.iter().any(is_reversed)
+    }
+
+    /// Replaces the recorded outcome. The group's version and settings become those that it has once it has also
+    /// repeated the later changes. If the report is a former leader's, the current leader reverses it again.
+    fn reverse_outcome(
+        &self,
+        group: &mut Group,
+        record: &ActivationRecord,
+        settings: Option<&GroupSettings>,
+    ) -> Option<String> {
+        let position = group.upgrades.iter().position(|upgrade| upgrade.number == record.number)?;
+        let initial_settings = group.initial_settings();
+        let (upgrade, later) = group.upgrades[position..].split_first_mut()?;
+        let failure = record.failure.as_deref().map(|cause| truncate_text(cause, FAILURE_BYTES_MAX));
+        let result = failure.as_ref().map_or("succeeded".to_owned(), |cause| format!("failed: {cause}"));
+        let audit_text =
+            format!("after a recovery, the change of group {} to {} {result}", group.name, upgrade.target());
+        upgrade.outcome =
+            Some(UpgradeOutcome { index: Some(record.index), time_ms: record.time_ms, failure });
+        if upgrade.edit.is_some() {
+            let edits =
+                later.iter().filter(|next| next.has_succeeded()).filter_map(|next| next.edit.as_ref());
+            let reported = settings.unwrap_or(&initial_settings).clone();
+            let settings = edits.fold(reported, |settings, edit| edit.applied_to(&settings));
+            adopt_settings(group, &settings);
+            return Some(audit_text);
+        }
+        let running = if upgrade.has_succeeded() { &upgrade.to } else { &upgrade.from }.clone();
+        for next in later.iter_mut().filter(|next| next.edit.is_none()) {
+            next.from = running.clone();
+            if next.has_succeeded() {
+                return Some(audit_text);
+            }
+        }
+        // The version may have been removed since.
+        let activated = group.upgrades[..=position].iter().rfind(|upgrade| upgrade.to == running);
+        let published = self.require_plugin(&running).ok().map(|plugin| plugin.digest);
+        group.digest = activated.map(|upgrade| upgrade.digest).or(published).unwrap_or(group.initial_plugin);
+        group.plugin = running;
+        Some(audit_text)
+    }
+
     /// Records the outcome of the log entry that activates an upgrade. The group's own log is authoritative,
     /// even if the upgrade was canceled or superseded in the meantime.
     ///
@@ -135,6 +188,11 @@ impl CatalogState {
     ) -> ChangeResult {
         let group = self.require_group(id)?;
         let mut group = group.clone();
+        if self.is_outcome_reversed(&group, record) {
+            let audit_text = self.reverse_outcome(&mut group, record, settings);
+            self.put_group(&group);
+            return Ok((CatalogReply::Group(group), audit_text));
+        }
         let activated_at = |upgrade: &Upgrade| upgrade.outcome.as_ref()?.index;
         // A recovery may have rewound the log below the indexes of earlier upgrades.
         let is_rewound = self.repeats_lost_upgrades(&group);

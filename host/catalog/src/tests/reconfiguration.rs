@@ -3,8 +3,8 @@
 use super::{
     changes::expect_refused,
     fixtures::{
-        apply_all, cancel_upgrade, create_group, group, publish, register_as, report_activation, rollback,
-        sample_catalog, upgrade,
+        apply_all, cancel_upgrade, create_group, group, publish, raise_level, register_as, report_activation,
+        report_recovery, rollback, sample_catalog, upgrade,
     },
 };
 use crate::{
@@ -202,4 +202,20 @@ fn event_retention_requires_newer_cluster_protocol_version_and_respects_size_quo
         assert!(matches!(expect_refused(&mut state, change), CatalogError::QuotaExceeded { .. }));
     }
     request_and_complete(&mut state, reconfigure(None, &[(TIME, 1), (SIZE, 4_096)]));
+}
+
+#[test]
+fn failed_repeat_of_a_lost_reconfiguration_undoes_only_its_own_settings() {
+    let mut state = with_group();
+    apply_all(&mut state, [raise_level(&[1, 2, 3, 4])]);
+    request_and_complete(&mut state, reconfigure(None, &[(FUEL, 20_000)]));
+    let repeat = report_outcome(&state, Some("the state does not load"));
+    request_and_complete(&mut state, reconfigure(None, &[("timers_max", 7)]));
+    let survivor = group(&state, "acme/a").members[0];
+    apply_all(&mut state, [report_recovery(1, 1, &[survivor]), repeat]);
+    let limits = group(&state, "acme/a").limits;
+    assert_eq!(
+        (limits.fuel_per_command, limits.timers_max),
+        (GroupSettings::default().limits.fuel_per_command, 7)
+    );
 }

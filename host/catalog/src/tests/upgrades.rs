@@ -1,8 +1,9 @@
 //! Tests of plugin upgrades and rollbacks.
 
 use super::fixtures::{
-    ENGINE, apply_all, cancel_upgrade, create_group, delete_group, group, publish, reconcile, remove_plugin,
-    report_activation, report_prepared, rollback, sample_catalog, to_publish, try_apply, upgrade,
+    ENGINE, apply_all, cancel_upgrade, create_group, delete_group, group, publish, raise_level, reconcile,
+    remove_plugin, report_activation, report_prepared, report_recovery, rollback, sample_catalog, to_publish,
+    try_apply, upgrade,
 };
 use crate::{
     CatalogError, CatalogState, Change, Instruction, NodeInventory, Upgrade, limits, unused_plugins,
@@ -290,4 +291,30 @@ fn upgrade_history_is_bounded_and_survives_snapshot() {
     assert_eq!(upgrades.len(), limits::UPGRADES_MAX);
     assert_eq!(upgrades.last().map(|upgrade| upgrade.number), Some(rounds + 1));
     assert_eq!(CatalogState::decode(&state.encode()), Ok(state));
+}
+
+#[test]
+fn failed_repeats_of_lost_upgrades_leave_the_version_that_runs() {
+    let mut state = three_versions();
+    let survivor = group(&state, "acme/a").members[0];
+    apply_all(
+        &mut state,
+        [
+            raise_level(&[1, 2, 3, 4]),
+            upgrade("acme/a", "acme/kv@2"),
+            report_activation(1, 1, b"kv 2", None),
+            upgrade("acme/a", "acme/kv@3"),
+            report_activation(1, 2, b"kv 3", None),
+            report_recovery(1, 1, &[survivor]),
+            report_activation(1, 1, b"kv 2", Some("a bad row")),
+        ],
+    );
+    assert_eq!(current_plugin(&state).0, "acme/kv@3", "the second upgrade is yet to be repeated");
+    apply_all(&mut state, [report_activation(1, 2, b"kv 3", Some("a bad row"))]);
+    assert_eq!(current_plugin(&state), current_plugin(&three_versions()));
+    assert_eq!(group(&state, "acme/a").rollback_target(), None);
+    assert_eq!(
+        state.audit().last().expect("an audit record").description,
+        "after a recovery, the change of group acme/a to acme/kv@3 failed: a bad row"
+    );
 }

@@ -467,6 +467,45 @@ fn range_activates_a_plugin_upgrade_again_if_quorum_loss_recovery_lost_it() {
     );
 }
 
+#[test]
+fn failed_repeat_of_a_lost_upgrade_is_reported_once_after_finalization() {
+    for (level, reports, running) in [(Level::RELEASE_0_4, 0, 2), (Level::RELEASE_0_5, 1, 1)] {
+        let mut node = Node::new(1);
+        let (name, next) = (node.catalog.group(GROUP).unwrap().name.clone(), plugin(2));
+        node.change(crate::finalization::raise_level(
+            &node.catalog,
+            level,
+            None,
+            "test",
+            PlacementMode::Advise,
+        ));
+        node.change(Change::UpgradeGroup { name, plugin: Some(next.reference) });
+        let record = ActivationRecord {
+            number: 1,
+            plugin: next.digest,
+            edit: None,
+            index: 2_000,
+            time_ms: 0,
+            failure: None,
+        };
+        let repeat = ActivationRecord { index: 900, failure: Some("a bad row".to_owned()), ..record.clone() };
+        node.change(Change::RecordActivation { group: GROUP, record, settings: None });
+        node.change(Change::RecordRecovery { group: GROUP, epoch: 1, survivors: vec![voter(1)] });
+        node.lead_group(&[(voter(1), 1_000)]);
+        Arc::make_mut(&mut node.leading[0].applied).activation = Some(Arc::new(repeat.clone()));
+        let mut reported = 0;
+        for effect in node.decide(true) {
+            if let ControlEffect::Change { id: ChangeId::Activation(_), change } = effect {
+                node.change(change);
+                reported += 1;
+            }
+        }
+        let group = node.catalog.group(GROUP).unwrap();
+        assert_eq!((reported, group.digest), (reports, plugin(running).digest), "{level}");
+        assert!(!node.catalog.is_outcome_reversed(group, &repeat));
+    }
+}
+
 fn opens(effects: &[ControlEffect]) -> bool {
     matches!(effects, [ControlEffect::Open { replica: ReplicaId(3), plugin: Some(_), .. }])
 }

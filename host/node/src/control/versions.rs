@@ -63,7 +63,7 @@ impl Upgrades {
         let mut pending = BTreeSet::new();
         for replica in view.leading {
             let Some(group) = view.catalog.group(replica.group) else { continue };
-            if let Some(record) = unreported_activation(group, replica) {
+            if let Some(record) = unreported_activation(view, group, replica) {
                 pass.unsettled.insert(group.id);
                 let id = ChangeId::Activation(group.id);
                 if pass.may_change(view, id) {
@@ -132,8 +132,16 @@ impl UpgradeProgress {
 
 /// Returns the outcome of the last upgrade or reconfiguration that the replica applied, if it has not been
 /// reported to the catalog yet.
-fn unreported_activation<'a>(group: &Group, replica: &'a LeadingReplica) -> Option<&'a ActivationRecord> {
-    replica.applied.activation.as_deref().filter(|record| !is_reported(group, record))
+fn unreported_activation<'a>(
+    view: &View<'_>,
+    group: &Group,
+    replica: &'a LeadingReplica,
+) -> Option<&'a ActivationRecord> {
+    replica
+        .applied
+        .activation
+        .as_deref()
+        .filter(|record| !is_reported(group, record) || view.catalog.is_outcome_reversed(group, record))
 }
 
 /// Returns whether the catalog has recorded this activation's outcome, or has already dropped the upgrade
