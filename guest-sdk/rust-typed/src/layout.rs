@@ -11,6 +11,7 @@ pub(crate) const DUE_INDEX: &[u8] = b"\xfe\x02";
 pub(crate) const SLOTS: &[u8] = b"\xfe\x03";
 pub(crate) const DISPATCH_TIME: &[u8] = b"\xfe\x04";
 pub(crate) const INDEX_STATE: &[u8] = b"\xfe\x05";
+pub(crate) const SWEEP_CURSOR: &[u8] = b"\xfe\x06";
 /// The store's default limit on key length, which also applies to the bounds of a scan.
 pub(crate) const KEY_BYTES_MAX: usize = 4096;
 /// The kinds of pairs under a routing key, in their order.

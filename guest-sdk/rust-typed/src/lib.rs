@@ -18,6 +18,7 @@ mod layout;
 mod machine;
 mod messages;
 mod migration;
+mod operations;
 mod page;
 mod resharding;
 mod scan;

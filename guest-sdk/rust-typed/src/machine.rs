@@ -7,7 +7,7 @@ use crate::{
     definition::{Answer, Handler, Method},
     describe::describe,
     index::build,
-    layout, messages, raw, scheduler,
+    layout, messages, operations, raw, scheduler,
     wire::{self, Request},
 };
 use std::marker::PhantomData;
@@ -30,7 +30,7 @@ impl<P: Plugin> raw::StoreMachine for Machine<P> {
         let request = Request::parse(command)?;
         let Some(&Method { handler: Handler::Command(run), routing_key, access, .. }) = find::<P>(&request)
         else {
-            return Err(request.unknown_method("command"));
+            return operations::run::<P>(context, store, &request);
         };
         access::check::<P>(context, &request.method, access)?;
         let mut context = Context::new(context, store, request.route(routing_key)?, 1);
@@ -70,6 +70,7 @@ impl<P: Plugin> raw::StoreTimers for Machine<P> {
                 // This has no effect without events, but makes every plugin import `event-key`. Nodes that would
                 // ignore the request for the upgrade timer refuse that import.
                 context.set_event_key("");
+                scheduler::on_upgrade(context, store);
             }
             build::on_timer(context, store, P::INDEXES, timer);
             return Ok(());

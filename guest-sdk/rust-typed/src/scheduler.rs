@@ -2,12 +2,18 @@
 //! 32 that each run one call. `docs/reference/typed.md` specifies the scheme.
 
 use crate::{
-    layout::{CallId, DISPATCH_TIME, DUE_INDEX, SLOTS},
+    layout::{CallId, DISPATCH_TIME, DUE_INDEX, SLOTS, SWEEP_CURSOR},
     raw::{Context, Pair, Store},
 };
 
 /// The ID of the dispatcher's timer. Each timer with a lower ID runs one call.
 const DISPATCHER_TIMER: u8 = 32;
+/// Takes the next step of the sweep that retries the failing calls after an upgrade.
+const SWEEP_TIMER: u64 = 33;
+/// The most calls that one step of the sweep examines: as many as the dispatcher starts at once.
+const SWEEP_CALLS_MAX: u8 = DISPATCHER_TIMER;
+/// The first attempt of a call may still be waiting for its timer.
+const FAILING_ATTEMPTS_MIN: u32 = 2;
 const REQUEST_BYTES_MAX: usize = 64 * 1024;
 const RETRY_DELAY_SECONDS_MAX: u64 = 3600;
 /// If the dispatcher is overdue by more than this, its timer is assumed to be lost, and is set again.
@@ -88,6 +94,10 @@ pub(crate) fn on_timer(context: &Context, store: &mut Store, timer: u64) -> Opti
         dispatch(context, store);
         return None;
     }
+    if timer == SWEEP_TIMER {
+        sweep(context, store);
+        return None;
+    }
     let slot = [SLOTS, &[timer.try_into().ok()?]].concat();
     let id = CallId::from_key(&store.get(&slot)?)?;
     store.delete(slot);
@@ -118,4 +128,65 @@ fn dispatch(context: &Context, store: &mut Store) {
         Some((due_ms, _)) => set_dispatcher(context, store, due_ms.max(now_ms)),
         None => store.delete(DISPATCH_TIME),
     }
+}
+
+fn get_failing(store: &Store, id: &CallId) -> Option<PendingCall> {
+    get(store, id).filter(|call| call.attempts >= FAILING_ATTEMPTS_MIN)
+}
+
+/// Returns whether the call was failing.
+pub(crate) fn cancel_failing(store: &mut Store, id: &CallId) -> bool {
+    get_failing(store, id).and_then(|_| remove(store, id)).is_some()
+}
+
+/// Repeats the last attempt now, so that the call gets no closer to giving up. Returns whether it was failing.
+pub(crate) fn retry_failing(context: &Context, store: &mut Store, id: &CallId) -> bool {
+    let Some(call) = get_failing(store, id) else { return false };
+    let now_ms = context.time_ms();
+    if call.due_ms > now_ms {
+        store.delete(id.index_key(call.due_ms));
+        insert(store, id, &PendingCall { due_ms: now_ms, attempts: call.attempts - 1, ..call });
+    }
+    dispatch_by(context, store, now_ms);
+    true
+}
+
+/// Starts to retry all failing calls.
+pub(crate) fn on_upgrade(context: &Context, store: &mut Store) {
+    sweep_below(context, store, &due_after(context.time_ms() + RETRY_DELAY_SECONDS_MAX * 1000));
+}
+
+fn sweep(context: &Context, store: &mut Store) {
+    let Some(mut cursor) = store.get(SWEEP_CURSOR) else { return };
+    store.delete(SWEEP_CURSOR);
+    for entry in waiting(context, store, &cursor, SWEEP_CALLS_MAX) {
+        if let Some((_, id)) = CallId::from_index_key(&entry.key) {
+            retry_failing(context, store, &id);
+        }
+        cursor = entry.key;
+    }
+    sweep_below(context, store, &cursor);
+}
+
+fn sweep_below(context: &Context, store: &mut Store, cursor: &[u8]) {
+    if !waiting(context, store, cursor, 1).is_empty() {
+        store.put(SWEEP_CURSOR, cursor);
+        context.set_timer(SWEEP_TIMER, context.time_ms());
+    }
+}
+
+/// Descends, because a call that fails again moves up, and must not be found twice.
+fn waiting(context: &Context, store: &Store, cursor: &[u8], limit: u8) -> Vec<Pair> {
+    let start = due_after(context.time_ms());
+    store
+        .range(cursor.min(&start[..]), Some(cursor))
+        .reversed()
+        .page(limit.into())
+        .take(limit.into())
+        .collect()
+}
+
+/// Returns the start of the index entries that are due after `time_ms`.
+fn due_after(time_ms: u64) -> Vec<u8> {
+    [DUE_INDEX, &(time_ms + 1).to_be_bytes()].concat()
 }

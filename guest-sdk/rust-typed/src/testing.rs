@@ -13,7 +13,7 @@ use crate::{
     definition::{Answer, Handler, Method},
     describe::describe,
     index::build::UPGRADE_TIMER,
-    layout::INDEX_STATE,
+    layout::{DISPATCH_TIME, INDEX_STATE},
     machine::find,
     raw::{
         self, StoreTimers,
@@ -141,7 +141,8 @@ impl<P: Plugin> Harness<P> {
     /// # Errors
     /// Returns the error or panic message of the migration.
     pub fn upgrade<Next: Plugin>(self) -> Result<Harness<Next>, String> {
-        if Next::INDEXES.definitions.is_empty() && self.raw.pairs().iter().all(|pair| pair.key != INDEX_STATE)
+        if Next::INDEXES.definitions.is_empty()
+            && self.raw.pairs().iter().all(|pair| ![INDEX_STATE, DISPATCH_TIME].contains(&&pair.key[..]))
         {
             return self.raw.upgraded(P::STATE_VERSION).map(Harness::from);
         }

@@ -22,6 +22,7 @@ const (
 	slotsPrefix   = "\xfe\x03"
 	dispatcherKey = "\xfe\x04"
 	indexStateKey = "\xfe\x05"
+	sweepKey      = "\xfe\x06"
 
 	entryTag, rowTag, callTag = "\x00", "\x01", "\x02"
 	violationTag              = "\xff"

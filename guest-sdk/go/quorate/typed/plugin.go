@@ -143,6 +143,9 @@ func (p *Plugin) dispatch(section section, ctx *Context, request []byte) ([]byte
 			return d.run(ctx, args)
 		}
 	}
+	if section == commands && (name == retryMethod || name == cancelMethod) {
+		return operate(ctx.raw, name, args)
+	}
 	if caller.Claims() != nil {
 		return nil, &Rejection{Code: unknownMethod, Message: fmt.Sprintf("unknown method %.64q", name)}
 	}

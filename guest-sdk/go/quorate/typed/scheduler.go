@@ -123,6 +123,9 @@ func (c call) remove() {
 	rawStore.Delete(c.indexKey())
 }
 
+// dueAfter returns the start of the index entries that are due after a time.
+func dueAfter(timeMs uint64) []byte { return append([]byte(duePrefix), quorate.Ordered(timeMs+1)...) }
+
 func slotKey(slot uint64) []byte { return append([]byte(slotsPrefix), byte(slot)) }
 
 func setDispatcher(raw *quorate.Context, atMs uint64) {
@@ -138,7 +141,10 @@ func (p *Plugin) Fire(raw *quorate.Context, timer uint64) error {
 	switch timer {
 	case dispatcherTimer:
 		dispatchDue(raw)
+	case sweepTimer:
+		sweep(raw)
 	case upgradeTimer, firstUpgradeTimer:
+		sweepBelow(raw, dueAfter(raw.TimeMs+maxRetryMs))
 		p.upgradeIndexes(raw, timer == upgradeTimer)
 	case buildTimer:
 		p.continueBuild(raw)
@@ -148,7 +154,7 @@ func (p *Plugin) Fire(raw *quorate.Context, timer uint64) error {
 
 // dispatchDue gives each due call a timer of its own. It stores the retry in advance, because a failed call cannot.
 func dispatchDue(raw *quorate.Context) {
-	notDue := append([]byte(duePrefix), quorate.Ordered(raw.TimeMs+1)...)
+	notDue := dueAfter(raw.TimeMs)
 	for slot, entry := range rawStore.Scan([]byte(duePrefix), notDue, slots, false) {
 		route, rest := cutRoute(string(entry.Key[len(notDue):]))
 		id, _, _ := cutText(rest)

@@ -26,6 +26,7 @@ export const DUE_INDEX = "\xfe\x02";
 export const SLOTS = "\xfe\x03";
 export const DISPATCH_TIME = "\xfe\x04";
 export const INDEX_STATE = "\xfe\x05";
+export const SWEEP_CURSOR = "\xfe\x06";
 /** Tags that follow a route. */
 export const ENTRY = "\0";
 export const ROW = "\x01";

@@ -7,6 +7,7 @@ import { excerpt, invalid, invalidArguments, Mismatch, Rejection } from "./error
 import { type Host, type Range, Store } from "./host.ts";
 import { BUILD_TIMER, IndexBuilder, UPGRADE_TIMER } from "./index-builds.ts";
 import { decodeRoute, encodePosition, encodeRoute, readText, ROUTING_KEY_BYTES_MAX } from "./keys.ts";
+import { operate } from "./operations.ts";
 import { ANSWER, decodeAnswer, outcomeOf } from "./outcomes.ts";
 import { BUILT_IN_CODES, describe, type Method, type Plugin } from "./plugin.ts";
 import { parseRequest, serialize } from "./requests.ts";
@@ -70,8 +71,9 @@ export class Runtime {
     let method, args, routingKey, route;
     try {
       const request = parseRequest(bytes);
-      if (!position && request.method === "$describe") return this.#description;
-      method = this.#find(request.method, position ? "command" : "query");
+      const kind = position ? "command" : "query";
+      method = this.plugin.methods.get(request.method);
+      if (method?.kind !== kind) return this.#callBuiltIn(request.method, request.args, position);
       checkAccess(this.host, method.name, method.access);
       args = method.args.decode(request.args);
       routingKey = method.routingKey === undefined ? "" : routingKeyOf(method.routingKey, request.args);
@@ -89,6 +91,7 @@ export class Runtime {
 
   fired(timer: number, position: Position): void {
     if (timer >= BUILD_TIMER && timer <= UPGRADE_TIMER) {
+      if (timer !== BUILD_TIMER) this.scheduler.upgraded(position.timeMs);
       this.indexBuilder.fired(timer, position.timeMs);
       return;
     }
@@ -142,9 +145,19 @@ export class Runtime {
     }
   }
 
+  #callBuiltIn(name: string, args: Record<string, unknown>, position?: Position): Uint8Array {
+    if (!position) return name === "$describe" ? this.#description : this.#unknown(name, "query");
+    if (name !== "$retry" && name !== "$cancel") return this.#unknown(name, "command");
+    return serialize(operate(this.host, this.scheduler, name, args, position.timeMs));
+  }
+
   #find(name: string, kind: Method["kind"]): Method {
     const method = this.plugin.methods.get(name);
-    if (method?.kind === kind) return method;
+    return method?.kind === kind ? method : this.#unknown(name, kind);
+  }
+
+  #unknown(name: string, kind: Method["kind"]): never {
+    const method = this.plugin.methods.get(name);
     const problem = method ? `is a ${method.kind}, not a ${kind}` : `is not a ${kind} of this plugin`;
     throw new Rejection("UNKNOWN_METHOD", `\`${excerpt(name)}\` ${problem}`);
   }

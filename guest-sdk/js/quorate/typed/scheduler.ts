@@ -3,11 +3,15 @@
 
 import { type Binary, fromBytes, readU32, readU64, toBytes, u32, u64 } from "./binary.ts";
 import type { Host, Pair, Store } from "./host.ts";
-import { CALL, DISPATCH_TIME, DUE_INDEX, ROUTES, SLOTS, text, textEnd } from "./keys.ts";
+import { CALL, DISPATCH_TIME, DUE_INDEX, ROUTES, SLOTS, SWEEP_CURSOR, text, textEnd } from "./keys.ts";
 
 /** Timers below this ID each run one call. */
 const SLOT_COUNT = 32;
 export const DISPATCHER = SLOT_COUNT;
+/** Takes the next step of the sweep that retries the failing calls after an upgrade. */
+const SWEEPER = DISPATCHER + 1;
+/** The first attempt of a call may still be waiting for its timer. */
+const FAILING_ATTEMPTS_MIN = 2;
 const REQUEST_BYTES_MAX = 64 * 1024;
 const RETRY_DELAY_MS_MIN = 1000;
 const RETRY_DELAY_MS_MAX = 3_600_000;
@@ -15,6 +19,7 @@ const RETRY_DELAY_MS_MAX = 3_600_000;
 const OVERDUE_MS_MAX = 60_000;
 const TIME_BYTES = 8;
 const HEADER_BYTES = TIME_BYTES + 4;
+const INDEX_ROUTE_START = DUE_INDEX.length + TIME_BYTES;
 
 /** `route` and `id` are encoded, here and in the scheduler's parameters. */
 export interface Call {
@@ -94,9 +99,56 @@ export class Scheduler {
     if (call) this.remove(call);
   }
 
+  /** Returns whether the call was failing. */
+  cancelFailing(route: Binary, id: Binary): boolean {
+    const call = this.read(route, id);
+    if (!call || call.attempts < FAILING_ATTEMPTS_MIN) return false;
+    this.remove(call);
+    return true;
+  }
+
+  /** Repeats the last attempt now, so that the call gets no closer to giving up. Returns whether it was failing. */
+  retryFailing(route: Binary, id: Binary, nowMs: number): boolean {
+    const call = this.read(route, id);
+    if (!call || call.attempts < FAILING_ATTEMPTS_MIN) return false;
+    if (call.dueMs > nowMs) {
+      this.store.delete(indexKey(call));
+      this.write({ ...call, dueMs: nowMs, attempts: call.attempts - 1 });
+    }
+    this.dispatchBy(nowMs, nowMs);
+    return true;
+  }
+
+  /** Starts to retry all failing calls. */
+  upgraded(nowMs: number): void {
+    this.sweepBelow(DUE_INDEX + u64(nowMs + RETRY_DELAY_MS_MAX + 1), nowMs);
+  }
+
+  private sweepBelow(cursor: Binary, nowMs: number): void {
+    if (!this.store.firstKey(DUE_INDEX + u64(nowMs + 1), cursor)) return;
+    this.store.put(SWEEP_CURSOR, cursor);
+    this.host.setTimer(SWEEPER, nowMs);
+  }
+
+  /** Descends, because a call that fails again moves up, and must not be found twice. */
+  private sweep(nowMs: number): void {
+    let cursor = this.store.get(SWEEP_CURSOR);
+    if (!cursor) return;
+    this.store.delete(SWEEP_CURSOR);
+    const [pairs] = this.store.batches(DUE_INDEX + u64(nowMs + 1), cursor, true, SLOT_COUNT);
+    if (!pairs) return;
+    for (const pair of pairs) {
+      cursor = fromBytes(pair.key);
+      const routeEnd = textEnd(cursor, INDEX_ROUTE_START);
+      this.retryFailing(cursor.slice(INDEX_ROUTE_START, routeEnd), cursor.slice(routeEnd), nowMs);
+    }
+    this.sweepBelow(cursor, nowMs);
+  }
+
   /** Handles a timer, and returns the call that must run now, if any. */
   fired(timer: number, nowMs: number): Call | undefined {
     if (timer === DISPATCHER) this.dispatch(nowMs);
+    else if (timer === SWEEPER) this.sweep(nowMs);
     const key = timer >= 0 && timer < SLOT_COUNT && this.store.get(slotKey(timer));
     if (!key) return undefined;
     this.store.delete(slotKey(timer));
@@ -112,9 +164,8 @@ export class Scheduler {
     let slot = 0;
     for (const pair of this.store.scan(DUE_INDEX, DUE_INDEX + u64(nowMs + 1), false, SLOT_COUNT)) {
       const key = fromBytes(pair.key);
-      const routeStart = DUE_INDEX.length + TIME_BYTES;
-      const routeEnd = textEnd(key, routeStart);
-      const call = this.read(key.slice(routeStart, routeEnd), key.slice(routeEnd));
+      const routeEnd = textEnd(key, INDEX_ROUTE_START);
+      const call = this.read(key.slice(INDEX_ROUTE_START, routeEnd), key.slice(routeEnd));
       this.store.delete(key);
       if (call) {
         const delayMs = Math.min(RETRY_DELAY_MS_MIN * 2 ** call.attempts, RETRY_DELAY_MS_MAX);

@@ -9,7 +9,7 @@ from .. import _check_result, ranges
 from .. import store as raw
 from .._host import claims, key_range
 from ..messages import Answer
-from . import _builds, _indexes, _json, _messages, _scheduler
+from . import _builds, _indexes, _json, _messages, _operations, _scheduler
 from ._access import check_access
 from ._codec import Definition, Schema, defining, documented
 from ._context import Context, Migration, QueryContext, ScheduledContext
@@ -133,7 +133,11 @@ class Dispatcher(raw.StoreMachine):
         # Other timers can only be left over from an untyped version of the plugin.
         if id == _scheduler.DISPATCHER_TIMER:
             _scheduler.dispatch(context.time_ms)
+        elif id == _scheduler.SWEEP_TIMER:
+            _scheduler.sweep(context.time_ms)
         elif id in _builds.TIMERS:
+            if id != _builds.BUILD_TIMER:
+                _scheduler.upgraded(context.time_ms)
             _builds.fired(self._indexes, context, id)
         elif id < _scheduler.SLOTS and (call := _scheduler.take(id)):
             route, name, attempt, request = call
@@ -185,6 +189,8 @@ class Dispatcher(raw.StoreMachine):
             if method is None or method.section != section:
                 if name == "$describe" and section == "queries":
                     return self._description
+                if name in _operations.METHODS and section == "commands" and isinstance(ctx, Context):
+                    return _operations.run(name, args, ctx.time_ms)
                 raise self._unknown(section, name)
             check_access(method)
             record = method.args.decode(args)

@@ -1,4 +1,4 @@
-"""Runs any number of scheduled calls on 33 host timers, as the typed plugin format specifies.
+"""Runs any number of scheduled calls on 34 host timers, as the typed plugin format specifies.
 
 The dispatcher records a call's next retry before a slot's timer runs the call. A failed call is rolled back to that
 record, so it is retried without affecting other calls.
@@ -13,11 +13,15 @@ from ._keys import CALLS, POSITION, ROUTED, ROUTES, STORE, encode_route, read_ro
 
 SLOTS = 32
 DISPATCHER_TIMER = SLOTS
+#: Takes the next step of the sweep that retries the failing calls after an upgrade.
+SWEEP_TIMER = DISPATCHER_TIMER + 1
+#: The first attempt of a call may still be waiting for its timer.
+FAILING_ATTEMPTS_MIN = 2
 REQUEST_BYTES_MAX = 64 << 10
 OVERDUE_MS_MAX = 60_000
 BACKOFF_MS_MAX = 3_600_000
 
-_INDEX, _SLOT, _DISPATCHER = b"\xfe\x02", b"\xfe\x03", b"\xfe\x04"
+_INDEX, _SLOT, _DISPATCHER, _SWEEP_CURSOR = b"\xfe\x02", b"\xfe\x03", b"\xfe\x04", b"\xfe\x06"
 #: A call's due time and attempts, which precede its request.
 HEADER = struct.Struct(">QI")
 
@@ -71,6 +75,59 @@ def cancel(route: str, id: str) -> None:
     if call := STORE.get(key):
         STORE.delete(key)
         STORE.delete(_index_key(route, id, from_ordered(call)))
+
+
+def _failing(route: str, id: str) -> bytes | None:
+    call = STORE.get(_call_key(route, id))
+    return call if call and HEADER.unpack_from(call)[1] >= FAILING_ATTEMPTS_MIN else None
+
+
+def cancel_failing(route: str, id: str) -> bool:
+    """Returns whether the call was failing."""
+    if not _failing(route, id):
+        return False
+    cancel(route, id)
+    return True
+
+
+def retry_failing(route: str, id: str, now_ms: int) -> bool:
+    """Repeats the last attempt now, so that the call gets no closer to giving up. Returns whether it was failing."""
+    if not (call := _failing(route, id)):
+        return False
+    due_ms, attempts = HEADER.unpack_from(call)
+    if due_ms > now_ms:
+        STORE.delete(_index_key(route, id, due_ms))
+        _put(route, id, now_ms, attempts - 1, call[HEADER.size :])
+    _dispatch_by(now_ms, now_ms)
+    return True
+
+
+def upgraded(now_ms: int) -> None:
+    """Starts to retry all failing calls."""
+    _sweep_below(_INDEX + ordered(now_ms + BACKOFF_MS_MAX + 1), now_ms)
+
+
+def sweep(now_ms: int) -> None:
+    if (cursor := STORE.get(_SWEEP_CURSOR)) is None:
+        return
+    STORE.delete(_SWEEP_CURSOR)
+    for entry in _waiting(cursor, now_ms, SLOTS):
+        route, end = read_route(entry, len(_INDEX) + 8)
+        retry_failing(route, read_text(entry, end)[0], now_ms)
+        cursor = entry
+    _sweep_below(cursor, now_ms)
+
+
+def _sweep_below(cursor: bytes, now_ms: int) -> None:
+    if _waiting(cursor, now_ms, 1):
+        STORE.put(_SWEEP_CURSOR, cursor)
+        host().set_timer(SWEEP_TIMER, now_ms)
+
+
+def _waiting(cursor: bytes, now_ms: int, limit: int) -> list[bytes]:
+    """Descends, because a call that fails again moves up, and must not be found twice."""
+    entries = STORE.range(min(_INDEX + ordered(now_ms + 1), cursor), cursor, reverse=True, page=limit)
+    return [entry for entry, _ in islice(entries, limit)]
 
 
 def dispatch(now_ms: int) -> None:

@@ -5,6 +5,7 @@ mod access;
 mod arguments;
 mod definitions;
 mod event_keys;
+mod failing_calls;
 mod indexes;
 mod messages;
 mod ranges;

@@ -56,6 +56,16 @@ pub fn fill_orders(position: &[u8], ids: Range<i64>) -> Vec<u8> {
     ids.map(put).collect::<Vec<_>>().concat()
 }
 
+/// Returns the command of the [`editor`] that stores a scheduled call. It does not set the dispatcher.
+#[must_use]
+pub fn scheduled_call(position: &[u8], id: &str, due_ms: u64, attempts: u32, request: &[u8]) -> Vec<u8> {
+    let (id, due) = (text(id.as_bytes()), due_ms.to_be_bytes());
+    let key = [&route_prefix(position)[..], &[2], &id].concat();
+    let call = edit(&key, &[&due[..], &attempts.to_be_bytes(), request].concat());
+    // The editor cannot write an empty value, and nothing reads that of an index entry.
+    [call, edit(&[&[0xFE, 2][..], &due, &text(position), &id].concat(), &[0])].concat()
+}
+
 /// Returns the store key of a row of the probe's table `orders`.
 #[must_use]
 pub fn order_key(position: &[u8], id: i64) -> Vec<u8> {

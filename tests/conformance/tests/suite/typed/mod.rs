@@ -2,6 +2,7 @@
 
 mod access;
 mod bounds;
+mod failing_calls;
 mod index_builds;
 mod index_histories;
 mod index_layout;
@@ -60,6 +61,8 @@ macro_rules! languages {
                 scheduler::replaces_and_cancels_calls
                 scheduler::retries_failed_calls_without_blocking_others
                 scheduler::is_not_postponed_by_new_calls
+                failing_calls::upgrade_retries_each_failing_call_once
+                failing_calls::only_operators_retry_and_cancel_a_failing_call
             );
         }
     )*};

@@ -1,0 +1,47 @@
+//! Runs the commands with which an operator retries or cancels a failing call.
+
+use crate::{
+    Plugin,
+    decode::ValidationError,
+    definition::Answer,
+    layout::CallId,
+    raw, scheduler,
+    wire::{self, Request},
+};
+use serde_json::Map;
+
+const RETRY: &str = "$retry";
+const CANCEL: &str = "$cancel";
+
+/// Handles a command that the plugin does not declare. Replies whether the call was failing.
+pub(crate) fn run<P: Plugin>(context: &raw::Context, store: &mut raw::Store, request: &Request) -> Answer {
+    let (method, args) = (request.method.as_str(), &request.args);
+    if ![RETRY, CANCEL].contains(&method) {
+        return Err(request.unknown_method("command"));
+    }
+    authorize::<P>(context, method).map_err(|message| wire::rejection("FORBIDDEN", &message, None))?;
+    let (Some(key), Some(id), Some(2)) =
+        (args["key"].as_str(), args["id"].as_str(), args.as_object().map(Map::len))
+    else {
+        return Err(ValidationError::new("expected the strings `key` and `id`").into());
+    };
+    let id = CallId { position: store.position_of(key.as_bytes()).into_owned(), id: id.to_owned() };
+    wire::reply(match method {
+        RETRY => scheduler::retry_failing(context, store, &id),
+        _ => scheduler::cancel_failing(store, &id),
+    })
+}
+
+/// Does not make a plugin import `caller`, which changes who may repeat a command. Without `access`, no user
+/// reaches the plugin, and the other callers may only bring a retry forward.
+fn authorize<P: Plugin>(host: &raw::Host, method: &str) -> Result<(), String> {
+    if P::DECLARES_ACCESS {
+        if host.caller().is_some_and(|caller| !["publish", "admin"].contains(&caller.role.as_str())) {
+            return Err(format!("{method} needs the publish role"));
+        }
+    } else if method == CANCEL {
+        let remedy = "upgrade to a version with `access = [token]` on any query";
+        return Err(format!("the plugin cannot check roles; {remedy}"));
+    }
+    Ok(())
+}
