@@ -457,6 +457,29 @@ tests:
             exp_annotations:
               summary: "2 ranges led by one are over twice their split size"
               runbook: docs/operate/alerts.md#quoraterangesoversized
+  - name: failing calls and index violations
+    interval: 1m
+    input_series:
+      - { series: 'quorate_failing_calls_age_seconds{instance="one"}', values: "0+60x30" }
+      - { series: 'quorate_failing_calls_age_seconds{instance="two"}', values: "10x30" }
+      - { series: 'quorate_index_violations{instance="one"}', values: "0 4000x29" }
+    alert_rule_test:
+      - { alertname: QuorateCallsFailing, eval_time: 4m, exp_alerts: [] }
+      - alertname: QuorateCallsFailing
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: one }
+            exp_annotations:
+              summary: "A scheduled call or callback of a group led by one keeps failing"
+              runbook: docs/operate/alerts.md#quoratecallsfailing
+      - { alertname: QuorateIndexViolated, eval_time: 1m, exp_alerts: [] }
+      - alertname: QuorateIndexViolated
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: one }
+            exp_annotations:
+              summary: "The indexes of groups led by one have 4000 violations"
+              runbook: docs/operate/alerts.md#quorateindexviolated
   - name: messages that wait or fail
     interval: 1m
     input_series:

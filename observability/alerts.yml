@@ -159,6 +159,21 @@ groups:
         annotations:
           summary: "The plugins of {{ $value }} groups led by {{ $labels.instance }} keep trapping"
           runbook: docs/operate/alerts.md#quorategroupstrap
+      - alert: QuorateCallsFailing
+        expr: quorate_failing_calls_age_seconds >= 300
+        labels:
+          severity: warning
+        annotations:
+          summary: "A scheduled call or callback of a group led by {{ $labels.instance }} keeps failing"
+          runbook: docs/operate/alerts.md#quoratecallsfailing
+      - alert: QuorateIndexViolated
+        expr: quorate_index_violations > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The indexes of groups led by {{ $labels.instance }} have {{ $value }} violations"
+          runbook: docs/operate/alerts.md#quorateindexviolated
       - alert: QuorateSliceStuck
         expr: quorate_ranges_with_stuck_slice > 0
         for: 2m

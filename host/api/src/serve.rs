@@ -10,6 +10,7 @@ use super::{
     health::Health,
     http::{Dispatcher, HttpApi},
     local_socket,
+    tables::inspector,
 };
 use futures::StreamExt;
 use quorate_proto::{
@@ -161,6 +162,7 @@ impl ApiServer {
         let dispatcher = Dispatcher::new(HttpApi::new(api, routes, health.clone(), acceptor.connections()));
         let closed = CancellationToken::new();
         tokio::spawn(closed.clone().run_until_cancelled_owned(local_socket::serve(node.clone())));
+        tokio::spawn(stop.clone().run_until_cancelled_owned(inspector::run(node.clone())));
         let serving = connections::serve(acceptor, dispatcher, &node, closed.clone());
         let lifecycle = async {
             tokio::select! {

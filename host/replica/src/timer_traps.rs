@@ -10,8 +10,10 @@ use std::{
     sync::Arc,
 };
 
-/// The maximum number of trapped timers that a replica tracks and reports.
+/// The maximum number of trapped timers that a replica reports.
 const TIMERS_MAX: usize = 16;
+/// The maximum number that it tracks, which leaves room for those that a report skips.
+const TRACKED_TIMERS_MAX: usize = 64;
 /// Longer trap messages are truncated.
 const MESSAGE_BYTES_MAX: usize = 512;
 
@@ -33,16 +35,19 @@ pub struct TrappedTimer {
 pub struct TimerTraps(Arc<BTreeMap<u64, TrappedTimer>>);
 
 impl TimerTraps {
-    /// Returns the trapped timers in ID order, including retries in `pending` whose traps this replica has
-    /// not seen.
+    /// Returns the trapped timers from `first_id` upwards, including retries in `pending` whose traps this
+    /// replica has not seen.
     #[must_use]
-    pub fn report(&self, pending: &PendingTimers) -> Vec<TrappedTimer> {
+    pub fn report(&self, pending: &PendingTimers, first_id: u64) -> Vec<TrappedTimer> {
         let mut all = BTreeMap::clone(&self.0);
-        for (id, traps, retry_ms) in pending.retries() {
-            let message = all.remove(&id).unwrap_or_default().message;
-            all.insert(id, TrappedTimer { id, traps, retry_ms: Some(retry_ms), message });
+        for (id, traps, _) in pending.retries() {
+            all.entry(id).or_insert_with(|| TrappedTimer { id, traps, ..TrappedTimer::default() });
         }
-        all.into_values().take(TIMERS_MAX).collect()
+        let with_retry = |timer: TrappedTimer| {
+            let retry_ms = pending.iter().find(|(id, _)| *id == timer.id).map(|(_, due_ms)| due_ms);
+            TrappedTimer { retry_ms, ..timer }
+        };
+        all.split_off(&first_id).into_values().take(TIMERS_MAX).map(with_retry).collect()
     }
 
     /// Records the calls of an entry. `pending` must be the timers that were pending before that entry.
@@ -56,20 +61,24 @@ impl TimerTraps {
         let mut changed = BTreeSet::new();
         for call in calls {
             if let Some(id) = due.find(|id| !changed.contains(id)) {
+                let traps = self.0.get(&id).map_or_else(|| pending.traps(id), |timer| timer.traps);
                 self.remove(id);
                 if let Outcome::Trapped(trap) = &call.outcome {
-                    self.insert(id, pending.traps(id).saturating_add(1), trap.to_string());
+                    self.insert(id, traps.saturating_add(1), trap.to_string());
                 }
             }
-            for id in call.timers.keys() {
+            for (id, due_ms) in &call.timers {
                 changed.insert(*id);
-                self.remove(*id);
+                // A plugin that keeps setting a timer must not hide that it keeps trapping.
+                if due_ms.is_none() {
+                    self.remove(*id);
+                }
             }
         }
     }
 
     fn insert(&mut self, id: u64, traps: u32, mut message: String) {
-        if self.0.len() < TIMERS_MAX {
+        if self.0.len() < TRACKED_TIMERS_MAX {
             message.truncate(message.floor_char_boundary(MESSAGE_BYTES_MAX));
             Arc::make_mut(&mut self.0).insert(id, TrappedTimer { id, traps, retry_ms: None, message });
         }

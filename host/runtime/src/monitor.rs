@@ -3,7 +3,7 @@
 
 pub use crate::replicas::LogRecord;
 pub use quorate_node::monitoring::{
-    BacklogStatus, ClusterFacts, Condition, GroupStatus, Health, HealthIssue, Limit, LimitUsage,
+    BacklogStatus, ClusterFacts, Condition, Findings, GroupStatus, Health, HealthIssue, Limit, LimitUsage,
     Observations, OutboxReport, Problem, ReplicaReport, ReplicaRunState, obstacle_remedy,
 };
 
@@ -16,12 +16,15 @@ use crate::{
         ReplicaViews,
         report::{report, run_state},
     },
-    view::GroupView,
+    view::{GroupView, ReplicaState},
 };
 use quorate_catalog::{BackupRecord, CatalogState, Change, Group, LifecycleChange};
-use quorate_replica::tables::{ConsumerStatus, EventStream};
+use quorate_replica::{
+    ports::AppliedPoint,
+    tables::{ConsumerStatus, EventStream},
+};
 use quorate_tls::Certificates;
-use quorate_types::{GroupId, Level, NodeId};
+use quorate_types::{GroupId, Level, MachineKind, NodeId};
 use std::{collections::BTreeSet, sync::Arc, time::SystemTime};
 
 /// Summarizes the local replicas. Callers must have checked the client's permissions.
@@ -66,6 +69,29 @@ impl Monitor {
     #[must_use]
     pub fn applied_time_ms(&self, group: GroupId) -> u64 {
         self.views.registry.get(group).map_or(0, |replica| replica.shared.progress().applied.time_ms)
+    }
+
+    /// The groups that have a replica or a witness on this node.
+    #[must_use]
+    pub fn local_groups(&self) -> Vec<GroupId> {
+        self.views.registry.groups()
+    }
+
+    /// The applied point of a store machine's running replica, and whether any of its timers has trapped.
+    #[must_use]
+    pub fn store_progress(&self, group: GroupId) -> Option<(Arc<AppliedPoint>, bool)> {
+        let replica =
+            self.views.registry.get(group).filter(|replica| replica.shared.kind == MachineKind::Store)?;
+        let progress = replica.shared.progress();
+        let has_traps = !progress.timer_traps.report(&progress.applied.timers, 0).is_empty();
+        (progress.state == ReplicaState::Running).then(|| (progress.applied.clone(), has_traps))
+    }
+
+    /// Sets the findings that the local replica reports.
+    pub fn set_findings(&self, group: GroupId, findings: Findings) {
+        if let Some(replica) = self.views.registry.get(group) {
+            replica.shared.progress().findings = findings;
+        }
     }
 
     /// The consumers of a group, as of the local replica's last applied entry.

@@ -6,7 +6,7 @@ use quorate_proto::v1::{self, monitor_server::Monitor};
 use quorate_replica::{Obstacle, tables::ConsumerStatus};
 use quorate_runtime::{
     NodeView,
-    monitor::{Limit, LimitUsage, Observations, OutboxReport, ReplicaReport, ReplicaRunState},
+    monitor::{Findings, Limit, LimitUsage, Observations, OutboxReport, ReplicaReport, ReplicaRunState},
 };
 use quorate_types::{GroupId, NodeId};
 use std::collections::BTreeMap;
@@ -113,6 +113,9 @@ fn to_wire(
         slice_stuck: report.has_stuck_slice,
         oversized: report.is_oversized,
         applied_time_ms,
+        failing_calls: report.findings.failing_calls,
+        failing_age_ms: report.findings.failing_age_ms,
+        index_violations: report.findings.violations,
         outbox: report.outbox.map(|outbox| v1::OutboxReport {
             age_ms: outbox.age_ms,
             refuses_clients: outbox.refuses_clients,
@@ -148,6 +151,12 @@ fn from_wire(report: &v1::ReplicaReport) -> (GroupId, ReplicaReport) {
         near_limits: report.near_limits.iter().filter_map(usage).collect(),
         has_stuck_slice: report.slice_stuck,
         is_oversized: report.oversized,
+        findings: Findings {
+            failing_calls: report.failing_calls,
+            failing_age_ms: report.failing_age_ms,
+            violations: report.index_violations,
+            ..Findings::default()
+        },
         outbox: report.outbox.as_ref().map(|outbox| OutboxReport {
             age_ms: outbox.age_ms,
             refuses_clients: outbox.refuses_clients,

@@ -1,6 +1,7 @@
 //! Implements the `quorate.v1.Tables` service. The runtime provides a range's stored bytes, and
 //! `quorate_schema::browse` decodes them.
 
+pub(crate) mod inspector;
 mod messages;
 mod reading;
 mod tokens;

@@ -118,7 +118,7 @@ impl<'a> Target<'a> {
     }
 }
 
-struct RangeStore<'a>(&'a StoreReader);
+pub(super) struct RangeStore<'a>(pub(super) &'a StoreReader);
 
 impl Store for RangeStore<'_> {
     fn bounds(&self) -> Positions {

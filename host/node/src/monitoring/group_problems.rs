@@ -18,6 +18,8 @@ pub(super) fn group_problem(
             let state = format!("has too many pending messages,{timers} and refuses commands that send more");
             outbox::describe(name, &state, obstacle)
         }
+        HealthIssue::CallsFailing { calls, age_ms } => failing_calls(name, calls, age_ms),
+        HealthIssue::IndexViolated(count) => violations(name, count),
         _ => {
             let (state, remedy) =
                 describe_replica_issue(name, issue).or_else(|| describe_application_issue(name, issue))?;
@@ -117,8 +119,7 @@ fn describe_application_issue(name: &GroupName, issue: HealthIssue) -> Option<(&
         ),
         HealthIssue::TimerTrapped => (
             "has a timer that trapped",
-            fix_plugin()
-                + " This problem ends when a retry succeeds, or the plugin sets or cancels the timer.",
+            fix_plugin() + " This problem ends when a firing succeeds, or the plugin cancels the timer.",
         ),
         HealthIssue::Trapping => (
             "has trapped on all its recent commands",
@@ -137,6 +138,35 @@ fn describe_application_issue(name: &GroupName, issue: HealthIssue) -> Option<(&
         ),
         _ => return None,
     })
+}
+
+fn failing_calls(name: &GroupName, calls: u64, age_ms: u64) -> (String, String) {
+    let age = match age_ms / 1_000 {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ 120..7_200 => format!("{} min", seconds / 60),
+        seconds => format!("{} h", seconds / 3_600),
+    };
+    let state = match calls {
+        1 => format!("has 1 scheduled call or callback that has been failing for at least {age}"),
+        _ => format!(
+            "has {calls} scheduled calls or callbacks that are failing, the oldest for at least {age}"
+        ),
+    };
+    let remedy = format!(
+        "List the calls with `quorate group calls {}`, and find the cause with `quorate group logs {name}`. Then \
+         upgrade to a corrected plugin, or add --retry or --cancel to the first command.",
+        name.logical()
+    );
+    (state, remedy)
+}
+
+fn violations(name: &GroupName, count: u64) -> (String, String) {
+    let (name, plural) = (name.logical(), if count == 1 { "" } else { "s" });
+    let remedy = format!(
+        "Find the index with `quorate table list {name}`, and the rows with `quorate table scan {name} TABLE \
+         --index INDEX --violations`. Change or delete those rows."
+    );
+    (format!("has {count} index violation{plural}, so some lookups are rejected with INDEX_VIOLATED"), remedy)
 }
 
 fn near_limit(name: &GroupName, kind: MachineKind, level: Level, usage: LimitUsage) -> (String, String) {

@@ -1,6 +1,6 @@
 //! Assesses the health of a group from the reports of its replicas.
 
-use super::{LimitUsage, OutboxReport, is_nearly_full};
+use super::{Findings, LimitUsage, OutboxReport, is_nearly_full};
 use quorate_catalog::Group;
 use quorate_replica::Obstacle;
 use quorate_types::{GroupId, Member, NodeId};
@@ -42,6 +42,7 @@ pub struct ReplicaReport {
     pub is_oversized: bool,
     /// `None` unless the replica leads, and has pending messages.
     pub outbox: Option<OutboxReport>,
+    pub findings: Findings,
 }
 
 impl ReplicaReport {
@@ -93,6 +94,13 @@ pub enum HealthIssue {
     SnapshotFailed(NodeId),
     TimerTrapped,
     Trapping,
+    /// Scheduled calls or callbacks keep failing, the oldest for at least `age_ms`.
+    CallsFailing {
+        calls: u64,
+        age_ms: u64,
+    },
+    /// Indexes have this many violations.
+    IndexViolated(u64),
     ConsumerBacklog,
     /// The backlog of unacknowledged events has reached its limit.
     StreamFull,
@@ -120,6 +128,8 @@ impl HealthIssue {
             Self::ReplicaFailed(_) => "replica_failed",
             Self::Alarm(_) | Self::SnapshotFailed(_) => "group_alarm",
             Self::TimerTrapped => "timer_trapped",
+            Self::CallsFailing { .. } => "calls_failing",
+            Self::IndexViolated(_) => "index_violated",
             Self::Trapping => "commands_trap",
             Self::ConsumerBacklog | Self::StreamFull => "consumer_backlog",
             Self::Limit(_) => "group_limit",
@@ -226,7 +236,12 @@ impl Observations {
         if let Some(issue) = leader.and_then(|(_, report)| report.outbox?.issue()) {
             status.add(issue);
         }
-        if let Some((_, newest)) = reports.iter().max_by_key(|(_, report)| report.applied) {
+        let newest = reports.iter().max_by_key(|(_, report)| report.applied);
+        // Each replica is inspected at its own time. The metrics also have the leader's findings.
+        if let Some((_, report)) = leader.or(newest) {
+            report.findings.issues().for_each(|issue| status.add(issue));
+        }
+        if let Some((_, newest)) = newest {
             let is_full = newest.pending_bytes >= retention_bytes_max;
             let backlog = if is_full { HealthIssue::StreamFull } else { HealthIssue::ConsumerBacklog };
             let checks = [

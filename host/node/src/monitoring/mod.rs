@@ -1,6 +1,7 @@
 //! Derives the health of groups, and the cluster's problems, from the catalog and the nodes' reports.
 
 mod conditions;
+mod findings;
 mod group_problems;
 mod health;
 mod limits;
@@ -11,6 +12,7 @@ mod problems;
 mod tests;
 
 pub use conditions::ClusterFacts;
+pub use findings::Findings;
 pub use health::{GroupStatus, Health, HealthIssue, Observations, ReplicaReport, ReplicaRunState};
 pub use limits::{Limit, LimitUsage, near_limits};
 pub use outbox::{BacklogStatus, OutboxReport, backlog_statuses, obstacle_remedy};

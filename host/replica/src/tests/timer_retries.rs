@@ -26,7 +26,7 @@ fn host_with_trapped_timer(kind: MachineKind) -> Host {
 
 /// Returns the ID, trap count and retry time of each reported timer.
 fn reported(host: &Host) -> Vec<(u64, u32, Option<u64>)> {
-    let report = host.replica.timer_traps().report(&host.replica.applied().timers);
+    let report = host.replica.timer_traps().report(&host.replica.applied().timers, 0);
     report.into_iter().map(|timer| (timer.id, timer.traps, timer.retry_ms)).collect()
 }
 
@@ -41,6 +41,8 @@ fn trapped_timer_is_dropped_and_reported_by_default() {
         assert_eq!(reported(&host), [(32, 1, None)], "{kind}");
         assert!(host.replica.applied().timers.is_empty(), "{kind}");
         host.apply(&["timer 32 500"]);
+        assert_eq!(reported(&host), [(32, 1, Some(505))], "{kind}");
+        host.apply(&["cancel 32"]);
         assert_eq!(reported(&host), [], "{kind}");
     }
 }
@@ -104,9 +106,9 @@ fn setting_or_canceling_a_timer_replaces_its_retry() {
     for kind in KINDS {
         let mut host = host_with_trapped_timer(kind);
         host.apply(&["timer 9000 195"]);
-        assert_eq!(reported(&host), [], "{kind}");
+        assert_eq!(reported(&host), [(9000, 1, Some(200))], "{kind}");
         host.fire_timers(200);
-        assert_eq!(reported(&host), [(9000, 1, Some(1_200))], "{kind}");
+        assert_eq!(reported(&host), [(9000, 2, Some(1_200))], "{kind}");
         // Timer 1 is rejected, which is a deliberate answer and so is not retried.
         host.apply(&["cancel 9000", "timer 1 295"]);
         assert_eq!((host.fire_timers(2_000).len(), host.fire_timers(60_000).len()), (1, 0), "{kind}");

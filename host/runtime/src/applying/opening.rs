@@ -153,6 +153,7 @@ impl ReplicaOpener {
             retained_changed_at: 0,
             snapshot_failure: None,
             timer_traps: replica.timer_traps().clone(),
+            findings: Default::default(),
             leaders_seen: Vec::new(),
         };
         let meter = self.meters.for_tenant(info.name.tenant());

@@ -3,7 +3,7 @@
 use super::{Backups, TransferKind, TransferPermit, not_ready};
 use crate::{
     Deadline, RequestError, clock,
-    replicas::{ApplyWork, StoreState},
+    replicas::{ApplyWork, LocalReplica, StoreState},
     requests::rate_exceeded,
 };
 use bytes::Bytes;
@@ -27,9 +27,9 @@ pub struct StoreReader {
     view: Arc<dyn StoreView>,
     /// The latest upgrade or reconfiguration in this view.
     activation: Option<Arc<ActivationRecord>>,
-    meter: Arc<Meter>,
     fuel_used: Cell<u64>,
-    _permit: TransferPermit,
+    /// `None` if the node reads for itself, which costs the tenant nothing.
+    admission: Option<(Arc<Meter>, TransferPermit)>,
 }
 
 impl StoreReader {
@@ -68,7 +68,9 @@ impl StoreReader {
 
     fn charge(&self, fuel: u64) {
         self.fuel_used.set(self.fuel_used.get() + fuel);
-        self.meter.record_usage(0, fuel);
+        if let Some((meter, _)) = &self.admission {
+            meter.record_usage(0, fuel);
+        }
     }
 }
 
@@ -108,9 +110,8 @@ impl Backups {
                     bounds,
                     view,
                     activation: point.activation.clone(),
-                    meter,
                     fuel_used: Cell::new(0),
-                    _permit: permit,
+                    admission: Some((meter, permit)),
                 }));
             }
             if !deadline.wait_for_next_poll().await {
@@ -118,6 +119,29 @@ impl Backups {
                 return Err(self.router.range_error(range, refusal));
             }
         }
+    }
+
+    /// Opens a view of the local replica for the node's own use. It needs no quorum, and wakes no hibernating group.
+    ///
+    /// # Errors
+    /// If the replica is missing, busy or stopped.
+    pub async fn open_local_store(
+        &self,
+        range: GroupId,
+        deadline: Deadline,
+    ) -> Result<StoreReader, RequestError> {
+        let replica = self.router.replica(range)?;
+        let StoreState { point, view } = view_store(&replica, deadline).await?;
+        let state = point.range.as_deref();
+        Ok(StoreReader {
+            range,
+            partitioning: state.map(|state| state.partitioning).unwrap_or_default(),
+            bounds: state.map_or_else(Bounds::all, |state| state.bounds.clone()),
+            view,
+            activation: point.activation.clone(),
+            fuel_used: Cell::new(0),
+            admission: None,
+        })
     }
 
     /// Returns whether the range has had no upgrade or reconfiguration since the reader's view. If so, a query that was
@@ -160,12 +184,16 @@ impl Backups {
         }
         shared.meter.check_fuel(clock::monotonic).map_err(|exceeded| rate_exceeded(shared, exceeded))?;
         self.requests.barrier(range, deadline).await?;
-        let (reply, state) = oneshot::channel();
-        replica.apply(ApplyWork::ViewStore(reply));
-        match timeout(deadline.remaining(), state).await {
-            Ok(Ok(Ok(state))) => Ok(Some((state, shared.meter.clone()))),
-            Ok(Ok(Err(fault))) => Err(RequestError::QueryFailed { detail: fault.to_string() }),
-            Ok(Err(_)) | Err(_) => Err(not_ready(range, "its replica is busy or has stopped")),
-        }
+        Ok(Some((view_store(&replica, deadline).await?, shared.meter.clone())))
+    }
+}
+
+async fn view_store(replica: &LocalReplica, deadline: Deadline) -> Result<StoreState, RequestError> {
+    let (reply, state) = oneshot::channel();
+    replica.apply(ApplyWork::ViewStore(reply));
+    match timeout(deadline.remaining(), state).await {
+        Ok(Ok(Ok(state))) => Ok(state),
+        Ok(Ok(Err(fault))) => Err(RequestError::QueryFailed { detail: fault.to_string() }),
+        Ok(Err(_)) | Err(_) => Err(not_ready(replica.shared.group, "its replica is busy or has stopped")),
     }
 }

@@ -28,6 +28,7 @@ pub(super) fn families(
     let near = |limits: &[Limit]| {
         count(&|_, report| report.near_limits.iter().any(|near| limits.contains(&near.limit)))
     };
+    let findings = || reports.iter().map(|(_, report)| report.findings);
     vec![
         Family::gauge(
             "quorate_groups_stream_nearly_full",
@@ -50,6 +51,21 @@ pub(super) fn families(
             "quorate_groups_trapping",
             "Groups led by this node whose recent commands have all trapped, or that have a trapped timer.",
             count(&|_, report| report.is_trapping() || report.has_trapped_timer),
+        ),
+        Family::gauge(
+            "quorate_failing_calls",
+            "Failing scheduled calls and callbacks of the groups that this node leads.",
+            findings().map(|found| found.failing_calls).sum::<u64>(),
+        ),
+        Family::gauge(
+            "quorate_failing_calls_age_seconds",
+            "Minimum age of the oldest failing call of the groups that this node leads.",
+            findings().map(|found| found.failing_age_ms / 1_000).max().unwrap_or(0),
+        ),
+        Family::gauge(
+            "quorate_index_violations",
+            "Rows that an index cannot hold, in the groups that this node leads.",
+            findings().map(|found| found.violations).sum::<u64>(),
         ),
         Family::gauge(
             "quorate_groups_outbox_full",

@@ -14,6 +14,7 @@ use quorate_consensus::Role;
 use quorate_node::{
     LeaderTerm, RoleChange,
     applying::{ApplyInput, ReplicaLocation},
+    monitoring::Findings,
     quotas::Meter,
     requests::Freshness,
     resharding::{RangeSize, Throttle, WriteAdmission},
@@ -46,6 +47,7 @@ pub(crate) struct ReplicaProgress {
     pub(crate) keys_crowded_until_ms: u64,
     pub(crate) applied: Arc<AppliedPoint>,
     pub(crate) timer_traps: TimerTraps,
+    pub(crate) findings: Findings,
     /// The last snapshot that was saved. A replica that keeps its state on disk (a store machine) may have
     /// deleted it since.
     pub(crate) snapshot: Option<SnapshotInfo>,

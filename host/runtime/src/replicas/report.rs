@@ -40,7 +40,10 @@ pub(crate) fn report(
         leader: raft_role.leader.map(|leader| leader.node).filter(|_| !is_isolated),
         applied: applied.index,
         is_frozen: applied.poison.is_frozen(),
-        has_trapped_timer: !progress.timer_traps.report(&applied.timers).is_empty(),
+        has_trapped_timer: !progress
+            .timer_traps
+            .report(&applied.timers, progress.findings.resolved_timers)
+            .is_empty(),
         has_failed_snapshot: progress.snapshot_failure.is_some(),
         // The same estimate as the placement driver's.
         state_bytes: progress
@@ -58,5 +61,6 @@ pub(crate) fn report(
             && progress.can_reshard
             && state.sharded_of(group).is_some_and(|sharded| size.is_oversized(sharded, group.id)),
         outbox,
+        findings: progress.findings,
     }
 }

@@ -175,7 +175,9 @@ impl ReplicaViews {
             idempotency_bytes: progress.applied.tables.keys.bytes(),
             timers_pending: u64::try_from(progress.applied.timers.len()).unwrap_or(u64::MAX),
             timer_next_ms: progress.applied.timers.next_ms(),
-            trapped_timers: progress.timer_traps.report(&progress.applied.timers),
+            trapped_timers: progress
+                .timer_traps
+                .report(&progress.applied.timers, progress.findings.resolved_timers),
             members: status.map(|status| self.member_views(status)).unwrap_or_default(),
             member_change_blocker: change_waits_for.unwrap_or_default(),
             plugin: Some(progress.plugin),

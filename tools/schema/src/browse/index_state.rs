@@ -31,6 +31,10 @@ impl IndexState {
         Ok(store.get(INDEX_STATE)?.map(|bytes| Self::decode(&bytes).unwrap_or_default()))
     }
 
+    pub(super) fn is_building(&self) -> bool {
+        !self.cursor.is_empty()
+    }
+
     pub(super) fn decode(mut bytes: &[u8]) -> Option<Self> {
         let mut state = Self { cursor: take_text(&mut bytes)?, indexes: Vec::new() };
         while !bytes.is_empty() {

@@ -4,6 +4,7 @@
 //! [`Cursor`] is a place in that order, so it stays valid when ranges split and merge.
 
 mod index_state;
+mod inspection;
 mod keys;
 mod kv;
 mod routes;
@@ -13,8 +14,10 @@ mod tests;
 mod typed;
 mod walk;
 
+pub use inspection::{FailingCalls, Inspection, Revision, failing_since_ms};
 pub use kv::{KV_PROBE_QUERY, is_kv_rejection};
 pub use row::Row;
+pub use typed::SCHEDULED;
 pub use walk::{Cursor, Positions};
 
 use crate::{Description, naming::printable};

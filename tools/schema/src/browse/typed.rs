@@ -6,7 +6,7 @@ use super::{
     index_state::{IndexState, Progress},
     keys::{KeyType, Part, TEXT, take, text},
     routes::Routes,
-    row::Rows,
+    row::{Rows, bytes_json},
     walk::{Step, Walk, route_prefix, split_route},
 };
 use crate::{Description, Index, IndexFieldKind, Table, json};
@@ -14,18 +14,18 @@ use serde_json::Value;
 use std::ops::Range;
 
 /// The name under which scheduled calls are listed. A plugin's own tables start with a letter.
-const SCHEDULED: &str = "_scheduled";
+pub const SCHEDULED: &str = "_scheduled";
 /// The first byte of a callback's stored answer, which takes the place of a request.
 const ANSWER: u8 = 0;
 /// The cases of `answers.outcome` in the WIT package.
 const OUTCOMES: [&str; 6] = ["unknown", "reply", "long-reply", "rejection", "trapped", "refused"];
 
 /// The bytes that follow a route's prefix.
-const INDEXES: u8 = 0;
+pub(super) const INDEXES: u8 = 0;
 const ROWS: u8 = 1;
-const CALLS: u8 = 2;
+pub(super) const CALLS: u8 = 2;
 /// Sorts after every part of a key.
-const AFTER: u8 = 0xff;
+pub(super) const AFTER: u8 = 0xff;
 
 /// The pairs that a scan reads under each routing key.
 struct Source<'a> {
@@ -255,6 +255,7 @@ fn call_json(mut value: &[u8]) -> Option<String> {
         answer =
             format!(r#","outcome":"{outcome}","payload":{}"#, Value::from(String::from_utf8_lossy(rest)));
     }
-    let request = json::compact(value).ok()?;
+    // The tag may be from an untyped plugin that the group ran before. Such a callback fails until it is canceled.
+    let request = json::compact(value).ok().or_else(|| (!answer.is_empty()).then(|| bytes_json(value)))?;
     Some(format!(r#"{{"due_ms":{due_ms},"attempts":{attempts},"request":{request}{answer}}}"#))
 }

@@ -165,7 +165,7 @@ impl Walk<'_> {
     }
 
     /// Returns the limit of the keys that remain, or `None` if all were visited.
-    fn visit_keys(
+    pub(super) fn visit_keys(
         &self,
         mut keys: Range<Vec<u8>>,
         mut visit: impl FnMut(&[u8], &[u8]) -> Result<Step, BrowseError>,

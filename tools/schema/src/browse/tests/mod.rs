@@ -1,5 +1,6 @@
 //! Tests of the data browser's decoding and paging, on a store in memory.
 
+mod inspection;
 mod kv;
 mod paging;
 mod typed;
