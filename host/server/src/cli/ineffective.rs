@@ -40,7 +40,8 @@ pub(super) fn check(mut matches: &ArgMatches) -> Result<Vec<String>, clap::Error
     if !servers.is_empty() && servers.iter().all(|server| server.trim().is_empty()) {
         warnings.push("--server is empty; using QUORATE_SERVER or the default address".to_owned());
     }
-    if is_set("accept_differences") && !is_set("verify") && !is_set("verify_only") {
+    // `deploy` always compares the versions.
+    if path != ["deploy"] && is_set("accept_differences") && !is_set("verify") && !is_set("verify_only") {
         warnings.push(
             "--accept-differences has no effect without --verify; the upgrade is not verified".to_owned(),
         );
@@ -91,6 +92,7 @@ mod tests {
         }
         let effective = "group upgrade a/b a/b@2 --verify --accept-differences --log WARN,plugin,h2=off";
         assert_eq!(warnings(effective).expect("valid"), [""; 0]);
+        assert_eq!(warnings("deploy --accept-differences").expect("valid"), [""; 0]);
     }
 
     #[test]
