@@ -80,7 +80,7 @@ pub use config::{LiveConfig, NodeConfig};
 pub use deadline::Deadline;
 pub use endpoints::{Endpoints, RegisteredWorker};
 pub use error::{LeaderHint, RequestError};
-pub use groups::Groups;
+pub use groups::{Groups, REPLICAS_DEFAULT};
 pub use imports::{ImportGroup, ImportProgress, ImportRange, Imports, StateUpload};
 pub use leadership::Leadership;
 pub use members::Members;

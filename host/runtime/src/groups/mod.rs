@@ -37,7 +37,7 @@ use std::{
 };
 
 /// The number of replicas of a new group if the request does not specify it.
-pub(crate) const REPLICAS_DEFAULT: usize = 3;
+pub const REPLICAS_DEFAULT: usize = 3;
 /// The longest wait for the catalog when groups are listed.
 pub(crate) const CATALOG_WAIT_MAX: Duration = Duration::from_secs(5);
 /// How long a group creation waits for its local replica to open before it falls back to polling, which also

@@ -5,11 +5,15 @@ use super::{
         Application, PluginEntry, Source, Target, apply,
         build::build,
         file,
+        links::{self, Links},
+        nodes,
         observe::{Observed, observe},
-        plan::{Candidate, Mode, PluginPlan, plan},
+        order::{Order, Rollout},
+        plan::{Candidate, GroupPlan, Mode, PluginPlan, plan},
     },
     arguments::ServerArguments,
     failure::Failure,
+    group::pending::{TenantOutboxes, wait_for_delivery},
     lines::read_whole,
     local_plugin::{COMPONENT_BYTES_MAX, trial_engine},
     output::{Output, Report, note},
@@ -24,7 +28,7 @@ use quorate_client::{Client, ClientConfig};
 use quorate_machine::PluginRefusal;
 use quorate_proto::reason;
 use quorate_runtime::RequestError;
-use quorate_types::{MachineKind, PluginDigest, TenantName};
+use quorate_types::{GroupName, MachineKind, PluginDigest, TenantName};
 use serde::Serialize;
 use std::{
     io::{self, IsTerminal, Write},
@@ -40,6 +44,7 @@ Example of an application file:
 
   [plugins.orders]
   source = "orders"    # or: component = "orders.wasm"
+  sends_to = []        # the plugins that receive its messages, and are upgraded first
 
   [groups.orders]
   plugin = "orders"
@@ -71,6 +76,9 @@ pub(crate) struct DeployArguments {
     /// Upgrade a typed plugin even if it has breaking changes, or cannot be checked for them.
     #[arg(long)]
     accept_differences: bool,
+    /// Create an empty group even if a deleted group of that name is retained, which then cannot be undeleted.
+    #[arg(long)]
+    recreate_deleted: bool,
     #[command(flatten)]
     server: ServerArguments,
 }
@@ -82,24 +90,45 @@ struct Built {
     kind: Option<MachineKind>,
 }
 
+/// The changes for a whole application. `plugins` and `rollouts` are ordered by name.
+#[derive(PartialEq)]
+struct Plan {
+    plugins: Vec<PluginPlan>,
+    rollouts: Vec<Rollout>,
+    order: Order,
+}
+
+impl Plan {
+    /// Returns the groups in the order of deployment.
+    fn groups(&self) -> impl Iterator<Item = &GroupPlan> {
+        self.order.plugins.iter().flat_map(|plugin| &self.plugins[*plugin].groups)
+    }
+}
+
 /// The output of `quorate deploy`.
 #[derive(Serialize)]
-struct DeployReport {
+struct DeployReport<'a> {
     /// Whether the plan has any steps.
     has_changes: bool,
     /// Whether this run executed steps.
     applied: bool,
-    plugins: Vec<PluginPlan>,
+    plugins: &'a [PluginPlan],
+    /// The groups in the order of deployment.
+    order: Vec<&'a GroupName>,
+    /// The warnings that concern more than one group.
+    warnings: Vec<String>,
     /// The file of the application's gateway, which a deployment neither reads nor runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     skipped_gateway: Option<String>,
 }
 
-impl Report for DeployReport {
+impl Report for DeployReport<'_> {
     fn human(&self) -> String {
         let uploads = self.plugins.iter().filter_map(|plugin| plugin.upload.as_ref());
         let mut lines: Vec<String> = uploads.map(|version| format!("upload {version}")).collect();
-        for group in self.plugins.iter().flat_map(|plugin| &plugin.groups) {
+        let mut groups: Vec<&GroupPlan> = self.plugins.iter().flat_map(|plugin| &plugin.groups).collect();
+        groups.sort_by_cached_key(|group| self.order.iter().position(|name| **name == group.name));
+        for group in groups {
             let name = &group.name;
             if group.steps.is_empty() {
                 lines.push(format!("{name}: unchanged"));
@@ -107,6 +136,7 @@ impl Report for DeployReport {
             lines.extend(group.steps.iter().map(|step| format!("{name}: {step}")));
             lines.extend(group.warnings.iter().map(|warning| format!("{name}: warning: {warning}")));
         }
+        lines.extend(self.warnings.iter().map(|warning| format!("warning: {warning}")));
         if let Some(file) = &self.skipped_gateway {
             lines.push(format!(
                 "{file}: not deployed; run `quorate gateway` with this file for its webhooks and endpoints"
@@ -131,14 +161,30 @@ async fn deploy(arguments: &DeployArguments, output: Output) -> Result<(), Failu
         file::read(&file::locate(&arguments.file), arguments.tenant.as_ref())?;
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let mut built = Vec::new();
-    for entry in entries {
+    let links = links::find(&entries);
+    for (entry, links) in entries.into_iter().zip(&links) {
         let context = format!("plugin {}", entry.target.plugin);
-        built.push(prepare(entry, output).await.map_err(|failure| in_context(&context, failure))?);
+        built.push(
+            prepare(entry, output).await.map_err(|failure| in_context(&context, links.explain(failure)))?,
+        );
     }
-    let plugins = plan_all(&client, &built, arguments.accept_differences).await?;
-    let has_changes = plugins.iter().flat_map(|plugin| &plugin.groups).any(|group| !group.steps.is_empty());
+    let plan = plan_all(&client, &built, &links, arguments).await?;
+    let has_changes = plan.groups().any(|group| !group.steps.is_empty());
     let skipped_gateway = gateway.map(|gateway| gateway.file.display().to_string());
-    let report = DeployReport { has_changes, applied: false, plugins, skipped_gateway };
+    let mut warnings: Vec<String> = links.iter().flat_map(Links::warnings).collect();
+    warnings.extend_from_slice(&plan.order.warnings);
+    if has_changes {
+        warnings.extend(cluster_warnings(&client, &plan).await?);
+    }
+    let order = plan.groups().map(|group| &group.name).collect();
+    let report = DeployReport {
+        has_changes,
+        applied: false,
+        plugins: &plan.plugins,
+        order,
+        warnings,
+        skipped_gateway,
+    };
     if !has_changes || arguments.dry_run {
         return output.print(&report);
     }
@@ -148,12 +194,12 @@ async fn deploy(arguments: &DeployArguments, output: Output) -> Result<(), Failu
     }
     if !arguments.yes {
         confirm(output).await?;
-        if plan_all(&client, &built, arguments.accept_differences).await? != report.plugins {
+        if plan_all(&client, &built, &links, arguments).await? != plan {
             let message = "the cluster has changed since the plan was shown; nothing was applied";
             return Err(Failure::new(reason::INTERRUPTED, message).remedy("run it again to see the new plan"));
         }
     }
-    apply_all(&client, &built, &report.plugins, output).await?;
+    apply_all(&client, &built, &plan, output).await?;
     if output.is_json() { output.print(&DeployReport { applied: true, ..report }) } else { Ok(()) }
 }
 
@@ -178,13 +224,18 @@ async fn prepare(entry: PluginEntry, output: Output) -> Result<Built, Failure> {
 async fn plan_all(
     client: &Client,
     built: &[Built],
-    accepts_breaking_changes: bool,
-) -> Result<Vec<PluginPlan>, Failure> {
-    let mut plans = Vec::new();
+    links: &[Links],
+    arguments: &DeployArguments,
+) -> Result<Plan, Failure> {
+    let accepts_breaking_changes = arguments.accept_differences;
+    let mode = Mode::Deploy { accepts_breaking_changes, recreates_deleted: arguments.recreate_deleted };
+    let (mut plugins, mut rollouts) = (Vec::new(), Vec::new());
     for plugin in built {
         let mut observed = observe(client, &plugin.target).await?;
         let digest = PluginDigest::of(&plugin.component);
         let mut candidate = Candidate { digest, kind: plugin.kind, description: None };
+        // Fail early, because describing a group without a quorum takes the whole timeout.
+        plan(&plugin.target, &candidate, &observed, mode)?;
         if let Err(failure) = describe(client, plugin, &mut candidate, &mut observed).await {
             let message = format!("failed to check {} for breaking changes", plugin.target.plugin);
             if !accepts_breaking_changes {
@@ -197,9 +248,24 @@ async fn plan_all(
                 group.description = None;
             }
         }
-        plans.push(plan(&plugin.target, &candidate, &observed, Mode::Deploy { accepts_breaking_changes })?);
+        let planned = plan(&plugin.target, &candidate, &observed, mode)?;
+        rollouts.push(Rollout::new(&planned, &candidate, &observed));
+        plugins.push(planned);
     }
-    Ok(plans)
+    Ok(Plan { order: Order::of_deployment(links, &rollouts), plugins, rollouts })
+}
+
+/// Returns the warnings that may change without invalidating a confirmed plan.
+async fn cluster_warnings(client: &Client, plan: &Plan) -> Result<Vec<String>, Failure> {
+    let mut warnings: Vec<String> = nodes::warnings(&client.list_nodes().await?.nodes).collect();
+    // If a deleted receiver is not retained, its messages are the only sign of it.
+    let created: Vec<&GroupPlan> = plan.groups().filter(|group| group.creates()).collect();
+    if let Some(first) = created.first() {
+        let outboxes = TenantOutboxes::read(client, first.name.tenant()).await;
+        let waiting = created.iter().flat_map(|group| outboxes.waiting_for(&group.name));
+        warnings.extend(waiting.map(|waiting| format!("{waiting}, which the new, empty group will receive")));
+    }
+    Ok(warnings)
 }
 
 /// Adds the descriptions of the typed groups that need an upgrade. The candidate is compiled only if there is one.
@@ -234,24 +300,28 @@ async fn confirm(output: Output) -> Result<(), Failure> {
     }
 }
 
-async fn apply_all(
-    client: &Client,
-    built: &[Built],
-    plans: &[PluginPlan],
-    output: Output,
-) -> Result<(), Failure> {
+async fn apply_all(client: &Client, built: &[Built], plan: &Plan, output: Output) -> Result<(), Failure> {
     // All uploads come first, so that no group changes if the nodes refuse a plugin.
-    for (plugin, plan) in built.iter().zip(plans) {
+    for (plugin, plan) in built.iter().zip(&plan.plugins) {
         if let Some(version) = &plan.upload {
             progress(output, &format!("uploading {version}"));
             let uploaded = apply::upload(client, plan, &plugin.component).await;
             uploaded.map_err(|failure| in_context(&format!("plugin {}", plan.name), failure))?;
         }
     }
-    for group in plans.iter().flat_map(|plan| &plan.groups).filter(|group| !group.steps.is_empty()) {
-        progress(output, &format!("deploying {}", group.name));
-        let context = format!("the deployment stopped at {}, and earlier steps stay in effect", group.name);
-        apply::group(client, group).await.map_err(|failure| in_context(&context, failure))?;
+    let senders: Vec<GroupName> = plan.groups().map(|group| group.name.clone()).collect();
+    for &plugin in &plan.order.plugins {
+        for group in plan.plugins[plugin].groups.iter().filter(|group| !group.steps.is_empty()) {
+            let context =
+                format!("the deployment stopped at {}, and earlier steps stay in effect", group.name);
+            let stopped = |failure: Failure| in_context(&context, failure);
+            if group.upgrades() && plan.rollouts[plugin].breaks_commands() {
+                progress(output, &format!("waiting for the pending messages to {}", group.name));
+                wait_for_delivery(client, &senders, &group.name).await.map_err(stopped)?;
+            }
+            progress(output, &format!("deploying {}", group.name));
+            apply::group(client, group).await.map_err(stopped)?;
+        }
     }
     progress(output, "deployed");
     Ok(())

@@ -8,6 +8,7 @@ mod logs;
 mod members;
 mod outbox;
 mod pause;
+pub(super) mod pending;
 mod preferences;
 mod ranges;
 mod rebalance;
@@ -147,6 +148,9 @@ pub(crate) struct GroupCreateArguments {
     /// How a plugin with in-memory state saves it: inline or in the background.
     #[arg(long, value_name = "MODE", value_enum, default_value = "inline")]
     pub(crate) checkpoints: snapshots::CheckpointModeArgument,
+    /// Create the group even if messages wait for a deleted group of that name, which then cannot be undeleted.
+    #[arg(long)]
+    pub(crate) recreate_deleted: bool,
     #[command(flatten)]
     pub(crate) sharding: sharding::ShardingArguments,
     #[command(flatten)]
@@ -194,6 +198,7 @@ async fn create(arguments: GroupCreateArguments, output: Output) -> Result<(), F
         lead: arguments.preferences.lead.unwrap_or_default(),
         sharding: arguments.sharding.options()?,
     };
+    deletion::check_creation(&client, &arguments.name, arguments.recreate_deleted).await?;
     let (group, warnings) = client.create_group_with_warnings(request).await?;
     let report = GroupCreated { group: group.into(), warnings: Note::all(warnings) };
     warn(&report.warnings, output);

@@ -55,6 +55,7 @@ struct PluginTable {
     clients: Vec<PathBuf>,
     #[serde(default)]
     stubs: Vec<PathBuf>,
+    sends_to: Option<Vec<Spanned<String>>>,
 }
 
 #[derive(Deserialize)]
@@ -119,17 +120,16 @@ pub(super) fn parse(path: &Path, text: &str, tenant: Option<&TenantName>) -> Res
     let tenant = tenant.unwrap_or(&document.tenant);
     let mut plugins = BTreeMap::new();
     for (key, table) in &document.plugins {
+        if let Some(name) = table.sends_to.iter().flatten().find(|name| !document.plugins.contains_key(*name))
+        {
+            return Err(parser.unknown_plugin(name));
+        }
         plugins.insert(key.get_ref().as_str(), parser.plugin(tenant, key, table)?);
     }
     for (key, table) in &document.groups {
         let name = parser.group_name(tenant, key)?;
         let Some(plugin) = plugins.get_mut(table.plugin.get_ref().as_str()) else {
-            let message = format!("the file has no plugin {:?}", table.plugin.get_ref());
-            return Err(parser.error(
-                table.plugin.span(),
-                &message,
-                "use the NAME of a [plugins.NAME] table",
-            ));
+            return Err(parser.unknown_plugin(&table.plugin));
         };
         plugin.target.groups.insert(name, parser.group(key, table)?);
     }
@@ -172,6 +172,11 @@ impl Parser<'_> {
         Failure::new(reason::INVALID_ARGUMENT, error.to_string()).remedy(remedy).exit(Exit::Usage)
     }
 
+    fn unknown_plugin(&self, name: &Spanned<String>) -> Failure {
+        let message = format!("the file has no plugin {:?}", name.get_ref());
+        self.error(name.span(), &message, "use the NAME of a [plugins.NAME] table")
+    }
+
     fn plugin_name(&self, tenant: &TenantName, key: &Spanned<String>) -> Result<PluginName, Failure> {
         format!("{tenant}/{}", key.get_ref())
             .parse::<PluginName>()
@@ -202,10 +207,15 @@ impl Parser<'_> {
                 ));
             }
         };
+        let sends_to = table
+            .sends_to
+            .as_ref()
+            .map(|names| names.iter().map(|name| self.plugin_name(tenant, name)).collect());
         Ok(PluginEntry {
             source,
             clients: table.clients.iter().map(|file| base.join(file)).collect(),
             stubs: table.stubs.iter().map(|file| base.join(file)).collect(),
+            sends_to: sends_to.transpose()?,
             target: Target { plugin: self.plugin_name(tenant, key)?, groups: BTreeMap::new() },
         })
     }

@@ -1,12 +1,15 @@
 //! Applications: plugins with their groups, and the code that makes a cluster match them.
 //!
 //! `quorate deploy` and `quorate dev` take the same steps for each plugin: [`build`] it, [`observe`] the cluster,
-//! [`plan`] the changes, and [`apply`] them.
+//! [`plan`] the changes, and [`apply`] them. The [`order`] of the plugins follows from their [`links`].
 
 pub(super) mod apply;
 pub(super) mod build;
 pub(super) mod file;
+pub(super) mod links;
+pub(super) mod nodes;
 pub(super) mod observe;
+pub(super) mod order;
 pub(super) mod plan;
 pub(super) mod step;
 
@@ -50,6 +53,8 @@ pub(super) struct PluginEntry {
     pub(super) clients: Vec<PathBuf>,
     /// The generated stubs that `quorate dev` keeps up to date. They are sources of the plugins that use them.
     pub(super) stubs: Vec<PathBuf>,
+    /// The plugins to whose groups this one sends messages, if the file states them.
+    pub(super) sends_to: Option<Vec<PluginName>>,
     pub(super) target: Target,
 }
 

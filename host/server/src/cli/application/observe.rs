@@ -1,8 +1,8 @@
 //! Reads the part of a cluster's state that a plan depends on.
 
 use super::Target;
-use crate::cli::failure::Failure;
-use quorate_client::{Client, DescribeGroupResponse, Group, ListConsumersResponse, Plugin};
+use crate::cli::{failure::Failure, group::deletion::newest_detached};
+use quorate_client::{Client, DescribeGroupResponse, Group, ListConsumersResponse, Node, Plugin};
 use quorate_proto::{errors, reason};
 use quorate_runtime::ShardedCursor;
 use quorate_schema::Description;
@@ -27,8 +27,9 @@ pub(crate) struct Observed {
     pub(crate) versions: Vec<Plugin>,
     /// Those of the target's groups that exist.
     pub(crate) groups: BTreeMap<GroupName, ObservedGroup>,
-    /// The number of nodes, if a group asks for a number of replicas.
-    pub(crate) nodes: Option<usize>,
+    /// For a missing group, the newest deleted group or unfinished restore that has its name.
+    pub(crate) detached: BTreeMap<GroupName, Group>,
+    pub(crate) nodes: Vec<Node>,
 }
 
 #[derive(Debug, Default)]
@@ -62,10 +63,8 @@ impl ObservedGroup {
 /// Fails if a request fails, or such a change does not end within the client's deadline.
 pub(in crate::cli) async fn observe(client: &Client, target: &Target) -> Result<Observed, Failure> {
     let mut observed = Observed { versions: versions(client, &target.plugin).await?, ..Observed::default() };
+    observed.nodes = client.list_nodes().await?.nodes;
     for (name, spec) in &target.groups {
-        if spec.replicas.is_some() && observed.nodes.is_none() {
-            observed.nodes = Some(client.list_nodes().await?.nodes.len());
-        }
         let text = name.to_string();
         let record = match wait_for_changes(client, &text, 0).await {
             Err(failure) if failure.reason == reason::GROUP_NOT_FOUND => continue,
@@ -85,6 +84,14 @@ pub(in crate::cli) async fn observe(client: &Client, target: &Target) -> Result<
             group.consumers = existing_consumers(&listed, &spec.consumers);
         }
         observed.groups.insert(name.clone(), group);
+    }
+    if observed.groups.len() < target.groups.len() {
+        let listed = client.list_all_groups(Some(target.plugin.tenant())).await?;
+        for name in target.groups.keys().filter(|name| !observed.groups.contains_key(*name)) {
+            observed
+                .detached
+                .extend(newest_detached(&listed, name).map(|group| (name.clone(), group.clone())));
+        }
     }
     Ok(observed)
 }

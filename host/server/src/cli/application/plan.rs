@@ -1,11 +1,15 @@
 //! Decides which changes make a cluster match a target. This module does no I/O.
 
 use super::{
-    GroupSpec, RETENTION_SIZE_LIMIT, RETENTION_TIME_LIMIT, Target,
+    GroupSpec, RETENTION_SIZE_LIMIT, RETENTION_TIME_LIMIT, Target, nodes,
     observe::{Observed, ObservedGroup},
     step::{Change, Step},
 };
-use crate::cli::{failure::Failure, limits};
+use crate::cli::{
+    failure::Failure,
+    group::deletion::{recreation_refused, recreation_warning},
+    limits,
+};
 use quorate_client::{CreateGroupRequest, Group, MemberRole, Partitioning, Plugin, ShardingPolicy, v1};
 use quorate_proto::reason;
 use quorate_schema::{Description, breaking_changes, opened_methods};
@@ -23,7 +27,7 @@ const RETENTION_LIMITS: [&str; 2] = [RETENTION_TIME_LIMIT, RETENTION_SIZE_LIMIT]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
     /// A new version is named after its digest.
-    Deploy { accepts_breaking_changes: bool },
+    Deploy { accepts_breaking_changes: bool, recreates_deleted: bool },
     /// New versions are numbered, and `replicas` is ignored because there is one node.
     Develop,
 }
@@ -89,11 +93,9 @@ pub(in crate::cli) fn plan(
         let planner = Planner { name, spec, replicas, candidate, version: &version, mode };
         let plan = match observed.groups.get(name) {
             Some(group) => planner.update(group)?,
-            None => planner.create()?,
+            None => planner.create(observed.detached.get(name))?,
         };
-        if plan.creates() || plan.steps.iter().any(|step| matches!(step, Step::SetReplicas { .. })) {
-            planner.check_nodes(observed.nodes)?;
-        }
+        nodes::check(&plan, observed.groups.get(name), &observed.nodes)?;
         groups.push(plan);
     }
     let is_needed = groups.iter().any(|group| group.creates() || group.upgrades());
@@ -141,7 +143,8 @@ struct Planner<'a> {
 }
 
 impl Planner<'_> {
-    fn create(&self) -> Result<GroupPlan, Failure> {
+    fn create(&self, detached: Option<&Group>) -> Result<GroupPlan, Failure> {
+        let warnings = Vec::from_iter(detached.map(|group| self.check_recreation(group)).transpose()?);
         self.check_settings(self.candidate.kind)?;
         let spec = self.spec;
         let named: Vec<_> = spec.limits.iter().map(|(name, value)| (String::from(*name), *value)).collect();
@@ -157,7 +160,7 @@ impl Planner<'_> {
         let plugin = self.version.to_owned();
         let mut steps = vec![Step::Create { plugin: plugin.clone(), settings: self.settings(), request }];
         steps.extend(spec.consumers.iter().map(|name| Step::CreateConsumer { name: name.clone() }));
-        Ok(GroupPlan { name: self.name.clone(), plugin, steps, warnings: Vec::new() })
+        Ok(GroupPlan { name: self.name.clone(), plugin, steps, warnings })
     }
 
     fn settings(&self) -> BTreeMap<&'static str, Value> {
@@ -277,18 +280,13 @@ impl Planner<'_> {
         Failure::new(reason, format!("cannot deploy {}: {problem}", self.name)).remedy(remedy)
     }
 
-    fn check_nodes(&self, nodes: Option<usize>) -> Result<(), Failure> {
-        match self.replicas.zip(nodes) {
-            Some((replicas, nodes)) if replicas as usize > nodes => {
-                let problem = format!("`replicas` is {replicas}, but the number of nodes is {nodes}");
-                Err(self.refuse(
-                    reason::NOT_ENOUGH_NODES,
-                    &problem,
-                    "lower or remove `replicas`, or add nodes",
-                ))
-            }
-            _ => Ok(()),
+    /// Returns the warning about a creation that may take the name of `detached`.
+    fn check_recreation(&self, detached: &Group) -> Result<String, Failure> {
+        let is_importing = detached.phase() == v1::GroupPhase::Importing;
+        if is_importing || matches!(self.mode, Mode::Deploy { recreates_deleted: false, .. }) {
+            return Err(recreation_refused(self.name, detached));
         }
+        Ok(recreation_warning(detached))
     }
 
     /// Checks the settings that depend on the kind of machine.
@@ -355,7 +353,7 @@ impl Planner<'_> {
         }
         let Some(old) = &group.description else { return Ok(Vec::new()) };
         let changes = breaking_changes(old, self.candidate.description.as_ref());
-        if changes.is_empty() || self.mode != (Mode::Deploy { accepts_breaking_changes: false }) {
+        if changes.is_empty() || !matches!(self.mode, Mode::Deploy { accepts_breaking_changes: false, .. }) {
             let opened = self.candidate.description.iter().flat_map(|new| opened_methods(old, new));
             let changes = changes.iter().map(|change| format!("breaking change: {change}"));
             return Ok(changes.chain(opened.map(|method| method.to_string())).collect());

@@ -2,7 +2,7 @@
 
 use super::{PluginArguments, event::Event, gateway::DevGateway, plugin::DevPlugin, watcher::Watcher};
 use crate::cli::{
-    application::{Application, file},
+    application::{Application, file, links, order::Order},
     exit::Exit,
     failure::Failure,
     output::Output,
@@ -37,14 +37,19 @@ struct ApplicationFile {
 }
 
 impl ApplicationFile {
-    /// Returns the file's plugins, and configures `gateway` unless that fails.
+    /// Returns the file's plugins with receivers first, and configures `gateway` unless that fails.
     fn load(&self, gateway: &mut DevGateway, must_reset: bool) -> Result<Vec<DevPlugin>, Failure> {
         let Application { plugins: entries, gateway: gateway_entry } =
             file::read(&self.path, self.tenant.as_ref())?;
         let mut settings = vec![self.path.clone()];
         settings.extend(gateway_entry.as_ref().map(|entry| entry.file.clone()));
         let mut plugins = Vec::new();
-        for entry in entries {
+        let order = Order::receivers_first(&links::find(&entries));
+        for warning in &order.warnings {
+            tracing::warn!("{warning}");
+        }
+        let mut entries: Vec<_> = entries.into_iter().map(Some).collect();
+        for entry in order.plugins.iter().filter_map(|plugin| entries[*plugin].take()) {
             plugins.push(DevPlugin::of_application(entry, &settings, must_reset)?);
         }
         gateway.configure(gateway_entry);
@@ -106,10 +111,17 @@ impl Session {
         // The time at which a change that affects all plugins was detected.
         let mut all_changed = Some(Instant::now());
         loop {
-            for plugin in &mut self.plugins {
+            // Senders are polled first, so that a receiver that is saved together with one is not missed.
+            let mut changed = Vec::new();
+            for plugin in self.plugins.iter_mut().rev() {
                 if let Some(detected) = plugin.take_change().await.or(all_changed) {
-                    plugin.deploy(&self.client, self.output, detected).await;
+                    changed.push((plugin, detected));
                 }
+            }
+            while let Some((plugin, detected)) = changed.pop() {
+                // A stub that a receiver has just rewritten must not cause a second build.
+                plugin.take_change().await;
+                plugin.deploy(&self.client, self.output, detected).await;
             }
             // This follows the deployments, which create the consumers.
             self.gateway.update(&gateway_client, self.output).await;

@@ -1,16 +1,23 @@
-//! Implements `quorate group delete`, `quorate group undelete` and `quorate cluster delete-retention`.
+//! Implements `quorate group delete`, `quorate group undelete` and `quorate cluster delete-retention`, and guards the
+//! name of a deleted group.
 
-use super::GroupNameArguments;
+use super::{
+    GroupNameArguments,
+    pending::{self, TenantOutboxes},
+};
 use crate::cli::{
     arguments::ServerArguments,
     failure::Failure,
-    output::{Output, Report},
+    output::{Output, Report, note},
     report::time,
     server,
 };
 use clap::{Args, Subcommand};
-use quorate_client::ClientConfig;
-use quorate_proto::v1::DeleteGroupRequest;
+use quorate_client::{Client, ClientConfig, Group};
+use quorate_proto::{
+    reason,
+    v1::{DeleteGroupRequest, GroupPhase},
+};
 use quorate_types::GroupName;
 use serde::Serialize;
 use std::time::Duration;
@@ -52,19 +59,106 @@ fn parse_retention(text: &str) -> Result<Duration, humantime::DurationError> {
 
 pub(super) async fn run(command: DeletionCommand, output: Output) -> Result<(), Failure> {
     match command {
-        DeletionCommand::Delete(arguments) => {
-            let client = server::client(&arguments.server, ClientConfig::default())?;
-            let (name, purge) = (arguments.name.to_string(), arguments.purge);
-            let deleted = client.delete_group_with(DeleteGroupRequest { name: name.clone(), purge }).await?;
-            let retained_until_ms = Some(deleted.retained_until_ms).filter(|until_ms| *until_ms > 0);
-            output.print(&Deleted { name, id: deleted.id, retained_until_ms })
-        }
+        DeletionCommand::Delete(arguments) => delete(&arguments, output).await,
         DeletionCommand::Undelete(arguments) => {
             let client = server::client(&arguments.server, ClientConfig::default())?;
             let group = client.undelete_group(&arguments.name.to_string()).await?;
             output.print(&Undeleted { name: group.name, id: group.id })
         }
     }
+}
+
+async fn delete(arguments: &DeleteArguments, output: Output) -> Result<(), Failure> {
+    let client = server::client(&arguments.server, ClientConfig::default())?;
+    let (name, purge) = (arguments.name.to_string(), arguments.purge);
+    // A deleted group's outbox cannot be read. A broken one must not prevent the deletion.
+    let is_listed = visible_groups(&client).await?.iter().any(|group| group.name == name);
+    let outbox = if is_listed { pending::outbox(&client, &name).await.ok() } else { None };
+    let deleted = client.delete_group_with(DeleteGroupRequest { name: name.clone(), purge }).await?;
+    let retained_until_ms = Some(deleted.retained_until_ms).filter(|until_ms| *until_ms > 0);
+    let mut warnings = Vec::new();
+    if arguments.name.detached_id().is_none() {
+        let fate =
+            if retained_until_ms.is_some() { "resumes only if you undelete the group" } else { "has ended" };
+        for backlog in outbox.iter().flat_map(|outbox| &outbox.backlogs) {
+            warnings.push(format!(
+                "{}; delivery {fate}",
+                pending::describe(&name, backlog.messages, &backlog.destination)
+            ));
+        }
+        let others = TenantOutboxes::read(&client, arguments.name.tenant()).await;
+        warnings.extend(others.waiting_for(&arguments.name).iter().map(|waiting| {
+            format!(
+                "{waiting}; delivery waits for a group of that name, or for `quorate group outbox --drop`"
+            )
+        }));
+        if !others.is_complete || outbox.is_none_or(|outbox| !outbox.missing.is_empty()) {
+            warnings.push(format!("not every outbox was checked for pending messages from or to {name}"));
+        }
+    }
+    for warning in warnings.iter().filter(|_| !output.is_json()) {
+        note(&format!("warning: {warning}"));
+    }
+    output.print(&Deleted { name, id: deleted.id, retained_until_ms, warnings })
+}
+
+/// Lists the groups that the caller may see. Naming a tenant could add a denied request to the audit log.
+async fn visible_groups(client: &Client) -> Result<Vec<Group>, Failure> {
+    match client.list_all_groups(None).await {
+        Err(error) if error.reason == reason::UNREACHABLE => Err(error.into()),
+        // The change that follows reports the error more precisely, such as the role that it needs.
+        listed => Ok(listed.unwrap_or_default()),
+    }
+}
+
+/// Returns the newest retained group or unfinished import that has this name, unless a group in service has it.
+pub(crate) fn newest_detached<'a>(listed: &'a [Group], name: &GroupName) -> Option<&'a Group> {
+    let namesakes =
+        listed.iter().filter(|group| group.name.parse::<GroupName>().is_ok_and(|own| own.base() == *name));
+    let is_free = namesakes.clone().all(|group| group.phase() != GroupPhase::Unspecified);
+    namesakes.max_by_key(|group| group.id).filter(|_| is_free)
+}
+
+/// Fails if a new group would receive messages that wait for a retained group or an unfinished import.
+pub(super) async fn check_creation(
+    client: &Client,
+    name: &GroupName,
+    recreates_deleted: bool,
+) -> Result<(), Failure> {
+    let listed = visible_groups(client).await?;
+    let is_guarded = |group: &&Group| !recreates_deleted || group.phase() == GroupPhase::Importing;
+    let Some(detached) = newest_detached(&listed, name).filter(is_guarded) else { return Ok(()) };
+    let waiting = TenantOutboxes::read(client, name.tenant()).await.waiting_for(name);
+    if waiting.is_empty() {
+        Ok(())
+    } else {
+        Err(recreation_refused(name, detached).cause(waiting.join("\n")))
+    }
+}
+
+pub(crate) fn recreation_refused(name: &GroupName, detached: &Group) -> Failure {
+    let other = &detached.name;
+    if detached.phase() == GroupPhase::Importing {
+        return Failure::new(
+            reason::CHANGE_IN_PROGRESS,
+            format!("cannot create {name}: it is being restored or forked as {other}"),
+        )
+        .cause("an empty group would take its name, and receive its messages")
+        .remedy(format!("wait for that to finish, or cancel it with `quorate group delete {other}`"));
+    }
+    let until = time(detached.expires_ms);
+    Failure::new(
+        reason::INVALID_ARGUMENT,
+        format!("cannot create {name}: it was deleted, and is retained as {other} until {until}"),
+    )
+    .cause(recreation_warning(detached))
+    .remedy(format!(
+        "run `quorate group undelete {name}`, or add --recreate-deleted to start with an empty group"
+    ))
+}
+
+pub(crate) fn recreation_warning(deleted: &Group) -> String {
+    format!("an empty group receives the messages for {}, which then cannot be undeleted", deleted.name)
 }
 
 pub(crate) async fn retention(arguments: &RetentionArguments, output: Output) -> Result<(), Failure> {
@@ -79,11 +173,13 @@ struct Deleted {
     id: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     retained_until_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 impl Report for Deleted {
     fn human(&self) -> String {
-        let Self { name, id, retained_until_ms } = self;
+        let Self { name, id, retained_until_ms, .. } = self;
         match retained_until_ms.map(time) {
             Some(until) => format!(
                 "deleted group {name} (ID {id})\nuntil {until}, undo this with `quorate group undelete {name}`"

@@ -2,7 +2,7 @@
 
 use super::usage;
 use crate::cli::{
-    application::{Source, Target, file},
+    application::{Source, Target, file, links},
     dev::single_group,
     failure::Failure,
     lines::read_whole,
@@ -37,9 +37,12 @@ impl<'a> Loader<'a> {
     pub(super) fn application(&mut self, path: &Path) -> Result<Application, Failure> {
         let mut application = Application::default();
         if file::is_application(path) {
-            for entry in file::read(&file::locate(path), None)?.plugins {
+            let entries = file::read(&file::locate(path), None)?.plugins;
+            for (links, entry) in links::find(&entries).iter().zip(entries) {
                 let plugin = match &entry.source {
-                    Source::Directory(directory) => self.source(directory)?.0,
+                    Source::Directory(directory) => {
+                        self.source(directory).map_err(|failure| links.explain(failure))?.0
+                    }
                     Source::Component(file) => self.component(file)?,
                 };
                 add_groups(&mut application, entry.target, &plugin);

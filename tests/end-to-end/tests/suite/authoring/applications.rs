@@ -6,7 +6,7 @@ use quorate_end_to_end::{Cluster, DevLoop, Output, Settings, component, quorate_
 use serde_json::{Value, json};
 use std::{fs, path::Path};
 
-const FILE: &str = "quorate-app.toml";
+pub(super) const FILE: &str = "quorate-app.toml";
 const APPLICATION: &str = r#"
 tenant = "shop"
 plugins.counter.component = "counter.wasm"
@@ -26,12 +26,12 @@ consumers = ["billing"]
 "#;
 
 /// Replaces a file atomically, so that `quorate dev` never reads a part of it.
-fn save(directory: &Path, name: &str, contents: impl AsRef<[u8]>) {
+pub(super) fn save(directory: &Path, name: &str, contents: impl AsRef<[u8]>) {
     fs::write(directory.join("saving.tmp"), contents).expect("written");
     fs::rename(directory.join("saving.tmp"), directory.join(name)).expect("renamed");
 }
 
-fn plugin(name: &str) -> Vec<u8> {
+pub(super) fn plugin(name: &str) -> Vec<u8> {
     fs::read(component(name)).expect("a component")
 }
 
@@ -41,13 +41,13 @@ fn write_application(directory: &Path) {
     save(directory, "kv.wasm", plugin("kv"));
 }
 
-fn run(cluster: &Cluster, line: &str) -> Output {
+pub(super) fn run(cluster: &Cluster, line: &str) -> Output {
     let arguments: Vec<_> = line.split(' ').collect();
     quorate_in(cluster.directory(), &cluster.addresses().join(","), &arguments, "y\n")
 }
 
 #[track_caller]
-fn assert_refused(output: &Output, text: &str) {
+pub(super) fn assert_refused(output: &Output, text: &str) {
     assert!(output.code == 1 && output.stderr.contains(text), "{text}: {output:?}");
 }
 

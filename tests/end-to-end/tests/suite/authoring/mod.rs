@@ -1,6 +1,7 @@
 //! The tools of plugin authors: templates, builds, `quorate dev` and `quorate deploy`.
 
 mod applications;
+mod deployments;
 mod dev;
 mod dev_loop;
 mod first_plugins;

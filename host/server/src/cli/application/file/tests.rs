@@ -96,6 +96,7 @@ fn errors_name_the_file_the_line_and_a_remedy() {
         ("limits.timer_max = 1", 6, "timers_max"),
         ("limits.fuel_per_command = 1", 6, "from 10000"),
         ("[groups.other]\nplugin = 'lock'", 7, "no plugin \"lock\""),
+        ("[plugins.lock]\nsource = 'lock'\nsends_to = ['kv', 'users']", 8, "no plugin \"users\""),
         ("[groups.'users:7']\nplugin = 'kv'", 6, "invalid name"),
         ("[plugins.lock]\nsource = 'lock'", 6, "no group runs"),
         ("[plugins.lock]\nsource = 'lock'\ncomponent = 'lock.wasm'", 6, "exactly one"),

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde_json::json;
 use std::path::Path;
 
-const DEPLOY: Mode = Mode::Deploy { accepts_breaking_changes: false };
+const DEPLOY: Mode = Mode::Deploy { accepts_breaking_changes: false, recreates_deleted: false };
 const OLD: u8 = 0x11;
 const NEW: u8 = 0x22;
 const UPGRADE: &str = "upgrade from shop/kv@1 to shop/kv@222222222222";
@@ -78,7 +78,13 @@ fn retaining() -> ObservedGroup {
 
 fn cluster(group: ObservedGroup) -> Observed {
     let name: GroupName = "shop/users".parse().expect("a name");
-    Observed { versions: vec![version("1", OLD)], groups: [(name, group)].into(), nodes: Some(5) }
+    let nodes = (1..=5).map(|id| v1::Node { id, reachable: true, ..v1::Node::default() }).collect();
+    Observed {
+        versions: vec![version("1", OLD)],
+        groups: [(name, group)].into(),
+        nodes,
+        ..Observed::default()
+    }
 }
 
 fn plan_group(settings: &str, digest: u8, group: ObservedGroup) -> GroupPlan {
@@ -92,7 +98,8 @@ fn steps(settings: &str, digest: u8, group: ObservedGroup) -> Vec<String> {
 #[test]
 fn new_group_is_created_with_its_settings_and_consumers() {
     let target = target("replicas = 3\nhashed = 4\nkeep_events.for = '1s'\nconsumers = ['billing']");
-    let plan = plan(&target, &candidate(NEW), &Observed::default(), DEPLOY).expect("a plan");
+    let observed = Observed { nodes: cluster(unsharded()).nodes, ..Observed::default() };
+    let plan = plan(&target, &candidate(NEW), &observed, DEPLOY).expect("a plan");
     let settings = json!({"replicas": 3, "hashed": 4, "event_retention_ms": 1_000});
     let steps = json!([
         {"action": "create", "plugin": "shop/kv@222222222222", "settings": settings},
@@ -222,10 +229,39 @@ fn breaking_change_fails_unless_it_is_accepted() {
     assert_eq!(failure.reason, reason::UPGRADE_DIFFERS);
     assert_eq!(failure.cause.as_deref(), Some("plugin: is no longer typed"));
 
-    let mode = Mode::Deploy { accepts_breaking_changes: true };
+    let mode = Mode::Deploy { accepts_breaking_changes: true, recreates_deleted: false };
     let accepted = plan(&target(""), &candidate(NEW), &observed, mode).expect("a plan");
     assert_eq!(accepted.groups[0].warnings, ["breaking change: plugin: is no longer typed"]);
 
     let compatible = Candidate { description: Some(Description::default()), ..candidate(NEW) };
     assert!(plan(&target(""), &compatible, &observed, DEPLOY).expect("a plan").groups[0].upgrades());
+}
+
+#[test]
+fn upgrade_needs_a_quorum_of_every_range() {
+    let mut group = hashed();
+    for (member, node) in group.ranges[1].members.iter_mut().zip(1..) {
+        member.node = node;
+    }
+    let (target, mut observed) = (target("hashed = 2"), cluster(group));
+    observed.nodes[0].reachable = false;
+    plan(&target, &candidate(NEW), &observed, DEPLOY).expect("two of three voters are up");
+    observed.nodes[2].reachable = false;
+    plan(&target, &candidate(OLD), &observed, DEPLOY).expect("the group is unchanged");
+    let failure = plan(&target, &candidate(NEW), &observed, DEPLOY).expect_err("no quorum");
+    assert_eq!(failure.reason, reason::NO_QUORUM);
+    assert_eq!(failure.cause.as_deref(), Some("node 1 is unreachable\nnode 3 is unreachable"));
+}
+
+#[test]
+fn development_recreates_a_deleted_group_but_not_one_that_is_being_restored() {
+    let plan_over = |phase: v1::GroupPhase| {
+        let group = Group { name: "shop/users~7".to_owned(), phase: phase.into(), ..record() };
+        let detached = [("shop/users".parse().expect("a name"), group)].into();
+        plan(&target(""), &candidate(NEW), &Observed { detached, ..Observed::default() }, Mode::Develop)
+    };
+    assert!(
+        plan_over(v1::GroupPhase::Deleted).expect("a plan").groups[0].warnings[0].contains("shop/users~7")
+    );
+    assert_eq!(plan_over(v1::GroupPhase::Importing).expect_err("refused").reason, reason::CHANGE_IN_PROGRESS);
 }
