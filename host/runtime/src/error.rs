@@ -404,7 +404,9 @@ impl RequestError {
                 RetentionRefusal::StreamFull { .. } => errors::STREAM_FULL,
                 RetentionRefusal::OutboxFull => errors::OUTBOX_FULL,
                 RetentionRefusal::KeyReused => errors::IDEMPOTENCY_KEY_REUSED,
-                RetentionRefusal::KeysFull { .. } => errors::IDEMPOTENCY_KEYS_FULL,
+                RetentionRefusal::KeysFull { .. }
+                | RetentionRefusal::UserShareFull { .. }
+                | RetentionRefusal::UserOutcomeTooLarge { .. } => errors::IDEMPOTENCY_KEYS_FULL,
             },
             Self::NothingToRollBack { .. } => errors::NOTHING_TO_ROLL_BACK,
             Self::ChangeInProgress { .. } => errors::CHANGE_IN_PROGRESS,

@@ -160,8 +160,11 @@ limits! {
     event_retention_ms: 0, 0, 315_360_000_000;
     /// Size of the retained events; beyond it, the oldest acknowledged events are removed early.
     event_retention_bytes_max: KIB, 64 * MIB, 16 * TIB;
-    /// Time for which an idempotency key and its outcome are retained.
+    /// Time for which a token's idempotency key and its outcome are retained.
     idempotency_retention_ms: 1_000, 86_400_000, 2_592_000_000;
+    // Client libraries retry a user's command for four minutes, so the minimum must never be lowered.
+    /// Time for which an end user's idempotency key and its outcome are retained.
+    user_idempotency_retention_ms: 300_000, 300_000, 2_592_000_000;
     /// Retained idempotency keys.
     idempotency_keys_max: 0, 100_000, 10_000_000_000;
     /// Size of the retained idempotency keys and their outcomes; the last one may exceed the limit.
@@ -269,6 +272,7 @@ impl GroupLimits {
             | "idempotency_retention_ms"
             | "idempotency_keys_max"
             | "idempotency_bytes_max" => Level::RETENTION,
+            "user_idempotency_retention_ms" => Level::RELEASE_0_5,
             _ => Level::FIRST,
         }
     }

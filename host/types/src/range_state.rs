@@ -34,6 +34,9 @@ pub struct Slice {
     pub state_bytes: u64,
     /// Whether the slice may hold keys and values above the group's limits, which may have been lowered.
     pub is_exempt_from_limits: bool,
+    /// If set, the calls that move the slice are exempt from `timers_max`, and the target may end up with this many
+    /// timers even if its limit is lower.
+    pub pending_timers_max: Option<u64>,
 }
 
 /// A target's final decision on a slice.

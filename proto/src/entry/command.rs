@@ -95,6 +95,7 @@ impl Command {
             key,
             routing: Routing::Unrouted,
             caller: None,
+            has_user_share: false,
         }))
     }
 
@@ -174,6 +175,14 @@ impl Command {
         }
     }
 
+    /// Limits an end user's command to the user's share of the idempotency keys, if the cluster's `level` allows it.
+    pub fn enforce_user_share(&mut self, level: Level) {
+        if let Self::ApplyKeyed(keyed) = self {
+            keyed.has_user_share =
+                level >= Level::RELEASE_0_5 && keyed.caller.as_ref().is_some_and(Caller::is_user);
+        }
+    }
+
     /// Returns the command with its route replaced. `None` makes the command unrouted.
     #[must_use]
     pub fn with_route(mut self, route: Option<Route>) -> Self {
@@ -185,6 +194,7 @@ impl Command {
     #[must_use]
     pub fn level(&self) -> Level {
         match self {
+            Self::ApplyKeyed(keyed) if keyed.has_user_share => Level::RELEASE_0_5,
             Self::Message(_) => Level::RELEASE_0_4,
             _ if self.is_from_user() => Level::RELEASE_0_4,
             _ if matches!(self.routing(), Routing::RetainedKey(_)) => Level::RELEASE_0_4,

@@ -52,6 +52,8 @@ pub struct Release {
     pub may_empty: bool,
     /// See [`Slice::is_exempt_from_limits`]. Recorded in the log, because nodes before level 17 enforce the limits.
     pub is_exempt: bool,
+    /// Whether the slice gets a [`Slice::pending_timers_max`], which nodes before level 18 do not know.
+    pub relaxes_timers: bool,
 }
 
 /// A part of a slice's data. Parts are applied in order, and an out-of-order part is ignored.
@@ -111,6 +113,7 @@ impl From<&RangeOrder> for wire::RangeOrder {
                 bytes: release.bytes,
                 may_empty: release.may_empty,
                 is_exempt: release.is_exempt,
+                relaxes_timers: release.relaxes_timers,
             }),
             RangeOrder::Adopt(part) => Step::Adopt(part.into()),
             RangeOrder::Settle { slice, verdict } => Step::Settle((*slice, verdict.clone()).into()),
@@ -135,9 +138,25 @@ impl TryFrom<wire::RangeOrder> for RangeOrder {
         use wire::range_order::Step;
         Ok(match message.step.ok_or_else(|| damaged("unknown range operation"))? {
             Step::Shard(wire::Shard {}) => Self::Shard,
-            Step::Release(wire::Release { slice, target, floor, bytes, may_empty, is_exempt }) => {
+            Step::Release(wire::Release {
+                slice,
+                target,
+                floor,
+                bytes,
+                may_empty,
+                is_exempt,
+                relaxes_timers,
+            }) => {
                 let slice = slice.unwrap_or_default().into();
-                Self::Release(Release { slice, target: GroupId(target), floor, bytes, may_empty, is_exempt })
+                Self::Release(Release {
+                    slice,
+                    target: GroupId(target),
+                    floor,
+                    bytes,
+                    may_empty,
+                    is_exempt,
+                    relaxes_timers,
+                })
             }
             Step::Adopt(part) => Self::Adopt(part.into()),
             Step::Settle(settled) => {

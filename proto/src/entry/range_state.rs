@@ -45,6 +45,7 @@ impl From<&Slice> for wire::Slice {
             bytes: slice.bytes,
             state_bytes: slice.state_bytes,
             is_exempt: slice.is_exempt_from_limits,
+            pending_timers_max: slice.pending_timers_max,
         }
     }
 }
@@ -63,6 +64,7 @@ impl From<wire::Slice> for Slice {
             bytes: slice.bytes,
             state_bytes: slice.state_bytes,
             is_exempt_from_limits: slice.is_exempt,
+            pending_timers_max: slice.pending_timers_max,
         }
     }
 }

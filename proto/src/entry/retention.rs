@@ -17,6 +17,9 @@ pub struct KeyedCommand {
     pub routing: Routing,
     /// The token that submitted the command.
     pub caller: Option<Caller>,
+    /// Whether the caller is an end user who is limited to a share of the keys. Recorded in the log, because
+    /// nodes before level 18 have no shares.
+    pub has_user_share: bool,
 }
 
 /// An operation on one event consumer. The plugin is not called.
@@ -43,8 +46,8 @@ pub enum ConsumerChange {
 }
 
 impl From<&KeyedCommand> for wire::KeyedCommand {
-    fn from(KeyedCommand { bytes, key, .. }: &KeyedCommand) -> Self {
-        Self { key: key.to_string(), command: bytes.clone() }
+    fn from(KeyedCommand { bytes, key, has_user_share, .. }: &KeyedCommand) -> Self {
+        Self { key: key.to_string(), command: bytes.clone(), has_user_share: *has_user_share }
     }
 }
 
@@ -53,7 +56,13 @@ impl TryFrom<wire::KeyedCommand> for KeyedCommand {
 
     fn try_from(message: wire::KeyedCommand) -> Result<Self, EntryError> {
         let key = message.key.parse().map_err(|_| damaged("invalid idempotency key"))?;
-        Ok(Self { bytes: message.command, key, routing: Routing::Unrouted, caller: None })
+        Ok(Self {
+            bytes: message.command,
+            key,
+            routing: Routing::Unrouted,
+            caller: None,
+            has_user_share: message.has_user_share,
+        })
     }
 }
 

@@ -59,6 +59,7 @@ impl RangeContext<'_> {
             bytes,
             may_empty,
             is_exempt,
+            relaxes_timers: self.facts.catalog.level() >= Level::RELEASE_0_5,
         })
     }
 

@@ -39,6 +39,9 @@ pub(crate) trait LogCalls {
     /// See [`Instance::set_range`].
     fn set_range(&mut self, range: &Arc<RangeState>);
 
+    /// See [`Instance::set_limits`].
+    fn set_limits(&mut self, limits: &GroupLimits);
+
     /// Removes a slice of the state, to be moved to another key range. See [`Instance::release`].
     fn release(
         &mut self,
@@ -93,6 +96,10 @@ impl LogCalls for Box<dyn Instance> {
         (**self).set_range(range);
     }
 
+    fn set_limits(&mut self, limits: &GroupLimits) {
+        (**self).set_limits(limits);
+    }
+
     fn release(
         &mut self,
         position: Position,
@@ -131,11 +138,6 @@ impl ApplyInstance {
     pub(crate) fn start(start: &ReplicaStart, range: Option<&Arc<RangeState>>) -> Result<Self, ReplicaFault> {
         let (instance, log_sink) = (start.start_instance(range)?, start.log_sink.clone());
         Ok(Self { instance, log_sink, last_position: Position::default() })
-    }
-
-    /// See [`Instance::set_limits`].
-    pub(crate) fn set_limits(&mut self, limits: &GroupLimits) {
-        self.instance.set_limits(limits);
     }
 
     /// See [`Instance::memory_bytes`].
@@ -254,6 +256,10 @@ impl LogCalls for ApplyInstance {
 
     fn set_range(&mut self, range: &Arc<RangeState>) {
         self.instance.set_range(range);
+    }
+
+    fn set_limits(&mut self, limits: &GroupLimits) {
+        self.instance.set_limits(limits);
     }
 
     fn release(

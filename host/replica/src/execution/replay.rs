@@ -139,7 +139,7 @@ impl Replay<'_> {
             let position = Position { index: entry.index, ordinal: 0, time_ms: change.time_ms };
             // The limit on timers is disabled, because the call satisfied it when it first ran.
             let performed =
-                call.perform(self.start, u64::MAX, self.instance, position, Overlay::empty(), self.timers);
+                call.perform(self.start, None, self.instance, position, Overlay::empty(), self.timers);
             let (output, _) = performed.map_err(ReplicaFault::context("replaying the move of a slice"))?;
             if output.call.outcome != Outcome::Reply(reply.clone()) {
                 return Ok(Err(UnexpectedTrap));

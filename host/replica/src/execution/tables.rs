@@ -8,7 +8,7 @@ use crate::{
     refuse_user,
     tables::{
         CachedReply, EntryId, EventStream, KeyDecision, OpenPage, RetentionAnswer, RetentionRefusal,
-        SessionAnswer, SessionDecision, SessionRefusal, TableWriter, Tables,
+        SessionAnswer, SessionDecision, SessionRefusal, TableWriter, Tables, refuse_large_outcome,
     },
 };
 use bytes::Bytes;
@@ -78,7 +78,8 @@ impl EntryTables {
         !self.may_emit() || self.gate.is_fenced() || tables.messages.outbox.is_full()
     }
 
-    /// Replaces a call's result if the tables cannot take its events or messages. The caller undoes its changes.
+    /// Replaces a call's result if the tables cannot take its outcome, events or messages. The caller undoes its
+    /// changes.
     pub(super) fn check_output(
         &self,
         tables: &Tables,
@@ -86,7 +87,11 @@ impl EntryTables {
         task: &Task,
         call: Call,
     ) -> Call {
-        let refusal = if self.may_emit() || call.events.is_empty() {
+        let refusal = if let Task::Keyed(command) = task
+            && let Some(refusal) = refuse_large_outcome(command, &call.outcome, limits)
+        {
+            Some(refusal.into())
+        } else if self.may_emit() || call.events.is_empty() {
             messages::refuse_sends(&tables.messages.outbox, &self.gate, task, &call.messages)
         } else {
             Some(RetentionRefusal::StreamFull { bytes_max: limits.event_retention_bytes_max }.into())

@@ -54,6 +54,8 @@ impl LogCalls for EndlessInstance {
         self.fired(at, 0, store)
     }
 
+    fn set_limits(&mut self, _: &GroupLimits) {}
+
     fn release(
         &mut self,
         at: Position,

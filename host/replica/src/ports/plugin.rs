@@ -100,7 +100,7 @@ pub trait Instance: Send {
         0
     }
 
-    /// Replaces the limits for all later calls. Used only to save the state when a group is reconfigured.
+    /// Replaces the limits for all later calls. Used only to reconfigure a group, and to move a slice.
     fn set_limits(&mut self, _limits: &GroupLimits) {}
 
     /// Sets the caller's identity for the next call only, which must be a command or a query.

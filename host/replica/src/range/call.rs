@@ -65,16 +65,23 @@ fn state_bytes_max(limits: &GroupLimits) -> u64 {
 }
 
 impl SliceCall {
+    /// Makes the call, and checks its timers against `timers_max`. With `None`, only that limit's upper bound applies,
+    /// also in the instance, which counts the changed timers itself.
     pub(crate) fn perform(
         &self,
         start: &ReplicaStart,
-        timers_max: u64,
+        timers_max: Option<u64>,
         instance: &mut dyn LogCalls,
         position: Position,
         store: Overlay,
         timers: &PendingTimers,
     ) -> Result<(SliceOutput, Overlay), HostFault> {
         let sink = SliceSink { written: Arc::default(), bytes_max: state_bytes_max(&start.limits) };
+        let is_exempt = timers_max.is_none();
+        let timers_max = timers_max.unwrap_or_else(|| start.limits.relaxed_for_existing_state().timers_max);
+        if is_exempt {
+            instance.set_limits(&GroupLimits { timers_max, ..start.limits.clone() });
+        }
         let ((call, store), has_unread) = match self {
             Self::Release { floor, bytes } => {
                 // Request at most half of the limit, because the last key can take a slice past the requested
@@ -87,6 +94,9 @@ impl SliceCall {
                 (instance.adopt(position, reader.source(), store)?, !reader.was_fully_read()?)
             }
         };
+        if is_exempt {
+            instance.set_limits(&start.limits);
+        }
         // The reply is the range's new boundary or an error message, so the limit for replies to clients does
         // not apply.
         let limits = GroupLimits { reply_bytes_max: u64::MAX, timers_max, ..start.limits.clone() };
@@ -133,6 +143,17 @@ impl SliceOutput {
                 bytes,
                 bytes_max,
             });
+        }
+        Ok(())
+    }
+
+    /// Fails if the call would take the `pending` timers over `max`, because commands that set timers would then trap.
+    pub(super) fn check_timers(&self, pending: &PendingTimers, max: u64) -> Result<(), ReshardingFailure> {
+        let after = pending.count_after(&self.call.timers) as u64;
+        if pending.len() as u64 <= max && after > max {
+            return Err(plugin_failure(format!(
+                "the merged range would have {after} timers, but the limit is {max}; raise `timers_max`"
+            )));
         }
         Ok(())
     }

@@ -87,6 +87,7 @@ impl RangeEntry<'_> {
                 return Ok(());
             }
         };
+        let pending_timers_max = release.relaxes_timers.then(|| self.pending_timers_max(release));
         let call = SliceCall::Release { floor: floor.clone(), bytes: release.bytes };
         let released = self.try_call(call, self.range.bounds.clone(), |output, range| {
             // Check the size first, because an oversized key can also make the plugin exceed its other
@@ -103,10 +104,21 @@ impl RangeEntry<'_> {
             Ok(border)
         })?;
         match released {
-            Ok((border, state)) => self.hold_outgoing(release, border, state)?,
+            Ok((border, state)) => self.hold_outgoing(release, pending_timers_max, border, state)?,
             Err(failure) => self.fail(failure),
         }
         Ok(())
+    }
+
+    /// Returns the number of timers that the next slice may leave in its target. A lowered limit must not strand
+    /// existing timers, so it applies only where a merge would add up those of two ranges that are within it.
+    fn pending_timers_max(&self, release: &Release) -> u64 {
+        let limits = &self.start.limits;
+        if release.may_empty && self.point.timers.len() as u64 <= limits.timers_max {
+            limits.timers_max
+        } else {
+            limits.relaxed_for_existing_state().timers_max
+        }
     }
 
     /// Raises the floor of a slice of about `bytes`, so that its idempotency keys are not much larger than that.
@@ -118,6 +130,7 @@ impl RangeEntry<'_> {
     fn hold_outgoing(
         &mut self,
         release: &Release,
+        pending_timers_max: Option<u64>,
         border: Bytes,
         mut data: Vec<u8>,
     ) -> Result<(), ReplicaFault> {
@@ -143,6 +156,7 @@ impl RangeEntry<'_> {
             bytes: data.len() as u64,
             state_bytes,
             is_exempt_from_limits: release.is_exempt,
+            pending_timers_max,
         });
         self.point.tables.outgoing.append(RowKind::OutgoingPart, &data.into(), &mut self.writer.rows);
         Ok(())
@@ -243,8 +257,12 @@ impl RangeEntry<'_> {
         {
             return Ok(Err(plugin_failure("its store has a key with the host's reserved prefix".to_owned())));
         }
+        // The source must always be able to take its slice back.
+        let timers_max = slice.pending_timers_max.filter(|_| slice.target == self.start.group.id);
+        let (pending, own_max) = (self.point.timers.clone(), self.start.limits.timers_max);
         let adopted = self.try_call(SliceCall::Adopt { state: data }, widened.clone(), |output, _| {
-            output.check_adopted()
+            output.check_adopted()?;
+            timers_max.map_or(Ok(()), |max| output.check_timers(&pending, max.max(own_max)))
         })?;
         if let Err(failure) = adopted {
             return Ok(Err(failure));

@@ -50,6 +50,7 @@ impl Replica {
         let mut machine = OrderMachine {
             start,
             limits: slice_limits(order, &range, &start.limits),
+            relaxes_timers: relaxes_timers(order, &range),
             machine: &mut self.machine,
             growth: &mut self.growth,
             digest: &mut digest,
@@ -101,8 +102,7 @@ impl Replica {
 /// Returns the limits for the plugin call that `order` makes. A range must be able to re-adopt anything that
 /// it has released.
 fn slice_limits(order: &RangeOrder, range: &RangeState, limits: &GroupLimits) -> GroupLimits {
-    // The timer limit still applies to the target, because exceeding it would prevent the target from setting
-    // other timers.
+    // The timer limit still applies to the target, unless `relaxes_timers` lifts it.
     let without_size_limits =
         || GroupLimits { timers_max: limits.timers_max, ..limits.relaxed_for_existing_state() };
     match order {
@@ -114,6 +114,18 @@ fn slice_limits(order: &RangeOrder, range: &RangeState, limits: &GroupLimits) ->
             limits.relaxed_for_existing_state()
         }
         _ => limits.clone(),
+    }
+}
+
+/// Returns whether the plugin call that `order` makes is exempt from `timers_max`.
+fn relaxes_timers(order: &RangeOrder, range: &RangeState) -> bool {
+    match order {
+        RangeOrder::Release(release) => release.relaxes_timers,
+        RangeOrder::Adopt(part) => part.slice.pending_timers_max.is_some(),
+        RangeOrder::Settle { .. } => {
+            range.outgoing.as_ref().is_some_and(|slice| slice.pending_timers_max.is_some())
+        }
+        _ => false,
     }
 }
 
@@ -135,6 +147,7 @@ impl StoreView for UncachedView {
 struct OrderMachine<'a> {
     start: &'a ReplicaStart,
     limits: GroupLimits,
+    relaxes_timers: bool,
     machine: &'a mut Machine,
     growth: &'a mut LogGrowth,
     digest: &'a mut EntryDigest,
@@ -182,7 +195,8 @@ impl SliceMachine for OrderMachine<'_> {
             }
         };
         instance.set_range(&Arc::new(range.clone()));
-        let performed = call.perform(start, self.limits.timers_max, instance, position, store, &point.timers);
+        let timers_max = (!self.relaxes_timers).then_some(self.limits.timers_max);
+        let performed = call.perform(start, timers_max, instance, position, store, &point.timers);
         let (output, store) = performed.map_err(ReplicaFault::context("moving a slice"))?;
         if !output.call.logs.is_empty() {
             start.log_sink.write(position.index, &output.call.logs);

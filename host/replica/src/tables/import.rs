@@ -1,6 +1,9 @@
 //! Checks and filters the rows on disk while a state is copied into a new group.
 
-use super::{EventStream, IdempotencyKeys, RowKind, Tables, damaged, put_part, writer::row_key};
+use super::{
+    EventStream, IdempotencyKeys, RowKind, Tables, damaged, idempotency::ShareUsage, put_part,
+    writer::row_key,
+};
 use crate::{host_keys::is_host_key, ports::HostFault};
 use bytes::Bytes;
 use ring::digest::{Context, SHA256};
@@ -13,8 +16,8 @@ pub(crate) struct ImportedRows {
     keys: IdempotencyKeys,
     events: Option<EventStream>,
     salt: u64,
-    /// The sum of the hashes of the index entries that the records need, minus those that have arrived. The two
-    /// come in different orders, and are too many to hold.
+    /// The sum of the hashes of the index entries and shares that the records need, minus those that have arrived.
+    /// They come in different orders, and are too many to hold.
     unmatched: u128,
 }
 
@@ -33,6 +36,12 @@ impl ImportedRows {
         hash.finish().as_ref().first_chunk().map_or(0, |bytes| u128::from_le_bytes(*bytes))
     }
 
+    /// The hash is linear in the usage, so that the hashes of a user's records add up to that of their totals.
+    fn hash_share(&self, key: &[u8], usage: ShareUsage) -> u128 {
+        let keys = self.hash(key, b"keys").wrapping_mul(usage.keys.into());
+        keys.wrapping_add(self.hash(key, b"bytes").wrapping_mul(usage.bytes.into()))
+    }
+
     /// Checks the next pair, whose key has the host's prefix.
     pub(crate) fn add(&mut self, key: &[u8], value: &[u8]) -> Result<(), HostFault> {
         if !self.claimed.is_on_disk() {
@@ -47,6 +56,13 @@ impl ImportedRows {
                 let expiry = self.keys.count_row(key.clone(), value)?;
                 self.unmatched =
                     self.unmatched.wrapping_add(self.hash(&expiry.row_key(), &expiry.row_value()));
+                if let Some((key, part)) = expiry.share() {
+                    self.unmatched = self.unmatched.wrapping_add(self.hash_share(&key, part));
+                }
+            }
+            (Some((RowKind::UserShare, _)), _) => {
+                let usage = self.keys.count_share_row(&key, value)?;
+                self.unmatched = self.unmatched.wrapping_sub(self.hash_share(&key, usage));
             }
             (Some((RowKind::Expiry, _)), _) => {
                 self.unmatched = self.unmatched.wrapping_sub(self.hash(&key, value));

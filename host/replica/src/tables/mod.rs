@@ -27,7 +27,7 @@ mod writer;
 pub use events::{CONSUMERS_MAX, ConsumerStatus, EventStream, RetainedEvent, StreamError};
 pub(crate) use events::{EntryId, OpenPage};
 pub use idempotency::IdempotencyKeys;
-pub(crate) use idempotency::KeyDecision;
+pub(crate) use idempotency::{KeyDecision, refuse_large_outcome};
 pub(crate) use import::ImportedRows;
 pub use import::RowFilter;
 pub(crate) use messages::IMPORTED_MESSAGE_BYTES_MAX;
@@ -87,8 +87,8 @@ pub(crate) enum RowKind {
     RoutedKey = 5,
     OutgoingPart = 6,
     IncomingPart = 7,
-    /// An idempotency key's entry in the index by expiry time. It is stored only on disk. This kind and all later
-    /// ones exist since cluster level 17.
+    /// An idempotency key's entry in the index by expiry time. It is stored only on disk. This kind and the next
+    /// six exist since cluster level 17.
     Expiry = 8,
     /// In an import, the summary of the events and keys on disk. In a slice, an empty row that marks its source's
     /// keys as being on disk.
@@ -98,6 +98,9 @@ pub(crate) enum RowKind {
     ReceivedMessage = 12,
     Floor = 13,
     Cause = 14,
+    /// The totals of the idempotency keys in one end user's share. It is stored only on disk.
+    /// This kind exists since cluster level 18.
+    UserShare = 15,
 }
 
 impl RowKind {
@@ -134,6 +137,7 @@ impl RowKind {
             Self::ReceivedMessage,
             Self::Floor,
             Self::Cause,
+            Self::UserShare,
         ];
         Some((all.into_iter().find(|kind| *kind as u8 == *tag)?, suffix))
     }

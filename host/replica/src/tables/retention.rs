@@ -42,6 +42,14 @@ pub enum RetentionRefusal {
     /// Reported to clients as `IDEMPOTENCY_KEYS_FULL`.
     #[error("the group cannot retain more than its {keys} idempotency keys, which use {bytes} bytes")]
     KeysFull { keys: u64, bytes: u64 },
+    /// Reported to clients as `IDEMPOTENCY_KEYS_FULL`.
+    #[error(
+        "this user's share of the idempotency keys is full: {keys} keys and {bytes} bytes count toward it"
+    )]
+    UserShareFull { keys: u64, bytes: u64 },
+    /// Reported to clients as `IDEMPOTENCY_KEYS_FULL`.
+    #[error("the outcome has {bytes} bytes, and a user's idempotency key can store at most {bytes_max}")]
+    UserOutcomeTooLarge { bytes: u64, bytes_max: u64 },
     /// Reported to clients as `OUTBOX_FULL`.
     #[error("the command sends messages, and too many earlier ones are still pending")]
     OutboxFull,
@@ -62,6 +70,8 @@ impl RetentionAnswer {
             Self::Refused(RetentionRefusal::KeyReused) => 9,
             Self::Refused(RetentionRefusal::KeysFull { .. }) => 10,
             Self::Refused(RetentionRefusal::OutboxFull) => 11,
+            Self::Refused(RetentionRefusal::UserShareFull { .. }) => 12,
+            Self::Refused(RetentionRefusal::UserOutcomeTooLarge { .. }) => 13,
         }
     }
 }

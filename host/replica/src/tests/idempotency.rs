@@ -65,6 +65,7 @@ fn idempotency_keys_are_scoped_to_the_routing_key() {
             key: key.parse().unwrap(),
             routing: crate::Routing::Key(quorate_types::Route::to(routing_key)),
             caller: None,
+            has_user_share: false,
         };
         assert_eq!(reply_text(&host.apply_at(5, Command::ApplyKeyed(Box::new(command)))), sum);
     }

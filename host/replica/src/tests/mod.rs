@@ -27,4 +27,5 @@ mod store;
 mod timer_retries;
 mod timers;
 mod upgrade_timer;
+mod user_shares;
 mod users;

@@ -15,7 +15,7 @@ use crate::{
 use quorate_types::{Caller, MachineKind, PluginDigest, Route};
 use std::sync::Arc;
 
-fn user(subject: &str) -> Caller {
+pub(super) fn user(subject: &str) -> Caller {
     Caller::user("shop", "login", subject, "{}")
 }
 
@@ -29,7 +29,7 @@ fn keyed(key: &str, caller: Caller) -> Command {
 }
 
 /// Returns both kinds of machine with their keys in memory, and one with its keys on disk.
-fn hosts() -> [Host; 3] {
+pub(super) fn hosts() -> [Host; 3] {
     let on_disk = Host::with_limits(MachineKind::Store, &[("idempotency_keys_max", 1 << 30)]);
     [Host::new(MachineKind::Memory), Host::new(MachineKind::Store), on_disk]
 }
@@ -73,6 +73,21 @@ fn keys_belong_to_their_user_for_five_minutes() {
             assert_reproducible(&mut host);
             assert_eq!(replies(&mut host, 300_005), ["1", "2", "3", "2"]);
             assert_eq!(replies(&mut host, 300_006), ["1", "4", "5", "4"]);
+        }
+    }
+}
+
+#[test]
+fn raised_retention_applies_to_the_new_keys_of_users() {
+    for mut host in hosts() {
+        host.apply_at(5, keyed("old", user("ada")));
+        assert_eq!(host.set_limits(&[("user_idempotency_retention_ms", 3_600_000)]), None);
+        host.apply_at(5, keyed("new", user("ada")));
+        assert_reproducible(&mut host);
+        for (time_ms, key, sum) in
+            [(360_000, "new", "2"), (360_000, "old", "3"), (3_600_005, "new", "2"), (3_600_006, "new", "4")]
+        {
+            assert_eq!(reply_text(&host.apply_at(time_ms, keyed(key, user("ada")))), sum);
         }
     }
 }

@@ -146,6 +146,10 @@ impl Imports {
             let feature = "restoring a group that has sent or received messages";
             self.catalog.require_finalized(Level::RELEASE_0_4, feature, deadline).await?;
         }
+        if tables.keys.has_shares() {
+            let feature = "restoring idempotency keys that count toward the shares of end users";
+            self.catalog.require_finalized(Level::RELEASE_0_5, feature, deadline).await?;
+        }
         if tables.keys.has_users() {
             let feature = "restoring the idempotency keys of end users";
             self.catalog.require_finalized(Level::RELEASE_0_4, feature, deadline).await?;

@@ -98,6 +98,7 @@ impl Requests {
         if level >= Level::RELEASE_0_4 {
             accepted.iter_mut().for_each(Command::retain_key);
         }
+        accepted.iter_mut().for_each(|command| command.enforce_user_share(level));
         if level < Level::CALLERS {
             // Nodes of an earlier release would drop the callers. No plugin can read them yet.
             accepted.iter_mut().for_each(|command| command.set_caller(None));

@@ -111,3 +111,13 @@ fn store_defaults_replace_only_omitted_limits_and_respect_caps() {
     };
     assert_eq!(limits, expected);
 }
+
+#[test]
+fn retention_of_users_keys_can_only_be_raised_and_needs_level_18() {
+    let limits = |user_idempotency_retention_ms| GroupLimits {
+        user_idempotency_retention_ms,
+        ..GroupLimits::default()
+    };
+    assert_eq!(limits(299_999).validate().expect_err("below five minutes").min, 300_000);
+    assert_eq!([limits(300_000).level(), limits(300_001).level()], [Level::FIRST, Level::RELEASE_0_5]);
+}

@@ -12,7 +12,7 @@ use quorate_replica::{
     ports::{GroupLimits, Outcome},
     tables::{RetentionAnswer, RetentionRefusal},
 };
-use quorate_types::{ConsumerName, GroupId, GroupName, Level, NodeId, SettingsEdit};
+use quorate_types::{Caller, ConsumerName, GroupId, GroupName, Level, NodeId, SettingsEdit};
 
 const CONSUMERS: [&str; 2] = ["billing", "search"];
 const EVENT_RETENTIONS_MS: [u64; 5] = [0, 300, 2_000, 600_000, 600_000];
@@ -20,6 +20,7 @@ const EVENT_RETENTIONS_BYTES: [u64; 3] = [1 << 10, 4 << 10, 1 << 20];
 /// The number of idempotency keys. It is small, so that clients repeat keys both before and after they
 /// expire.
 const KEYS: u64 = 8;
+const USERS: u64 = 3;
 
 impl Simulation {
     fn uses_retention(&self) -> bool {
@@ -76,6 +77,12 @@ impl Simulation {
             (42..52, Some(cursor)) => change(ConsumerChange::Acknowledge(cursor)),
             (52..54, _) if self.faults.is_enabled(FaultKind::Versions) => {
                 return self.change_retention(record.name.clone());
+            }
+            (54..62, _) if catalog.level() >= Level::RELEASE_0_4 => {
+                let user = Caller::user("test", "login", &(size % USERS).to_string(), "{}");
+                let mut command = self.keyed_command().with_caller(Some(user));
+                command.enforce_user_share(catalog.level());
+                command
             }
             _ => return,
         };
@@ -136,7 +143,9 @@ impl Simulation {
             }) => coverage.consumers_changed += 1,
             Answer::RetentionRefused(RetentionRefusal::StreamFull { .. }) => coverage.streams_full += 1,
             Answer::RetentionRefused(RetentionRefusal::KeyReused) => coverage.keys_reused += 1,
-            Answer::RetentionRefused(RetentionRefusal::KeysFull { .. }) => coverage.keys_full += 1,
+            Answer::RetentionRefused(
+                RetentionRefusal::KeysFull { .. } | RetentionRefusal::UserShareFull { .. },
+            ) => coverage.keys_full += 1,
             _ => {}
         }
     }

@@ -10,9 +10,9 @@ use quorate_replica::{
 use quorate_types::{IdempotencyKey, Position};
 use std::{collections::BTreeMap, rc::Rc};
 
-/// The idempotency keys that have not expired.
+/// The idempotency keys that have not expired, each with the name of its end user, if any.
 #[derive(Clone, Debug, Default)]
-pub(super) struct KeyModel(BTreeMap<IdempotencyKey, Rc<FirstUse>>);
+pub(super) struct KeyModel(BTreeMap<(Option<String>, IdempotencyKey), Rc<FirstUse>>);
 
 #[derive(Debug)]
 struct FirstUse {
@@ -20,6 +20,7 @@ struct FirstUse {
     position: Position,
     outcome: Outcome,
     expires_ms: u64,
+    is_in_share: bool,
 }
 
 impl KeyModel {
@@ -43,7 +44,18 @@ impl KeyModel {
             Outcome::Retention(RetentionAnswer::Refused(refusal)) => Some(refusal),
             _ => None,
         };
-        let first = self.0.get(&command.key);
+        let user =
+            command.caller.as_ref().filter(|caller| caller.is_user()).map(|user| user.name().to_owned());
+        let used = self.0.keys().filter(|(owner, _)| owner.is_some() == user.is_some()).count() as u64;
+        let in_share =
+            self.0.iter().filter(|((owner, _), first)| *owner == user && first.is_in_share).count() as u64;
+        let retention_ms = if user.is_some() {
+            limits.user_idempotency_retention_ms
+        } else {
+            limits.idempotency_retention_ms
+        };
+        let key = (user, command.key.clone());
+        let first = self.0.get(&key);
         let is_correct = match first {
             Some(first) if first.command == command.bytes => {
                 call.duplicate_of == Some(first.position)
@@ -51,8 +63,11 @@ impl KeyModel {
                     && call.events.is_empty()
             }
             Some(_) => refusal == Some(RetentionRefusal::KeyReused),
-            None if self.count() >= limits.idempotency_keys_max => {
+            None if used >= limits.idempotency_keys_max => {
                 matches!(refusal, Some(RetentionRefusal::KeysFull { .. }))
+            }
+            None if command.has_user_share && 2 * in_share >= limits.idempotency_keys_max - used => {
+                matches!(refusal, Some(RetentionRefusal::UserShareFull { keys, .. }) if keys == in_share)
             }
             None => {
                 call.duplicate_of.is_none()
@@ -65,14 +80,15 @@ impl KeyModel {
         if first.is_none()
             && matches!(call.outcome, Outcome::Reply(_) | Outcome::Rejection(_) | Outcome::Trapped(_))
         {
-            let expires_ms = position.time_ms + limits.idempotency_retention_ms;
+            let expires_ms = position.time_ms + retention_ms;
             let first = FirstUse {
                 command: command.bytes.clone(),
                 position,
                 outcome: call.outcome.clone(),
                 expires_ms,
+                is_in_share: command.has_user_share && used >= limits.idempotency_keys_max / 16,
             };
-            self.0.insert(command.key.clone(), Rc::new(first));
+            self.0.insert(key, Rc::new(first));
         }
         Ok(())
     }

@@ -116,7 +116,7 @@ impl Plugin for SimulatedPlugin {
     }
 
     fn imports_user(&self) -> bool {
-        self.counters.is_some()
+        true
     }
 
     fn state_version(&self) -> u32 {

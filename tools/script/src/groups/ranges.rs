@@ -194,7 +194,15 @@ fn release(
 ) -> Result<Slice, ReshardingError> {
     *resharding_id += 1;
     let slice = SliceId { resharding: *resharding_id, number: 1 };
-    let release = Release { slice, target, floor: floor.clone(), bytes, may_empty: true, is_exempt: false };
+    let release = Release {
+        slice,
+        target,
+        floor: floor.clone(),
+        bytes,
+        may_empty: true,
+        is_exempt: false,
+        relaxes_timers: false,
+    };
     let state = range.apply_order(RangeOrder::Release(release))?;
     state.outgoing.clone().ok_or_else(|| release_error(&state))
 }

@@ -71,7 +71,7 @@ pub(super) fn operations() -> Map<String, Value> {
                     key_hex(),
                     before(),
                     parameter("header", "Idempotency-Key",
-                        "Identifies the command, bare or as a quoted string. For the group's `idempotency_retention_ms`, a retry receives the first outcome. Cannot be combined with `Quorate-Ticket`", fields::key_header()),
+                        "Identifies the command, bare or as a quoted string. For the group's `idempotency_retention_ms`, or `user_idempotency_retention_ms` for an end user, a retry receives the first outcome. Cannot be combined with `Quorate-Ticket`", fields::key_header()),
                     parameter("header", "Quorate-Ticket",
                         "The session ID and a sequence number, such as 5.17.1. The command is applied at most once. An error on a retry, including SESSION_EXPIRED, leaves the outcome of earlier attempts unknown", json!({ "type": "string", "pattern": TICKET_PATTERN })),
                     parameter("header", "Quorate-Answered-Below",

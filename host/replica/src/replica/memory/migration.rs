@@ -8,7 +8,7 @@ use super::{
 use crate::{
     ReplicaFault, ReplicaStart,
     checkpoint_policy::LogGrowth,
-    execution::{ApplyInstance, ReplayBase},
+    execution::{ApplyInstance, LogCalls, ReplayBase},
     ports::{AppliedPoint, CallFailure, SnapshotInfo},
     replica::activation::StateMigration,
     sink::LentReader,

@@ -3,10 +3,13 @@
 mod moving;
 mod record;
 mod rows;
+mod shares;
 
 pub(super) use record::sort_key;
 
 pub(super) use rows::DiskKeys;
+pub(super) use shares::ShareUsage;
+pub(crate) use shares::refuse_large_outcome;
 
 use super::{CachedReply, RetentionRefusal, RowKind, TableWriter};
 use crate::ports::{GroupLimits, HostFault};
@@ -24,8 +27,6 @@ const EXPIRED_PER_NEW_KEY_MAX: usize = 16;
 /// Keys that use more than `1 / CROWDED_DIVISOR` of a limit count as crowded: merging two such ranges could
 /// leave too little capacity for new keys.
 const CROWDED_DIVISOR: u64 = 4;
-/// The time for which an end user's key is retained. Client libraries rely on it, and replicas must agree on it.
-const USER_RETENTION_MS: u64 = 5 * 60 * 1_000;
 
 /// The idempotency keys of a group. A key is never removed before it expires.
 ///
@@ -208,11 +209,14 @@ impl IdempotencyKeys {
         let mut removable = 0..if self.is_on_disk() { EXPIRED_PER_NEW_KEY_MAX } else { usize::MAX };
         loop {
             let (keys, bytes) = self.usage(user(command).is_some());
-            if keys < limits.idempotency_keys_max && bytes < limits.idempotency_bytes_max {
-                return Ok(KeyDecision::Apply);
-            }
+            let refusal = if keys < limits.idempotency_keys_max && bytes < limits.idempotency_bytes_max {
+                self.refuse_by_share(command, limits, writer)?
+            } else {
+                Some(RetentionRefusal::KeysFull { keys, bytes })
+            };
+            let Some(refusal) = refusal else { return Ok(KeyDecision::Apply) };
             if removable.next().is_none() || self.remove_expired(time_ms, 1, writer)? == 0 {
-                return Ok(KeyDecision::Refused(RetentionRefusal::KeysFull { keys, bytes }));
+                return Ok(KeyDecision::Refused(refusal));
             }
         }
     }
@@ -227,9 +231,12 @@ impl IdempotencyKeys {
         writer: &mut TableWriter,
     ) -> Result<(), HostFault> {
         let command_sha256 = command_sha256(command);
-        let retention_ms = user(command).map_or(limits.idempotency_retention_ms, |_| USER_RETENTION_MS);
+        let retention_ms =
+            user(command).map_or(limits.idempotency_retention_ms, |_| limits.user_idempotency_retention_ms);
         let expires_ms = cached.position.time_ms.saturating_add(retention_ms);
-        self.insert(record_key(command, partitioning), &Record { expires_ms, command_sha256, cached }, writer)
+        let is_in_share = self.counts_toward_share(command, limits);
+        let record = Record { expires_ms, command_sha256, cached, is_in_share };
+        self.insert(record_key(command, partitioning), &record, writer)
     }
 
     /// Removes a bounded number of expired keys.

@@ -1,5 +1,6 @@
 //! The two rows of an idempotency key: its record, and its entry in the index by expiry time.
 
+use super::ShareUsage;
 use crate::{
     ports::HostFault,
     tables::{CachedReply, PREFIX, RowKind, damaged, writer::stored_bytes},
@@ -8,7 +9,7 @@ use bytes::{Buf, Bytes};
 use prost::Message;
 use quorate_proto::entry::KeyedCommand;
 use quorate_types::{Caller, Partitioning};
-use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
+use ring::digest::{Digest, SHA256, SHA256_OUTPUT_LEN, digest};
 use std::iter;
 
 /// The approximate memory that a record needs in addition to its key and outcome. Replicas must agree on it.
@@ -29,6 +30,8 @@ pub(in crate::tables) struct Record {
     pub(super) expires_ms: u64,
     pub(super) command_sha256: [u8; SHA256_OUTPUT_LEN],
     pub(super) cached: CachedReply,
+    /// Whether the key counts toward its user's share.
+    pub(super) is_in_share: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -39,19 +42,24 @@ struct RecordRow {
     command_sha256: Vec<u8>,
     #[prost(bytes = "bytes", tag = "3")]
     kept: Bytes,
+    #[prost(bool, tag = "4")]
+    is_in_share: bool,
 }
 
 impl Record {
     pub(super) fn encode(&self) -> Bytes {
         let (expires_ms, command_sha256) = (self.expires_ms, self.command_sha256.to_vec());
-        RecordRow { expires_ms, command_sha256, kept: self.cached.encode() }.encode_to_vec().into()
+        RecordRow { expires_ms, command_sha256, kept: self.cached.encode(), is_in_share: self.is_in_share }
+            .encode_to_vec()
+            .into()
     }
 
     pub(in crate::tables) fn decode(value: &[u8]) -> Result<Self, HostFault> {
-        let RecordRow { expires_ms, command_sha256, kept } = RecordRow::decode(value).map_err(damaged)?;
+        let RecordRow { expires_ms, command_sha256, kept, is_in_share } =
+            RecordRow::decode(value).map_err(damaged)?;
         let command_sha256 =
             command_sha256.try_into().map_err(|_| damaged("an idempotency key is malformed"))?;
-        Ok(Self { expires_ms, command_sha256, cached: CachedReply::decode(&kept)? })
+        Ok(Self { expires_ms, command_sha256, cached: CachedReply::decode(&kept)?, is_in_share })
     }
 }
 
@@ -66,15 +74,18 @@ pub(in crate::tables) struct Expiry {
     pub(super) bytes: u64,
     /// The length of the record's row value.
     value_bytes: u32,
+    is_in_share: bool,
 }
 
 impl Expiry {
-    const VALUE_BYTES: usize = 8;
+    const SIZES_BYTES: usize = 8;
+    /// Follows the sizes if the key counts toward a share.
+    const SHARE_MARKER: &[u8] = &[1];
 
     pub(in crate::tables) fn new(key: Bytes, record: &Record, value: &[u8]) -> Self {
         let bytes = RECORD_OVERHEAD_BYTES + key.len() as u64 + record.cached.bytes();
         let value_bytes = u32::try_from(value.len()).unwrap_or(u32::MAX);
-        Self { expires_ms: record.expires_ms, key, bytes, value_bytes }
+        Self { expires_ms: record.expires_ms, key, bytes, value_bytes, is_in_share: record.is_in_share }
     }
 
     /// Returns the lowest row key of the entries that expire at `time_ms` or later.
@@ -89,16 +100,22 @@ impl Expiry {
 
     pub(in crate::tables) fn row_value(&self) -> Bytes {
         let bytes = u32::try_from(self.bytes).unwrap_or(u32::MAX);
-        [bytes.to_le_bytes(), self.value_bytes.to_le_bytes()].concat().into()
+        [&bytes.to_le_bytes()[..], &self.value_bytes.to_le_bytes(), self.marker()].concat().into()
+    }
+
+    fn marker(&self) -> &'static [u8] {
+        if self.is_in_share { Self::SHARE_MARKER } else { &[] }
     }
 
     pub(super) fn decode(key: &[u8], mut value: &[u8]) -> Result<Self, HostFault> {
+        let is_in_share = value.get(Self::SIZES_BYTES..) == Some(Self::SHARE_MARKER);
         match RowKind::split(key).and_then(|(_, suffix)| suffix.split_first_chunk()) {
-            Some((time, key)) if value.len() == Self::VALUE_BYTES => Ok(Self {
+            Some((time, key)) if is_in_share || value.len() == Self::SIZES_BYTES => Ok(Self {
                 expires_ms: u64::from_be_bytes(*time),
                 key: [&PREFIX, key].concat().into(),
                 bytes: value.get_u32_le().into(),
                 value_bytes: value.get_u32_le(),
+                is_in_share,
             }),
             _ => Err(damaged("the expiry time of an idempotency key is malformed")),
         }
@@ -108,13 +125,20 @@ impl Expiry {
         self.key.ends_with(&[USER_MARKER])
     }
 
+    /// If the record counts toward a share, returns the share's row key and the record's part in it.
+    pub(in crate::tables) fn share(&self) -> Option<(Bytes, ShareUsage)> {
+        let key = self.key.strip_suffix(&[USER_MARKER]).filter(|_| self.is_in_share)?;
+        let user = key.last_chunk::<SHA256_OUTPUT_LEN>()?;
+        Some((RowKind::UserShare.key(user), ShareUsage { keys: 1, bytes: self.bytes }))
+    }
+
     pub(super) fn is_unrouted(&self) -> bool {
         self.key.get(PREFIX.len()) == Some(&(RowKind::IdempotencyKey as u8))
     }
 
     /// Returns the size that both rows add to a snapshot if they are on disk.
     pub(super) fn stored_bytes(&self) -> u64 {
-        let entry_bytes = 1 + size_of::<u64>() + Self::VALUE_BYTES;
+        let entry_bytes = 1 + size_of::<u64>() + Self::SIZES_BYTES + self.marker().len();
         stored_bytes(&self.key, self.value_bytes as usize) + stored_bytes(&self.key, entry_bytes)
     }
 }
@@ -132,10 +156,13 @@ pub(super) fn user(command: &KeyedCommand) -> Option<&Caller> {
     command.caller.as_ref().filter(|caller| caller.is_user())
 }
 
+pub(super) fn user_hash(command: &KeyedCommand) -> Option<Digest> {
+    user(command).map(|user| digest(&SHA256, user.name().as_bytes()))
+}
+
 /// Returns the end of a row key, which makes an end user's key their own. It is empty for other callers.
 fn user_suffix(command: &KeyedCommand) -> Vec<u8> {
-    let hash = user(command).map(|user| digest(&SHA256, user.name().as_bytes()));
-    hash.map_or_else(Vec::new, |hash| [hash.as_ref(), &[USER_MARKER]].concat())
+    user_hash(command).map_or_else(Vec::new, |hash| [hash.as_ref(), &[USER_MARKER]].concat())
 }
 
 /// The row key of a command without a routing key.

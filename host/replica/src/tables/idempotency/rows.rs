@@ -14,10 +14,10 @@ use rpds::RedBlackTreeMapSync;
 
 type Rows = RedBlackTreeMapSync<Bytes, Bytes>;
 
-/// Where the records and their index by expiry time are.
+/// Where the records, their index by expiry time and the users' shares are.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Place {
-    /// Only the records are stored and hashed. The index is rebuilt when they are loaded.
+    /// Only the records are stored and hashed. The other rows are rebuilt when they are loaded.
     Memory(Rows),
     Disk(DiskKeys),
 }
@@ -46,6 +46,9 @@ pub(in crate::tables) struct DiskKeys {
     /// Whether an outcome may be restricted to its caller.
     #[prost(bool, tag = "5")]
     pub(super) has_owners: bool,
+    /// The number of users who have keys in their share.
+    #[prost(uint64, tag = "6")]
+    pub(super) shares: u64,
 }
 
 /// Iterates over the records in memory.
@@ -55,21 +58,25 @@ pub(super) fn records(rows: &Rows) -> impl Iterator<Item = (&Bytes, &Bytes)> {
 
 /// Iterates over the index in memory, in the order of expiry.
 pub(super) fn expiries(rows: &Rows) -> impl DoubleEndedIterator<Item = Expiry> {
-    rows.range(RowKind::Expiry.key(&[])..).filter_map(|(key, value)| Expiry::decode(key, value).ok())
+    rows.range(RowKind::Expiry.key(&[])..RowKind::Expiry.end())
+        .filter_map(|(key, value)| Expiry::decode(key, value).ok())
 }
 
 impl IdempotencyKeys {
+    pub(super) fn row(&self, key: &Bytes, writer: &mut TableWriter) -> Result<Option<Bytes>, HostFault> {
+        match &self.place {
+            Place::Memory(rows) => Ok(rows.get(key).cloned()),
+            Place::Disk(_) => writer.get(key),
+        }
+    }
+
     /// Returns a record, with its entry in the index.
     pub(super) fn get(
         &self,
         key: &Bytes,
         writer: &mut TableWriter,
     ) -> Result<Option<(Record, Expiry)>, HostFault> {
-        let value = match &self.place {
-            Place::Memory(rows) => rows.get(key).cloned(),
-            Place::Disk(_) => writer.get(key)?,
-        };
-        let Some(value) = value else { return Ok(None) };
+        let Some(value) = self.row(key, writer)? else { return Ok(None) };
         let record = Record::decode(&value)?;
         let expiry = Expiry::new(key.clone(), &record, &value);
         Ok(Some((record, expiry)))
@@ -101,6 +108,7 @@ impl IdempotencyKeys {
     ) -> Result<(), HostFault> {
         let value = record.encode();
         let expiry = Expiry::new(key, record, &value);
+        self.update_share(&expiry, u64::checked_add, writer)?;
         if self.is_on_disk() {
             writer.write(&expiry.key, Some(value))?;
             writer.write(&expiry.row_key(), Some(expiry.row_value()))?;
@@ -141,6 +149,7 @@ impl IdempotencyKeys {
             *total = total.checked_sub(part).ok_or_else(|| damaged("an idempotency key was not counted"))?;
             Ok(())
         };
+        self.update_share(expiry, u64::checked_sub, writer)?;
         subtract(&mut self.count, 1)?;
         subtract(&mut self.bytes, expiry.bytes)?;
         if expiry.is_from_user() {
@@ -179,7 +188,9 @@ impl IdempotencyKeys {
         }
         let record = Record::decode(value)?;
         let value = record.encode();
-        self.add(&record, Expiry::new(Bytes::copy_from_slice(key), &record, &value), value);
+        let expiry = Expiry::new(Bytes::copy_from_slice(key), &record, &value);
+        self.load_share(&expiry)?;
+        self.add(&record, expiry, value);
         Ok(())
     }
 
@@ -201,6 +212,7 @@ impl IdempotencyKeys {
         (self.count, self.bytes) == (counted.count, counted.bytes)
             && (self.user_count, self.user_bytes) == (counted.user_count, counted.user_bytes)
             && (own.stored_bytes, own.unrouted_bytes) == (actual.stored_bytes, actual.unrouted_bytes)
+            && own.shares == actual.shares
             && own.first_expiry_ms <= actual.first_expiry_ms
     }
 

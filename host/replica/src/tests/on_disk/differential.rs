@@ -78,6 +78,7 @@ impl Run {
                     key: key.to_string().parse().unwrap(),
                     routing,
                     caller: caller.map(|name| Caller::new(None, name, "writer")),
+                    has_user_share: false,
                 }))
             }
         }

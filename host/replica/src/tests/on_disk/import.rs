@@ -6,7 +6,10 @@ use crate::{
     in_memory::MemoryDisk,
     ports::{SnapshotHeader, Snapshots},
     tables::{RowFilter, RowKind},
-    tests::harness::reply_text,
+    tests::{
+        harness::reply_text,
+        user_shares::{is_share_full, user_command},
+    },
 };
 use quorate_types::Route;
 use std::io::Write;
@@ -32,6 +35,16 @@ fn source() -> Host {
         host.apply_at(5, Command::Consumer(ConsumerCommand { name: "mail".parse().unwrap(), change }));
     }
     host.apply(&["add 0xffffffffff 7"]);
+    host
+}
+
+/// Like [`source`], with three keys that fill the share of the user `ada`, and one key of `bob`.
+fn source_with_shares() -> Host {
+    let mut host = source();
+    assert_eq!(host.set_limits(&[("idempotency_keys_max", 9)]), None);
+    for (key, name) in (0..).zip(["ada", "ada", "ada", "bob"]) {
+        host.apply_at(5, user_command(name, key, "add a 1"));
+    }
     host
 }
 
@@ -82,18 +95,28 @@ fn real_state_is_accepted_in_any_chunks_and_its_copy_continues() {
 }
 
 #[test]
+fn copy_keeps_the_shares_of_users() {
+    let source = source_with_shares();
+    let mut copy = open_copy(&source, tables(&source), &plain(&source.disk.state.pairs()));
+    let refused =
+        ["ada", "bob"].map(|name| is_share_full(&copy.apply_at(5, user_command(name, 9, "add a 1")).outcome));
+    assert_eq!(refused, [true, false]);
+    assert_summary_is_exact(&copy);
+}
+
+#[test]
 fn missing_extra_and_altered_rows_are_refused() {
-    let source = source();
+    let source = source_with_shares();
     let (exported, real) = (tables(&source).export(true), source.disk.state.pairs());
     let rows = split_pairs(&source).0;
-    assert_eq!(rows.len(), 4 + 2 * 8);
+    assert_eq!(rows.len(), 4 + 2 * 12 + 2);
     for (key, value) in &rows {
         let mut next_key = key.to_vec();
-        *next_key.last_mut().unwrap() += 64;
+        *next_key.last_mut().unwrap() ^= 64;
         let with_value = |value: Vec<u8>| vec![(key.to_vec(), value)];
         let moved = (next_key, value.to_vec());
         let mut altered = value.to_vec();
-        // This byte is in the expiry time of a record, a size in an index entry, and the log index of a page.
+        // This byte is in the expiry time of a record, a total in an index entry or a share, and the log index of a page.
         altered[1] ^= 64;
         for (forgery, replacements) in [
             ("missing", vec![]),

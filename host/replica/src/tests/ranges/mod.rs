@@ -4,6 +4,7 @@ mod durability;
 mod failures;
 mod moving;
 mod on_disk;
+mod timers;
 
 use crate::{
     Command, EntryBody, RangeOrder, Release, ReplicaStart,
@@ -106,6 +107,7 @@ impl Range {
             bytes,
             may_empty: true,
             is_exempt: true,
+            relaxes_timers: true,
         }
     }
 

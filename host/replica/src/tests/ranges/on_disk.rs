@@ -1,7 +1,13 @@
 //! Tests of splits and merges of ranges whose idempotency keys are on disk.
 
 use super::*;
-use crate::{ports::Call, tests::on_disk::assert_summary_is_exact};
+use crate::{
+    ports::Call,
+    tests::{
+        on_disk::assert_summary_is_exact,
+        user_shares::{is_share_full, user_command},
+    },
+};
 use quorate_types::Caller;
 use std::fmt::Display;
 
@@ -85,6 +91,36 @@ fn keys_of_users_move_with_their_budget() {
     assert_summary_is_exact(&source.0);
     assert_summary_is_exact(&target.0);
     assert_repeated_once([&mut source, &mut target], &commands, &first);
+}
+
+#[test]
+fn user_shares_follow_their_keys_through_a_split_and_a_merge() {
+    for idempotency_bytes_max in [1 << 20, 1 << 30] {
+        let limits =
+            GroupLimits { idempotency_keys_max: 12, idempotency_bytes_max, ..GroupLimits::default() };
+        let [mut source, mut target] =
+            [(SOURCE, Bounds::all()), (TARGET, Bounds::empty())].map(|(id, bounds)| {
+                let range = RangeState::new(Partitioning::Ordered, bounds);
+                Range::open(id, CounterPlugin::new(MachineKind::Store), Some(range), limits.clone())
+            });
+        let add = |subject, number, key| user_command(subject, number, "add").with_route(Some(route(key)));
+        for (key, floor) in [("z", "m"), ("a", "")] {
+            let refused = [0, 1, 2, 3, 4].map(|number| is_share_full(&source.apply(add("ada", number, key))));
+            assert_eq!(refused, [false, false, false, false, true]);
+            source.split(&mut target, floor);
+            target.replace();
+            assert!(!source.point().tables.keys.has_shares());
+            assert!(is_share_full(&target.apply(add("ada", 4, key))));
+            assert_eq!(
+                [add("ada", 3, key), add("bob", 0, key)].map(|command| text(target.apply(command))),
+                ["4", "5"]
+            );
+            if limits.needs_disk() {
+                assert_summary_is_exact(&source.0);
+                assert_summary_is_exact(&target.0);
+            }
+        }
+    }
 }
 
 #[test]

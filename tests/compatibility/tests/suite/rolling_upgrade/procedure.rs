@@ -60,6 +60,9 @@ pub(super) async fn run_procedure(release: Release) {
     if let Some(retaining) = &retaining {
         retaining.check_unfinalized(&upgrade);
     }
+    let raise_user_retention =
+        "group set test/kv --limit user_idempotency_retention_ms=3600000 --timeout 2min";
+    upgrade.assert_refused(raise_user_retention, "NOT_FINALIZED");
     upgrade.run("group create test/later --plugin test/counter@1 --timeout 2min");
     upgrade.cluster.submit("later", "add 7").await;
     upgrade.run("group snapshot test/counter --timeout 2min");
@@ -86,6 +89,7 @@ pub(super) async fn run_procedure(release: Release) {
     assert_eq!(upgrade.json("cluster version")["finalized"], !release.needs_finalization());
     upgrade.run("cluster finalize --timeout 2min");
     upgrade.run("group placement test/counter --replicas 3");
+    upgrade.run(raise_user_retention);
     upgrade.run(&upload_typed);
     upgrade.run(&upload_bank);
     upgrade.run("token create gateway --role gateway");

@@ -32,6 +32,25 @@ async fn group_whose_state_exceeds_lowered_limits_can_still_be_split_and_forked(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lowered_timer_limit_prevents_neither_a_split_nor_a_merge() {
+    let cluster = cluster(1).await;
+    create_kv(&cluster, "timed", "--ordered");
+    for key in ["a", "x"] {
+        let group = handle(&cluster, "timed").for_key(key);
+        let put = group.submit(format!("put-expiring {key} 1 86400000")).await;
+        assert_eq!(put.expect("applied").outcome, Outcome::Reply("ok".into()));
+    }
+    json(&cluster, "group set test/timed --limit timers_max=0");
+    json(&cluster, "group split test/timed --at m");
+    json(&cluster, "group merge test/timed --at m");
+    for key in ["a", "x"] {
+        let group = handle(&cluster, "timed").for_key(key);
+        let answer = group.query(format!("get {key}"), Consistency::Linearizable).await;
+        assert_eq!(answer.expect("answered").outcome, Outcome::Reply("1".into()));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_command_changes_replica_count_of_all_ranges() {
     let cluster = cluster_with_active_driver(3).await;
     create_kv(&cluster, "grown", "--ordered --split-at m --replicas 1");

@@ -120,6 +120,32 @@ async fn stale_keys_are_a_problem_until_synchronized(terminal: &Terminal) -> Val
 }
 
 #[tokio::test]
+async fn one_user_cannot_fill_the_idempotency_keys_of_a_group_or_its_fork() {
+    let [node, provider] = ["127.0.0.1:0"; 2].map(str::to_owned);
+    let mut terminal = Terminal { directory: tempfile::tempdir().expect("a directory"), node, provider };
+    let _dev = terminal.start_dev().await;
+    fs::copy(component("probe-rust"), terminal.directory.path().join("probe.wasm")).expect("copied");
+    terminal.json("", "plugin upload dev/probe@1 probe.wasm --timeout 5m").await;
+    terminal
+        .json("", "group create dev/probe --plugin dev/probe@1 --limit idempotency_keys_max=3 --timeout 5m")
+        .await;
+    let (ada, bob) = (terminal.test_token("ada").await, terminal.test_token("bob").await);
+    let note = |group, key| format!("call dev/{group} note text=a --idempotency-key {key} --timeout 5m");
+    terminal.json(&ada, &note("probe", 1)).await;
+    terminal.json("", "group fork dev/probe dev/copy --timeout 5m").await;
+    for group in ["probe", "copy"] {
+        terminal.assert_fails(&ada, &note(group, 2), "this user's share").await;
+        terminal.json(&ada, &note(group, 1)).await;
+        terminal.json(&bob, &note(group, 2)).await;
+    }
+
+    let limit = "user_idempotency_retention_ms";
+    terminal.assert_fails("", &format!("group set dev/probe --limit {limit}=299999"), "300000").await;
+    terminal.json("", &format!("group set dev/probe --limit {limit}=86400000 --timeout 5m")).await;
+    assert_eq!(terminal.json("", "group describe dev/probe").await["limits"][limit], 86_400_000);
+}
+
+#[tokio::test]
 async fn users_and_operators_sign_in_and_no_jwt_is_stored() {
     // No other test uses this address, so its ports stay free during the restart.
     let [node, provider] = ["127.0.61.1:0"; 2].map(str::to_owned);
