@@ -7,6 +7,10 @@ use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 pub const CLOCK_SKEW_MAX: Duration = Duration::from_millis(500);
 
 const COMPARISON_INTERVAL: Duration = Duration::from_secs(1);
+/// A comparison that is this late shows that the node itself was paused, for long enough to lose its connections.
+const PAUSE_MIN: Duration = Duration::from_secs(4);
+/// The time in which a resumed node reads the messages that arrived during its pause.
+const BACKLOG_TIME: Duration = Duration::from_secs(1);
 
 /// The wall clock skew in a cluster, as observed by one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -64,12 +68,22 @@ pub(crate) struct ClockMonitor {
     /// The result of the last comparison, which may not have been reported yet.
     latest: ClockReport,
     compared_at: Duration,
+    /// A message that was read before this time may have waited through a pause, so its sender's clock seems behind.
+    pub(crate) backlog_until: Duration,
 }
 
 impl ClockMonitor {
     /// The last report that was given to the host.
     pub(crate) fn reported(&self) -> &Arc<ClockReport> {
         &self.reported
+    }
+
+    /// Postpones the next comparison if the node has been paused. A running node calls this in every `tick`.
+    pub(crate) fn detect_pause(&mut self, now: Duration, tick: Duration) {
+        if !self.compared_at.is_zero() && self.is_due(now.saturating_sub(PAUSE_MIN + tick)) {
+            self.backlog_until = now + BACKLOG_TIME;
+            self.compared_at = self.backlog_until;
+        }
     }
 
     pub(crate) fn is_due(&self, now: Duration) -> bool {

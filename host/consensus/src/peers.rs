@@ -110,6 +110,11 @@ impl Peers {
         self.peers.get(&node).is_some_and(|peer| peer.is_alive)
     }
 
+    /// Whether the last coalesced heartbeat (`Beat`) from `node` arrived at or after `time`.
+    pub(crate) fn has_beat_since(&self, node: NodeId, time: Duration) -> bool {
+        self.contact(node).last_beat_at >= time
+    }
+
     /// Returns the current wall clock of every peer that has reported it recently.
     pub(crate) fn wall_clocks(&self, now: Duration) -> BTreeMap<NodeId, Duration> {
         let clock_of = |node: &NodeId| Some((*node, self.wall_clock(*node, now)?));

@@ -85,6 +85,7 @@ impl RaftWorker {
     /// Detects the nodes whose wall clocks are wrong. Only the primary worker does this, because it knows the
     /// catalog's nodes.
     pub(super) fn compare_clocks(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        self.node.clock_monitor.detect_pause(now.monotonic, self.config.heartbeat_interval);
         if !self.is_primary() || !self.node.clock_monitor.is_due(now.monotonic) {
             return;
         }
@@ -92,6 +93,7 @@ impl RaftWorker {
             self.peers.set_catalog_nodes(&catalog.nodes());
         }
         let mut readings = self.peers.wall_clocks(now.monotonic);
+        readings.retain(|node, _| self.peers.has_beat_since(*node, self.node.clock_monitor.backlog_until));
         readings.insert(self.config.node, Duration::from_millis(now.wall_ms));
         if self.node.clock_monitor.compare(&readings, now.monotonic) {
             let report = self.node.clock_monitor.reported().clone();

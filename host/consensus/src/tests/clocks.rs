@@ -95,3 +95,24 @@ fn hibernating_leader_with_stalled_disk_transfers_leadership_once_followers_wron
     cluster.run_ms(15_000);
     assert_eq!(cluster.wait_for_leader(), wrong);
 }
+
+#[test]
+fn messages_that_waited_during_a_pause_raise_no_clock_alarm() {
+    let mut cluster = Cluster::new(3, 5);
+    cluster.records_effects = true;
+    let paused = cluster.wait_for_leader();
+    cluster.run_ms(15_000);
+    cluster.stuck_raft_workers.insert((NodeId(paused), 0), Vec::new());
+    cluster.run_ms(5_000);
+    // The peers close their connections, and need a few seconds to reconnect after the pause.
+    cluster.isolate(&[paused]);
+    cluster.run_ms(70_000);
+    let waiting = cluster.stuck_raft_workers.remove(&(NodeId(paused), 0)).expect("the node was paused");
+    cluster.step(NodeId(paused), waiting);
+    cluster.run_ms(4_000);
+    assert_eq!(last_clock_report(&cluster, paused), ClockReport::default());
+    cluster.wall_offset_ms.insert(NodeId(paused), HOUR_MS);
+    cluster.heal();
+    cluster.run_ms(5_000);
+    assert!(last_clock_report(&cluster, paused).is_wrong(NodeId(paused)));
+}
