@@ -6,7 +6,7 @@ use quorate_replica::ports::{LogLine, Trap};
 use quorate_types::{GroupId, PluginDigest};
 use std::{
     collections::BTreeMap,
-    sync::{Mutex, PoisonError},
+    sync::{Mutex, MutexGuard, PoisonError},
 };
 
 /// Bounds the buffer if nothing collects it. Further events are dropped.
@@ -56,14 +56,13 @@ impl ReplicaEvents {
     }
 
     fn record(&self, key: Key, time_ms: u64, is_replicated: bool, describe: impl FnOnce(&mut TimelineEvent)) {
-        let mut events = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(ReplicaEvent { event, .. }) = events.get_mut(&key) {
-            event.count += 1;
-            event.last_ms = event.last_ms.max(time_ms);
-        } else if events.len() < EVENTS_MAX {
-            let (group, kind, trap) = key;
-            let mut event = event(kind, time_ms);
-            describe(&mut event);
+        let Some(events) = self.count_or_lock(&key, time_ms) else { return };
+        // Raft workers take the lock too, and must not wait while a stack trace is formatted.
+        drop(events);
+        let (group, kind, trap) = key;
+        let mut event = event(kind, time_ms);
+        describe(&mut event);
+        if let Some(mut events) = self.count_or_lock(&key, time_ms) {
             events.insert(
                 key,
                 ReplicaEvent { group, plugin: trap.map(|(_, plugin)| plugin), is_replicated, event },
@@ -71,7 +70,36 @@ impl ReplicaEvents {
         }
     }
 
+    /// Counts a repetition, or else returns the locked buffer if it has room for a new event.
+    fn count_or_lock(&self, key: &Key, time_ms: u64) -> Option<MutexGuard<'_, BTreeMap<Key, ReplicaEvent>>> {
+        let mut events = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(ReplicaEvent { event, .. }) = events.get_mut(key) {
+            event.count += 1;
+            event.last_ms = event.last_ms.max(time_ms);
+            return None;
+        }
+        (events.len() < EVENTS_MAX).then_some(events)
+    }
+
     pub(crate) fn take(&self) -> impl Iterator<Item = ReplicaEvent> {
         std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner)).into_values()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn first_occurrence_is_described_outside_the_lock() {
+        let (events, key) = (ReplicaEvents::default(), (GroupId(1), TimelineKind::Trapped, None));
+        events.record(key, 1, true, |_| {
+            assert!(events.0.try_lock().is_ok(), "a Raft worker would wait");
+            events.record(key, 2, true, |event| event.detail = "concurrent".into());
+        });
+        events.record(key, 3, true, |_| panic!("a repetition needs no description"));
+        let taken: Vec<_> =
+            events.take().map(|one| (one.event.count, one.event.last_ms, one.event.detail)).collect();
+        assert_eq!(taken, [(3, 3, "concurrent".to_owned())]);
     }
 }
