@@ -1,9 +1,10 @@
 //! Implements the `quorate.v1.Commands` service: commands, sessions, queries and watches.
 
 use super::{
-    api::Api, api_request::impl_api_request, batch, convert, idempotency, live, service::service,
-    submit_stream, users, validate, watch,
+    api::Api, api_request::impl_api_request, batch, convert, error_metrics, idempotency, live,
+    service::service, submit_stream, users, validate, watch,
 };
+use futures::StreamExt;
 use quorate_consensus::Command;
 use quorate_proto::v1;
 use quorate_tls::ConnectionInfo;
@@ -101,7 +102,9 @@ service!(
                 let in_flight_max = self.node.config.current().stream_in_flight_max;
                 let gate = self.gate.with_revocation(auth.revoked());
                 let resolver = submit_stream::node_resolver(self.node.clone(), auth);
-                submit_stream::start(resolver, in_flight_max, &gate, requests)
+                let responses = submit_stream::start(resolver, in_flight_max, &gate, requests)?;
+                let node = self.node.clone();
+                Ok(responses.inspect(move |response| error_metrics::count_pipelined(&node, response)).boxed())
             })
             .await
         }

@@ -17,6 +17,7 @@ mod deadline;
 mod endpoints;
 mod error;
 mod error_details;
+mod error_metrics;
 mod forks;
 mod gate;
 mod groups;

@@ -90,12 +90,10 @@ impl NodeSubmitter {
         let not_found = || RequestError::GroupNotFound { name: self.name.to_string() }.into();
         known.filter(|known| known.id() == self.group).ok_or_else(not_found)
     }
+}
 
-    fn count_refusals(&self, outcomes: Vec<BatchedOutcome>) -> Vec<Outcome> {
-        let refusals = outcomes.iter().filter_map(|(_, outcome)| outcome.as_ref().err());
-        refusals.for_each(|error| self.node.metrics.record_refusal(error.reason()));
-        outcomes.into_iter().map(|(offset, outcome)| (offset, outcome.map_err(ApiError::from))).collect()
-    }
+fn with_api_errors(outcomes: Vec<BatchedOutcome>) -> Vec<Outcome> {
+    outcomes.into_iter().map(|(offset, outcome)| (offset, outcome.map_err(ApiError::from))).collect()
 }
 
 impl Submitter for NodeSubmitter {
@@ -122,18 +120,14 @@ impl Submitter for NodeSubmitter {
                 );
             } else {
                 let outcomes = self.batches.submit_run(group, run);
-                refused.extend(self.count_refusals(outcomes));
+                refused.extend(with_api_errors(outcomes));
             }
         }
         refused
     }
 
     fn outcomes(&mut self) -> BoxFuture<'_, Vec<Outcome>> {
-        async move {
-            let outcomes = self.batches.next().await;
-            self.count_refusals(outcomes)
-        }
-        .boxed()
+        async move { with_api_errors(self.batches.next().await) }.boxed()
     }
 }
 

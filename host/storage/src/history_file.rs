@@ -1,4 +1,4 @@
-//! Stores a node's samples and timeline events in the file `history`, which earlier releases ignore.
+//! Stores a node's samples and timeline events in the file `history`, which releases before 0.4.0 ignore.
 //!
 //! Each record is a marker, a type, a 16-bit length and a checksummed message. Appends are not synced. The reader
 //! skips to the next valid record, so a torn write or other damage loses only the records that it touches.
@@ -9,7 +9,7 @@ use crate::{
     record::{seal, unseal},
 };
 use prost::Message;
-use quorate_proto::v1::{HistorySample, TimelineEvent};
+use quorate_proto::v1::{HistorySample, TimelineEvent, TimelineKind};
 use std::{
     fs::{self, File, OpenOptions},
     io::{ErrorKind, Read, Write},
@@ -23,6 +23,8 @@ const FILE_BYTES_MAX: u64 = 12 << 20;
 const MARKER: u8 = 0xFF;
 const SAMPLE: u8 = 1;
 const EVENT: u8 = 2;
+/// An event of a kind that release 0.4.0 does not know. It skips these records, instead of listing them as unknown.
+const EVENT_SINCE_0_5: u8 = 3;
 
 /// The history file of a data directory. Only the process that has locked the directory may write it.
 #[derive(Clone, Debug)]
@@ -40,8 +42,12 @@ impl HistoryFile {
         events: impl IntoIterator<Item = &'a TimelineEvent>,
     ) -> Vec<u8> {
         let samples = samples.into_iter().map(|sample| (SAMPLE, sample.encode_to_vec()));
+        let events = events.into_iter().map(|event| {
+            let is_known = event.kind <= i32::from(TimelineKind::ReshardingFailed);
+            (if is_known { EVENT } else { EVENT_SINCE_0_5 }, event.encode_to_vec())
+        });
         let mut bytes = Vec::new();
-        for (kind, message) in samples.chain(events.into_iter().map(|event| (EVENT, event.encode_to_vec()))) {
+        for (kind, message) in samples.chain(events) {
             let record = seal(&[kind], &[&message]);
             if let Ok(length) = u16::try_from(record.len()) {
                 bytes.extend([MARKER, kind]);
@@ -105,7 +111,9 @@ impl HistoryFile {
 
 /// If `bytes` start with a valid record, advances past it, and returns its type and message.
 fn take_record<'a>(bytes: &mut &'a [u8]) -> Option<(u8, &'a [u8])> {
-    let (&[MARKER, kind @ (SAMPLE | EVENT), low, high], rest) = bytes.split_first_chunk::<4>()? else {
+    let (&[MARKER, kind @ (SAMPLE | EVENT | EVENT_SINCE_0_5), low, high], rest) =
+        bytes.split_first_chunk::<4>()?
+    else {
         return None;
     };
     let (record, rest) = rest.split_at_checked(u16::from_le_bytes([low, high]).into())?;
@@ -141,6 +149,15 @@ mod tests {
                 assert!(file.append(&record(3)).unwrap());
                 assert_eq!(times(&file), [1, 3]);
             }
+        }
+    }
+
+    #[test]
+    fn only_new_kinds_of_events_use_the_new_record_type() {
+        for (kind, record_type) in [(TimelineKind::ReshardingFailed, 2), (TimelineKind::NodePaused, 3)] {
+            let event = TimelineEvent { kind: kind.into(), ..Default::default() };
+            let bytes = HistoryFile::encode([], [&event]);
+            assert_eq!(take_record(&mut &bytes[..]), Some((record_type, &event.encode_to_vec()[..])));
         }
     }
 

@@ -7,7 +7,7 @@
 mod answers;
 mod queries;
 
-use super::{ApiError, api::Api, auth::AuthContext, deadline, error_details, validate};
+use super::{ApiError, api::Api, auth::AuthContext, deadline, error_details, error_metrics, validate};
 use answers::{AnswerQueue, command_answer, failure_answer};
 use futures::{
     FutureExt, StreamExt,
@@ -81,6 +81,7 @@ impl BatchStream {
     async fn next(&mut self) -> Option<Result<v1::BatchResponse, Status>> {
         loop {
             if let Some(response) = self.answers.pop_message() {
+                error_metrics::count_batch(&self.node, &response);
                 return Some(Ok(response));
             }
             let is_answered = self.batches.unanswered() == 0 && self.unbatched.is_empty();

@@ -1,5 +1,6 @@
 //! Counts the errors of the gRPC services by reason, for calls over both gRPC and HTTP.
 
+use crate::error_metrics::count_status;
 use futures::{FutureExt, future::BoxFuture};
 use quorate_runtime::NodeHandle;
 use std::{
@@ -15,7 +16,6 @@ use tonic::{
     },
     service::Routes,
 };
-use tonic_types::StatusExt;
 
 /// The gRPC services, wrapped so that their errors are counted in the node's metrics.
 #[derive(Clone)]
@@ -43,9 +43,8 @@ impl Service<Request<Body>> for MeteredRoutes {
         let node = self.node.clone();
         let count_error = move |response: &Response<Body>| {
             // Only a response that fails before its first message has the status in its headers.
-            let refused = Status::from_header_map(response.headers());
-            if let Some(info) = refused.and_then(|status| status.get_details_error_info()) {
-                node.metrics.record_refusal(&info.reason);
+            if let Some(status) = Status::from_header_map(response.headers()) {
+                count_status(&node, &status);
             }
         };
         self.routes.call(request).map(|response| response.inspect(count_error)).boxed()

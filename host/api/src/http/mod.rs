@@ -113,7 +113,7 @@ impl HttpApi {
             Ok(response) => response,
             Err(error) => {
                 if error.is_from_http_layer {
-                    self.node.metrics.record_refusal(&error.reason());
+                    self.node.metrics.record_refusal(&error.reason(), None);
                 }
                 if error.is_transient() && events::is_event_source(&parts) {
                     events::ended_response(&error)

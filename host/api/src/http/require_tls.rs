@@ -21,7 +21,7 @@ impl HttpApi {
         if !requires_tls || !is_plain() || is_exempt() {
             return Ok(());
         }
-        self.node.metrics.record_refusal(reason::TLS_REQUIRED);
+        self.node.metrics.record_refusal(reason::TLS_REQUIRED, None);
         Err(ApiError::TlsRequired.into())
     }
 }

@@ -1,47 +1,27 @@
-//! Derives events from successive views of the catalog and of the reachable nodes.
+//! Derives events from successive views of the catalog.
 
-use super::events::{event, of_group, shorten};
+use super::{
+    events::{event, of_group, shorten},
+    problems::problem_event,
+};
+use crate::monitoring::{Condition, HealthIssue};
 use quorate_catalog::{CatalogState, FinishedResharding, Group, ReshardingGoal};
 use quorate_proto::v1::{TimelineEvent, TimelineKind as Kind};
-use quorate_types::{GroupName, Level, NodeId};
+use quorate_types::{GroupName, Level};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// Catalog changes that span more time than this are a backlog.
 const CHANGES_SPAN_MS_MAX: u64 = 5_000;
 
-/// Remembers the previous view of the cluster.
+/// Remembers the previous view of the catalog.
 #[derive(Debug, Default)]
 pub struct ChangeTracker {
     catalog: Arc<CatalogState>,
     /// The index and ordinal of the last audit record in `catalog`.
     audited: Option<(u64, u32)>,
-    reachable: BTreeSet<NodeId>,
-    lost: BTreeSet<NodeId>,
 }
 
 impl ChangeTracker {
-    /// Returns the nodes that were lost or have returned. `time_ms` dates a node's change.
-    pub fn nodes(
-        &mut self,
-        reachable: BTreeSet<NodeId>,
-        time_ms: impl Fn(NodeId) -> u64,
-    ) -> Vec<TimelineEvent> {
-        let mut events = Vec::new();
-        for node in reachable.symmetric_difference(&self.reachable) {
-            let kind = if self.lost.remove(node) {
-                Kind::NodeReturned
-            } else if reachable.contains(node) || self.catalog.was_removed(*node) {
-                continue;
-            } else {
-                self.lost.insert(*node);
-                Kind::NodeLost
-            };
-            events.push(TimelineEvent { node: node.0, ..event(kind, time_ms(*node)) });
-        }
-        self.reachable = reachable;
-        events
-    }
-
     /// Returns the changes since the previous call, with their log times. Takes constant time if there are none.
     pub fn catalog(&mut self, state: &Arc<CatalogState>) -> Vec<TimelineEvent> {
         let mut events = Vec::new();
@@ -57,6 +37,7 @@ impl ChangeTracker {
             let changes = upgrades(before, group).filter(|_| group.range.is_none()).chain(moved);
             if !group.phase.is_deleted() {
                 events.extend(changes.map(|event| of_group(state, &group.name, event)));
+                events.extend(alarms(state, before, group));
             }
         }
         for sharded in state.sharded_groups().filter(|sharded| !sharded.record.phase.is_deleted()) {
@@ -107,6 +88,21 @@ fn upgrades(before: Option<&Group>, group: &Group) -> impl Iterator<Item = Timel
             detail: shorten(outcome.failure.as_deref().unwrap_or_default()),
             ..event(kind, outcome.time_ms)
         })
+    })
+}
+
+/// Returns the alarms that were raised or have ended. A replica can be replaced between two checks for problems.
+fn alarms(
+    state: &CatalogState,
+    before: Option<&Group>,
+    group: &Group,
+) -> impl Iterator<Item = TimelineEvent> {
+    let changed =
+        group.alarms.iter().filter(move |alarm| before.is_none_or(|old| !old.alarms.contains(alarm)));
+    changed.filter_map(|alarm| {
+        let issue = HealthIssue::Alarm(alarm.node);
+        let condition = Condition::Group { name: &group.name, kind: group.kind, level: state.level(), issue };
+        problem_event(state, condition, alarm.raised_ms, alarm.raised_ms.max(alarm.ended_ms))
     })
 }
 

@@ -1,6 +1,6 @@
 //! Keeps a node's recent samples, and combines them into longer steps.
 
-use quorate_proto::v1::HistorySample;
+use quorate_proto::{reason, v1::HistorySample};
 use std::{
     collections::{BTreeMap, VecDeque},
     ops::RangeInclusive,
@@ -46,6 +46,16 @@ impl Samples {
 #[must_use]
 pub fn step_ms(period_ms: u64, count: usize) -> u64 {
     period_ms.div_ceil(count as u64).div_ceil(SAMPLE_MS).saturating_mul(SAMPLE_MS)
+}
+
+/// Returns whether an error only routes its request. Without a quorum, `NOT_LEADER` is all that most clients receive.
+#[must_use]
+pub fn is_redirect(error_reason: &str, names_reachable_node: bool) -> bool {
+    match error_reason {
+        reason::NOT_LEADER => names_reachable_node,
+        reason::WRONG_RANGE | reason::RANGE_MOVING => true,
+        _ => false,
+    }
 }
 
 /// Turns two readings of a node's cumulative counters into the sample of the time between them.

@@ -1,10 +1,13 @@
 //! Tests of the bounds of the history, and of combining its records.
 
 use super::*;
-use quorate_catalog::CatalogState;
+use crate::monitoring::{ClusterFacts, Condition, HealthIssue, Observations};
+use quorate_catalog::{BackupScope, CatalogState};
+use quorate_consensus::Now;
 use quorate_proto::v1::{HistorySample, TimelineEvent, TimelineKind as Kind};
 use quorate_replica::ports::{LogLevel, LogLine, Trap, TrapKind};
-use quorate_types::NodeId;
+use quorate_types::{GroupName, Level, MachineKind, NodeId, TenantShares};
+use std::{ops::Range, time::Duration};
 
 fn in_group(kind: Kind, time_ms: u64, tenant: &str, group: u64) -> TimelineEvent {
     TimelineEvent {
@@ -87,13 +90,104 @@ fn start_reports_crash_and_version_change() {
     assert_eq!((upgraded.kind(), upgraded.before.as_str()), (Kind::NodeStarted, "1.0"));
 }
 
+/// Lets node 1 of three reach these nodes in these seconds. Returns each event's second, kind and node.
+fn contact_events(views: &[(Range<u64>, &[u64])]) -> Vec<(u64, Kind, u64)> {
+    let (mut tracker, mut events) = (ContactTracker::new(NodeId(1), Duration::ZERO), Vec::new());
+    for (seconds, nodes) in views {
+        let contacts =
+            Contacts { reachable: nodes.iter().copied().map(NodeId).collect(), has_quorum: nodes.len() > 1 };
+        for second in seconds.clone() {
+            let now = Now { monotonic: Duration::from_secs(second), wall_ms: second * 1_000 };
+            events.extend(tracker.observe(now, &contacts, &CatalogState::default(), |_| None));
+        }
+    }
+    events.iter().map(|event| (event.time_ms / 1_000, event.kind(), event.node)).collect()
+}
+
 #[test]
-fn first_contact_is_not_a_return() {
-    let mut tracker = ChangeTracker::default();
-    let views = [&[1][..], &[1, 2], &[1], &[1], &[1, 2]];
-    let events =
-        views.map(|nodes| tracker.nodes(nodes.iter().copied().map(NodeId).collect(), |_| 0)).concat();
-    assert!(events.iter().map(TimelineEvent::kind).eq([Kind::NodeLost, Kind::NodeReturned]));
+fn quorum_loss_and_its_end_are_recorded_but_first_contact_is_not() {
+    assert_eq!(
+        contact_events(&[(0..2, &[1]), (2..4, &[1, 2]), (4..80, &[1]), (80..90, &[1, 2])]),
+        [
+            (4, Kind::NodeLost, 2),
+            (4, Kind::QuorumLost, 0),
+            (80, Kind::NodeReturned, 2),
+            (80, Kind::QuorumRestored, 0)
+        ]
+    );
+    assert_eq!(contact_events(&[(0..30, &[1])]), [(10, Kind::QuorumLost, 0)]);
+}
+
+#[test]
+fn paused_node_blames_only_peers_that_stay_away() {
+    assert_eq!(
+        contact_events(&[(0..21, &[1, 2, 3]), (95..96, &[1, 2, 3]), (96..99, &[1]), (99..120, &[1, 2])]),
+        [(20, Kind::NodePaused, 1), (105, Kind::NodeLost, 3)]
+    );
+}
+
+/// Returns a node's timeline after it has checked for problems every five seconds.
+fn problem_events<'a>(
+    node: u64,
+    seconds: Range<u64>,
+    found: impl Fn(u64) -> Vec<Condition<'a>>,
+) -> Vec<TimelineEvent> {
+    let (mut tracker, mut timeline) = (ProblemTracker::default(), Timeline::default());
+    for second in seconds.step_by(5) {
+        let facts = ClusterFacts {
+            state: &CatalogState::default(),
+            usage: &TenantShares::new(),
+            observations: &Observations::default(),
+            applied_time_ms: &|_, _| 0,
+            now_ms: second * 1_000,
+        };
+        timeline.add(tracker.record(&facts, found(second)));
+    }
+    timeline.iter().map(|event| TimelineEvent { observers: vec![node], ..event.clone() }).collect()
+}
+
+#[test]
+fn flapping_problem_is_one_entry_across_a_failover() {
+    let found = |second: u64| {
+        let quotas = [
+            ("fuel_per_second", second.is_multiple_of(20) && !(201..300).contains(&second)),
+            ("groups", second >= 50),
+            ("watches", second == 30),
+        ];
+        let reached = quotas.into_iter().filter(|(_, is_reached)| *is_reached);
+        reached.map(|(quota, _)| Condition::Quota { tenant: "acme", quota, used: second, max: 90 }).collect()
+    };
+    let events = merge([problem_events(1, 0..100, found), problem_events(2, 110..400, found)].concat());
+    let periods: Vec<_> =
+        events.iter().map(|one| (&*one.after, one.time_ms, one.last_ms, one.count)).collect();
+    assert_eq!(
+        periods,
+        [
+            ("fuel_per_second", 0, 200_000, 1),
+            ("fuel_per_second", 300_000, 380_000, 1),
+            ("groups", 50_000, 395_000, 1)
+        ]
+    );
+    for (group, expected) in [("acme/any", true), ("other/any", false)] {
+        let filter = EventFilter { period: 60_000..=61_000, tenant: None, group: group.parse().ok() };
+        assert_eq!(filter.matches(&CatalogState::default(), &events[0]), expected);
+    }
+}
+
+#[test]
+fn problems_are_bounded_fairly_and_always_have_a_tenant() {
+    for (tenants, recorded) in [(1, 33), (20, 256)] {
+        let loud = (0..1_000).map(|number| format!("loud{}/g{number}", number % tenants));
+        let names: Vec<GroupName> =
+            loud.chain(["quiet/g".into()]).map(|name| name.parse().unwrap()).collect();
+        let events = problem_events(1, 0..20, |_| {
+            let (kind, level, issue) = (MachineKind::Store, Level::SUPPORTED_MAX, HealthIssue::Frozen);
+            let frozen = names.iter().map(|name| Condition::Group { name, kind, level, issue });
+            frozen.chain([Condition::BackupOverdue(&BackupScope::Cluster)]).collect()
+        });
+        assert_eq!(events.len(), recorded);
+        assert!(events.iter().any(|event| event.tenant == "quiet" && event.groups == ["quiet/g"]));
+    }
 }
 
 #[test]

@@ -15,7 +15,9 @@ const RETENTION_MS: u64 = 7 * 24 * 3_600_000;
 /// The memory for each kind of event, and for each kind that comes in bursts.
 const KIND_BYTES_MAX: usize = 192 << 10;
 const BURST_KIND_BYTES_MAX: usize = 1 << 20;
-const GROUPS_NAMED_MAX: usize = 16;
+pub(super) const GROUPS_NAMED_MAX: usize = 16;
+/// A problem that returns within this time continues its entry.
+pub(super) const PROBLEM_GAP_MS: u64 = 60_000;
 /// How far apart two nodes' times of one event can be.
 const OBSERVER_SKEW_MS_MAX: u64 = 10_000;
 
@@ -24,6 +26,7 @@ fn burst_gap_ms(kind: Kind) -> Option<u64> {
     match kind {
         Kind::Elected => Some(5_000),
         Kind::Moved => Some(60_000),
+        Kind::Problem => Some(PROBLEM_GAP_MS),
         Kind::Trapped => Some(300_000),
         _ => None,
     }
@@ -31,9 +34,14 @@ fn burst_gap_ms(kind: Kind) -> Option<u64> {
 
 /// The fields that all occurrences of an event share.
 fn identity(event: &TimelineEvent) -> impl Ord {
-    let groups = if matches!(event.kind(), Kind::Elected | Kind::Moved) { &[][..] } else { &event.groups };
+    let groups = if matches!(event.kind(), Kind::Elected | Kind::Moved | Kind::Problem) {
+        &[][..]
+    } else {
+        &event.groups
+    };
     let TimelineEvent { kind, node, tenant, tenant_created_ms, before, after, call, .. } = event;
-    (kind, node, groups, tenant, tenant_created_ms, before, after, call)
+    let problem = event.problem.as_ref().map(|problem| (&problem.kind, &problem.group, problem.critical));
+    (kind, node, groups, tenant, tenant_created_ms, before, after, call, problem)
 }
 
 /// The time between two events; 0 if they overlap.
@@ -45,6 +53,7 @@ fn distance_ms(one: &TimelineEvent, other: &TimelineEvent) -> u64 {
 fn extend(event: &mut TimelineEvent, other: &TimelineEvent) {
     event.time_ms = event.time_ms.min(other.time_ms);
     event.last_ms = event.last_ms.max(other.last_ms);
+    event.ongoing |= other.ongoing;
     for group in &other.groups {
         if event.groups.len() < GROUPS_NAMED_MAX && !event.groups.contains(group) {
             event.groups.push(group.clone());
@@ -54,7 +63,8 @@ fn extend(event: &mut TimelineEvent, other: &TimelineEvent) {
 
 fn bytes(event: &TimelineEvent) -> usize {
     let texts = [&event.tenant, &event.before, &event.after, &event.call, &event.detail];
-    let text_bytes: usize = texts.into_iter().chain(&event.groups).map(String::len).sum();
+    let problem = event.problem.iter().flat_map(|one| [&one.kind, &one.text, &one.group, &one.tenant]);
+    let text_bytes: usize = texts.into_iter().chain(problem).chain(&event.groups).map(String::len).sum();
     size_of::<TimelineEvent>() + size_of_val(event.groups.as_slice()) + text_bytes
 }
 
@@ -78,7 +88,9 @@ impl Queue {
         });
         if let Some(mut burst) = burst.and_then(|position| self.remove(position)) {
             extend(&mut burst, &event);
-            event = TimelineEvent { count: burst.count + event.count, ..burst };
+            // Finding a problem again is not another occurrence.
+            let added = if event.kind() == Kind::Problem { 0 } else { event.count };
+            event = TimelineEvent { count: burst.count + added, ..burst };
         }
         self.bytes += bytes(&event);
         self.events.push_back(event);
@@ -163,6 +175,10 @@ impl EventFilter {
             event.tenant == tenant && event.tenant_created_ms == tenant_created_ms(state, tenant)
         };
         let has_group = |group: &GroupName| {
+            // A tenant's problem affects all its groups.
+            if event.problem.as_ref().is_some_and(|problem| problem.group.is_empty()) {
+                return has_tenant(group.tenant());
+            }
             let mut names = event.groups.iter().filter_map(|name| name.parse::<GroupName>().ok());
             names
                 .any(|name| name == group.base() || name == group.logical() || name.logical() == group.base())

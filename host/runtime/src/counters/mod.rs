@@ -36,6 +36,8 @@ pub(crate) struct Metrics {
     pub(crate) events: ReplicaEvents,
     /// The number of error responses for each reason, in the order of `errors::ALL`.
     pub(crate) refusals: Vec<Counter>,
+    /// The error responses that are not redirects.
+    pub(crate) failures: Counter,
     /// The time from receiving a command to answering it. `query_latency` is the same for queries.
     pub(crate) command_latency: DurationHistogram,
     pub(crate) query_latency: DurationHistogram,
@@ -70,6 +72,7 @@ impl Metrics {
             messages: MessageCounters::default(),
             events: ReplicaEvents::default(),
             refusals: errors::ALL.iter().map(|_| Counter::default()).collect(),
+            failures: Counter::default(),
             command_latency: DurationHistogram::default(),
             query_latency: DurationHistogram::default(),
             log_write_latency: DurationHistogram::default(),

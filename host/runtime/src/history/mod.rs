@@ -1,12 +1,15 @@
 //! Keeps this node's samples and events. They are served from memory, so a failing disk affects only what survives
 //! a restart.
 
+mod problems;
 mod recording;
 mod saving;
 
 pub use quorate_node::history::{EventFilter, SAMPLE_MS, SAMPLES_MAX, keep_newest, merge, step_ms};
 
-use crate::{LiveConfig, cluster::Cluster, counters::Metrics, mutex::lock};
+use crate::{
+    LiveConfig, cluster::Cluster, counters::Metrics, monitor::Monitor, mutex::lock, quotas::TenantQuotas,
+};
 use quorate_catalog::CatalogState;
 use quorate_node::history::{Samples, Timeline};
 use quorate_proto::v1::{HistorySample, TimelineEvent};
@@ -21,6 +24,8 @@ pub struct History {
     config: LiveConfig,
     cluster: Arc<Cluster>,
     metrics: Arc<Metrics>,
+    monitor: Monitor,
+    quotas: Arc<TenantQuotas>,
     /// Never held during I/O, and never taken by the write path.
     records: Mutex<Records>,
 }
@@ -30,13 +35,21 @@ struct Records {
     samples: Samples,
     timeline: Timeline,
     unsaved: Unsaved,
+    /// The time of the latest check for problems, unless recording is disabled.
+    checked_ms: Option<u64>,
     /// The free space and the size of the disk, in bytes. The writer measures them, because that can hang.
     disk: (u64, u64),
 }
 
 impl History {
-    pub(crate) fn new(config: LiveConfig, cluster: Arc<Cluster>, metrics: Arc<Metrics>) -> Self {
-        Self { config, cluster, metrics, records: Mutex::default() }
+    pub(crate) fn new(
+        config: LiveConfig,
+        cluster: Arc<Cluster>,
+        metrics: Arc<Metrics>,
+        monitor: Monitor,
+        quotas: Arc<TenantQuotas>,
+    ) -> Self {
+        Self { config, cluster, metrics, monitor, quotas, records: Mutex::default() }
     }
 
     fn records(&self) -> MutexGuard<'_, Records> {
@@ -59,13 +72,13 @@ impl History {
     /// Returns the matching events, unsorted, with this node as their observer.
     #[must_use]
     pub fn events(&self, state: &CatalogState, filter: &EventFilter) -> Vec<TimelineEvent> {
-        let observed = |event| TimelineEvent { observers: vec![self.cluster.node().0], ..event };
-        self.records()
-            .timeline
-            .iter()
-            .filter(|event| filter.matches(state, event))
-            .cloned()
-            .map(observed)
-            .collect()
+        let records = self.records();
+        let observed = |event: TimelineEvent| TimelineEvent {
+            observers: vec![self.cluster.node().0],
+            ongoing: event.problem.is_some()
+                && records.checked_ms.is_some_and(|checked_ms| event.last_ms >= checked_ms),
+            ..event
+        };
+        records.timeline.iter().filter(|event| filter.matches(state, event)).cloned().map(observed).collect()
     }
 }

@@ -1,17 +1,17 @@
-//! Collects samples and events. It reads node-wide counters and what has changed, and never visits a replica.
+//! Collects samples and events. Only the check for problems visits the replicas.
 
 use super::History;
 use crate::{
     clock,
+    cluster::has_lost_quorum,
     counters::{CallKind, DurationHistogram, calls::CallCounters},
     metrics::{cpu_time, resident_bytes},
     spawn_blocking,
 };
-use quorate_node::history::{ChangeTracker, SAMPLE_MS, Timeline, event, increase};
-use quorate_proto::{
-    errors, reason,
-    v1::{HistorySample, TimelineEvent, TimelineKind},
+use quorate_node::history::{
+    ChangeTracker, ContactTracker, Contacts, ProblemTracker, SAMPLE_MS, Timeline, event, increase,
 };
+use quorate_proto::v1::{HistorySample, TimelineEvent, TimelineKind};
 use quorate_storage::HistoryFile;
 use std::{
     sync::Arc,
@@ -24,8 +24,6 @@ use tokio_util::sync::CancellationToken;
 pub(super) const TICK: Duration = Duration::from_secs(1);
 /// How long a shutdown waits for the last write.
 const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(3);
-/// These errors only route a request.
-const REDIRECTS: [&str; 3] = [reason::NOT_LEADER, reason::WRONG_RANGE, reason::RANGE_MOVING];
 
 fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
@@ -38,6 +36,8 @@ fn unix_ms(time: SystemTime) -> u64 {
 /// What the previous tick saw.
 struct Previous {
     changes: ChangeTracker,
+    contacts: ContactTracker,
+    problems: ProblemTracker,
     counters: HistorySample,
 }
 
@@ -73,31 +73,47 @@ impl History {
         let (version, time_ms) = (env!("CARGO_PKG_VERSION"), unix_ms(self.metrics.started));
         let start = self.records().timeline.start_event(self.cluster.node(), version, time_ms);
         self.add(None, [start]);
-        Previous { changes: ChangeTracker::default(), counters: self.read_counters() }
+        Previous {
+            changes: ChangeTracker::default(),
+            contacts: ContactTracker::new(self.cluster.node(), clock::monotonic()),
+            problems: ProblemTracker::default(),
+            counters: self.read_counters(),
+        }
     }
 
     fn tick(&self, mut previous: Previous, stopping: &CancellationToken) -> Previous {
         let Self { cluster, metrics, .. } = self;
-        let (reported, state, now_ms) =
-            (metrics.events.take(), cluster.catalog_state(), clock::now().wall_ms);
+        let (reported, state, reachable) =
+            (metrics.events.take(), cluster.catalog_state(), cluster.reachable());
+        let has_quorum = !has_lost_quorum(&self.monitor.catalog.raft_configuration().members, &reachable);
+        let (contacts, now) = (Contacts { reachable, has_quorum }, clock::now());
+        let now_ms = now.wall_ms;
         let mut events = previous.changes.catalog(&state);
         events.extend(reported.filter_map(|event| event.resolve(cluster.node(), &state)));
         // After a restart, replicas apply entries again whose events are already recorded.
         events.retain(|event| event.last_ms >= unix_ms(metrics.started));
-        let reachable = cluster.reachable();
         // A node that shuts down closes its own connections.
         if !stopping.is_cancelled() {
-            events.extend(
-                previous.changes.nodes(reachable, |node| cluster.last_contact(node).map_or(now_ms, unix_ms)),
-            );
+            let lost_ms = |node| cluster.last_contact(node).map(unix_ms);
+            events.extend(previous.contacts.observe(now, &contacts, &state, lost_ms));
+        }
+        let is_enabled = self.config.current().history;
+        let checks = is_enabled
+            && previous.contacts.is_settled()
+            && previous.problems.start_check(now.monotonic, &state);
+        if checks {
+            events.extend(self.check_problems(&mut previous.problems, &state, &contacts, now_ms));
         }
         let sample = (now_ms / SAMPLE_MS != previous.counters.time_ms / SAMPLE_MS).then(|| {
             self.records().timeline.expire(now_ms);
             let before = std::mem::replace(&mut previous.counters, self.read_counters());
             increase(&before, &previous.counters)
         });
-        if self.config.current().history {
+        if is_enabled {
             self.add(sample, events);
+        }
+        if checks || !is_enabled {
+            self.records().checked_ms = checks.then_some(now_ms);
         }
         previous
     }
@@ -120,14 +136,12 @@ impl History {
         let (disk_free_bytes, disk_bytes) = self.records().disk;
         let counts =
             |latency: &DurationHistogram| latency.read().buckets.iter().map(|bucket| bucket.1).collect();
-        let errors =
-            errors::ALL.iter().zip(&metrics.refusals).filter(|(kind, _)| !REDIRECTS.contains(&kind.reason));
         HistorySample {
             time_ms: now.wall_ms,
             duration_ms: millis(now.monotonic),
             commands: metrics.calls[CallKind::Command as usize].total(),
             queries: metrics.calls[CallKind::Query as usize].total(),
-            errors: errors.map(|(_, count)| count.get()).sum(),
+            errors: metrics.failures.get(),
             traps: metrics.calls.iter().map(CallCounters::trapped).sum(),
             cpu_ms: cpu_time().map_or(0, millis),
             memory_bytes: resident_bytes().unwrap_or(0),

@@ -17,9 +17,11 @@ use crate::{
     waiters::Waiters,
 };
 use quorate_machine::Engine;
+use quorate_node::history::is_redirect;
 use quorate_proto::errors;
 use quorate_tls::Certificates;
 use quorate_transport::{Background, spawn_blocking_on};
+use quorate_types::NodeId;
 use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,
@@ -88,9 +90,12 @@ impl NodeMetrics {
         written.await.ok()
     }
 
-    /// Counts an error response with this reason code.
-    pub fn record_refusal(&self, reason: &str) {
+    /// Counts an error response with this reason code. `leader` is the node to which it redirects the client, if any.
+    pub fn record_refusal(&self, reason: &str, leader: Option<NodeId>) {
         self.metrics.record_refusal(reason);
+        if !is_redirect(reason, leader.is_some_and(|leader| self.cluster.is_reachable(leader))) {
+            self.metrics.failures.add(1);
+        }
     }
 
     fn families(&self, stats: Option<&RaftStats>) -> Vec<Family> {

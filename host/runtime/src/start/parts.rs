@@ -239,6 +239,11 @@ impl SharedHandles {
             background: self.background.clone(),
         }));
         let watches = Watches { requests: requests.clone(), background: self.background.clone() };
+        let monitor = Monitor {
+            catalog: catalog.clone(),
+            views: views.clone(),
+            certificates: self.certificates.clone(),
+        };
         Node {
             config: self.live_config.clone(),
             log: std::sync::OnceLock::new(),
@@ -269,12 +274,14 @@ impl SharedHandles {
                 watches: watches.clone(),
             },
             watches,
-            monitor: Monitor {
-                catalog: catalog.clone(),
-                views: views.clone(),
-                certificates: self.certificates.clone(),
-            },
-            history: Arc::new(History::new(self.live_config.clone(), cluster.clone(), self.metrics.clone())),
+            monitor: monitor.clone(),
+            history: Arc::new(History::new(
+                self.live_config.clone(),
+                cluster.clone(),
+                self.metrics.clone(),
+                monitor,
+                quotas.clone(),
+            )),
             ranges: Ranges {
                 cluster: cluster.clone(),
                 catalog: catalog.clone(),

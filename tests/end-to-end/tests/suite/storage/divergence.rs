@@ -1,7 +1,8 @@
 //! Tests that a replica whose state is wrong despite valid checksums is detected by digest comparison,
 //! stopped and replaced.
 
-use quorate_end_to_end::{Cluster, Settings, wait};
+use crate::monitoring::history::recorded;
+use quorate_end_to_end::{Cluster, Settings, plain_http::send_request, wait};
 use quorate_proto::v1::{Consistency, ReplicaState, ReplicaStatus};
 use quorate_replica::ports::{ScanRange, Snapshots, StateStore, StoreChanges};
 use quorate_storage::{DataDirectory, NodeIdentity};
@@ -92,6 +93,13 @@ async fn assert_replaced(cluster: &Cluster, before: &ReplicaStatus, command: &st
         assert_eq!(healthy.state(), ReplicaState::Running, "{healthy:?}");
         assert!(healthy.evidence.is_empty(), "{healthy:?}");
     }
+    for node in 1..=3 {
+        let page = send_request(cluster.node(node).address(), "GET /metrics", "", b"").await.body;
+        let broken = page.lines().find_map(|line| line.strip_prefix("quorate_replicas_broken "));
+        assert_eq!(broken, Some(if node == VICTIM { "1" } else { "0" }));
+    }
+    let event = recorded(cluster, "PROBLEM", |event| event["problem"]["kind"] == "group_alarm").await;
+    assert!(event["node"] == VICTIM.to_string().as_str() && event["groups"][0] == "test/group", "{event}");
 }
 
 #[tokio::test]
