@@ -70,7 +70,9 @@ impl History {
             || self.chunk_times.iter().any(|time| is_past_grace(*time, now_ms) && !self.has_backup(*time))
     }
 
-    fn has_backup(&self, taken_ms: u64) -> bool {
+    /// Whether the backup that started at `taken_ms` has written its manifest.
+    #[must_use]
+    pub fn has_backup(&self, taken_ms: u64) -> bool {
         self.bases.iter().any(|base| base.taken_ms == taken_ms)
     }
 

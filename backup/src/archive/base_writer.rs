@@ -18,7 +18,7 @@ use quorate_proto::{
 };
 use quorate_types::{GroupId, GroupName};
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     mem,
     sync::Arc,
     time::{Duration, SystemTime},
@@ -58,6 +58,7 @@ pub struct BaseWriter {
     /// The wall-clock time at which the backup started. A monotonic clock would stop while the machine is
     /// suspended.
     started: SystemTime,
+    sentinel: HistoryPart,
     header: Chunker,
     state: Chunker,
     /// The position of the last entry that is stored, which directly precedes `entries`.
@@ -79,6 +80,7 @@ impl Archive {
         check_level("the cluster", description.level)?;
         let (history, started) = (history_of(&description)?, SystemTime::now());
         self.observe_level(history.cluster, description.level).await;
+        let sentinel = self.write_sentinel(&history, taken_ms).await?;
         let reusable = if reuse { self.reusable_chunks(&history).await? } else { HashMap::new() };
         let destination = Arc::new(Destination { archive: self.clone(), history, taken_ms, reusable });
         Ok(BaseWriter {
@@ -88,10 +90,38 @@ impl Archive {
             destination,
             description,
             started,
+            sentinel,
             entries: LogEntries::default(),
             entries_bytes: 0,
             log_bytes: 0,
         })
+    }
+
+    /// Writes a manifest unless immediate pruning may delete its chunks, and returns its size.
+    async fn commit_base(
+        &self,
+        history: &HistoryId,
+        name: BaseName,
+        manifest: &wire::Manifest,
+        sentinel: HistoryPart,
+    ) -> Result<u64> {
+        let is_intact = |stored: BTreeMap<HistoryPart, u64>| {
+            stored.contains_key(&sentinel) && manifest.chunks().all(|chunk| chunk.is_listed_in(&stored))
+        };
+        let object = history.object(HistoryPart::Base(name));
+        if is_intact(self.list_parts(history, "chunks").await?) {
+            let manifest_bytes = self.put_message(&object, manifest).await?;
+            if is_intact(self.list_parts(history, "chunks").await?) {
+                // The base is complete even if the credentials cannot delete.
+                if let Err(error) = self.delete(vec![history.object(sentinel)]).await {
+                    tracing::debug!("{error}; leaving the sentinel for pruning");
+                }
+                return Ok(manifest_bytes);
+            }
+            self.delete(vec![object]).await?;
+        }
+        Err(incomplete("a chunk was deleted from the archive during the backup")
+            .with_cause("the archive was emptied, or pruned without a grace period"))
     }
 
     /// Returns the chunks of the newest base, by digest. Lost or truncated chunks are omitted, so that a new
@@ -144,7 +174,7 @@ impl BaseWriter {
     }
 
     /// Waits for all uploads, and writes the manifest. Fails with `BACKUP_INCOMPLETE` if the entries do not reach `end`,
-    /// or if the backup has exceeded [`BACKUP_DURATION_MS_MAX`].
+    /// if the archive was pruned immediately meanwhile, or if the backup has exceeded [`BACKUP_DURATION_MS_MAX`].
     pub async fn finish(mut self, end: LogPosition) -> Result<BaseSummary> {
         if (end.epoch, end.index) != (self.stored.epoch, self.last_index()) {
             return Err(incomplete(format!(
@@ -159,12 +189,6 @@ impl BaseWriter {
             return Err(incomplete("the backup took more than a day"));
         }
         let Destination { archive, history, taken_ms, .. } = &*self.destination;
-        // Pruning a full archive does not wait for running backups, so check that all chunks still exist.
-        let stored = archive.list_parts(history, "chunks").await?;
-        if !header.iter().chain(&state).all(|chunk| chunk.is_listed_in(&stored)) {
-            return Err(incomplete("a chunk was deleted from the archive during the backup")
-                .with_cause("the archive was emptied, or pruned without a grace period"));
-        }
         let position = self.description.state.clone().unwrap_or_default();
         // A state has no timestamp before the group's first command, so use the creation time as a lower
         // bound.
@@ -178,7 +202,7 @@ impl BaseWriter {
             state_bytes,
         };
         let manifest = wire::Manifest { description: Some(self.description), end: Some(end), header, state };
-        let manifest_bytes = archive.put_message(&history.object(HistoryPart::Base(name)), &manifest).await?;
+        let manifest_bytes = archive.commit_base(history, name, &manifest, self.sentinel).await?;
         Ok(BaseSummary {
             name,
             state_bytes,

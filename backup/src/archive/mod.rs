@@ -24,6 +24,7 @@ mod plugins;
 mod prune;
 mod runs;
 mod secret_file;
+mod sentinel;
 mod store;
 #[cfg(test)]
 mod tests;

@@ -2,14 +2,15 @@
 //!
 //! A running backup refers only to its own chunks and to those of a base that existed when it started. Its
 //! own chunks are protected by a grace period. The others are protected by a retired copy of the manifest, if
-//! that base expires meanwhile. A full archive has no space for either protection, so a backup also checks
-//! its chunks before it writes its manifest.
+//! that base expires meanwhile. A full archive has no space for either protection, so immediate pruning
+//! makes running backups fail, through their sentinels.
 
 use super::{
     Archive,
     catalogs::cluster_of,
     key::random_bytes,
     objects::{is_damage, none_if_missing},
+    sentinel::SENTINEL_BYTES,
     wire,
 };
 use crate::{
@@ -152,10 +153,8 @@ impl Archive {
                 objects += self.delete(names).await?;
             }
         }
-        if is_immediate {
-            objects += self.collect_garbage(&history.id, u64::MAX).await?;
-        } else if history.may_have_garbage(now_ms) {
-            objects += self.collect_garbage(&history.id, now_ms).await?;
+        if is_immediate || history.may_have_garbage(now_ms) {
+            objects += self.collect_garbage(history, now_ms, is_immediate).await?;
         }
         Ok(objects)
     }
@@ -173,11 +172,17 @@ impl Archive {
         }
     }
 
-    async fn collect_garbage(&self, history: &HistoryId, now_ms: u64) -> Result<u64> {
+    async fn collect_garbage(&self, listed: &History, now_ms: u64, is_immediate: bool) -> Result<u64> {
+        let (history, now_ms) = (&listed.id, if is_immediate { u64::MAX } else { now_ms });
         let mut garbage = self.list_parts(history, "chunks").await?;
         garbage.retain(
             |part, _| matches!(part, HistoryPart::Chunk(chunk) if is_past_grace(chunk.taken_ms, now_ms)),
         );
+        if is_immediate {
+            garbage.retain(|_, size| *size != SENTINEL_BYTES);
+            // This lists again, because a listing is not atomic: it can have a chunk, but lack the earlier sentinel.
+            self.stop_unfinished_backups(listed).await?;
+        }
         // Listing in this order ensures that a manifest that another process is retiring is seen at least
         // once.
         for directory in ["base", "retired"] {

@@ -6,9 +6,20 @@ use crate::{
     plan::{BaseName, GRACE_MS, HistoryId, Mark, Selector, Target, UnarchivedRange},
 };
 use bytes::Bytes;
-use object_store::{ObjectStoreExt, memory::InMemory};
+use futures::future::maybe_done;
+use object_store::{
+    ObjectStoreExt,
+    memory::InMemory,
+    throttle::{ThrottleConfig, ThrottledStore},
+};
 use quorate_proto::{entry::EntryBody, v1};
 use quorate_types::{GroupId, Level};
+use std::{
+    future::poll_fn,
+    pin::{Pin, pin},
+    task::Poll,
+    time::Duration,
+};
 
 const CLUSTER: &str = "0123456789abcdef0123456789abcdef";
 const MIB: usize = 1 << 20;
@@ -287,6 +298,61 @@ async fn immediate_pruning_deletes_without_writing_markers_and_can_override_back
     assert_eq!((count(&archive, "chunks").await, count(&archive, "retired").await), (1, 0));
     assert_eq!(state(&archive, retained).await.unwrap(), b"kept");
     assert_eq!(running.finish(position(3)).await.unwrap_err().reason, "BACKUP_INCOMPLETE");
+}
+
+/// Polls a future at most `polls` times, and returns whether it has finished.
+async fn advance(mut future: Pin<&mut impl Future>, mut polls: usize) -> bool {
+    poll_fn(|context| {
+        let Some(rest) = polls.checked_sub(1) else { return Poll::Ready(false) };
+        polls = rest;
+        future.as_mut().poll(context).map(|_| true)
+    })
+    .await
+}
+
+/// Advances the end of a backup and then an immediate prune, finishes them in that order, and checks the archive.
+/// Returns which of them had finished within its polls.
+async fn interleave(backup_polls: usize, prune_polls: usize) -> (bool, bool) {
+    // The delay only makes each change of the store a point at which its caller can be suspended.
+    let delay = Duration::from_millis(1);
+    let config =
+        ThrottleConfig { wait_put_per_call: delay, wait_delete_per_call: delay, ..Default::default() };
+    let store = Arc::new(ThrottledStore::new(InMemory::new(), config));
+    let [archive, pruner] = [store.clone(), store].map(|store| Archive::with_store(store, None));
+    back_up(&archive, 1, b"reused").await;
+    let mut writer = archive.begin_base(description(3), 30, true).await.unwrap();
+    writer.write_state(b"reused").await.unwrap();
+    back_up(&archive, 2, b"other").await;
+
+    let (immediate, catalog) = (Retention { is_immediate: true, ..retention(0) }, catalog(100, &[orders()]));
+    let mut backup = pin!(maybe_done(writer.finish(position(3))));
+    let mut prune = pin!(maybe_done(pruner.prune(&Scope::Cluster, immediate, &catalog)));
+    let finished = (advance(backup.as_mut(), backup_polls).await, advance(prune.as_mut(), prune_polls).await);
+    backup.as_mut().await;
+    prune.as_mut().await;
+    prune.take_output().unwrap().unwrap();
+    let expected = match backup.take_output().unwrap() {
+        Ok(_) => "reused",
+        Err(error) => {
+            assert_eq!(error.reason, "BACKUP_INCOMPLETE");
+            "other"
+        }
+    };
+    let latest = resolve(&archive, Target::Latest).await.unwrap().base;
+    assert_eq!(state(&archive, latest).await, Ok(expected.into()), "{backup_polls} {prune_polls}");
+    finished
+}
+
+#[tokio::test]
+async fn backup_that_races_with_immediate_pruning_is_complete_or_fails_and_is_not_listed() {
+    let (mut backup_polls, mut prune_polls) = (0, 0);
+    loop {
+        match Box::pin(interleave(backup_polls, prune_polls)).await {
+            (true, true) => break,
+            (false, true) => (backup_polls, prune_polls) = (backup_polls + 1, 0),
+            (_, false) => prune_polls += 1,
+        }
+    }
 }
 
 #[tokio::test]
