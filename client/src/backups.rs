@@ -130,6 +130,8 @@ impl Client {
                     catalog.audit.extend(part.audit);
                     catalog.paused_groups.extend(part.paused_groups);
                     catalog.versions.extend(part.versions);
+                    catalog.issuers.extend(part.issuers);
+                    catalog.message_grants.extend(part.message_grants);
                 }
                 Ok::<_, tonic::Status>(catalog)
             }

@@ -17,6 +17,7 @@ pub mod sharded;
 mod summary;
 #[cfg(test)]
 mod tests;
+pub mod trust;
 
 pub use history::{History, RestorableRange};
 pub use inventory::{Inventory, UnarchivedRange};

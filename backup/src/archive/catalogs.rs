@@ -4,7 +4,7 @@
 use super::{Archive, envelope::sha256, objects::check_level};
 use crate::{
     BackupError, Progress, Result,
-    plan::{Inventory, ObjectName, Scope, Target, format_time},
+    plan::{Inventory, ObjectName, Scope, Target, format_time, trust::owner},
 };
 use prost::Message;
 use quorate_proto::{
@@ -185,6 +185,19 @@ fn tenant_part(catalog: &Catalog, tenant: &str) -> Catalog {
             .filter(|id| catalog.paused_groups.contains(id))
             .collect(),
         versions: versions_of(catalog, &groups),
+        has_issuers_and_grants: catalog.has_issuers_and_grants,
+        issuers: catalog
+            .issuers
+            .iter()
+            .filter(|issuer| owner(&issuer.name) == Some(tenant))
+            .cloned()
+            .collect(),
+        message_grants: catalog
+            .message_grants
+            .iter()
+            .filter(|grant| owner(&grant.receiver) == Some(tenant))
+            .cloned()
+            .collect(),
         groups,
         ..Catalog::default()
     }
@@ -213,7 +226,7 @@ pub(crate) fn without_volatile_fields(group: &Group) -> Group {
     Group { leader_node: 0, alarms: Vec::new(), node_alarms: Vec::new(), ..group.clone() }
 }
 
-/// Adds to `catalog` the tenants and groups that only `later` contains, and the plugins of those groups.
+/// Adds to `catalog` the tenants and groups that only `later` contains, with their issuers, grants and plugins.
 fn with_new_groups(mut catalog: Catalog, mut later: Catalog) -> Catalog {
     let known: BTreeSet<u64> = catalog.groups.iter().map(|group| group.id).collect();
     later.groups.retain(|group| !known.contains(&group.id));
@@ -229,6 +242,9 @@ fn with_new_groups(mut catalog: Catalog, mut later: Catalog) -> Catalog {
     });
     catalog.paused_groups.extend(later.paused_groups.iter().filter(|id| !known.contains(id)));
     catalog.groups.extend(later.groups);
+    let is_new = |name: &str| later.tenants.iter().any(|tenant| owner(name) == Some(&tenant.name));
+    catalog.issuers.extend(later.issuers.into_iter().filter(|issuer| is_new(&issuer.name)));
+    catalog.message_grants.extend(later.message_grants.into_iter().filter(|grant| is_new(&grant.receiver)));
     catalog.tenants.extend(later.tenants);
     catalog.plugins.extend(later.plugins);
     catalog

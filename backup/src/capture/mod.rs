@@ -82,6 +82,9 @@ impl Capture {
         let archive = archive.for_cluster(view.cluster);
         archive.prepare(view.cluster, scope).await?;
         archive.observe_level(view.cluster, view.catalog.level).await;
+        if let Some(warning) = view.omission(scope) {
+            progress.warn(warning);
+        }
         Ok(Self {
             client: client.clone(),
             archive,

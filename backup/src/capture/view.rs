@@ -11,7 +11,7 @@ use quorate_proto::{
     errors,
     v1::{ExportCatalogRequest, ExportCatalogResponse, Group, GroupPhase, MemberRole, RangeMembership},
 };
-use quorate_types::{ClusterId, GroupId, GroupName, NodeId};
+use quorate_types::{ClusterId, GroupId, GroupName, Level, NodeId};
 use std::{
     collections::BTreeMap,
     fmt::Display,
@@ -124,6 +124,16 @@ impl CatalogView {
         }
     }
 
+    /// Returns a warning if a backup of `scope` would lack a part of the catalog.
+    pub(super) fn omission(&self, scope: &Scope) -> Option<&'static str> {
+        let is_expected =
+            !matches!(scope, Scope::Group(_)) && Level(self.catalog.level) >= Level::RELEASE_0_4;
+        (is_expected && !self.catalog.has_issuers_and_grants).then_some(
+            "issuers and message grants are not backed up; that needs the role `backup` or `admin`, and nodes of \
+             release 0.5.0 or later",
+        )
+    }
+
     /// Returns the group that has exactly this name, or one of its ranges if it is sharded.
     pub(super) fn group(&self, name: &GroupName) -> Result<&SourceGroup, BackupError> {
         let missing = || BackupError::new(errors::GROUP_NOT_FOUND, format!("group {name} does not exist"));
@@ -143,6 +153,7 @@ impl CatalogView {
         (&ours.tenants, &ours.plugins, &ours.paused_groups, ours.security)
             != (&theirs.tenants, &theirs.plugins, &theirs.paused_groups, theirs.security)
             || (&ours.settings, &ours.versions) != (&theirs.settings, &theirs.versions)
+            || (&ours.issuers, &ours.message_grants) != (&theirs.issuers, &theirs.message_grants)
             || ours
                 .groups
                 .iter()

@@ -1,6 +1,6 @@
 //! Restores tenants, quotas and tokens. Every step can be repeated.
 
-use super::{RestoreReport, Restorer, parse, refused};
+use super::{RestoreReport, Restorer, parse, refused, trust::TrustPlan};
 use crate::{BackupError, nodes};
 use quorate_client::{ChangeTenantRequest, Quotas, SecurityStep, Tenant, Token};
 use quorate_proto::v1::{ExportCatalogResponse, ExportedToken};
@@ -17,6 +17,7 @@ pub(super) struct AccessPlan {
     /// quota that was lowered later.
     quotas: Vec<ChangeTenantRequest>,
     tokens: Vec<ExportedToken>,
+    trust: TrustPlan,
     /// Whether a tenant already has a quota on its number of groups, against which every unfinished import
     /// counts.
     pub(super) has_group_quota: bool,
@@ -68,6 +69,8 @@ impl Restorer {
                 plan.quotas.push(ChangeTenantRequest { quotas: Some(archived), ..change });
             }
         }
+        plan.trust =
+            self.plan_trust(catalog, &existing, !plan.tokens.is_empty(), &mut report.warnings).await?;
         if catalog.security() == SecurityStep::Required {
             report.needs_token_enforcement = !self.requires_tokens().await?;
         }
@@ -119,6 +122,7 @@ impl Restorer {
         for change in &plan.flags {
             self.client.change_tenant(change.clone()).await?;
         }
+        self.restore_trust(&plan.trust, report).await?;
         if !plan.tokens.is_empty() {
             self.client.import_tokens(plan.tokens.clone()).await?;
             report.tokens = plan.tokens.len() as u64;

@@ -19,6 +19,7 @@ mod scope;
 mod selection;
 mod settings;
 mod sharded;
+mod trust;
 
 pub use placement::Placement;
 pub use report::{RestoreReport, RestoredGroup};

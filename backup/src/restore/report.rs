@@ -54,7 +54,7 @@ pub struct RestoreReport {
     pub plugins: Vec<String>,
     /// The created tenants.
     pub tenants: Vec<String>,
-    /// Descriptions of the cluster's settings that were changed.
+    /// Descriptions of the restored issuers, message grants and settings of the cluster.
     pub settings: Vec<String>,
     /// The number of imported tokens.
     pub tokens: u64,

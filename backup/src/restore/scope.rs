@@ -11,7 +11,7 @@ use super::{
 use crate::{
     BackupError, Unit,
     archive::{Archive, RestorePoint, logical_identity},
-    plan::{Inventory, Scope, Selector, Target, format_time},
+    plan::{Inventory, Scope, Selector, Target, format_time, trust::owner},
 };
 use futures::{StreamExt, stream};
 use quorate_proto::{
@@ -326,6 +326,10 @@ fn restrict_to_tenant(
         catalog.tenants.retain(|tenant| is_own(&tenant.name));
         catalog.plugins.retain(|plugin| is_own(&plugin.reference));
         catalog.groups.retain(|group| is_own(&group.name));
+        // An issuer of operators can have the tenant's name.
+        catalog.issuers.retain(|issuer| owner(&issuer.name) == Some(tenant.as_str()));
+        catalog.message_grants.retain(|grant| is_own(&grant.receiver));
+        catalog.is_whole_cluster = false;
         catalog.tokens.clear();
         catalog.settings = None;
     }

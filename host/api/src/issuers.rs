@@ -151,27 +151,30 @@ fn parse_settings(name: &IssuerName, settings: v1::IssuerSettings) -> Result<Iss
 }
 
 fn describe(issuer: &Issuer, now_ms: u64) -> v1::Issuer {
+    v1::Issuer {
+        id: issuer.id,
+        name: issuer.name.to_string(),
+        settings: Some(describe_settings(issuer.settings.clone())),
+        key_ids: KeySet::parse(&issuer.keys).iter().flat_map(KeySet::ids).map(str::to_owned).collect(),
+        keys_synced_ms: issuer.keys_synced_ms,
+        keys_stale: issuer.has_stale_keys(now_ms),
+    }
+}
+
+pub(super) fn describe_settings(settings: IssuerSettings) -> v1::IssuerSettings {
     let rule = |RoleRule { claim, value, grant }| {
         let (tenant, role) = tenancy::tenant_and_role(&grant);
         v1::RoleRule { claim, value, role, tenant }
     };
-    let settings = issuer.settings.clone();
-    v1::Issuer {
-        id: issuer.id,
-        name: issuer.name.to_string(),
-        settings: Some(v1::IssuerSettings {
-            url: settings.url,
-            audience: settings.audience,
-            groups: settings.groups,
-            claims: settings.claims,
-            requests_per_second_max: settings.requests_per_second_max,
-            roles: settings.roles.into_iter().map(rule).collect(),
-            sign_in: settings.sign_in.map(describe_sign_in),
-            keys_stale_after_ms: settings.keys_stale_after_ms,
-        }),
-        key_ids: KeySet::parse(&issuer.keys).iter().flat_map(KeySet::ids).map(str::to_owned).collect(),
-        keys_synced_ms: issuer.keys_synced_ms,
-        keys_stale: issuer.has_stale_keys(now_ms),
+    v1::IssuerSettings {
+        url: settings.url,
+        audience: settings.audience,
+        groups: settings.groups,
+        claims: settings.claims,
+        requests_per_second_max: settings.requests_per_second_max,
+        roles: settings.roles.into_iter().map(rule).collect(),
+        sign_in: settings.sign_in.map(describe_sign_in),
+        keys_stale_after_ms: settings.keys_stale_after_ms,
     }
 }
 

@@ -110,6 +110,9 @@ impl BackupService {
     async fn try_start(client: &Client, archive: &Archive, options: ServiceOptions) -> Result<Self> {
         let view = CatalogView::read(client, &options.scope, ViewOptions::default()).await?;
         let capture = Capture::prepare(client, archive, &options.scope, &view, &Progress::default()).await?;
+        if let Some(warning) = view.omission(&options.scope) {
+            tracing::warn!("{warning}");
+        }
         let (export_starts_sender, export_starts) = mpsc::unbounded_channel();
         let mut service = Self {
             capture: Arc::new(capture),

@@ -1,9 +1,9 @@
 //! Builds the parts of a catalog export.
 
 use super::messages::membership;
-use crate::{access::matches_tenant, convert, placement, tenancy};
+use crate::{access::matches_tenant, convert, issuers::describe_settings, placement, tenancy};
 use bytes::Bytes;
-use quorate_catalog::{CatalogState, Phase, Token, limits::UPGRADES_MAX};
+use quorate_catalog::{CatalogState, Issuer, Phase, Token, limits::UPGRADES_MAX};
 use quorate_proto::v1::{self, ExportCatalogRequest, ExportCatalogResponse};
 use quorate_runtime::{GroupView, NodeHandle, backups::Parts};
 use quorate_types::{GroupId, Level, TenantName};
@@ -11,6 +11,8 @@ use std::{collections::BTreeSet, iter, sync::Arc};
 
 /// The maximum number of records of each kind in one message.
 const RECORDS_MAX: usize = 100;
+/// The maximum number of issuers in one message. Each can have 128 KiB.
+const ISSUERS_MAX: usize = 8;
 
 /// Returns `first`, followed by the records that `request` selects. The request's tenant filter must already
 /// be restricted to the caller's tenant.
@@ -20,7 +22,9 @@ pub(super) fn parts(
     request: ExportCatalogRequest,
     first: ExportCatalogResponse,
 ) -> Parts<ExportCatalogResponse> {
-    let records = iter::once_with(move || records(&node, &state, &request)).flatten();
+    let with_issuers_and_grants = first.has_issuers_and_grants;
+    let records =
+        iter::once_with(move || records(&node, &state, &request, with_issuers_and_grants)).flatten();
     Box::new(iter::once(first).chain(records).map(Ok))
 }
 
@@ -28,6 +32,7 @@ fn records(
     node: &NodeHandle,
     state: &CatalogState,
     request: &ExportCatalogRequest,
+    with_issuers_and_grants: bool,
 ) -> Vec<ExportCatalogResponse> {
     let is_selected = |tenant: &str| matches_tenant(tenant, &request.tenant);
     let access = state.access();
@@ -40,6 +45,15 @@ fn records(
         .tokens()
         .filter(|token| request.access && is_selected(token.grant.tenant().map_or("", TenantName::as_str)));
     let mut audit = state.audit().filter(|record| request.access && is_selected(&record.tenant));
+    let mut issuers =
+        access.issuers().filter(|issuer| with_issuers_and_grants && is_selected(issuer.name.owner()));
+    let mut grants = access
+        .message_grants()
+        .filter(|grant| with_issuers_and_grants && is_selected(grant.receiver.tenant().as_str()))
+        .map(|grant| v1::MessageGrant {
+            sender: grant.sender.to_string(),
+            receiver: grant.receiver.to_string(),
+        });
     let mut seen = BTreeSet::new();
     let parts = iter::repeat_with(|| {
         let groups = node.backups.group_views(groups.by_ref().take(RECORDS_MAX));
@@ -56,6 +70,8 @@ fn records(
             versions: groups.iter().filter_map(|group| versions(state, group.id, &mut seen)).collect(),
             tokens: tokens.by_ref().take(RECORDS_MAX).map(exported_token).collect(),
             audit: audit.by_ref().take(RECORDS_MAX).map(tenancy::audit_record).collect(),
+            issuers: issuers.by_ref().take(ISSUERS_MAX).map(exported_issuer).collect(),
+            message_grants: grants.by_ref().take(RECORDS_MAX).collect(),
             ..Default::default()
         }
     });
@@ -90,6 +106,14 @@ fn versions(state: &CatalogState, id: GroupId, seen: &mut BTreeSet<GroupId>) -> 
 fn exported_group(state: &CatalogState, group: &GroupView) -> v1::Group {
     let sharded = state.group(group.id).and_then(|record| state.sharded_of(record));
     v1::Group { range: sharded.map(|sharded| membership(sharded, group.id)), ..convert::group(group) }
+}
+
+fn exported_issuer(issuer: &Issuer) -> v1::ExportedIssuer {
+    v1::ExportedIssuer {
+        name: issuer.name.to_string(),
+        settings: Some(describe_settings(issuer.settings.clone())),
+        keys: issuer.keys.clone(),
+    }
 }
 
 fn exported_token(token: &Token) -> v1::ExportedToken {

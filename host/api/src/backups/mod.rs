@@ -133,6 +133,10 @@ service!(
                 // Read the clock before the catalog, so that the export contains every change up to this time.
                 let time_ms = self.node.authorizer.time_ms();
                 let (cluster, state) = backups.catalog(request.local, deadline).await?;
+                // The role `publish` can export a catalog, but must not see issuers and grants.
+                let has_issuers_and_grants = self.node.authorizer.is_allowed(&auth.caller(), Action::ListIssuers)
+                    || (tenancy::caller(&self.node, &auth.caller()).token)
+                        .is_some_and(|token| token.role() == v1::TokenRole::Backup);
                 let first = v1::ExportCatalogResponse {
                     cluster: cluster.to_string(),
                     level: state.level().0,
@@ -140,6 +144,7 @@ service!(
                     security: tenancy::security(&self.node).step,
                     is_whole_cluster: request.tenant.is_empty(),
                     settings: request.tenant.is_empty().then(|| catalog::settings(&state)),
+                    has_issuers_and_grants,
                     ..Default::default()
                 };
                 let parts = catalog::parts(self.node.clone(), state, request, first);

@@ -17,6 +17,7 @@ mod run;
 mod s3_server;
 mod secrets;
 mod sharded;
+mod trust;
 mod undelete;
 mod workload;
 
