@@ -11,7 +11,8 @@ use crate::cli::{
 };
 use clap::Args;
 use quorate_client::ClientConfig;
-use quorate_proto::v1::{BackupStatus, ListBackupsRequest, RecordBackupRequest};
+use quorate_proto::v1::{BackupStatus, GetPermissionsRequest, ListBackupsRequest, RecordBackupRequest};
+use quorate_types::Level;
 use serde::Serialize;
 
 #[derive(Args, Debug)]
@@ -49,12 +50,17 @@ pub(super) async fn show(server: &ServerArguments, output: Output) -> Result<(),
         continuous,
         stale,
     };
-    output.print(&Status { backups: backups.await?.into_iter().map(row).collect() })
+    let backups: Vec<_> = backups.await?.into_iter().map(row).collect();
+    let needs_finalization = backups.is_empty()
+        && Level(client.monitor().permissions(GetPermissionsRequest {}).await?.level) < Level::RANGES;
+    output.print(&Status { backups, needs_finalization })
 }
 
 #[derive(Serialize)]
 struct Status {
     backups: Vec<Row>,
+    /// Whether the cluster cannot record backups yet.
+    needs_finalization: bool,
 }
 
 #[derive(Serialize)]
@@ -68,6 +74,10 @@ struct Row {
 
 impl Report for Status {
     fn human(&self) -> String {
+        if self.needs_finalization {
+            return "backups are recorded only after `quorate cluster finalize`; until then, check the archive with \
+                    `quorate backup list`".to_owned();
+        }
         if self.backups.is_empty() {
             return "no backup is recorded; take one with `quorate backup create`".to_owned();
         }

@@ -240,6 +240,13 @@ async fn assert_finalizes(released: &ReleasedCluster, release: Release) {
         released.quorate(&["--output=json", "cluster", "version"]).json()["finalized"],
         !release.needs_finalization()
     );
+    let status = released.quorate(&["backup", "status", "--timeout=2min"]);
+    let level = released.quorate(&["--output=json", "cluster", "version"]).json()["level"].as_u64();
+    assert_eq!(
+        status.stdout.contains("recorded only after `quorate cluster finalize`"),
+        level < Some(Level::RANGES.0.into()),
+        "{status:?}"
+    );
     let version = wait::until("the upgrade is finalized", async || {
         let output = released.quorate(&["--output=json", "cluster", "finalize", "--timeout=2min"]);
         if output.code == 0 { Ok(output.json()) } else { Err(output.stderr) }
