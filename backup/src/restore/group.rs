@@ -240,6 +240,11 @@ impl Restorer {
             !plan.is_forked_copy,
             &mut restored.warnings,
         );
+        if counts.consumers > 0 {
+            restored.warnings.push(
+                "commands and timers that run again emit their events with new IDs, so consumers and webhooks can \
+                 recognize those repeats only by their payloads".to_owned());
+        }
         restored.retained.add_range(counts);
         state.filter = filter;
         let now_ms = import.group.created_ms;

@@ -88,12 +88,30 @@ pub(super) fn warnings(
                 .to_owned(),
         );
     }
+    warnings.extend(can_send.then(|| repeated_calls_warning(plan, point)));
     if (can_send || !source.outbox.is_empty()) && inherited(plan, point, source).outbox.is_held() {
         warnings.push(format!(
             "the outbox is held; to let the group send, run `quorate group outbox {name} --release`"
         ));
     }
     warnings
+}
+
+/// The state does not show which calls were made after it, so every plugin that can send gets the warning.
+fn repeated_calls_warning(plan: &GroupPlan, point: &RestorePoint) -> String {
+    let (name, source) = (&plan.name, point.history.id.name.logical());
+    let risk = if *name == source {
+        format!(
+            "those made after the restored point can be made again, with new idempotency keys unless the plugin sets \
+             its own; `quorate group outbox {name} --hold` stops them"
+        )
+    } else if name.tenant() == source.tenant() {
+        "once released, the copy can repeat those of its source, with new idempotency keys unless the plugin sets its own".to_owned()
+    } else {
+        "once released, the copy can repeat those of its source, with new idempotency keys in this tenant"
+            .to_owned()
+    };
+    format!("the plugin may make HTTP calls; {risk}")
 }
 
 impl Restorer {

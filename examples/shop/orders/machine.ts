@@ -52,7 +52,9 @@ export default shop
     if (outcome.status === "applied") {
       const { order, card } = update(ctx, { status: "charging" });
       const json = { order, card, amount: outcome.result.total };
-      ctx.fetch("payments", { method: "POST", path: "/charges", json }, "charged");
+      // A restore can make this callback run again. The service then recognizes the charge by its key.
+      const headers = { "Idempotency-Key": `charge-${order}` };
+      ctx.fetch("payments", { method: "POST", path: "/charges", headers, json }, "charged");
     } else if (outcome.status === "rejected") {
       const { code } = outcome.rejection;
       update(ctx, code === "OUT_OF_STOCK" ? { status: "unavailable" } : { review: code });

@@ -5,7 +5,8 @@ use crate::Message;
 use crate::script::{Fate, Response, parse_request};
 use bytes::Bytes;
 use quorate_replica::{MessageOutcome, OutcomeKind, ReplicaFault};
-use quorate_types::Caller;
+use quorate_types::{Caller, derive_call_key};
+use serde_json::json;
 use std::{collections::BTreeSet, slice};
 
 /// The sending group, the origin and the number.
@@ -74,12 +75,7 @@ impl<'a> Scenario<'a> {
         let outcome = match (fate, self.received.remove(&message.id()), message.endpoint()) {
             (Fate::Abandon, ..) => self.inject(message, OutcomeKind::Unknown),
             (Fate::Complete, Some(outcome), _) => outcome,
-            (_, earlier, Some(name)) => {
-                let deduplicates = self.script.endpoints.get(name).and_then(|endpoint| endpoint.deduplicates);
-                earlier
-                    .filter(|_| deduplicates != Some(false))
-                    .unwrap_or_else(|| self.serve(name, message, response))
-            }
+            (_, earlier, Some(name)) => self.call_endpoint(name, message, earlier, response),
             (_, _, None) => self.deliver(message, fate == Fate::Refuse)?,
         };
         if fate == Fate::Receive {
@@ -127,6 +123,33 @@ impl<'a> Scenario<'a> {
             None => self.observe(name, &call, format!("for {}", sent.command.escape_ascii()))?,
         }
         Ok(outcome)
+    }
+
+    /// Makes one attempt of a call, as a gateway does. `earlier` is the outcome of a previous attempt.
+    fn call_endpoint(
+        &mut self,
+        name: &str,
+        message: &Message,
+        earlier: Option<MessageOutcome>,
+        response: Option<&Response>,
+    ) -> MessageOutcome {
+        let request = parse_request(&message.pending.sent.command);
+        let headers = request["headers"].as_object().into_iter().flatten();
+        let headers = headers.map(|(name, value)| (name.as_str(), value.as_str().unwrap_or_default()));
+        let key = match derive_call_key(self.groups.setup(message.sender).info.name.tenant(), headers) {
+            Ok(key) => key.map(|key| (name.to_owned(), key)),
+            Err(reason) => {
+                let payload = json!({ "code": "REQUEST_REFUSED", "message": reason }).to_string().into();
+                return MessageOutcome { payload, ..self.inject(message, OutcomeKind::Rejection) };
+            }
+        };
+        if self.script.endpoints.get(name).is_some_and(|endpoint| endpoint.deduplicates == Some(false)) {
+            return self.serve(name, message, response);
+        }
+        let first = earlier.or_else(|| self.keyed_outcomes.get(key.as_ref()?).cloned());
+        let outcome = first.unwrap_or_else(|| self.serve(name, message, response));
+        self.keyed_outcomes.extend(key.map(|key| (key, outcome.clone())));
+        outcome
     }
 
     /// Executes a request at the endpoint `name`.

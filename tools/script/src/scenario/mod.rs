@@ -50,6 +50,8 @@ pub(crate) struct Scenario<'a> {
     events: Vec<(usize, Event)>,
     /// The requests that each endpoint has executed.
     requests: BTreeMap<String, Vec<Value>>,
+    /// The first outcome for each endpoint and idempotency key that a plugin has chosen.
+    keyed_outcomes: BTreeMap<(String, String), MessageOutcome>,
     /// The outcomes that the senders have not logged yet.
     received: BTreeMap<MessageId, MessageOutcome>,
     /// The latest rejection of a timer in each group.
@@ -73,6 +75,7 @@ impl<'a> Scenario<'a> {
             calls: Vec::new(),
             events: Vec::new(),
             requests: BTreeMap::new(),
+            keyed_outcomes: BTreeMap::new(),
             received: BTreeMap::new(),
             timer_rejections: BTreeMap::new(),
         })

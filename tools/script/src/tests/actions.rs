@@ -42,6 +42,20 @@ fn repeated_request_gets_its_first_response() {
 }
 
 #[test]
+fn calls_with_the_same_own_idempotency_key_are_executed_once() {
+    let steps = [("x", 201), ("x", 402), ("y", 403), ("", 404)].map(|(key, status)| {
+        format!(
+            r#"{{ key = 'a', apply = 'send endpoint:e k a {{"headers":{{"Idempotency-Key":"{key}"}}}}' }},
+            {{ complete.to = 'endpoint:e', response.status = {status} }}"#
+        )
+    });
+    let answers = answers(&steps.join(","));
+    for (index, expected) in ["201", "201", "403", "REQUEST_REFUSED"].into_iter().enumerate() {
+        assert!(answers[index].contains(expected), "{answers:?}");
+    }
+}
+
+#[test]
 fn new_range_has_its_own_id_so_that_random_numbers_do_not_repeat() {
     let answers = answers("{ split = 'k' }, { key = 'a', apply = 'send east k a who' }, { complete = {} }");
     assert!(answers[0].starts_with("reply(acme/east 1007 "), "{answers:?}");

@@ -23,9 +23,12 @@ use std::path::PathBuf;
 
 const HELP: &str = "\
 A restore creates a new group, which gets its name only when it is complete. Its indexes continue above the old ones, \
-and client sessions and watches end. Retained events, consumers and idempotency keys return to the restored point.
+and client sessions and watches end. Retained events, consumers and idempotency keys return to the restored point. \
+HTTP calls that were made after that point can be made again. To review them first, restore with --paused, and hold \
+the outbox before you resume the group.
 
 A tenant or cluster is restored with its plugins, quotas and pauses, and a cluster also with its settings. \
+A tenant that was deleted or lost also gets its issuers and message grants. \
 Groups that exchange messages return to a consistent cut, and start together. Other groups are not \
 restored to one common instant. Existing quotas, and groups that are not in the backup, are left alone. Repeat an \
 interrupted command to resume it. With --replace, all groups of a tenant that uses messages are restored again.
@@ -62,8 +65,8 @@ pub(crate) struct RestoreArguments {
     /// lists those and fails at the end.
     #[arg(long, conflicts_with = "group")]
     partial: bool,
-    /// With --cluster, also restore the tokens, including any that were revoked after the backup. The cluster must
-    /// never have had a token.
+    /// With --cluster, also restore the tokens and the issuers of operators, including any that were revoked after the
+    /// backup. The cluster must never have had a token.
     #[arg(long, requires = "admin_token_out", conflicts_with_all = ["group", "tenant"])]
     tokens: bool,
     /// With --tokens, write a new cluster admin token to this new file, which only its owner can read.

@@ -50,6 +50,8 @@ pub(crate) struct RecoveryReport {
     pub(crate) epoch: u64,
     /// The nodes of the group's remaining members.
     pub(crate) nodes: Vec<u64>,
+    /// The risks of having lost log entries.
+    pub(crate) warnings: Vec<&'static str>,
 }
 
 impl Report for RecoveryReport {
@@ -143,6 +145,9 @@ const REFUSAL_RETRY_PERIOD: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The maximum number of groups that are recovered concurrently.
 const CONCURRENT_RECOVERIES_MAX: usize = 16;
+/// Applies to every group but the catalog, because the survivors cannot know what the lost entries did.
+const REPEATS_WARNING: &str = "if a recovered group makes HTTP calls or emits events, it can repeat those of its lost \
+    entries, with new event IDs, and with new idempotency keys unless the plugin sets its own";
 
 pub(super) async fn run(arguments: &RecoverArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
@@ -156,12 +161,27 @@ pub(super) async fn run(arguments: &RecoverArguments, output: Output) -> Result<
     let groups = lost_groups(&client.list_groups_and_ranges(None, true).await?, &arguments.names, survivors);
     let report = RecoveriesReport::new(recover_all(&client, groups, survivors, retry_period).await?);
     output.print(&report)?;
+    warn(&report.recovered, output);
     report.failure().map_or(Ok(()), Err)
+}
+
+/// Prints each distinct warning to standard error, unless it is part of JSON output.
+fn warn(recovered: &[RecoveryReport], output: Output) {
+    if !output.is_json() {
+        let warnings: BTreeSet<_> = recovered.iter().flat_map(|report| &report.warnings).collect();
+        for warning in warnings {
+            note(&format!("warning: {warning}"));
+        }
+    }
 }
 
 fn print_one(recovery: RecoveryResult, output: Output) -> Result<(), Failure> {
     let refusals = match recovery {
-        Ok(report) => return output.print(&report),
+        Ok(report) => {
+            output.print(&report)?;
+            warn(&[report], output);
+            return Ok(());
+        }
         Err(refusals) => refusals,
     };
     if !output.is_json() && is_refused(&refusals) {
@@ -258,7 +278,13 @@ async fn recover(client: &Client, group: &LostGroup, survivors: &[Survivor]) -> 
         match client.recover_group_at(&survivor.address, &group.name, &group.survivors).await {
             Ok(recovered) => {
                 let nodes = recovered.members.iter().map(|member| member.node).collect();
-                return Ok(RecoveryReport { name: group.name.clone(), epoch: recovered.epoch, nodes });
+                let warnings = Vec::from_iter((group.name != CATALOG).then_some(REPEATS_WARNING));
+                return Ok(RecoveryReport {
+                    name: group.name.clone(),
+                    epoch: recovered.epoch,
+                    nodes,
+                    warnings,
+                });
             }
             Err(error) if error.reason == reason::RECOVERY_REFUSED => refusals.push((survivor.node, error)),
             Err(error) => return Err(vec![(survivor.node, error)]),
@@ -339,7 +365,8 @@ mod tests {
     #[test]
     fn command_fails_unless_all_groups_are_recovered() {
         let recovered = || {
-            let report = RecoveryReport { name: "acme/a".to_owned(), epoch: 1, nodes: vec![1] };
+            let report =
+                RecoveryReport { name: "acme/a".to_owned(), epoch: 1, nodes: vec![1], warnings: Vec::new() };
             (lost("acme/a", &[1]), Ok(report))
         };
         assert_eq!(RecoveriesReport::new(vec![recovered()]).failure(), None);

@@ -1,6 +1,8 @@
 //! Follows `docs/sagas.md` on a copy of `examples/shop`, with its gateway and payment service.
 
-use quorate_end_to_end::{BackgroundProcess, DevLoop, commands_of, quorate, skip_if_unbuildable, wait};
+use quorate_end_to_end::{
+    BackgroundProcess, DevLoop, commands_of, quorate, quorate_in, skip_if_unbuildable, wait,
+};
 use serde_json::Value;
 use std::{fs, path::Path, process::Command};
 
@@ -23,8 +25,30 @@ async fn follow(line: &str, server: &str) {
     .await;
 }
 
+/// Backs up an order one step before its payment, lets it finish, and restores it, so that it finishes again.
+async fn finish_an_order_twice(directory: &Path, server: &str) -> String {
+    const PAID: &str = r#"quorate call shop/orders get order=d --timeout=2min  # {"status": "paid"}"#;
+    let run = |line: &str| {
+        let arguments: Vec<_> = line.split(' ').chain(["--output=json", "--timeout=2min"]).collect();
+        quorate_in(directory, server, &arguments, "").json()
+    };
+    run("group keep-events shop/orders --for 1h");
+    run("consumer create shop/orders mail");
+    run("group outbox shop/orders --hold");
+    run("call shop/orders place order=d item=tea quantity=1 card=visa");
+    run("backup create archive --tenant shop --no-encryption");
+    run("group outbox shop/orders --release");
+    follow(PAID, server).await;
+
+    let report = run("backup restore archive --tenant shop --no-encryption --replace");
+    assert_eq!(run("call shop/orders get order=d")["reply"]["status"], "reserving");
+    run("group outbox shop/orders --release");
+    follow(PAID, server).await;
+    report["groups"][0]["warnings"].to_string()
+}
+
 #[tokio::test]
-async fn orders_are_paid_refused_or_compensated_as_the_guide_shows() {
+async fn orders_are_paid_refused_or_compensated_as_the_guide_shows_and_a_restore_charges_none_twice() {
     if skip_if_unbuildable("js") {
         return;
     }
@@ -59,8 +83,14 @@ async fn orders_are_paid_refused_or_compensated_as_the_guide_shows() {
     for line in commands_of("docs/sagas.md", &["quorate dev"]) {
         follow(&line, &dev.client.addresses()[0]).await;
     }
+    let backups = tempfile::tempdir().expect("a directory");
+    let warnings = finish_an_order_twice(backups.path(), &dev.client.addresses()[0]).await;
     let log = payments.log();
     let charges: Vec<_> = log.lines().filter(|line| line.starts_with("charged")).collect();
-    assert_eq!(charges, ["charged 600 for order a"]);
+    assert_eq!(charges, ["charged 600 for order a", "charged 300 for order d"]);
+    assert!(
+        warnings.contains("HTTP calls; those made after") && warnings.contains("events with new IDs"),
+        "{warnings}"
+    );
     dev.interrupt().await;
 }

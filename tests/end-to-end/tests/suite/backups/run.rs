@@ -1,6 +1,10 @@
 //! Tests of the backup service, `quorate backup run`.
 
-use super::Fixture;
+use super::{
+    Fixture,
+    trust::{PROVIDER, write_keys},
+};
+use crate::webhooks::{OLD_SECRET, Receiver};
 use quorate_end_to_end::{BackgroundProcess, Settings, component, plain_http::send_request, wait};
 use serde_json::Value;
 use std::fs;
@@ -106,6 +110,45 @@ async fn backup_service_waits_for_the_cluster_until_a_signal_or_a_permanent_erro
     assert!(output.code == 1 && output.stderr.contains("GROUP_NOT_FOUND"), "{output:?}");
     wait_for_log(&waiting, "completed a backup", 1).await;
     stop(waiting).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_running_clients_that_start_without_a_quorum_wait_for_it() {
+    let (mut fixture, receiver) = (fixture(3, "").await, Receiver::start().await);
+    write_keys(&fixture);
+    for line in [
+        "tenant create test",
+        &format!("issuer create test/login {PROVIDER} --groups test/*"),
+        "group keep-events test/count --for 1h",
+        "consumer create test/count hook",
+        "submit test/count 'add 1'",
+    ] {
+        fixture.ok(line);
+    }
+    let webhook = format!(
+        "[[webhook]]\nname = 'hook'\ngroup = 'test/count'\nurl = '{}'\ntimeout = '5min'\nsecrets = [{{ file = 'secret' }}]",
+        receiver.url()
+    );
+    fs::write(fixture.path("gateway.toml"), webhook).expect("a writable directory");
+    fs::write(fixture.path("secret"), OLD_SECRET).expect("a writable directory");
+    // After its restart, the remaining node has no lease with which to serve reads.
+    (1..=3).for_each(|node| fixture.cluster.node_mut(node).kill());
+    fixture.cluster.node_mut(1).start();
+    let [backup, sync, gateway] =
+        [RUN_COMMAND, "issuer sync test/login --keys keys.json --every 1s", "gateway --config gateway.toml"]
+            .map(|command| fixture.spawn(&format!("{command} --timeout 2s")));
+    for (client, failure) in [(&backup, "cannot start"), (&sync, "error"), (&gateway, "WARN")] {
+        wait_for_log(client, failure, 2).await;
+    }
+
+    fixture.cluster.node_mut(2).start();
+    let request = receiver.answer("204 No Content").await;
+    assert_eq!(request.message()["data"], 1);
+    wait_for_log(&backup, "completed a backup", 1).await;
+    wait_for_log(&sync, "http://127.0.0.1:1", 1).await;
+    for client in [backup, sync, gateway] {
+        stop(client).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -243,11 +286,12 @@ async fn archiving_continues_across_plugin_upgrade_failover_and_quorum_loss_reco
         fixture.cluster.node(1).address()
     );
     for group in ["quorate/catalog", "test/count"] {
-        wait::until("the group is recovered", async || {
+        let warnings = wait::until("the group is recovered", async || {
             let output = fixture.run(&format!("group recover {group} {options}"));
-            (output.code == 0).then_some(()).ok_or(output.stderr)
+            if output.code == 0 { Ok(output.stderr) } else { Err(output.stderr) }
         })
         .await;
+        assert_eq!(warnings.contains("HTTP calls"), group == "test/count", "{warnings}");
     }
     archive(&fixture, "count", "add 2").await;
     stop(service).await;

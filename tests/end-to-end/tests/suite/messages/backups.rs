@@ -44,6 +44,7 @@ async fn fork_gives_up_pending_messages_and_sends_only_after_release() {
     submit(&cluster, "east", "transfer ada west bob 30").await;
     let report = json(&cluster, "group fork test/east test/trial").to_string();
     assert!(report.contains("quorate group outbox test/trial --release"), "{report}");
+    assert!(report.contains("HTTP calls; once released, the copy can repeat"), "{report}");
     expect_account(&cluster, "trial", "ada", "70 0 30").await;
     submit(&cluster, "trial", "transfer ada west bob 5").await;
 

@@ -66,6 +66,7 @@ async fn gateway_replies_refuses_retries_and_gives_up_while_another_call_hangs()
     let gateway = start_gateway(&cluster, &config, &server, "");
     let (slow, connection) = server.hold().await;
     assert_eq!([&slow.body, &slow.headers["x-probe"], &slow.headers["x-api-key"]], ["slow", "slow", API_KEY]);
+    assert_eq!(slow.headers["accept-encoding"], "identity");
 
     fetch(&cluster, "failing", "pay", PATH);
     let failing = server.answer("429 Too Many Requests\r\nretry-after: 600").await;
