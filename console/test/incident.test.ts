@@ -120,6 +120,10 @@ describe("the console, after an incident", { skip }, () => {
 
   test("shows a group's events only to its tenant and to operators, and the message only to the tenant", async () => {
     await cluster.call("Access/CreateTenant", { name: "other" });
+    await quorate("tenant quota acme --groups 1");
+    await eventually(async () =>
+      assert.match(JSON.stringify(await cluster.call("Monitor/Timeline", {})), /groups quota/),
+    );
     for (const [role, tenant, expected] of [
       ["read", "acme", [true, true]],
       ["operator", "", [true, false]],
@@ -129,8 +133,10 @@ describe("the console, after an incident", { skip }, () => {
         await sees(page, "Node 3 became unavailable");
         const text = await page.locator(".timeline").innerText();
         assert.deepEqual([text.includes("acme"), text.includes(MESSAGE)], expected, role);
+        assert.equal(/acme has reached its groups quota.*Ongoing/s.test(text), expected[0], role);
       });
     }
+    await quorate("tenant quota acme --remove groups");
   });
 
   test("records freezes, membership changes and splits", async () => {
@@ -155,6 +161,8 @@ describe("the console, after an incident", { skip }, () => {
     for (const id of [2, 3]) await cluster.kill(id);
     const steps = async (page: Page) => {
       await sees(entries(page, "acme/orders@2 运行异常"), MESSAGE);
+      await sees(page, "与多数派失去联系");
+      await sees(entries(page, "groups quota"), "已不再出现");
       await sees(page.getByRole("region", { name: "内存" }), /MiB|GiB/);
       await save(page, "no-quorum-zh");
     };

@@ -11,7 +11,7 @@ interface Description {
 }
 
 export function describeEvent(event: TimelineEvent): Description {
-  const { node, before, after, call } = event;
+  const { node, before, after, call, problem, tenant } = event;
   const change = [before, after].filter(Boolean).join(" → ");
   const version = t("Version {version}", { version: change });
   const seenBy = t("Seen by nodes: {nodes}", { nodes: nodeIds(event.observers) });
@@ -30,6 +30,16 @@ export function describeEvent(event: TimelineEvent): Description {
       return { title: t("Node {node} became unavailable", { node }), note: seenBy, tone: "bad" };
     case "TIMELINE_KIND_NODE_RETURNED":
       return { title: t("Node {node} is available again", { node }), note: seenBy, tone: "good" };
+    case "TIMELINE_KIND_NODE_PAUSED": {
+      const note = t("Its process or machine was suspended, or got no CPU time.");
+      return { title: t("Node {node} was paused", { node }), note, tone: "warning" };
+    }
+    case "TIMELINE_KIND_QUORUM_LOST":
+      return { title: t("Contact with a quorum lost"), note: seenBy, tone: "bad" };
+    case "TIMELINE_KIND_QUORUM_RESTORED":
+      return { title: t("Contact with a quorum restored"), note: seenBy, tone: "good" };
+    case "TIMELINE_KIND_PROBLEM":
+      return { title: problem?.text ?? `${t("Problems")}: ${tenant}`, tone: problem?.critical ? "bad" : "warning" };
     case "TIMELINE_KIND_FINALIZED":
       return { title: t("Cluster upgrade finalized"), note: `${t("Protocol level")} ${change}`, tone: "info" };
     case "TIMELINE_KIND_ELECTED":

@@ -29,8 +29,11 @@ function Panels({ node, group }: Props): VNode {
   const timeline = useLoad((signal) => call("Monitor/Timeline", request, signal), [request], SAMPLE_MS);
   const marks = timeline.data?.events?.flatMap((event, index) => {
     const { tone } = describeEvent(event);
-    return tone ? { time: number(event.timeMs), label: String(index + 1), bad: tone === "bad" } : [];
+    if (!tone) return [];
+    const start = { time: number(event.timeMs), label: String(index + 1), bad: tone === "bad" };
+    return event.problem && !event.ongoing ? [start, { ...start, time: number(event.lastMs), bad: false }] : start;
   });
+  marks?.sort((one, other) => one.time - other.time);
   const hasPlots = !group && !denial("Monitor/History");
   return (
     <>

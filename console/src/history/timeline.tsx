@@ -36,7 +36,7 @@ export function Timeline({ load }: { load: Load<GetTimelineResponse> }): VNode {
 }
 
 function Entry({ event, label }: { event: TimelineEvent; label: number }): VNode {
-  const { timeMs, lastMs, groups = [], detail, call } = event;
+  const { timeMs, lastMs, groups = [], detail, call, problem, ongoing } = event;
   const { title, note, tone } = describeEvent(event);
   const [, select] = usePeriod();
   const replay = replayCommand(event);
@@ -52,11 +52,12 @@ function Entry({ event, label }: { event: TimelineEvent; label: number }): VNode
           onClick={() => select(number(timeMs) - MARGIN_MS, number(lastMs) + MARGIN_MS)}
         >
           {first}
-          {last !== first && ` – ${isSameDay ? clock(lastMs) : last}`}
+          {last !== first && !ongoing && ` – ${isSameDay ? clock(lastMs) : last}`}
         </button>
         <p>
           {tone ? <strong>{title}</strong> : title}{" "}
           {number(event.count) > 1 && <Badge tone={tone}>{t("{count} times", { count: count(event.count) })}</Badge>}
+          {problem && (ongoing ? <Badge tone={tone}>{t("Ongoing")}</Badge> : <Badge>{t("No longer seen")}</Badge>)}
         </p>
         <small class="row">
           {groups

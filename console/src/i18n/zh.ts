@@ -95,6 +95,8 @@ export const zh: Record<string, string> = {
   Consumers: "消费者",
   "Consumers need retained events. Set event_retention_ms on the Settings tab.":
     "消费者需要启用事件保留。请在“设置”页中设置 event_retention_ms。",
+  "Contact with a quorum lost": "与多数派失去联系",
+  "Contact with a quorum restored": "与多数派恢复联系",
   Continuous: "持续备份",
   "Copied from {name}": "复制自 {name}",
   "Copy the token now. It cannot be shown again.": "请立即复制令牌，之后将无法再次查看。",
@@ -178,6 +180,7 @@ export const zh: Record<string, string> = {
   Index: "索引",
   Indexes: "索引",
   Issuers: "签发方",
+  "Its process or machine was suspended, or got no CPU time.": "其进程或机器曾被挂起，或未获得 CPU 时间。",
   "Keep the copy paused, so that no timer fires": "保持克隆的组暂停，避免触发定时器",
   Key: "键",
   "Keys synchronized": "密钥同步时间",
@@ -239,6 +242,7 @@ export const zh: Record<string, string> = {
   "No group replicas": "已无组副本",
   "No groups here": "暂无组",
   "No issuers yet": "暂无签发方",
+  "No longer seen": "已不再出现",
   "No matches": "没有匹配项",
   "No pending messages": "没有待处理的消息",
   "No plugins yet": "暂无插件",
@@ -254,6 +258,7 @@ export const zh: Record<string, string> = {
   "No unhealthy groups": "没有异常的组",
   "No upgrades yet": "暂无升级记录",
   "No zone label": "未设置可用区",
+  "Node {node} was paused": "节点 {node} 曾暂停运行",
   Node: "节点",
   "Node {id}": "节点 {id}",
   "Node {id} cannot reach a quorum. Its records may be outdated, and changes will fail.":
@@ -280,6 +285,7 @@ export const zh: Record<string, string> = {
     "图中的编号对应时间线上的事件。在图上拖动可放大。",
   Obstacle: "阻碍",
   "Oldest pending": "最早待处理",
+  Ongoing: "持续中",
   "Only the migration was verified, because there are no commands since the last snapshot.":
     "上次快照之后没有命令，因此只验证了状态迁移。",
   "Only typed plugins and kv store their data in tables.": "只有类型化插件和 kv 将数据存储在数据表中。",
