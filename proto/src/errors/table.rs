@@ -99,6 +99,18 @@ errors! {
         cause: "the commands of a stream are applied in the order in which they were sent",
         remedy: "open a new stream, and resume from the first command that failed",
     }
+    /// The other plugin version may fail on the group's pending scheduled calls or callbacks. Nothing was changed.
+    CALLS_PENDING {
+        cause: "the version lacks their methods, or does not accept their arguments",
+        remedy: "wait until they have run, or use a version that keeps their methods; with --accept-differences, they \
+            fail until a later upgrade restores the methods",
+    }
+    /// The plugin did not retry or cancel a failing call.
+    CALL_UNCHANGED {
+        cause: "the plugin's SDK is older than release 0.5.0, or could not confirm that the caller has the publish role",
+        remedy: "use a token with the publish role, and a plugin that is built with the current SDK; in Rust and Go, \
+            canceling also needs a plugin that declares `access`",
+    }
     /// The catalog rejected a change, and no more specific reason applies.
     CATALOG_REFUSED {
         code: FAILED_PRECONDITION,

@@ -16,7 +16,10 @@ pub mod request;
 mod tests;
 
 pub use access::Access;
-pub use compare::{BreakingChange, IndexBuild, OpenedMethod, breaking_changes, index_builds, opened_methods};
+pub use compare::{
+    BreakingChange, IndexBuild, OpenedMethod, breaking_changes, broken_scheduled_methods, index_builds,
+    opened_methods,
+};
 pub use model::{
     Constraints, Description, Enum, EnumId, Event, Field, Index, IndexField, IndexFieldKind, Method,
     MethodKind, Record, RecordId, Rejection, Shape, Table, Type,

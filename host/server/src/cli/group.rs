@@ -1,5 +1,6 @@
 //! Implements `quorate group`.
 
+mod calls;
 pub(super) mod deletion;
 mod filters;
 mod fork;
@@ -17,6 +18,7 @@ mod retention;
 mod settings;
 mod sharding;
 mod snapshots;
+mod stranded;
 mod traps;
 mod versions;
 
@@ -57,6 +59,8 @@ pub(crate) enum GroupCommand {
     Logs(logs::LogsArguments),
     /// Show, hold, release or drop a group's pending messages to other groups.
     Outbox(outbox::OutboxArguments),
+    /// List, retry or cancel a typed plugin's failing scheduled calls and callbacks.
+    Calls(calls::CallsArguments),
     #[command(flatten)]
     Deletion(deletion::DeletionCommand),
     #[command(flatten)]
@@ -96,6 +100,7 @@ pub(super) async fn run(command: GroupCommand, output: Output) -> Result<(), Fai
         GroupCommand::Describe(arguments) => describe(&arguments, output).await,
         GroupCommand::Logs(arguments) => logs::run(arguments, output).await,
         GroupCommand::Outbox(arguments) => outbox::run(arguments, output).await,
+        GroupCommand::Calls(arguments) => calls::run(arguments, output).await,
         GroupCommand::Deletion(command) => deletion::run(command, output).await,
         GroupCommand::Ranges(command) => ranges::run(command, output).await,
         GroupCommand::Fork(arguments) => fork::run(*arguments, output).await,

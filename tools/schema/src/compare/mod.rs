@@ -85,6 +85,27 @@ pub fn breaking_changes(old: &Description, new: Option<&Description>) -> Vec<Bre
     comparison.changes
 }
 
+/// Lists the scheduled methods and callbacks of `old` whose pending calls may fail with `new`, each with the first
+/// reason. `new` is `None` for an untyped plugin.
+#[must_use]
+pub fn broken_scheduled_methods<'a>(
+    old: &'a Description,
+    new: Option<&Description>,
+) -> Vec<(&'a Method, BreakingChange)> {
+    let mut comparison =
+        Comparison { old, new: new.unwrap_or(old), steps_left: STEPS_MAX, changes: Vec::new() };
+    let first_change = |method: &'a Method| {
+        if new.is_some() {
+            comparison.compare_method(method);
+        } else {
+            let subject = format!("{} {}", method.kind, method.name);
+            comparison.push_change(&subject, String::new(), Flow::PendingCall, "was removed");
+        }
+        Some((method, comparison.changes.drain(..).next()?))
+    };
+    old.scheduled.iter().filter_map(first_change).collect()
+}
+
 struct Comparison<'a> {
     old: &'a Description,
     new: &'a Description,

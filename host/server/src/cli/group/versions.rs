@@ -1,7 +1,7 @@
 //! Implements `quorate group upgrade`, `rollback` and `history`, which manage the plugin version that a group
 //! runs.
 
-use super::{GroupDetails, GroupNameArguments, fetch_details, ranges::range_names};
+use super::{GroupDetails, GroupNameArguments, fetch_details, ranges::range_names, stranded};
 use crate::cli::{
     arguments::{ServerArguments, WaitArguments},
     failure::Failure,
@@ -68,7 +68,8 @@ pub(crate) struct VerifyArguments {
     /// Verify the version in a copy of the group, without upgrading.
     #[arg(long, conflicts_with = "cancel")]
     pub(crate) verify_only: bool,
-    /// Report differing outcomes and breaking changes, but do not treat them as a failure.
+    /// Report differing outcomes and breaking changes, but do not treat them as a failure. Without --verify,
+    /// skip the check that the version can run the pending scheduled calls and callbacks.
     #[arg(long, conflicts_with = "cancel")]
     pub(crate) accept_differences: bool,
 }
@@ -79,6 +80,9 @@ pub(crate) struct RollbackArguments {
     /// The group: tenant/name.
     #[arg(value_name = "GROUP")]
     pub(crate) name: GroupName,
+    /// Skip the check that the previous version can run the pending scheduled calls and callbacks.
+    #[arg(long)]
+    pub(crate) accept_differences: bool,
     #[command(flatten)]
     pub(crate) wait: WaitArguments,
     #[command(flatten)]
@@ -100,6 +104,8 @@ async fn upgrade(arguments: &UpgradeArguments, output: Output) -> Result<(), Fai
         for range in range_names(&client, &arguments.name).await? {
             verify(&client, &arguments.name, &range, plugin, options.accept_differences, output).await?;
         }
+    } else if !options.accept_differences {
+        stranded::check(&client, &arguments.name, Some(plugin)).await?;
     }
     if options.verify_only {
         return Ok(());
@@ -168,6 +174,9 @@ async fn verify(
 
 async fn rollback(arguments: &RollbackArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
+    if !arguments.accept_differences {
+        stranded::check(&client, &arguments.name, None).await?;
+    }
     let accepted = client.rollback_group(&arguments.name.to_string()).await?;
     wait_for_upgrade(&client, &accepted, None, arguments.wait.no_wait, arguments.server.timeout, output).await
 }

@@ -1,6 +1,7 @@
 //! The output types of the commands. Each defines its JSON fields and its human-readable text.
 
 mod answer;
+pub(crate) mod calls;
 mod demo;
 mod drain;
 mod event;

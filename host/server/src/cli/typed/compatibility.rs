@@ -73,7 +73,8 @@ fn if_typed(described: Result<Description, Failure>) -> Result<Option<Descriptio
     }
 }
 
-async fn candidate(
+/// Returns the description of a published version, or `None` if it is untyped.
+pub(crate) async fn candidate(
     client: &Client,
     group: &GroupName,
     plugin: &PluginReference,

@@ -5,6 +5,7 @@ mod client_file;
 pub(super) mod compatibility;
 pub(super) mod describe;
 pub(super) mod generate;
+pub(super) mod pending;
 
 pub(super) use client_file::{ClientFile, ClientKind};
 

@@ -289,7 +289,7 @@ async fn monitor(cluster: &Cluster, method: &str, body: &[u8]) -> Value {
 }
 
 /// The problems of a group and its ranges, and those of this kind that concern no group.
-async fn problems(cluster: &Cluster, name: &str, kind: &str) -> Vec<Value> {
+pub(crate) async fn problems(cluster: &Cluster, name: &str, kind: &str) -> Vec<Value> {
     let response = monitor(cluster, "Problems", b"{}").await;
     let is_selected = |problem: &&Value| match problem["group"].as_str().filter(|group| !group.is_empty()) {
         Some(group) => group.split(':').next() == Some(&format!("test/{name}")),

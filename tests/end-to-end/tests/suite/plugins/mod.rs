@@ -1,5 +1,6 @@
 //! Plugins on a cluster: publishing, callbacks, timers, logs and upgrades.
 
+mod failing_calls;
 mod index_builds;
 mod lifecycle;
 mod plugin_copies;
