@@ -100,6 +100,7 @@ type SubmitRequest struct {
 	// group's `idempotency_retention_ms`, a command with the same key receives the first outcome, even if that
 	// was a rejection or a trap. A different command with that key fails with `IDEMPOTENCY_KEY_REUSED`. Cannot
 	// be combined with a ticket. Requires that the cluster's rolling upgrade, if any, has been finalized.
+	// An end user's key lasts for `user_idempotency_retention_ms` instead.
 	IdempotencyKey string `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	// The routing key. A sharded group with several ranges refuses a command that has no key with
 	// `KEY_REQUIRED`. If `group` names a range that does not own the key, the request fails with `WRONG_RANGE`.

@@ -4086,8 +4086,11 @@ type GroupLimits struct {
 	// The maximum total size of the retained events, in bytes. Beyond it, the oldest acknowledged events are
 	// removed early.
 	EventRetentionBytesMax *uint64 `protobuf:"varint,31,opt,name=event_retention_bytes_max,json=eventRetentionBytesMax,proto3,oneof" json:"event_retention_bytes_max,omitempty"`
-	// How long an idempotency key and its command's outcome are retained, in milliseconds.
+	// How long a token's idempotency key and its command's outcome are retained, in milliseconds.
 	IdempotencyRetentionMs *uint64 `protobuf:"varint,32,opt,name=idempotency_retention_ms,json=idempotencyRetentionMs,proto3,oneof" json:"idempotency_retention_ms,omitempty"`
+	// How long an end user's idempotency key and its command's outcome are retained, in milliseconds. At least five
+	// minutes. Raising it requires a cluster that is finalized at 0.5.0.
+	UserIdempotencyRetentionMs *uint64 `protobuf:"varint,35,opt,name=user_idempotency_retention_ms,json=userIdempotencyRetentionMs,proto3,oneof" json:"user_idempotency_retention_ms,omitempty"`
 	// The maximum number of retained idempotency keys.
 	IdempotencyKeysMax *uint64 `protobuf:"varint,33,opt,name=idempotency_keys_max,json=idempotencyKeysMax,proto3,oneof" json:"idempotency_keys_max,omitempty"`
 	// The maximum total size of the retained idempotency keys and their outcomes, in bytes. The most recently
@@ -4319,6 +4322,13 @@ func (x *GroupLimits) GetEventRetentionBytesMax() uint64 {
 func (x *GroupLimits) GetIdempotencyRetentionMs() uint64 {
 	if x != nil && x.IdempotencyRetentionMs != nil {
 		return *x.IdempotencyRetentionMs
+	}
+	return 0
+}
+
+func (x *GroupLimits) GetUserIdempotencyRetentionMs() uint64 {
+	if x != nil && x.UserIdempotencyRetentionMs != nil {
+		return *x.UserIdempotencyRetentionMs
 	}
 	return 0
 }
@@ -5333,7 +5343,7 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\x06Member\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\x04R\areplica\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\x04R\x04node\x12*\n" +
-	"\x04role\x18\x03 \x01(\x0e2\x16.quorate.v1.MemberRoleR\x04role\"\xd6\x14\n" +
+	"\x04role\x18\x03 \x01(\x0e2\x16.quorate.v1.MemberRoleR\x04role\"\xc0\x15\n" +
 	"\vGroupLimits\x12-\n" +
 	"\x10fuel_per_command\x18\x01 \x01(\x04H\x00R\x0efuelPerCommand\x88\x01\x01\x12)\n" +
 	"\x0efuel_per_query\x18\x02 \x01(\x04H\x01R\ffuelPerQuery\x88\x01\x01\x12/\n" +
@@ -5363,15 +5373,16 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\x12timer_retry_ms_max\x18\x1d \x01(\x04H\x16R\x0ftimerRetryMsMax\x88\x01\x01\x121\n" +
 	"\x12event_retention_ms\x18\x1e \x01(\x04H\x17R\x10eventRetentionMs\x88\x01\x01\x12>\n" +
 	"\x19event_retention_bytes_max\x18\x1f \x01(\x04H\x18R\x16eventRetentionBytesMax\x88\x01\x01\x12=\n" +
-	"\x18idempotency_retention_ms\x18  \x01(\x04H\x19R\x16idempotencyRetentionMs\x88\x01\x01\x125\n" +
-	"\x14idempotency_keys_max\x18! \x01(\x04H\x1aR\x12idempotencyKeysMax\x88\x01\x01\x127\n" +
-	"\x15idempotency_bytes_max\x18\" \x01(\x04H\x1bR\x13idempotencyBytesMax\x88\x01\x01\x128\n" +
-	"\x16entry_output_bytes_max\x18\x17 \x01(\x04H\x1cR\x13entryOutputBytesMax\x88\x01\x01\x12&\n" +
-	"\fsessions_max\x18\x18 \x01(\x04H\x1dR\vsessionsMax\x88\x01\x01\x125\n" +
-	"\x14session_commands_max\x18\x19 \x01(\x04H\x1eR\x12sessionCommandsMax\x88\x01\x01\x12:\n" +
-	"\x17session_reply_bytes_max\x18\x1a \x01(\x04H\x1fR\x14sessionReplyBytesMax\x88\x01\x01\x12<\n" +
-	"\x18sessions_reply_bytes_max\x18\x1b \x01(\x04H R\x15sessionsReplyBytesMax\x88\x01\x01\x128\n" +
-	"\x16session_timeout_ms_max\x18\x1c \x01(\x04H!R\x13sessionTimeoutMsMax\x88\x01\x01B\x13\n" +
+	"\x18idempotency_retention_ms\x18  \x01(\x04H\x19R\x16idempotencyRetentionMs\x88\x01\x01\x12F\n" +
+	"\x1duser_idempotency_retention_ms\x18# \x01(\x04H\x1aR\x1auserIdempotencyRetentionMs\x88\x01\x01\x125\n" +
+	"\x14idempotency_keys_max\x18! \x01(\x04H\x1bR\x12idempotencyKeysMax\x88\x01\x01\x127\n" +
+	"\x15idempotency_bytes_max\x18\" \x01(\x04H\x1cR\x13idempotencyBytesMax\x88\x01\x01\x128\n" +
+	"\x16entry_output_bytes_max\x18\x17 \x01(\x04H\x1dR\x13entryOutputBytesMax\x88\x01\x01\x12&\n" +
+	"\fsessions_max\x18\x18 \x01(\x04H\x1eR\vsessionsMax\x88\x01\x01\x125\n" +
+	"\x14session_commands_max\x18\x19 \x01(\x04H\x1fR\x12sessionCommandsMax\x88\x01\x01\x12:\n" +
+	"\x17session_reply_bytes_max\x18\x1a \x01(\x04H R\x14sessionReplyBytesMax\x88\x01\x01\x12<\n" +
+	"\x18sessions_reply_bytes_max\x18\x1b \x01(\x04H!R\x15sessionsReplyBytesMax\x88\x01\x01\x128\n" +
+	"\x16session_timeout_ms_max\x18\x1c \x01(\x04H\"R\x13sessionTimeoutMsMax\x88\x01\x01B\x13\n" +
 	"\x11_fuel_per_commandB\x11\n" +
 	"\x0f_fuel_per_queryB\x14\n" +
 	"\x12_fuel_per_callbackB\x14\n" +
@@ -5397,7 +5408,8 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\x13_timer_retry_ms_maxB\x15\n" +
 	"\x13_event_retention_msB\x1c\n" +
 	"\x1a_event_retention_bytes_maxB\x1b\n" +
-	"\x19_idempotency_retention_msB\x17\n" +
+	"\x19_idempotency_retention_msB \n" +
+	"\x1e_user_idempotency_retention_msB\x17\n" +
 	"\x15_idempotency_keys_maxB\x18\n" +
 	"\x16_idempotency_bytes_maxB\x19\n" +
 	"\x17_entry_output_bytes_maxB\x0f\n" +

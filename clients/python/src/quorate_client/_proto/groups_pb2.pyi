@@ -649,7 +649,7 @@ class Member(_message.Message):
     def __init__(self, replica: _Optional[int] = ..., node: _Optional[int] = ..., role: _Optional[_Union[MemberRole, str]] = ...) -> None: ...
 
 class GroupLimits(_message.Message):
-    __slots__ = ("fuel_per_command", "fuel_per_query", "fuel_per_callback", "fuel_per_snapshot", "fuel_per_migration", "snapshot_bytes_max", "memory_bytes_max", "table_elements_max", "command_bytes_max", "reply_bytes_max", "event_bytes_max", "events_per_command_max", "log_line_bytes_max", "log_lines_per_command_max", "key_bytes_max", "value_bytes_max", "changed_bytes_per_command_max", "changed_bytes_per_migration_max", "host_call_bytes_max", "proposals_per_callback_max", "timers_max", "timer_delay_ms_min", "timer_retry_ms_max", "event_retention_ms", "event_retention_bytes_max", "idempotency_retention_ms", "idempotency_keys_max", "idempotency_bytes_max", "entry_output_bytes_max", "sessions_max", "session_commands_max", "session_reply_bytes_max", "sessions_reply_bytes_max", "session_timeout_ms_max")
+    __slots__ = ("fuel_per_command", "fuel_per_query", "fuel_per_callback", "fuel_per_snapshot", "fuel_per_migration", "snapshot_bytes_max", "memory_bytes_max", "table_elements_max", "command_bytes_max", "reply_bytes_max", "event_bytes_max", "events_per_command_max", "log_line_bytes_max", "log_lines_per_command_max", "key_bytes_max", "value_bytes_max", "changed_bytes_per_command_max", "changed_bytes_per_migration_max", "host_call_bytes_max", "proposals_per_callback_max", "timers_max", "timer_delay_ms_min", "timer_retry_ms_max", "event_retention_ms", "event_retention_bytes_max", "idempotency_retention_ms", "user_idempotency_retention_ms", "idempotency_keys_max", "idempotency_bytes_max", "entry_output_bytes_max", "sessions_max", "session_commands_max", "session_reply_bytes_max", "sessions_reply_bytes_max", "session_timeout_ms_max")
     FUEL_PER_COMMAND_FIELD_NUMBER: _ClassVar[int]
     FUEL_PER_QUERY_FIELD_NUMBER: _ClassVar[int]
     FUEL_PER_CALLBACK_FIELD_NUMBER: _ClassVar[int]
@@ -676,6 +676,7 @@ class GroupLimits(_message.Message):
     EVENT_RETENTION_MS_FIELD_NUMBER: _ClassVar[int]
     EVENT_RETENTION_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
     IDEMPOTENCY_RETENTION_MS_FIELD_NUMBER: _ClassVar[int]
+    USER_IDEMPOTENCY_RETENTION_MS_FIELD_NUMBER: _ClassVar[int]
     IDEMPOTENCY_KEYS_MAX_FIELD_NUMBER: _ClassVar[int]
     IDEMPOTENCY_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
     ENTRY_OUTPUT_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
@@ -710,6 +711,7 @@ class GroupLimits(_message.Message):
     event_retention_ms: int
     event_retention_bytes_max: int
     idempotency_retention_ms: int
+    user_idempotency_retention_ms: int
     idempotency_keys_max: int
     idempotency_bytes_max: int
     entry_output_bytes_max: int
@@ -718,7 +720,7 @@ class GroupLimits(_message.Message):
     session_reply_bytes_max: int
     sessions_reply_bytes_max: int
     session_timeout_ms_max: int
-    def __init__(self, fuel_per_command: _Optional[int] = ..., fuel_per_query: _Optional[int] = ..., fuel_per_callback: _Optional[int] = ..., fuel_per_snapshot: _Optional[int] = ..., fuel_per_migration: _Optional[int] = ..., snapshot_bytes_max: _Optional[int] = ..., memory_bytes_max: _Optional[int] = ..., table_elements_max: _Optional[int] = ..., command_bytes_max: _Optional[int] = ..., reply_bytes_max: _Optional[int] = ..., event_bytes_max: _Optional[int] = ..., events_per_command_max: _Optional[int] = ..., log_line_bytes_max: _Optional[int] = ..., log_lines_per_command_max: _Optional[int] = ..., key_bytes_max: _Optional[int] = ..., value_bytes_max: _Optional[int] = ..., changed_bytes_per_command_max: _Optional[int] = ..., changed_bytes_per_migration_max: _Optional[int] = ..., host_call_bytes_max: _Optional[int] = ..., proposals_per_callback_max: _Optional[int] = ..., timers_max: _Optional[int] = ..., timer_delay_ms_min: _Optional[int] = ..., timer_retry_ms_max: _Optional[int] = ..., event_retention_ms: _Optional[int] = ..., event_retention_bytes_max: _Optional[int] = ..., idempotency_retention_ms: _Optional[int] = ..., idempotency_keys_max: _Optional[int] = ..., idempotency_bytes_max: _Optional[int] = ..., entry_output_bytes_max: _Optional[int] = ..., sessions_max: _Optional[int] = ..., session_commands_max: _Optional[int] = ..., session_reply_bytes_max: _Optional[int] = ..., sessions_reply_bytes_max: _Optional[int] = ..., session_timeout_ms_max: _Optional[int] = ...) -> None: ...
+    def __init__(self, fuel_per_command: _Optional[int] = ..., fuel_per_query: _Optional[int] = ..., fuel_per_callback: _Optional[int] = ..., fuel_per_snapshot: _Optional[int] = ..., fuel_per_migration: _Optional[int] = ..., snapshot_bytes_max: _Optional[int] = ..., memory_bytes_max: _Optional[int] = ..., table_elements_max: _Optional[int] = ..., command_bytes_max: _Optional[int] = ..., reply_bytes_max: _Optional[int] = ..., event_bytes_max: _Optional[int] = ..., events_per_command_max: _Optional[int] = ..., log_line_bytes_max: _Optional[int] = ..., log_lines_per_command_max: _Optional[int] = ..., key_bytes_max: _Optional[int] = ..., value_bytes_max: _Optional[int] = ..., changed_bytes_per_command_max: _Optional[int] = ..., changed_bytes_per_migration_max: _Optional[int] = ..., host_call_bytes_max: _Optional[int] = ..., proposals_per_callback_max: _Optional[int] = ..., timers_max: _Optional[int] = ..., timer_delay_ms_min: _Optional[int] = ..., timer_retry_ms_max: _Optional[int] = ..., event_retention_ms: _Optional[int] = ..., event_retention_bytes_max: _Optional[int] = ..., idempotency_retention_ms: _Optional[int] = ..., user_idempotency_retention_ms: _Optional[int] = ..., idempotency_keys_max: _Optional[int] = ..., idempotency_bytes_max: _Optional[int] = ..., entry_output_bytes_max: _Optional[int] = ..., sessions_max: _Optional[int] = ..., session_commands_max: _Optional[int] = ..., session_reply_bytes_max: _Optional[int] = ..., sessions_reply_bytes_max: _Optional[int] = ..., session_timeout_ms_max: _Optional[int] = ...) -> None: ...
 
 class ReplicaStatus(_message.Message):
     __slots__ = ("group", "group_name", "replica", "node", "state", "state_reason", "role", "term", "leader_node", "committed", "applied", "log_first", "log_last", "snapshot_index", "snapshot_bytes", "digest", "leaders_seen", "members", "change_waits_for", "asleep", "timers_pending", "timer_next_ms", "trapped_timers", "log_bytes", "log_lines_dropped", "plugin_digest", "state_version", "upgrade_waits_for", "freeze_after_traps", "traps_in_a_row", "frozen_at", "sessions", "sessions_reply_bytes", "evidence", "execution", "retained_events", "idempotency_keys", "idempotency_bytes")
