@@ -31,6 +31,7 @@ type call struct {
 	command    bool          // a lost response makes the outcome unknown
 	atMostOnce bool          // the request must not be repeated once it may have arrived
 	hedgeAfter time.Duration // delays hedging for a request that is expected to be slow
+	keyedAt    time.Time     // when the idempotency key was first used; zero without a key
 
 	inFlight       []*attempt
 	windowRefusals int
@@ -173,7 +174,7 @@ func (c *call) ended(ctx context.Context) *Error {
 	switch err := ctx.Err(); {
 	case err == context.Canceled:
 		return interrupted(err)
-	case err != nil || time.Until(c.deadline) <= 0:
+	case err != nil || time.Until(c.deadline) <= 0 || c.keyMayExpire():
 		return c.timeout()
 	}
 	return nil

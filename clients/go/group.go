@@ -52,6 +52,7 @@ type command struct {
 	trace       trace
 	key         string
 	keyed       bool
+	keyedAt     time.Time
 	sessionless bool
 }
 
@@ -92,6 +93,9 @@ func (g *Group) Submit(ctx context.Context, payload []byte, options ...SubmitOpt
 	if dedup == byIdempotencyKey && g.client.isUser() {
 		cmd = cmd.forUser()
 	}
+	if cmd.keyed {
+		cmd.keyedAt = time.Now()
+	}
 	return g.routed(ctx, cmd.deadline, dedup, func(owner *Group) (Reply, error) {
 		return owner.submit(ctx, cmd, nil, 0)
 	})
@@ -101,6 +105,7 @@ func (g *Group) Submit(ctx context.Context, payload []byte, options ...SubmitOpt
 func (g *Group) submit(ctx context.Context, cmd *command, s *session, sequence uint64) (Reply, error) {
 	c := g.client.newCall(g, cmd.deadline)
 	c.command, c.atMostOnce, c.check = true, s == nil && !cmd.keyed, checkOutcome[*pb.SubmitResponse]
+	c.keyedAt = cmd.keyedAt
 	c.start = func(a *attempt) {
 		var ticket *pb.Ticket
 		if s != nil {

@@ -21,7 +21,7 @@ type SubmitOption func(*command)
 // IdempotencyKey deduplicates a command by a key of 1 to 255 printable ASCII characters, instead of
 // a session. For the group's idempotency_retention_ms, any client that submits the same key gets the
 // first outcome. The same key with a different payload fails with IDEMPOTENCY_KEY_REUSED.
-// An end user's keys are their own, and last five minutes.
+// An end user's keys are their own, and last for user_idempotency_retention_ms.
 func IdempotencyKey(key string) SubmitOption {
 	return func(c *command) { c.key, c.keyed = key, true }
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// An end user's idempotency keys last five minutes, so a later retry could apply a command twice.
+// An end user's idempotency key may expire after five minutes, so a later retry could apply twice.
 const maxUserRetryTime = 4 * time.Minute
 
 // isUser reports whether the token is known to be an end user's JWT, which permits no sessions, range maps or Batch.
@@ -35,4 +35,10 @@ func (c command) forUser() *command {
 		c.deadline = limit
 	}
 	return &c
+}
+
+// keyMayExpire reports whether it is too late to send an end user's command again. The deadline is not
+// enough, because its clock stops while the device sleeps.
+func (c *call) keyMayExpire() bool {
+	return !c.keyedAt.IsZero() && c.client.isUser() && time.Since(c.keyedAt.Round(0)) > maxUserRetryTime
 }

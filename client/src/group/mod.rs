@@ -2,6 +2,7 @@
 
 mod consumers;
 mod follow;
+mod key_expiry;
 mod live;
 mod routing;
 mod sessions;

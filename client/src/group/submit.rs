@@ -1,6 +1,11 @@
 //! Submits commands with a session, with an idempotency key, or without deduplication.
 
-use super::{GroupHandle, routing::Deduplication, sessions::SharedSession};
+use super::{
+    GroupHandle,
+    key_expiry::{USER_DEADLINE_MAX, until_key_may_expire},
+    routing::Deduplication,
+    sessions::SharedSession,
+};
 use crate::{
     ClientError, Submitted, attempt::Call, boxed::run_boxed, ranges::wire_route, reason, retry::RetryPolicy,
 };
@@ -9,13 +14,11 @@ use quorate_proto::v1::SubmitRequest;
 use quorate_types::{Backoff, IdempotencyKey};
 use std::{
     hash::{BuildHasher, RandomState},
+    pin::pin,
     sync::Arc,
-    time::Duration,
+    time::{Duration, SystemTime},
 };
 use tokio::time::{Instant, sleep};
-
-/// A group remembers an end user's idempotency key for five minutes, so a later retry could apply the command again.
-const USER_DEADLINE_MAX: Duration = Duration::from_secs(240);
 
 const UNKNOWN_OUTCOME_REMEDY: &str = "query the state before submitting the command again";
 
@@ -96,8 +99,8 @@ impl GroupHandle {
     /// For the group's `idempotency_retention_ms`, any client that repeats the key and the command receives the first
     /// outcome, even a rejection or a trap, with [`Submitted::repeated`] set.
     ///
-    /// An end user's keys are their own, and last five minutes. Once the client has learned that it is an end user, it
-    /// limits the deadline to four minutes.
+    /// An end user's keys are their own, and last for `user_idempotency_retention_ms`, at least five minutes. Once the
+    /// client has learned that it is an end user, it limits the deadline to four minutes.
     ///
     /// # Errors
     /// Returns `IDEMPOTENCY_KEY_REUSED` if the key belongs to a different command, `IDEMPOTENCY_KEYS_FULL` if the group
@@ -118,10 +121,13 @@ impl GroupHandle {
         let is_user = client.connections().credentials().is_user();
         let limited = (is_user && client.config().deadline > USER_DEADLINE_MAX)
             .then(|| self.with_deadline(USER_DEADLINE_MAX));
+        let attempts =
+            pin!(limited.as_ref().unwrap_or(self).send_routed(Deduplication::IdempotencyKey, send));
         let response =
-            limited.as_ref().unwrap_or(self).send_routed(Deduplication::IdempotencyKey, send).await;
-        let response =
-            response.map_err(|error| error.with_remedy_if_unknown("retry with the same idempotency key"))?;
+            until_key_may_expire(attempts, client.connections().credentials(), SystemTime::now).await;
+        let response = response.map_err(|error| {
+            error.with_remedy_if_unknown("retry with the same idempotency key, before it expires")
+        })?;
         client.connections().key_support.confirm();
         response.try_into()
     }

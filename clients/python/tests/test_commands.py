@@ -1,8 +1,10 @@
 import asyncio
 import pickle
+import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, assert_type
 
 import pytest
@@ -35,6 +37,23 @@ def test_threads_share_one_session_with_a_small_window(quorate_group: GroupFacto
     with ThreadPoolExecutor(16) as pool:
         replies = list(pool.map(group.submit, ["add 1"] * 100))
     assert [int(reply.text) for reply in sorted(replies, key=lambda r: r.position)] == list(range(1, 101))
+
+
+def test_user_sends_nothing_after_a_long_sleep(
+    quorate_server: DevServer, counter: Group, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("quorate_client._cluster.time", SimpleNamespace(time=lambda: time.time() + 360))
+
+    async def main() -> None:
+        async with AsyncClient(quorate_server.address) as client:
+            group = client.group(counter.name)
+            await group.submit("add 1", idempotency_key="of a token")
+            group._cluster.credentials.is_user = True
+            with pytest.raises(QuorateError, match="DEADLINE_EXCEEDED"):
+                await group.submit("add 1")
+
+    asyncio.run(main())
+    assert counter.query("get").text == "1"
 
 
 def test_close_frees_the_session(

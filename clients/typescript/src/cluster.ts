@@ -24,7 +24,7 @@ import { type Operation, readError, requireReply } from "./wire.js";
 const TIMEOUT_MS = 10_000;
 const WATCH_IDLE_MS = 15_000;
 const LIVE_IDLE_MS = 30_000;
-/** Groups keep an end user's idempotency key for five minutes. A later retry could be applied again. */
+/** A group may forget an end user's idempotency key after five minutes. A later retry could be applied again. */
 const USER_RETRY_MS_MAX = 240_000;
 /** The silence after which the next node is tried, unless a quarter of the timeout is shorter. */
 const SILENCE_MS = 2_000;

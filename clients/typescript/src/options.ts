@@ -37,7 +37,7 @@ export interface CallOptions {
 export interface SubmitOptions extends CallOptions {
   /**
    * Deduplicates the command across calls and clients, instead of a session: 1 to 255 printable ASCII characters.
-   * An end user's keys are their own, and last five minutes.
+   * An end user's keys are their own, and last for `user_idempotency_retention_ms`.
    */
   idempotencyKey?: string | undefined;
   /** Uses no session, and does not retry after a lost response. Node.js only, because browsers resend requests. */

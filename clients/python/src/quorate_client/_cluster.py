@@ -3,6 +3,7 @@
 import asyncio
 import copy
 import math
+import time
 from collections.abc import Callable
 from typing import Generic, TypeVar
 
@@ -139,6 +140,8 @@ class Call(Generic[T]):
         """Starts the next attempt if that is safe. Returns the time at which to advance again."""
         if self._cluster.closed:
             raise self._give_up(closed())
+        if self._cluster.credentials.is_user and time.time() > self._request.user_retries_end:
+            raise self._give_up(self.route.timeout_error())
         silent, self._newest = self._newest, None
         if silent is not None and silent in self._in_flight:
             silent.retire_if_silent()

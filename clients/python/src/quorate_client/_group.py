@@ -2,6 +2,7 @@
 
 import asyncio
 import secrets
+import time
 from collections.abc import Awaitable, Iterable
 
 from google.protobuf.message import Message
@@ -20,7 +21,7 @@ from ._subscription import Subscription
 from ._types import Answer, Consistency, Consumer, Reply
 from ._watch import AsyncFollower, AsyncWatch, take_snapshot
 
-# A group remembers an end user's idempotency key for five minutes, so a later retry could apply it again.
+# A group may forget an end user's idempotency key after five minutes, and would then apply a retry again.
 _USER_TIMEOUT_MAX_S = 240
 _CONSISTENCIES = {
     "linearizable": pb.CONSISTENCY_LINEARIZABLE,
@@ -84,7 +85,7 @@ class AsyncGroup:
             timeout: The time limit in seconds, including all retries.
             idempotency_key: Deduplicates across calls and processes, in place of the session. A repeat
                 within the group's `idempotency_retention_ms` gets the first outcome.
-                An end user's keys are their own, and last five minutes.
+                An end user's keys are their own, and last for `user_idempotency_retention_ms`.
             session: If false, a command without a key is not retried once it may have reached a node.
             traceparent: The W3C Trace Context header of the caller's span.
 
@@ -110,11 +111,14 @@ class AsyncGroup:
 
     async def _submit(self, payload: bytes, key: str, session: bool, trace: str, deadline: float) -> Reply:
         deduplication: Deduplication = "idempotency_key" if key else "session" if session else None
+        user_retries_end = time.time() + _USER_TIMEOUT_MAX_S
 
         def send(owner: str) -> Awaitable[pb.SubmitResponse]:
             request = Command(owner, self._route, payload, key, trace, repeatable=deduplication is not None)
             if deduplication == "session":
                 return self._submitter.submit(request, deadline)
+            if key:
+                request.user_retries_end = user_retries_end
             return Call(self._cluster, request, deadline).run()
 
         response = await self._router.send(self._name, self._route, deadline, send, deduplication)

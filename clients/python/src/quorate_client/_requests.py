@@ -30,6 +30,9 @@ class Request(ABC, Generic[T]):
     group: str
     # The idempotency key, if any.
     key = ""
+    # The wall-clock time after which an end user must not send the request again. The deadline is not
+    # enough, because its clock stops while the device sleeps.
+    user_retries_end = float("inf")
     # Whether a response proves that the node leads the group.
     leader_only = False
     # Whether the request may be sent again after an ambiguous failure.

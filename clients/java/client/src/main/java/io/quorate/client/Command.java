@@ -20,7 +20,7 @@ final class Command extends RoutedOperation<Reply> implements BatchStream.Reques
     private static final int RENEWALS_MAX = 3;
 
     private static final int REFUSALS_PER_TICKET = 3;
-    /** An end user's idempotency keys last five minutes, so a later retry could apply a command twice. */
+    /** An end user's idempotency key may expire after five minutes, so a later retry could apply twice. */
     private static final long USER_RETRY_NANOS = TimeUnit.MINUTES.toNanos(4);
 
     /** The sequence number in the session; 0 while the command waits for one. */
@@ -28,6 +28,7 @@ final class Command extends RoutedOperation<Reply> implements BatchStream.Reques
 
     private final ByteString payload;
     private final SubmitOptions options;
+    private final long startedMillis = System.currentTimeMillis();
     private String key;
     private boolean usesSession;
     private Session session;
@@ -59,6 +60,14 @@ final class Command extends RoutedOperation<Reply> implements BatchStream.Reques
     boolean repeatableElsewhere() {
         // Unlike a session, the outcome of an idempotency key moves with the routing key.
         return !key.isEmpty();
+    }
+
+    @Override
+    boolean keyMayExpire() {
+        // The deadline is not enough, because its clock stops while the device sleeps.
+        return cluster.endUser
+                && !key.isEmpty()
+                && TimeUnit.MILLISECONDS.toNanos(System.currentTimeMillis() - startedMillis) > USER_RETRY_NANOS;
     }
 
     @Override

@@ -66,6 +66,11 @@ abstract class Operation<T> {
         return false;
     }
 
+    /** Whether another attempt could arrive after the group has forgotten the request's idempotency key. */
+    boolean keyMayExpire() {
+        return false;
+    }
+
     void begin() {
         attempt();
     }
@@ -124,6 +129,9 @@ abstract class Operation<T> {
     }
 
     final void attempt() {
+        if (keyMayExpire()) {
+            limitRemaining(0);
+        }
         if (remainingNanos() <= (route == null ? 0 : RETRY_MIN_NANOS)) {
             awaitDeadline();
             return;

@@ -31,7 +31,7 @@ public final class SubmitOptions {
     /**
      * Deduplicates by a key of 1 to 255 printable ASCII characters instead of a session. For the group's
      * {@code idempotency_retention_ms}, any client that submits the same key and command gets the first outcome.
-     * An end user's keys are their own, and last five minutes.
+     * An end user's keys are their own, and last for {@code user_idempotency_retention_ms}.
      */
     public static SubmitOptions idempotencyKey(String key) {
         return new SubmitOptions(false, Arguments.printable("idempotency key", key), null, "");
