@@ -40,11 +40,12 @@ pub(super) fn check(mut matches: &ArgMatches) -> Result<Vec<String>, clap::Error
     if !servers.is_empty() && servers.iter().all(|server| server.trim().is_empty()) {
         warnings.push("--server is empty; using QUORATE_SERVER or the default address".to_owned());
     }
-    // `deploy` always compares the versions.
-    if path != ["deploy"] && is_set("accept_differences") && !is_set("verify") && !is_set("verify_only") {
-        warnings.push(
-            "--accept-differences has no effect without --verify; the upgrade is not verified".to_owned(),
-        );
+    if path == ["group", "upgrade"]
+        && is_set("accept_differences")
+        && !is_set("verify")
+        && !is_set("verify_only")
+    {
+        warnings.push("without --verify, --accept-differences skips all checks of the upgrade".to_owned());
     }
     if values("replicas") == ["0"] {
         warnings.push("--replicas 0 selects the default number of replicas".to_owned());
@@ -93,6 +94,7 @@ mod tests {
         let effective = "group upgrade a/b a/b@2 --verify --accept-differences --log WARN,plugin,h2=off";
         assert_eq!(warnings(effective).expect("valid"), [""; 0]);
         assert_eq!(warnings("deploy --accept-differences").expect("valid"), [""; 0]);
+        assert_eq!(warnings("group rollback a/b --accept-differences").expect("valid"), [""; 0]);
     }
 
     #[test]
