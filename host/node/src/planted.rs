@@ -134,6 +134,16 @@ mod bugs {
         LiveStaysAfterSplit,
         /// Equal live queries in a batch all get the answer for the first one's caller.
         ShareAnswer,
+        /// A leader acts on its state while it still replays the entries of earlier terms.
+        ActDuringReplay,
+        /// A new leader starts no courier for the messages that are already pending.
+        NewLeaderWithoutCourier,
+        /// A leader starts calls without confirming that it still leads.
+        CallWithoutQuorum,
+        /// A drop of messages does not wait for the slice in flight.
+        DropMissesSlice,
+        /// A JWT is refused without first catching up with the catalog.
+        RefuseJwtWhileLagging,
     }
 
     thread_local! {

@@ -5,15 +5,16 @@ use crate::{
     cluster::Cluster,
     endpoints::Endpoints,
     replicas::{NewSenders, ReplicaShared},
+    requests::Requests,
     resharding::Resharders,
 };
-use quorate_node::courier::{Batch, Call, CallAdmission, CallResult, Courier, Facts, Response};
+use quorate_node::courier::{self, Batch, Call, CallAdmission, CallResult, Courier, Facts, Response};
 use quorate_replica::ports::AppliedPoint;
 use quorate_types::GroupId;
 use std::{collections::BTreeMap, iter, sync::Arc, time::Duration};
 use tokio::{task::JoinSet, time::sleep};
 
-/// The timeout after which a batch is repeated.
+/// The timeout after which a batch or a read barrier is repeated.
 const BATCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// After a poll that uses at least `SLOW_POLL` of CPU time, a courier pauses for this multiple of it. A large
 /// backlog thus cannot occupy a thread that all tenants share.
@@ -22,6 +23,7 @@ const SLOW_POLL: Duration = Duration::from_millis(1);
 
 pub(crate) struct Couriers {
     pub(crate) cluster: Arc<Cluster>,
+    pub(crate) requests: Arc<Requests>,
     pub(crate) resharders: Arc<Resharders>,
     pub(crate) new_senders: Arc<NewSenders>,
     pub(crate) endpoints: Arc<Endpoints>,
@@ -30,6 +32,7 @@ pub(crate) struct Couriers {
 enum Completed {
     Batch(Batch, Response),
     Call(Call, CallResult),
+    Barrier { has_succeeded: bool },
 }
 
 struct Admission<'a> {
@@ -61,9 +64,7 @@ impl Couriers {
                 }
             };
             for group in groups {
-                let has_messages =
-                    |replica: Arc<ReplicaShared>| !replica.applied_point().tables.messages.outbox.is_empty();
-                if self.resharders.leading_replica(group).is_some_and(has_messages) {
+                if self.resharders.leading(group).is_some_and(|(_, leader)| courier::is_needed(&leader)) {
                     running.entry(group).or_insert_with(|| tasks.spawn(self.clone().drive(group)).id());
                 }
             }
@@ -72,17 +73,20 @@ impl Couriers {
 
     async fn drive(self: Arc<Self>, group: GroupId) {
         let (mut courier, mut in_flight) = (Courier::default(), JoinSet::new());
-        while let Some(replica) = self.resharders.leading_replica(group) {
-            let (now, applied) = (clock::monotonic(), replica.applied_point());
-            let cpu_time = clock::thread_cpu_time();
+        while let Some((replica, leader)) = self.resharders.leading(group) {
+            let (now, cpu_time) = (clock::monotonic(), clock::thread_cpu_time());
             let next_poll = {
-                let facts = Facts { catalog: &self.cluster.catalog_state(), group, applied: &applied };
+                let catalog = self.cluster.catalog_state();
+                let facts = Facts::new(&catalog, &leader);
                 for batch in courier.poll(now, &facts) {
                     in_flight.spawn(self.clone().submit(batch));
                 }
                 let admission = Admission { endpoints: &self.endpoints, replica: &replica };
                 for call in courier.poll_calls(now, &facts, &admission) {
                     in_flight.spawn(self.call(group, call));
+                }
+                if courier.poll_barrier(now) {
+                    in_flight.spawn(self.clone().barrier(group));
                 }
                 let obstacles = courier.obstacles(&facts);
                 *replica.outbox_obstacles() = obstacles;
@@ -95,7 +99,7 @@ impl Couriers {
             }
             let first = tokio::select! {
                 Some(completed) = in_flight.join_next() => Some(completed),
-                () = outbox_changed(&replica, &applied) => None,
+                () = outbox_changed(&replica, &leader.applied) => None,
                 () = sleep(next_poll.saturating_sub(clock::monotonic())) => None,
             };
             for completed in first.into_iter().chain(iter::from_fn(|| in_flight.try_join_next())) {
@@ -105,6 +109,9 @@ impl Couriers {
                     }
                     Ok(Completed::Call(call, result)) => {
                         courier.complete_call(clock::monotonic(), &call, result);
+                    }
+                    Ok(Completed::Barrier { has_succeeded }) => {
+                        courier.complete_barrier(clock::monotonic(), has_succeeded);
                     }
                     Err(_) => return,
                 }
@@ -120,12 +127,16 @@ impl Couriers {
         Completed::Batch(batch, response.unwrap_or_default())
     }
 
+    async fn barrier(self: Arc<Self>, group: GroupId) -> Completed {
+        let result = self.requests.barrier(group, Deadline::after(BATCH_TIMEOUT)).await;
+        Completed::Barrier { has_succeeded: result.is_ok() }
+    }
+
     fn call(self: &Arc<Self>, group: GroupId, call: Call) -> impl Future<Output = Completed> + use<> {
         let couriers = self.clone();
         let result = self.endpoints.call(call.clone(), move |call| {
-            couriers.resharders.leading_replica(group).is_some_and(|replica| {
-                let (catalog, applied) = (couriers.cluster.catalog_state(), replica.applied_point());
-                call.may_start(&Facts { catalog: &catalog, group, applied: &applied })
+            couriers.resharders.leading(group).is_some_and(|(_, leader)| {
+                call.may_start(clock::monotonic(), &Facts::new(&couriers.cluster.catalog_state(), &leader))
             })
         });
         async move { Completed::Call(call, result.await) }

@@ -160,7 +160,14 @@ mod tests {
         let [withdrawn, answered, lost, queued] = [1, 2, 3, 4].map(|number| {
             let (sender, endpoint) = ("acme/shop".parse().unwrap(), "pay".to_owned());
             let message = PendingMessage { number, ..PendingMessage::default() };
-            let call = Call { sender, endpoint, message, failures: 0, failing_for: Duration::ZERO };
+            let call = Call {
+                sender,
+                endpoint,
+                message,
+                failures: 0,
+                failing_for: Duration::ZERO,
+                valid_until: Default::default(),
+            };
             endpoints.call(call, |call| call.message.number > 1)
         });
         let take =

@@ -2,11 +2,13 @@
 
 use crate::{Deadline, RequestError, catalog::Catalog, requests::Requests, resharding::Resharders};
 use futures::{StreamExt, stream};
-use quorate_catalog::{CatalogState, Resharding};
-use quorate_node::monitoring::BacklogStatus;
+use quorate_node::{
+    courier::{ChangeStep, OutboxChange, Owners},
+    monitoring::BacklogStatus,
+};
 use quorate_proto::peer::v1::{Backlog, RangeReply, range_request::Ask};
 use quorate_replica::{Command, MessageAction, Receipt};
-use quorate_types::{GroupId, GroupName, Level, RangeState, SliceId};
+use quorate_types::{GroupId, GroupName, Level, RangeState};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// The maximum number of leaders that one request calls concurrently.
@@ -46,35 +48,6 @@ impl OutboxView {
                 obstacle,
             });
         }
-    }
-}
-
-/// The ranges that may have a group's messages. The value changes whenever a split or merge starts or ends.
-#[derive(PartialEq, Eq)]
-struct Owners {
-    group: GroupId,
-    ranges: Vec<GroupId>,
-    /// `None` for an unsharded group.
-    map_version: Option<u64>,
-    reshardings: Vec<Resharding>,
-}
-
-impl Owners {
-    fn find(state: &CatalogState, name: &GroupName) -> Option<Self> {
-        let group = state.record_named(name).filter(|record| record.phase.is_active())?.id;
-        Some(match state.sharded_named(name) {
-            Some(sharded) => Self {
-                group,
-                ranges: sharded.owners().collect(),
-                map_version: Some(sharded.version),
-                reshardings: sharded.reshardings.clone(),
-            },
-            None => Self { group, ranges: vec![group], map_version: None, reshardings: Vec::new() },
-        })
-    }
-
-    fn name_of(&self, group: &GroupName, range: GroupId) -> GroupName {
-        if self.map_version.is_some() { group.range(range) } else { group.clone() }
     }
 }
 
@@ -172,7 +145,7 @@ impl Outboxes {
         self.owners(name)
     }
 
-    /// Applies an action to all ranges, and repeats that until no split or merge has started or ended meanwhile.
+    /// Executes the steps of an [`OutboxChange`], and retries them until the deadline.
     async fn change(
         &self,
         name: &GroupName,
@@ -181,58 +154,43 @@ impl Outboxes {
     ) -> Result<(), RequestError> {
         self.catalog.require_finalized(Level::RELEASE_0_4, FEATURE, deadline).await?;
         let incomplete = |detail| RequestError::OutboxChangeIncomplete { name: name.clone(), detail };
-        let mut owners = self.current_owners(name, deadline).await?;
+        let mut change = OutboxChange::new(action, self.current_owners(name, deadline).await?);
         loop {
-            self.apply(&owners, action, deadline).await.map_err(|(range, cause)| {
-                incomplete(format!("{} did not confirm it: {cause}", owners.name_of(name, range)))
-            })?;
-            let latest =
-                self.current_owners(name, deadline).await.map_err(|error| incomplete(error.to_string()))?;
-            if latest == owners {
-                return Ok(());
+            let result = match change.step() {
+                ChangeStep::Done => return Ok(()),
+                ChangeStep::Replaced => {
+                    return Err(incomplete("another group has taken its name".to_owned()));
+                }
+                ChangeStep::Submit(ranges) => {
+                    let submit = |range| self.submit(range, action.clone(), attempt_deadline(deadline));
+                    let results: Vec<_> =
+                        stream::iter(ranges).map(submit).buffer_unordered(CALLS_MAX).collect().await;
+                    results.iter().flatten().for_each(|range| change.on_applied(*range));
+                    results.into_iter().try_for_each(|result| result.map(drop))
+                }
+                ChangeStep::ReadRange(range) => {
+                    let reply =
+                        self.resharders.call(range, Ask::Barrier(true), attempt_deadline(deadline)).await;
+                    match reply.map(|reply| change.on_range(reply.state.map(RangeState::from).as_ref())) {
+                        Ok(true) => Ok(()),
+                        Ok(false) => {
+                            Err((range, "some of its keys are still moving to another range".to_owned()))
+                        }
+                        Err(error) => Err((range, cause(error))),
+                    }
+                }
+                ChangeStep::ReadOwners => {
+                    let latest = self.current_owners(name, deadline).await;
+                    change.on_owners(latest.map_err(|error| incomplete(error.to_string()))?);
+                    Ok(())
+                }
+            };
+            if let Err((range, cause)) = result
+                && !deadline.wait_for_next_poll().await
+            {
+                let range = change.owners().name_of(name, range);
+                return Err(incomplete(format!("{range} did not confirm it: {cause}")));
             }
-            if latest.group != owners.group {
-                return Err(incomplete("another group has taken its name".to_owned()));
-            }
-            owners = latest;
-        }
-    }
-
-    async fn apply(
-        &self,
-        owners: &Owners,
-        action: &MessageAction,
-        deadline: Deadline,
-    ) -> Result<(), RangeFailure> {
-        self.submit_to_all(owners.ranges.clone(), action, deadline).await?;
-        // A range's own hold overrides that of a slice. A drop, however, has missed the messages of a slice in flight,
-        // which either range may adopt. Later slices carry messages that are already dropped.
-        if matches!(action, MessageAction::Drop(_)) {
-            for &Resharding { source, target, .. } in &owners.reshardings {
-                self.wait_for_slice(source, deadline).await.map_err(|cause| (source, cause))?;
-                self.submit_to_all(vec![source, target], action, deadline).await?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Retries until each range has applied the action.
-    async fn submit_to_all(
-        &self,
-        mut ranges: Vec<GroupId>,
-        action: &MessageAction,
-        deadline: Deadline,
-    ) -> Result<(), RangeFailure> {
-        loop {
-            let submit = |range| self.submit(range, action.clone(), attempt_deadline(deadline));
-            let results: Vec<_> =
-                stream::iter(ranges).map(submit).buffer_unordered(CALLS_MAX).collect().await;
-            let failures: Vec<RangeFailure> = results.into_iter().filter_map(Result::err).collect();
-            let Some(first) = failures.first() else { return Ok(()) };
-            if !deadline.wait_for_next_poll().await {
-                return Err(first.clone());
-            }
-            ranges = failures.into_iter().map(|(range, _)| range).collect();
         }
     }
 
@@ -241,30 +199,12 @@ impl Outboxes {
         range: GroupId,
         action: MessageAction,
         deadline: Deadline,
-    ) -> Result<(), RangeFailure> {
+    ) -> Result<GroupId, RangeFailure> {
         let response =
             self.resharders.submit_messages(range, vec![Command::message(action, None)], deadline).await;
         match response.map_err(|error| (range, cause(error)))?.receipts[..] {
-            [Receipt::Done] => Ok(()),
+            [Receipt::Done] => Ok(range),
             _ => Err((range, "its leader is overloaded, or has no quorum".to_owned())),
-        }
-    }
-
-    /// Waits until the slice that is leaving `source` now, if any, has been adopted or taken back.
-    async fn wait_for_slice(&self, source: GroupId, deadline: Deadline) -> Result<(), String> {
-        let mut awaited: Option<SliceId> = None;
-        loop {
-            let reply = self.resharders.call(source, Ask::Barrier(true), attempt_deadline(deadline)).await;
-            let obstacle = match reply.map(|reply| RangeState::from(reply.state?).outgoing) {
-                Ok(Some(slice)) if *awaited.get_or_insert(slice.id) == slice.id => {
-                    "some of its keys are still moving to another range".to_owned()
-                }
-                Ok(_) => return Ok(()),
-                Err(error) => cause(error),
-            };
-            if !deadline.wait_for_next_poll().await {
-                return Err(obstacle);
-            }
         }
     }
 }

@@ -2,8 +2,8 @@
 //! protocol version) in its data directory. The catalog's leader also raises the level, adds newly configured
 //! nodes as catalog voters, and expires deleted groups.
 
-use super::{Attempts, ChangeId, ControlEffect, LeadingReplica, NodeIdentity, Pass, View};
-use crate::{finalization, planted::planted};
+use super::{Attempts, ChangeId, ControlEffect, NodeIdentity, Pass, View};
+use crate::{LeadingReplica, finalization, planted::planted};
 use quorate_catalog::{Change, LifecycleChange, NodeStatus, PlacementChange};
 use quorate_types::{Level, Member, NodeId};
 use std::time::Duration;

@@ -2,8 +2,8 @@
 //! and the group's leader moves toward them step by step. Each step is derived from the current state, so a
 //! new leader can resume after a crash.
 
-use super::{ChangeId, ControlEffect, LeadingReplica, Notice, Pass, View};
-use crate::planted::planted;
+use super::{ChangeId, ControlEffect, Notice, Pass, View};
+use crate::{LeadingReplica, planted::planted};
 use quorate_catalog::{CatalogState, Change};
 use quorate_consensus::{MemberProgress, ReadMode, ReplicaStatus, Request, Role};
 use quorate_placement::{MemberFacts, MembersStep, MembersWait, members_step, same_members};

@@ -30,7 +30,7 @@ pub use hosting::{Hosting, ReplicaState};
 pub use input::{BrokenReplica, CompileError, ControlInput, HeldReplica, NodeIdentity};
 pub use members::member_facts;
 pub use policy::ControlPolicy;
-pub use view::{LeadingReplica, View};
+pub use view::View;
 
 use crate::opening::ReplicaOpenError;
 use attempts::Attempts;

@@ -4,8 +4,8 @@
 //! Raft performs the recovery from the survivors' data. The group's next leader reports it, so a crash in
 //! between cannot lose the report. No member is added or removed until the catalog has recorded the recovery.
 
-use super::{ChangeId, LeadingReplica, Pass, View};
-use crate::planted::planted;
+use super::{ChangeId, Pass, View};
+use crate::{LeadingReplica, planted::planted};
 use quorate_catalog::{CatalogState, Change};
 use quorate_consensus::Configuration;
 use quorate_types::GroupId;

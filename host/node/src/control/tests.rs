@@ -1,6 +1,7 @@
 //! Tests of the controller's decisions for given catalog and Raft states.
 
 use super::*;
+use crate::LeadingReplica;
 use quorate_catalog::{
     CatalogCommand, CatalogState, Change, MembersEdit, NewGroup, PluginToPublish, RangeChange,
 };

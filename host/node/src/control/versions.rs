@@ -2,8 +2,8 @@
 //! compile it. The leader then proposes the activation, an entry in the group's own log that switches to that
 //! version, and reports its outcome to the catalog. A new leader can resume after a crash.
 
-use super::{ChangeId, ControlEffect, LeadingReplica, Notice, Pass, View};
-use crate::planted::planted;
+use super::{ChangeId, ControlEffect, Notice, Pass, View};
+use crate::{LeadingReplica, planted::planted};
 use quorate_catalog::{Change, Group, Upgrade};
 use quorate_consensus::{Activation, Order, Request};
 use quorate_replica::ports::ActivationRecord;

@@ -1,13 +1,10 @@
 //! Defines the view of the catalog and of the local node on which a reconciliation pass is based.
 
+use crate::LeadingReplica;
 use quorate_catalog::CatalogState;
 use quorate_consensus::ReplicaStatus;
-use quorate_replica::ports::AppliedPoint;
 use quorate_types::{ClusterId, GroupId, Level, NodeId, PluginDigest};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The state that the controller observes in one reconciliation pass.
 #[derive(Clone, Copy, Debug)]
@@ -38,12 +35,4 @@ pub struct View<'a> {
     pub cluster: Option<ClusterId>,
     /// The protocol level that a release must support to open the node's data directory.
     pub stored_level: Level,
-}
-
-/// A replica that leads its group.
-#[derive(Clone, Debug)]
-pub struct LeadingReplica {
-    pub group: GroupId,
-    /// The replica's last applied index, and its replicated metadata at that index.
-    pub applied: Arc<AppliedPoint>,
 }

@@ -3,7 +3,12 @@
 //! A worker makes one attempt for each call, and the delay before the next passes here. A failing call therefore
 //! occupies none of the worker's capacity, and a hold or a drop stops its retries.
 
-use super::{Facts, MessageId, WINDOW_MESSAGES, answers::Answers, message_id};
+use super::{
+    Facts, MessageId, WINDOW_MESSAGES,
+    answers::Answers,
+    confirmation::{Confirmation, ValidUntil},
+    message_id,
+};
 use quorate_replica::{
     MessageOutcome, Obstacle,
     tables::{Outbox, PendingMessage},
@@ -44,15 +49,19 @@ pub struct Call {
     pub failures: u32,
     /// The time since the first of those attempts failed or was lost.
     pub failing_for: Duration,
+    pub valid_until: ValidUntil,
 }
 
 impl Call {
     /// Whether a call that has waited for a worker may still start.
     #[must_use]
-    pub fn may_start(&self, facts: &Facts<'_>) -> bool {
+    pub fn may_start(&self, now: Duration, facts: &Facts<'_>) -> bool {
         let (PendingMessage { sent, number, .. }, outbox) = (&self.message, facts.outbox());
         let pending = outbox.get(&sent.destination, *number, &sent.origin);
-        facts.sender().is_ok() && !outbox.is_held() && pending.is_some_and(|message| !message.is_dropped)
+        self.valid_until.covers(now)
+            && facts.sender().is_ok()
+            && !outbox.is_held()
+            && pending.is_some_and(|message| !message.is_dropped)
     }
 }
 
@@ -94,6 +103,9 @@ pub(super) struct Calls {
     /// By destination.
     endpoints: BTreeMap<String, EndpointProgress>,
     throttled_until: Duration,
+    pub(super) confirmation: Confirmation,
+    /// Whether the last poll found calls that are due, or that may still be waiting for a worker.
+    needs_confirmation: bool,
 }
 
 impl Calls {
@@ -111,10 +123,16 @@ impl Calls {
         }
         let due = self.select(now, outbox, answers, |name| admission.is_served(sender.tenant(), name));
         let in_flight: usize = self.endpoints.values().map(|endpoint| endpoint.in_flight).sum();
+        self.needs_confirmation = in_flight > 0 || !due.is_empty();
+        let is_confirmed = self.confirmation.valid_until.covers(now);
         let (mut calls, mut is_throttled) = (Vec::new(), false);
         for (_, name, message) in due {
             let Some(endpoint) = self.endpoints.get_mut(&message.sent.destination) else { continue };
             if endpoint.in_flight >= ENDPOINT_CALLS_MAX || in_flight + calls.len() >= CALLS_MAX {
+                continue;
+            }
+            if !is_confirmed {
+                endpoint.refusal = self.confirmation.has_failed.then_some(Obstacle::SenderBlocked);
                 continue;
             }
             is_throttled = is_throttled || !admission.try_charge();
@@ -132,9 +150,14 @@ impl Calls {
                 message: message.clone(),
                 failures: progress.failures,
                 failing_for: now.saturating_sub(progress.failing_since.unwrap_or(now)),
+                valid_until: self.confirmation.valid_until.clone(),
             });
         }
         calls
+    }
+
+    pub(super) fn poll_barrier(&mut self, now: Duration) -> bool {
+        std::mem::take(&mut self.needs_confirmation) && self.confirmation.begin(now)
     }
 
     /// Forgets the messages that have left the outbox, unless they are in flight.

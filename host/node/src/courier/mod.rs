@@ -3,17 +3,24 @@
 //! The range's leader runs a [`Courier`] while its outbox has messages. Every command that a courier submits is
 //! harmless if it is repeated, late or lost, because replicas check it when they apply it. A new leader therefore
 //! starts from the applied state alone, and a deposed leader needs no fencing.
-//! Only a [`Call`] to an endpoint can take effect twice, so it carries an idempotency key.
+//!
+//! No replica checks a [`Call`] to an endpoint. It therefore carries an idempotency key, and starts only shortly after
+//! a quorum has confirmed the leader's state.
 
 mod answers;
 mod calls;
+mod change;
+mod confirmation;
 mod deliveries;
 mod retry;
 
+use crate::{LeadingReplica, planted::planted};
 use answers::Answers;
 use bytes::Bytes;
 use calls::Calls;
 pub use calls::{Call, CallAdmission, CallResult};
+pub use change::{ChangeStep, OutboxChange, Owners};
+pub use confirmation::ValidUntil;
 use deliveries::Deliveries;
 use quorate_catalog::CatalogState;
 use quorate_replica::{
@@ -33,16 +40,34 @@ pub const BATCH_BYTES_MAX: usize = 512 << 10;
 /// The maximum time between two polls. It bounds how late a courier notices a change of the catalog.
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(500);
 
-/// The local state from which a courier decides.
+/// Whether a leader must run a courier. Ask when a courier has ended, and whenever [`may_become_needed`] holds.
+#[must_use]
+pub fn is_needed(leader: &LeadingReplica) -> bool {
+    !leader.applied.tables.messages.outbox.is_empty()
+}
+
+/// Whether a replica that has advanced from `previous` to `current` may need a courier that does not run yet.
+#[must_use]
+pub fn may_become_needed(previous: &AppliedPoint, current: &AppliedPoint) -> bool {
+    let is_successor = current.term != previous.term && !planted!(NewLeaderWithoutCourier);
+    !current.tables.messages.outbox.is_empty() && (is_successor || previous.tables.messages.outbox.is_empty())
+}
+
+/// The local state from which a courier decides. A courier ends when its replica no longer leads.
 #[derive(Clone, Copy)]
 pub struct Facts<'a> {
-    pub catalog: &'a CatalogState,
+    catalog: &'a CatalogState,
     /// The sending range, or the unsharded group.
-    pub group: GroupId,
-    pub applied: &'a AppliedPoint,
+    group: GroupId,
+    applied: &'a AppliedPoint,
 }
 
 impl<'a> Facts<'a> {
+    #[must_use]
+    pub fn new(catalog: &'a CatalogState, leader: &'a LeadingReplica) -> Self {
+        Self { catalog, group: leader.group, applied: &leader.applied }
+    }
+
     fn outbox(&self) -> &'a Outbox {
         &self.applied.tables.messages.outbox
     }
@@ -142,6 +167,17 @@ impl Courier {
         self.calls.poll(now, facts.outbox(), &sender, &self.answers, admission)
     }
 
+    /// Whether to start a read barrier on the sending range now, because calls need it. Ask after each
+    /// [`poll_calls`](Self::poll_calls).
+    pub fn poll_barrier(&mut self, now: Duration) -> bool {
+        self.calls.poll_barrier(now)
+    }
+
+    /// Records the end of that barrier. Every barrier must be completed.
+    pub fn complete_barrier(&mut self, now: Duration, has_succeeded: bool) {
+        self.calls.confirmation.complete(now, has_succeeded);
+    }
+
     /// Records the result of a call. Every call must be completed.
     pub fn complete_call(&mut self, now: Duration, call: &Call, result: CallResult) {
         self.calls.complete(now, call, result, &mut self.answers);
@@ -157,6 +193,7 @@ impl Courier {
             .retry_times()
             .chain(self.answers.retry_times())
             .chain(self.calls.retry_times())
+            .chain([self.calls.confirmation.renew_at])
             .filter(|at| *at > now);
         (!is_finished).then(|| retries.fold(now + POLL_INTERVAL_MAX, Duration::min))
     }

@@ -15,6 +15,7 @@ pub use measuring::{RangeSize, SizeChecks};
 pub use reconciling::deletion_waits_for;
 pub use throttle::{Throttle, WriteAdmission};
 
+use crate::LeadingReplica;
 use quorate_catalog::{CatalogState, Change, ShardedGroup};
 use quorate_replica::{RangeOrder, ports::AppliedPoint};
 use quorate_types::{GroupId, NodeId, RangeState};
@@ -37,6 +38,7 @@ pub struct MoveRate {
 
 /// The inputs from which a range's leader decides. Both the catalog and the applied point may be stale.
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub struct Facts<'a> {
     pub catalog: &'a CatalogState,
     pub group: GroupId,
@@ -44,6 +46,18 @@ pub struct Facts<'a> {
     /// The wall-clock time, in milliseconds since the Unix epoch.
     pub wall_ms: u64,
     pub move_rate: MoveRate,
+}
+
+impl<'a> Facts<'a> {
+    #[must_use]
+    pub fn new(
+        catalog: &'a CatalogState,
+        leader: &'a LeadingReplica,
+        wall_ms: u64,
+        move_rate: MoveRate,
+    ) -> Self {
+        Self { catalog, group: leader.group, applied: &leader.applied, wall_ms, move_rate }
+    }
 }
 
 /// The settings that a split copies from the source range's log to the target range's log.

@@ -20,6 +20,7 @@ use quorate_machine::on_plugin_stack;
 use quorate_node::{
     applying::{AppliedEntry, ApplyEffect, ApplyInput, BlockedOn, Notice, PluginOutput, Wake},
     control::{BrokenReplica, ControlInput},
+    courier,
 };
 use quorate_replica::{BackgroundCheckpoint, Replica, ReplicaFault, ports::HostFault};
 use quorate_transport::spawn_blocking_on;
@@ -161,11 +162,13 @@ impl ApplyWorker {
             || progress.applied.configuration != previous.configuration
             || progress.applied.activation != previous.activation;
         let became_range = previous.range.is_none() && progress.applied.range.is_some();
-        let is_new_sender = !progress.applied.tables.messages.outbox.is_empty()
-            && (has_advanced || previous.tables.messages.outbox.is_empty());
+        let is_new_sender = courier::may_become_needed(&previous, &progress.applied);
         drop(progress);
         if is_new_sender && self.shared.is_leader() {
             self.handles.new_senders.add(self.shared.group);
+        }
+        if replica.applied().term != previous.term && self.shared.leading().is_some() {
+            self.handles.elected.send_replace(());
         }
         if became_range {
             // The group has become one key range of a sharded group. End its watches, which would miss the

@@ -51,6 +51,8 @@ pub(crate) struct ApplyHandles {
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) attestations: AttestationSender,
     pub(crate) control: Arc<ControllerHandle>,
+    /// Signals that a new leader has caught up, and may act.
+    pub(crate) elected: Arc<watch::Sender<()>>,
     pub(crate) new_senders: Arc<NewSenders>,
     pub(crate) health: Arc<StorageHealth>,
     pub(crate) metrics: Arc<Metrics>,

@@ -2,17 +2,16 @@
 
 use super::{Authorizer, PresentedJwt};
 use crate::{Deadline, RequestError, clock, mutex::lock};
-use quorate_catalog::{Action, Caller, Denied, Principal, User};
-use quorate_node::quotas::{USER_STREAMS_MAX, UserLimits};
-use quorate_types::{JwtRefusal, Level, SecurityStep};
+use quorate_catalog::{Action, Caller, CatalogState, Denied, Principal, User};
+use quorate_node::{
+    JwtFacts,
+    quotas::{USER_STREAMS_MAX, UserLimits},
+};
+use quorate_types::SecurityStep;
 use std::{
     net::SocketAddr,
     sync::{Arc, Mutex},
-    time::Duration,
 };
-
-/// How often a JWT of an unknown provider makes a node of an open cluster look for a new issuer.
-const FOREIGN_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Counts as one of a user's open streams until it is dropped.
 pub struct UserStreamGuard {
@@ -44,29 +43,21 @@ impl Authorizer {
         let is_cached = cached.is_some();
         let jwt = match cached.map_or_else(|| PresentedJwt::parse(text).map(Arc::new), Ok) {
             Ok(jwt) => jwt,
-            Err(_) if self.ignores_foreign_jwts() => return Ok(None),
+            Err(_) if self.jwt_facts(&self.state(), None).is_foreign() => return Ok(None),
             Err(refusal) => return Err(Denied::from(refusal).into()),
         };
         let has_issuers = self.state().access().has_issuers();
         let freshness = if has_issuers { self.freshness.refresh(deadline).await } else { Ok(()) };
-        let is_ignored = || self.ignores_foreign_jwts() && !jwt.has_known_url(self.state().access());
         let mut result = self.principal_for(&jwt, group);
-        let is_final = match &result {
-            Ok(Principal::UnverifiedUser) => false,
-            Ok(_) | Err(Denied::JwtInvalid(JwtRefusal::Expired)) => true,
-            Err(_) => {
-                self.state().level() < Level::RELEASE_0_4
-                    || !self.requires_tokens() && is_ignored() && !self.claim_foreign_check()
-            }
-        };
-        if !is_final {
-            // The issuer or its key may be newer than this node's copy of the catalog.
+        let state = self.state();
+        let facts = self.jwt_facts(&state, Some(&jwt));
+        if lock(&self.jwt_freshness).should_catch_up(clock::monotonic(), &facts, &result) {
             Box::pin(self.freshness.try_catch_up(deadline)).await;
             result = self.principal_for(&jwt, group);
         }
         let principal = match result {
             Ok(principal) => freshness.map(|()| Some(principal))?,
-            Err(_) if is_ignored() => None,
+            Err(_) if self.jwt_facts(&self.state(), Some(&jwt)).is_foreign() => None,
             Err(denied) => {
                 freshness?;
                 let error = denied.into();
@@ -84,24 +75,9 @@ impl Authorizer {
         Ok(principal.map(|principal| (Caller { principal, address: from }, jwt)))
     }
 
-    fn requires_tokens(&self) -> bool {
-        self.security().step == SecurityStep::Required
-    }
-
-    fn ignores_foreign_jwts(&self) -> bool {
-        // After the last issuer is deleted, its JWTs must be refused as invalid, so that clients stop retrying.
-        !self.state().access().has_ever_had_issuers() || !self.requires_tokens()
-    }
-
-    /// Whether a JWT that would be ignored may wait for the catalog to catch up. A proxy may add its own JWT to
-    /// every request, and those must not all wait for a quorum.
-    fn claim_foreign_check(&self) -> bool {
-        let (mut due, now) = (lock(&self.foreign_check_due), clock::monotonic());
-        let is_due = *due <= now;
-        if is_due {
-            *due = now + FOREIGN_CHECK_INTERVAL;
-        }
-        is_due
+    fn jwt_facts<'a>(&self, catalog: &'a CatalogState, jwt: Option<&'a PresentedJwt>) -> JwtFacts<'a> {
+        let requires_tokens = self.security().step == SecurityStep::Required;
+        JwtFacts { catalog, requires_tokens, issuer_url: jwt.map(|jwt| jwt.url.as_str()) }
     }
 
     fn principal_for(&self, jwt: &PresentedJwt, group: Option<&str>) -> Result<Principal, Denied> {

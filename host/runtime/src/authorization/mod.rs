@@ -27,7 +27,7 @@ use jwt_cache::JwtCache;
 use quorate_catalog::{
     Action, Allowed, AnyResource, AuthContext, Caller, CatalogState, Denied, Principal, Scoped, Token,
 };
-use quorate_node::quotas::UserLimits;
+use quorate_node::{JwtFreshness, quotas::UserLimits};
 use quorate_storage::DataDirectory;
 use quorate_types::{PluginReference, SecurityState, SecurityStep, TenantName, TokenText};
 use std::{
@@ -47,8 +47,7 @@ pub struct Authorizer {
     /// The authentication mode that is stored in the data directory. `None` until the node has learned it.
     persisted_security: Mutex<Option<SecurityState>>,
     freshness: CatalogFreshness,
-    /// The monotonic time from which a JWT of an unknown provider may cause a quorum read again.
-    foreign_check_due: Mutex<Duration>,
+    jwt_freshness: Mutex<JwtFreshness>,
     anonymous_clients: AnonymousClients,
     jwts: Mutex<JwtCache>,
     user_limits: Arc<Mutex<UserLimits>>,
@@ -62,7 +61,7 @@ crate::thread_safety::impl_send_sync!(Authorizer {
     directory,
     persisted_security,
     freshness,
-    foreign_check_due,
+    jwt_freshness,
     anonymous_clients,
     jwts,
     user_limits,
@@ -86,7 +85,7 @@ impl Authorizer {
             catalog,
             directory,
             persisted_security: Mutex::new(persisted_security),
-            foreign_check_due: Mutex::default(),
+            jwt_freshness: Mutex::default(),
             anonymous_clients: AnonymousClients::default(),
             jwts: Mutex::default(),
             user_limits: Arc::default(),

@@ -16,7 +16,7 @@ const AUDIENCES_MAX: usize = 32;
 pub struct PresentedJwt {
     pub(super) text: Box<str>,
     /// The unverified claim `iss`.
-    url: String,
+    pub(super) url: String,
     /// The unverified claim `aud`.
     audiences: Vec<String>,
     /// The unverified claim `azp`: the OAuth client that received the JWT.
@@ -70,7 +70,7 @@ impl PresentedJwt {
     }
 
     /// Whether any issuer has the JWT's URL.
-    pub(super) fn has_known_url(&self, access: &AccessState) -> bool {
+    fn has_known_url(&self, access: &AccessState) -> bool {
         access.issuers().any(|issuer| issuer.settings.url == self.url)
     }
 

@@ -16,7 +16,7 @@ use crate::{
 };
 use quorate_catalog::CatalogState;
 use quorate_consensus::ReplicaStatus;
-use quorate_node::control::{ControlEffect, ControlInput, LeadingReplica, View};
+use quorate_node::control::{ControlEffect, ControlInput, View};
 use quorate_storage::RaftStore;
 use quorate_types::GroupId;
 use std::{
@@ -125,7 +125,7 @@ impl ControlTask {
             catalog: &catalog,
             is_fresh,
             groups: &groups,
-            leading: &leading_replicas(&replicas),
+            leading: &replicas.iter().filter_map(|replica| replica.shared.leading()).collect::<Vec<_>>(),
             statuses: &statuses,
             plugins: &self.store.plugins().into_iter().map(|plugin| plugin.digest).collect(),
             reachable: &self.cluster.reachable(),
@@ -185,12 +185,4 @@ impl ControlTask {
         }
         self.requests.statuses_of(groups).await.map_or(RefreshResult::Failed, RefreshResult::Fresh)
     }
-}
-
-fn leading_replicas(replicas: &[Arc<LocalReplica>]) -> Vec<LeadingReplica> {
-    let facts = replicas.iter().filter(|replica| replica.shared.is_leader()).map(|replica| LeadingReplica {
-        group: replica.shared.group,
-        applied: replica.shared.progress().applied.clone(),
-    });
-    facts.collect()
 }

@@ -14,7 +14,7 @@ fn age_seconds(backlog: &BacklogStatus) -> f64 {
 pub(super) fn families(replicas: &[Arc<LocalReplica>], groups_max: usize) -> Vec<Family> {
     let (wall_ms, no_obstacles) = (clock::now().wall_ms, BTreeMap::new());
     let (mut total, mut senders) = (BacklogStatus::default(), Vec::new());
-    for shared in replicas.iter().map(|replica| &replica.shared).filter(|shared| shared.is_leader()) {
+    for shared in replicas.iter().map(|replica| &replica.shared).filter(|shared| shared.leading().is_some()) {
         let (applied, mut sum) = (shared.applied_point(), BacklogStatus::default());
         backlog_statuses(&applied.tables.messages.outbox, &no_obstacles, wall_ms)
             .for_each(|(_, backlog)| sum.merge(backlog));

@@ -153,6 +153,8 @@ impl Placement {
             if let Some(Ok(inspection)) = self.stopping.run_until_cancelled(inspection).await {
                 return Ok(inspection);
             }
+            // A new leader starts its driver only once it has caught up.
+            tokio::time::sleep(task::STEP_DELAY).await;
         }
     }
 

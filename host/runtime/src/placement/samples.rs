@@ -53,7 +53,7 @@ fn sample(replica: &ReplicaShared) -> Option<GroupSample> {
 
 /// Returns `None` while the measured size predates the current bounds, or the range does not serve its keys.
 fn range_report(replica: &ReplicaShared) -> Option<Box<RangeReport>> {
-    let point = replica.applied_point();
+    let point = replica.leading()?.applied;
     let (median, is_ascending) = point.range.as_ref().map(|range| {
         let sample = replica.key_sample();
         (sample.median(range), sample.is_ascending(range))

@@ -2,7 +2,6 @@
 
 use super::{Placement, effects};
 use crate::clock;
-use quorate_consensus::Role;
 use quorate_node::placement::{Driver, DriverEffect, DriverInput, DriverPolicy, DriverView, Inspection};
 use quorate_types::GroupId;
 use std::{iter, sync::Arc, time::Duration};
@@ -13,7 +12,7 @@ use tokio::{
 };
 
 /// The delay after a step, during which reports and catalog changes accumulate for the next step.
-const STEP_DELAY: Duration = Duration::from_millis(10);
+pub(super) const STEP_DELAY: Duration = Duration::from_millis(10);
 /// The delay before a driver that panicked is restarted.
 const RESTART_DELAY: Duration = Duration::from_secs(10);
 
@@ -44,9 +43,8 @@ impl Placement {
     }
 
     pub(super) fn leading_term(&self) -> Option<u64> {
-        let raft_role = self.registry.raft_role(GroupId::CATALOG)?;
-        let is_working = self.health.is_intact() && self.registry.failure(GroupId::CATALOG).is_none();
-        (raft_role.role == Role::Leader && is_working).then_some(raft_role.term)
+        let leader = self.registry.get(GroupId::CATALOG)?.shared.leading()?;
+        self.health.is_intact().then_some(leader.applied.term)
     }
 
     async fn drive(self: &Arc<Self>, term: u64) -> Result<(), JoinError> {

@@ -44,7 +44,6 @@ pub(crate) struct RaftThread {
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) health: Arc<StorageHealth>,
     pub(crate) metrics: Arc<Metrics>,
-    pub(crate) elected: Arc<watch::Sender<()>>,
     pub(crate) clocks: Arc<watch::Sender<ClockReport>>,
     pub(crate) registry: Arc<Registry>,
     pub(crate) log: mpsc::Sender<Vec<LogWork>>,
@@ -150,7 +149,6 @@ impl RaftThread {
                     replica.shared.set_raft_role(change);
                     replica.apply(ApplyInput::Role(change));
                     if role == Role::Leader {
-                        self.elected.send_replace(());
                         self.metrics.events.elected(group, clock::now().wall_ms);
                     }
                 } else if let Some(witness) = self.registry.witness(group) {

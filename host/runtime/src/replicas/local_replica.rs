@@ -12,7 +12,7 @@ use crate::{
 use quorate_catalog::ShardedGroup;
 use quorate_consensus::Role;
 use quorate_node::{
-    LeaderTerm, RoleChange,
+    LeaderTerm, LeadingReplica, RoleChange,
     applying::{ApplyInput, ReplicaLocation},
     monitoring::Findings,
     quotas::Meter,
@@ -333,18 +333,27 @@ impl ReplicaShared {
         self.freshness().is_within(max_staleness, clock::monotonic(), self.applied.latest())
     }
 
-    /// Whether Raft last reported this replica as the leader.
+    /// Whether Raft last reported this replica as the leader. To act on its state, use [`leading`](Self::leading).
     pub(crate) fn is_leader(&self) -> bool {
         self.raft_role().role == Role::Leader
+    }
+
+    /// Returns the state on which the replica may act as the leader, if there is one.
+    pub(crate) fn leading(&self) -> Option<LeadingReplica> {
+        let role = self.raft_role();
+        let progress = self.progress();
+        let has_failed = matches!(progress.state, ReplicaState::Failed { .. });
+        LeadingReplica::new(self.group, role, progress.applied.clone()).filter(|_| !has_failed)
     }
 
     /// Whether the group's plugin is known to be closed to end users. Only a leader that has caught up can know:
     /// any other replica may still have to apply an upgrade.
     pub(crate) fn is_closed_to_users(&self) -> bool {
-        let RoleChange { role, term, .. } = self.raft_role();
-        let progress = self.progress();
-        let is_current = progress.applied.term == term && matches!(progress.state, ReplicaState::Running);
-        role == Role::Leader && is_current && !progress.imports_user
+        self.leading().is_some()
+            && matches!(
+                *self.progress(),
+                ReplicaProgress { state: ReplicaState::Running, imports_user: false, .. }
+            )
     }
 
     /// Returns the replica's group, ID and node.

@@ -33,7 +33,7 @@ pub(crate) fn report(
     let is_isolated = is_leader && has_lost_quorum(&applied.configuration.members, reachable);
     let (outbox, wall_ms) = (&applied.tables.messages.outbox, clock::now().wall_ms);
     let outbox =
-        if is_leader { OutboxReport::new(outbox, &shared.outbox_obstacles(), wall_ms) } else { None };
+        shared.leading().and_then(|_| OutboxReport::new(outbox, &shared.outbox_obstacles(), wall_ms));
     ReplicaReport {
         run_state: run_state(&progress.state),
         term: raft_role.term,

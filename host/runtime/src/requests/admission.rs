@@ -185,7 +185,10 @@ fn admit(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError>
     // Commands that are already in flight are refused when they are applied. A command with a ticket or an
     // idempotency key may have been applied before, and consumers keep working in a frozen group.
     let is_refusable = !command.has_session() || command.is_delivery();
-    if is_refusable && replica.frozen.load(Ordering::Relaxed) && replica.is_leader() {
+    if is_refusable
+        && replica.frozen.load(Ordering::Relaxed)
+        && replica.leading().is_some_and(|leader| leader.applied.poison.is_frozen())
+    {
         return Err(RequestError::GroupFrozen { name: replica.info.name.clone() });
     }
     Ok(())

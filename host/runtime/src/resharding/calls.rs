@@ -130,7 +130,7 @@ impl Resharders {
             )
         };
         let obstacle = self.obstacles().get(&range).copied();
-        let deletion = self.with_facts(&catalog, &replica.shared, deletion_waits_for);
+        let deletion = self.with_facts(&catalog, &replica.shared, deletion_waits_for).flatten();
         Ok(RangeReply {
             leader: cluster.node().0,
             state: replica.shared.applied_point().range.as_deref().map(Into::into),
@@ -144,12 +144,11 @@ impl Resharders {
 
     fn summarize_outbox(&self, range: GroupId) -> Result<RangeReply, RequestError> {
         let replica = self.router.leading_replica(range)?.shared.clone();
-        let applied = replica.applied_point();
-        if applied.term < replica.raft_role().term {
+        let Some(leader) = replica.leading() else {
             let detail = "its new leader is still applying the log".to_owned();
             return Err(RequestError::GroupNotReady { group: range, detail });
-        }
-        let outbox = &applied.tables.messages.outbox;
+        };
+        let outbox = &leader.applied.tables.messages.outbox;
         let backlogs = backlog_statuses(outbox, &replica.outbox_obstacles(), clock::now().wall_ms)
             .map(|(destination, BacklogStatus { messages, bytes, age_ms, obstacle })| Backlog {
                 destination: destination.to_owned(),
@@ -159,7 +158,7 @@ impl Resharders {
                 obstacle: obstacle.map(Into::into),
             })
             .collect();
-        let state = applied.range.as_deref().map(Into::into);
+        let state = leader.applied.range.as_deref().map(Into::into);
         Ok(RangeReply { state, outbox_held: outbox.is_held(), backlogs, ..RangeReply::default() })
     }
 

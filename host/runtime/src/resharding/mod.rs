@@ -13,6 +13,7 @@ use crate::{
 };
 use quorate_catalog::{CatalogState, Change, RangeChange};
 use quorate_node::{
+    LeadingReplica,
     applying::ApplyInput,
     resharding::{Facts, Inheritance, MoveRate, Resharder, SizeChecks, Step, StepOutcome, has_work},
 };
@@ -124,15 +125,17 @@ impl Resharders {
         sizes.prune(&catalog);
         self.leaders().retain(|range, _| !catalog.was_deleted(*range));
         for sharded in catalog.sharded_groups() {
-            for replica in sharded.groups().filter_map(|range| self.leading_replica(range)) {
-                if self.with_facts(&catalog, &replica, has_work) {
-                    start(replica.group);
-                }
+            for local in sharded.groups().filter_map(|range| self.registry.get(range)) {
+                let replica = &local.shared;
                 let (size, can_reshard) = {
                     let progress = replica.progress();
                     (progress.range_size(), progress.can_reshard)
                 };
                 replica.throttle().update_limit(&catalog, sharded, can_reshard, clock::now().wall_ms);
+                let Some(is_due) = self.with_facts(&catalog, replica, has_work) else { continue };
+                if is_due {
+                    start(replica.group);
+                }
                 if sizes.is_due(clock::monotonic(), sharded, replica.group, size) {
                     replica.send_to_apply(ApplyInput::MeasurementDue);
                 }
@@ -141,18 +144,19 @@ impl Resharders {
         catalog.sharded_groups().next().is_some()
     }
 
-    /// Returns the local replica, if it is running and leads its group.
-    pub(crate) fn leading_replica(&self, range: GroupId) -> Option<Arc<ReplicaShared>> {
+    /// Returns the local replica and its state, if it may act as the leader.
+    pub(crate) fn leading(&self, range: GroupId) -> Option<(Arc<ReplicaShared>, LeadingReplica)> {
         let replica = self.registry.get(range)?.shared.clone();
-        (replica.is_leader() && replica.failure().is_none()).then_some(replica)
+        replica.leading().map(|leader| (replica, leader))
     }
 
+    /// Returns `None` unless the replica may act as the leader.
     fn with_facts<T>(
         &self,
         catalog: &CatalogState,
         replica: &ReplicaShared,
         decide: impl FnOnce(&Facts<'_>) -> T,
-    ) -> T {
+    ) -> Option<T> {
         let config = self.config.current();
         let narrow = |value| u32::try_from(value).unwrap_or(u32::MAX);
         let move_rate = MoveRate {
@@ -163,23 +167,18 @@ impl Resharders {
                 narrow(config.resharding_time_percent)
             },
         };
-        decide(&Facts {
-            catalog,
-            group: replica.group,
-            applied: &replica.applied_point(),
-            wall_ms: clock::now().wall_ms,
-            move_rate,
-        })
+        Some(decide(&Facts::new(catalog, &replica.leading()?, clock::now().wall_ms, move_rate)))
     }
 
     async fn drive(self: Arc<Self>, range: GroupId) {
         let mut resharder = Resharder::default();
         loop {
-            let step = self.leading_replica(range).map_or(Step::Done, |replica| {
-                self.with_facts(&self.cluster.catalog_state(), &replica, |facts| {
+            let step = self.registry.get(range).and_then(|replica| {
+                self.with_facts(&self.cluster.catalog_state(), &replica.shared, |facts| {
                     resharder.next(clock::monotonic(), facts)
                 })
             });
+            let step = step.unwrap_or(Step::Done);
             match resharder.waits_for().filter(|_| step != Step::Done) {
                 Some(obstacle) => self.obstacles().insert(range, obstacle),
                 None => self.obstacles().remove(&range),
@@ -219,10 +218,8 @@ impl Resharders {
         order: Option<RangeOrder>,
         deadline: Deadline,
     ) -> Result<StepOutcome, RequestError> {
-        let before = self
-            .leading_replica(range)
-            .and_then(|replica| replica.applied_point().range.clone())
-            .unwrap_or_default();
+        let before =
+            self.leading(range).and_then(|(_, leader)| leader.applied.range.clone()).unwrap_or_default();
         let operation = order.as_ref().map_or(Ask::Barrier(true), |order| Ask::Order(order.into()));
         let Some(state) = self.call(range, operation, deadline).await?.state else {
             return Ok(StepOutcome::Failed);

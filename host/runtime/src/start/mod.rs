@@ -174,6 +174,7 @@ impl RunningNode {
             endpoints: node.parts.node.endpoints.clone(),
             cluster: cluster.clone(),
             resharders: node.parts.node.ranges.resharders.clone(),
+            requests: node.parts.node.requests.clone(),
             new_senders: shared.new_senders.clone(),
         });
         tasks.spawn(stopping.clone().run_until_cancelled_owned(couriers.run()));
@@ -362,7 +363,7 @@ fn start_threads(
         waiters: shared.waiters.clone(),
         health: shared.health.clone(),
         metrics: shared.metrics.clone(),
-        elected: shared.elected.clone(),
+
         clocks: cluster.clocks.clone(),
         registry: registry.clone(),
         log: log.clone(),

@@ -82,6 +82,7 @@ impl SharedHandles {
                 inbox: self.inbox.clone(),
                 waiters: self.waiters.clone(),
                 attestations: self.attesting.clone(),
+                elected: self.elected.clone(),
                 new_senders: self.new_senders.clone(),
                 control: self.control.clone(),
                 health: self.health.clone(),

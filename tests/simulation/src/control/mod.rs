@@ -12,8 +12,9 @@ pub(crate) use requests::{CatalogRefresh, ControlRequest};
 use crate::cluster::Simulation;
 use quorate_catalog::{CatalogState, Change, ReplacementPlan};
 use quorate_consensus::{Configuration, Input, ReplicaStatus, Request};
-use quorate_node::control::{
-    BrokenReplica, ChangeId, ControlEffect, ControlInput, LeadingReplica, Notice, View,
+use quorate_node::{
+    LeadingReplica,
+    control::{BrokenReplica, ChangeId, ControlEffect, ControlInput, Notice, View},
 };
 use quorate_placement::same_members;
 use quorate_replica::ports::AppliedPoint;
@@ -183,11 +184,12 @@ impl Simulation {
     fn leading_replicas(&mut self, id: NodeId) -> Vec<LeadingReplica> {
         let (catalog, by_catalog) = (self.node_catalog(id), self.plan.catalog_manages_members);
         let Some(running) = self.running(id) else { return Vec::new() };
-        let leading = running.replicas.iter().filter(|(_, local)| local.is_leader());
-        let facts = leading.map(|(group, local)| {
-            let applied = local.replica().applied_point();
-            let applied = if by_catalog { applied } else { with_catalog_members(&catalog, *group, applied) };
-            LeadingReplica { group: *group, applied }
+        let facts = running.replicas.iter().filter_map(|(group, local)| {
+            let mut leader = local.leading(*group)?;
+            if !by_catalog {
+                leader.applied = with_catalog_members(&catalog, *group, leader.applied);
+            }
+            Some(leader)
         });
         facts.collect()
     }

@@ -40,7 +40,7 @@ use crate::{
 use quorate_catalog::CatalogHandle;
 use quorate_consensus::{ClockReport, Input, RaftMessage, RequestId, Role};
 use quorate_node::{
-    ObserverDriver,
+    LeadingReplica, ObserverDriver, RoleChange,
     applying::{Applier, LocalSnapshotPolicy, Wake},
     control::Controller,
     placement::Reporter,
@@ -184,6 +184,12 @@ impl LocalReplica {
 
     pub(crate) fn applied(&self) -> &AppliedPoint {
         self.replica().applied()
+    }
+
+    /// Returns the state on which the replica may act as the leader, if there is one.
+    pub(crate) fn leading(&self, group: GroupId) -> Option<LeadingReplica> {
+        let role = RoleChange { role: self.role, term: self.term, leader: None };
+        LeadingReplica::new(group, role, self.applier.replica()?.applied_point())
     }
 
     pub(crate) fn is_leader(&self) -> bool {

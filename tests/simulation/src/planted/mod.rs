@@ -413,6 +413,7 @@ impl Bug {
             Self::ForgetEmptyInterval => Some(PlantedBug::ForgetEmptyInterval),
             Self::MissChangeDuringRerun => Some(PlantedBug::MissChangeDuringRerun),
             Self::LiveStaysAfterSplit => Some(PlantedBug::LiveStaysAfterSplit),
+            Self::NewLeaderWithoutCourier => Some(PlantedBug::NewLeaderWithoutCourier),
             Self::ShareAnswer => Some(PlantedBug::ShareAnswer),
             _ => None,
         }

@@ -4,10 +4,13 @@ use super::calls::{CallOrigin, Payload, RangeEvent, Reply};
 use crate::{Bug, cluster::Simulation, random::mix};
 use quorate_catalog::CatalogCommand;
 use quorate_consensus::Command;
-use quorate_node::resharding::{Facts, MoveRate, Resharder, Step, StepOutcome, has_work};
-use quorate_replica::{RangeOrder, ports::AppliedPoint};
+use quorate_node::{
+    LeadingReplica,
+    resharding::{Facts, MoveRate, Resharder, Step, StepOutcome, has_work},
+};
+use quorate_replica::RangeOrder;
 use quorate_types::{GroupId, NodeId};
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 /// The slice size limits. At these sizes, a slice holds about one to four keys.
 const SLICE_BYTES: [u32; 3] = [1, 60, 130];
@@ -23,11 +26,11 @@ pub(crate) struct Leader {
 }
 
 impl Simulation {
-    /// Returns the replica's applied point, or `None` if it no longer leads.
-    pub(super) fn leading_point(&mut self, leader: Leader) -> Option<Arc<AppliedPoint>> {
+    /// Returns the replica's state, or `None` if it may not act as the leader.
+    pub(super) fn leading(&mut self, leader: Leader) -> Option<LeadingReplica> {
         let is_alive = self.nodes[&leader.node].incarnation == leader.incarnation;
         let local = self.local_replica(leader.node, leader.group)?;
-        (is_alive && local.is_leader()).then(|| local.replica().applied_point())
+        local.leading(leader.group).filter(|_| is_alive)
     }
 
     /// Calls `decide` with the resharder's view of the replica. Returns `None` if the replica no longer
@@ -37,12 +40,11 @@ impl Simulation {
         leader: Leader,
         decide: impl FnOnce(&mut Self, &Facts<'_>) -> T,
     ) -> Option<T> {
-        let Leader { node, group, .. } = leader;
-        let applied = self.leading_point(leader)?;
+        let (node, state) = (leader.node, self.leading(leader)?);
         let (catalog, wall_ms) = (self.node_catalog(node), self.clocks(node).wall_ms);
         let slice_bytes = SLICE_BYTES[(mix(&[self.plan.seed, node.0]) % 3) as usize];
         let move_rate = MoveRate { slice_bytes, time_percent: 80 };
-        Some(decide(self, &Facts { catalog: &catalog, group, applied: &applied, wall_ms, move_rate }))
+        Some(decide(self, &Facts::new(&catalog, &state, wall_ms, move_rate)))
     }
 
     pub(super) fn start_resharders(&mut self) {

@@ -38,6 +38,12 @@ impl Sender {
     }
 
     fn poll_within(&mut self, budget: usize) -> Vec<Call> {
+        self.calls.confirmation.begin(self.now);
+        self.calls.confirmation.complete(self.now, true);
+        self.poll_unconfirmed(budget)
+    }
+
+    fn poll_unconfirmed(&mut self, budget: usize) -> Vec<Call> {
         let (name, budget) = ("acme/shop".parse().unwrap(), Budget(Cell::new(budget)));
         self.calls.poll(self.now, &self.messages.outbox, &name, &self.answers, &budget)
     }
@@ -135,4 +141,26 @@ fn held_dropped_forked_and_moved_calls_are_not_retried() {
         assert!(sender.poll().is_empty());
     }
     assert!(sender.calls.endpoints.is_empty());
+}
+
+#[test]
+fn calls_start_only_shortly_after_a_quorum_has_confirmed_the_leader() {
+    let mut sender = Sender::default();
+    sender.send("endpoint:absent", 1);
+    assert!(
+        sender.poll_unconfirmed(1).is_empty() && !sender.calls.poll_barrier(sender.now),
+        "it may hibernate"
+    );
+    sender.send(PAY, 1);
+    // A failed barrier, one that spans a suspension, and one that shows the group to be slow.
+    for has_succeeded in [false, true, true] {
+        assert!(sender.poll_unconfirmed(1).is_empty() && sender.calls.poll_barrier(sender.now));
+        sender.now += Duration::from_secs(3);
+        sender.calls.confirmation.complete(sender.now, has_succeeded);
+    }
+    let (call, later) = (sender.poll_unconfirmed(1).remove(0), sender.now + Duration::from_secs(1));
+    assert!(call.valid_until.covers(sender.now) && !call.valid_until.covers(later));
+    sender.now = later;
+    sender.poll();
+    assert!(call.valid_until.covers(later), "a renewal covers the calls that wait for a worker");
 }

@@ -1,11 +1,14 @@
 //! Starts, wakes and stops couriers under the same conditions as the runtime.
 
 use super::{MessageEvent, batches::BatchId};
-use crate::{Bug, cluster::Simulation, faults::FaultKind, network::delay, ranges::resharding::Leader};
-use quorate_node::courier::{Batch, Courier, Facts, Response};
-use quorate_replica::{Obstacle, ports::AppliedPoint, tables::Outbox};
+use crate::{cluster::Simulation, faults::FaultKind, network::delay, ranges::resharding::Leader};
+use quorate_node::{
+    LeadingReplica,
+    courier::{self, Batch, Courier, Facts, Response},
+};
+use quorate_replica::{Obstacle, ports::AppliedPoint};
 use quorate_types::{GroupId, NodeId};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 /// The share of polls at which a deposed leader continues with its last state. Couriers must be safe without fencing.
 const STALE_POLLS_PER_MILLE: u64 = 900;
@@ -14,17 +17,10 @@ const STALE_POLLS_PER_MILLE: u64 = 900;
 pub(super) struct RunningCourier {
     courier: Courier,
     /// The state at the last poll.
-    applied: Option<Arc<AppliedPoint>>,
+    applied: Option<LeadingReplica>,
     in_flight: BTreeMap<BatchId, Batch>,
     /// The virtual time of the next poll.
     poll_at: Option<Duration>,
-}
-
-/// The part of a replica's status whose changes start and wake its courier.
-#[derive(Default)]
-pub(super) struct Published {
-    term: u64,
-    outbox: Outbox,
 }
 
 impl Simulation {
@@ -33,16 +29,17 @@ impl Simulation {
         let leader = Leader { node, incarnation: self.nodes[&node].incarnation, group };
         let Some(local) = self.local_replica(node, group) else { return };
         let Some(replica) = local.applier.replica() else { return };
-        let (is_leader, term) = (local.is_leader(), replica.applied().term);
-        let outbox = replica.applied().tables.messages.outbox.clone();
+        let (current, leading) = (replica.applied_point(), local.leading(group));
         let messages = &mut self.ranges.messages;
-        let previous =
-            messages.published.insert(leader, Published { term, outbox: outbox.clone() }).unwrap_or_default();
-        let is_successor = term != previous.term && self.settings.bug != Some(Bug::NewLeaderWithoutCourier);
-        if is_leader && !outbox.is_empty() && (is_successor || previous.outbox.is_empty()) {
-            self.coverage.couriers_succeeded += u64::from(is_successor);
+        let previous = messages
+            .published
+            .insert(leader, current.clone())
+            .unwrap_or_else(|| AppliedPoint::joining().into());
+        if courier::may_become_needed(&previous, &current) && leading.as_ref().is_some_and(courier::is_needed)
+        {
+            self.coverage.couriers_succeeded += u64::from(current.term != previous.term);
             messages.couriers.entry(leader).or_default();
-        } else if outbox.is_clone_of(&previous.outbox) {
+        } else if current.tables.messages.outbox.is_clone_of(&previous.tables.messages.outbox) {
             return;
         }
         self.wake_courier(leader, Duration::ZERO);
@@ -74,8 +71,8 @@ impl Simulation {
     }
 
     /// Returns the state from which a courier decides, or `None` once it notices that its replica no longer leads.
-    fn courier_point(&mut self, leader: Leader) -> Option<Arc<AppliedPoint>> {
-        let current = self.leading_point(leader);
+    fn courier_point(&mut self, leader: Leader) -> Option<LeadingReplica> {
+        let current = self.leading(leader);
         let may_lag = self.faults.is_enabled(FaultKind::Slow)
             && self.nodes[&leader.node].incarnation == leader.incarnation;
         let running = self.ranges.messages.couriers.get_mut(&leader)?;
@@ -90,7 +87,7 @@ impl Simulation {
         let Leader { node, group, .. } = leader;
         let applied = self.courier_point(leader)?;
         let (catalog, now) = (self.node_catalog(node), self.clocks(node).monotonic);
-        let facts = Facts { catalog: &catalog, group, applied: &applied };
+        let facts = Facts::new(&catalog, &applied);
         let courier = &mut self.ranges.messages.couriers.get_mut(&leader)?.courier;
         let (batches, next_poll) = (courier.poll(now, &facts), courier.next_poll(now, &facts));
         for obstacle in courier.obstacles(&facts).into_values() {

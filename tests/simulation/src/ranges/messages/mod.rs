@@ -23,7 +23,7 @@ use quorate_consensus::RequestId;
 use quorate_node::{applying::AppliedEntry, courier::Response};
 use quorate_replica::{Command, EntryBody, ports::AppliedPoint};
 use quorate_types::{GroupId, GroupName, NodeId};
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// The name of the bank that is split and merged.
 pub(super) const SHARDED_BANK: &str = "sharded";
@@ -39,7 +39,7 @@ pub(super) struct Messages {
     entries: Vec<(model::Bank, model::EntryId)>,
     couriers: BTreeMap<Leader, couriers::RunningCourier>,
     /// The last status that each replica has published.
-    published: BTreeMap<Leader, couriers::Published>,
+    published: BTreeMap<Leader, Arc<AppliedPoint>>,
     submissions: BTreeMap<BatchId, Submission>,
     /// The batch of each proposed command, and its place in that batch.
     proposals: BTreeMap<RequestId, (BatchId, usize)>,

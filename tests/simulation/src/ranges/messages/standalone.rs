@@ -3,7 +3,11 @@
 use super::{group_name, model::Bank};
 use crate::{cluster::Simulation, machine::digest};
 use quorate_catalog::{CatalogCommand, CatalogState, Change};
-use quorate_node::courier::{Batch, Courier, Facts};
+use quorate_consensus::Role;
+use quorate_node::{
+    LeadingReplica, RoleChange,
+    courier::{Batch, Courier, Facts},
+};
 use quorate_replica::{
     Command, EntryBody,
     in_memory::{InMemoryReplica, MemoryDisk},
@@ -67,7 +71,9 @@ impl StandaloneBank {
     /// Advances the time by one round, and returns the courier's batches.
     pub(super) fn poll(&mut self, catalog: &CatalogState) -> Vec<Batch> {
         self.now += ROUND;
-        self.courier
-            .poll(self.now, &Facts { catalog, group: self.id, applied: self.replica.replica.applied() })
+        let role = RoleChange { role: Role::Leader, term: self.point().term, leader: None };
+        let leader =
+            LeadingReplica::new(self.id, role, self.replica.replica.applied_point()).expect("it leads");
+        self.courier.poll(self.now, &Facts::new(catalog, &leader))
     }
 }

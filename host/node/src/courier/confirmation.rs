@@ -1,0 +1,57 @@
+//! Tracks how recently a quorum has confirmed that a courier's replica leads.
+//!
+//! A leader that was suspended or isolated may not know that it has a successor, which has since finished, held or
+//! dropped its calls. A hibernating leader would never find out.
+
+use crate::planted::planted;
+use std::{
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+/// Calls may start for this long after a successful read barrier began.
+const VALIDITY: Duration = Duration::from_millis(500);
+/// The shortest time between the starts of two barriers.
+const RENEWAL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The monotonic time until which calls may start. Calls that wait for a worker share it, so they see renewals.
+#[derive(Clone, Debug, Default)]
+pub struct ValidUntil(Arc<Mutex<Duration>>);
+
+impl ValidUntil {
+    pub(super) fn covers(&self, now: Duration) -> bool {
+        now < *self.0.lock().unwrap_or_else(PoisonError::into_inner) || planted!(CallWithoutQuorum)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Confirmation {
+    pub(super) valid_until: ValidUntil,
+    pub(super) renew_at: Duration,
+    pub(super) has_failed: bool,
+    /// The start of the barrier in flight.
+    started: Option<Duration>,
+    /// The duration of the last successful barrier.
+    latency: Duration,
+}
+
+impl Confirmation {
+    /// Returns whether to start a barrier.
+    pub(super) fn begin(&mut self, now: Duration) -> bool {
+        let is_due = self.started.is_none() && self.renew_at <= now;
+        if is_due {
+            (self.started, self.renew_at) = (Some(now), now + RENEWAL_INTERVAL);
+        }
+        is_due
+    }
+
+    pub(super) fn complete(&mut self, now: Duration, has_succeeded: bool) {
+        self.has_failed = !has_succeeded;
+        let Some(started) = self.started.take().filter(|_| has_succeeded) else { return };
+        // One slow barrier may mean that this node was suspended. Two mean a slow group, whose calls must not starve.
+        let latency = now.saturating_sub(started);
+        let usual_latency = latency.min(std::mem::replace(&mut self.latency, latency));
+        *self.valid_until.0.lock().unwrap_or_else(PoisonError::into_inner) =
+            started + usual_latency + VALIDITY;
+    }
+}
