@@ -125,7 +125,7 @@ pub(super) fn tenant(
         plugin_bytes,
         commands_per_second: share.map(|share| share.used.commands),
         fuel_per_second: share.map(|share| share.used.fuel),
-        stored_bytes: share.map(|share| share.stored.measured),
+        stored_bytes: share.map(|share| share.stored.counted),
         watches: share.map(|share| share.peak_resources.watches),
         connections: share.map(|share| share.peak_resources.connections),
         plugin_memory_bytes: share.map(|share| share.peak_resources.memory_bytes),

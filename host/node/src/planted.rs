@@ -144,6 +144,8 @@ mod bugs {
         DropMissesSlice,
         /// A JWT is refused without first catching up with the catalog.
         RefuseJwtWhileLagging,
+        /// Timers fire although their tenant has exhausted a rate limit.
+        TimersIgnoreRateLimit,
     }
 
     thread_local! {

@@ -34,6 +34,7 @@ mod sink;
 pub mod shadow;
 mod snapshot_source;
 mod store_snapshot;
+mod stored_size;
 pub mod tables;
 mod tail;
 // The test support crate is included as a module, because a dev-dependency on it would link a second copy of
@@ -71,5 +72,6 @@ pub use replica::{
 #[cfg(any(test, fuzzing))]
 pub use store_snapshot::fuzz;
 pub use store_snapshot::{StoreSnapshot, StoreStream, StreamDecoder, StreamPosition};
+pub use stored_size::StoredSize;
 pub use timer_traps::{TimerTraps, TrappedTimer};
 pub use users::refuse_user;

@@ -45,9 +45,8 @@ impl CallAdmission for Admission<'_> {
         self.endpoints.is_served(tenant, endpoint)
     }
 
-    /// Answers and timers are never refused, so only this check bounds a loop of calls.
     fn try_charge(&self) -> bool {
-        self.replica.meter.admit_command(clock::monotonic).is_ok()
+        self.replica.limiter.admit_call(clock::monotonic).is_ok()
     }
 }
 

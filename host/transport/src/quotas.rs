@@ -72,8 +72,8 @@ fn encode_usage(tenant: &str, TenantUsage { rates, stored, resources }: &TenantU
         tenant: tenant.to_owned(),
         commands: rate(rates.commands),
         fuel: rate(rates.fuel),
-        stored_bytes: stored.measured,
-        bytes_since: stored.since_measured,
+        stored_bytes: stored.counted,
+        bytes_since: stored.unverified,
         watches: resources.watches,
         connections: resources.connections,
         plugin_memory_bytes: resources.memory_bytes,
@@ -89,7 +89,7 @@ pub(crate) fn decode_usage(request: ShareQuotasRequest) -> Option<UsageByTenant>
     };
     let usage = request.uses.into_iter().filter_map(|usage| {
         let rates = Rates { commands: rate(usage.commands), fuel: rate(usage.fuel) };
-        let stored = StoredBytes { measured: usage.stored_bytes, since_measured: usage.bytes_since };
+        let stored = StoredBytes { counted: usage.stored_bytes, unverified: usage.bytes_since };
         let resources = PerNodeResources {
             watches: usage.watches,
             connections: usage.connections,
@@ -107,8 +107,8 @@ pub(crate) fn encode_shares(shares: TenantShares) -> ShareQuotasReply {
         fuel: share.used.fuel,
         commands_part: share.local_shares.commands,
         fuel_part: share.local_shares.fuel,
-        stored_bytes: share.stored.measured,
-        bytes_since: share.stored.since_measured,
+        stored_bytes: share.stored.counted,
+        bytes_since: share.stored.unverified,
         watches: share.peak_resources.watches,
         connections: share.peak_resources.connections,
         plugin_memory_bytes: share.peak_resources.memory_bytes,
@@ -120,7 +120,7 @@ fn decode_shares(reply: ShareQuotasReply) -> TenantShares {
     let shares = reply.shares.into_iter().filter_map(|share| {
         let used = Rates { commands: share.commands, fuel: share.fuel };
         let local_shares = Rates { commands: share.commands_part, fuel: share.fuel_part };
-        let stored = StoredBytes { measured: share.stored_bytes, since_measured: share.bytes_since };
+        let stored = StoredBytes { counted: share.stored_bytes, unverified: share.bytes_since };
         let peak_resources = PerNodeResources {
             watches: share.watches,
             connections: share.connections,
@@ -138,7 +138,7 @@ mod tests {
     #[test]
     fn tenant_usage_and_quota_shares_round_trip() {
         let acme = || "acme".parse().expect("a name");
-        let stored = StoredBytes { measured: 5, since_measured: 6 };
+        let stored = StoredBytes { counted: 5, unverified: 6 };
         let rates = Rates { commands: RateUsage { used: 7, was_limited: true }, fuel: RateUsage::default() };
         let held = PerNodeResources { watches: 3, connections: 4, memory_bytes: 5 };
         let expected = TenantUsage { rates, stored, resources: held };

@@ -35,11 +35,10 @@ pub struct RateUsage {
 /// The storage usage of a set of groups.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StoredBytes {
-    /// The size of the groups' states when they were last measured.
-    pub measured: u64,
-    /// An estimate of the change since that measurement: the size of the applied commands, plus the change in
-    /// retained events and idempotency keys.
-    pub since_measured: u64,
+    /// The size of the groups' states, including the host's tables.
+    pub counted: u64,
+    /// The size of the changes whose effect on `counted` only a measurement can establish.
+    pub unverified: u64,
 }
 
 /// A tenant's usage on one node.

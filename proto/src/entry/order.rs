@@ -25,6 +25,8 @@ pub enum Order {
     Full {
         /// The size of the state in bytes, as measured by the leader.
         bytes: u64,
+        /// Whether the rules for messages and migrations apply. Set since level 18.
+        covers_messages: bool,
     },
     /// Lifts the restriction set by `Full`, because the tenant has free capacity again.
     Room,
@@ -94,7 +96,9 @@ impl From<&Order> for wire::order::Order {
             }
             Order::Unfreeze => Self::Unfreeze(wire::Unfreeze {}),
             Order::FreezeAfter { traps } => Self::FreezeAfter(wire::FreezeAfter { traps: *traps }),
-            Order::Full { bytes } => Self::Full(wire::Full { bytes: *bytes }),
+            Order::Full { bytes, covers_messages } => {
+                Self::Full(wire::Full { bytes: *bytes, covers_messages: *covers_messages })
+            }
             Order::Range(order) => Self::Range(order.as_ref().into()),
             Order::Room => Self::Room(wire::Room {}),
             Order::Reconfigure { number, edit } => {
@@ -117,7 +121,9 @@ impl TryFrom<wire::order::Order> for Order {
             }
             wire::order::Order::Unfreeze(wire::Unfreeze {}) => Self::Unfreeze,
             wire::order::Order::FreezeAfter(wire::FreezeAfter { traps }) => Self::FreezeAfter { traps },
-            wire::order::Order::Full(wire::Full { bytes }) => Self::Full { bytes },
+            wire::order::Order::Full(wire::Full { bytes, covers_messages }) => {
+                Self::Full { bytes, covers_messages }
+            }
             wire::order::Order::Range(order) => RangeOrder::try_from(order)?.into(),
             wire::order::Order::Room(wire::Room {}) => Self::Room,
             wire::order::Order::Reconfigure(wire::Reconfigure { number, edit }) => {

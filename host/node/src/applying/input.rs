@@ -53,7 +53,7 @@ pub enum ApplyInput<W> {
     StateSynced(Result<(), String>),
     /// The outcome of [`Measure`](super::ApplyEffect::Measure).
     StateMeasured(Result<StateSize, String>),
-    /// A quota needs the current size of the state.
+    /// A quota or a split needs the exact size of the state.
     MeasurementDue,
     /// The node's policy for local snapshots, sent after the replica is opened and whenever the policy
     /// changes.
@@ -115,4 +115,6 @@ pub enum Wake {
     Takeover,
     /// The state store has buffered its writes for long enough, and must write them out.
     FlushWrites,
+    /// The count of stored bytes may need a measurement.
+    Recount,
 }

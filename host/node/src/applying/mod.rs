@@ -17,6 +17,7 @@ mod input;
 mod local_snapshots;
 mod policy;
 mod reads;
+mod recounts;
 mod running;
 mod snapshots;
 mod steps;
@@ -30,13 +31,17 @@ pub use input::{ApplyInput, Wake};
 pub use local_snapshots::{LocalSnapshotPolicy, LocalSnapshots};
 pub use policy::ApplyPolicy;
 
-use crate::live::{LiveQueries, LiveStep};
+use crate::{
+    live::{LiveQueries, LiveStep},
+    quotas::Limiter,
+};
 use buffering::Buffering;
 use effect::Effects;
 use quorate_consensus::{Configuration, Now};
 use quorate_replica::{CheckpointPolicy, Replica, ReplicaFault, ports::LifecycleEvent};
 use quorate_types::{GroupId, Member, MemberRole, NodeId, ReplicaId};
 use running::{RunningReplica, StopReason};
+use std::sync::Arc;
 
 /// Identifies a replica by its group, its ID and its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,9 +78,18 @@ pub struct Applier<W> {
 impl<W> Applier<W> {
     /// Creates an applier for a newly opened replica.
     #[must_use]
-    pub fn new(location: ReplicaLocation, policy: ApplyPolicy, replica: Replica) -> Self {
+    pub fn new(
+        location: ReplicaLocation,
+        policy: ApplyPolicy,
+        replica: Replica,
+        limiter: Arc<Limiter>,
+    ) -> Self {
         let buffering = Buffering::new(replica.kind());
-        Self { running: Some(RunningReplica::new(location, policy, replica)), failure: None, buffering }
+        Self {
+            running: Some(RunningReplica::new(location, policy, replica, limiter)),
+            failure: None,
+            buffering,
+        }
     }
 
     /// Returns the replica, unless it has stopped or is closed.
@@ -196,7 +210,8 @@ mod tests {
             let opened = InMemoryReplica::open(plugin, PluginDigest::of(b"a plugin"), GroupLimits::default());
             let location = ReplicaLocation { group: GroupId(7), replica: ReplicaId(1), node: NodeId(1) };
             let replica = opened.expect("the replica opens").replica;
-            let mut applier: Applier<()> = Applier::new(location, ApplyPolicy::default(), replica);
+            let mut applier: Applier<()> =
+                Applier::new(location, ApplyPolicy::default(), replica, Arc::default());
             let (now, mut effects) = (Now { monotonic: Duration::ZERO, wall_ms: 0 }, Vec::new());
             applier.handle(now, ApplyInput::ObserverFailed { slot: 1, fault }, &mut effects);
             effects

@@ -6,16 +6,17 @@ use super::{
     checkpoints::{Checkpoints, propose_takeover},
     comparison::DigestComparison,
     effect::Effects,
-    fullness,
+    fullness::Fullness,
     reads::{PendingRead, PendingReads},
+    recounts::Recounts,
     snapshots::{Snapshots, serve_state},
     steps::Step,
     timers::Timers,
 };
-use crate::{LifecycleTracker, planted::planted};
+use crate::{LifecycleTracker, planted::planted, quotas::Limiter};
 use quorate_consensus::{Now, RequestId};
 use quorate_replica::{PreparedCheckpoint, ReadPoint, Replica, ReplicaFault, ports::LifecycleEvent};
-use std::collections::VecDeque;
+use std::{collections::VecDeque, sync::Arc};
 
 /// The reason why a replica stops.
 pub(super) enum StopReason {
@@ -47,12 +48,21 @@ pub(super) struct RunningReplica<W> {
     pub(super) checkpoints: Checkpoints,
     pub(super) comparison: DigestComparison,
     pub(super) timers: Timers,
+    pub(super) recounts: Recounts,
+    pub(super) fullness: Fullness,
+    pub(super) limiter: Arc<Limiter>,
 }
 
 impl<W> RunningReplica<W> {
-    pub(super) fn new(location: ReplicaLocation, policy: ApplyPolicy, replica: Replica) -> Self {
+    pub(super) fn new(
+        location: ReplicaLocation,
+        policy: ApplyPolicy,
+        replica: Replica,
+        limiter: Arc<Limiter>,
+    ) -> Self {
         Self {
             location,
+            fullness: Fullness::new(replica.stored_size()),
             replica,
             steps: VecDeque::new(),
             applying_requests: Vec::new(),
@@ -62,7 +72,9 @@ impl<W> RunningReplica<W> {
             snapshots: Snapshots::new(policy.snapshot_retry_entries),
             checkpoints: Checkpoints::new(policy.capacity_poll_interval, policy.takeover_wait_max),
             comparison: DigestComparison::new(location, policy.entries_between_comparisons),
-            timers: Timers::default(),
+            timers: Timers::new(limiter.clone()),
+            recounts: Recounts::default(),
+            limiter,
         }
     }
 
@@ -103,7 +115,12 @@ impl<W> RunningReplica<W> {
                 self.snapshots.interval_elapsed(&mut self.replica, is_leader, effects)?;
             }
             ApplyInput::MeasurementDue => {
-                self.snapshots.save_or_measure(&mut self.replica, is_leader, effects)?;
+                self.snapshots.measure(&mut self.replica, is_leader, effects)?;
+            }
+            ApplyInput::Woken(Wake::Recount) => {
+                if self.recounts.is_due(self.replica.stored_size(), effects) {
+                    self.snapshots.measure(&mut self.replica, is_leader, effects)?;
+                }
             }
             ApplyInput::LocalSnapshots(policy) => {
                 self.snapshots.policy = policy;
@@ -113,7 +130,12 @@ impl<W> RunningReplica<W> {
                 self.snapshots.on_synced(outcome, &mut self.replica, is_leader, effects)?;
             }
             ApplyInput::StateMeasured(outcome) => {
+                let has_succeeded = outcome.is_ok();
                 self.snapshots.syncing.on_measured(outcome, &mut self.replica, effects)?;
+                self.meter_growth();
+                if has_succeeded {
+                    self.recounts.schedule(self.replica.stored_size(), effects);
+                }
                 self.snapshots.apply_policy(&mut self.replica, is_leader, effects)?;
                 if self.replica.is_resized() {
                     self.snapshots.snapshot_if(true, &mut self.replica, is_leader, effects)?;
@@ -125,6 +147,7 @@ impl<W> RunningReplica<W> {
             ApplyInput::StateRequested(waiter) => serve_state(waiter, &self.replica, effects)?,
             ApplyInput::SnapshotWritten(written) => {
                 self.snapshots.on_written(written, &mut self.replica, is_leader, effects)?;
+                self.meter_growth();
                 if self.replica.is_resized() {
                     self.snapshots.snapshot_if(true, &mut self.replica, is_leader, effects)?;
                 }
@@ -135,7 +158,7 @@ impl<W> RunningReplica<W> {
                 self.timers.set_paused(is_paused);
                 self.timers.schedule(now, &self.replica, is_leader, effects);
             }
-            ApplyInput::Full(is_full) => fullness::propose(is_full, &self.replica, is_leader, effects)?,
+            ApplyInput::Full(is_full) => self.propose_fullness(is_full, effects),
             ApplyInput::CheckpointPrepared { index, prepared } => {
                 self.on_checkpoint_prepared(now, index, prepared, effects)?;
             }

@@ -108,9 +108,23 @@ impl<W> Snapshots<W> {
         self.snapshot_if(replica.checkpoint_due_by_time(), replica, is_leader, effects)
     }
 
+    /// Corrects the count of stored bytes. Only a memory machine needs a snapshot for that.
+    pub(super) fn measure(
+        &mut self,
+        replica: &mut Replica,
+        is_leader: bool,
+        effects: &mut Effects<W>,
+    ) -> Result<(), ReplicaFault> {
+        if is_memory(replica) || self.need == SnapshotNeed::None {
+            self.save_or_measure(replica, is_leader, effects)
+        } else {
+            self.syncing.recount(replica, effects)
+        }
+    }
+
     /// Updates the state's known size and allows log compaction. Takes a snapshot to do so only if the
     /// replica keeps local snapshots.
-    pub(super) fn save_or_measure(
+    fn save_or_measure(
         &mut self,
         replica: &mut Replica,
         is_leader: bool,
@@ -227,6 +241,8 @@ impl<W> Snapshots<W> {
         self.is_writing = false;
         match written {
             Ok(info) => {
+                replica.correct_size(info.as_ref().into());
+                effects.push(ApplyEffect::PublishStatus);
                 self.on_taken(*info, effects);
                 self.apply_policy(replica, is_leader, effects)?;
             }

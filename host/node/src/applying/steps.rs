@@ -68,6 +68,7 @@ impl<W> RunningReplica<W> {
         match self.replica.apply(&entry) {
             Ok(result) => {
                 let requests = mem::take(&mut self.applying_requests);
+                self.meter_growth();
                 let changes_members = result.configuration.is_some();
                 self.on_applied(AppliedEntry { entry, requests, result }, effects);
                 if changes_members || self.replica.adopted_bytes() > adopted_bytes {
@@ -166,6 +167,8 @@ impl<W> RunningReplica<W> {
         let is_due = self.replica.checkpoint_due();
         self.snapshots.snapshot_if(is_due, &mut self.replica, is_leader, effects)?;
         self.snapshots.offer_state(&self.replica, effects);
+        self.recounts.schedule(self.replica.stored_size(), effects);
+        self.enforce_storage_quota(now, effects);
         self.timers.schedule(now, &self.replica, is_leader, effects);
         Ok(())
     }
@@ -203,6 +206,7 @@ impl<W> RunningReplica<W> {
         }
         effects.push(ApplyEffect::LeadersSeen(self.lifecycle.leaders_seen()));
         self.timers.schedule(now, &self.replica, self.lifecycle.is_leader(), effects);
+        self.recounts.schedule(self.replica.stored_size(), effects);
         if !self.lifecycle.is_leader() {
             self.snapshots.on_leadership_lost(&self.replica, effects);
         }

@@ -15,6 +15,8 @@ pub(super) struct Syncing {
     /// Whether a sync was requested and has not begun yet.
     is_requested: bool,
     is_measuring: bool,
+    /// Whether the measurement in flight only corrects the count, so that its result is not stored.
+    is_recount: bool,
     /// The last entry that a sync has covered since the replica was opened.
     succeeded_at: u64,
 }
@@ -80,6 +82,21 @@ impl Syncing {
         self.sync_if_due(replica, effects)
     }
 
+    /// Starts a measurement that leaves the schedule of snapshots alone, unless one is in flight.
+    pub(super) fn recount<W>(
+        &mut self,
+        replica: &mut Replica,
+        effects: &mut Effects<W>,
+    ) -> Result<(), ReplicaFault> {
+        if !self.is_measuring
+            && let Some(state) = replica.begin_recount()?
+        {
+            (self.is_measuring, self.is_recount) = (true, true);
+            effects.push(ApplyEffect::Measure(state));
+        }
+        Ok(())
+    }
+
     pub(super) fn on_measured<W>(
         &mut self,
         outcome: Result<StateSize, String>,
@@ -87,8 +104,13 @@ impl Syncing {
         effects: &mut Effects<W>,
     ) -> Result<(), ReplicaFault> {
         self.is_measuring = false;
+        let is_recount = std::mem::take(&mut self.is_recount);
         let notice = match outcome {
-            Ok(size) => replica.record_size(size)?.then_some(Notice::Measured(size)),
+            Ok(size) => {
+                replica.correct_size(size);
+                effects.push(ApplyEffect::PublishStatus);
+                (!is_recount && replica.record_size(size)?).then_some(Notice::Measured(size))
+            }
             Err(reason) => Some(Notice::MeasurementFailed { reason }),
         };
         effects.extend(notice.map(ApplyEffect::Notice));

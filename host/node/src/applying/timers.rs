@@ -1,11 +1,11 @@
 //! Schedules plugin timers. The leader sleeps until the earliest timer is due, and then proposes an entry
-//! that fires all due timers.
+//! that fires all due timers. Timers cannot be refused, so the limits that refuse commands delay them instead.
 
 use super::{ApplyEffect, Wake, effect::Effects};
-use crate::planted::planted;
+use crate::{planted::planted, quotas::Limiter};
 use quorate_consensus::{ClockReading, GroupInput, Now};
 use quorate_replica::Replica;
-use std::{mem, time::Duration};
+use std::{mem, sync::Arc, time::Duration};
 
 /// The maximum sleep. It bounds how late a timer fires if the log time and the monotonic clock drift apart.
 const SLEEP_MAX: Duration = Duration::from_secs(30);
@@ -26,6 +26,7 @@ enum TimerStep {
 /// Decides when the leader wakes up to fire its group's timers.
 #[derive(Debug, Default)]
 pub(super) struct Timers {
+    limiter: Arc<Limiter>,
     wake_up: WakeUp,
     /// The group's log time, as last reported by Raft.
     time: ClockReading,
@@ -50,6 +51,17 @@ enum WakeUp {
 }
 
 impl Timers {
+    pub(super) fn new(limiter: Arc<Limiter>) -> Self {
+        Self {
+            limiter,
+            wake_up: WakeUp::Idle,
+            time: ClockReading::default(),
+            proposed_ms: 0,
+            fired_ms: 0,
+            is_paused: false,
+        }
+    }
+
     /// Schedules the next wake-up or proposal. Call it whenever the applied state or the leadership changes.
     pub(super) fn schedule<W>(
         &mut self,
@@ -69,7 +81,10 @@ impl Timers {
         let now_ms = self.time.milliseconds_at(now.monotonic).max(applied.time_ms);
         let next_ms = applied.timers.next_ms();
         let next_ms = next_ms.map(|due_ms| self.firing_time_ms(due_ms, replica.limits().timer_delay_ms_min));
-        match self.wake_up.next_step(next_ms, now_ms) {
+        let is_due = next_ms.is_some_and(|next_ms| next_ms <= now_ms) && self.wake_up != WakeUp::Proposed;
+        let delay = is_due.then(|| self.limiter.timer_delay(now.monotonic, replica)).flatten();
+        let delayed_ms = delay.and_then(|delay| now_ms.checked_add(delay.as_millis().try_into().ok()?));
+        match self.wake_up.next_step(delayed_ms.or(next_ms), now_ms) {
             TimerStep::Nothing => {}
             TimerStep::Sleep(after) => effects.push(ApplyEffect::WakeAfter { wake: Wake::Timers, after }),
             TimerStep::Propose => {

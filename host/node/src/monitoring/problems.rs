@@ -215,7 +215,7 @@ pub fn quota_conditions<'a>(
     let usage = [
         ("groups", groups, quotas.groups_max),
         ("plugin_bytes", plugin_bytes, quotas.plugin_bytes_max),
-        ("stored_bytes", share.stored.measured, quotas.stored_bytes_max),
+        ("stored_bytes", share.stored.counted, quotas.stored_bytes_max),
         ("commands_per_second", share.used.commands, quotas.rates_max.commands),
         ("fuel_per_second", share.used.fuel, quotas.rates_max.fuel),
         ("watches", share.peak_resources.watches, quotas.per_node_max.watches),

@@ -72,8 +72,8 @@ impl QuotaAllocator {
                 memory_bytes: max_over_nodes(|held| held.memory_bytes),
             },
             stored: stored.fold(StoredBytes::default(), |sum, item| StoredBytes {
-                measured: sum.measured.saturating_add(item.measured),
-                since_measured: sum.since_measured.saturating_add(item.since_measured),
+                counted: sum.counted.saturating_add(item.counted),
+                unverified: sum.unverified.saturating_add(item.unverified),
             }),
             used: Rates { commands: sum(&commands), fuel: sum(&fuel) },
             local_shares: Rates {
@@ -127,7 +127,8 @@ fn to_u64_saturating(number: usize) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::Meter, *};
+    use super::*;
+    use crate::quotas::{Meter, Traffic};
     use quorate_types::TenantUsage;
 
     fn acme() -> TenantName {
@@ -158,7 +159,7 @@ mod tests {
     fn expired_reports_are_ignored() {
         let (mut allocator, second) = (QuotaAllocator::default(), Duration::from_secs(1));
         let rates = Rates { commands: RateUsage { used: 7, was_limited: true }, ..Rates::default() };
-        let stored = StoredBytes { measured: 100, since_measured: 1 };
+        let stored = StoredBytes { counted: 100, unverified: 1 };
         let held = PerNodeResources { watches: 3, connections: 4, memory_bytes: 5 };
         let uses = TenantUsage { rates, stored, resources: held };
         let max = Rates { commands: Some(10), fuel: None };
@@ -166,7 +167,7 @@ mod tests {
         allocator.record_report(second * 3, NodeId(2), [(acme(), uses)].into());
         let shares = |now, node| allocator.shares(now, NodeId(node), &acme(), max);
         assert_eq!(shares(second * 3, 1).used.commands, 14);
-        assert_eq!(shares(second * 3, 1).stored, StoredBytes { measured: 200, since_measured: 2 });
+        assert_eq!(shares(second * 3, 1).stored, StoredBytes { counted: 200, unverified: 2 });
         assert_eq!(
             shares(second * 3, 1).peak_resources,
             held,
@@ -191,8 +192,9 @@ mod tests {
             for ms in 0..1_000 {
                 let now = Duration::from_millis(1_000_000 + second * 1_000 + ms);
                 for (node, meter) in &meters {
-                    while node.0 * 5 <= second && meter.admit_command(|| now).is_ok() {
-                        meter.record_usage(1, 0);
+                    while node.0 * 5 <= second && meter.check_command(Traffic::Client, || now).is_ok() {
+                        meter.charge_commands(Traffic::Client, 1);
+                        meter.record_usage(Traffic::Client, 1, 0);
                         admitted += 1;
                     }
                 }

@@ -8,7 +8,7 @@ const MEASUREMENTS_MIN: u32 = 4;
 
 /// Decides when a tenant's next deleted group is purged.
 #[derive(Clone, Debug, Default)]
-pub struct Eviction {
+pub(super) struct Eviction {
     candidate: Option<GroupName>,
     measurements: u32,
 }
@@ -16,7 +16,7 @@ pub struct Eviction {
 impl Eviction {
     /// Records a measurement, and returns the group to purge. `candidate` is the deleted group that expires first, if
     /// the tenant needs storage.
-    pub fn measure(&mut self, candidate: Option<GroupName>) -> Option<GroupName> {
+    pub(super) fn measure(&mut self, candidate: Option<GroupName>) -> Option<GroupName> {
         if candidate != self.candidate {
             *self = Self { candidate, measurements: 0 };
         }

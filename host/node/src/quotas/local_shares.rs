@@ -1,7 +1,7 @@
 //! Caches this node's shares of the tenants' rate limits, with a fallback for when the catalog's leader does
 //! not answer.
 
-use quorate_types::{Rates, TenantName, TenantShares, TenantUsage, UsageByTenant};
+use quorate_types::{Rates, TenantName, TenantShares};
 use std::time::Duration;
 
 /// How long a node keeps using the shares that it last received.
@@ -9,7 +9,7 @@ const SHARES_TTL: Duration = Duration::from_secs(10);
 
 /// This node's shares of the tenants' quotas, as assigned by the catalog's leader.
 #[derive(Debug, Default)]
-pub struct LocalShares {
+pub(super) struct LocalShares {
     shares: TenantShares,
     /// When the shares were last received, or first requested. `None` while this node has no usage and so
     /// sends no reports.
@@ -17,10 +17,9 @@ pub struct LocalShares {
 }
 
 impl LocalShares {
-    /// Returns whether to report `uses`, the usage since the last call, and request new shares. Resets the
+    /// Returns whether to report the usage since the last call, and request new shares. Resets the
     /// shares if there is no usage.
-    pub fn should_report(&mut self, now: Duration, uses: &UsageByTenant) -> bool {
-        let is_used = uses.values().any(|uses| *uses != TenantUsage::default());
+    pub(super) fn should_report(&mut self, now: Duration, is_used: bool) -> bool {
         // Report once more after the usage drops to zero, so that other nodes can take over this node's
         // share.
         let is_due = is_used || self.updated_at.is_some();
@@ -33,23 +32,16 @@ impl LocalShares {
     }
 
     /// Stores the shares that the catalog's leader returned.
-    pub fn update(&mut self, now: Duration, shares: TenantShares) {
+    pub(super) fn update(&mut self, now: Duration, shares: TenantShares) {
         if self.updated_at.is_some() {
             *self = Self { shares, updated_at: Some(now) };
         }
     }
 
-    /// Returns the tenants' cluster-wide usage and shares, or `None` if no recent response contained any.
-    #[must_use]
-    pub fn shares(&self, now: Duration) -> Option<&TenantShares> {
-        let updated_at = self.updated_at?;
-        (now.saturating_sub(updated_at) <= SHARES_TTL && !self.shares.is_empty()).then_some(&self.shares)
-    }
-
     /// Returns the tenant's rate limits on this node, given its cluster-wide limits `max` and the number of
     /// nodes.
     #[must_use]
-    pub fn rate_limits(
+    pub(super) fn rate_limits(
         &self,
         now: Duration,
         tenant: &TenantName,
@@ -74,21 +66,18 @@ impl LocalShares {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_types::{RateUsage, TenantShare};
+    use quorate_types::TenantShare;
 
     #[test]
     fn node_requests_quota_share_while_tenant_is_active_and_uses_equal_split_after_expiry() {
         let acme: TenantName = "acme".parse().expect("a valid name");
         let (at, max) = (Duration::from_secs, Rates { commands: Some(90), fuel: None });
-        let idle = UsageByTenant::from([(acme.clone(), TenantUsage::default())]);
-        let rates = Rates { commands: RateUsage { used: 1, was_limited: false }, ..Rates::default() };
-        let busy = UsageByTenant::from([(acme.clone(), TenantUsage { rates, ..TenantUsage::default() })]);
         let mut local_shares = LocalShares::default();
         let command_limit =
             |local_shares: &LocalShares, now| local_shares.rate_limits(now, &acme, max, 3).commands;
-        assert!(!local_shares.should_report(at(1), &idle));
+        assert!(!local_shares.should_report(at(1), false));
         assert_eq!(command_limit(&local_shares, at(1)), Some(90), "no other node is known to need the quota");
-        assert!(local_shares.should_report(at(2), &busy));
+        assert!(local_shares.should_report(at(2), true));
         assert_eq!(
             (command_limit(&local_shares, at(2)), command_limit(&local_shares, at(13))),
             (Some(90), Some(30))
@@ -96,13 +85,13 @@ mod tests {
         let shares =
             TenantShare { local_shares: Rates { commands: Some(40), fuel: None }, ..TenantShare::default() };
         local_shares.update(at(3), [(acme.clone(), shares)].into());
-        assert!(local_shares.should_report(at(9), &busy), "reports continue without a response");
+        assert!(local_shares.should_report(at(9), true), "reports continue without a response");
         assert_eq!(
             (command_limit(&local_shares, at(13)), command_limit(&local_shares, at(14))),
             (Some(40), Some(30))
         );
-        assert!(local_shares.should_report(at(15), &idle), "a final report announces zero usage");
-        assert!(!local_shares.should_report(at(16), &idle));
+        assert!(local_shares.should_report(at(15), false), "a final report announces zero usage");
+        assert!(!local_shares.should_report(at(16), false));
         assert_eq!(command_limit(&local_shares, at(16)), Some(90));
     }
 }

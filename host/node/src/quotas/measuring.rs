@@ -9,22 +9,26 @@ const INTERVAL_MIN: Duration = Duration::from_secs(5);
 /// whole state.
 const BYTES_PER_SECOND_MAX: u64 = 16 << 20;
 
+/// Returns the time between two scans of `bytes` that keeps them within their I/O budget.
+pub(crate) fn scan_interval(bytes: u64) -> Duration {
+    Duration::from_secs(bytes / BYTES_PER_SECOND_MAX)
+}
+
 /// Tracks when each group may next be measured. Regular snapshots, which also measure the state, are not
 /// counted.
 #[derive(Debug, Default)]
-pub struct MeasurementSchedule {
+pub(crate) struct MeasurementSchedule {
     next_due: BTreeMap<GroupId, Duration>,
 }
 
 impl MeasurementSchedule {
     /// Returns whether a group of `bytes` bytes may be measured now. If so, starts its next interval.
-    pub fn is_due(&mut self, now: Duration, group: GroupId, bytes: u64) -> bool {
+    pub(crate) fn is_due(&mut self, now: Duration, group: GroupId, bytes: u64) -> bool {
         self.next_due.retain(|_, next| now < *next);
         if self.next_due.contains_key(&group) {
             return false;
         }
-        self.next_due
-            .insert(group, now + INTERVAL_MIN.max(Duration::from_secs(bytes / BYTES_PER_SECOND_MAX)));
+        self.next_due.insert(group, now + INTERVAL_MIN.max(scan_interval(bytes)));
         true
     }
 }

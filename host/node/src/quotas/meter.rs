@@ -1,6 +1,6 @@
-//! Meters one tenant's usage on this node, and enforces its rate limits and its memory quota.
+//! Meters one tenant's usage on this node, and enforces its rate limits and quotas.
 
-use super::{Load, token_bucket::TokenBucket};
+use super::{Load, Traffic, token_bucket::TokenBucket};
 use quorate_types::{RateUsage, Rates};
 use std::{
     sync::{
@@ -31,6 +31,9 @@ pub struct Meter {
     memory_bytes: Arc<AtomicU64>,
     memory_bytes_max: AtomicU64,
     is_memory_full: AtomicBool,
+    /// The bytes that the tenant is known to store in the whole cluster. Local leaders add their growth.
+    stored_bytes: AtomicU64,
+    stored_bytes_max: AtomicU64,
     load: Arc<Load>,
 }
 
@@ -51,6 +54,8 @@ impl Meter {
             memory_bytes,
             memory_bytes_max: AtomicU64::new(u64::MAX),
             is_memory_full: AtomicBool::new(false),
+            stored_bytes: AtomicU64::new(0),
+            stored_bytes_max: AtomicU64::new(u64::MAX),
             load: Arc::default(),
         }
     }
@@ -99,48 +104,65 @@ impl Meter {
         self.is_memory_full.load(Relaxed)
     }
 
-    /// Admits and charges one client command. `now` reads the monotonic clock, and is called only if there is
-    /// a limit.
-    ///
-    /// # Errors
-    /// If the tenant has exhausted its command rate or its fuel rate.
-    pub fn admit_command(&self, now: impl Fn() -> Duration) -> Result<(), RateExceeded> {
-        self.check_fuel(&now)?;
+    pub(super) fn set_storage_limit(&self, bytes_max: Option<u64>) {
+        self.stored_bytes_max.store(bytes_max.unwrap_or(u64::MAX), Relaxed);
+    }
+
+    pub(super) fn stored_bytes(&self) -> u64 {
+        self.stored_bytes.load(Relaxed)
+    }
+
+    /// Records that a part of the stored bytes has changed from `before` to `after`.
+    pub(crate) fn replace_stored_bytes(&self, before: u64, after: u64) {
+        // This cannot fail, because the closure always returns `Some`.
+        let _ = self
+            .stored_bytes
+            .fetch_update(Relaxed, Relaxed, |bytes| Some(bytes.saturating_add(after).saturating_sub(before)));
+    }
+
+    pub(crate) fn exceeds_storage(&self) -> bool {
+        self.stored_bytes() > self.stored_bytes_max.load(Relaxed)
+    }
+
+    /// Checks that the tenant has commands and fuel left. `now` is called only if there is a limit.
+    pub(super) fn check_command(
+        &self,
+        traffic: Traffic,
+        now: impl Fn() -> Duration,
+    ) -> Result<(), RateExceeded> {
+        self.check_fuel(traffic, &now)?;
         let exceeded = |retry_after| RateExceeded {
             quota: "commands_per_second",
             max: self.cluster_limits.commands.load(Relaxed),
             retry_after,
         };
-        self.buckets.commands.check(&now).map_err(exceeded)?;
-        self.charge_commands(1);
-        Ok(())
+        self.buckets.commands.check(traffic, &now).map_err(exceeded)
     }
 
-    /// Checks that the tenant has fuel left, without charging it. Queries need only this check.
-    ///
-    /// # Errors
-    /// If the tenant has exhausted its fuel rate.
-    pub fn check_fuel(&self, now: impl Fn() -> Duration) -> Result<(), RateExceeded> {
+    pub(super) fn check_fuel(
+        &self,
+        traffic: Traffic,
+        now: impl Fn() -> Duration,
+    ) -> Result<(), RateExceeded> {
         let exceeded = |retry_after| RateExceeded {
             quota: "fuel_per_second",
             max: self.cluster_limits.fuel.load(Relaxed),
             retry_after,
         };
-        self.buckets.fuel.check(now).map_err(exceeded)
+        self.buckets.fuel.check(traffic, now).map_err(exceeded)
     }
 
-    /// Charges commands without an admission check, as for timers and session keep-alives, which are never
-    /// refused.
-    pub fn charge_commands(&self, count: u64) {
-        self.buckets.commands.charge(count);
+    /// Charges commands without an admission check.
+    pub fn charge_commands(&self, traffic: Traffic, count: u64) {
+        self.buckets.commands.charge(traffic, count);
     }
 
     /// Records the usage of applied commands or answered queries, and charges their fuel, which is known only
     /// afterwards.
-    pub fn record_usage(&self, commands: u64, fuel: u64) {
+    pub fn record_usage(&self, traffic: Traffic, commands: u64, fuel: u64) {
         self.buckets.commands.record_usage(commands);
         self.buckets.fuel.record_usage(fuel);
-        self.buckets.fuel.charge(fuel);
+        self.buckets.fuel.charge(traffic, fuel);
     }
 
     /// Returns and resets the usage since the last call, as per-second rates over `elapsed`.
@@ -163,13 +185,15 @@ mod tests {
             Rates { commands: Some(30), fuel: Some(900) },
             Rates { commands: Some(10), fuel: Some(300) },
         );
-        assert!((0..10).all(|_| meter.admit_command(|| SECOND).is_ok()));
-        let refused = meter.admit_command(|| SECOND).expect_err("the command rate is exhausted");
+        assert_eq!(meter.check_command(Traffic::Client, || SECOND), Ok(()));
+        meter.charge_commands(Traffic::Client, 10);
+        let refused =
+            meter.check_command(Traffic::Client, || SECOND).expect_err("the command rate is exhausted");
         assert_eq!((refused.quota, refused.max), ("commands_per_second", 30));
         assert!(!refused.retry_after.is_zero());
 
-        meter.record_usage(10, 600);
-        let refused = meter.check_fuel(|| SECOND).expect_err("the fuel rate is exhausted");
+        meter.record_usage(Traffic::Client, 10, 600);
+        let refused = meter.check_fuel(Traffic::Client, || SECOND).expect_err("the fuel rate is exhausted");
         let expected = RateExceeded { quota: "fuel_per_second", max: 900, retry_after: SECOND };
         assert_eq!(refused, expected);
         let RateUsage { used, was_limited } = meter.take_usage(SECOND).fuel;
@@ -190,15 +214,18 @@ mod tests {
     }
 
     #[test]
-    fn timers_and_keep_alives_count_toward_command_rate_without_being_limited_by_it() {
+    fn keep_alives_count_toward_command_rate_without_being_limited_by_it() {
         let meter = Meter::default();
         meter.set_rate_limits(
             Rates { commands: Some(10), fuel: None },
             Rates { commands: Some(10), fuel: None },
         );
-        assert_eq!(meter.check_fuel(|| SECOND), Ok(()));
-        assert_eq!(meter.admit_command(|| SECOND), Ok(()));
-        meter.charge_commands(500);
-        assert!(meter.admit_command(|| SECOND).is_err(), "the charges used up the clients' rate");
+        assert_eq!(meter.check_fuel(Traffic::Client, || SECOND), Ok(()));
+        assert_eq!(meter.check_command(Traffic::Client, || SECOND), Ok(()));
+        meter.charge_commands(Traffic::Client, 500);
+        assert!(
+            meter.check_command(Traffic::Client, || SECOND).is_err(),
+            "the charges used up the clients' rate"
+        );
     }
 }

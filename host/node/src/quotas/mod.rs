@@ -7,8 +7,10 @@
 //! commands from that entry on.
 
 mod allocator;
+mod enforcer;
 mod eviction;
 mod fullness;
+mod limiter;
 mod local_shares;
 mod management;
 mod measuring;
@@ -18,11 +20,12 @@ mod token_bucket;
 mod users;
 
 pub use allocator::QuotaAllocator;
-pub use eviction::Eviction;
-pub use fullness::{FullnessDecision, FullnessTracker, can_be_full};
-pub use local_shares::LocalShares;
+pub use enforcer::{LocalTenant, LocalTenants, QuotaEffect, QuotaEnforcer, ReplicaUsage};
+pub use fullness::can_be_full;
+pub use limiter::{Limiter, WritesInFlight};
 pub use management::{Admitted, ManagementQueue};
-pub use measuring::MeasurementSchedule;
+pub(crate) use measuring::{MeasurementSchedule, scan_interval};
 pub use meter::{Meter, RateExceeded};
 pub use throttling::{Load, update_throttling};
+pub use token_bucket::Traffic;
 pub use users::{USER_STREAMS_MAX, UserLimits};

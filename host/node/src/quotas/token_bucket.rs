@@ -1,4 +1,8 @@
 //! A lock-free token bucket that enforces one rate limit on one node.
+//!
+//! Each kind of [`Traffic`] may use the whole rate, and is sure of half of it. For that, each has its own balance
+//! beside the common one, and is admitted while either is positive. If timers run up a debt of ten minutes, for
+//! example, they wait for it to be repaid, while clients continue at half the rate.
 
 use quorate_types::RateUsage;
 use std::{
@@ -11,10 +15,21 @@ const UNLIMITED: u64 = u64::MAX;
 /// The balance is kept in thousandths of a token, so a rate of N tokens per second adds N to it every
 /// millisecond.
 const UNITS_PER_TOKEN: i64 = 1_000;
-/// The maximum debt, in seconds at the current rate. Any debt beyond that is forgiven.
-const DEBT_SECONDS_MAX: i64 = 60;
+/// The maximum debt of clients, in seconds at the current rate. Any debt beyond that is forgiven.
+const CLIENT_DEBT_SECONDS_MAX: i64 = 60;
+/// The same for all other balances. It is higher, because one entry can fire hundreds of timers.
+const DEBT_SECONDS_MAX: i64 = 3_600;
 /// The shortest retry delay that is returned. After a shorter one, the bucket would still be almost empty.
 const RETRY_DELAY_MIN_MS: u64 = 50;
+
+/// The origin of a tenant's work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Traffic {
+    /// Commands and queries of clients.
+    Client,
+    /// Timers, messages and calls, which plugins start themselves.
+    Plugin,
+}
 
 /// A lock-free token bucket for one resource (commands or fuel) on this node.
 ///
@@ -30,6 +45,8 @@ pub(super) struct TokenBucket {
     rate: AtomicU64,
     /// The balance in thousandths of a token. A negative balance is debt.
     balance: AtomicI64,
+    /// The balance of each kind of `Traffic`, which is charged twice the cost, and so allows half the rate.
+    own_balances: [AtomicI64; 2],
     /// The monotonic time of the last refill, in milliseconds.
     refilled_at_ms: AtomicU64,
 }
@@ -41,6 +58,7 @@ impl Default for TokenBucket {
             was_limited: AtomicBool::new(false),
             rate: AtomicU64::new(UNLIMITED),
             balance: AtomicI64::new(0),
+            own_balances: Default::default(),
             refilled_at_ms: AtomicU64::new(0),
         }
     }
@@ -56,13 +74,13 @@ impl TokenBucket {
     ///
     /// # Errors
     /// Returns the delay after which to retry if the bucket is empty.
-    pub(super) fn check(&self, now: impl FnOnce() -> Duration) -> Result<(), Duration> {
+    pub(super) fn check(&self, traffic: Traffic, now: impl FnOnce() -> Duration) -> Result<(), Duration> {
         let rate = self.rate.load(Relaxed);
         if rate == UNLIMITED {
             return Ok(());
         }
         self.refill(rate, now());
-        let balance = self.balance.load(Relaxed);
+        let balance = self.balance.load(Relaxed).max(self.own_balances[traffic as usize].load(Relaxed));
         if balance > 0 {
             return Ok(());
         }
@@ -72,10 +90,13 @@ impl TokenBucket {
     }
 
     /// Deducts `amount` tokens, even if that makes the balance negative.
-    pub(super) fn charge(&self, amount: u64) {
+    pub(super) fn charge(&self, traffic: Traffic, amount: u64) {
         if self.rate.load(Relaxed) != UNLIMITED {
             let cost = to_i64_saturating(amount).saturating_mul(UNITS_PER_TOKEN);
-            self.update_balance(|balance| balance.saturating_sub(cost));
+            update(&self.balance, |balance| balance.saturating_sub(cost));
+            update(&self.own_balances[traffic as usize], |balance| {
+                balance.saturating_sub(cost.saturating_mul(2))
+            });
         }
     }
 
@@ -104,14 +125,27 @@ impl TokenBucket {
         }
         let gained = to_i64_saturating((now_ms - refilled_at_ms).saturating_mul(rate));
         let capacity = to_i64_saturating(rate).saturating_mul(UNITS_PER_TOKEN);
-        let balance_min = capacity.saturating_mul(-DEBT_SECONDS_MAX);
-        self.update_balance(|balance| balance.max(balance_min).saturating_add(gained).min(capacity));
+        let refill = |balance: &AtomicI64, debt_seconds_max: i64| {
+            let balance_min = capacity.saturating_mul(-debt_seconds_max);
+            update(balance, |balance| balance.max(balance_min).saturating_add(gained).min(capacity));
+        };
+        refill(&self.balance, DEBT_SECONDS_MAX);
+        let is_repaid = self.balance.load(Relaxed) > 0;
+        for (balance, debt_seconds_max) in
+            self.own_balances.iter().zip([CLIENT_DEBT_SECONDS_MAX, DEBT_SECONDS_MAX])
+        {
+            refill(balance, debt_seconds_max);
+            // Using the half that nobody else wanted leaves no debt.
+            if is_repaid {
+                balance.fetch_max(0, Relaxed);
+            }
+        }
     }
+}
 
-    fn update_balance(&self, change: impl Fn(i64) -> i64) {
-        // This cannot fail, because the closure always returns `Some`.
-        let _ = self.balance.fetch_update(Relaxed, Relaxed, |balance| Some(change(balance)));
-    }
+fn update(balance: &AtomicI64, change: impl Fn(i64) -> i64) {
+    // This cannot fail, because the closure always returns `Some`.
+    let _ = balance.fetch_update(Relaxed, Relaxed, |balance| Some(change(balance)));
 }
 
 fn to_i64_saturating(amount: u64) -> i64 {
@@ -137,8 +171,8 @@ mod tests {
     fn count_admitted(bucket: &TokenBucket, from_ms: u64, until_ms: u64) -> u64 {
         let mut admitted = 0;
         for ms in from_ms..until_ms {
-            while bucket.check(at(ms)).is_ok() {
-                bucket.charge(1);
+            while bucket.check(Traffic::Client, at(ms)).is_ok() {
+                bucket.charge(Traffic::Client, 1);
                 admitted += 1;
             }
         }
@@ -158,19 +192,36 @@ mod tests {
     #[test]
     fn debt_is_repaid_before_further_requests() {
         let bucket = bucket_with_rate(100);
-        assert_eq!(bucket.check(at(0)), Ok(()));
-        bucket.charge(350);
-        assert_eq!(bucket.check(at(0)), Err(Duration::from_millis(2_500)));
-        assert!(bucket.check(at(2_500)).is_err() && bucket.check(at(2_501)).is_ok());
+        assert_eq!(bucket.check(Traffic::Client, at(0)), Ok(()));
+        bucket.charge(Traffic::Client, 350);
+        assert_eq!(bucket.check(Traffic::Client, at(0)), Err(Duration::from_millis(2_500)));
+        assert!(
+            bucket.check(Traffic::Client, at(2_500)).is_err()
+                && bucket.check(Traffic::Client, at(2_501)).is_ok()
+        );
+    }
+
+    #[test]
+    fn costly_timers_and_cheap_commands_each_get_half_of_the_rate() {
+        let (bucket, mut used) = (bucket_with_rate(100), [0_u64; 2]);
+        for ms in (0..10_000_000).step_by(100) {
+            for (traffic, cost) in [(Traffic::Plugin, 10_000), (Traffic::Client, 5)] {
+                while bucket.check(traffic, at(ms)).is_ok() {
+                    bucket.charge(traffic, cost);
+                    used[traffic as usize] += cost;
+                }
+            }
+        }
+        assert!(used.iter().all(|used| used.abs_diff(500_000) <= 10_000), "{used:?}");
     }
 
     #[test]
     fn debt_is_capped_at_one_minute() {
         let bucket = bucket_with_rate(10);
-        assert_eq!(bucket.check(at(0)), Ok(()));
-        bucket.charge(1_000_000);
+        assert_eq!(bucket.check(Traffic::Client, at(0)), Ok(()));
+        bucket.charge(Traffic::Client, 1_000_000);
         count_admitted(&bucket, 1, 2);
-        let wait = bucket.check(at(2)).expect_err("the bucket is still in debt");
+        let wait = bucket.check(Traffic::Client, at(2)).expect_err("the bucket is still in debt");
         assert!(wait <= Duration::from_secs(60), "{wait:?}");
     }
 
@@ -178,10 +229,14 @@ mod tests {
     fn unlimited_bucket_never_refuses_or_accrues_debt() {
         let bucket = TokenBucket::default();
         bucket.record_usage(9);
-        bucket.charge(u64::MAX);
-        assert_eq!(bucket.check(|| panic!("the clock must not be read")), Ok(()));
+        bucket.charge(Traffic::Client, u64::MAX);
+        assert_eq!(bucket.check(Traffic::Client, || panic!("the clock must not be read")), Ok(()));
         assert_eq!(bucket.take_usage(Duration::from_secs(3)), RateUsage { used: 3, was_limited: false });
         bucket.set_rate(Some(5));
-        assert_eq!(bucket.check(at(0)), Ok(()), "charges from before the limit do not count");
+        assert_eq!(
+            bucket.check(Traffic::Client, at(0)),
+            Ok(()),
+            "charges from before the limit do not count"
+        );
     }
 }

@@ -11,9 +11,9 @@ mod reconciling;
 mod tests;
 mod throttle;
 
-pub use measuring::{RangeSize, SizeChecks};
+pub use measuring::{SizeChecks, is_oversized, is_size_stale};
 pub use reconciling::deletion_waits_for;
-pub use throttle::{Throttle, WriteAdmission};
+pub use throttle::Throttle;
 
 use crate::LeadingReplica;
 use quorate_catalog::{CatalogState, Change, ShardedGroup};

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use quorate_catalog::{RangeChange, RangeNodes, RangePolicyEdit, ReshardingGoal};
 use quorate_consensus::Configuration;
 use quorate_replica::{
-    Command, EntryBody,
+    Command, EntryBody, StoredSize,
     in_memory::{InMemoryReplica, MemoryDisk},
     ports::Outcome,
 };
@@ -288,7 +288,11 @@ fn an_emptied_range_is_deleted_once_its_sessions_have_expired() {
 fn range_size_is_measured_when_it_may_have_crossed_a_threshold() {
     let (world, mut checks) = (World::new(), SizeChecks::default());
     let mut is_due = |seconds, written_mib: u64| {
-        let size = RangeSize { measured: 800 << 20, written: written_mib << 20, is_outdated: false };
+        let size = StoredSize {
+            plugin_bytes: 800 << 20,
+            unverified_bytes: written_mib << 20,
+            ..StoredSize::default()
+        };
         checks.is_due(Duration::from_secs(seconds), world.sharded(), LOWER, size)
     };
     assert_eq!([is_due(1, 200), is_due(2, 300), is_due(3, 300)], [false, true, false]);
@@ -298,13 +302,17 @@ fn range_size_is_measured_when_it_may_have_crossed_a_threshold() {
 #[test]
 fn range_size_is_stale_after_keys_moved_or_if_it_may_have_passed_the_threshold() {
     let (world, mut range) = (World::new(), RangeState::default());
-    let is_stale = |range: &RangeState, written_mib: u64, measured_index| {
-        let size = RangeSize { measured: 800 << 20, written: written_mib << 20, is_outdated: false };
-        size.is_stale(world.sharded(), range, measured_index)
+    let is_stale = |range: &RangeState, written_mib: u64, is_outdated| {
+        let size = StoredSize {
+            plugin_bytes: 800 << 20,
+            unverified_bytes: written_mib << 20,
+            ..StoredSize::default()
+        };
+        is_size_stale(world.sharded(), range, StoredSize { is_outdated, ..size })
     };
-    assert_eq!([is_stale(&range, 200, 5), is_stale(&range, 300, 5)], [false, true]);
+    assert_eq!([is_stale(&range, 200, false), is_stale(&range, 300, false)], [false, true]);
     range.progress.resharding = 1;
-    assert!(is_stale(&range, 0, 5), "keys are moving");
-    (range.closed_through, range.resized_at_index) = (1, 9);
-    assert_eq!([is_stale(&range, 0, 8), is_stale(&range, 0, 9)], [true, false]);
+    assert!(is_stale(&range, 0, false), "keys are moving");
+    range.closed_through = 1;
+    assert_eq!([is_stale(&range, 0, true), is_stale(&range, 0, false)], [true, false]);
 }

@@ -1,14 +1,19 @@
 //! Slows the writers of a range that grows faster than it can be split.
+//!
+//! Commands in flight are not part of the range's size yet, so the throttle bounds their bytes. With a threshold of
+//! 8 MiB, a range of 10 MiB admits 14 MiB of them. Above 16 MiB, it admits only a trickle until the split shrinks it.
 
-use super::RangeSize;
 use quorate_catalog::{CatalogState, ShardedGroup};
+use quorate_replica::StoredSize;
 use quorate_types::PlacementMode;
 use std::time::Duration;
 
 /// Writers are throttled above this multiple of the split threshold.
 const LIMIT_FACTOR: u64 = 2;
+/// Commands in flight may exceed the limit by `1 / IN_FLIGHT_DIVISOR` of it.
+const IN_FLIGHT_DIVISOR: u64 = 2;
 /// The lowest size at which writers are throttled. A smaller range needs no protection, and overwrites would
-/// make it measure its size all the time.
+/// make a memory machine measure its size all the time.
 const LIMIT_BYTES_MIN: u64 = 4 << 20;
 /// Throttling ends if no keys have moved for this long. A split that cannot start must not cause an outage.
 const STALL_TIMEOUT_MS: u64 = 20_000;
@@ -16,16 +21,6 @@ const STALL_TIMEOUT_MS: u64 = 20_000;
 const TRICKLE_DIVISOR: u64 = 4;
 /// The shortest time between two requests for a measurement.
 const MEASUREMENT_INTERVAL_MIN: Duration = Duration::from_millis(250);
-
-/// Whether a range's leader admits commands for the plugin.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WriteAdmission {
-    Admitted,
-    /// `measure` requests a size measurement, because overwrites also count as growth until the next one.
-    Refused {
-        measure: bool,
-    },
-}
 
 /// The throttle of one range at its leader. Times are monotonic.
 #[derive(Debug, Default)]
@@ -69,35 +64,42 @@ impl Throttle {
         self.excess.is_some()
     }
 
-    /// Decides whether to admit the next commands. `range` returns the range's generation and size, and is
-    /// called only if needed.
-    pub fn check(
+    /// Returns the size of the commands in flight from which further ones are refused, or `None` if there is no limit.
+    /// `range` returns the range's generation and size. Both functions are called only if needed.
+    pub fn in_flight_bytes_max(
         &mut self,
         now: impl FnOnce() -> Duration,
-        range: impl FnOnce() -> (u64, RangeSize),
-    ) -> WriteAdmission {
+        range: impl FnOnce() -> (u64, StoredSize),
+    ) -> Option<u64> {
         let earlier = self.excess.take();
-        let Some(limit) = self.limit_bytes else { return WriteAdmission::Admitted };
+        let limit = self.limit_bytes?;
         let (generation, size) = range();
-        let bytes = size.measured.saturating_add(size.written);
-        let earlier = earlier.filter(|excess| excess.generation == generation);
+        let bytes =
+            size.plugin_bytes.saturating_add(if size.follows_entries { 0 } else { size.unverified_bytes });
+        let current = earlier.filter(|excess| excess.generation == generation);
         if bytes <= limit {
-            // Overwrites pass the limit again after each measurement. That must not restart the wait for a split.
-            self.excess = earlier.filter(|_| size.measured > limit / LIMIT_FACTOR);
-            return WriteAdmission::Admitted;
+            // A memory machine's overwrites pass the limit again after each measurement. That must not restart the wait
+            // for a split.
+            self.excess = current.filter(|_| size.plugin_bytes > limit / LIMIT_FACTOR);
+            return Some((limit - bytes).saturating_add(limit / IN_FLIGHT_DIVISOR));
         }
         let now = now();
-        let excess = *self.excess.insert(earlier.unwrap_or(Excess { since: now, generation, bytes }));
+        // The baseline never rises, or each small slice that leaves would let a large command in.
+        let baseline = earlier.map_or(bytes, |excess| excess.bytes.min(bytes));
+        let excess =
+            *self.excess.insert(current.unwrap_or(Excess { since: now, generation, bytes: baseline }));
         let waited_ms = u64::try_from(now.saturating_sub(excess.since).as_millis()).unwrap_or(u64::MAX);
         let trickle = (limit / TRICKLE_DIVISOR / STALL_TIMEOUT_MS).saturating_mul(waited_ms);
-        if waited_ms >= STALL_TIMEOUT_MS || bytes < excess.bytes.saturating_add(trickle) {
-            return WriteAdmission::Admitted;
-        }
-        let measure = !size.is_accurate() && now >= self.measure_at;
-        if measure {
+        (waited_ms < STALL_TIMEOUT_MS).then(|| excess.bytes.saturating_add(trickle).saturating_sub(bytes))
+    }
+
+    /// Whether to measure a range that has refused a command, because overwrites may have been taken for growth.
+    pub fn should_measure(&mut self, now: Duration, size: StoredSize) -> bool {
+        let is_due = self.is_active() && !size.is_accurate() && now >= self.measure_at;
+        if is_due {
             self.measure_at = now + MEASUREMENT_INTERVAL_MIN;
         }
-        WriteAdmission::Refused { measure }
+        is_due
     }
 }
 
@@ -110,18 +112,26 @@ mod tests {
     #[test]
     fn writes_are_throttled_during_split_and_unthrottled_if_split_stalls() {
         let mut throttle = Throttle { limit_bytes: Some(80 * MIB), ..Throttle::default() };
-        let mut check = |second, generation, measured, written| {
-            let size = RangeSize { measured: measured * MIB, written: written * MIB, is_outdated: false };
-            throttle.check(|| Duration::from_secs(second), || (generation, size))
+        let mut admitted_mib = |second, generation, measured, written| {
+            let size = StoredSize {
+                plugin_bytes: measured * MIB,
+                unverified_bytes: written * MIB,
+                ..StoredSize::default()
+            };
+            throttle
+                .in_flight_bytes_max(|| Duration::from_secs(second), || (generation, size))
+                .map(|bytes| bytes.div_ceil(MIB))
         };
-        let refused = WriteAdmission::Refused { measure: false };
-        assert_eq!(check(1, 1, 40, 40), WriteAdmission::Admitted);
-        assert_eq!(check(2, 1, 40, 41), WriteAdmission::Refused { measure: true });
-        assert_eq!(check(2, 1, 40, 41), refused);
-        assert_eq!([check(5, 1, 81, 2), check(5, 1, 81, 4)], [WriteAdmission::Admitted, refused]);
-        assert_eq!([check(21, 2, 150, 0), check(40, 2, 170, 0)], [refused; 2], "a slice has left");
-        assert_eq!(check(41, 2, 500, 0), WriteAdmission::Admitted);
-        assert_eq!([check(42, 2, 78, 0), check(43, 2, 78, 3)], [WriteAdmission::Admitted; 2], "overwrites");
-        assert_eq!([check(44, 2, 30, 0), check(45, 2, 90, 0)], [WriteAdmission::Admitted, refused]);
+        assert_eq!([admitted_mib(1, 1, 10, 0), admitted_mib(1, 1, 40, 40)], [Some(110), Some(40)]);
+        assert_eq!(admitted_mib(2, 1, 40, 41), Some(0));
+        assert_eq!([admitted_mib(5, 1, 81, 2), admitted_mib(5, 1, 81, 4)], [Some(1), Some(0)]);
+        assert_eq!(
+            [admitted_mib(21, 2, 150, 0), admitted_mib(40, 2, 150, 0)],
+            [Some(0); 2],
+            "a slice has left"
+        );
+        assert_eq!(admitted_mib(41, 2, 500, 0), None);
+        assert_eq!([admitted_mib(42, 2, 78, 0), admitted_mib(43, 2, 78, 3)], [Some(42), None], "overwrites");
+        assert_eq!([admitted_mib(44, 2, 30, 0), admitted_mib(45, 2, 90, 0)], [Some(90), Some(0)]);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::Task;
 use crate::{
-    ports::{Outcome, SentMessage, Trap, TrapKind},
+    ports::{Outcome, QuotaFull, SentMessage, Trap, TrapKind},
     range::RangeGate,
     tables::{Messages, Outbox, RetentionRefusal, TableRows},
 };
@@ -74,6 +74,7 @@ pub(super) fn finish(
 pub(super) fn refuse_sends(
     outbox: &Outbox,
     gate: &RangeGate,
+    full: Option<QuotaFull>,
     task: &Task,
     sent: &[SentMessage],
 ) -> Option<Outcome> {
@@ -88,6 +89,7 @@ pub(super) fn refuse_sends(
         Task::Timer(_) => None,
         _ if task.is_answer() => not_allowed("`answered` must not send messages".to_owned()),
         Task::Message(_) => (fill_percent >= 100).then(|| Outcome::Message(OutcomeKind::Refused.into())),
+        _ if full.is_some_and(|full| !full.admits_messages(outbox.bytes())) => Some(Outcome::Full),
         _ => (fill_percent >= CLIENT_FILL_PERCENT_MAX).then(|| RetentionRefusal::OutboxFull.into()),
     }
 }

@@ -3,7 +3,7 @@
 use super::{Task, messages};
 use crate::{
     ReplicaFault, ReplicaStart,
-    ports::{AppliedPoint, Call, GroupLimits, HostFault, Outcome},
+    ports::{AppliedPoint, Call, GroupLimits, HostFault, Outcome, QuotaFull},
     range::RangeGate,
     refuse_user,
     tables::{
@@ -26,6 +26,7 @@ pub(crate) struct EntryTables {
     bytes_before: u64,
     /// The free space in the event stream, not counting `page`.
     free_bytes: u64,
+    full: Option<QuotaFull>,
 }
 
 pub(super) fn tables_fault(fault: HostFault) -> ReplicaFault {
@@ -64,7 +65,7 @@ impl EntryTables {
             events.discard(&mut writer).map_err(tables_fault)?;
         }
         let (gate, page) = (RangeGate::from_point(point), OpenPage::default());
-        Ok(Self { entry, gate, writer, page, bytes_before, free_bytes })
+        Ok(Self { entry, gate, writer, page, bytes_before, free_bytes, full: point.full })
     }
 
     /// Returns whether the next call may emit events. Its events may exceed the limit, so that any command
@@ -92,7 +93,7 @@ impl EntryTables {
         {
             Some(refusal.into())
         } else if self.may_emit() || call.events.is_empty() {
-            messages::refuse_sends(&tables.messages.outbox, &self.gate, task, &call.messages)
+            messages::refuse_sends(&tables.messages.outbox, &self.gate, self.full, task, &call.messages)
         } else {
             Some(RetentionRefusal::StreamFull { bytes_max: limits.event_retention_bytes_max }.into())
         };

@@ -2,7 +2,7 @@
 
 use super::apply_instance::LogCalls;
 use crate::{
-    CommittedEntry, Overlay, ReplicaStart, bounds,
+    CommittedEntry, MessageAnswer, Overlay, ReplicaStart, bounds,
     ports::{Call, GroupLimits, HostFault, Outcome, PendingTimers, Trap, TrapKind},
     refuse_user,
 };
@@ -141,8 +141,15 @@ impl<'a> Task<'a> {
     }
 
     /// Whether the task reports the outcome of a message.
-    pub(super) fn is_answer(&self) -> bool {
-        matches!(self, Self::Message(MessageCommand { action: MessageAction::Answer(_), .. }))
+    pub(crate) fn is_answer(&self) -> bool {
+        self.answer().is_some()
+    }
+
+    pub(crate) fn answer(&self) -> Option<&'a MessageAnswer> {
+        match *self {
+            Self::Message(MessageCommand { action: MessageAction::Answer(answer), .. }) => Some(answer),
+            _ => None,
+        }
     }
 
     /// Returns the input of the plugin's `apply` function, if the task calls it.

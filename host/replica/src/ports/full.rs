@@ -12,6 +12,9 @@ const RESERVE_BYTES_MIN: i64 = 1 << 20;
 const RETAINED_PER_DELETED_PAIR_BYTES: u64 = 4 << 10;
 const RETAINED_PER_FREED_BYTE: u64 = 2;
 
+/// Clients' commands can send messages only while the outbox of a full group is smaller than this.
+const OUTBOX_BYTES_MAX: u64 = 256 << 10;
+
 /// The state of a full group: one whose tenant has reached its quota, and which accepts only commands that do
 /// not grow it. Like all of [`AppliedPoint`], it is replicated.
 ///
@@ -27,6 +30,9 @@ pub struct QuotaFull {
     pub bytes: u64,
     /// An upper bound on the state's growth since the group became full, in bytes. Negative if it has shrunk.
     pub growth_bytes: i64,
+    /// Whether the rules of level 18 apply: outcomes of messages may use the reserve, while clients' new messages and
+    /// migrations are limited.
+    pub covers_messages: bool,
 }
 
 /// A command's net effect on the size of a store.
@@ -44,24 +50,53 @@ impl QuotaFull {
     /// Creates the state of a group that has just become full, at a size of `bytes`.
     #[must_use]
     pub fn new(bytes: u64) -> Self {
-        Self { bytes, growth_bytes: 0 }
+        Self { bytes, growth_bytes: 0, covers_messages: false }
+    }
+
+    /// Returns the state of a memory machine whose size is taken again at its next call.
+    pub(crate) fn unmeasured(self) -> Self {
+        Self { bytes: 0, growth_bytes: 0, ..self }
+    }
+
+    fn reserve_bytes(&self) -> i64 {
+        (i64::try_from(self.bytes).unwrap_or(i64::MAX) / RESERVE_DIVISOR).max(RESERVE_BYTES_MIN)
+    }
+
+    /// Whether the outcome of a message may grow the group by `bytes`, after subtracting the message. Outcomes leave
+    /// half of the reserve to the timers that process and delete them.
+    pub(crate) fn admits_outcome(&self, bytes: i64) -> bool {
+        self.covers_messages && (bytes <= 0 || self.growth_bytes < self.reserve_bytes() / 2)
+    }
+
+    /// Whether a client's command may add messages to an outbox of this size.
+    pub(crate) fn admits_messages(&self, outbox_bytes: u64) -> bool {
+        !self.covers_messages || outbox_bytes < OUTBOX_BYTES_MAX
+    }
+
+    /// Returns whether a migration that grows the store by `bytes` fits into the reserve, and if so accounts for it.
+    pub(crate) fn admit_migration(&mut self, bytes: i64) -> bool {
+        let growth_bytes = self.growth_bytes.saturating_add(bytes);
+        let is_admitted = bytes <= 0 || growth_bytes <= self.reserve_bytes();
+        if is_admitted {
+            self.growth_bytes = growth_bytes;
+        }
+        is_admitted
     }
 
     /// Returns whether the reserve for growth beyond the quota is used up. Commands then cannot grow the
     /// state at all, and timers stay pending.
     #[must_use]
     pub fn is_exhausted(&self) -> bool {
-        let reserve = i64::try_from(self.bytes).unwrap_or(i64::MAX) / RESERVE_DIVISOR;
-        self.growth_bytes >= reserve.max(RESERVE_BYTES_MIN)
+        self.growth_bytes >= self.reserve_bytes()
     }
 
-    /// Returns whether a call's changes may be kept, and if so accounts for them. A timer's changes are
-    /// always kept.
-    pub(crate) fn admit(&mut self, growth: &StoreGrowth, is_timer: bool) -> bool {
+    /// Returns whether a call's changes may be kept, and if so accounts for them. A call that `uses_reserve`,
+    /// such as a timer, is always kept.
+    pub(crate) fn admit(&mut self, growth: &StoreGrowth, uses_reserve: bool) -> bool {
         let adds_no_pairs = growth.pairs <= 0;
         let is_small_update =
             growth.bytes <= GROWTH_PER_PAIR_MAX.saturating_mul(growth.written) && !self.is_exhausted();
-        let is_admitted = is_timer || adds_no_pairs && (growth.bytes <= 0 || is_small_update);
+        let is_admitted = uses_reserve || adds_no_pairs && (growth.bytes <= 0 || is_small_update);
         if is_admitted {
             self.growth_bytes = self.growth_bytes.saturating_add(growth.bytes);
         }
@@ -78,7 +113,7 @@ impl QuotaFull {
         !self.is_exhausted() || bytes as u64 <= allowance
     }
 
-    /// Accounts for a change in the size of the events and idempotency keys on disk.
+    /// Accounts for a change in the size of the messages, and of the events and idempotency keys on disk.
     pub(crate) fn add_retained(&mut self, bytes_before: u64, bytes_after: u64) {
         self.growth_bytes =
             self.growth_bytes.saturating_add(bytes_after.wrapping_sub(bytes_before).cast_signed());
@@ -88,12 +123,12 @@ impl QuotaFull {
     /// bytes.
     ///
     /// The host cannot see inside the heap, so a command may use any memory that the machine has, or had when
-    /// the tenant reached its quota. Timers may also use the reserve for growth beyond the quota.
-    pub(crate) fn admit_memory(&mut self, before: u64, after: u64, is_timer: bool) -> bool {
+    /// the tenant reached its quota. A call that `uses_reserve`, such as a timer, may use more.
+    pub(crate) fn admit_memory(&mut self, before: u64, after: u64, uses_reserve: bool) -> bool {
         if self.bytes == 0 {
             self.bytes = before;
         }
-        let is_admitted = is_timer || after <= before.max(self.bytes);
+        let is_admitted = uses_reserve || after <= before.max(self.bytes);
         let resulting_bytes = if is_admitted { after } else { before };
         self.growth_bytes = resulting_bytes.cast_signed().saturating_sub(self.bytes.cast_signed());
         is_admitted

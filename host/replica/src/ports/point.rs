@@ -155,7 +155,11 @@ impl AppliedPoint {
             freeze_after: self.poison.freeze_after,
             traps_in_a_row: self.poison.traps_in_a_row,
             frozen_at: self.poison.frozen_at,
-            full: self.full.map(|full| StoredFull { bytes: full.bytes, grown: full.growth_bytes }),
+            full: self.full.map(|full| StoredFull {
+                bytes: full.bytes,
+                grown: full.growth_bytes,
+                covers_messages: full.covers_messages,
+            }),
             attested: self
                 .attested
                 .map(|attested| StoredAttested { index: attested.index, digest: attested.digest.0.to_vec() }),
@@ -218,7 +222,11 @@ impl AppliedPoint {
                 traps_in_a_row: stored.traps_in_a_row,
                 frozen_at: stored.frozen_at,
             },
-            full: stored.full.map(|full| QuotaFull { bytes: full.bytes, growth_bytes: full.grown }),
+            full: stored.full.map(|full| QuotaFull {
+                bytes: full.bytes,
+                growth_bytes: full.grown,
+                covers_messages: full.covers_messages,
+            }),
         })
     }
 }
@@ -284,6 +292,9 @@ struct StoredFull {
     bytes: u64,
     #[prost(sint64, tag = "2")]
     grown: i64,
+    /// Written since protocol level 18.
+    #[prost(bool, tag = "3")]
+    covers_messages: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -394,7 +405,7 @@ mod tests {
                 failure: Some("it trapped".into()),
             })),
             poison: Poison { freeze_after: 3, traps_in_a_row: 4, frozen_at: Some(5) },
-            full: Some(QuotaFull { bytes: 9, growth_bytes: -1 }),
+            full: Some(QuotaFull { bytes: 9, growth_bytes: -1, covers_messages: true }),
             attested: Some(Attested { index: 5, digest: StateDigest([8; 32]) }),
             tables: Sessions::empty(8).into(),
             range: Some(Arc::default()),

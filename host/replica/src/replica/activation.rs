@@ -116,10 +116,10 @@ impl Replica {
                 point.poison.set_threshold(entry.index, *traps);
                 self.finish_order(point, digest)
             }
-            Order::Full { bytes } => {
+            Order::Full { bytes, covers_messages } => {
                 // A memory machine may have no instance now, so its size is measured at its next call.
                 let bytes = if matches!(self.machine, Machine::Store(_)) { *bytes } else { 0 };
-                point.full.get_or_insert(QuotaFull::new(bytes));
+                point.full.get_or_insert(QuotaFull::new(bytes)).covers_messages |= covers_messages;
                 self.finish_order(point, digest)
             }
             Order::Room => {
@@ -142,10 +142,12 @@ impl Replica {
     }
 
     /// Writes an entry's store changes together with its applied point. Does nothing for a memory machine.
-    pub(super) fn commit(&self, changes: StoreChanges, point: &AppliedPoint) -> Result<(), ReplicaFault> {
+    pub(super) fn commit(&mut self, changes: StoreChanges, point: &AppliedPoint) -> Result<(), ReplicaFault> {
         match self.machine {
             Machine::Memory(_) => Ok(()),
             Machine::Store(_) => {
+                let counted = self.size.count_changes(self.start.state.as_ref(), &changes, point);
+                counted.map_err(ReplicaFault::context("counting the changes of an entry"))?;
                 let committed = self.start.state.commit(changes, point);
                 committed.map_err(ReplicaFault::context("committing an entry"))
             }
@@ -193,7 +195,7 @@ impl Replica {
                 after.poison.unfreeze();
                 if matches!(self.machine, Machine::Memory(_)) {
                     // The new plugin needs a different amount of memory for the same state.
-                    after.full = after.full.map(|_| QuotaFull::new(0));
+                    after.full = after.full.map(QuotaFull::unmeasured);
                 }
                 let outgoing = point.range.as_ref().and_then(|range| range.outgoing.as_ref());
                 if outgoing.is_some_and(|slice| slice.state_version != next.state_version()) {
@@ -291,12 +293,11 @@ impl Replica {
             }
             Machine::Memory(machine) => {
                 let migrated = machine.migrate(&self.start, &next, migration, after, &mut self.growth)?;
-                migrated.map(|snapshot| (StoreChanges::default(), Some(snapshot)))
+                migrated
+                    .map(|snapshot| (StoreChanges::default(), Some(snapshot)))
+                    .map_err(|failure| failure.to_string())
             }
         };
-        Ok(match migrated {
-            Ok((changes, snapshot)) => Ok(MigrationOutput { next, changes, snapshot }),
-            Err(failure) => Err(failure.to_string()),
-        })
+        Ok(migrated.map(|(changes, snapshot)| MigrationOutput { next, changes, snapshot }))
     }
 }

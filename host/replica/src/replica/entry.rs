@@ -30,7 +30,7 @@ impl Replica {
             },
             result => result,
         };
-        self.stop_on_fault(result)
+        self.stop_on_fault(result).inspect(|result| self.count_memory_entry(entry, result))
     }
 
     fn apply_next(&mut self, entry: &CommittedEntry) -> Result<EntryResult, ReplicaFault> {
@@ -128,6 +128,12 @@ impl Replica {
         digest.add_tables(&point.tables, &changes.rows, execution);
         if let Some(full) = point.full.as_mut().filter(|_| point.tables.is_on_disk()) {
             full.add_retained(self.applied.tables.retained_bytes(), point.tables.retained_bytes());
+        } else if let Some(full) = point
+            .full
+            .as_mut()
+            .filter(|full| full.covers_messages && matches!(self.machine, Machine::Store(_)))
+        {
+            full.add_retained(self.applied.tables.messages.bytes(), point.tables.messages.bytes());
         }
         let checkpoint = match &mut self.machine {
             Machine::Store(_) => {
@@ -155,11 +161,7 @@ impl Replica {
             EntryBody::Commands { .. } => self.unattested_entries += 1,
             EntryBody::Timers { .. } => {
                 self.unattested_entries += 1;
-                let calls = u64::try_from(calls).unwrap_or(u64::MAX);
-                self.growth.commands += calls;
-                // Count each timer as one byte: timers change the state too, and the state's size is measured
-                // again only if the byte count has grown.
-                self.growth.bytes += calls;
+                self.growth.commands += u64::try_from(calls).unwrap_or(u64::MAX);
             }
             _ => {}
         }

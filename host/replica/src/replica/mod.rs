@@ -9,6 +9,7 @@ mod entry;
 mod memory;
 mod resharding;
 mod shared_view;
+mod size;
 mod snapshots;
 mod start;
 mod store;
@@ -27,6 +28,7 @@ use crate::{
     checkpoint_policy::{CheckpointPolicy, LogGrowth},
     overlay::EmptyRangeCache,
     ports::{AppliedPoint, EmptyView, GroupLimits, HostFault, Plugin, StateSize, StateStore, StoreView},
+    stored_size::SizeCounter,
 };
 pub(crate) use memory::MemoryPoint;
 #[cfg(test)]
@@ -50,6 +52,7 @@ pub struct Replica {
     view: SharedView,
     /// The growth of the log since the last checkpoint, snapshot or size measurement.
     growth: LogGrowth,
+    size: SizeCounter,
     /// The state's size, as last recorded in the state store.
     recorded_size: Option<StateSize>,
     /// The log may be compacted up to this index, whether or not a local snapshot covers it.
@@ -106,7 +109,8 @@ impl Replica {
             ..LogGrowth::default()
         };
         let (applied, view) = (Arc::new(applied), SharedView::default());
-        Ok(Self {
+        let mut replica = Self {
+            size: SizeCounter::default(),
             checkpoint_policy: start.checkpoint_policy,
             start,
             applied,
@@ -119,7 +123,9 @@ impl Replica {
             timer_traps: TimerTraps::default(),
             stop_cause: None,
             changed: None,
-        })
+        };
+        replica.restart_count()?;
+        Ok(replica)
     }
 
     /// Returns the replica's index, digest and other metadata as of the last applied entry.

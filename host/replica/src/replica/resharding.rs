@@ -77,7 +77,12 @@ impl Replica {
             && previous.is_none_or(|previous| previous.generation != range.generation)
         {
             // Adopted state needs memory, which must not use up the reserve of a full group.
-            point.full = point.full.map(|_| QuotaFull::new(0));
+            point.full = point.full.map(QuotaFull::unmeasured);
+            match &call {
+                Some((SliceCall::Adopt { state }, _)) => self.size.add(state.len() as u64, 0),
+                Some(_) => self.size.add(0, range.outgoing.as_ref().map_or(0, |slice| slice.state_bytes)),
+                None => {}
+            }
             let in_entry = state_in_entry(entry).map(|_| SliceCall::Adopt { state: Bytes::new() });
             let call = call.map(|(call, reply)| (in_entry.unwrap_or(call), reply));
             let change = RangeChange { range: range.clone(), time_ms: point.time_ms, call };
@@ -85,6 +90,7 @@ impl Replica {
         }
         if range.resized_at_index == entry.index {
             (self.growth.is_resized, self.growth.last_slice_ms) = (true, None);
+            self.size.mark_outdated(entry.index);
         }
 
         digest.add_range(&range);

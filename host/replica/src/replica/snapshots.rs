@@ -29,7 +29,7 @@ impl Replica {
         if newest >= self.applied.index {
             return Ok(None);
         }
-        let snapshot = self.current_state()?;
+        let snapshot = self.begin_recount()?;
         self.growth = LogGrowth::default();
         Ok(snapshot)
     }
@@ -86,7 +86,7 @@ impl Replica {
         self.timer_traps = crate::TimerTraps::default();
         self.recorded_size = None;
         self.growth = LogGrowth::default();
-        Ok(())
+        self.restart_count()
     }
 
     /// Writes the state of a replica that has stopped on a fault as a snapshot, so that the fault can be

@@ -13,6 +13,7 @@ use crate::{
     },
     snapshot_source::open_snapshot,
     store_snapshot::load_pairs,
+    tables::Outbox,
 };
 use quorate_types::{Position, RangeState};
 use std::{mem, sync::Arc};
@@ -86,6 +87,7 @@ pub(super) fn execute(
         overlay: None,
         empty_ranges,
         full: point.full,
+        outbox: point.full.map(|_| point.tables.messages.outbox.clone()),
         reserves_host_keys: start.reserves_host_keys(point),
         range: point.range.clone(),
     };
@@ -124,6 +126,8 @@ struct StoreEntry<'a> {
     empty_ranges: &'a mut EmptyRangeCache,
     /// Restricts growth if the group's tenant has reached its storage quota.
     full: Option<QuotaFull>,
+    /// The outbox before the entry, if the group is full.
+    outbox: Option<Outbox>,
     /// Whether the events and idempotency keys are on disk, where the storage quota limits them.
     reserves_host_keys: bool,
     range: Option<Arc<RangeState>>,
@@ -139,7 +143,19 @@ impl StoreEntry<'_> {
         let growth = growth.map_err(ReplicaFault::context("measuring a command"))?;
         let retained =
             if self.reserves_host_keys { retained_bytes(task, &call, &self.start.limits) } else { 0 };
-        if full.admits_retained(&growth, retained) && full.admit(&growth, matches!(task, Task::Timer(_))) {
+        let answered = task
+            .answer()
+            .and_then(|answer| self.outbox.as_ref()?.get(&answer.destination, answer.number, &answer.origin));
+        let is_admitted_outcome = answered.is_some_and(|message| {
+            let freed = message.sent.command.len() + message.sent.tag.len();
+            full.admits_outcome(
+                growth.bytes.saturating_add_unsigned(retained as u64).saturating_sub_unsigned(freed as u64),
+            )
+        });
+        let uses_reserve = is_admitted_outcome || matches!(task, Task::Timer(_));
+        if (is_admitted_outcome || full.admits_retained(&growth, retained))
+            && full.admit(&growth, uses_reserve)
+        {
             return Ok(call);
         }
         let Call { fuel, logs, .. } = call;
@@ -217,20 +233,20 @@ impl EntryMachine for StoreEntry<'_> {
 }
 
 /// Migrates the state to the plugin of `next`, after its upgrade timer, which may change the timers of `point`.
-/// Returns the store changes, or the plugin's failure.
+/// Returns the store changes, or the reason for the failure.
 pub(super) fn migrate(
     previous: &ReplicaStart,
     next: &ReplicaStart,
     migration: StateMigration,
     point: &mut AppliedPoint,
-) -> Result<Result<StoreChanges, CallFailure>, ReplicaFault> {
+) -> Result<Result<StoreChanges, String>, ReplicaFault> {
     // Check that the plugin can start. Otherwise the entry would succeed, and every command after it would
     // trap. Upgrades under version 1 of the execution rules have always skipped this check, and their replay
     // must not change.
     let checks_start =
         migration == StateMigration::Reconfigure || !next.plugin.execution().depends_on_engine();
     if checks_start && let Some(trap) = next.start_instance(None)?.start_trap() {
-        return Ok(Err(CallFailure::Trapped(trap.clone())));
+        return Ok(Err(CallFailure::Trapped(trap.clone()).to_string()));
     }
     if migration == StateMigration::Reconfigure {
         return Ok(Ok(StoreChanges::default()));
@@ -239,14 +255,24 @@ pub(super) fn migrate(
     let view = next.plugin_view(point, view);
     let overlay = match fire_upgrade_timer(next, previous.plugin.requests_upgrade_timer(), point, view)? {
         Ok(overlay) => overlay,
-        Err(failure) => return Ok(Err(failure)),
+        Err(failure) => return Ok(Err(failure.to_string())),
     };
     let StateMigration::Migrate { from } = migration else { return Ok(Ok(overlay.into_changes())) };
     let migrated =
         ApplyInstance::start(next, point.range.as_ref())?.migrate_store(point.position(), from, overlay);
     let (migrated, mut overlay) = migrated.map_err(ReplicaFault::context("migrating the state"))?;
-    Ok(migrated.map(|()| {
-        overlay.commit_command();
-        overlay.into_changes()
-    }))
+    if let Err(failure) = migrated {
+        return Ok(Err(failure.to_string()));
+    }
+    if let Some(full) = point.full.as_mut().filter(|full| full.covers_messages) {
+        let bytes = overlay.command_growth().map_err(ReplicaFault::context("measuring a migration"))?.bytes;
+        if !full.admit_migration(bytes) {
+            return Ok(Err(format!(
+                "the migration adds {bytes} bytes, but the tenant has reached its storage quota: \
+                 delete data, or raise the quota"
+            )));
+        }
+    }
+    overlay.commit_command();
+    Ok(Ok(overlay.into_changes()))
 }

@@ -80,7 +80,7 @@ impl Replica {
     /// writing a snapshot that is due.
     pub fn begin_measurement(&mut self) -> Result<Option<StoreSnapshot>, ReplicaFault> {
         self.growth = LogGrowth::default();
-        self.current_state()
+        self.begin_recount()
     }
 
     /// Returns the state's size at its newest snapshot or measurement.

@@ -5,12 +5,11 @@ use crate::{
     Overlay,
     host_keys::HOST_KEY_PREFIX,
     ports::{HostFault, KeyRange, ScanRange, StateStore, StoreChanges},
+    stored_size::PAIR_FRAME_BYTES,
 };
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// The two lengths that precede a pair's key and value in a snapshot.
-const PAIR_FRAME_BYTES: usize = 8;
 /// Fewer keys are cheaper to look up one by one.
 const PREFETCHED_KEYS_MIN: usize = 2;
 

@@ -6,7 +6,7 @@ use crate::{
     in_memory::{CompiledPlugins, InMemoryReplica, MemoryDisk, MemorySnapshots, MemoryStore},
     ports::{
         ActivationRecord, ActivePlugin, AppliedPoint, GroupInfo, GroupLimits, HostFault, Instance, Plugin,
-        SnapshotHeader, Snapshots,
+        QuotaFull, SnapshotHeader, Snapshots,
     },
     testing::NativePlugin,
 };
@@ -334,4 +334,23 @@ fn replay_of_entries_stored_in_snapshot_skips_commands_refused_while_frozen() {
     assert_eq!(reply_text(&host.apply_one("add a 1")), "4");
     assert_eq!(host.fire_timers(2_000).len(), 1);
     assert_reproducible(&mut host);
+}
+
+#[test]
+fn migration_of_a_full_group_must_fit_into_the_reserve_from_level_18() {
+    for (covers_messages, growth_bytes, fails) in
+        [(true, 0, false), (true, 1 << 20, true), (false, 1 << 20, false)]
+    {
+        let (disk, plugin) = (MemoryDisk::default(), |version| {
+            Arc::new(NativePlugin::with_state_version(MachineKind::Store, version))
+        });
+        disk.plugins.add(digest(2), plugin(2));
+        let mut start = disk.start(plugin(1), digest(1), GroupLimits::default());
+        start.initial.full = Some(QuotaFull { bytes: 0, growth_bytes, covers_messages });
+        let result = InMemoryReplica::open_on(start, disk).unwrap().append(activate(1, digest(2))).unwrap();
+        assert_eq!(
+            record(&result).failure.as_ref().map(|failure| failure.contains("storage quota")),
+            fails.then_some(true)
+        );
+    }
 }

@@ -19,7 +19,7 @@ fn is_full(call: &Call) -> bool {
 fn full_group_refuses_growth_until_space_is_freed() {
     let mut host = Host::new(MachineKind::Store);
     host.apply(&["add a 1", "add b 1", "add c 1"]);
-    apply_order(&mut host, Order::Full { bytes: 100 });
+    apply_order(&mut host, Order::Full { bytes: 100, covers_messages: false });
     let calls = host.apply(&["add d 1", "add a 1", "remove b", "add d 1", "add c 99"]);
     assert!(is_full(&calls[0]) && is_full(&calls[3]), "{calls:?}");
     assert!(calls[0].fuel > 0 && calls[0].events.is_empty());
@@ -47,7 +47,7 @@ fn full_group_outcomes_do_not_depend_on_batching() {
     let (mut batched, mut unbatched) = (Host::new(MachineKind::Store), Host::new(MachineKind::Store));
     for host in [&mut batched, &mut unbatched] {
         host.apply(&["add a 1"]);
-        apply_order(host, Order::Full { bytes: 0 });
+        apply_order(host, Order::Full { bytes: 0, covers_messages: false });
     }
     let outcomes = |calls: Vec<Call>| calls.into_iter().map(|call| call.outcome).collect::<Vec<_>>();
     let together = outcomes(batched.apply(&commands));
@@ -60,7 +60,7 @@ fn full_group_outcomes_do_not_depend_on_batching() {
 fn timers_fire_in_a_full_group() {
     let mut host = Host::new(MachineKind::Store);
     host.apply(&["timer 20 50"]);
-    apply_order(&mut host, Order::Full { bytes: 0 });
+    apply_order(&mut host, Order::Full { bytes: 0, covers_messages: false });
     assert_eq!(host.fire_timers(1_000).len(), 1);
     assert_eq!(host.get("fired-20"), "1");
     assert!(host.replica.applied().full.expect("the group is full").growth_bytes > 0);
@@ -70,7 +70,7 @@ fn timers_fire_in_a_full_group() {
 fn a_full_memory_machine_reuses_its_memory_and_does_not_grow() {
     let mut host = Host::new(MachineKind::Memory);
     host.apply(&["add a 1", "add b 1"]);
-    apply_order(&mut host, Order::Full { bytes: 100 });
+    apply_order(&mut host, Order::Full { bytes: 100, covers_messages: false });
     let calls = host.apply(&["add c 1", "add a 1", "remove b", "add d 1", "add e 1"]);
     assert_eq!(calls.iter().map(is_full).collect::<Vec<_>>(), [true, false, false, false, true]);
     // Restart first from the log, and then from a checkpoint.
@@ -89,7 +89,7 @@ fn a_full_memory_machine_reuses_its_memory_and_does_not_grow() {
 #[test]
 fn full_memory_machine_defers_timers_once_its_growth_allowance_is_used() {
     let mut host = Host::new(MachineKind::Memory);
-    apply_order(&mut host, Order::Full { bytes: 0 });
+    apply_order(&mut host, Order::Full { bytes: 0, covers_messages: false });
     for round in 1..=17 {
         host.apply_one(&format!("timer {} 50", round * 10));
         assert_eq!(host.fire_timers(round * 1_000).len(), usize::from(round <= 16), "each timer adds 64 KiB");

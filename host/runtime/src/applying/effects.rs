@@ -147,16 +147,8 @@ impl ApplyWorker {
         progress.state_version = replica.plugin().state_version();
         // Dropped after the lock is released, because it may hold the last reference to large tables.
         let previous = mem::replace(&mut progress.applied, replica.applied_point());
-        let change = progress.applied.tables.retained_bytes().abs_diff(previous.tables.retained_bytes());
-        if change > 0 {
-            progress.retained_change = progress.retained_change.saturating_add(change);
-            progress.retained_changed_at = progress.applied.index;
-        }
         progress.timer_traps = replica.timer_traps().clone();
-        let written = mem::replace(&mut progress.bytes_since_measurement, replica.bytes_since_snapshot());
-        if progress.bytes_since_measurement < written {
-            progress.written_before_measurement = (previous.index, written);
-        }
+        (progress.size, progress.log_bytes) = (replica.stored_size(), replica.bytes_since_snapshot());
         let (index, is_frozen) = (progress.applied.index, progress.applied.poison.is_frozen());
         let has_advanced = progress.applied.term != previous.term
             || progress.applied.configuration != previous.configuration
@@ -203,21 +195,18 @@ impl ApplyWorker {
             }
         }
         // Only the group's leader updates the counters, so that the sum over all nodes counts each command
-        // once.
-        let is_counted = self.handles.metrics.measures_requests && !self.shared.group.is_catalog();
-        if is_counted && self.shared.is_leader() {
+        // once. The entries that it replays after a restart have been counted before.
+        let is_counted = !self.shared.group.is_catalog() && self.shared.leading().is_some();
+        if is_counted {
+            self.shared.limiter.charge_entry(&applied);
+        }
+        if is_counted && self.handles.metrics.measures_requests {
             let tally = CallTally::from_calls(&applied.result.commands);
             let call_kind = if is_timers { CallKind::Timer } else { CallKind::Command };
             self.handles.metrics.record_calls(call_kind, &tally);
             self.shared.counters.record(&tally);
             if let EntryBody::Commands { commands, .. } = &applied.entry.body {
                 self.handles.metrics.messages.record(commands, &applied.result.commands);
-            }
-            // Includes duplicates and session keep-alives, because they also go through the log.
-            let commands = u64::try_from(applied.result.commands.len()).unwrap_or(u64::MAX);
-            self.shared.meter.record_usage(commands, tally.fuel());
-            if is_timers {
-                self.shared.meter.charge_commands(commands);
             }
         }
         let mut spans = self.handles.traces.start_apply_spans(&applied.requests, self.trace_start);

@@ -100,7 +100,7 @@ impl ApplyWorker {
             entries_between_comparisons: shared.divergence_check_entries,
             ..ApplyPolicy::default()
         };
-        let applier = Applier::new(shared.location(), policy, replica);
+        let applier = Applier::new(shared.location(), policy, replica, shared.limiter.clone());
         Self {
             config: config.subscribe(),
             local_snapshots: LocalSnapshotPolicy::default(),

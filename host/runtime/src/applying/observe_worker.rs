@@ -15,6 +15,7 @@ use quorate_node::{
     ObserveEffect, ObserverDriver, QueryOutcome,
     applying::ApplyInput,
     live::{Batch, BatchReport},
+    quotas::Traffic,
 };
 use quorate_replica::{
     Observer, ReadPoint, ReplicaFault,
@@ -127,7 +128,7 @@ impl ObserveWorker {
             (Instant::now(), clock::thread_cpu_time(), BatchReport::default());
         let mut delivery_cost = Duration::ZERO;
         while started.elapsed() < LIVE_BATCH_TIME_MAX {
-            if let Err(exceeded) = self.shared.meter.check_fuel(clock::monotonic) {
+            if let Err(exceeded) = self.shared.limiter.admit_query(clock::monotonic) {
                 report.retry_after = exceeded.retry_after;
                 break;
             }
@@ -154,7 +155,7 @@ impl ObserveWorker {
         if self.metrics.measures_requests {
             self.metrics.record_calls(CallKind::Query, queries);
         }
-        self.shared.meter.record_usage(0, queries.fuel());
+        self.shared.meter.record_usage(Traffic::Client, 0, queries.fuel());
     }
 
     fn log_query(&self, applied: u64, call: &Call, trace: Option<&TraceContext>) {
@@ -218,7 +219,7 @@ impl ObserveWorker {
         if !self.shared.is_leader() {
             return;
         }
-        self.shared.meter.charge_commands(1);
+        self.shared.meter.charge_commands(Traffic::Plugin, 1);
         let command = if self.shared.applied_point().range.is_some() {
             Command::local(command)
         } else {

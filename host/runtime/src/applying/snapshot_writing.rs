@@ -103,8 +103,7 @@ fn spawn_scan(
 fn throttle_callback(workers: &Workers, shared: &ReplicaShared) -> impl FnMut(u64) {
     let (mut throttle, mut started) = (SnapshotThrottle::default(), Instant::now());
     move |bytes| {
-        let pause =
-            throttle.delay_after_chunk(started.elapsed(), bytes, shared.progress().bytes_since_measurement);
+        let pause = throttle.delay_after_chunk(started.elapsed(), bytes, shared.progress().log_bytes);
         // Do not sleep while other snapshots wait for this thread, because their groups' logs keep growing.
         if !pause.is_zero() && workers.write.queued_mailboxes() == 0 {
             thread::sleep(pause);

@@ -164,7 +164,7 @@ async fn store_base(replica: &LocalReplica, deadline: Deadline) -> Result<Export
         end: (&header.point).into(),
         header,
         state: Some(Box::new(move || pairs.next_chunk())),
-        bytes_estimate: progress.state_bytes.unwrap_or(progress.bytes_since_measurement),
+        bytes_estimate: progress.size.total_bytes(),
     })
 }
 

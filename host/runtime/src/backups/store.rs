@@ -7,7 +7,10 @@ use crate::{
     requests::rate_exceeded,
 };
 use bytes::Bytes;
-use quorate_node::{quotas::Meter, requests::select_range_at};
+use quorate_node::{
+    quotas::{Meter, Traffic},
+    requests::select_range_at,
+};
 use quorate_replica::ports::{ActivationRecord, HostFault, KeyRange, SCAN_BYTES_MAX, ScanRange, StoreView};
 use quorate_types::{Bounds, GroupId, Location, MachineKind, Partitioning, RangeRefusal, Route, TenantName};
 use std::{cell::Cell, sync::Arc};
@@ -69,7 +72,7 @@ impl StoreReader {
     fn charge(&self, fuel: u64) {
         self.fuel_used.set(self.fuel_used.get() + fuel);
         if let Some((meter, _)) = &self.admission {
-            meter.record_usage(0, fuel);
+            meter.record_usage(Traffic::Client, 0, fuel);
         }
     }
 }
@@ -182,7 +185,7 @@ impl Backups {
         if shared.kind == MachineKind::Memory {
             return Ok(None);
         }
-        shared.meter.check_fuel(clock::monotonic).map_err(|exceeded| rate_exceeded(shared, exceeded))?;
+        shared.limiter.admit_query(clock::monotonic).map_err(|exceeded| rate_exceeded(shared, exceeded))?;
         self.requests.barrier(range, deadline).await?;
         Ok(Some((view_store(&replica, deadline).await?, shared.meter.clone())))
     }

@@ -238,7 +238,7 @@ impl Imports {
                 return Err(RequestError::DeadlineExceeded { waiting_for, waited: deadline.elapsed() });
             }
         };
-        let used = shares.get(tenant).map_or(0, |share| share.stored.measured);
+        let used = shares.get(tenant).map_or(0, |share| share.stored.counted);
         // The usage includes the group that the import replaces. That group would otherwise be purged to free
         // storage, and the restore could not be undone.
         Ok(Some(StorageQuota { max, available: max.saturating_sub(used) }))

@@ -16,7 +16,7 @@ fn quotas(
     [
         ("groups", groups, max.groups_max),
         ("plugin_bytes", plugin_bytes, max.plugin_bytes_max),
-        ("stored_bytes", share.stored.measured, max.stored_bytes_max),
+        ("stored_bytes", share.stored.counted, max.stored_bytes_max),
         ("commands_per_second", share.used.commands, max.rates_max.commands),
         ("fuel_per_second", share.used.fuel, max.rates_max.fuel),
         ("watches", share.peak_resources.watches, max.per_node_max.watches),

@@ -34,16 +34,14 @@ fn sample(replica: &ReplicaShared) -> Option<GroupSample> {
     if raft_role.role != Role::Leader || replica.failure().is_some() {
         return None;
     }
-    let (applied, measured, written) = {
+    let (applied, size) = {
         let progress = replica.progress();
-        (progress.applied.clone(), progress.state_bytes, progress.bytes_since_measurement)
+        (progress.applied.clone(), progress.size)
     };
     Some(GroupSample {
         group: replica.group,
         term: raft_role.term,
-        // Do not add the bytes written since the measurement: under overwrites the size would oscillate, and
-        // cause replica moves.
-        bytes: measured.unwrap_or(written).max(applied.tables.retained_bytes()),
+        bytes: size.for_display().total_bytes(),
         command_time,
         query_time,
         priorities: priorities(&applied.configuration),
@@ -59,7 +57,7 @@ fn range_report(replica: &ReplicaShared) -> Option<Box<RangeReport>> {
         (sample.median(range), sample.is_ascending(range))
     })?;
     let progress = replica.progress();
-    let (range, size) = (progress.applied.range.as_ref()?, progress.range_size());
+    let (range, size) = (progress.applied.range.as_ref()?, progress.size);
     let is_settled = range.closed_through >= range.newest_resharding()
         && !size.is_outdated
         && !progress.applied.is_fenced()
@@ -67,7 +65,7 @@ fn range_report(replica: &ReplicaShared) -> Option<Box<RangeReport>> {
     is_settled.then(|| {
         Box::new(RangeReport {
             bounds: range.bounds.clone(),
-            bytes: size.measured,
+            bytes: size.plugin_bytes,
             can_reshard: progress.can_reshard,
             median,
             is_ascending,

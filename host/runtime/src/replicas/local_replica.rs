@@ -9,18 +9,16 @@ use crate::{
     view::{ReplicaState, SnapshotFailureView},
     waiters::PendingRead,
 };
-use quorate_catalog::ShardedGroup;
 use quorate_consensus::Role;
 use quorate_node::{
     LeaderTerm, LeadingReplica, RoleChange,
     applying::{ApplyInput, ReplicaLocation},
     monitoring::Findings,
-    quotas::Meter,
+    quotas::{Limiter, Meter, WritesInFlight},
     requests::Freshness,
-    resharding::{RangeSize, Throttle, WriteAdmission},
 };
 use quorate_replica::{
-    KeySample, Obstacle, TimerTraps,
+    KeySample, Obstacle, StoredSize, TimerTraps,
     ports::{AppliedPoint, GroupInfo, GroupLimits, SnapshotInfo, StateSize},
 };
 use quorate_storage::{GroupHistory, GroupState, SnapshotStore};
@@ -58,76 +56,18 @@ pub(crate) struct ReplicaProgress {
     /// disk does not clear `snapshot_failure`.
     pub(crate) is_unreadable: bool,
     /// The state's size at its last snapshot or measurement.
-    pub(crate) state_bytes: Option<u64>,
-    /// The applied index at which the state's size was measured. The next field is the part of that size that
-    /// the host's own tables (such as sessions and retained events) take, if known.
-    pub(crate) measured_index: u64,
-    pub(crate) measured_table_bytes: Option<u64>,
-    /// The ID of the latest split or merge when the state's size was measured, and the bytes that it had
-    /// moved out of this range (shard) by then.
-    pub(crate) moved_at_measurement: (u64, u64),
-    /// The total size of the commands applied since the measurement.
-    pub(crate) bytes_since_measurement: u64,
-    /// The applied index and `bytes_since_measurement` just before the latest measurement began, which resets
-    /// that count before its result is known.
-    pub(crate) written_before_measurement: (u64, u64),
-    /// The bytes by which retained events and idempotency keys may have grown or shrunk since the state's
-    /// size was measured. The next field is the log index of the last such change.
-    pub(crate) retained_change: u64,
-    pub(crate) retained_changed_at: u64,
+    pub(crate) snapshot_bytes: u64,
+    pub(crate) size: StoredSize,
+    /// The total size of the commands since the last snapshot or measurement began.
+    pub(crate) log_bytes: u64,
     /// The failure of the last snapshot. Cleared when a snapshot succeeds.
     pub(crate) snapshot_failure: Option<SnapshotFailureView>,
     pub(crate) leaders_seen: Vec<LeaderTerm>,
 }
 
 impl ReplicaProgress {
-    /// Returns the part of `size`, which was measured before a restart, that the host's own tables (such as
-    /// sessions and retained events) take, or `None` if a new measurement is needed.
-    pub(crate) fn table_bytes(size: Option<StateSize>, point: &AppliedPoint) -> Option<u64> {
-        let Some(size) = size else { return Some(0) };
-        size.table_bytes
-            .or_else(|| (point.tables.retained_bytes() == 0).then(|| point.tables.sessions.reply_bytes()))
-    }
-
-    /// Returns the ID of the latest split or merge that moves data out of this range (shard), and the bytes
-    /// that it has moved.
-    pub(crate) fn moved_bytes(point: &AppliedPoint) -> (u64, u64) {
-        point.range.as_ref().map_or((0, 0), |range| (range.progress.resharding, range.progress.bytes))
-    }
-
-    /// Returns the state's last measured size, minus the data that a split or merge has moved out since. That
-    /// data counts towards the range (shard) that received it.
-    pub(crate) fn remaining_bytes(&self) -> u64 {
-        let ((resharding, moved), (measured_in, moved_before)) =
-            (Self::moved_bytes(&self.applied), self.moved_at_measurement);
-        let moved_since = if resharding == measured_in { moved.saturating_sub(moved_before) } else { moved };
-        self.state_bytes.unwrap_or(0).saturating_sub(moved_since)
-    }
-
-    /// The size of the state that a split or a merge would move.
-    pub(crate) fn range_size(&self) -> RangeSize {
-        let is_outdated = self.measured_table_bytes.is_none()
-            || self.applied.range.as_ref().is_some_and(|range| range.resized_at_index > self.measured_index);
-        let measured = self.remaining_bytes().saturating_sub(self.measured_table_bytes.unwrap_or(0));
-        RangeSize { measured, written: self.bytes_since_measurement, is_outdated }
-    }
-
-    /// See [`RangeSize::is_stale`].
-    pub(crate) fn is_range_size_stale(&self, sharded: &ShardedGroup) -> bool {
-        let (mut size, (index, written)) = (self.range_size(), self.written_before_measurement);
-        if self.measured_index < index {
-            size.written = size.written.saturating_add(written);
-        }
-        self.applied.range.as_ref().is_some_and(|range| size.is_stale(sharded, range, self.measured_index))
-    }
-
     pub(crate) fn record_size(&mut self, size: StateSize) {
-        self.state_bytes = Some(size.bytes);
-        self.moved_at_measurement = Self::moved_bytes(&self.applied);
-        (self.measured_index, self.measured_table_bytes) = (size.index, size.table_bytes);
-        // If retained events or idempotency keys changed during the measurement, keep this nonzero, so that
-        // the size is measured again.
-        self.retained_change = u64::from(self.retained_changed_at > size.index);
+        self.snapshot_bytes = size.bytes;
         if std::mem::take(&mut self.is_unreadable) {
             self.snapshot_failure = None;
         }
@@ -189,8 +129,8 @@ pub(crate) struct ReplicaShared {
     /// Bounds the staleness of the replica's state.
     freshness: Mutex<Freshness>,
     key_sample: Mutex<KeySample>,
-    /// Decides whether an oversized range refuses commands. Locked before `progress`.
-    throttle: Mutex<Throttle>,
+    /// Its throttle is locked before `progress`.
+    pub(crate) limiter: Arc<Limiter>,
     outbox_obstacles: Mutex<BTreeMap<String, Obstacle>>,
 }
 
@@ -231,12 +171,13 @@ impl ReplicaShared {
             apply_queue: OnceLock::new(),
             frozen: AtomicBool::new(progress.applied.poison.is_frozen()),
             counters: Arc::default(),
+            limiter: Arc::new(Limiter::new(meter.clone())),
             meter,
             progress: Mutex::new(progress),
             raft_role: Mutex::new(raft_role),
             freshness: Mutex::default(),
             key_sample: Mutex::default(),
-            throttle: Mutex::default(),
+
             outbox_obstacles: Mutex::default(),
         }
     }
@@ -260,22 +201,20 @@ impl ReplicaShared {
         self.outbox_obstacles.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn throttle(&self) -> MutexGuard<'_, Throttle> {
-        self.throttle.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Starts counting a batch of commands against the range's throttle. Returns `None` if none applies.
+    pub(crate) fn begin_writes(&self) -> Option<WritesInFlight> {
+        let bytes_max = self.limiter.throttle().in_flight_bytes_max(clock::monotonic, || {
+            let progress = self.progress();
+            (progress.applied.range.as_ref().map_or(0, |range| range.generation), progress.size)
+        })?;
+        self.is_leader().then(|| WritesInFlight::new(self.limiter.clone(), bytes_max))
     }
 
-    /// Whether this replica leads a range (shard) that is so large that it refuses commands until a split has
-    /// shrunk it.
-    pub(crate) fn is_throttled(&self) -> bool {
-        let writes = self.throttle().check(clock::monotonic, || {
-            let progress = self.progress();
-            (progress.applied.range.as_ref().map_or(0, |range| range.generation), progress.range_size())
-        });
-        let is_throttled = writes != WriteAdmission::Admitted && self.is_leader();
-        if is_throttled && writes == (WriteAdmission::Refused { measure: true }) {
+    /// Requests a measurement if the throttle may have refused a command because of an estimate.
+    pub(crate) fn on_throttled(&self) {
+        if self.limiter.throttle().should_measure(clock::monotonic(), self.progress().size) {
             self.send_to_apply(ApplyInput::MeasurementDue);
         }
-        is_throttled
     }
 
     /// Records a failed snapshot. Consecutive failures keep the time of the first.

@@ -3,7 +3,10 @@
 use super::ReplicaShared;
 use crate::{clock, cluster::has_lost_quorum, view::ReplicaState};
 use quorate_catalog::{CatalogState, Group};
-use quorate_node::monitoring::{OutboxReport, ReplicaReport, ReplicaRunState, near_limits};
+use quorate_node::{
+    monitoring::{OutboxReport, ReplicaReport, ReplicaRunState, near_limits},
+    resharding::is_oversized,
+};
 use quorate_replica::tables::EventStream;
 use quorate_types::{MachineKind, NodeId};
 use std::collections::BTreeSet;
@@ -27,8 +30,8 @@ pub(crate) fn report(
     let (raft_role, is_leader) = (shared.raft_role(), shared.is_leader());
     // Work on a copy, because counting unexpired keys is too slow to do while holding the replica's lock.
     let progress = shared.progress().clone();
-    let (applied, size) = (&progress.applied, progress.range_size());
-    let saved_bytes = if shared.kind == MachineKind::Memory { size.measured } else { 0 };
+    let (applied, size) = (&progress.applied, progress.size);
+    let saved_bytes = if shared.kind == MachineKind::Memory { size.plugin_bytes } else { 0 };
     // A hibernating leader does not notice that its quorum is gone.
     let is_isolated = is_leader && has_lost_quorum(&applied.configuration.members, reachable);
     let (outbox, wall_ms) = (&applied.tables.messages.outbox, clock::now().wall_ms);
@@ -45,11 +48,7 @@ pub(crate) fn report(
             .report(&applied.timers, progress.findings.resolved_timers)
             .is_empty(),
         has_failed_snapshot: progress.snapshot_failure.is_some(),
-        // The same estimate as the placement driver's.
-        state_bytes: progress
-            .state_bytes
-            .unwrap_or(progress.bytes_since_measurement)
-            .max(applied.tables.retained_bytes()),
+        state_bytes: size.for_display().total_bytes(),
         pending_bytes: applied.tables.events.as_ref().map_or(0, EventStream::pending_bytes),
         traps_in_a_row: applied.poison.traps_in_a_row,
         near_limits: near_limits(applied, &group.limits, saved_bytes, wall_ms),
@@ -59,7 +58,7 @@ pub(crate) fn report(
             .is_some_and(|range| range.outgoing.is_some() && range.progress.failure.is_some()),
         is_oversized: is_leader
             && progress.can_reshard
-            && state.sharded_of(group).is_some_and(|sharded| size.is_oversized(sharded, group.id)),
+            && state.sharded_of(group).is_some_and(|sharded| is_oversized(sharded, group.id, size)),
         outbox,
         findings: progress.findings,
     }

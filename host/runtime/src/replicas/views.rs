@@ -159,7 +159,7 @@ impl ReplicaViews {
             log_lines_dropped: shared.log.dropped(),
             evidence_paths: Vec::new(),
             snapshot_index: progress.durable_index,
-            snapshot_bytes: progress.state_bytes.unwrap_or(0),
+            snapshot_bytes: progress.snapshot_bytes,
             digest: Bytes::copy_from_slice(&progress.applied.digest.0),
             leaders_seen: progress.leaders_seen,
             sessions: progress.applied.tables.sessions.len(),

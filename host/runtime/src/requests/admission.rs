@@ -11,7 +11,7 @@ use crate::{
 };
 use quorate_catalog::Denied;
 use quorate_consensus::{Command, GroupInput, Input, RequestId};
-use quorate_proto::entry::ConsumerChange;
+use quorate_node::quotas::WritesInFlight;
 use quorate_types::{GroupId, Level, TraceContext};
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -33,6 +33,7 @@ pub(super) struct Batch {
     pub(super) counters: Arc<GroupCounters>,
     /// Unregisters the waiters when dropped.
     pub(super) registration: WaiterGuard,
+    _writes: Option<WritesInFlight>,
 }
 
 pub(super) struct PendingCommand {
@@ -90,7 +91,8 @@ impl Requests {
         };
         let is_timed = metrics.measures_requests && !group.is_catalog();
         let started = is_timed.then(|| call.map_or_else(std::time::Instant::now, |call| call.started()));
-        let (mut accepted, mut pending, mut refused) = admit_each(&replica, commands, call);
+        let mut writes = replica.shared.begin_writes();
+        let (mut accepted, mut pending, mut refused) = admit_each(&replica, &mut writes, commands, call);
         if accepted.is_empty() {
             return (None, refused);
         }
@@ -130,6 +132,7 @@ impl Requests {
                 started,
                 counters: replica.shared.counters.clone(),
                 registration,
+                _writes: writes,
             }),
             refused,
         )
@@ -139,25 +142,25 @@ impl Requests {
 /// Checks each command. Returns the admitted commands, their tracking state, and the refusals.
 fn admit_each(
     replica: &LocalReplica,
+    writes: &mut Option<WritesInFlight>,
     commands: Vec<BatchedCommand>,
     call: Option<Deadline>,
 ) -> (Vec<Command>, Vec<PendingCommand>, Vec<BatchedOutcome>) {
     let (mut accepted, mut pending) =
         (Vec::with_capacity(commands.len()), Vec::with_capacity(commands.len()));
     let (mut refused, mut rate) = (Vec::new(), Ok(()));
-    let is_throttled = replica.shared.is_throttled();
+    // Only the leader charges, because other replicas do not process the commands.
+    let is_leader = replica.shared.is_leader();
     for BatchedCommand { sequence, command, deadline, span } in commands {
         let admitted = admit(&replica.shared, &command).and_then(|()| {
-            if is_throttled
-                && (matches!(command, Command::Apply { .. } | Command::ApplyKeyed(_))
-                    || command.is_delivery())
-            {
+            if writes.as_mut().is_some_and(|writes| !writes.try_add(&command)) {
+                replica.shared.on_throttled();
                 return Err(RequestError::RangeThrottled { group: replica.shared.group });
             }
-            if rate.is_ok() {
-                rate = meter(&replica.shared, &command);
+            if is_leader && rate.is_ok() {
+                rate = replica.shared.limiter.admit_command(&command, clock::monotonic);
             }
-            rate.clone()
+            rate.map_err(|exceeded| rate_exceeded(&replica.shared, exceeded))
         });
         match admitted.and_then(|()| call.map_or(Ok(()), refuse_expired)) {
             Ok(()) => {
@@ -192,24 +195,6 @@ fn admit(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError>
         return Err(RequestError::GroupFrozen { name: replica.info.name.clone() });
     }
     Ok(())
-}
-
-/// Charges a command to its tenant, or refuses it if the tenant has exceeded its rate limit. Only the leader
-/// charges, because other replicas do not process the command.
-///
-/// Session keep-alives are never refused. Neither are commands that release events or messages, which
-/// would otherwise be starved by producers that retry on a full stream or outbox.
-fn meter(replica: &ReplicaShared, command: &Command) -> Result<(), RequestError> {
-    if !replica.is_leader() {
-        return Ok(());
-    }
-    let frees_events = matches!(command, Command::Consumer(consumer) if !matches!(consumer.change, ConsumerChange::Create { .. }));
-    let frees_messages = command.message_action().is_some() && !command.is_delivery();
-    if command.is_sign_of_life() || frees_events || frees_messages {
-        replica.meter.charge_commands(1);
-        return Ok(());
-    }
-    replica.meter.admit_command(clock::monotonic).map_err(|exceeded| rate_exceeded(replica, exceeded))
 }
 
 fn refuse_expired(call: Deadline) -> Result<(), RequestError> {

@@ -110,7 +110,7 @@ impl Requests {
         let replica = self.router.replica(group)?;
         let shared = &replica.shared;
         shared.meter.load().record_request();
-        shared.meter.check_fuel(clock::monotonic).map_err(|exceeded| rate_exceeded(shared, exceeded))?;
+        shared.limiter.admit_query(clock::monotonic).map_err(|exceeded| rate_exceeded(shared, exceeded))?;
         Ok(usize::try_from(shared.command_bytes_max.load(Ordering::Relaxed)).unwrap_or(usize::MAX))
     }
 

@@ -8,7 +8,7 @@ use quorate_node::{
     courier::Response,
     monitoring::{BacklogStatus, backlog_statuses},
     requests::Unanswered,
-    resharding::deletion_waits_for,
+    resharding::{deletion_waits_for, is_size_stale},
 };
 use quorate_proto::peer::v1::{Backlog, Inheritance, RangeReply, RangeRequest, range_request::Ask};
 use quorate_replica::{Command, EntryBody, RangeOrder};
@@ -125,8 +125,10 @@ impl Resharders {
         let (bytes, is_size_stale) = {
             let progress = replica.shared.progress();
             (
-                progress.range_size().estimate(),
-                sharded.is_some_and(|sharded| progress.is_range_size_stale(sharded)),
+                progress.size.for_display().plugin_bytes,
+                sharded
+                    .zip(progress.applied.range.as_ref())
+                    .is_some_and(|(sharded, range)| is_size_stale(sharded, range, progress.size)),
             )
         };
         let obstacle = self.obstacles().get(&range).copied();
@@ -195,11 +197,11 @@ impl Resharders {
     async fn measure(&self, range: GroupId, deadline: Deadline) -> Result<(), RequestError> {
         let replica = self.router.leading_replica(range)?.shared.clone();
         let index = replica.applied_point().index;
-        if replica.progress().range_size().is_accurate() {
+        if replica.progress().size.is_accurate() {
             return Ok(());
         }
         replica.send_to_apply(ApplyInput::MeasurementDue);
-        let is_measured = || replica.progress().measured_index >= index;
+        let is_measured = || replica.progress().size.measured_index >= index;
         while !is_measured() && deadline.wait_for_next_poll().await {}
         Ok(())
     }

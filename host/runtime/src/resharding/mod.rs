@@ -129,9 +129,9 @@ impl Resharders {
                 let replica = &local.shared;
                 let (size, can_reshard) = {
                     let progress = replica.progress();
-                    (progress.range_size(), progress.can_reshard)
+                    (progress.size, progress.can_reshard)
                 };
-                replica.throttle().update_limit(&catalog, sharded, can_reshard, clock::now().wall_ms);
+                replica.limiter.throttle().update_limit(&catalog, sharded, can_reshard, clock::now().wall_ms);
                 let Some(is_due) = self.with_facts(&catalog, replica, has_work) else { continue };
                 if is_due {
                     start(replica.group);
@@ -161,7 +161,7 @@ impl Resharders {
         let narrow = |value| u32::try_from(value).unwrap_or(u32::MAX);
         let move_rate = MoveRate {
             slice_bytes: narrow(config.resharding_slice_bytes),
-            time_percent: if replica.throttle().is_active() {
+            time_percent: if replica.limiter.throttle().is_active() {
                 100
             } else {
                 narrow(config.resharding_time_percent)

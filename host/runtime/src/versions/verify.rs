@@ -196,8 +196,8 @@ impl Versions {
     ) -> Result<ShadowRun, String> {
         let shared = &replica.shared;
         let base = shared.snapshots.latest();
-        let state_bytes = base.as_ref().map(|base| base.bytes).or(shared.progress().state_bytes);
-        if let Some(bytes) = state_bytes.filter(|bytes| *bytes > SHADOW_SNAPSHOT_BYTES_MAX) {
+        let bytes = base.as_ref().map_or_else(|| shared.progress().size.total_bytes(), |base| base.bytes);
+        if bytes > SHADOW_SNAPSHOT_BYTES_MAX {
             return Err(format!(
                 "the group's state is {bytes} bytes with its events and idempotency keys, but at most \
                 {SHADOW_SNAPSHOT_BYTES_MAX} can be copied into memory"

@@ -132,7 +132,7 @@ impl Simulation {
             replica_id,
             kind,
             plugin,
-            applier: Applier::new(location, self.plan.apply_policy(), replica),
+            applier: Applier::new(location, self.plan.apply_policy(), replica, Arc::default()),
             observer,
             feed: Default::default(),
             apply_queue: VecDeque::from([

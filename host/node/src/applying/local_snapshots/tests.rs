@@ -62,8 +62,12 @@ impl Host {
     }
 
     fn open(disk: MemoryDisk, start: ReplicaStart) -> Self {
-        let applier =
-            Applier::new(LOCATION, ApplyPolicy::default(), Replica::open(start.clone()).expect("opens"));
+        let applier = Applier::new(
+            LOCATION,
+            ApplyPolicy::default(),
+            Replica::open(start.clone()).expect("opens"),
+            Arc::default(),
+        );
         let mut host =
             Self { disk, start, applier, background: VecDeque::new(), compacted: 0, saves: 0, answers: 0 };
         host.handle(ApplyInput::LocalSnapshots(AUTO));
@@ -219,12 +223,13 @@ fn idle_group_retries_a_failed_state_flush_after_the_snapshot_interval() {
 
 #[test]
 fn entry_marking_storage_quota_as_exhausted_carries_the_measured_state_size() {
-    let (host, mut effects) = (Host::large(), Vec::<ApplyEffect<()>>::new());
-    crate::applying::fullness::propose(true, host.replica(), true, &mut effects).expect("runs");
+    let (mut host, mut effects) = (Host::large(), Vec::new());
+    host.handle(ApplyInput::LeaderEstablished { term: 1 });
+    host.applier.handle(Now::default(), ApplyInput::Full(true), &mut effects);
     let [ApplyEffect::NotifyRaft(GroupInput::ProposeEntry(body))] = &effects[..] else {
         panic!("no proposal")
     };
-    assert!(matches!(body, EntryBody::Order { order: Order::Full { bytes: 1.. }, .. }), "{body:?}");
+    assert!(matches!(body, EntryBody::Order { order: Order::Full { bytes: 1.., .. }, .. }), "{body:?}");
 }
 
 #[test]

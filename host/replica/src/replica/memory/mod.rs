@@ -112,6 +112,10 @@ impl MemoryMachine {
         self.instance.is_none()
     }
 
+    pub(super) fn memory_bytes(&self) -> Option<u64> {
+        self.instance.as_ref().map(ApplyInstance::memory_bytes)
+    }
+
     pub(super) fn undo_state(&self) -> UndoState {
         UndoState { skipped: self.skipped.clone(), replay_digest: self.replay_digest.clone() }
     }
@@ -251,9 +255,12 @@ impl EntryMachine for MemoryEntry<'_> {
         self.store = Some(store);
         let is_kept = |call: &Call| matches!(call.outcome, Outcome::Reply(_) | Outcome::Rejection(_));
         let mut call = check_output(call);
+        // The freed message does not make up for any linear memory.
+        let uses_reserve = matches!(task, Task::Timer(_))
+            || (self.full.is_some_and(|full| full.admits_outcome(i64::MAX)) && task.is_answer());
         if let Some(full) = &mut self.full
             && is_kept(&call)
-            && !full.admit_memory(bytes_before, instance.memory_bytes(), matches!(task, Task::Timer(_)))
+            && !full.admit_memory(bytes_before, instance.memory_bytes(), uses_reserve)
         {
             call = Call { fuel: call.fuel, logs: call.logs, ..Call::from_outcome(Outcome::Full) };
         }

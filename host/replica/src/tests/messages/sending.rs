@@ -2,7 +2,7 @@
 
 use super::{Group, KINDS, SendingPlugin};
 use crate::{
-    EntryBody, MessageAction, MessageAnswer, OutcomeKind, Receipt,
+    EntryBody, MessageAction, MessageAnswer, Order, OutcomeKind, Receipt,
     ports::{GroupLimits, Outcome},
     tables::{DESTINATIONS_MAX, RetentionRefusal, Tables},
 };
@@ -142,4 +142,39 @@ fn export_carries_messages_and_a_fork_drops_them() {
     let fork = group.messages().for_fork();
     assert_eq!((fork.outbox.is_held(), fork.received_count()), (true, 0));
     assert_eq!(fork.outbox.pending("west").filter(|message| message.is_dropped).count(), 2);
+}
+
+#[test]
+fn full_group_logs_outcomes_and_limits_new_messages_from_level_18() {
+    for covers_messages in [false, true] {
+        let mut group = Group::new(MachineKind::Store);
+        group.submit("send a west 1 1000 tag");
+        group.submit("arm");
+        group
+            .host
+            .append(EntryBody::Order { time_ms: 1_000, order: Order::Full { bytes: 0, covers_messages } })
+            .unwrap();
+        // The timer's messages use up the reserve, if they count.
+        assert_eq!(group.fire(), 1);
+        group.restart();
+        assert_eq!(group.submit("send a west 1 1") == Outcome::Full, covers_messages);
+        group.act(group.oldest_answer(OutcomeKind::Reply));
+        assert!(group.history().ends_with("reply"), "the outcome is smaller than its message");
+    }
+}
+
+#[test]
+fn clients_cannot_fill_the_outbox_of_a_full_group() {
+    for kind in KINDS {
+        let mut group = Group::new(kind);
+        group.submit("arm");
+        group
+            .host
+            .append(EntryBody::Order {
+                time_ms: 1_000,
+                order: Order::Full { bytes: 0, covers_messages: true },
+            })
+            .unwrap();
+        assert_eq!((0..20).position(|_| group.submit("send a west 1 65500") == Outcome::Full), Some(4));
+    }
 }

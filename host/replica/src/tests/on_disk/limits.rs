@@ -75,7 +75,7 @@ fn full_host(place: (&str, u64)) -> Host {
     let mut host = host_with(place);
     assert_eq!(host.set_limits(&[("reply_bytes_max", 100_000)]), None);
     host.apply(&["add a 1", "add b 1", "add c 1", "reply 1", "emit a 1"]);
-    host.append(EntryBody::Order { time_ms: 5, order: Order::Full { bytes: 0 } });
+    host.append(EntryBody::Order { time_ms: 5, order: Order::Full { bytes: 0, covers_messages: false } });
     for key in 0..11 {
         assert_eq!(reply_text(&host.apply_at(5, keyed(&key.to_string(), "reply 100000"))).len(), 100_000);
     }

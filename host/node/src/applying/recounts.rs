@@ -1,0 +1,38 @@
+//! Decides when a store machine measures its state because its count of stored bytes is inaccurate.
+//!
+//! A busy group is measured by its snapshots anyway, so this waits until the estimate stops changing.
+
+use super::{ApplyEffect, Wake, effect::Effects};
+use crate::quotas::scan_interval;
+use quorate_replica::StoredSize;
+use std::time::Duration;
+
+const DELAY_MIN: Duration = Duration::from_secs(2);
+
+#[derive(Default)]
+pub(super) struct Recounts {
+    /// The unverified bytes when the pending wake-up was set.
+    waiting_with: Option<u64>,
+}
+
+impl Recounts {
+    pub(super) fn schedule<W>(&mut self, size: StoredSize, effects: &mut Effects<W>) {
+        if self.waiting_with.is_none() && size.follows_entries && !size.is_accurate() {
+            self.waiting_with = Some(size.unverified_bytes);
+            effects.push(ApplyEffect::WakeAfter {
+                wake: Wake::Recount,
+                after: DELAY_MIN + scan_interval(size.plugin_bytes),
+            });
+        }
+    }
+
+    /// Handles the wake-up, and returns whether to measure now.
+    pub(super) fn is_due<W>(&mut self, size: StoredSize, effects: &mut Effects<W>) -> bool {
+        let is_quiet = self.waiting_with.take() == Some(size.unverified_bytes);
+        let is_due = size.is_outdated || (is_quiet && !size.is_accurate());
+        if !is_due {
+            self.schedule(size, effects);
+        }
+        is_due
+    }
+}

@@ -1,0 +1,145 @@
+//! Applies a tenant's rate limits and a range's throttle to one replica's commands, queries, timers and calls.
+
+use super::{Meter, RateExceeded, Traffic};
+use crate::{applying::AppliedEntry, planted::planted, resharding::Throttle};
+use quorate_replica::{Command, ConsumerChange, EntryBody, Replica};
+use std::{
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+/// Delayed timers are checked at least this often, so that the node keeps asking for a higher share of the quota.
+const TIMER_DELAY_MAX: Duration = Duration::from_millis(500);
+/// The delay of a throttled range's timers.
+const THROTTLED_TIMER_DELAY: Duration = Duration::from_millis(100);
+
+/// The limits of one replica, which its applier shares with the request handlers. Times are monotonic, and a `now`
+/// that is a function is called only if there is a limit.
+#[derive(Debug, Default)]
+pub struct Limiter {
+    meter: Arc<Meter>,
+    throttle: Mutex<Throttle>,
+    in_flight_bytes: AtomicU64,
+}
+
+/// Counts commands against their range's throttle, until it is dropped.
+#[derive(Debug)]
+pub struct WritesInFlight {
+    limiter: Arc<Limiter>,
+    bytes_max: u64,
+    bytes: u64,
+}
+
+impl WritesInFlight {
+    /// `bytes_max` is the result of [`Throttle::in_flight_bytes_max`].
+    #[must_use]
+    pub fn new(limiter: Arc<Limiter>, bytes_max: u64) -> Self {
+        Self { limiter, bytes_max, bytes: 0 }
+    }
+
+    /// Adds a command, unless it could grow a range that has too many bytes in flight.
+    pub fn try_add(&mut self, command: &Command) -> bool {
+        if !matches!(command, Command::Apply { .. } | Command::ApplyKeyed(_)) && !command.is_delivery() {
+            return true;
+        }
+        let bytes = command.size() as u64;
+        let add = |total| (total < self.bytes_max).then_some(total + bytes);
+        let is_added = self.limiter.in_flight_bytes.fetch_update(Relaxed, Relaxed, add).is_ok();
+        if is_added {
+            self.bytes += bytes;
+        } else {
+            // The rest of the batch must not overtake this command.
+            self.bytes_max = 0;
+        }
+        is_added
+    }
+}
+
+impl Drop for WritesInFlight {
+    fn drop(&mut self) {
+        self.limiter.in_flight_bytes.fetch_sub(self.bytes, Relaxed);
+    }
+}
+
+fn traffic_of(command: &Command) -> Traffic {
+    if command.message_action().is_some() { Traffic::Plugin } else { Traffic::Client }
+}
+
+impl Limiter {
+    #[must_use]
+    pub fn new(meter: Arc<Meter>) -> Self {
+        Self { meter, throttle: Mutex::default(), in_flight_bytes: AtomicU64::new(0) }
+    }
+
+    pub(crate) fn meter(&self) -> &Meter {
+        &self.meter
+    }
+
+    pub fn throttle(&self) -> MutexGuard<'_, Throttle> {
+        self.throttle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Admits and charges a command at its leader.
+    ///
+    /// Session keep-alives are never refused. Neither are commands that release events or messages, which would
+    /// otherwise be starved by producers that retry on a full stream or outbox.
+    pub fn admit_command(&self, command: &Command, now: impl Fn() -> Duration) -> Result<(), RateExceeded> {
+        let frees_events = matches!(command, Command::Consumer(consumer) if !matches!(consumer.change, ConsumerChange::Create { .. }));
+        let frees_messages = command.message_action().is_some() && !command.is_delivery();
+        if !(command.is_sign_of_life() || frees_events || frees_messages) {
+            self.check_command(traffic_of(command), now)?;
+        }
+        self.meter.charge_commands(traffic_of(command), 1);
+        Ok(())
+    }
+
+    /// Admits and charges one attempt of a call to an endpoint.
+    pub fn admit_call(&self, now: impl Fn() -> Duration) -> Result<(), RateExceeded> {
+        self.check_command(Traffic::Plugin, now).inspect(|()| self.meter.charge_commands(Traffic::Plugin, 1))
+    }
+
+    /// Checks that the tenant has fuel left for a query.
+    pub fn admit_query(&self, now: impl Fn() -> Duration) -> Result<(), RateExceeded> {
+        self.meter.check_fuel(Traffic::Client, now)
+    }
+
+    fn check_command(&self, traffic: Traffic, now: impl Fn() -> Duration) -> Result<(), RateExceeded> {
+        self.meter.check_command(traffic, now)
+    }
+
+    /// Returns how long due timers must wait before they are checked again, or `None` if they may fire.
+    pub(crate) fn timer_delay(&self, now: Duration, replica: &Replica) -> Option<Duration> {
+        if let Err(exceeded) = self.check_command(Traffic::Plugin, || now)
+            && !planted!(TimersIgnoreRateLimit)
+        {
+            return Some(exceeded.retry_after.min(TIMER_DELAY_MAX));
+        }
+        let generation = replica.applied().range.as_ref()?.generation;
+        let bytes_max = self.throttle().in_flight_bytes_max(|| now, || (generation, replica.stored_size()));
+        (bytes_max == Some(0)).then_some(THROTTLED_TIMER_DELAY)
+    }
+
+    /// Charges an entry that a [`LeadingReplica`](crate::LeadingReplica) has applied. Duplicates and session
+    /// keep-alives count too, because they also go through the log.
+    pub fn charge_entry(&self, applied: &AppliedEntry) {
+        let calls = &applied.result.commands;
+        let commands = if let EntryBody::Commands { commands, .. } = &applied.entry.body {
+            &commands[..]
+        } else {
+            self.meter.charge_commands(Traffic::Plugin, calls.len() as u64);
+            &[]
+        };
+        let mut usage = [Traffic::Client, Traffic::Plugin].map(|traffic| (traffic, 0, 0_u64));
+        for (ordinal, call) in calls.iter().enumerate() {
+            let command = commands.get(ordinal);
+            let (_, count, fuel) = &mut usage[command.map_or(Traffic::Plugin, traffic_of) as usize];
+            (*count, *fuel) = (*count + 1, fuel.saturating_add(call.fuel));
+        }
+        for (traffic, count, fuel) in usage.into_iter().filter(|(_, count, _)| *count > 0) {
+            self.meter.record_usage(traffic, count, fuel);
+        }
+    }
+}
