@@ -7,6 +7,7 @@ use super::{
 use futures::StreamExt;
 use quorate_consensus::Command;
 use quorate_proto::v1;
+use quorate_runtime::RequestKind;
 use quorate_tls::ConnectionInfo;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -41,7 +42,11 @@ service!(
                 let command = validate::command(request.command, request.ticket, &key?, request.route)?;
                 let group = auth.authorize_group("group", &request.group)?;
                 let command = command.with_caller(auth.identity()?);
-                let mut response = convert::submitted(self.node.routing.submit(&group, command, deadline).await?);
+                let cost = (RequestKind::Command, command.size());
+                let submit = || self.node.routing.submit(&group, command, deadline);
+                let submitted =
+                    self.node.quotas.within_user_budget(&auth.caller(), cost, deadline, submit).await?;
+                let mut response = convert::submitted(submitted);
                 if auth.is_user() {
                     users::redact_outcome(&mut response.outcome);
                 }
@@ -123,15 +128,11 @@ service!(
                 let group = auth.authorize_group("group", &request.group)?;
                 let caller = auth.identity()?;
                 let route = validate::route(request.route)?;
-                let querying = self.node.routing.query(
-                    &group,
-                    request.request,
-                    route,
-                    caller.as_ref(),
-                    consistency,
-                    deadline,
-                );
-                let (queried, range) = querying.await?;
+                let (cost, payload) = ((RequestKind::Query, request.request.len()), request.request);
+                let routing = &self.node.routing;
+                let query = || routing.query(&group, payload, route, caller.as_ref(), consistency, deadline);
+                let (queried, range) =
+                    self.node.quotas.within_user_budget(&auth.caller(), cost, deadline, query).await?;
                 let mut response = convert::queried(queried, range);
                 if auth.is_user() {
                     users::redact_outcome(&mut response.outcome);

@@ -44,6 +44,7 @@ pub(super) async fn serve(
     let guards = (
         gate.enter()?,
         auth.admit_stream()?,
+        api.node.quotas.open_user_request(&auth.caller(), request.len())?,
         api.node.quotas.admit_live_query(name.get().tenant(), is_user, connection.as_ref())?,
     );
     let (LiveQuery { first, answers, mut registration }, range) = tokio::select! {

@@ -319,7 +319,7 @@ pub enum RequestError {
     #[error("issuer {name} already exists with other settings")]
     IssuerExists { name: IssuerName },
     /// An end user has exceeded their rate limit. The request had no effect.
-    #[error("the user has reached the limit of {} requests per second; retry in {:.1?}", .0.max, .0.retry_after)]
+    #[error("the user has reached the limit of {} {}; retry in {:.1?}", .0.max, user_limit_unit(.0.quota), .0.retry_after)]
     UserRateExceeded(RateExceeded),
     /// An end user has too many open streams.
     #[error("the user has reached the limit of {max} open streams on this node")]
@@ -357,6 +357,11 @@ fn leader_text(leader: Option<&LeaderHint>) -> String {
         Some(LeaderHint { node, address }) => format!("; the leader is node {node} at {address}"),
         None => "; the leader is unknown".to_owned(),
     }
+}
+
+/// Turns a name such as `user_requests_per_second` into words.
+fn user_limit_unit(quota: &str) -> String {
+    quota.trim_start_matches("user_").replace('_', " ")
 }
 
 impl RequestError {

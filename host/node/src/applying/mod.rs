@@ -101,7 +101,8 @@ impl<W> Applier<W> {
     /// [Polls](LiveQueries::poll) the replica's live queries. Returns `None` if they must end, because the replica has
     /// stopped or its state cannot be read.
     pub fn poll_live(&mut self, now: Now, live: &mut LiveQueries) -> Option<LiveStep> {
-        live.poll(now.monotonic, &mut self.running.as_mut()?.replica).ok()
+        let running = self.running.as_mut()?;
+        live.poll(now.monotonic, &mut running.replica, &running.limiter).ok()
     }
 
     /// Sets the snapshot and digest comparison intervals, starting with the next entry.

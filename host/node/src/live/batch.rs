@@ -1,7 +1,11 @@
 //! Runs stale live queries on an observer, and records what each one reads.
 
 use super::{LiveId, LiveRequest};
-use crate::{ObserverDriver, QueryOutcome, planted::planted};
+use crate::{
+    ObserverDriver, QueryOutcome,
+    planted::planted,
+    quotas::{Lane, Limiter},
+};
 use quorate_replica::{
     ReadInterval, ReadPoint, ReplicaFault,
     ports::{Call, Outcome},
@@ -14,6 +18,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Queries to run against one state. The host may stop at any time, and the remaining ones stay due.
 pub struct Batch {
+    pub(super) lane: Lane,
+    pub(super) limiter: Arc<Limiter>,
     pub(super) point: ReadPoint,
     pub(super) queries: VecDeque<(LiveId, Arc<LiveRequest>)>,
 }
@@ -36,22 +42,33 @@ pub(super) struct Run {
 }
 
 impl Batch {
+    /// The lane whose observer should run the batch.
+    #[must_use]
+    pub fn lane(&self) -> Lane {
+        self.lane
+    }
+
     /// The applied index of the state that the queries read.
     #[must_use]
     pub fn applied(&self) -> u64 {
         self.point.applied().index
     }
 
-    /// Runs the next query, and adds it to `report`. Returns `None` if none is left, or the observer cannot run it now.
+    /// Runs the next query, and adds it to `report`. Returns `None` if none is left, or it cannot run now.
     ///
     /// # Errors
     /// If the observer has failed, and must be replaced.
     pub fn run_next<'a>(
         &mut self,
+        now: Duration,
         driver: &mut ObserverDriver,
         report: &'a mut BatchReport,
     ) -> Result<Option<&'a Call>, ReplicaFault> {
         let Some((id, request)) = self.queries.pop_front() else { return Ok(None) };
+        if let Err(exceeded) = self.limiter.admit_query(|| now) {
+            report.retry_after = exceeded.retry_after;
+            return Ok(None);
+        }
         let mut caller = request.caller.as_ref();
         if planted!(ShareAnswer)
             && let Some(run) = report.runs.iter().find(|run| run.request.payload == request.payload)
@@ -70,6 +87,7 @@ impl Batch {
         }
         match outcome {
             QueryOutcome::Answered(call) => {
+                self.limiter.charge_user_query(caller, &request.payload, &call, || now);
                 report.runs.push(Run { id, request, call, reads });
                 Ok(report.runs.last().map(|run| &run.call))
             }

@@ -1,8 +1,12 @@
 //! Decides when the live queries of one replica run, and which answers are sent.
 //!
 //! A query is either current, with the intervals that it read in the index, or stale, with a time at which it is due.
-//! A key that changes again therefore costs nothing for the queries that it has already made stale. One batch runs at
-//! a time, each on a state at least as new as the last, so answers never go back in time.
+//! A key that changes again therefore costs nothing for the queries that it has already made stale. A query is in one
+//! batch at a time, each on a state at least as new as the last, so answers never go back in time.
+//!
+//! Each [`Lane`] runs one batch at a time. A stale query starts in the fast lane, and its caller's budget is checked
+//! when its turn comes. If one of a user's 100 queries turns out to be costly, for example, the other 99 move to the
+//! slow lane, where they run only as fast as the user repays their cost.
 
 mod batch;
 mod index;
@@ -11,7 +15,10 @@ mod tests;
 
 pub use batch::{Batch, BatchReport};
 
-use crate::planted::planted;
+use crate::{
+    planted::planted,
+    quotas::{Lane, Limiter},
+};
 use batch::Run;
 use bytes::Bytes;
 use index::IntervalIndex;
@@ -21,7 +28,7 @@ use quorate_replica::{
 };
 use quorate_types::{Caller, Route};
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     ops::Bound,
     sync::Arc,
     time::Duration,
@@ -74,7 +81,8 @@ pub enum LiveStep {
     Idle,
     /// Poll again at this monotonic time.
     WakeAt(Duration),
-    /// Run this batch on an observer, and then call [`LiveQueries::finish`], even if nothing ran.
+    /// Run this batch on an observer, and then call [`LiveQueries::finish`], even if nothing ran. Poll again at once,
+    /// because the other lane may have work too.
     Run(Batch),
 }
 
@@ -83,8 +91,8 @@ struct Query {
     last_outcome: Option<Outcome>,
     /// The starts of its intervals in the index.
     starts: Vec<Bytes>,
-    /// Set while it is stale. Zero before its first run, which thus precedes all reruns.
-    due: Option<Duration>,
+    /// Set while it is stale.
+    queued: Option<(Lane, Turn)>,
     not_before: Duration,
     /// Zero unless the watchdog interrupted the last run.
     backoff: Duration,
@@ -97,31 +105,46 @@ struct RunningBatch {
     changed: ChangedKeys,
 }
 
+/// A stale query's place in its lane. Of those that are due together, the one that ran least recently is first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Turn {
+    due: Duration,
+    not_before: Duration,
+    id: LiveId,
+}
+
+#[derive(Default)]
+struct LaneState {
+    stale: BTreeSet<Turn>,
+    running: Option<RunningBatch>,
+    /// The start time and the applied index of the last finished batch.
+    previous: (Duration, u64),
+    paused_until: Duration,
+}
+
+impl LaneState {
+    /// Returns when the next batch may start, unless one is running or no query is stale.
+    fn next_start(&self) -> Option<Duration> {
+        let (due, (previous_start, _)) =
+            (self.stale.first().filter(|_| self.running.is_none())?.due, self.previous);
+        let start = if due <= previous_start { due } else { due.max(previous_start + BATCH_INTERVAL) };
+        Some(start.max(self.paused_until))
+    }
+}
+
 /// The live queries of one replica. Call [`poll`](Self::poll) after every other call, and whenever the replica has
 /// advanced. Drop it when the replica stops.
 pub struct LiveQueries {
     queries: BTreeMap<LiveId, Query>,
     index: IntervalIndex,
-    stale: BTreeSet<(Duration, LiveId)>,
-    running: Option<RunningBatch>,
-    /// The start time and the applied index of the last finished batch.
-    previous: (Duration, u64),
-    paused_until: Duration,
+    lanes: [LaneState; 2],
     /// The number of runs, apart from each query's first, that have not been reported yet.
     reruns: u64,
 }
 
 impl Default for LiveQueries {
     fn default() -> Self {
-        Self {
-            queries: BTreeMap::new(),
-            index: IntervalIndex::new(),
-            stale: BTreeSet::new(),
-            running: None,
-            previous: (Duration::ZERO, 0),
-            paused_until: Duration::ZERO,
-            reruns: 0,
-        }
+        Self { queries: BTreeMap::new(), index: IntervalIndex::new(), lanes: Default::default(), reruns: 0 }
     }
 }
 
@@ -132,12 +155,13 @@ impl LiveQueries {
             request: Arc::new(request),
             last_outcome: None,
             starts: Vec::new(),
-            due: None,
+            queued: None,
             not_before: Duration::ZERO,
             backoff: Duration::ZERO,
         };
         self.queries.insert(id, query);
-        self.mark_stale(Duration::ZERO, id);
+        // It need not wait for further changes, but must not overtake a backlog, or new queries could starve all others.
+        self.mark_stale(self.lanes[Lane::Fast as usize].previous.0, id);
     }
 
     /// Reruns a query whose caller has a new role. An answer that is being computed for the old one is discarded.
@@ -151,15 +175,15 @@ impl LiveQueries {
     pub fn close(&mut self, id: LiveId) {
         let Some(query) = self.queries.remove(&id) else { return };
         query.starts.iter().for_each(|start| self.index.remove(start, id));
-        if let Some(due) = query.due {
-            self.stale.remove(&(due, id));
+        if let Some((lane, turn)) = query.queued {
+            self.lanes[lane as usize].stale.remove(&turn);
         }
     }
 
     /// Whether no query is open and no batch is running. After one more poll, the host may then drop this value.
     #[must_use]
     pub fn is_unused(&self) -> bool {
-        self.queries.is_empty() && self.running.is_none()
+        self.queries.is_empty() && self.lanes.iter().all(|lane| lane.running.is_none())
     }
 
     /// Returns the number of reruns since the previous call.
@@ -172,47 +196,83 @@ impl LiveQueries {
     ///
     /// # Errors
     /// If the state cannot be read. The host should then close all queries.
-    pub fn poll(&mut self, now: Duration, replica: &mut Replica) -> Result<LiveStep, ReplicaFault> {
+    pub fn poll(
+        &mut self,
+        now: Duration,
+        replica: &mut Replica,
+        limiter: &Arc<Limiter>,
+    ) -> Result<LiveStep, ReplicaFault> {
         let changed = replica.take_changes(!self.queries.is_empty());
-        if changed.is_all && self.stale.len() < self.queries.len() {
+        if changed.is_all
+            && self.lanes.iter().map(|lane| lane.stale.len()).sum::<usize>() < self.queries.len()
+        {
             let all: Vec<_> = self.queries.keys().copied().collect();
             all.into_iter().for_each(|id| self.mark_stale(now, id));
         }
         self.invalidate(now, &changed);
-        if let Some(RunningBatch { changed: kept, .. }) = &mut self.running {
+        for RunningBatch { changed: kept, .. } in
+            self.lanes.iter_mut().filter_map(|lane| lane.running.as_mut())
+        {
             let count = kept.keys.len() + kept.ranges.len() + changed.keys.len() + changed.ranges.len();
             kept.is_all |= changed.is_all || count > CONCURRENT_CHANGES_MAX;
             if !kept.is_all {
                 kept.keys.extend(changed.keys.iter().map(|key| Bytes::copy_from_slice(key)));
-                kept.ranges.extend(changed.ranges);
+                kept.ranges.extend_from_slice(&changed.ranges);
             }
-            return Ok(LiveStep::Idle);
         }
-        let Some(&(due, _)) = self.stale.first() else { return Ok(LiveStep::Idle) };
-        let (previous_start, _) = self.previous;
-        let start = if due <= previous_start { due } else { due.max(previous_start + BATCH_INTERVAL) };
-        let start = start.max(self.paused_until);
-        if now < start {
-            return Ok(LiveStep::WakeAt(start));
+        for lane in [Lane::Fast, Lane::Slow] {
+            while self.lanes[lane as usize].next_start().is_some_and(|start| start <= now) {
+                let queries = self.select(now, lane, limiter);
+                if !queries.is_empty() {
+                    let batch =
+                        Batch { lane, limiter: limiter.clone(), point: replica.read_point()?, queries };
+                    self.lanes[lane as usize].running = Some(RunningBatch {
+                        started: now,
+                        applied: batch.applied(),
+                        changed: ChangedKeys::default(),
+                    });
+                    return Ok(LiveStep::Run(batch));
+                }
+            }
         }
-        let due = self.stale.iter().take_while(|(due, _)| *due <= now).take(BATCH_QUERIES_MAX);
-        let queries = due.map(|(_, id)| (*id, self.queries[id].request.clone())).collect();
-        let batch = Batch { point: replica.read_point()?, queries };
-        self.running =
-            Some(RunningBatch { started: now, applied: batch.applied(), changed: ChangedKeys::default() });
-        Ok(LiveStep::Run(batch))
+        Ok(self.lanes.iter().filter_map(LaneState::next_start).min().map_or(LiveStep::Idle, LiveStep::WakeAt))
     }
 
-    /// Ends the running batch, and returns the answers that differ from their predecessors.
-    pub fn finish(&mut self, now: Duration, report: BatchReport) -> Vec<LiveAnswer> {
-        let Some(mut batch) = self.running.take() else { return Vec::new() };
+    /// Returns the first due queries of a lane. Those that their callers' budgets keep from it go to the slow lane.
+    fn select(
+        &mut self,
+        now: Duration,
+        lane: Lane,
+        limiter: &Limiter,
+    ) -> VecDeque<(LiveId, Arc<LiveRequest>)> {
+        let due = self.lanes[lane as usize].stale.iter().take_while(|turn| turn.due <= now);
+        let (users, mut selected) = (limiter.meter().users(), VecDeque::new());
+        for turn in due.take(BATCH_QUERIES_MAX).copied().collect::<Vec<_>>() {
+            let query = self.queries.get_mut(&turn.id).expect("a closed query has left its lane");
+            let (own_lane, allowed_at) = users.schedule(now, query.request.caller.as_ref());
+            if allowed_at <= now && (own_lane == lane || lane == Lane::Slow) {
+                selected.push_back((turn.id, query.request.clone()));
+                continue;
+            }
+            let moved = Turn { due: turn.due.max(allowed_at), ..turn };
+            self.lanes[lane as usize].stale.remove(&turn);
+            self.lanes[Lane::Slow as usize].stale.insert(moved);
+            query.queued = Some((Lane::Slow, moved));
+        }
+        selected
+    }
+
+    /// Ends a lane's running batch, and returns the answers that differ from their predecessors.
+    pub fn finish(&mut self, now: Duration, lane: Lane, report: BatchReport) -> Vec<LiveAnswer> {
+        let lane = &mut self.lanes[lane as usize];
+        let Some(mut batch) = lane.running.take() else { return Vec::new() };
         if planted!(MissChangeDuringRerun) {
             batch.changed = ChangedKeys::default();
         }
-        let (_, previous_applied) = std::mem::replace(&mut self.previous, (batch.started, batch.applied));
+        let (_, previous_applied) = std::mem::replace(&mut lane.previous, (batch.started, batch.applied));
         let pause =
             if batch.applied > previous_applied { report.cpu_time * PAUSE_FACTOR } else { Duration::ZERO };
-        self.paused_until = now + pause.min(PAUSE_MAX).max(report.retry_after);
+        lane.paused_until = now + pause.min(PAUSE_MAX).max(report.retry_after);
         let answers = report.runs.into_iter().filter_map(|run| self.accept(now, &batch, run)).collect();
         self.invalidate(now, &batch.changed);
         answers
@@ -221,7 +281,8 @@ impl LiveQueries {
     fn accept(&mut self, now: Duration, batch: &RunningBatch, run: Run) -> Option<LiveAnswer> {
         let Run { id, request, call, reads } = run;
         let query = self.queries.get_mut(&id).filter(|query| Arc::ptr_eq(&query.request, &request))?;
-        self.stale.remove(&(query.due.take()?, id));
+        let (lane, turn) = query.queued.take()?;
+        self.lanes[lane as usize].stale.remove(&turn);
         self.reruns += u64::from(query.last_outcome.is_some());
         if planted!(LiveStaysAfterSplit)
             && query.last_outcome.is_some()
@@ -270,9 +331,11 @@ impl LiveQueries {
     }
 
     fn mark_stale(&mut self, now: Duration, id: LiveId) {
-        let Some(query) = self.queries.get_mut(&id).filter(|query| query.due.is_none()) else { return };
+        let Some(query) = self.queries.get_mut(&id).filter(|query| query.queued.is_none()) else { return };
         query.starts.drain(..).for_each(|start| self.index.remove(&start, id));
-        self.stale.insert((*query.due.insert(now.max(query.not_before)), id));
+        let turn = Turn { due: now.max(query.not_before), not_before: query.not_before, id };
+        query.queued = Some((Lane::Fast, turn));
+        self.lanes[Lane::Fast as usize].stale.insert(turn);
     }
 }
 

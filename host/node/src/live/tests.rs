@@ -1,11 +1,14 @@
 //! Tests of live queries on a real replica, with a simulated clock.
 
 use super::*;
-use crate::ObserverDriver;
+use crate::{
+    ObserverDriver,
+    quotas::{Meter, UserRequest, user_budgets::tests::user},
+};
 use quorate_replica::{
     Command, EntryBody, Order, Random,
     in_memory::InMemoryReplica,
-    ports::{GroupLimits, KeyRange, Trap},
+    ports::{Call, GroupLimits, KeyRange, Trap},
 };
 use quorate_replica_testing::NativePlugin;
 use quorate_types::{MachineKind, PluginDigest, RangeRefusal};
@@ -15,6 +18,7 @@ struct Host {
     driver: ObserverDriver,
     live: LiveQueries,
     now: Duration,
+    limiter: Arc<Limiter>,
 }
 
 fn caller(id: u64) -> Option<Caller> {
@@ -39,6 +43,7 @@ impl Host {
             group,
             live,
             now: Duration::from_secs(1),
+            limiter: Arc::default(),
         }
     }
 
@@ -47,12 +52,14 @@ impl Host {
     }
 
     fn poll(&mut self) -> LiveStep {
-        self.live.poll(self.now, &mut self.group.replica).unwrap()
+        self.live.poll(self.now, &mut self.group.replica, &self.limiter).unwrap()
     }
 
     fn run(&mut self, mut batch: Batch, count: usize) -> BatchReport {
         let mut report = BatchReport::default();
-        while report.runs.len() < count && batch.run_next(&mut self.driver, &mut report).unwrap().is_some() {}
+        while report.runs.len() < count
+            && batch.run_next(self.now, &mut self.driver, &mut report).unwrap().is_some()
+        {}
         report
     }
 
@@ -64,7 +71,7 @@ impl Host {
         let LiveStep::Run(batch) = self.poll() else { panic!("no batch is due") };
         let mut report = self.run(batch, usize::MAX);
         edit(&mut report);
-        self.live.finish(self.now, report)
+        self.live.finish(self.now, Lane::Fast, report)
     }
 }
 
@@ -141,7 +148,7 @@ fn every_caller_ends_with_its_own_current_answer() {
                 3 | 4 => {
                     let Some(batch) = running.take() else { continue };
                     let report = host.run(batch, random.below_usize(5));
-                    for answer in host.live.finish(host.now, report) {
+                    for answer in host.live.finish(host.now, Lane::Fast, report) {
                         let previous = last.insert(answer.id, answer.clone());
                         assert!(
                             previous.is_none_or(
@@ -161,4 +168,41 @@ fn every_caller_ends_with_its_own_current_answer() {
             assert_eq!(last[&LiveId(id)].outcome, fresh.outcome, "seed {seed}");
         }
     }
+}
+
+#[test]
+fn stream_of_new_queries_does_not_starve_a_rerun() {
+    let mut host = Host::new(MachineKind::Store, 1);
+    host.step(0, |_| {});
+    host.submit("add k0 1");
+    let has_update = (1..10).any(|id| {
+        host.now += RERUN_INTERVAL;
+        host.live.open(LiveId(id), LiveRequest { payload: "get k1".into(), ..LiveRequest::default() });
+        let LiveStep::Run(batch) = host.poll() else { panic!("no batch is due") };
+        let report = host.run(batch, 1);
+        host.live.finish(host.now, Lane::Fast, report)[0].id == LiveId(0)
+    });
+    assert!(has_update);
+}
+
+#[test]
+fn queries_of_a_costly_user_wait_for_the_debt_and_then_block_nobody() {
+    let (mut host, meter, user) = (Host::new(MachineKind::Store, 1), Arc::<Meter>::default(), user("ada"));
+    host.limiter = Arc::new(Limiter::new(meter.clone()));
+    let _open = UserRequest::open(meter, host.now, &user, 0).unwrap();
+    let costly = Call { fuel: 1_500_000_000, ..Call::from_outcome(Outcome::Reply("".into())) };
+    host.limiter.charge_user_query(Some(&user.identity), &[], &costly, || host.now);
+    for id in 1..=100 {
+        host.live
+            .open(LiveId(id), LiveRequest { caller: Some(user.identity.clone()), ..LiveRequest::default() });
+    }
+    assert_eq!(host.step(0, |_| {}).len(), 1);
+    let repaid = host.now + Duration::from_secs(2);
+    assert!(matches!(host.poll(), LiveStep::WakeAt(at) if at == repaid));
+    host.now = repaid;
+    assert!(
+        matches!(host.poll(), LiveStep::Run(batch) if (batch.lane, batch.queries.len()) == (Lane::Slow, 100))
+    );
+    host.submit("add k0 1");
+    assert_eq!(host.step(0, |_| {})[0].outcome, Outcome::Reply("1".into()), "the slow batch still runs");
 }

@@ -1,8 +1,12 @@
 //! Applies a tenant's rate limits and a range's throttle to one replica's commands, queries, timers and calls.
 
-use super::{Meter, RateExceeded, Traffic};
+use super::{Lane, Meter, RateExceeded, Traffic};
 use crate::{applying::AppliedEntry, planted::planted, resharding::Throttle};
-use quorate_replica::{Command, ConsumerChange, EntryBody, Replica};
+use quorate_replica::{
+    Command, ConsumerChange, EntryBody, Replica,
+    ports::{Call, Outcome},
+};
+use quorate_types::{Caller, MachineKind};
 use std::{
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
@@ -15,6 +19,9 @@ use std::{
 const TIMER_DELAY_MAX: Duration = Duration::from_millis(500);
 /// The delay of a throttled range's timers.
 const THROTTLED_TIMER_DELAY: Duration = Duration::from_millis(100);
+
+/// A generous bound for the speed of a plugin.
+const FUEL_PER_MICROSECOND_MAX: u64 = 5_000;
 
 /// The limits of one replica, which its applier shares with the request handlers. Times are monotonic, and a `now`
 /// that is a function is called only if there is a limit.
@@ -120,6 +127,52 @@ impl Limiter {
         let generation = replica.applied().range.as_ref()?.generation;
         let bytes_max = self.throttle().in_flight_bytes_max(|| now, || (generation, replica.stored_size()));
         (bytes_max == Some(0)).then_some(THROTTLED_TIMER_DELAY)
+    }
+
+    /// Returns the lane in which a caller's queries run.
+    pub fn lane(&self, caller: Option<&Caller>, now: impl FnOnce() -> Duration) -> Lane {
+        if caller.is_some_and(Caller::is_user) {
+            self.meter.users().schedule(now(), caller).0
+        } else {
+            Lane::Fast
+        }
+    }
+
+    /// Charges a query to its caller, if that is an end user.
+    pub fn charge_user_query(
+        &self,
+        caller: Option<&Caller>,
+        request: &[u8],
+        call: &Call,
+        now: impl FnOnce() -> Duration,
+    ) {
+        if let Some(user) = caller.filter(|caller| caller.is_user()) {
+            self.meter.users().charge(now(), user, (request.len(), call), None);
+        }
+    }
+
+    /// Charges the commands of end users in an entry, which the leader began to apply at `started`.
+    pub fn charge_user_commands(
+        &self,
+        applied: &AppliedEntry,
+        kind: MachineKind,
+        started: Duration,
+        now: impl Fn() -> Duration,
+    ) {
+        let EntryBody::Commands { commands, .. } = &applied.entry.body else { return };
+        for (command, call) in commands.iter().zip(&applied.result.commands) {
+            let Some(user) = command.caller().filter(|caller| caller.is_user()) else { continue };
+            let now = now();
+            // Every trap reports the whole limit as its fuel. That is fair only if a memory machine must be rebuilt, or
+            // if the time was spent.
+            let fuel = if kind == MachineKind::Store && matches!(call.outcome, Outcome::Trapped(_)) {
+                let elapsed_us = u64::try_from(now.saturating_sub(started).as_micros()).unwrap_or(u64::MAX);
+                call.fuel.min(elapsed_us.saturating_mul(FUEL_PER_MICROSECOND_MAX))
+            } else {
+                call.fuel
+            };
+            self.meter.users().charge(now, user, (command.size(), call), Some(fuel));
+        }
     }
 
     /// Charges an entry that a [`LeadingReplica`](crate::LeadingReplica) has applied. Duplicates and session

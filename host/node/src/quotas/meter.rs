@@ -1,10 +1,10 @@
 //! Meters one tenant's usage on this node, and enforces its rate limits and quotas.
 
-use super::{Load, Traffic, token_bucket::TokenBucket};
+use super::{Load, Traffic, token_bucket::TokenBucket, user_budgets::UserBudgets};
 use quorate_types::{RateUsage, Rates};
 use std::{
     sync::{
-        Arc,
+        Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
@@ -25,7 +25,7 @@ pub struct RateExceeded {
 #[derive(Debug)]
 pub struct Meter {
     buckets: Rates<TokenBucket>,
-    /// The cluster-wide rate limits. They are used only to fill in `RateExceeded`.
+    /// The cluster-wide rate limits, or 0 where there is none.
     cluster_limits: Rates<AtomicU64>,
     /// The total memory of the tenant's plugin instances. The engine updates it.
     memory_bytes: Arc<AtomicU64>,
@@ -35,6 +35,7 @@ pub struct Meter {
     stored_bytes: AtomicU64,
     stored_bytes_max: AtomicU64,
     load: Arc<Load>,
+    users: Mutex<UserBudgets>,
 }
 
 impl Default for Meter {
@@ -57,6 +58,7 @@ impl Meter {
             stored_bytes: AtomicU64::new(0),
             stored_bytes_max: AtomicU64::new(u64::MAX),
             load: Arc::default(),
+            users: Mutex::default(),
         }
     }
 
@@ -102,6 +104,14 @@ impl Meter {
     #[must_use]
     pub fn is_memory_full(&self) -> bool {
         self.is_memory_full.load(Relaxed)
+    }
+
+    pub(crate) fn users(&self) -> MutexGuard<'_, UserBudgets> {
+        self.users.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn fuel_per_second_max(&self) -> Option<u64> {
+        Some(self.cluster_limits.fuel.load(Relaxed)).filter(|max| *max > 0)
     }
 
     pub(super) fn set_storage_limit(&self, bytes_max: Option<u64>) {

@@ -17,6 +17,7 @@ mod measuring;
 mod meter;
 mod throttling;
 mod token_bucket;
+pub(crate) mod user_budgets;
 mod users;
 
 pub use allocator::QuotaAllocator;
@@ -28,4 +29,5 @@ pub(crate) use measuring::{MeasurementSchedule, scan_interval};
 pub use meter::{Meter, RateExceeded};
 pub use throttling::{Load, update_throttling};
 pub use token_bucket::Traffic;
+pub use user_budgets::{Lane, RequestKind, UserRequest};
 pub use users::{USER_STREAMS_MAX, UserLimits};

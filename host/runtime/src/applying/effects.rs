@@ -6,14 +6,14 @@ use super::{
     snapshot_writing::{measure_state, sync_state, write_snapshot},
 };
 use crate::{
-    RequestError,
+    RequestError, clock,
     counters::{CallKind, CallTally},
     health::StorageFailure,
     pool::panic_message,
     replicas::{ApplyWork, Caller, EVENT_DELIVERY_COST, ReplicaShared},
     traces::Span,
     view::ReplicaState,
-    waiters::ReadFailure,
+    waiters::{PendingRead, ReadFailure},
 };
 use quorate_consensus::{Command, EntryBody, Input};
 use quorate_machine::on_plugin_stack;
@@ -21,8 +21,9 @@ use quorate_node::{
     applying::{AppliedEntry, ApplyEffect, ApplyInput, BlockedOn, Notice, PluginOutput, Wake},
     control::{BrokenReplica, ControlInput},
     courier,
+    quotas::Lane,
 };
-use quorate_replica::{BackgroundCheckpoint, Replica, ReplicaFault, ports::HostFault};
+use quorate_replica::{BackgroundCheckpoint, ReadPoint, Replica, ReplicaFault, ports::HostFault};
 use quorate_transport::spawn_blocking_on;
 use std::{
     mem,
@@ -45,12 +46,7 @@ impl ApplyWorker {
             ApplyEffect::Applied(applied) => self.on_applied(applied),
             ApplyEffect::EventsSkipped => shared.events.report_gap(),
             ApplyEffect::Answered(answers) => handles.waiters.answer(answers),
-            ApplyEffect::Query { point, waiter: Caller::Read(tickets) } => {
-                for ticket in self.observers.query(&point, tickets) {
-                    let queue = "the group's query queue";
-                    ticket.fail(ReadFailure::Error(RequestError::Overloaded { queue }));
-                }
-            }
+            ApplyEffect::Query { point, waiter: Caller::Read(tickets) } => self.query(&point, tickets),
             // Only a `Caller::Read` has queries to run.
             ApplyEffect::Query { .. } => {}
             ApplyEffect::IndexReached(caller) => caller.notify_index_reached(),
@@ -116,6 +112,17 @@ impl ApplyWorker {
                     Notice::Restored { .. } => handles.metrics.snapshots_restored.add(1),
                     _ => {}
                 }
+            }
+        }
+    }
+
+    fn query(&self, point: &ReadPoint, mut tickets: Vec<PendingRead>) {
+        let lane = |ticket: &PendingRead| self.shared.limiter.lane(ticket.caller.as_ref(), clock::monotonic);
+        let slow = tickets.extract_if(.., |ticket| lane(ticket) == Lane::Slow).collect();
+        for (lane, tickets) in [(Lane::Fast, tickets), (Lane::Slow, slow)] {
+            for ticket in self.observers.query(lane, point, tickets) {
+                ticket
+                    .fail(ReadFailure::Error(RequestError::Overloaded { queue: "the group's query queue" }));
             }
         }
     }
@@ -199,6 +206,12 @@ impl ApplyWorker {
         let is_counted = !self.shared.group.is_catalog() && self.shared.leading().is_some();
         if is_counted {
             self.shared.limiter.charge_entry(&applied);
+            self.shared.limiter.charge_user_commands(
+                &applied,
+                self.shared.kind,
+                self.step_start,
+                clock::monotonic,
+            );
         }
         if is_counted && self.handles.metrics.measures_requests {
             let tally = CallTally::from_calls(&applied.result.commands);

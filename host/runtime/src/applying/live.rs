@@ -35,8 +35,9 @@ pub(crate) struct LiveBatch {
 impl Drop for LiveBatch {
     fn drop(&mut self) {
         if let Some(replica) = self.replica.upgrade() {
+            let lane = self.batch.lane();
             replica.send_to_apply(ApplyWork::Live(
-                self.report.take().map_or(LiveWork::Failed, LiveWork::Finished),
+                self.report.take().map_or(LiveWork::Failed(lane), |report| LiveWork::Finished(lane, report)),
             ));
         }
     }
@@ -62,8 +63,8 @@ impl ApplyWorker {
                 live.queries.close(id);
                 live.streams.remove(&id);
             }
-            LiveWork::Finished(report) => {
-                let answers = live.queries.finish(now, report);
+            LiveWork::Finished(lane, report) => {
+                let answers = live.queries.finish(now, lane, report);
                 self.handles.metrics.live_reruns.add(live.queries.take_rerun_count());
                 for answer in answers {
                     if let Some(stream) = live.streams.get(&answer.id) {
@@ -71,8 +72,8 @@ impl ApplyWorker {
                     }
                 }
             }
-            LiveWork::Failed => {
-                live.queries.finish(now, BatchReport::default());
+            LiveWork::Failed(lane) => {
+                live.queries.finish(now, lane, BatchReport::default());
                 live.close_all();
             }
             LiveWork::Woken => live.timer = None,
@@ -83,7 +84,12 @@ impl ApplyWorker {
     pub(super) fn poll_live(&mut self) {
         let Some(mut live) = self.live.take() else { return };
         let (now, is_unused) = (clock::now(), live.queries.is_unused());
-        match self.applier.poll_live(now, &mut live.queries) {
+        let mut step = self.applier.poll_live(now, &mut live.queries);
+        while let Some(LiveStep::Run(batch)) = step {
+            self.observers.run_live(LiveBatch { batch, report: None, replica: Arc::downgrade(&self.shared) });
+            step = self.applier.poll_live(now, &mut live.queries);
+        }
+        match step {
             None => live.close_all(),
             Some(LiveStep::WakeAt(at)) if live.timer.as_ref().is_none_or(|(pending, _)| at < *pending) => {
                 let timer =
@@ -92,14 +98,7 @@ impl ApplyWorker {
                     previous.abort();
                 }
             }
-            Some(LiveStep::Idle | LiveStep::WakeAt(_)) => {}
-            Some(LiveStep::Run(batch)) => {
-                self.observers.run_live(LiveBatch {
-                    batch,
-                    report: None,
-                    replica: Arc::downgrade(&self.shared),
-                });
-            }
+            Some(_) => {}
         }
         self.live = (!is_unused).then_some(live);
     }

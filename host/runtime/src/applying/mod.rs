@@ -40,7 +40,7 @@ use std::{
     collections::BTreeMap,
     mem,
     sync::Arc,
-    time::{Instant, SystemTime},
+    time::{Duration, Instant, SystemTime},
 };
 use tokio::{runtime::Handle, sync::watch, task::AbortHandle};
 
@@ -81,6 +81,8 @@ struct ApplyWorker {
     has_pending_work: bool,
     /// When the entries that are being applied arrived, for the apply latency metric.
     apply_start: Option<Instant>,
+    /// The monotonic time at which the applier's latest step began.
+    step_start: Duration,
     /// Keeps a newly compiled plugin in memory until the applier, which may be waiting for it, has finished
     /// its pending work.
     pinned_plugin: Option<Arc<dyn Plugin>>,
@@ -113,6 +115,7 @@ impl ApplyWorker {
             wake_timers: BTreeMap::new(),
             has_pending_work: false,
             apply_start: None,
+            step_start: Duration::ZERO,
             pinned_plugin: None,
             live: None,
         }
@@ -208,7 +211,9 @@ impl Worker for ApplyWorker {
             return false;
         }
         self.shared.activity.mark_applying();
-        self.has_pending_work = self.applier.advance(clock::now(), &mut self.effects);
+        let now = clock::now();
+        self.step_start = now.monotonic;
+        self.has_pending_work = self.applier.advance(now, &mut self.effects);
         self.execute_effects();
         if !self.has_pending_work {
             self.pinned_plugin = None;

@@ -89,7 +89,15 @@ impl ObserveWorker {
         for (position, request) in ticket.requests.iter().enumerate() {
             let route = ticket.routes.get(position).and_then(Option::as_ref);
             match driver.query(point, request, ticket.caller.as_ref(), route) {
-                QueryOutcome::Answered(call) => calls.push(call),
+                QueryOutcome::Answered(call) => {
+                    self.shared.limiter.charge_user_query(
+                        ticket.caller.as_ref(),
+                        request,
+                        &call,
+                        clock::monotonic,
+                    );
+                    calls.push(call);
+                }
                 outcome => unanswered = Some(outcome),
             }
             if unanswered.is_some() || started.elapsed() >= QUERY_BATCH_TIME_MAX {
@@ -128,11 +136,7 @@ impl ObserveWorker {
             (Instant::now(), clock::thread_cpu_time(), BatchReport::default());
         let mut delivery_cost = Duration::ZERO;
         while started.elapsed() < LIVE_BATCH_TIME_MAX {
-            if let Err(exceeded) = self.shared.limiter.admit_query(clock::monotonic) {
-                report.retry_after = exceeded.retry_after;
-                break;
-            }
-            match batch.run_next(self.driver.as_mut()?, &mut report) {
+            match batch.run_next(clock::monotonic(), self.driver.as_mut()?, &mut report) {
                 Ok(Some(call)) => {
                     self.record_usage(&CallTally::from_calls([call]));
                     self.log_query(batch.applied(), call, None);

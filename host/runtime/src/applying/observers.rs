@@ -2,6 +2,7 @@
 
 use super::{ObserveWork, ObserveWorker, live::LiveBatch};
 use crate::{LiveConfig, pool::Mailbox, waiters::PendingRead};
+use quorate_node::quotas::Lane;
 use quorate_replica::ReadPoint;
 use std::sync::{
     Arc,
@@ -9,8 +10,8 @@ use std::sync::{
 };
 use tokio::sync::oneshot;
 
-/// The mailboxes of a replica's observers. A memory machine has one observer, because each must replay the
-/// log. A store machine has several, so that queries run in parallel.
+/// The mailboxes of a replica's observers. In the fast lane, a memory machine has one observer, because each must
+/// replay the log, and a store machine has several. The last observer is the slow lane.
 #[derive(Clone)]
 pub(crate) struct Observers {
     config: LiveConfig,
@@ -24,15 +25,21 @@ impl Observers {
         Self { config, mailboxes: mailboxes.into(), next: Arc::default() }
     }
 
+    fn lane(&self, lane: Lane) -> &[Arc<Mailbox<ObserveWorker>>] {
+        let (fast, slow) = self.mailboxes.split_at(self.mailboxes.len().saturating_sub(1));
+        if lane == Lane::Fast { fast } else { slow }
+    }
+
     /// Distributes queries over the observers, and returns those that find a full queue. No observer is woken before
     /// all are queued, so that each answers its share with one instance.
-    pub(crate) fn query(&self, point: &ReadPoint, tickets: Vec<PendingRead>) -> Vec<PendingRead> {
-        if self.mailboxes.is_empty() {
+    pub(crate) fn query(&self, lane: Lane, point: &ReadPoint, tickets: Vec<PendingRead>) -> Vec<PendingRead> {
+        let mailboxes = self.lane(lane);
+        if mailboxes.is_empty() || tickets.is_empty() {
             return tickets;
         }
         let (count, queued_max) = (tickets.len(), self.config.current().observer_inbox_max);
-        let first = self.next.fetch_add(count, Ordering::Relaxed) % self.mailboxes.len();
-        let round_robin = self.mailboxes.iter().cycle().skip(first);
+        let first = self.next.fetch_add(count, Ordering::Relaxed) % mailboxes.len();
+        let round_robin = mailboxes.iter().cycle().skip(first);
         let mut refused = Vec::new();
         for (ticket, mailbox) in tickets.into_iter().zip(round_robin.clone()) {
             let query = ObserveWork::Query { point: point.clone(), ticket };
@@ -40,13 +47,13 @@ impl Observers {
                 refused.push(ticket);
             }
         }
-        round_robin.take(count.min(self.mailboxes.len())).for_each(Mailbox::wake);
+        round_robin.take(count.min(mailboxes.len())).for_each(Mailbox::wake);
         refused
     }
 
-    /// Queues a batch of live queries. It needs no bound, because a replica has only one at a time.
+    /// Queues a batch of live queries. It needs no bound, because a lane has only one at a time.
     pub(super) fn run_live(&self, batch: LiveBatch) {
-        if let Some(mailbox) = self.mailboxes.last() {
+        if let Some(mailbox) = self.lane(batch.batch.lane()).last() {
             mailbox.push(ObserveWork::Live(Box::new(batch)));
         }
     }

@@ -191,8 +191,9 @@ impl ReplicaOpener {
             // The catalog gets no observers (separate instances for queries). They replay the log, and so
             // would publish old catalog states.
             _ if shared.group == GroupId::CATALOG => 0,
-            MachineKind::Memory => 1,
-            MachineKind::Store => self.config.observer_threads.max(1),
+            // These include the slow lane, whose observer has no instance until it is used.
+            MachineKind::Memory => 2,
+            MachineKind::Store => self.config.observer_threads.max(1) + 1,
         };
         let ApplyHandles { inbox, waiters, metrics, .. } = &*self.handles;
         let worker = |observer_index| {

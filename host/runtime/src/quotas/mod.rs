@@ -6,6 +6,7 @@ mod management;
 mod slots;
 mod tasks;
 mod throttling;
+mod users;
 
 pub use management::ManagementPermit;
 pub use slots::SlotGuard;

@@ -4,6 +4,7 @@ use super::Caller;
 use quorate_node::{
     applying::ApplyInput,
     live::{BatchReport, LiveAnswer, LiveId, LiveRequest},
+    quotas::Lane,
 };
 use quorate_replica::ports::{AppliedPoint, HostFault, Plugin, StoreView};
 use quorate_types::CodeId;
@@ -35,9 +36,9 @@ pub(crate) enum LiveWork {
     /// Removes a query.
     Close(LiveId),
     /// An observer has run a batch.
-    Finished(BatchReport),
+    Finished(Lane, BatchReport),
     /// An observer has failed during a batch.
-    Failed,
+    Failed(Lane),
     /// A batch may be due.
     Woken,
 }

@@ -9,6 +9,7 @@ use crate::{
 use quorate_node::{
     QueryOutcome,
     live::{Batch, BatchReport, LiveId, LiveQueries, LiveRequest, LiveStep},
+    quotas::Lane,
 };
 use quorate_replica::ports::Outcome;
 use quorate_types::{GroupId, NodeId};
@@ -26,10 +27,10 @@ pub(crate) struct LiveHost {
     queries: LiveQueries,
     /// All streams, including those that wait for their read barrier.
     streams: BTreeMap<LiveId, Stream>,
-    /// The applied index that the running batch reads.
-    running: Option<u64>,
-    /// The running batch's report, and the virtual time at which it arrives.
-    report: Option<(Duration, BatchReport)>,
+    /// The applied index that each lane's running batch reads.
+    running: [Option<u64>; 2],
+    /// That batch's report, and the virtual time at which it arrives.
+    reports: [Option<(Duration, BatchReport)>; 2],
     /// The pending wake-up, in virtual time.
     timer: Option<Duration>,
     /// The applied index at which the answers were last compared with fresh queries.
@@ -75,7 +76,9 @@ impl LiveHost {
 impl Simulation {
     /// Delivers a report that has arrived, and then starts the queries that are due.
     pub(crate) fn poll_live(&mut self, node: NodeId, group: GroupId) {
-        self.finish_live_batch(node, group);
+        for lane in [Lane::Fast, Lane::Slow] {
+            self.finish_live_batch(node, group, lane);
+        }
         let clocks = self.clocks(node);
         let Some(local) = self.local_replica(node, group) else { return };
         match local.applier.poll_live(clocks, &mut local.live.queries) {
@@ -85,8 +88,9 @@ impl Simulation {
                 self.arm_live_timer(node, group, at.saturating_sub(clocks.monotonic));
             }
             Some(LiveStep::Run(batch)) => {
-                local.live.running = Some(batch.applied());
+                local.live.running[batch.lane() as usize] = Some(batch.applied());
                 self.enqueue_observe(node, group, ObserveWork::Live(batch));
+                self.poll_live(node, group);
             }
         }
     }
@@ -102,10 +106,10 @@ impl Simulation {
     }
 
     pub(crate) fn run_live_batch(&mut self, node: NodeId, group: GroupId, mut batch: Batch) {
-        let mut report = BatchReport::default();
+        let (mut report, clocks) = (BatchReport::default(), self.clocks(node));
         report.cpu_time = Duration::from_millis(self.ranges.random.below(CPU_MS_MAX));
         while let Some(local) = self.local_replica(node, group) {
-            let result = batch.run_next(&mut local.observer, &mut report);
+            let result = batch.run_next(clocks.monotonic, &mut local.observer, &mut report);
             let has_run = matches!(result, Ok(Some(_)));
             if let Err(fault) = result {
                 local.live.close_all();
@@ -117,16 +121,18 @@ impl Simulation {
         }
         let (now, after) = (self.now, Duration::from_millis(self.ranges.random.below(REPORT_DELAY_MS_MAX)));
         let Some(local) = self.local_replica(node, group) else { return };
-        local.live.report = Some((now + after, report));
+        local.live.reports[batch.lane() as usize] = Some((now + after, report));
         self.push_range_event(after, RangeEvent::PollLive(node, group));
     }
 
-    fn finish_live_batch(&mut self, node: NodeId, group: GroupId) {
+    fn finish_live_batch(&mut self, node: NodeId, group: GroupId, lane: Lane) {
         let (now, clocks) = (self.now, self.clocks(node));
         let Some(local) = self.local_replica(node, group) else { return };
-        let Some((_, report)) = local.live.report.take_if(|(at, _)| *at <= now) else { return };
-        let is_overtaken = local.live.running.take() < Some(local.applied().index);
-        let answers = local.live.queries.finish(clocks.monotonic, report);
+        let Some((_, report)) = local.live.reports[lane as usize].take_if(|(at, _)| *at <= now) else {
+            return;
+        };
+        let is_overtaken = local.live.running[lane as usize].take() < Some(local.applied().index);
+        let answers = local.live.queries.finish(clocks.monotonic, lane, report);
         for answer in &answers {
             let stream = local.live.streams.get_mut(&answer.id).expect("a closed query has no answers");
             stream.last_outcome = Some(answer.outcome.clone());
@@ -142,7 +148,9 @@ impl Simulation {
     fn compare_with_fresh_queries(&mut self, node: NodeId, group: GroupId) {
         let Some(local) = self.local_replica(node, group) else { return };
         let index = local.applied().index;
-        if local.live.running.is_some() || local.live.streams.is_empty() || local.live.checked_index == index
+        if local.live.running != [None; 2]
+            || local.live.streams.is_empty()
+            || local.live.checked_index == index
         {
             return;
         }

@@ -1,0 +1,244 @@
+//! Limits the work that each end user of a tenant causes on one node.
+//!
+//! A request's cost is its fuel plus a charge for its bytes. It is known only afterwards, so a user has few requests
+//! running at a time, and pays off a debt before the next one starts. There are two debts:
+//!
+//! - All requests add to the first, which bounds the user's share of the node and of the tenant's fuel quota.
+//! - A command stops all others of its group while it runs. What it costs beyond an ordinary command adds to a second
+//!   debt, which is repaid far more slowly. Commands of 200 million fuel can follow every 19 seconds, for example.
+//!
+//! A query can run beside others. So the queries of a user who has recently been costly move to the [slow lane](Lane),
+//! instead of being rationed like commands. The limits below are for the default request rate, and grow with a higher
+//! one. Times are monotonic.
+
+use super::{Meter, RateExceeded};
+use quorate_catalog::{User, limits::USER_REQUESTS_PER_SECOND_DEFAULT};
+use quorate_replica::ports::{Call, Outcome};
+use quorate_types::Caller;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+/// The charge for each byte of a request, its outcome and its events.
+const FUEL_PER_BYTE: u64 = 50;
+/// The rate at which the first debt is repaid: about a tenth of a core.
+const FUEL_PER_SECOND: u64 = 500_000_000;
+/// That rate is at most `1 / TENANT_SHARE_DIVISOR` of the tenant's fuel quota.
+const TENANT_SHARE_DIVISOR: u64 = 4;
+/// The time to repay the first debt, above which requests wait. Reruns of live queries wait at half of it, which
+/// leaves room for the user's own commands.
+const BURST: Duration = Duration::from_secs(2);
+/// The cost of an ordinary command: about 2 ms.
+const ORDINARY_FUEL_MAX: u64 = 10_000_000;
+/// The rate at which the second debt is repaid, and the time to repay it above which commands wait.
+const LONG_COMMAND_FUEL_PER_SECOND: u64 = 10_000_000;
+const LONG_COMMAND_BURST: Duration = Duration::from_secs(25);
+/// Any debt that would take longer to repay is forgiven.
+const DEBT_MAX: Duration = Duration::from_secs(120);
+/// A user whose first debt exceeds this stays in the slow lane for `SLOW_LANE_TIME`.
+const FAST_LANE_FUEL_MAX: u64 = 20_000_000;
+const SLOW_LANE_TIME: Duration = Duration::from_secs(60);
+/// The number of a user's commands, and of their queries, that run at a time.
+const RUNNING_MAX: u64 = 2;
+/// A request without a result counts as running for this long. Abandoning one thus gains nothing, and an unavailable
+/// group does not block the user's requests to others.
+const RUNNING_TIME_MAX: Duration = Duration::from_secs(1);
+/// The bounds of the interval at which a request checks whether an earlier one has ended.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(1);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(50);
+/// The size of a user's open requests from which further ones are refused.
+const QUEUED_BYTES_MAX: u64 = 4 << 20;
+const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The two sets of observers on which a replica runs queries. Neither waits for the other.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Lane {
+    #[default]
+    Fast,
+    /// For the end users whose recent requests were costly.
+    Slow,
+}
+
+/// Whether a user's request is a command or a query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RequestKind {
+    Command,
+    Query,
+}
+
+#[derive(Debug, Default)]
+struct Debt {
+    fuel_per_second: u64,
+    repaid_at: Duration,
+}
+
+impl Debt {
+    fn time_for(&self, fuel: u64) -> Duration {
+        Duration::from_micros(fuel.saturating_mul(1_000_000) / self.fuel_per_second.max(1))
+    }
+
+    fn add(&mut self, now: Duration, fuel: u64) {
+        self.repaid_at = (self.repaid_at.max(now) + self.time_for(fuel)).min(now + DEBT_MAX);
+    }
+
+    fn check(&self, allowed_until: Duration, quota: &'static str) -> Result<(), RateExceeded> {
+        let retry_after = self.repaid_at.saturating_sub(allowed_until);
+        if retry_after.is_zero() {
+            Ok(())
+        } else {
+            Err(RateExceeded { quota, max: self.fuel_per_second, retry_after })
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+struct Budget {
+    all: Debt,
+    long_commands: Debt,
+    slow_until: Duration,
+    /// The start times of the running requests, by `RequestKind`.
+    running: [Vec<Duration>; 2],
+    running_max: u64,
+    requests: usize,
+    queued_bytes: u64,
+}
+
+impl Budget {
+    fn is_in_use(&self, now: Duration) -> bool {
+        let running_until = self.running.iter().flatten().map(|start| *start + RUNNING_TIME_MAX);
+        let mut ends =
+            running_until.chain([self.all.repaid_at, self.long_commands.repaid_at, self.slow_until]);
+        self.requests > 0 || ends.any(|end| end > now)
+    }
+}
+
+/// The budgets of a tenant's active users, by their names as callers. Other callers have none, and are never charged.
+#[derive(Debug, Default)]
+pub(crate) struct UserBudgets {
+    budgets: BTreeMap<String, Budget>,
+    next_sweep: Duration,
+}
+
+impl UserBudgets {
+    /// Charges a call. `blocking_fuel` is the part of its fuel that kept the group from running other commands, or
+    /// `None` for a query.
+    pub(super) fn charge(
+        &mut self,
+        now: Duration,
+        user: &Caller,
+        (request_bytes, call): (usize, &Call),
+        blocking_fuel: Option<u64>,
+    ) {
+        let Some(budget) = self.budgets.get_mut(user.name()) else { return };
+        let outcome_bytes = match &call.outcome {
+            Outcome::Reply(bytes) | Outcome::Rejection(bytes) => bytes.len(),
+            _ => 0,
+        };
+        let event_bytes: usize = call.events.iter().map(|event| event.payload.len()).sum();
+        let for_bytes = (request_bytes + outcome_bytes + event_bytes) as u64 * FUEL_PER_BYTE;
+        budget.all.add(now, call.fuel + for_bytes);
+        if let Some(fuel) = blocking_fuel {
+            budget.long_commands.add(now, (fuel + for_bytes).saturating_sub(ORDINARY_FUEL_MAX));
+        } else if budget.all.repaid_at > now + budget.all.time_for(FAST_LANE_FUEL_MAX) {
+            budget.slow_until = now + SLOW_LANE_TIME;
+        }
+    }
+
+    /// Returns the lane of a caller's queries, and the earliest time for a run of their live queries.
+    pub(crate) fn schedule(&self, now: Duration, caller: Option<&Caller>) -> (Lane, Duration) {
+        let budget = caller.filter(|caller| caller.is_user()).and_then(|user| self.budgets.get(user.name()));
+        budget.map_or((Lane::Fast, Duration::ZERO), |budget| {
+            (
+                if now < budget.slow_until { Lane::Slow } else { Lane::Fast },
+                budget.all.repaid_at.saturating_sub(BURST / 2),
+            )
+        })
+    }
+}
+
+/// An open request or live query of an end user.
+#[derive(Debug)]
+pub struct UserRequest {
+    meter: Arc<Meter>,
+    user: Caller,
+    bytes: u64,
+    started: Option<(RequestKind, Duration)>,
+}
+
+impl UserRequest {
+    /// The longest time for which a request should wait to [start](Self::try_start), before it is refused.
+    pub const WAIT_MAX: Duration = Duration::from_secs(5);
+
+    /// Counts a request of `bytes`, unless the user has too many bytes queued.
+    pub fn open(meter: Arc<Meter>, now: Duration, user: &User, bytes: u64) -> Result<Self, RateExceeded> {
+        let rate = u64::from(user.requests_per_second_max.max(USER_REQUESTS_PER_SECOND_DEFAULT));
+        let scaled = |limit: u64| limit.saturating_mul(rate) / u64::from(USER_REQUESTS_PER_SECOND_DEFAULT);
+        let mut users = meter.users();
+        if users.next_sweep <= now {
+            users.next_sweep = now + SWEEP_INTERVAL;
+            users.budgets.retain(|_, budget| budget.is_in_use(now));
+        }
+        let budget = users.budgets.entry(user.identity.name().to_owned()).or_default();
+        if budget.queued_bytes >= scaled(QUEUED_BYTES_MAX) {
+            return Err(RateExceeded {
+                quota: "user_queued_bytes",
+                max: scaled(QUEUED_BYTES_MAX),
+                retry_after: RUNNING_TIME_MAX,
+            });
+        }
+        let tenant_share = meter.fuel_per_second_max().map_or(u64::MAX, |max| max / TENANT_SHARE_DIVISOR);
+        budget.all.fuel_per_second = scaled(FUEL_PER_SECOND.min(tenant_share));
+        budget.long_commands.fuel_per_second = scaled(LONG_COMMAND_FUEL_PER_SECOND);
+        budget.running_max = scaled(RUNNING_MAX);
+        (budget.requests, budget.queued_bytes) = (budget.requests + 1, budget.queued_bytes + bytes);
+        drop(users);
+        Ok(Self { meter, user: user.identity.clone(), bytes, started: None })
+    }
+
+    fn with_budget<T>(&self, work: impl FnOnce(&mut Budget) -> T) -> T {
+        work(self.meter.users().budgets.get_mut(self.user.name()).expect("a budget outlives its requests"))
+    }
+
+    /// Lets the request run, or returns when to try again. A live query does not call this.
+    pub fn try_start(&mut self, now: Duration, kind: RequestKind) -> Result<(), RateExceeded> {
+        self.with_budget(|budget| {
+            if kind == RequestKind::Command {
+                budget.long_commands.check(now + LONG_COMMAND_BURST, "user_long_command_fuel_per_second")?;
+            }
+            budget.all.check(now + BURST, "user_fuel_per_second")?;
+            let running = &mut budget.running[kind as usize];
+            running.retain(|start| now < *start + RUNNING_TIME_MAX);
+            if let Some(newest) = running.last().filter(|_| running.len() as u64 >= budget.running_max) {
+                let retry_after =
+                    (now.saturating_sub(*newest) / 2).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX);
+                return Err(RateExceeded {
+                    quota: "user_concurrent_requests",
+                    max: budget.running_max,
+                    retry_after,
+                });
+            }
+            running.push(now);
+            Ok(())
+        })?;
+        self.started = Some((kind, now));
+        Ok(())
+    }
+
+    /// Ends a request that is known to cause no further work.
+    pub fn finish(self) {
+        let Some((kind, started)) = self.started else { return };
+        self.with_budget(|budget| {
+            let running = &mut budget.running[kind as usize];
+            running.iter().position(|start| *start == started).map(|own| running.remove(own))
+        });
+    }
+}
+
+impl Drop for UserRequest {
+    fn drop(&mut self) {
+        self.with_budget(|budget| {
+            (budget.requests, budget.queued_bytes) = (budget.requests - 1, budget.queued_bytes - self.bytes);
+        });
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -1,0 +1,73 @@
+//! Tests of users' budgets, with a simulated clock.
+
+use super::*;
+use quorate_types::Rates;
+
+const START: Duration = Duration::from_secs(100);
+
+pub(crate) fn user(subject: &str) -> User {
+    User {
+        tenant: "acme".parse().unwrap(),
+        issuer_id: 1,
+        subject: subject.into(),
+        expires_ms: 0,
+        requests_per_second_max: USER_REQUESTS_PER_SECOND_DEFAULT,
+        identity: Caller::user("acme", "login", subject, "{}"),
+    }
+}
+
+/// Offers 20 requests a second for 100 seconds, and returns how many have run.
+fn admitted(meter: &Arc<Meter>, user: &User, kind: RequestKind, (fuel, bytes): (u64, usize)) -> usize {
+    let call = Call { fuel, ..Call::from_outcome(Outcome::Reply("".into())) };
+    let run = |step| {
+        let now = START + Duration::from_millis(50) * step;
+        let mut request = UserRequest::open(meter.clone(), now, user, 0).unwrap();
+        request.try_start(now, kind).ok()?;
+        meter.users().charge(
+            now,
+            &user.identity,
+            (bytes, &call),
+            (kind == RequestKind::Command).then_some(fuel),
+        );
+        request.finish();
+        Some(())
+    };
+    (0..2_000).filter_map(run).count()
+}
+
+#[test]
+fn only_costly_requests_are_rationed() {
+    use RequestKind::{Command, Query};
+    let meter = Arc::default();
+    assert_eq!(admitted(&meter, &user("long"), Command, (200_000_000, 0)), 7);
+    assert_eq!(admitted(&meter, &user("large"), Command, (0, 900_000)), 36);
+    assert_eq!(admitted(&meter, &user("scanning"), Query, (200_000_000, 0)), 255);
+    assert_eq!(admitted(&meter, &user("ordinary"), Command, (9_000_000, 1_000)), 2_000);
+    let trusted = User { requests_per_second_max: 10_000, ..user("trusted") };
+    assert_eq!(admitted(&meter, &trusted, Command, (200_000_000, 0)), 2_000);
+    let lane = |name| meter.users().schedule(START, Some(&user(name).identity)).0;
+    assert_eq!(["scanning", "ordinary"].map(lane), [Lane::Slow, Lane::Fast]);
+}
+
+#[test]
+fn user_gets_a_quarter_of_the_fuel_quota_of_the_tenant() {
+    let (meter, quota) = (Arc::<Meter>::default(), Rates { commands: None, fuel: Some(4_000_000) });
+    meter.set_rate_limits(quota, quota);
+    assert_eq!(admitted(&meter, &user("ada"), RequestKind::Command, (1_000_000, 0)), 102);
+}
+
+#[test]
+fn queued_bytes_are_bounded_and_abandoned_requests_still_count_as_running() {
+    let meter = Arc::<Meter>::default();
+    let open = |name| UserRequest::open(meter.clone(), START, &user(name), 900_000);
+    let mut requests: Vec<_> = (0..50).filter_map(|_| open("ada").ok()).collect();
+    let started =
+        requests.iter_mut().filter_map(|request| request.try_start(START, RequestKind::Command).ok()).count();
+    assert_eq!((requests.len(), started), (5, 2));
+    drop(requests);
+    let can_start = |name, now| open(name).unwrap().try_start(now, RequestKind::Command).is_ok();
+    assert_eq!(
+        [can_start("ada", START), can_start("bob", START), can_start("ada", START + RUNNING_TIME_MAX)],
+        [false, true, true]
+    );
+}
