@@ -480,6 +480,19 @@ tests:
             exp_annotations:
               summary: "The indexes of groups led by one have 4000 violations"
               runbook: docs/operate/alerts.md#quorateindexviolated
+  - name: throttled groups
+    interval: 1m
+    input_series:
+      - { series: 'quorate_groups_throttled{instance="one",cause="fuel_per_second"}', values: "1x30" }
+      - { series: 'quorate_groups_throttled{instance="two",cause="neighbours"}', values: "1x5 0x25" }
+    alert_rule_test:
+      - alertname: QuorateGroupsThrottled
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: one, cause: fuel_per_second }
+            exp_annotations:
+              summary: "Groups on one are throttled because of fuel_per_second"
+              runbook: docs/operate/alerts.md#quorategroupsthrottled
   - name: messages that wait or fail
     interval: 1m
     input_series:

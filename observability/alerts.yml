@@ -174,6 +174,14 @@ groups:
         annotations:
           summary: "The indexes of groups led by {{ $labels.instance }} have {{ $value }} violations"
           runbook: docs/operate/alerts.md#quorateindexviolated
+      - alert: QuorateGroupsThrottled
+        expr: quorate_groups_throttled > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Groups on {{ $labels.instance }} are throttled because of {{ $labels.cause }}"
+          runbook: docs/operate/alerts.md#quorategroupsthrottled
       - alert: QuorateSliceStuck
         expr: quorate_ranges_with_stuck_slice > 0
         for: 2m

@@ -4,7 +4,7 @@
 pub use crate::replicas::LogRecord;
 pub use quorate_node::monitoring::{
     BacklogStatus, ClusterFacts, Condition, Findings, GroupStatus, Health, HealthIssue, Limit, LimitUsage,
-    Observations, OutboxReport, Problem, ReplicaReport, ReplicaRunState, obstacle_remedy,
+    Observations, OutboxReport, Problem, ReplicaReport, ReplicaRunState, ThrottleCause, obstacle_remedy,
 };
 
 use crate::{

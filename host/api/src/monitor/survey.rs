@@ -6,7 +6,10 @@ use quorate_proto::v1::{self, monitor_server::Monitor};
 use quorate_replica::{Obstacle, tables::ConsumerStatus};
 use quorate_runtime::{
     NodeView,
-    monitor::{Findings, Limit, LimitUsage, Observations, OutboxReport, ReplicaReport, ReplicaRunState},
+    monitor::{
+        Findings, Limit, LimitUsage, Observations, OutboxReport, ReplicaReport, ReplicaRunState,
+        ThrottleCause,
+    },
 };
 use quorate_types::{GroupId, NodeId};
 use std::collections::BTreeMap;
@@ -116,6 +119,7 @@ fn to_wire(
         failing_calls: report.findings.failing_calls,
         failing_age_ms: report.findings.failing_age_ms,
         index_violations: report.findings.violations,
+        throttled_by: report.throttled_by.map_or("", ThrottleCause::name).to_owned(),
         outbox: report.outbox.map(|outbox| v1::OutboxReport {
             age_ms: outbox.age_ms,
             refuses_clients: outbox.refuses_clients,
@@ -151,6 +155,7 @@ fn from_wire(report: &v1::ReplicaReport) -> (GroupId, ReplicaReport) {
         near_limits: report.near_limits.iter().filter_map(usage).collect(),
         has_stuck_slice: report.slice_stuck,
         is_oversized: report.oversized,
+        throttled_by: ThrottleCause::from_name(&report.throttled_by),
         findings: Findings {
             failing_calls: report.failing_calls,
             failing_age_ms: report.failing_age_ms,

@@ -11,7 +11,7 @@ use crate::monitoring::{ClusterFacts, Condition, HealthIssue, Problem};
 use quorate_catalog::{BackupScope, CatalogState, Group};
 use quorate_proto::v1::{TimelineEvent, TimelineKind};
 use quorate_types::{GroupName, NodeId};
-use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 /// A check visits every group, so it is rarer in a cluster with more than `FEW_GROUPS_MAX`.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -94,7 +94,8 @@ impl ProblemTracker {
         let events = ranked.into_iter().take(PROBLEMS_MAX).filter_map(|(_, time_ms, condition)| {
             let mut event = problem_event(facts.state, condition, time_ms, now_ms)?;
             if let Condition::Quota { tenant, quota: "stored_bytes", .. } = condition {
-                event.groups = largest_groups(facts, tenant);
+                event.groups =
+                    facts.largest_groups(tenant).take(GROUPS_NAMED_MAX).map(ToString::to_string).collect();
             }
             Some(event)
         });
@@ -134,15 +135,4 @@ pub(super) fn problem_event(
         problem: Some(Problem { text: shorten(&problem.text), remedy: String::new(), ..problem }.into()),
         ..event(TimelineKind::Problem, time_ms)
     })
-}
-
-/// Returns a tenant's groups, largest first. Those of unknown size come last.
-fn largest_groups(facts: &ClusterFacts<'_>, tenant: &str) -> Vec<String> {
-    let mut groups: Vec<_> = facts
-        .state
-        .groups()
-        .filter(|group| group.name.tenant() == tenant && group.phase.is_active())
-        .collect();
-    groups.sort_by_cached_key(|group| Reverse(facts.observations.status(group).state_bytes));
-    groups.iter().take(GROUPS_NAMED_MAX).map(|group| group.name.to_string()).collect()
 }

@@ -155,7 +155,15 @@ fn flapping_problem_is_one_entry_across_a_failover() {
             ("watches", second == 30),
         ];
         let reached = quotas.into_iter().filter(|(_, is_reached)| *is_reached);
-        reached.map(|(quota, _)| Condition::Quota { tenant: "acme", quota, used: second, max: 90 }).collect()
+        reached
+            .map(|(quota, _)| Condition::Quota {
+                tenant: "acme",
+                quota,
+                used: second,
+                max: 90,
+                largest: None,
+            })
+            .collect()
     };
     let events = merge([problem_events(1, 0..100, found), problem_events(2, 110..400, found)].concat());
     let periods: Vec<_> =

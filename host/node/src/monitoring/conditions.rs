@@ -2,7 +2,8 @@
 
 use super::{Condition, Observations, nacos::missing_gateways, quota_conditions};
 use quorate_catalog::CatalogState;
-use quorate_types::{GroupId, NodeId, TenantShares};
+use quorate_types::{GroupId, GroupName, NodeId, TenantShares};
+use std::cmp::Reverse;
 
 /// What a node knows about the cluster's tenants and groups.
 pub struct ClusterFacts<'a> {
@@ -16,6 +17,14 @@ pub struct ClusterFacts<'a> {
 }
 
 impl<'a> ClusterFacts<'a> {
+    /// Returns a tenant's groups, largest first. Those of unknown size come last.
+    pub(crate) fn largest_groups(&self, tenant: &str) -> impl Iterator<Item = &'a GroupName> + use<'a> {
+        let own = self.state.groups().filter(|group| group.name.tenant() == tenant);
+        let mut groups: Vec<_> = own.filter(|group| group.phase.is_active()).collect();
+        groups.sort_by_cached_key(|group| Reverse(self.observations.status(group).state_bytes));
+        groups.into_iter().map(|group| &group.name)
+    }
+
     /// Returns the conditions of the selected tenants and their groups, and of the backups that cover them.
     pub fn conditions(&self, is_selected: impl Fn(&str) -> bool) -> Vec<Condition<'a>> {
         let Self { state, usage, observations, now_ms, .. } = *self;
@@ -29,7 +38,12 @@ impl<'a> ClusterFacts<'a> {
         conditions.extend(stale.map(|issuer| Condition::IssuerKeysStale(&issuer.name)));
         for tenant in state.access().tenants().filter(|tenant| is_selected(tenant.name.as_str())) {
             let (name, share) = (tenant.name.as_str(), usage.get(&tenant.name).copied().unwrap_or_default());
-            conditions.extend(quota_conditions(name, &tenant.quotas, state.tenant_usage(name), share));
+            for mut condition in quota_conditions(name, &tenant.quotas, state.tenant_usage(name), share) {
+                if let Condition::Quota { quota: "stored_bytes", largest, .. } = &mut condition {
+                    *largest = self.largest_groups(name).next();
+                }
+                conditions.push(condition);
+            }
         }
         let groups = || state.groups().filter(|group| is_selected(group.name.tenant()));
         for group in groups() {

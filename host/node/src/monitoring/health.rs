@@ -1,6 +1,6 @@
 //! Assesses the health of a group from the reports of its replicas.
 
-use super::{Findings, LimitUsage, OutboxReport, is_nearly_full};
+use super::{Findings, LimitUsage, OutboxReport, ThrottleCause, is_nearly_full};
 use quorate_catalog::Group;
 use quorate_replica::Obstacle;
 use quorate_types::{GroupId, Member, NodeId};
@@ -43,6 +43,7 @@ pub struct ReplicaReport {
     /// `None` unless the replica leads, and has pending messages.
     pub outbox: Option<OutboxReport>,
     pub findings: Findings,
+    pub throttled_by: Option<ThrottleCause>,
 }
 
 impl ReplicaReport {
@@ -107,6 +108,7 @@ pub enum HealthIssue {
     Limit(LimitUsage),
     SliceStuck,
     Oversized,
+    Throttled(ThrottleCause),
     /// A message has been pending for too long.
     OutboxBacklog(Option<Obstacle>),
     /// The outbox refuses the messages of clients' commands.
@@ -134,6 +136,7 @@ impl HealthIssue {
             Self::ConsumerBacklog | Self::StreamFull => "consumer_backlog",
             Self::Limit(_) => "group_limit",
             Self::SliceStuck => "slice_stuck",
+            Self::Throttled(_) => "throttled",
             Self::Oversized => "range_oversized",
             Self::OutboxBacklog(_) => "outbox_backlog",
             Self::OutboxFull { .. } => "outbox_full",
@@ -231,6 +234,9 @@ impl Observations {
         }
         if reports.iter().any(|(_, report)| report.is_oversized) {
             status.add(HealthIssue::Oversized);
+        }
+        if let Some(cause) = reports.iter().filter_map(|(_, report)| report.throttled_by).min() {
+            status.add(HealthIssue::Throttled(cause));
         }
         let leader = reports.iter().find(|(node, _)| Some(*node) == status.leader);
         if let Some(issue) = leader.and_then(|(_, report)| report.outbox?.issue()) {

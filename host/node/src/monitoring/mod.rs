@@ -10,6 +10,7 @@ mod outbox;
 mod problems;
 #[cfg(test)]
 mod tests;
+mod throttled;
 
 pub use conditions::ClusterFacts;
 pub use findings::Findings;
@@ -17,6 +18,8 @@ pub use health::{GroupStatus, Health, HealthIssue, Observations, ReplicaReport, 
 pub use limits::{Limit, LimitUsage, near_limits};
 pub use outbox::{BacklogStatus, OutboxReport, backlog_statuses, obstacle_remedy};
 pub use problems::{Condition, Problem, quota_conditions};
+pub use throttled::ThrottleCause;
+pub(crate) use throttled::ThrottledPeriods;
 
 /// The usage, in percent, from which a limit counts as nearly reached.
 const NEARLY_FULL_PERCENT: u128 = 80;

@@ -29,6 +29,8 @@ pub enum Condition<'a> {
         quota: &'static str,
         used: u64,
         max: u64,
+        /// The group that uses most of the quota, if that is known.
+        largest: Option<&'a GroupName>,
     },
     /// The kind of machine and the cluster's level determine how far a remedy can raise a limit.
     Group {
@@ -144,9 +146,10 @@ impl Condition<'_> {
             ),
             Self::BackupOverdue(scope) => overdue_backup(scope),
             Self::IssuerKeysStale(name) => stale_keys(name),
-            Self::Quota { tenant, quota, used, max } => {
+            Self::Quota { tenant, quota, used, max, largest } => {
                 let state = if used < max { "is close to" } else { "has reached" };
-                let text = format!("Tenant {tenant} {state} its {quota} quota ({used} of {max}).");
+                let group = largest.map(|name| format!(" Its largest group is {name}.")).unwrap_or_default();
+                let text = format!("Tenant {tenant} {state} its {quota} quota ({used} of {max}).{group}");
                 let (option, raised) = (quota.replace('_', "-"), used.max(max).saturating_mul(2).max(1));
                 let remedy = format!(
                     "Reduce the usage, or raise the quota with `quorate tenant quota {tenant} --update --{option} {raised}`."
@@ -223,6 +226,12 @@ pub fn quota_conditions<'a>(
         ("plugin_memory_bytes", share.peak_resources.memory_bytes, quotas.per_node_max.memory_bytes),
     ];
     usage.into_iter().filter_map(move |(quota, used, max)| {
-        max.filter(|max| is_nearly_full(used, *max)).map(|max| Condition::Quota { tenant, quota, used, max })
+        max.filter(|max| is_nearly_full(used, *max)).map(|max| Condition::Quota {
+            tenant,
+            quota,
+            used,
+            max,
+            largest: None,
+        })
     })
 }

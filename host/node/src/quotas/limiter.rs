@@ -1,7 +1,12 @@
 //! Applies a tenant's rate limits and a range's throttle to one replica's commands, queries, timers and calls.
 
 use super::{Lane, Meter, RateExceeded, Traffic};
-use crate::{applying::AppliedEntry, planted::planted, resharding::Throttle};
+use crate::{
+    applying::AppliedEntry,
+    monitoring::{ThrottleCause, ThrottledPeriods},
+    planted::planted,
+    resharding::Throttle,
+};
 use quorate_replica::{
     Command, ConsumerChange, EntryBody, Replica,
     ports::{Call, Outcome},
@@ -30,6 +35,7 @@ pub struct Limiter {
     meter: Arc<Meter>,
     throttle: Mutex<Throttle>,
     in_flight_bytes: AtomicU64,
+    periods: Mutex<ThrottledPeriods>,
 }
 
 /// Counts commands against their range's throttle, until it is dropped.
@@ -78,7 +84,12 @@ fn traffic_of(command: &Command) -> Traffic {
 impl Limiter {
     #[must_use]
     pub fn new(meter: Arc<Meter>) -> Self {
-        Self { meter, throttle: Mutex::default(), in_flight_bytes: AtomicU64::new(0) }
+        Self {
+            meter,
+            throttle: Mutex::default(),
+            in_flight_bytes: AtomicU64::new(0),
+            periods: Mutex::default(),
+        }
     }
 
     pub(crate) fn meter(&self) -> &Meter {
@@ -110,11 +121,36 @@ impl Limiter {
 
     /// Checks that the tenant has fuel left for a query.
     pub fn admit_query(&self, now: impl Fn() -> Duration) -> Result<(), RateExceeded> {
-        self.meter.check_fuel(Traffic::Client, now)
+        self.observe(self.meter.check_fuel(Traffic::Client, &now), &now)
     }
 
     fn check_command(&self, traffic: Traffic, now: impl Fn() -> Duration) -> Result<(), RateExceeded> {
-        self.meter.check_command(traffic, now)
+        self.observe(self.meter.check_command(traffic, &now), &now)
+    }
+
+    /// Records whether the work that got this `result` is throttled.
+    fn observe(
+        &self,
+        result: Result<(), RateExceeded>,
+        now: impl Fn() -> Duration,
+    ) -> Result<(), RateExceeded> {
+        let cause = match result {
+            Err(exceeded) => ThrottleCause::from_name(exceeded.quota),
+            Ok(()) => self.meter.load().is_throttled().then_some(ThrottleCause::Neighbours),
+        };
+        if let Some(cause) = cause {
+            self.periods().record(now(), cause);
+        }
+        result
+    }
+
+    fn periods(&self) -> MutexGuard<'_, ThrottledPeriods> {
+        self.periods.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns why the replica's work keeps being refused or delayed, if it does.
+    pub fn throttled_by(&self, now: Duration) -> Option<ThrottleCause> {
+        self.periods().lasting_cause(now)
     }
 
     /// Returns how long due timers must wait before they are checked again, or `None` if they may fire.

@@ -3,11 +3,12 @@
 
 use super::Family;
 use crate::{
+    clock,
     counters::label,
     replicas::{LocalReplica, report::report},
 };
 use quorate_catalog::{CatalogState, Group};
-use quorate_node::monitoring::{Limit, ReplicaReport, is_nearly_full};
+use quorate_node::monitoring::{Limit, ReplicaReport, ThrottleCause, is_nearly_full};
 use quorate_types::NodeId;
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -27,6 +28,10 @@ pub(super) fn families(
     };
     let near = |limits: &[Limit]| {
         count(&|_, report| report.near_limits.iter().any(|near| limits.contains(&near.limit)))
+    };
+    let now = clock::monotonic();
+    let throttled = |cause| {
+        replicas.iter().filter(|replica| replica.shared.limiter.throttled_by(now) == Some(cause)).count()
     };
     let findings = || reports.iter().map(|(_, report)| report.findings);
     vec![
@@ -66,6 +71,11 @@ pub(super) fn families(
             "quorate_index_violations",
             "Rows that an index cannot hold, in the groups that this node leads.",
             findings().map(|found| found.violations).sum::<u64>(),
+        ),
+        Family::gauges(
+            "quorate_groups_throttled",
+            "Groups whose work on this node has been refused or delayed for at least ten seconds.",
+            ThrottleCause::ALL.map(|cause| (label("cause", cause.name()), throttled(cause))),
         ),
         Family::gauge(
             "quorate_groups_outbox_full",

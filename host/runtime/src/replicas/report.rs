@@ -56,6 +56,7 @@ pub(crate) fn report(
             .range
             .as_ref()
             .is_some_and(|range| range.outgoing.is_some() && range.progress.failure.is_some()),
+        throttled_by: shared.limiter.throttled_by(clock::monotonic()),
         is_oversized: is_leader
             && progress.can_reshard
             && state.sharded_of(group).is_some_and(|sharded| is_oversized(sharded, group.id, size)),
