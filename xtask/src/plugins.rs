@@ -14,17 +14,19 @@ use std::{
 
 /// The source directory and the component name of each Rust plugin. Workspaces alternate, because each builds only
 /// one plugin at a time.
-const RUST_PLUGINS: [(&str, &str); 15] = [
+const RUST_PLUGINS: [(&str, &str); 17] = [
     ("plugins/naming", "naming"),
     ("examples/plugins/bank", "bank"),
     ("plugins/config", "config"),
     ("tests/support/plugins/faulty", "faulty"),
     ("tests/support/plugins/ledger-memory", "ledger-memory"),
+    ("tests/support/plugins/careless", "careless"),
     ("plugins/kv", "kv"),
     ("tests/support/plugins/ledger-store", "ledger-store"),
     ("tests/support/plugins/tally-memory", "tally-memory"),
     ("plugins/counter", "counter"),
     ("tests/support/plugins/tally-store", "tally-store"),
+    ("tests/support/plugins/careless-memory", "careless-memory"),
     ("plugins/lock", "lock"),
     ("tests/support/plugins/second-counter", "second-counter"),
     ("plugins/queue", "queue"),

@@ -5,6 +5,7 @@
 //! otherwise hang.
 
 mod background;
+pub mod careless;
 pub mod churn;
 mod clock;
 mod cluster;
