@@ -14,9 +14,11 @@ use std::{
 
 /// The source directory and the component name of each Rust plugin. Workspaces alternate, because each builds only
 /// one plugin at a time.
-const RUST_PLUGINS: [(&str, &str); 17] = [
+const RUST_PLUGINS: [(&str, &str); 19] = [
     ("plugins/naming", "naming"),
+    ("tests/support/plugins/hoarder", "hoarder"),
     ("examples/plugins/bank", "bank"),
+    ("tests/support/plugins/payouts", "payouts"),
     ("plugins/config", "config"),
     ("tests/support/plugins/faulty", "faulty"),
     ("tests/support/plugins/ledger-memory", "ledger-memory"),

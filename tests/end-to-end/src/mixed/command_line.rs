@@ -5,8 +5,8 @@ use quorate_proto::reason;
 use serde_json::Value;
 use std::{fmt, path::PathBuf, process::Command};
 
-/// The reasons of transient errors that a killed or frozen node can cause, and that a retry overcomes.
-const TRANSIENT_REASONS: [&str; 10] = [
+/// The reasons of transient errors that a stopped or frozen node can cause, and that a retry overcomes.
+const TRANSIENT_REASONS: [&str; 12] = [
     reason::DEADLINE_EXCEEDED,
     reason::GROUP_NOT_READY,
     reason::NOT_ENOUGH_NODES,
@@ -15,6 +15,8 @@ const TRANSIENT_REASONS: [&str; 10] = [
     reason::OUTCOME_UNKNOWN,
     reason::OVERLOADED,
     reason::RANGE_MOVING,
+    reason::RIGHTS_OUTDATED,
+    reason::SHUTTING_DOWN,
     reason::STORAGE_STALLED,
     reason::UNREACHABLE,
 ];

@@ -1,7 +1,7 @@
 //! Performs the operator's random actions. All except those that replace a group's state run under load.
 
 use super::{
-    INITIAL_NODES, MixedRun, NODES,
+    Coverage, INITIAL_NODES, MixedRun, NODES,
     model::Model,
     transfers::{PLAIN_BANK, SHARDED_BANK},
     workload::{CONSUMER, KEYS, MOVING_GROUP, Plugin, TrackedGroup, now_ms},
@@ -66,17 +66,21 @@ const DECK: [Action; 23] = [
     Audit,
 ];
 /// The error reasons returned when an earlier attempt has already started the change.
-const IN_PROGRESS_REASONS: [&str; 2] = [reason::CHANGE_IN_PROGRESS, reason::UPGRADE_UNDER_WAY];
+pub(super) const IN_PROGRESS_REASONS: [&str; 2] = [reason::CHANGE_IN_PROGRESS, reason::UPGRADE_UNDER_WAY];
 
 impl MixedRun {
-    pub(super) async fn operate(&self, mut random: Rng, duration: Duration) {
-        let mut deck = Vec::new();
-        while self.started_at.elapsed() < duration {
+    pub(super) async fn operate(&self, mut random: Rng, duration: Duration, coverage: Coverage) {
+        let (mut deck, mut required) = (Vec::new(), Vec::new());
+        if coverage == Coverage::Everything {
+            required.extend(DECK);
+        }
+        while self.started_at.elapsed() < duration || !required.is_empty() {
             if deck.is_empty() {
                 deck.extend(DECK);
                 random.shuffle(&mut deck);
             }
             let Some(action) = deck.pop() else { break };
+            required.retain(|other| *other != action);
             let is_suitable = |tracked: &&TrackedGroup| match action {
                 Split | Merge => tracked.plugin != Plugin::Counter,
                 MoveToDisk => tracked.name == MOVING_GROUP,
@@ -95,7 +99,6 @@ impl MixedRun {
             Box::pin(self.act_on_banks(action, random)).await;
             sleep(Duration::from_millis(random.u64(..500))).await;
         }
-        self.is_ending.set(true);
     }
 
     async fn act(&self, action: Action, tracked: &TrackedGroup, random: &mut Rng) {

@@ -17,6 +17,7 @@ const COPY_NAME: &str = "test/copy";
 /// How far into the past a restore reaches, in milliseconds.
 const AGE_MS_MAX: u64 = 15_000;
 const ARCHIVE_POLL_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const UNCOVERED_REASONS: [&str; 2] = [reason::BACKUP_POINT_NOT_COVERED, reason::BACKUP_NOT_FOUND];
 
 impl MixedRun {
     /// Forks a group, and checks that the fork has every write acknowledged before it began, and at most the
@@ -77,9 +78,10 @@ impl MixedRun {
                 "backup restore archive {} --key-file backup.key --as {target} --replace",
                 tracked.name
             );
-            let uncovered = [reason::BACKUP_POINT_NOT_COVERED, reason::BACKUP_NOT_FOUND];
-            let report =
-                self.admin.retry(&format!("{line} {option} {}", format_time(time_ms)), &[], &uncovered).await;
+            let report = self
+                .admin
+                .retry(&format!("{line} {option} {}", format_time(time_ms)), &[], &UNCOVERED_REASONS)
+                .await;
             let mut full_report = report.ok_or(format!("{option} {time_ms} is not covered"))?;
             let mut report = full_report["groups"][0].take();
             report["stderr"] = full_report["stderr"].take();
@@ -105,7 +107,7 @@ impl MixedRun {
     }
 
     /// Waits until the backup service has archived the cluster up to this time.
-    async fn await_archive(&self, time_ms: u64) {
+    pub(super) async fn await_archive(&self, time_ms: u64) {
         wait::until(&format!("the archive reaches {time_ms}"), async || {
             let listed = self
                 .admin

@@ -7,7 +7,7 @@ use super::{
 use crate::wait;
 use fastrand::Rng;
 use quorate_client::{
-    ClientError, Consistency, Event, Outcome, Submitted, WatchItem, WatchOptions, WatchStart,
+    ClientError, Consistency, Event, GroupHandle, Outcome, Submitted, WatchItem, WatchOptions, WatchStart,
 };
 use quorate_proto::reason;
 use serde_json::{Value, json};
@@ -30,6 +30,8 @@ const TIMER_DELAY_MS: Range<u64> = 1..3_000;
 /// How long a watch waits for its first event before it ends.
 const FIRST_EVENT_WAIT: Duration = Duration::from_secs(1);
 const NEXT_EVENT_WAIT: Duration = Duration::from_millis(150);
+/// The delay between the requests of a wait that takes seconds.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(300);
 const DELIVERY_EVENTS_MAX: usize = 500;
 /// The size of a `kv` value. The values of all keys together exceed the split size.
 const VALUE_BYTES: usize = 5_000;
@@ -95,7 +97,7 @@ pub(super) struct TrackedGroup {
     pub(super) identity: Cell<(u64, u64)>,
     pub(super) model: RefCell<Model>,
     /// Clients hold this lock in shared mode during each operation, so locking it exclusively pauses them.
-    gate: RwLock<()>,
+    pub(super) gate: RwLock<()>,
 }
 
 impl TrackedGroup {
@@ -128,7 +130,15 @@ pub(super) fn format_time(time_ms: u64) -> String {
 }
 
 /// Retries a call until it succeeds, as long as it fails because of a fault or a paused group.
-async fn retry<T>(description: &str, mut call: impl AsyncFnMut() -> Result<T, ClientError>) -> T {
+pub(super) async fn retry<T>(description: &str, call: impl AsyncFnMut() -> Result<T, ClientError>) -> T {
+    retry_if(description, is_retryable, call).await
+}
+
+pub(super) async fn retry_if<T>(
+    description: &str,
+    is_retryable: fn(&ClientError) -> bool,
+    mut call: impl AsyncFnMut() -> Result<T, ClientError>,
+) -> T {
     wait::until(description, async || match call().await {
         Ok(answer) => Ok(answer),
         Err(error) if is_retryable(&error) => Err(error.to_string()),
@@ -137,19 +147,29 @@ async fn retry<T>(description: &str, mut call: impl AsyncFnMut() -> Result<T, Cl
     .await
 }
 
-fn is_retryable(error: &ClientError) -> bool {
+pub(super) fn is_retryable(error: &ClientError) -> bool {
     error.is_transient() || error.outcome_unknown() || error.reason == reason::PAUSED
+}
+
+/// Panics unless the outcome is a reply.
+pub(super) fn reply_text(outcome: &Outcome) -> String {
+    let Outcome::Reply(reply) = outcome else { panic!("expected a reply: {outcome:?}") };
+    String::from_utf8_lossy(reply).into_owned()
 }
 
 /// Parses the first number in a reply.
 fn parse_number(outcome: &Outcome) -> usize {
-    let Outcome::Reply(reply) = outcome else { panic!("expected a reply: {outcome:?}") };
-    let text = String::from_utf8_lossy(reply);
+    let text = reply_text(outcome);
     let digits = text.split(|letter: char| !letter.is_ascii_digit()).find(|digits| !digits.is_empty());
     digits.and_then(|digits| digits.parse().ok()).unwrap_or_else(|| panic!("expected a number: {text}"))
 }
 
 impl MixedRun {
+    /// Returns a group, with the token of its tenant's application.
+    pub(super) fn group(&self, name: &str) -> GroupHandle {
+        self.clients[name.split_once('/').expect("a tenant").0].group(name)
+    }
+
     /// Runs the writer of one key until the run ends.
     pub(super) async fn write(&self, tracked: &TrackedGroup, key: usize, mut random: Rng) {
         while !self.is_ending.get() {
@@ -180,7 +200,7 @@ impl MixedRun {
         idempotency_key: &str,
         command: &str,
     ) -> Submitted {
-        let range = self.client.group(group).for_key(key.to_owned());
+        let range = self.group(group).for_key(key.to_owned());
         let description = format!("{group} applies {idempotency_key}");
         retry(&description, async || range.submit_with_key(idempotency_key, command.to_owned()).await).await
     }
@@ -240,7 +260,7 @@ impl MixedRun {
     }
 
     pub(super) async fn query(&self, group: &str, key: &str, request: &str) -> Outcome {
-        let range = self.client.group(group).for_key(key.to_owned());
+        let range = self.group(group).for_key(key.to_owned());
         let query = async || range.query(request.to_owned(), Consistency::Linearizable).await;
         retry(&format!("{group} answers {request}"), query).await.outcome
     }
@@ -270,7 +290,7 @@ impl MixedRun {
     }
 
     async fn deliver(&self, tracked: &TrackedGroup, key_filter: Option<usize>, acknowledges: bool) {
-        let (name, group) = (tracked.name, self.client.group(tracked.name));
+        let (name, group) = (tracked.name, self.group(tracked.name));
         let options = WatchOptions::default().start(WatchStart::Consumer(CONSUMER.to_owned()));
         let options = key_filter.into_iter().fold(options, |options, key| options.key(tracked.keys[key]));
         let events = self.receive(name, options).await.unwrap_or_else(|error| panic!("{name}: {error:?}"));
@@ -285,7 +305,7 @@ impl MixedRun {
 
     /// Opens a watch, and returns its events until they pause or a fault interrupts it. Fails only on a permanent error.
     pub(super) async fn receive(&self, name: &str, options: WatchOptions) -> Result<Vec<Event>, ClientError> {
-        let group = self.client.group(name);
+        let group = self.group(name);
         let open = async || match group.watch(options.clone()).await {
             Err(error) if is_retryable(&error) => Err(error),
             opened => Ok(opened),

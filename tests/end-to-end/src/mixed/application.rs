@@ -1,0 +1,228 @@
+//! Operates the application that makes payouts: deploys and restores it, and holds and drops its calls, also across
+//! restarts of the whole cluster.
+
+use super::{
+    MixedRun,
+    faults::Shutdown,
+    operator::IN_PROGRESS_REASONS,
+    payment_model::DEPOSED_LEADER_MARGIN,
+    payments::PAYOUTS_GROUP,
+    restores::UNCOVERED_REASONS,
+    workload::{format_time, now_ms, reply_text},
+};
+use crate::{component, precompile};
+use fastrand::Rng;
+use quorate_proto::reason;
+use std::{
+    fs,
+    time::{Duration, Instant},
+};
+use tokio::{task::spawn_blocking, time::sleep};
+
+const APPLICATION_FILE: &str = "tenant = 'shop'\n[plugins.payouts]\ncomponent = 'payouts.wasm'\n\
+    [groups.payouts]\nplugin = 'payouts'\nlimits = { fuel_per_command = 2_000_000_000 }\n";
+const VERSION_MARKER: &[u8] = b"version-0";
+/// A command that runs for a fraction of a second, so that a slow log needs too few entries to cause a checkpoint.
+const SLOW_COMMAND: &str = "spin 20000000";
+/// How long a slow log takes to apply. Its replay should outlast an election and the start of a gateway.
+const SLOW_LOG_DURATION: Duration = Duration::from_secs(4);
+/// The time for which a gateway gets the chance to make held calls.
+const HOLD_DURATION: Duration = Duration::from_secs(1);
+const BURST_PAYOUTS: usize = 3;
+/// The delay of the payouts that are one step before their calls at the restored point.
+const RESTORED_DELAY_MS: u64 = 1_500;
+/// A point can fall into a gap of the archive, if the log was compacted while the backup service was disconnected.
+const RESTORE_POINTS_MAX: usize = 5;
+/// The longest pause between two actions is the run's duration divided by this.
+const PAUSE_DIVISOR: u32 = 30;
+
+/// What happens to pending calls, after which they must not be made.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fate {
+    Finish,
+    Hold,
+    Drop,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Action {
+    Deploy,
+    Restore,
+    HoldAndDrop,
+    Restart(Shutdown, Fate),
+}
+
+fn shuffled_deck(random: &mut Rng) -> [Action; 5] {
+    let mut fates = [Fate::Finish, Fate::Hold, Fate::Drop];
+    random.shuffle(&mut fates);
+    let mut deck = [
+        Action::Deploy,
+        Action::Restore,
+        Action::HoldAndDrop,
+        Action::Restart(Shutdown::Clean, fates[0]),
+        Action::Restart(Shutdown::Kill, fates[1]),
+    ];
+    random.shuffle(&mut deck);
+    deck
+}
+
+impl MixedRun {
+    /// Acts until `duration` has passed, and performs every action at least once.
+    pub(super) async fn operate_application(&self, mut random: Rng, duration: Duration) {
+        for round in 0_u64.. {
+            for action in shuffled_deck(&mut random) {
+                if round > 0 && self.started_at.elapsed() >= duration {
+                    return;
+                }
+                sleep((duration / PAUSE_DIVISOR).mul_f64(random.f64())).await;
+                match action {
+                    Action::Deploy => {
+                        Box::pin(self.deploy()).await;
+                        self.record("deploy", &format!("version {}", self.payments.version.get()));
+                    }
+                    Action::Restore => Box::pin(self.restore_payouts()).await,
+                    Action::HoldAndDrop => Box::pin(self.hold_and_drop()).await,
+                    Action::Restart(shutdown, fate) => Box::pin(self.restart_after(fate, shutdown)).await,
+                }
+                self.check_payouts().await;
+                self.check_version().await;
+            }
+        }
+    }
+
+    /// Deploys the next version of the plugin. The first deployment creates the group.
+    pub(super) async fn deploy(&self) {
+        self.payments.version.update(|version| (version + 1) % 10);
+        let mut bytes = fs::read(component("payouts")).expect("the component can be read");
+        let start = bytes.windows(VERSION_MARKER.len()).position(|window| window == VERSION_MARKER);
+        bytes[start.expect("a version") + VERSION_MARKER.len() - 1] += self.payments.version.get();
+        let path = self.write_file("payouts.wasm", bytes);
+        spawn_blocking(move || precompile(&path)).await.expect("the plugin is valid");
+        self.write_file("quorate-app.toml", APPLICATION_FILE);
+        self.admin.retry("deploy --yes --timeout 30s", &IN_PROGRESS_REASONS, &[]).await;
+    }
+
+    async fn check_version(&self) {
+        let version = reply_text(&self.query(PAYOUTS_GROUP, "", "version").await);
+        assert_eq!(version, format!("version-{}", self.payments.version.get()));
+    }
+
+    async fn add_burst(&self, delay_ms: u64) -> Vec<usize> {
+        let mut ids = Vec::new();
+        for _ in 0..BURST_PAYOUTS {
+            ids.push(self.add_payout(delay_ms).await);
+        }
+        ids
+    }
+
+    async fn change_outbox(&self, options: &str) {
+        let line = format!("group outbox {PAYOUTS_GROUP} {options}");
+        self.admin.retry(&line, &[reason::OUTBOX_CHANGE_INCOMPLETE], &[]).await;
+    }
+
+    async fn hold_calls(&self) {
+        self.change_outbox("--hold").await;
+        self.payments.model.borrow_mut().after_hold(Instant::now());
+        self.record("hold calls", "");
+    }
+
+    async fn release_calls(&self) {
+        sleep(HOLD_DURATION).await;
+        self.check_requests();
+        self.payments.model.borrow_mut().before_release();
+        self.record("release calls", "");
+        self.change_outbox("--release").await;
+    }
+
+    async fn drop_calls(&self, unsent: &[usize]) {
+        self.change_outbox("--drop endpoint:payments --accept-loss").await;
+        self.payments.model.borrow_mut().after_drop(unsent);
+        self.record("drop calls", &format!("{unsent:?}"));
+    }
+
+    /// Holds calls while the gateway runs, drops some, and releases the later ones.
+    async fn hold_and_drop(&self) {
+        self.hold_calls().await;
+        self.drop_calls(&self.add_burst(0).await).await;
+        self.add_burst(0).await;
+        self.release_calls().await;
+    }
+
+    /// Restarts the cluster with a log in which calls are pending for a long stretch. A leader that acts while it
+    /// replays that stretch hands them to the new gateway.
+    async fn restart_after(&self, fate: Fate, shutdown: Shutdown) {
+        self.kill_gateway();
+        // This postpones the next checkpoint, which would cut the stretch from the log.
+        self.admin.ok(&format!("group snapshot {PAYOUTS_GROUP}")).await;
+        let unsent = self.add_burst(0).await;
+        let started_at = Instant::now();
+        while started_at.elapsed() < SLOW_LOG_DURATION {
+            self.submit_to_payouts(SLOW_COMMAND).await;
+        }
+        match fate {
+            Fate::Finish => {
+                self.restart_gateway();
+                self.settle_payouts().await;
+            }
+            Fate::Hold => self.hold_calls().await,
+            Fate::Drop => self.drop_calls(&unsent).await,
+        }
+        self.restart_cluster(shutdown, DEPOSED_LEADER_MARGIN).await;
+        self.restart_gateway();
+        // A linearizable query waits for the end of the replay.
+        self.check_payouts().await;
+        if fate == Fate::Hold {
+            self.release_calls().await;
+        }
+        self.settle_payouts().await;
+    }
+
+    async fn restore_payouts(&self) {
+        for _ in 0..RESTORE_POINTS_MAX {
+            if self.restore_before_payments().await {
+                return;
+            }
+            self.record("uncovered point", PAYOUTS_GROUP);
+            // The backup service closes a gap with a new base.
+            self.await_archive(now_ms()).await;
+        }
+        panic!("the archive covers none of {RESTORE_POINTS_MAX} points of {PAYOUTS_GROUP}");
+    }
+
+    /// Lets payouts finish, restores a point before their calls, and lets them finish again. Returns `false` if the
+    /// archive lacks that point.
+    async fn restore_before_payments(&self) -> bool {
+        let first_id = self.settle_payouts().await;
+        let kept = self.add_burst(RESTORED_DELAY_MS).await;
+        let time_ms = now_ms();
+        self.await_archive(time_ms).await;
+        let lost = self.add_burst(0).await;
+        let _exclusive = self.payments.gate.write().await;
+        let count = self.settle_payouts().await;
+        // A paused group makes no calls, so a repeated command still counts as one restore.
+        let line = format!(
+            "backup restore archive {PAYOUTS_GROUP} --key-file backup.key --replace --paused --at {}",
+            format_time(time_ms)
+        );
+        let Some(report) = self.admin.retry(&line, &[], &UNCOVERED_REASONS).await else { return false };
+        assert!(report.to_string().contains("may make HTTP calls"), "the restore does not warn: {report}");
+        self.check_requests();
+        self.payments.model.borrow_mut().after_restore(first_id);
+        self.record("restore payouts", &format!("{first_id}..{count} at {time_ms}"));
+        self.admin.ok(&format!("group resume {PAYOUTS_GROUP}")).await;
+        let states = self.check_payouts().await;
+        let is_restored = |id: &usize| states.contains_key(id);
+        assert!(
+            kept.iter().all(is_restored) && !lost.iter().any(is_restored),
+            "{kept:?}, {lost:?}: {states:?}"
+        );
+        // The client repeats the orders that the restore has lost.
+        for id in (first_id..count).filter(|id| !is_restored(id)) {
+            self.submit_payout(id, 0).await;
+        }
+        self.settle_payouts().await;
+        let model = self.payments.model.borrow();
+        assert!(lost.iter().all(|id| model.requests(*id) > 1), "the calls of {lost:?} were not repeated");
+        true
+    }
+}
