@@ -3,10 +3,12 @@
 #![expect(clippy::print_stdout, reason = "the output is the demo")]
 #![expect(clippy::unwrap_used, reason = "the helpers are part of the test")]
 
+mod application;
 mod demo;
 mod features;
 mod from_0_2;
 mod from_0_3;
+mod full_tenant;
 mod moving_to_disk;
 mod procedure;
 mod typed_states;
@@ -36,7 +38,7 @@ const COMMAND_INTERVAL: Duration = Duration::from_millis(50);
 /// The deadline of a command and the timeout of a session: long enough for the slowest machine.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The progress of a client that counts in a session.
+/// The progress of a client that runs during the whole upgrade.
 #[derive(Default)]
 struct Progress {
     acknowledged: AtomicU64,
@@ -68,7 +70,8 @@ impl Progress {
 
 struct Upgrade {
     cluster: Cluster,
-    progress: [Arc<Progress>; 2],
+    /// Begins with the clients of [`MACHINES`].
+    progress: Vec<Arc<Progress>>,
     clients: JoinSet<()>,
 }
 
@@ -83,7 +86,8 @@ impl Upgrade {
         }
         cluster.ready().await;
         let client = cluster.client(ClientConfig { deadline: TIMEOUT, ..ClientConfig::default() }).unwrap();
-        let mut upgrade = Self { cluster, progress: Default::default(), clients: JoinSet::new() };
+        let progress = MACHINES.map(|_| Arc::default()).into();
+        let mut upgrade = Self { cluster, progress, clients: JoinSet::new() };
         for ((plugin, command, _), progress) in MACHINES.into_iter().zip(upgrade.progress.clone()) {
             // Use the previous release's own plugins, because the current ones may import interfaces that its
             // nodes lack.
@@ -170,9 +174,10 @@ impl Upgrade {
     }
 
     async fn wait_for_client_progress(&mut self) {
-        let before = self.progress.each_ref().map(|progress| progress.acknowledged.load(Relaxed));
+        let before: Vec<u64> =
+            self.progress.iter().map(|progress| progress.acknowledged.load(Relaxed)).collect();
         let continued = wait::until("the clients make progress", async || {
-            let mut all = self.progress.iter().zip(before);
+            let mut all = self.progress.iter().zip(&before);
             let is_done =
                 all.all(|(now, before)| now.acknowledged.load(Relaxed) >= before + COMMANDS_BETWEEN_STEPS);
             if is_done { Ok(()) } else { Err(format!("they were at {before:?}")) }

@@ -2,7 +2,12 @@
 //!
 //! While this version has the level of the earlier release, there is nothing to finalize, and a rollback stays possible.
 
-use super::{MACHINES, NODES, Upgrade, features, moving_to_disk::RetainingGroup};
+use super::{
+    MACHINES, NODES, Upgrade,
+    application::{self, Application},
+    features, full_tenant,
+    moving_to_disk::RetainingGroup,
+};
 use crate::data::Release;
 use quorate_end_to_end::{binary, component, wait};
 use serde_json::json;
@@ -22,6 +27,10 @@ pub(super) async fn run_procedure(release: Release) {
         features::prepare(&upgrade, &probe);
         tenants = &["mixed", "upgraded"];
     }
+    let mut application = None;
+    if release >= Release::V0_4 {
+        application = Some(Application::start(&mut upgrade, &previous).await);
+    }
     let retaining = (release == Release::V0_3).then(|| RetainingGroup::create(&upgrade, &previous));
     let upload_typed =
         format!("plugin upload test/typed@1 {} --timeout 2min", component("probe-rust").display());
@@ -36,6 +45,10 @@ pub(super) async fn run_procedure(release: Release) {
     if let [mixed, _] = tenants {
         features::write(&upgrade, release, &previous, mixed).await;
         check_mixed_support_bundle(&upgrade, release).await;
+    }
+    if let Some(application) = &mut application {
+        full_tenant::fill(&upgrade).await;
+        application.restart_gateway(&upgrade, &new);
     }
     upgrade.restart_with(3, &new).await;
     // Everything that the new release writes now must be readable after the rollback.
@@ -60,8 +73,9 @@ pub(super) async fn run_procedure(release: Release) {
     if let Some(retaining) = &retaining {
         retaining.check_unfinalized(&upgrade);
     }
+    let users_group = if application.is_some() { application::GROUP } else { "test/kv" };
     let raise_user_retention =
-        "group set test/kv --limit user_idempotency_retention_ms=3600000 --timeout 2min";
+        &format!("group set {users_group} --limit user_idempotency_retention_ms=3600000 --timeout 2min");
     upgrade.assert_refused(raise_user_retention, "NOT_FINALIZED");
     upgrade.run("group create test/later --plugin test/counter@1 --timeout 2min");
     upgrade.cluster.submit("later", "add 7").await;
@@ -76,6 +90,11 @@ pub(super) async fn run_procedure(release: Release) {
     }
     assert_eq!(upgrade.cluster.query_reply("later", "get").await, "7");
     tenants.iter().for_each(|tenant| features::check(&upgrade, release, &previous, tenant));
+    if let Some(application) = &mut application {
+        full_tenant::check_unfinalized(&upgrade).await;
+        // From here on, the previous release's gateway must work, even with a finalized cluster.
+        application.restart_gateway(&upgrade, &previous);
+    }
     upgrade.end_phase().await;
 
     println!("\n== Upgrade again, and finalize");
@@ -100,6 +119,7 @@ pub(super) async fn run_procedure(release: Release) {
         .zip([&previous, &new])
         .for_each(|(tenant, program)| features::check(&upgrade, release, program, tenant));
     if release >= Release::V0_4 {
+        full_tenant::check_finalized(&upgrade).await;
         for tenant in tenants {
             features::release_outbox(&upgrade, &new, tenant).await;
         }
@@ -149,6 +169,7 @@ pub(super) async fn run_procedure(release: Release) {
         ended.unwrap();
     }
     println!();
+    application.iter().for_each(Application::print_summary);
     for ((group, _, query), progress) in MACHINES.into_iter().zip(&upgrade.progress) {
         let acknowledged = progress.acknowledged.load(Relaxed).to_string();
         assert_eq!(upgrade.cluster.query_reply(group, query).await, acknowledged);
