@@ -146,6 +146,10 @@ mod bugs {
         RefuseJwtWhileLagging,
         /// Timers fire although their tenant has exhausted a rate limit.
         TimersIgnoreRateLimit,
+        /// The count of stored bytes omits what timers store.
+        TimerGrowthUncounted,
+        /// The deletion of a consumer visits each range once, and so misses the copy in a slice.
+        DeleteConsumerOnce,
     }
 
     thread_local! {

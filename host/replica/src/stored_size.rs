@@ -4,10 +4,11 @@
 //! machine then adds the pairs that it stored, and subtracts those that it replaced or deleted. For example, a timer
 //! that replaces a value of 10 bytes with one of 100 adds 90.
 //!
-//! Finding the replaced pair costs as much as a small command, so a busy group looks up only a sample of its small
-//! writes. It assumes that the others are like the last sampled one, and adds them to the *unverified* bytes, which
-//! bound the error until the next measurement. The host cannot see inside a memory machine, so all its changes since
-//! its last checkpoint are unverified.
+//! Finding the pair that a write replaces costs as much as a small command. Unless a storage quota depends on the
+//! count, a busy replica therefore looks up only a sample of its small writes. It assumes that the others are
+//! insertions or overwrites like the last sampled one, and adds them to the *unverified* bytes, which bound the unseen
+//! growth until the next measurement. The host cannot see inside a memory machine, so all its changes since its last
+//! checkpoint are unverified.
 //!
 //! The count is not replicated. The leader puts the decisions that follow from it into the log.
 
@@ -48,7 +49,7 @@ pub struct StoredSize {
     pub follows_entries: bool,
     /// Whether only a new measurement can bound the error, as after a restart or a split.
     pub is_outdated: bool,
-    /// The index of the last measurement.
+    /// The index of the last measurement, or 0 if the count has been outdated since a restart.
     pub measured_index: u64,
 }
 
@@ -98,8 +99,10 @@ pub(crate) struct SizeCounter {
     outdated_index: u64,
     credit: u64,
     credited_until_ms: u64,
-    /// The size of the pair that the last lookup found, or 0.
-    sampled_bytes: u64,
+    /// Whether every write is looked up, regardless of the credit.
+    pub(crate) is_exact: bool,
+    /// Whether the last write that was looked up replaced a pair.
+    was_overwrite: bool,
     /// The last known size of a memory machine's linear memory.
     memory_bytes: Option<u64>,
 }
@@ -197,18 +200,19 @@ impl SizeCounter {
             let preceding = removed[..removed.partition_point(|range| range.start <= key)].last();
             let freed = if preceding.is_some_and(|range| range.contains(key)) {
                 0
-            } else if self.spend() {
+            } else if self.is_exact || value.is_none() || self.spend() {
                 let view = match &view {
                     Some(view) => view,
                     None => &*view.insert(state.writer_view()?),
                 };
-                self.sampled_bytes = view.get(key)?.map_or(0, |old| pair_bytes(key, &old));
-                self.sampled_bytes
+                let old = view.get(key)?;
+                if value.is_some() {
+                    self.was_overwrite = old.is_some();
+                }
+                old.map_or(0, |old| pair_bytes(key, &old))
             } else {
-                let is_overwrite = stored > 0 && self.sampled_bytes > 0;
-                let freed = if is_overwrite { stored } else { self.sampled_bytes };
-                self.sums.unverified_bytes += stored.max(freed).max(pair_bytes(key, &[]));
-                freed
+                self.sums.unverified_bytes += stored;
+                if self.was_overwrite { stored } else { 0 }
             };
             self.add(stored, freed);
         }
@@ -223,11 +227,6 @@ impl SizeCounter {
     ) -> Result<(), HostFault> {
         let (mut pairs, mut bytes) = (0, 0);
         for range in ranges {
-            if !self.spend() {
-                // Unlike a large deletion, this happens all the time in a busy group, so it forces no measurement.
-                self.sums.unverified_bytes += self.sampled_bytes.max(WRITE_CREDIT);
-                continue;
-            }
             let mut keys = range.clone();
             // Only an empty page marks the end, because a page also ends before a pair that does not fit.
             loop {

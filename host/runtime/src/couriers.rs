@@ -127,8 +127,13 @@ impl Couriers {
     }
 
     async fn barrier(self: Arc<Self>, group: GroupId) -> Completed {
-        let result = self.requests.barrier(group, Deadline::after(BATCH_TIMEOUT)).await;
-        Completed::Barrier { has_succeeded: result.is_ok() }
+        let deadline = Deadline::after(BATCH_TIMEOUT);
+        // The group may have been paused, deleted or replaced while this node was down.
+        let knows_catalog = self.requests.router.registry.has_confirmed_catalog()
+            || self.requests.barrier(GroupId::CATALOG, deadline).await.is_ok();
+        Completed::Barrier {
+            has_succeeded: knows_catalog && self.requests.barrier(group, deadline).await.is_ok(),
+        }
     }
 
     fn call(self: &Arc<Self>, group: GroupId, call: Call) -> impl Future<Output = Completed> + use<> {

@@ -151,8 +151,7 @@ impl PeerReceiver {
     fn describe_cluster(&self, handshake: &Handshake) -> Option<DiscoveryReply> {
         // Check whether the catalog has caught up before building the response, so that the response reflects
         // at least that state.
-        let catalog = self.registry.get(GroupId::CATALOG);
-        let has_caught_up = catalog.is_some_and(|catalog| catalog.shared.is_within_staleness(Duration::MAX));
+        let has_caught_up = self.registry.has_confirmed_catalog();
         let description = self.cluster.discovery_response(handshake);
         // A Kubernetes pod that is told that its node ID is unknown assumes that the ID is unused. But the
         // local catalog may lack the ID only because it is still being replayed.

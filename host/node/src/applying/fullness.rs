@@ -44,7 +44,7 @@ impl<W> RunningReplica<W> {
                     && can_be_full(self.replica.kind(), self.snapshots.policy.level)
             }
         };
-        if is_due && self.fullness.repeat_at <= now.monotonic {
+        if is_due && self.lifecycle.is_leader() && self.fullness.repeat_at <= now.monotonic {
             self.fullness.repeat_at = now.monotonic + REPEAT_INTERVAL;
             self.propose_fullness(true, effects);
         }

@@ -1,4 +1,4 @@
-//! Decides when a store machine measures its state because its count of stored bytes is inaccurate.
+//! Decides when the leader of a store machine measures its state because its count of stored bytes is inaccurate.
 //!
 //! A busy group is measured by its snapshots anyway, so this waits until the estimate stops changing.
 
@@ -8,6 +8,8 @@ use quorate_replica::StoredSize;
 use std::time::Duration;
 
 const DELAY_MIN: Duration = Duration::from_secs(2);
+/// A larger state is not scanned merely because of a restart. The entries that its count lacks hardly change it.
+const RESTARTED_BYTES_MAX: u64 = 256 << 20;
 
 #[derive(Default)]
 pub(super) struct Recounts {
@@ -16,8 +18,14 @@ pub(super) struct Recounts {
 }
 
 impl Recounts {
-    pub(super) fn schedule<W>(&mut self, size: StoredSize, effects: &mut Effects<W>) {
-        if self.waiting_with.is_none() && size.follows_entries && !size.is_accurate() {
+    pub(super) fn schedule<W>(&mut self, size: StoredSize, is_leader: bool, effects: &mut Effects<W>) {
+        let is_too_large = size.measured_index == 0 && size.plugin_bytes > RESTARTED_BYTES_MAX;
+        if is_leader
+            && self.waiting_with.is_none()
+            && size.follows_entries
+            && !size.is_accurate()
+            && !is_too_large
+        {
             self.waiting_with = Some(size.unverified_bytes);
             effects.push(ApplyEffect::WakeAfter {
                 wake: Wake::Recount,
@@ -27,11 +35,11 @@ impl Recounts {
     }
 
     /// Handles the wake-up, and returns whether to measure now.
-    pub(super) fn is_due<W>(&mut self, size: StoredSize, effects: &mut Effects<W>) -> bool {
+    pub(super) fn is_due<W>(&mut self, size: StoredSize, is_leader: bool, effects: &mut Effects<W>) -> bool {
         let is_quiet = self.waiting_with.take() == Some(size.unverified_bytes);
         let is_due = size.is_outdated || (is_quiet && !size.is_accurate());
         if !is_due {
-            self.schedule(size, effects);
+            self.schedule(size, is_leader, effects);
         }
         is_due
     }

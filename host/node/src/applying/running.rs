@@ -118,7 +118,7 @@ impl<W> RunningReplica<W> {
                 self.snapshots.measure(&mut self.replica, is_leader, effects)?;
             }
             ApplyInput::Woken(Wake::Recount) => {
-                if self.recounts.is_due(self.replica.stored_size(), effects) {
+                if self.recounts.is_due(self.replica.stored_size(), is_leader, effects) {
                     self.snapshots.measure(&mut self.replica, is_leader, effects)?;
                 }
             }
@@ -134,7 +134,7 @@ impl<W> RunningReplica<W> {
                 self.snapshots.syncing.on_measured(outcome, &mut self.replica, effects)?;
                 self.meter_growth();
                 if has_succeeded {
-                    self.recounts.schedule(self.replica.stored_size(), effects);
+                    self.recounts.schedule(self.replica.stored_size(), is_leader, effects);
                 }
                 self.snapshots.apply_policy(&mut self.replica, is_leader, effects)?;
                 if self.replica.is_resized() {

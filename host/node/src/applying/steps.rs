@@ -7,11 +7,11 @@ use super::{
     effect::Effects,
     running::{RunningReplica, StopReason},
 };
-use crate::RoleChange;
+use crate::{RoleChange, planted::planted};
 use quorate_consensus::{CommittedEntry, EntryBody, GroupInput, LogPoint, Now, RequestId};
 use quorate_replica::{
     CheckpointResult, EntryResult,
-    ports::{ActivationRecord, LifecycleEvent},
+    ports::{ActivationRecord, LifecycleEvent, StateSize},
 };
 use quorate_types::MachineKind;
 use std::{collections::VecDeque, mem};
@@ -64,9 +64,16 @@ impl<W> RunningReplica<W> {
             return Ok(());
         }
         self.applying_requests = requests;
+        self.replica.count_exactly(self.lifecycle.is_leader() && self.limiter.meter().has_storage_limit());
         let (code, adopted_bytes) = (self.replica.code(), self.replica.adopted_bytes());
+        let stale_bytes = (planted!(TimerGrowthUncounted) && matches!(entry.body, EntryBody::Timers { .. }))
+            .then(|| self.replica.stored_size().plugin_bytes);
         match self.replica.apply(&entry) {
             Ok(result) => {
+                if let Some(bytes) = stale_bytes {
+                    self.replica.begin_recount()?;
+                    self.replica.correct_size(StateSize { index: entry.index, bytes, table_bytes: None });
+                }
                 let requests = mem::take(&mut self.applying_requests);
                 self.meter_growth();
                 let changes_members = result.configuration.is_some();
@@ -167,7 +174,7 @@ impl<W> RunningReplica<W> {
         let is_due = self.replica.checkpoint_due();
         self.snapshots.snapshot_if(is_due, &mut self.replica, is_leader, effects)?;
         self.snapshots.offer_state(&self.replica, effects);
-        self.recounts.schedule(self.replica.stored_size(), effects);
+        self.recounts.schedule(self.replica.stored_size(), is_leader, effects);
         self.enforce_storage_quota(now, effects);
         self.timers.schedule(now, &self.replica, is_leader, effects);
         Ok(())
@@ -190,7 +197,7 @@ impl<W> RunningReplica<W> {
         let (index, time_ms) = (self.replica.applied().index, self.replica.applied().time_ms);
         let newest = self.replica.newest_snapshot()?;
         effects.extend([ApplyEffect::PublishStatus, ApplyEffect::Notice(Notice::Restored { index })]);
-        if !crate::planted::planted!(GapUnreported) {
+        if !planted!(GapUnreported) {
             effects.push(ApplyEffect::EventsSkipped);
         }
         effects.extend(newest.map(ApplyEffect::SnapshotSaved));
@@ -206,7 +213,6 @@ impl<W> RunningReplica<W> {
         }
         effects.push(ApplyEffect::LeadersSeen(self.lifecycle.leaders_seen()));
         self.timers.schedule(now, &self.replica, self.lifecycle.is_leader(), effects);
-        self.recounts.schedule(self.replica.stored_size(), effects);
         if !self.lifecycle.is_leader() {
             self.snapshots.on_leadership_lost(&self.replica, effects);
         }
@@ -227,6 +233,8 @@ impl<W> RunningReplica<W> {
         propose_takeover(&self.replica, true, effects);
         let is_due = self.replica.checkpoint_due();
         self.snapshots.snapshot_if(is_due, &mut self.replica, true, effects)?;
+        self.recounts.schedule(self.replica.stored_size(), true, effects);
+        self.enforce_storage_quota(now, effects);
         self.timers.schedule(now, &self.replica, true, effects);
         Ok(())
     }

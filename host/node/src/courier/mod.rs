@@ -187,7 +187,9 @@ impl Courier {
     /// last poll.
     #[must_use]
     pub fn next_poll(&self, now: Duration, facts: &Facts<'_>) -> Option<Duration> {
-        let is_finished = facts.outbox().is_empty() && self.deliveries.is_idle();
+        // It outlasts a recent barrier, which the next call can use too.
+        let is_finished =
+            facts.outbox().is_empty() && self.deliveries.is_idle() && self.calls.confirmation.renew_at <= now;
         let retries = self
             .deliveries
             .retry_times()

@@ -60,16 +60,16 @@ impl Batch {
     /// If the observer has failed, and must be replaced.
     pub fn run_next<'a>(
         &mut self,
-        now: Duration,
+        now: impl Fn() -> Duration,
         driver: &mut ObserverDriver,
         report: &'a mut BatchReport,
     ) -> Result<Option<&'a Call>, ReplicaFault> {
         let Some((id, request)) = self.queries.pop_front() else { return Ok(None) };
-        if let Err(exceeded) = self.limiter.admit_query(|| now) {
+        if let Err(exceeded) = self.limiter.admit_query(&now) {
             report.retry_after = exceeded.retry_after;
             return Ok(None);
         }
-        let mut caller = request.caller.as_ref();
+        let (started, mut caller) = (now(), request.caller.as_ref());
         if planted!(ShareAnswer)
             && let Some(run) = report.runs.iter().find(|run| run.request.payload == request.payload)
         {
@@ -87,7 +87,7 @@ impl Batch {
         }
         match outcome {
             QueryOutcome::Answered(call) => {
-                self.limiter.charge_user_query(caller, &request.payload, &call, || now);
+                self.limiter.charge_query((caller, &request.payload), &call, started, now);
                 report.runs.push(Run { id, request, call, reads });
                 Ok(report.runs.last().map(|run| &run.call))
             }

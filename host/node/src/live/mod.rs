@@ -42,7 +42,9 @@ const BATCH_INTERVAL: Duration = Duration::from_millis(20);
 const BATCH_QUERIES_MAX: usize = 512;
 /// While its group applies entries, a batch is followed by a pause of this multiple of its CPU time.
 const PAUSE_FACTOR: u32 = 3;
-/// Bounds that pause, because one batch can be very slow, as when it loads a memory machine's snapshot.
+/// This much of the pause is put off, so that one costly query does not delay the others by four times its cost.
+const PAUSE_DEFERRED_MAX: Duration = Duration::from_millis(150);
+/// Bounds the pause, because one batch can be very slow, as when it loads a memory machine's snapshot.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// The bounds of the backoff for a query that the watchdog has interrupted.
 const TIMEOUT_BACKOFF_MIN: Duration = Duration::from_secs(1);
@@ -120,6 +122,8 @@ struct LaneState {
     /// The start time and the applied index of the last finished batch.
     previous: (Duration, u64),
     paused_until: Duration,
+    /// The pause that the last batches have earned, and that has not passed yet, as of the given time.
+    owed_pause: (Duration, Duration),
 }
 
 impl LaneState {
@@ -246,10 +250,10 @@ impl LiveQueries {
         limiter: &Limiter,
     ) -> VecDeque<(LiveId, Arc<LiveRequest>)> {
         let due = self.lanes[lane as usize].stale.iter().take_while(|turn| turn.due <= now);
-        let (users, mut selected) = (limiter.meter().users(), VecDeque::new());
+        let mut selected = VecDeque::new();
         for turn in due.take(BATCH_QUERIES_MAX).copied().collect::<Vec<_>>() {
             let query = self.queries.get_mut(&turn.id).expect("a closed query has left its lane");
-            let (own_lane, allowed_at) = users.schedule(now, query.request.caller.as_ref());
+            let (own_lane, allowed_at) = limiter.meter().users().schedule(now, query.request.caller.as_ref());
             if allowed_at <= now && (own_lane == lane || lane == Lane::Slow) {
                 selected.push_back((turn.id, query.request.clone()));
                 continue;
@@ -272,7 +276,10 @@ impl LiveQueries {
         let (_, previous_applied) = std::mem::replace(&mut lane.previous, (batch.started, batch.applied));
         let pause =
             if batch.applied > previous_applied { report.cpu_time * PAUSE_FACTOR } else { Duration::ZERO };
-        lane.paused_until = now + pause.min(PAUSE_MAX).max(report.retry_after);
+        let (owed, since) = lane.owed_pause;
+        let owed = (owed.saturating_sub(batch.started.saturating_sub(since)) + pause).min(PAUSE_MAX);
+        lane.owed_pause = (owed, now);
+        lane.paused_until = now + owed.saturating_sub(PAUSE_DEFERRED_MAX).max(report.retry_after);
         let answers = report.runs.into_iter().filter_map(|run| self.accept(now, &batch, run)).collect();
         self.invalidate(now, &batch.changed);
         answers

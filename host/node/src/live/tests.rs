@@ -58,7 +58,7 @@ impl Host {
     fn run(&mut self, mut batch: Batch, count: usize) -> BatchReport {
         let mut report = BatchReport::default();
         while report.runs.len() < count
-            && batch.run_next(self.now, &mut self.driver, &mut report).unwrap().is_some()
+            && batch.run_next(|| self.now, &mut self.driver, &mut report).unwrap().is_some()
         {}
         report
     }
@@ -83,7 +83,7 @@ fn reruns_are_paced_and_equal_answers_are_dropped() {
     assert_eq!(host.step(100, |_| {}).len(), 1);
     host.now += RERUN_INTERVAL;
     host.submit("add k0 1");
-    host.step(0, |report| report.cpu_time = Duration::from_millis(50));
+    host.step(0, |report| report.cpu_time = Duration::from_millis(100));
     host.submit("add k0 1");
     host.step(150, |report| (report.runs, report.retry_after) = (Vec::new(), Duration::from_millis(700)));
     assert_eq!(host.step(700, |_| {})[0].outcome, Outcome::Reply("3".into()));
@@ -188,10 +188,10 @@ fn stream_of_new_queries_does_not_starve_a_rerun() {
 #[test]
 fn queries_of_a_costly_user_wait_for_the_debt_and_then_block_nobody() {
     let (mut host, meter, user) = (Host::new(MachineKind::Store, 1), Arc::<Meter>::default(), user("ada"));
-    host.limiter = Arc::new(Limiter::new(meter.clone()));
+    host.limiter = Arc::new(Limiter::new(meter.clone(), MachineKind::Store));
     let _open = UserRequest::open(meter, host.now, &user, 0).unwrap();
     let costly = Call { fuel: 1_500_000_000, ..Call::from_outcome(Outcome::Reply("".into())) };
-    host.limiter.charge_user_query(Some(&user.identity), &[], &costly, || host.now);
+    host.limiter.charge_query((Some(&user.identity), &[]), &costly, host.now, || host.now);
     for id in 1..=100 {
         host.live
             .open(LiveId(id), LiveRequest { caller: Some(user.identity.clone()), ..LiveRequest::default() });

@@ -239,6 +239,8 @@ impl Observations {
             status.add(HealthIssue::Throttled(cause));
         }
         let leader = reports.iter().find(|(node, _)| Some(*node) == status.leader);
+        // Quotas and splits use the leader's count.
+        status.state_bytes = leader.map_or(status.state_bytes, |(_, report)| report.state_bytes);
         if let Some(issue) = leader.and_then(|(_, report)| report.outbox?.issue()) {
             status.add(issue);
         }

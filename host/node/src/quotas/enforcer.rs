@@ -22,6 +22,10 @@ use quorate_types::{
 };
 use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 
+/// Deleted groups are purged before others are marked, which takes a few passes. Meanwhile, the tenant may grow to
+/// this multiple of its quota. The deleted groups and the others can thus each fill it.
+const EVICTION_SLACK_FACTOR: u64 = 2;
+
 /// What a replica on this node stores.
 #[derive(Clone, Debug)]
 pub struct ReplicaUsage {
@@ -43,7 +47,11 @@ impl ReplicaUsage {
     /// applied, and an idle group gets none.
     fn needs_expiry(&self, catalog: &CatalogState, wall_ms: u64) -> bool {
         catalog.group(self.group).is_some_and(|group| {
-            !catalog.is_paused(&group.name)
+            // The entry would also fire the due timers, which a rate limit may be delaying.
+            let fires_timers = self.applied.timers.next_ms().is_some_and(|due_ms| due_ms <= wall_ms)
+                && !self.applied.holds_timers(&group.limits);
+            !fires_timers
+                && !catalog.is_paused(&group.name)
                 && !catalog.is_detached(group.id)
                 && self.applied.tables.has_expired(wall_ms, &group.limits)
         })
@@ -129,9 +137,10 @@ impl TenantState {
             self.metered_bytes.max(local.counted).max(self.storage.confirmed_bytes()).min(stored.counted);
         meter.replace_stored_bytes(self.metered_bytes, known_bytes);
 
-        // Deleted groups are purged first, which takes a few passes.
         let deleted = max.and_then(|_| catalog.deleted_groups(record.name.as_str()).into_iter().next());
-        meter.set_storage_limit(max.filter(|_| deleted.is_none()));
+        meter.set_storage_limit(
+            max.map(|max| max.saturating_mul(if deleted.is_some() { EVICTION_SLACK_FACTOR } else { 1 })),
+        );
         if meter.exceeds_storage() {
             storage.is_full = Some(true);
         }

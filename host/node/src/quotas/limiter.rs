@@ -1,6 +1,6 @@
 //! Applies a tenant's rate limits and a range's throttle to one replica's commands, queries, timers and calls.
 
-use super::{Lane, Meter, RateExceeded, Traffic};
+use super::{Lane, Meter, RateExceeded, RequestKind, Traffic};
 use crate::{
     applying::AppliedEntry,
     monitoring::{ThrottleCause, ThrottledPeriods},
@@ -9,7 +9,7 @@ use crate::{
 };
 use quorate_replica::{
     Command, ConsumerChange, EntryBody, Replica,
-    ports::{Call, Outcome},
+    ports::{Call, Outcome, TrapKind},
 };
 use quorate_types::{Caller, MachineKind};
 use std::{
@@ -27,12 +27,15 @@ const THROTTLED_TIMER_DELAY: Duration = Duration::from_millis(100);
 
 /// A generous bound for the speed of a plugin.
 const FUEL_PER_MICROSECOND_MAX: u64 = 5_000;
+/// What a user pays for a refused command that a memory machine can undo only by rebuilding its instance.
+const REBUILD_FUEL: u64 = 100_000_000;
 
 /// The limits of one replica, which its applier shares with the request handlers. Times are monotonic, and a `now`
 /// that is a function is called only if there is a limit.
 #[derive(Debug, Default)]
 pub struct Limiter {
     meter: Arc<Meter>,
+    is_memory_machine: bool,
     throttle: Mutex<Throttle>,
     in_flight_bytes: AtomicU64,
     periods: Mutex<ThrottledPeriods>,
@@ -83,9 +86,10 @@ fn traffic_of(command: &Command) -> Traffic {
 
 impl Limiter {
     #[must_use]
-    pub fn new(meter: Arc<Meter>) -> Self {
+    pub fn new(meter: Arc<Meter>, kind: MachineKind) -> Self {
         Self {
             meter,
+            is_memory_machine: kind == MachineKind::Memory,
             throttle: Mutex::default(),
             in_flight_bytes: AtomicU64::new(0),
             periods: Mutex::default(),
@@ -174,46 +178,45 @@ impl Limiter {
         }
     }
 
-    /// Charges a query to its caller, if that is an end user.
-    pub fn charge_user_query(
-        &self,
-        caller: Option<&Caller>,
-        request: &[u8],
-        call: &Call,
-        now: impl FnOnce() -> Duration,
-    ) {
-        if let Some(user) = caller.filter(|caller| caller.is_user()) {
-            self.meter.users().charge(now(), user, (request.len(), call), None);
+    /// Whether the slow lane has observers of its own. A memory machine would need another instance for that, with
+    /// which a user could exceed the tenant's memory quota.
+    pub fn has_slow_observers(&self) -> bool {
+        !(self.is_memory_machine && self.meter.has_memory_limit())
+    }
+
+    /// Returns the fuel to charge for a call. Every trap reports the whole limit, which is fair only if it was reached
+    /// or a memory machine must be rebuilt. Other traps pay for the time since `charged_until`.
+    fn spent_fuel(&self, call: &Call, charged_until: &mut Duration, now: impl Fn() -> Duration) -> u64 {
+        match &call.outcome {
+            Outcome::Trapped(trap) if trap.kind != TrapKind::OutOfFuel && !self.is_memory_machine => {
+                let elapsed_us =
+                    u64::try_from(now().saturating_sub(*charged_until).as_micros()).unwrap_or(u64::MAX);
+                let fuel = call.fuel.min(elapsed_us.saturating_mul(FUEL_PER_MICROSECOND_MAX));
+                *charged_until += Duration::from_micros(fuel / FUEL_PER_MICROSECOND_MAX);
+                fuel
+            }
+            _ => call.fuel,
         }
     }
 
-    /// Charges the commands of end users in an entry, which the leader began to apply at `started`.
-    pub fn charge_user_commands(
+    /// Charges a query that began at `started` or later to its tenant, and to its caller if that is an end user.
+    pub fn charge_query(
         &self,
-        applied: &AppliedEntry,
-        kind: MachineKind,
-        started: Duration,
+        (caller, request): (Option<&Caller>, &[u8]),
+        call: &Call,
+        mut started: Duration,
         now: impl Fn() -> Duration,
     ) {
-        let EntryBody::Commands { commands, .. } = &applied.entry.body else { return };
-        for (command, call) in commands.iter().zip(&applied.result.commands) {
-            let Some(user) = command.caller().filter(|caller| caller.is_user()) else { continue };
-            let now = now();
-            // Every trap reports the whole limit as its fuel. That is fair only if a memory machine must be rebuilt, or
-            // if the time was spent.
-            let fuel = if kind == MachineKind::Store && matches!(call.outcome, Outcome::Trapped(_)) {
-                let elapsed_us = u64::try_from(now.saturating_sub(started).as_micros()).unwrap_or(u64::MAX);
-                call.fuel.min(elapsed_us.saturating_mul(FUEL_PER_MICROSECOND_MAX))
-            } else {
-                call.fuel
-            };
-            self.meter.users().charge(now, user, (command.size(), call), Some(fuel));
+        let fuel = self.spent_fuel(call, &mut started, &now);
+        self.meter.record_usage(Traffic::Client, 0, fuel);
+        if let Some(user) = caller.filter(|caller| caller.is_user()) {
+            self.meter.users().charge(now(), user, (RequestKind::Query, request.len()), call, fuel);
         }
     }
 
-    /// Charges an entry that a [`LeadingReplica`](crate::LeadingReplica) has applied. Duplicates and session
-    /// keep-alives count too, because they also go through the log.
-    pub fn charge_entry(&self, applied: &AppliedEntry) {
+    /// Charges an entry that a [`LeadingReplica`](crate::LeadingReplica) began to apply at `started`, to its tenant and
+    /// its end users. Duplicates and session keep-alives count too, because they also go through the log.
+    pub fn charge_entry(&self, applied: &AppliedEntry, mut started: Duration, now: impl Fn() -> Duration) {
         let calls = &applied.result.commands;
         let commands = if let EntryBody::Commands { commands, .. } = &applied.entry.body {
             &commands[..]
@@ -223,9 +226,17 @@ impl Limiter {
         };
         let mut usage = [Traffic::Client, Traffic::Plugin].map(|traffic| (traffic, 0, 0_u64));
         for (ordinal, call) in calls.iter().enumerate() {
-            let command = commands.get(ordinal);
+            let (command, spent) = (commands.get(ordinal), self.spent_fuel(call, &mut started, &now));
+            if let Some(command) = command
+                && let Some(user) = command.caller().filter(|caller| caller.is_user())
+            {
+                let is_undone =
+                    call.fuel > 0 && matches!(call.outcome, Outcome::Full | Outcome::Retention(_));
+                let fuel = if is_undone && self.is_memory_machine { spent + REBUILD_FUEL } else { spent };
+                self.meter.users().charge(now(), user, (RequestKind::Command, command.size()), call, fuel);
+            }
             let (_, count, fuel) = &mut usage[command.map_or(Traffic::Plugin, traffic_of) as usize];
-            (*count, *fuel) = (*count + 1, fuel.saturating_add(call.fuel));
+            (*count, *fuel) = (*count + 1, fuel.saturating_add(spent));
         }
         for (traffic, count, fuel) in usage.into_iter().filter(|(_, count, _)| *count > 0) {
             self.meter.record_usage(traffic, count, fuel);

@@ -130,6 +130,14 @@ impl Meter {
             .fetch_update(Relaxed, Relaxed, |bytes| Some(bytes.saturating_add(after).saturating_sub(before)));
     }
 
+    pub(crate) fn has_storage_limit(&self) -> bool {
+        self.stored_bytes_max.load(Relaxed) != u64::MAX
+    }
+
+    pub(super) fn has_memory_limit(&self) -> bool {
+        self.memory_bytes_max.load(Relaxed) != u64::MAX
+    }
+
     pub(crate) fn exceeds_storage(&self) -> bool {
         self.stored_bytes() > self.stored_bytes_max.load(Relaxed)
     }
@@ -170,7 +178,9 @@ impl Meter {
     /// Records the usage of applied commands or answered queries, and charges their fuel, which is known only
     /// afterwards.
     pub fn record_usage(&self, traffic: Traffic, commands: u64, fuel: u64) {
-        self.buckets.commands.record_usage(commands);
+        if commands > 0 {
+            self.buckets.commands.record_usage(commands);
+        }
         self.buckets.fuel.record_usage(fuel);
         self.buckets.fuel.charge(traffic, fuel);
     }

@@ -65,8 +65,11 @@ impl Default for TokenBucket {
 }
 
 impl TokenBucket {
-    /// Sets the rate in tokens per second. `None` removes the limit.
+    /// Sets the rate in tokens per second. `None` removes the limit, and forgives all debt.
     pub(super) fn set_rate(&self, rate: Option<u64>) {
+        if rate.is_none() {
+            self.own_balances.iter().chain([&self.balance]).for_each(|balance| balance.store(0, Relaxed));
+        }
         self.rate.store(rate.map_or(UNLIMITED, |rate| rate.clamp(1, UNLIMITED - 1)), Relaxed);
     }
 

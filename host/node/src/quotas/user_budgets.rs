@@ -33,8 +33,9 @@ const LONG_COMMAND_FUEL_PER_SECOND: u64 = 10_000_000;
 const LONG_COMMAND_BURST: Duration = Duration::from_secs(25);
 /// Any debt that would take longer to repay is forgiven.
 const DEBT_MAX: Duration = Duration::from_secs(120);
-/// A user whose first debt exceeds this stays in the slow lane for `SLOW_LANE_TIME`.
-const FAST_LANE_FUEL_MAX: u64 = 20_000_000;
+/// A user whose first debt exceeds this stays in the slow lane for `SLOW_LANE_TIME`. It allows a few pages of
+/// rows at once.
+const FAST_LANE_FUEL_MAX: u64 = 60_000_000;
 const SLOW_LANE_TIME: Duration = Duration::from_secs(60);
 /// The number of a user's commands, and of their queries, that run at a time.
 const RUNNING_MAX: u64 = 2;
@@ -118,14 +119,14 @@ pub(crate) struct UserBudgets {
 }
 
 impl UserBudgets {
-    /// Charges a call. `blocking_fuel` is the part of its fuel that kept the group from running other commands, or
-    /// `None` for a query.
+    /// Charges a call that has spent `fuel`.
     pub(super) fn charge(
         &mut self,
         now: Duration,
         user: &Caller,
-        (request_bytes, call): (usize, &Call),
-        blocking_fuel: Option<u64>,
+        (kind, request_bytes): (RequestKind, usize),
+        call: &Call,
+        fuel: u64,
     ) {
         let Some(budget) = self.budgets.get_mut(user.name()) else { return };
         let outcome_bytes = match &call.outcome {
@@ -133,10 +134,10 @@ impl UserBudgets {
             _ => 0,
         };
         let event_bytes: usize = call.events.iter().map(|event| event.payload.len()).sum();
-        let for_bytes = (request_bytes + outcome_bytes + event_bytes) as u64 * FUEL_PER_BYTE;
-        budget.all.add(now, call.fuel + for_bytes);
-        if let Some(fuel) = blocking_fuel {
-            budget.long_commands.add(now, (fuel + for_bytes).saturating_sub(ORDINARY_FUEL_MAX));
+        let cost = fuel + (request_bytes + outcome_bytes + event_bytes) as u64 * FUEL_PER_BYTE;
+        budget.all.add(now, cost);
+        if kind == RequestKind::Command {
+            budget.long_commands.add(now, cost.saturating_sub(ORDINARY_FUEL_MAX));
         } else if budget.all.repaid_at > now + budget.all.time_for(FAST_LANE_FUEL_MAX) {
             budget.slow_until = now + SLOW_LANE_TIME;
         }
@@ -185,7 +186,7 @@ impl UserRequest {
             });
         }
         let tenant_share = meter.fuel_per_second_max().map_or(u64::MAX, |max| max / TENANT_SHARE_DIVISOR);
-        budget.all.fuel_per_second = scaled(FUEL_PER_SECOND.min(tenant_share));
+        budget.all.fuel_per_second = scaled(FUEL_PER_SECOND).min(tenant_share);
         budget.long_commands.fuel_per_second = scaled(LONG_COMMAND_FUEL_PER_SECOND);
         budget.running_max = scaled(RUNNING_MAX);
         (budget.requests, budget.queued_bytes) = (budget.requests + 1, budget.queued_bytes + bytes);

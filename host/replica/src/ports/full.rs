@@ -12,6 +12,8 @@ const RESERVE_BYTES_MIN: i64 = 1 << 20;
 const RETAINED_PER_DELETED_PAIR_BYTES: u64 = 4 << 10;
 const RETAINED_PER_FREED_BYTE: u64 = 2;
 
+/// An upgrade may add this much even without a reserve, so that the plugin which used it up can be corrected.
+const UPGRADE_BYTES_MAX: i64 = 4 << 10;
 /// Clients' commands can send messages only while the outbox of a full group is smaller than this.
 const OUTBOX_BYTES_MAX: u64 = 256 << 10;
 
@@ -76,7 +78,7 @@ impl QuotaFull {
     /// Returns whether a migration that grows the store by `bytes` fits into the reserve, and if so accounts for it.
     pub(crate) fn admit_migration(&mut self, bytes: i64) -> bool {
         let growth_bytes = self.growth_bytes.saturating_add(bytes);
-        let is_admitted = bytes <= 0 || growth_bytes <= self.reserve_bytes();
+        let is_admitted = bytes <= UPGRADE_BYTES_MAX || growth_bytes <= self.reserve_bytes();
         if is_admitted {
             self.growth_bytes = growth_bytes;
         }

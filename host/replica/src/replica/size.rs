@@ -13,6 +13,11 @@ impl Replica {
         self.size.size(&self.applied.tables)
     }
 
+    /// Sets whether a store machine looks up the pair that each write replaces, however busy it is.
+    pub fn count_exactly(&mut self, is_exact: bool) {
+        self.size.is_exact = is_exact;
+    }
+
     /// Captures a store machine's state, whose size the caller passes to [`correct_size`](Self::correct_size).
     pub fn begin_recount(&mut self) -> Result<Option<StoreSnapshot>, ReplicaFault> {
         self.size.begin_measurement(self.applied.index);

@@ -264,15 +264,21 @@ pub(super) fn migrate(
     if let Err(failure) = migrated {
         return Ok(Err(failure.to_string()));
     }
-    if let Some(full) = point.full.as_mut().filter(|full| full.covers_messages) {
-        let bytes = overlay.command_growth().map_err(ReplicaFault::context("measuring a migration"))?.bytes;
-        if !full.admit_migration(bytes) {
-            return Ok(Err(format!(
-                "the migration adds {bytes} bytes, but the tenant has reached its storage quota: \
-                 delete data, or raise the quota"
-            )));
-        }
+    if let Some(refusal) = refuse_growth(point, &overlay)? {
+        return Ok(Err(refusal));
     }
     overlay.commit_command();
     Ok(Ok(overlay.into_changes()))
+}
+
+/// Charges the current call of an upgrade to the reserve of a full group, or returns why it does not fit.
+pub(super) fn refuse_growth(
+    point: &mut AppliedPoint,
+    overlay: &Overlay,
+) -> Result<Option<String>, ReplicaFault> {
+    let Some(full) = point.full.as_mut().filter(|full| full.covers_messages) else { return Ok(None) };
+    let bytes = overlay.command_growth().map_err(ReplicaFault::context("measuring a migration"))?.bytes;
+    Ok((!full.admit_migration(bytes)).then(|| {
+format!("it adds {bytes} bytes, but the tenant has reached its storage quota: delete data, or raise the quota")
+}))
 }

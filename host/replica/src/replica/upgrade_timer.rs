@@ -1,7 +1,7 @@
 //! Fires the timer with which a store machine learns, in the log entry of an upgrade, that it takes over a
 //! state.
 
-use super::ReplicaStart;
+use super::{ReplicaStart, store::refuse_growth};
 use crate::{
     Overlay, ReplicaFault,
     execution::{ApplyInstance, Task},
@@ -43,6 +43,9 @@ pub fn fire_upgrade_timer(
     }
     if let Some(failure) = failure_of(&call) {
         return Ok(Err(failure));
+    }
+    if let Some(refusal) = refuse_growth(point, &overlay)? {
+        return Ok(Err(CallFailure::Refused(refusal)));
     }
     point.timers.apply_changes(&call.timers, position.time_ms, &next.limits);
     overlay.commit_command();

@@ -69,6 +69,15 @@ fn sample_follows_uniform_load_and_its_error_is_bounded() {
 }
 
 #[test]
+fn count_for_a_quota_is_exact_under_any_load() {
+    let mut store = Store::new();
+    store.counter.is_exact = true;
+    store.commit(writes(0..3_000, Some(10)));
+    let size = store.commit(writes(1_000..4_000, Some(500)));
+    assert_eq!((size.plugin_bytes, size.is_estimate()), (store.true_bytes(), false));
+}
+
+#[test]
 fn measurement_corrects_a_large_deletion_and_keeps_the_entries_that_followed_it() {
     let mut store = Store::new();
     store.commit(writes(0..10, Some(1 << 20)));

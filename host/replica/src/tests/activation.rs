@@ -347,6 +347,10 @@ fn migration_of_a_full_group_must_fit_into_the_reserve_from_level_18() {
         disk.plugins.add(digest(2), plugin(2));
         let mut start = disk.start(plugin(1), digest(1), GroupLimits::default());
         start.initial.full = Some(QuotaFull { bytes: 0, growth_bytes, covers_messages });
+        // The migration appends a digit to each value.
+        let mut loader = start.state.begin_load().unwrap();
+        loader.put((0..5_000).map(|key| (format!("{key:04}").into(), "1".into())).collect()).unwrap();
+        loader.finish(&start.initial).unwrap();
         let result = InMemoryReplica::open_on(start, disk).unwrap().append(activate(1, digest(2))).unwrap();
         assert_eq!(
             record(&result).failure.as_ref().map(|failure| failure.contains("storage quota")),

@@ -205,13 +205,7 @@ impl ApplyWorker {
         // once. The entries that it replays after a restart have been counted before.
         let is_counted = !self.shared.group.is_catalog() && self.shared.leading().is_some();
         if is_counted {
-            self.shared.limiter.charge_entry(&applied);
-            self.shared.limiter.charge_user_commands(
-                &applied,
-                self.shared.kind,
-                self.step_start,
-                clock::monotonic,
-            );
+            self.shared.limiter.charge_entry(&applied, self.step_start, clock::monotonic);
         }
         if is_counted && self.handles.metrics.measures_requests {
             let tally = CallTally::from_calls(&applied.result.commands);

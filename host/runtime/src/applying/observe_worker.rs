@@ -85,22 +85,22 @@ impl ObserveWorker {
             self.shared.key_sample().record(&ticket.routes, Option::as_ref);
         }
         let (started, mut calls, mut unanswered) =
-            (Instant::now(), Vec::with_capacity(ticket.requests.len()), None);
+            (clock::monotonic(), Vec::with_capacity(ticket.requests.len()), None);
         for (position, request) in ticket.requests.iter().enumerate() {
             let route = ticket.routes.get(position).and_then(Option::as_ref);
             match driver.query(point, request, ticket.caller.as_ref(), route) {
                 QueryOutcome::Answered(call) => {
-                    self.shared.limiter.charge_user_query(
-                        ticket.caller.as_ref(),
-                        request,
+                    self.shared.limiter.charge_query(
+                        (ticket.caller.as_ref(), request),
                         &call,
+                        started,
                         clock::monotonic,
                     );
                     calls.push(call);
                 }
                 outcome => unanswered = Some(outcome),
             }
-            if unanswered.is_some() || started.elapsed() >= QUERY_BATCH_TIME_MAX {
+            if unanswered.is_some() || clock::monotonic() >= started + QUERY_BATCH_TIME_MAX {
                 break;
             }
         }
@@ -136,9 +136,9 @@ impl ObserveWorker {
             (Instant::now(), clock::thread_cpu_time(), BatchReport::default());
         let mut delivery_cost = Duration::ZERO;
         while started.elapsed() < LIVE_BATCH_TIME_MAX {
-            match batch.run_next(clock::monotonic(), self.driver.as_mut()?, &mut report) {
+            match batch.run_next(clock::monotonic, self.driver.as_mut()?, &mut report) {
                 Ok(Some(call)) => {
-                    self.record_usage(&CallTally::from_calls([call]));
+                    self.record_metrics(&CallTally::from_calls([call]));
                     self.log_query(batch.applied(), call, None);
                     delivery_cost += EVENT_DELIVERY_COST;
                 }
@@ -155,11 +155,10 @@ impl ObserveWorker {
         Some(report)
     }
 
-    fn record_usage(&self, queries: &CallTally) {
+    fn record_metrics(&self, queries: &CallTally) {
         if self.metrics.measures_requests {
             self.metrics.record_calls(CallKind::Query, queries);
         }
-        self.shared.meter.record_usage(Traffic::Client, 0, queries.fuel());
     }
 
     fn log_query(&self, applied: u64, call: &Call, trace: Option<&TraceContext>) {
@@ -175,7 +174,7 @@ impl ObserveWorker {
     }
 
     fn send_results(&self, applied: u64, calls: Vec<Call>, ticket: PendingRead) {
-        self.record_usage(&CallTally::from_calls(&calls));
+        self.record_metrics(&CallTally::from_calls(&calls));
         let results = calls.into_iter().map(|call| {
             self.log_query(applied, &call, ticket.trace.as_ref());
             // Live queries omit this line, because their reruns would flood the node's log.
@@ -204,7 +203,11 @@ impl ObserveWorker {
                         self.record_trap("callback", applied, &trap, &callback.logs);
                         tracing::warn!(group = %self.shared.info.name, ?event, %trap, "callback trapped");
                     }
-                    callback.proposals.into_iter().for_each(|command| self.propose(command));
+                    // A slow callback can outlast its term, and find its replica leading again.
+                    if !matches!(event, LifecycleEvent::LeaderStart { term } if term != self.shared.raft_role().term)
+                    {
+                        callback.proposals.into_iter().for_each(|command| self.propose(command));
+                    }
                 }
                 ObserveEffect::CallbackReadPointMissed => {
                     self.shared.send_to_apply(ApplyInput::CallbackReadPointMissed);

@@ -2,7 +2,7 @@
 
 use super::{ObserveWork, ObserveWorker, live::LiveBatch};
 use crate::{LiveConfig, pool::Mailbox, waiters::PendingRead};
-use quorate_node::quotas::Lane;
+use quorate_node::quotas::{Lane, Limiter};
 use quorate_replica::ReadPoint;
 use std::sync::{
     Arc,
@@ -10,24 +10,32 @@ use std::sync::{
 };
 use tokio::sync::oneshot;
 
-/// The mailboxes of a replica's observers. In the fast lane, a memory machine has one observer, because each must
-/// replay the log, and a store machine has several. The last observer is the slow lane.
+/// The mailboxes of a replica's observers. A memory machine has one observer in each lane, because each must replay
+/// the log. A store machine has several, so that queries run in parallel.
 #[derive(Clone)]
 pub(crate) struct Observers {
     config: LiveConfig,
     mailboxes: Arc<[Arc<Mailbox<ObserveWorker>>]>,
+    /// The number of mailboxes of the fast lane, which come first.
+    fast_count: usize,
+    limiter: Arc<Limiter>,
     next: Arc<AtomicUsize>,
 }
 
 impl Observers {
     /// Each observer queues up to `observer_inbox_max` queries, and refuses any more.
-    pub(crate) fn new(mailboxes: Vec<Arc<Mailbox<ObserveWorker>>>, config: LiveConfig) -> Self {
-        Self { config, mailboxes: mailboxes.into(), next: Arc::default() }
+    pub(crate) fn new(
+        mailboxes: Vec<Arc<Mailbox<ObserveWorker>>>,
+        fast_count: usize,
+        limiter: Arc<Limiter>,
+        config: LiveConfig,
+    ) -> Self {
+        Self { config, fast_count, limiter, mailboxes: mailboxes.into(), next: Arc::default() }
     }
 
     fn lane(&self, lane: Lane) -> &[Arc<Mailbox<ObserveWorker>>] {
-        let (fast, slow) = self.mailboxes.split_at(self.mailboxes.len().saturating_sub(1));
-        if lane == Lane::Fast { fast } else { slow }
+        let (fast, slow) = self.mailboxes.split_at(self.fast_count);
+        if lane == Lane::Slow && self.limiter.has_slow_observers() { slow } else { fast }
     }
 
     /// Distributes queries over the observers, and returns those that find a full queue. No observer is woken before

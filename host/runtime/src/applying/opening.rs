@@ -191,9 +191,8 @@ impl ReplicaOpener {
             // The catalog gets no observers (separate instances for queries). They replay the log, and so
             // would publish old catalog states.
             _ if shared.group == GroupId::CATALOG => 0,
-            // These include the slow lane, whose observer has no instance until it is used.
-            MachineKind::Memory => 2,
-            MachineKind::Store => self.config.observer_threads.max(1) + 1,
+            MachineKind::Memory => 1,
+            MachineKind::Store => self.config.observer_threads.max(1),
         };
         let ApplyHandles { inbox, waiters, metrics, .. } = &*self.handles;
         let worker = |observer_index| {
@@ -210,8 +209,9 @@ impl ReplicaOpener {
         let mailbox = |observer_index| {
             self.handles.workers.observe.mailbox(tenant, shared.meter.load(), worker(observer_index))
         };
-        let mailboxes = (0..count).map(mailbox).collect();
-        Observers::new(mailboxes, self.live_config.clone())
+        // The slow lane gets half as many. An observer has no instance until it is used.
+        let mailboxes = (0..count + count.div_ceil(2)).map(mailbox).collect();
+        Observers::new(mailboxes, count, shared.limiter.clone(), self.live_config.clone())
     }
 
     /// Opens a witness: a replica that only votes, and so needs no state machine or workers.

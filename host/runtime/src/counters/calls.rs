@@ -79,11 +79,6 @@ impl CallTally {
         tally
     }
 
-    /// Returns the total fuel that the calls consumed.
-    pub(crate) fn fuel(&self) -> u64 {
-        self.fuel
-    }
-
     fn trapped(&self) -> u64 {
         self.traps.iter().sum()
     }

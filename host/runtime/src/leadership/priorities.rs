@@ -22,7 +22,7 @@ impl Leadership {
         deadline: Deadline,
     ) -> Result<(), RequestError> {
         let group = self.catalog.find_group_id(name, deadline).await?;
-        let replica = self.router.leading_replica(group)?;
+        let replica = self.router.caught_up_leader(group, deadline).await?;
         let configuration = replica.shared.progress().applied.configuration.clone();
         let member = configuration.members.iter().find(|member| member.node == node);
         let member = member.ok_or_else(|| RequestError::MemberNotFound {

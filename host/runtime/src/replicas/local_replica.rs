@@ -171,7 +171,7 @@ impl ReplicaShared {
             apply_queue: OnceLock::new(),
             frozen: AtomicBool::new(progress.applied.poison.is_frozen()),
             counters: Arc::default(),
-            limiter: Arc::new(Limiter::new(meter.clone())),
+            limiter: Arc::new(Limiter::new(meter.clone(), kind)),
             meter,
             progress: Mutex::new(progress),
             raft_role: Mutex::new(raft_role),

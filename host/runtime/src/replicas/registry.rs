@@ -7,6 +7,7 @@ use quorate_types::{GroupId, ReplicaId};
 use std::{
     collections::BTreeMap,
     sync::{Arc, PoisonError, RwLock, RwLockReadGuard},
+    time::Duration,
 };
 use tokio::sync::Notify;
 
@@ -78,6 +79,11 @@ impl Registry {
     /// registry's lock, so it must not call the registry.
     pub(crate) fn filter(&self, predicate: impl Fn(&LocalReplica) -> bool) -> Vec<Arc<LocalReplica>> {
         self.read().values().filter(|replica| predicate(replica)).cloned().collect()
+    }
+
+    /// Whether the local catalog has caught up with a quorum since this node started.
+    pub(crate) fn has_confirmed_catalog(&self) -> bool {
+        self.get(GroupId::CATALOG).is_some_and(|catalog| catalog.shared.is_within_staleness(Duration::MAX))
     }
 
     /// Returns the data replicas of the selected groups. Filters by ID, without accessing the other replicas,

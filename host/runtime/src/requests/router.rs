@@ -79,6 +79,26 @@ impl Router {
         Ok(replica)
     }
 
+    /// Like [`leading_replica`](Self::leading_replica), but waits until the leader may act on its state.
+    pub(crate) async fn caught_up_leader(
+        &self,
+        group: GroupId,
+        deadline: Deadline,
+    ) -> Result<Arc<LocalReplica>, RequestError> {
+        loop {
+            let replica = self.leading_replica(group)?;
+            if replica.shared.leading().is_some() {
+                return Ok(replica);
+            }
+            if !deadline.wait_for_next_poll().await {
+                return Err(RequestError::GroupNotReady {
+                    group,
+                    detail: "its new leader is still applying the log".to_owned(),
+                });
+            }
+        }
+    }
+
     /// Returns the member to which a witness redirects: the leader, or else a reachable data replica.
     fn witness_redirect(&self, witness: &LocalWitness) -> Option<Member> {
         witness.raft_role().leader.or_else(|| {

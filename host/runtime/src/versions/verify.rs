@@ -100,7 +100,7 @@ impl Versions {
             .sharded_named(name)
             .map(|sharded| name.range(sharded.ranges[0].group));
         let group = self.catalog.find_group(first_range.as_ref().unwrap_or(name), deadline).await?;
-        let replica = self.router.leading_replica(group.id)?;
+        let replica = self.router.caught_up_leader(group.id, deadline).await?;
         let published = self.catalog.find(deadline, |state| {
             state.plugin(reference).map(|published| (published.kind, published.digest))
         });

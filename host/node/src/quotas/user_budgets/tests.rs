@@ -23,12 +23,7 @@ fn admitted(meter: &Arc<Meter>, user: &User, kind: RequestKind, (fuel, bytes): (
         let now = START + Duration::from_millis(50) * step;
         let mut request = UserRequest::open(meter.clone(), now, user, 0).unwrap();
         request.try_start(now, kind).ok()?;
-        meter.users().charge(
-            now,
-            &user.identity,
-            (bytes, &call),
-            (kind == RequestKind::Command).then_some(fuel),
-        );
+        meter.users().charge(now, &user.identity, (kind, bytes), &call, fuel);
         request.finish();
         Some(())
     };
