@@ -43,7 +43,7 @@ pub(crate) fn check<P: Plugin>(
         "user"
     } else if access.is_none() {
         return Ok(());
-    } else if P::DECLARES_ACCESS && host.caller().is_some_and(|caller| caller.role == "group") {
+    } else if P::CHECKS_ROLES && host.caller().is_some_and(|caller| caller.role == "group") {
         // The constant keeps other plugins from importing `caller`, which changes who may retry a command.
         "group"
     } else {

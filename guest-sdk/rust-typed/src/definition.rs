@@ -24,7 +24,7 @@ pub trait Plugin: Sized + 'static {
     #[doc(hidden)]
     const METHODS: &'static [Method<Self>];
     #[doc(hidden)]
-    const DECLARES_ACCESS: bool = false;
+    const CHECKS_ROLES: bool = false;
     #[doc(hidden)]
     const TABLES: &'static [TableDefinition];
     #[doc(hidden)]

@@ -32,16 +32,15 @@ pub(crate) fn run<P: Plugin>(context: &raw::Context, store: &mut raw::Store, req
     })
 }
 
-/// Does not make a plugin import `caller`, which changes who may repeat a command. Without `access`, no user
-/// reaches the plugin, and the other callers may only bring a retry forward.
+/// Does not make a plugin import `caller`, which changes who may repeat a command.
 fn authorize<P: Plugin>(host: &raw::Host, method: &str) -> Result<(), String> {
-    if P::DECLARES_ACCESS {
-        if host.caller().is_some_and(|caller| !["publish", "admin"].contains(&caller.role.as_str())) {
-            return Err(format!("{method} needs the publish role"));
-        }
-    } else if method == CANCEL {
-        let remedy = "upgrade to a version with `access = [token]` on any query";
-        return Err(format!("the plugin cannot check roles; {remedy}"));
+    if !P::CHECKS_ROLES {
+        return Err(
+            "the plugin cannot check roles; upgrade to a version with `#[plugin(operators)]`".to_owned()
+        );
+    }
+    if host.caller().is_some_and(|caller| !["publish", "admin"].contains(&caller.role.as_str())) {
+        return Err(format!("{method} needs the publish role"));
     }
     Ok(())
 }

@@ -8,8 +8,8 @@ use crate::{
 
 /// The ID of the dispatcher's timer. Each timer with a lower ID runs one call.
 const DISPATCHER_TIMER: u8 = 32;
-/// Takes the next step of the sweep that retries the failing calls after an upgrade.
-const SWEEP_TIMER: u64 = 33;
+/// The last slot's timer. While that slot is empty, it runs the sweep that retries failing calls after an upgrade.
+const SWEEP_TIMER: u8 = DISPATCHER_TIMER - 1;
 /// The most calls that one step of the sweep examines: as many as the dispatcher starts at once.
 const SWEEP_CALLS_MAX: u8 = DISPATCHER_TIMER;
 /// The first attempt of a call may still be waiting for its timer.
@@ -94,16 +94,20 @@ pub(crate) fn on_timer(context: &Context, store: &mut Store, timer: u64) -> Opti
         dispatch(context, store);
         return None;
     }
-    if timer == SWEEP_TIMER {
+    if timer == u64::from(SWEEP_TIMER) && store.get(slot_key(SWEEP_TIMER)).is_none() {
         sweep(context, store);
         return None;
     }
-    let slot = [SLOTS, &[timer.try_into().ok()?]].concat();
+    let slot = slot_key(timer.try_into().ok()?);
     let id = CallId::from_key(&store.get(&slot)?)?;
     store.delete(slot);
     // If the stored call has no attempts, it replaced the dispatched call and must not run yet.
     get(store, &id).filter(|call| call.attempts > 0)?;
     remove(store, &id).map(|call| (id, call))
+}
+
+fn slot_key(slot: u8) -> Vec<u8> {
+    [SLOTS, &[slot]].concat()
 }
 
 fn earliest(store: &Store) -> Option<(u64, CallId)> {
@@ -114,19 +118,34 @@ fn earliest(store: &Store) -> Option<(u64, CallId)> {
 /// call cannot write anything.
 fn dispatch(context: &Context, store: &mut Store) {
     let now_ms = context.time_ms();
+    let mut used_slots = 0;
     for slot in 0..DISPATCHER_TIMER {
         let Some((due_ms, id)) = earliest(store).filter(|(due_ms, _)| *due_ms <= now_ms) else { break };
+        used_slots += 1;
         store.delete(id.index_key(due_ms));
         let Some(mut call) = get(store, &id) else { continue };
         call.due_ms = now_ms + 2_u64.saturating_pow(call.attempts).min(RETRY_DELAY_SECONDS_MAX) * 1000;
         call.attempts = call.attempts.saturating_add(1);
         insert(store, &id, &call);
-        store.put([SLOTS, &[slot]].concat(), id.key());
+        store.put(slot_key(slot), id.key());
         context.set_timer(slot.into(), now_ms);
     }
     match earliest(store) {
         Some((due_ms, _)) => set_dispatcher(context, store, due_ms.max(now_ms)),
         None => store.delete(DISPATCH_TIME),
+    }
+    resume_sweep(context, store, used_slots);
+}
+
+fn resume_sweep(context: &Context, store: &mut Store, used_slots: u8) {
+    if store.get(SWEEP_CURSOR).is_none() {
+        return;
+    }
+    if used_slots == DISPATCHER_TIMER {
+        set_dispatcher(context, store, context.time_ms());
+    } else {
+        store.delete(slot_key(SWEEP_TIMER));
+        context.set_timer(SWEEP_TIMER.into(), context.time_ms());
     }
 }
 
@@ -171,7 +190,12 @@ fn sweep(context: &Context, store: &mut Store) {
 fn sweep_below(context: &Context, store: &mut Store, cursor: &[u8]) {
     if !waiting(context, store, cursor, 1).is_empty() {
         store.put(SWEEP_CURSOR, cursor);
-        context.set_timer(SWEEP_TIMER, context.time_ms());
+        // Only the dispatcher knows that a slot's call has had its attempt.
+        if store.get(slot_key(SWEEP_TIMER)).is_some() {
+            dispatch_by(context, store, context.time_ms());
+        } else {
+            context.set_timer(SWEEP_TIMER.into(), context.time_ms());
+        }
     }
 }
 

@@ -6,17 +6,4 @@
 // It has no API, so that no plugin imports it for another purpose. [caller.Claims] returns a user's claims.
 package admitusers
 
-import (
-	"quorate/caller"
-	"quorate/internal/gate"
-)
-
-// This also links the interface caller, which the interface user requires.
-func init() {
-	gate.Role = func() string {
-		if identity := caller.Get(); identity != nil {
-			return identity.Role
-		}
-		return ""
-	}
-}
+import _ "quorate/typed/operators" // links the interface caller, which the interface user requires

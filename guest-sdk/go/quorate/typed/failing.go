@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// sweepTimer takes the next step of the sweep that retries the failing calls after an upgrade.
-	sweepTimer = dispatcherTimer + 1
+	// The last slot's timer. While that slot is empty, it runs the sweep that retries failing calls after an upgrade.
+	sweepTimer = slots - 1
 	// The first attempt of a call may still be waiting for its timer.
 	minFailingAttempts = 2
 
@@ -57,16 +57,14 @@ func operate(raw *quorate.Context, method string, encoded codec.Object) ([]byte,
 	return []byte("true"), nil
 }
 
-// checkOperator does not link the interface caller, which changes who may repeat a command. Without it, no user
-// reaches the plugin, and the other callers may only bring a retry forward.
+// checkOperator does not link the interface caller, which changes who may repeat a command.
 func checkOperator(method string) error {
-	if gate.Role != nil {
-		if role := gate.Role(); role != "" && role != "publish" && role != "admin" {
-			return &Rejection{Code: forbidden, Message: method + " needs the publish role"}
-		}
-	} else if method == cancelMethod {
-		const message = `the plugin cannot check roles; upgrade to a version with import _ "quorate/typed/access"`
+	if gate.Role == nil {
+		const message = `the plugin cannot check roles; upgrade to a version with import _ "quorate/typed/operators"`
 		return &Rejection{Code: forbidden, Message: message}
+	}
+	if role := gate.Role(); role != "" && role != "publish" && role != "admin" {
+		return &Rejection{Code: forbidden, Message: method + " needs the publish role"}
 	}
 	return nil
 }
@@ -91,6 +89,23 @@ func sweep(raw *quorate.Context) {
 func sweepBelow(raw *quorate.Context, cursor []byte) {
 	if len(waitingCalls(raw, cursor, 1)) > 0 {
 		rawStore.Put([]byte(sweepKey), cursor)
+		// Only the dispatcher knows that a slot's call has had its attempt.
+		if _, isTaken := rawStore.Get(slotKey(sweepTimer)); isTaken {
+			dispatchBy(raw, raw.TimeMs)
+		} else {
+			raw.SetTimer(sweepTimer, raw.TimeMs)
+		}
+	}
+}
+
+func resumeSweep(raw *quorate.Context, usedSlots int) {
+	if _, found := rawStore.Get([]byte(sweepKey)); !found {
+		return
+	}
+	if usedSlots == slots {
+		setDispatcher(raw, raw.TimeMs)
+	} else {
+		rawStore.Delete(slotKey(sweepTimer))
 		raw.SetTimer(sweepTimer, raw.TimeMs)
 	}
 }

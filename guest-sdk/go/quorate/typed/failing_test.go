@@ -5,11 +5,11 @@ import (
 	"testing"
 )
 
-func TestPluginThatCannotCheckRolesRefusesToCancel(t *testing.T) {
+func TestPluginThatCannotCheckRolesRefusesToRetryAndCancel(t *testing.T) {
 	if err := checkOperator(cancelMethod); !errors.Is(err, ErrForbidden) {
 		t.Errorf("cancel: %v", err)
 	}
-	if err := checkOperator(retryMethod); err != nil {
+	if err := checkOperator(retryMethod); !errors.Is(err, ErrForbidden) {
 		t.Errorf("retry: %v", err)
 	}
 }

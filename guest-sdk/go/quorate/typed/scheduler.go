@@ -141,8 +141,6 @@ func (p *Plugin) Fire(raw *quorate.Context, timer uint64) error {
 	switch timer {
 	case dispatcherTimer:
 		dispatchDue(raw)
-	case sweepTimer:
-		sweep(raw)
 	case upgradeTimer, firstUpgradeTimer:
 		sweepBelow(raw, dueAfter(raw.TimeMs+maxRetryMs))
 		p.upgradeIndexes(raw, timer == upgradeTimer)
@@ -155,7 +153,8 @@ func (p *Plugin) Fire(raw *quorate.Context, timer uint64) error {
 // dispatchDue gives each due call a timer of its own. It stores the retry in advance, because a failed call cannot.
 func dispatchDue(raw *quorate.Context) {
 	notDue := dueAfter(raw.TimeMs)
-	for slot, entry := range rawStore.Scan([]byte(duePrefix), notDue, slots, false) {
+	due := rawStore.Scan([]byte(duePrefix), notDue, slots, false)
+	for slot, entry := range due {
 		route, rest := cutRoute(string(entry.Key[len(notDue):]))
 		id, _, _ := cutText(rest)
 		rawStore.Delete(entry.Key)
@@ -172,11 +171,15 @@ func dispatchDue(raw *quorate.Context) {
 	} else {
 		rawStore.Delete([]byte(dispatcherKey))
 	}
+	resumeSweep(raw, len(due))
 }
 
 func (p *Plugin) runSlot(raw *quorate.Context, slot uint64) error {
 	key, found := rawStore.Get(slotKey(slot))
 	if !found {
+		if slot == sweepTimer {
+			sweep(raw)
+		}
 		return nil
 	}
 	rawStore.Delete(slotKey(slot))

@@ -1,7 +1,10 @@
 // A starter plugin with named counters.
 package main
 
-import "quorate/typed"
+import (
+	"quorate/typed"
+	_ "quorate/typed/operators" // lets `quorate group calls` retry and cancel failing calls
+)
 
 type addArgs struct {
 	Name   string `json:"name"`

@@ -8,8 +8,8 @@ import { CALL, DISPATCH_TIME, DUE_INDEX, ROUTES, SLOTS, SWEEP_CURSOR, text, text
 /** Timers below this ID each run one call. */
 const SLOT_COUNT = 32;
 export const DISPATCHER = SLOT_COUNT;
-/** Takes the next step of the sweep that retries the failing calls after an upgrade. */
-const SWEEPER = DISPATCHER + 1;
+/** The last slot's timer. While that slot is empty, it runs the sweep that retries failing calls after an upgrade. */
+const SWEEPER = SLOT_COUNT - 1;
 /** The first attempt of a call may still be waiting for its timer. */
 const FAILING_ATTEMPTS_MIN = 2;
 const REQUEST_BYTES_MAX = 64 * 1024;
@@ -127,7 +127,19 @@ export class Scheduler {
   private sweepBelow(cursor: Binary, nowMs: number): void {
     if (!this.store.firstKey(DUE_INDEX + u64(nowMs + 1), cursor)) return;
     this.store.put(SWEEP_CURSOR, cursor);
-    this.host.setTimer(SWEEPER, nowMs);
+    // Only the dispatcher knows that a slot's call has had its attempt.
+    if (this.store.get(slotKey(SWEEPER))) this.dispatchBy(nowMs, nowMs);
+    else this.host.setTimer(SWEEPER, nowMs);
+  }
+
+  private resumeSweep(usedSlots: number, nowMs: number): void {
+    if (!this.store.get(SWEEP_CURSOR)) return;
+    if (usedSlots === SLOT_COUNT) {
+      this.setDispatcher(nowMs);
+    } else {
+      this.store.delete(slotKey(SWEEPER));
+      this.host.setTimer(SWEEPER, nowMs);
+    }
   }
 
   /** Descends, because a call that fails again moves up, and must not be found twice. */
@@ -148,7 +160,7 @@ export class Scheduler {
   /** Handles a timer, and returns the call that must run now, if any. */
   fired(timer: number, nowMs: number): Call | undefined {
     if (timer === DISPATCHER) this.dispatch(nowMs);
-    else if (timer === SWEEPER) this.sweep(nowMs);
+    else if (timer === SWEEPER && !this.store.get(slotKey(SWEEPER))) this.sweep(nowMs);
     const key = timer >= 0 && timer < SLOT_COUNT && this.store.get(slotKey(timer));
     if (!key) return undefined;
     this.store.delete(slotKey(timer));
@@ -178,6 +190,7 @@ export class Scheduler {
     const next = this.store.firstKey(DUE_INDEX, SLOTS);
     if (next) this.setDispatcher(Math.max(readU64(next, DUE_INDEX.length), nowMs));
     else this.store.delete(DISPATCH_TIME);
+    this.resumeSweep(slot, nowMs);
   }
 
   private setDispatcher(atMs: number): void {

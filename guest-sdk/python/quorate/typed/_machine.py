@@ -133,7 +133,7 @@ class Dispatcher(raw.StoreMachine):
         # Other timers can only be left over from an untyped version of the plugin.
         if id == _scheduler.DISPATCHER_TIMER:
             _scheduler.dispatch(context.time_ms)
-        elif id == _scheduler.SWEEP_TIMER:
+        elif _scheduler.is_sweep(id):
             _scheduler.sweep(context.time_ms)
         elif id in _builds.TIMERS:
             if id != _builds.BUILD_TIMER:

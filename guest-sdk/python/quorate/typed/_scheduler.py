@@ -1,4 +1,4 @@
-"""Runs any number of scheduled calls on 34 host timers, as the typed plugin format specifies.
+"""Runs any number of scheduled calls on 33 host timers, as the typed plugin format specifies.
 
 The dispatcher records a call's next retry before a slot's timer runs the call. A failed call is rolled back to that
 record, so it is retried without affecting other calls.
@@ -13,8 +13,8 @@ from ._keys import CALLS, POSITION, ROUTED, ROUTES, STORE, encode_route, read_ro
 
 SLOTS = 32
 DISPATCHER_TIMER = SLOTS
-#: Takes the next step of the sweep that retries the failing calls after an upgrade.
-SWEEP_TIMER = DISPATCHER_TIMER + 1
+#: The last slot's timer. While that slot is empty, it runs the sweep that retries failing calls after an upgrade.
+SWEEP_TIMER = SLOTS - 1
 #: The first attempt of a call may still be waiting for its timer.
 FAILING_ATTEMPTS_MIN = 2
 REQUEST_BYTES_MAX = 64 << 10
@@ -22,6 +22,7 @@ OVERDUE_MS_MAX = 60_000
 BACKOFF_MS_MAX = 3_600_000
 
 _INDEX, _SLOT, _DISPATCHER, _SWEEP_CURSOR = b"\xfe\x02", b"\xfe\x03", b"\xfe\x04", b"\xfe\x06"
+_SWEEP_SLOT = _SLOT + bytes([SWEEP_TIMER])
 #: A call's due time and attempts, which precede its request.
 HEADER = struct.Struct(">QI")
 
@@ -107,6 +108,10 @@ def upgraded(now_ms: int) -> None:
     _sweep_below(_INDEX + ordered(now_ms + BACKOFF_MS_MAX + 1), now_ms)
 
 
+def is_sweep(timer: int) -> bool:
+    return timer == SWEEP_TIMER and STORE.get(_SWEEP_SLOT) is None
+
+
 def sweep(now_ms: int) -> None:
     if (cursor := STORE.get(_SWEEP_CURSOR)) is None:
         return
@@ -121,6 +126,20 @@ def sweep(now_ms: int) -> None:
 def _sweep_below(cursor: bytes, now_ms: int) -> None:
     if _waiting(cursor, now_ms, 1):
         STORE.put(_SWEEP_CURSOR, cursor)
+        # Only the dispatcher knows that a slot's call has had its attempt.
+        if STORE.get(_SWEEP_SLOT) is not None:
+            _dispatch_by(now_ms, now_ms)
+        else:
+            host().set_timer(SWEEP_TIMER, now_ms)
+
+
+def _resume_sweep(used_slots: int, now_ms: int) -> None:
+    if STORE.get(_SWEEP_CURSOR) is None:
+        return
+    if used_slots == SLOTS:
+        _set_dispatcher(now_ms)
+    else:
+        STORE.delete(_SWEEP_SLOT)
         host().set_timer(SWEEP_TIMER, now_ms)
 
 
@@ -145,6 +164,7 @@ def dispatch(now_ms: int) -> None:
         _set_dispatcher(max(from_ordered(first[0][len(_INDEX) :]), now_ms))
     else:
         STORE.delete(_DISPATCHER)
+    _resume_sweep(len(due), now_ms)
 
 
 def take(slot: int) -> tuple[str, str, int, bytes] | None:

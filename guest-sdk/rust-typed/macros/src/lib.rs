@@ -11,7 +11,8 @@ use proc_macro::TokenStream;
 use quote::quote;
 use syn::{Attribute, Error, Expr, ExprLit, Lit, parse_macro_input};
 
-/// Exports an `impl` block as a plugin. The options are `events = ENUM` and `rejections = ENUM`.
+/// Exports an `impl` block as a plugin. The options are `events = ENUM`, `rejections = ENUM`, and `operators`, which
+/// imports `caller` so that operators can retry and cancel failing calls.
 ///
 /// The block declares constants of the types `Table`, `Index` and `UniqueIndex`, and marks functions with
 /// `#[command]`, `#[query]`, `#[scheduled]`, `#[callback]` or `#[migrate(version = N)]`. Commands and queries accept

@@ -12,11 +12,13 @@ use syn::{
 pub(crate) fn expand(options: TokenStream, mut block: ItemImpl) -> Result<TokenStream> {
     let never: Type = parse_quote!(::quorate_typed::Never);
     let (mut events, mut rejections) = (never.clone(), never);
+    let mut admits_operators = false;
     syn::meta::parser(|option| {
         match option.path.get_ident() {
             Some(name) if name == "events" => events = option.value()?.parse()?,
             Some(name) if name == "rejections" => rejections = option.value()?.parse()?,
-            _ => return Err(option.error("expected `events = ENUM` or `rejections = ENUM`")),
+            Some(name) if name == "operators" => admits_operators = true,
+            _ => return Err(option.error("expected `events = ENUM`, `rejections = ENUM` or `operators`")),
         }
         Ok(())
     })
@@ -65,7 +67,7 @@ pub(crate) fn expand(options: TokenStream, mut block: ItemImpl) -> Result<TokenS
         .then(|| (quote!(impl ::quorate_typed::private::Routed for #plugin {}), quote!(resharding)))
         .unzip();
     let kinds: Vec<_> = methods.iter().filter_map(|method| method.access.as_ref()).flatten().collect();
-    let declares_access = !kinds.is_empty();
+    let checks_roles = admits_operators || !kinds.is_empty();
     let user = kinds.iter().any(|kind| *kind == "user").then(|| quote!(user,));
     Ok(quote! {
         #block
@@ -78,7 +80,7 @@ pub(crate) fn expand(options: TokenStream, mut block: ItemImpl) -> Result<TokenS
                 type Event = #events;
                 type Rejection = #rejections;
                 const METHODS: &'static [::quorate_typed::private::Method<Self>] = &[#(#entries),*];
-                const DECLARES_ACCESS: bool = #declares_access;
+                const CHECKS_ROLES: bool = #checks_roles;
                 const TABLES: &'static [::quorate_typed::private::TableDefinition] = &[#(#tables),*];
                 #indexes
                 #migration

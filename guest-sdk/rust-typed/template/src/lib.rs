@@ -20,7 +20,8 @@ struct StoredCounter {
 
 struct Counters;
 
-#[plugin(events = Event, rejections = Rejection)]
+// `operators` lets `quorate group calls` retry and cancel failing calls.
+#[plugin(events = Event, rejections = Rejection, operators)]
 impl Counters {
     const COUNTERS: Table<String, i64> = Table::new("counters");
 

@@ -20,21 +20,22 @@ impl Plain {
 
 struct Checked;
 
-#[plugin]
+#[plugin(operators)]
 impl Checked {
-    #[command(access = [token])]
+    #[command]
     fn other(_: &mut Context<Self>) {}
 }
 
 #[test]
-fn only_a_plugin_that_can_check_roles_cancels_a_call() {
+fn only_a_plugin_that_can_check_roles_retries_or_cancels_a_call() {
     let request = |method: &str| format!(r#"{{"method":"{method}","args":{{"key":"","id":"a"}}}}"#);
     let (mut group, second) = (Harness::new(), Duration::from_secs(1));
     let _ = group.outcome(Plain::call().start());
     assert_eq!(group.advance(70 * second).len(), 7);
-    assert!(format!("{:?}", group.raw().apply(request("$cancel"))).contains("FORBIDDEN"));
-    let _ = group.raw().apply(request("$retry"));
-    assert_eq!(group.advance(second).len(), 1);
+    for method in ["$retry", "$cancel"] {
+        assert!(format!("{:?}", group.raw().apply(request(method))).contains("FORBIDDEN"));
+    }
+    assert_eq!(group.advance(second).len(), 0);
 
     let mut group = group.upgrade::<Checked>().unwrap();
     assert_eq!(group.advance(second).len(), 1, "the upgrade retries the call");

@@ -1,8 +1,7 @@
 // Package gate lets the SDK check callers without linking the host's interfaces for them.
 package gate
 
-// The package admitusers sets these during initialization, so they are nil exactly if the plugin does not import the
-// interface user.
+// These are set during initialization: Role by the package operators, and both by the package admitusers.
 var (
 	// Claims returns a user's claims, or nil for another caller.
 	Claims func() []byte

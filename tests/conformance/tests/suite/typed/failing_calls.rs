@@ -5,7 +5,8 @@ use super::{
     probe::{Probe, events, rejection, request},
 };
 use quorate_guests::typed_store::scheduled_call;
-use quorate_replica::ports::Outcome;
+use quorate_replica::ports::{GroupLimits, Outcome};
+use quorate_script::ScriptReplica;
 use quorate_types::Caller;
 use serde_json::json;
 
@@ -40,6 +41,25 @@ pub(super) fn upgrade_retries_each_failing_call_once(probe: &mut Probe) {
     let fired = probe.replica.advance_time(7_200_000).unwrap();
     assert!(fired.iter().all(|call| matches!(call.outcome, Outcome::Reply(_))), "{fired:?}");
     assert_eq!(run(probe), (vec![1; 41], 40));
+}
+
+pub(super) fn sweep_needs_no_further_timer(probe: &mut Probe) {
+    let limits = GroupLimits { timers_max: 33, ..probe.subject.limits.clone() };
+    probe.replica = ScriptReplica::new(probe.subject.plugin.clone(), probe.subject.digest, limits).unwrap();
+    // Each batch fills the slots, and its failures leave them filled.
+    upgrade_with(probe, &Vec::from_iter((0..96).map(|id| (id.to_string(), "missing", 12))));
+    assert_eq!(run(probe), (vec![], 96));
+
+    upgrade(&mut probe.replica, &probe.subject);
+    let fills_all_slots = (0..5).any(|_| {
+        probe.replica.advance_time(10).unwrap();
+        probe.replica.replica().applied().timers.len() == 33
+    });
+    assert!(fills_all_slots);
+    upgrade(&mut probe.replica, &probe.subject);
+    // The interrupted sweep has retried two batches, and the new one retries all calls.
+    assert_eq!(run(probe), (vec![], 64 + 96));
+    assert_eq!(probe.replica.replica().applied().timers.len(), 1);
 }
 
 pub(super) fn only_operators_retry_and_cancel_a_failing_call(probe: &mut Probe) {

@@ -62,6 +62,7 @@ macro_rules! languages {
                 scheduler::retries_failed_calls_without_blocking_others
                 scheduler::is_not_postponed_by_new_calls
                 failing_calls::upgrade_retries_each_failing_call_once
+                failing_calls::sweep_needs_no_further_timer
                 failing_calls::only_operators_retry_and_cancel_a_failing_call
             );
         }
