@@ -7,7 +7,7 @@ use quorate_runtime::{Deadline, NodeHandle, RequestError, backups::StoreReader, 
 use quorate_schema::browse::{FailingCalls, Inspection, Revision};
 use quorate_types::GroupId;
 use std::{collections::BTreeMap, mem, time::Duration};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// The pause between two rounds over all replicas, unless a search is unfinished.
 const ROUND_PAUSE: Duration = Duration::from_secs(2);
@@ -18,23 +18,43 @@ const STEP_PAUSE_MIN: Duration = Duration::from_millis(5);
 /// How long a busy replica can hold up a round.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Gives each replica that needs it one step per round. Never returns.
+/// The time after which a tenant's further replicas wait for the next round, so that it cannot delay other tenants.
+const TENANT_TURN: Duration = Duration::from_millis(500);
+
+#[derive(Default)]
+struct Inspected {
+    inspection: Inspection,
+    visited: Option<Instant>,
+    stepped: Option<Instant>,
+}
+
+/// Gives each replica that needs it at most one step per round, longest waiting first. Never returns.
 pub(crate) async fn run(node: NodeHandle) {
-    let mut inspections = BTreeMap::<GroupId, Inspection>::new();
+    let mut replicas = BTreeMap::<GroupId, Inspected>::new();
     loop {
-        let (mut earlier, mut is_searching) = (mem::take(&mut inspections), false);
-        for group in node.monitor.local_groups() {
+        let (mut earlier, mut is_searching) = (mem::take(&mut replicas), false);
+        let (catalog, mut turns) = (node.tenants.local_state(), BTreeMap::<_, Duration>::new());
+        let mut groups = node.monitor.local_groups();
+        groups.sort_by_cached_key(|group| earlier.get(group).and_then(|replica| replica.stepped));
+        for group in groups {
             tokio::task::coop::consume_budget().await;
             let Some(now) = revision(&node, group) else { continue };
-            let mut inspection = earlier.remove(&group).unwrap_or_default();
+            let Inspected { mut inspection, visited, mut stepped } =
+                earlier.remove(&group).unwrap_or_default();
+            inspection.advance(visited.map(|time| time.elapsed()).unwrap_or_default());
             if inspection.is_due(now) {
-                match step(&node, group, &mut inspection, now).await {
-                    Ok(()) => is_searching |= inspection.is_searching(),
-                    Err(error) => tracing::debug!(group = group.0, %error, "failed to inspect a store"),
+                let turn = turns.entry(catalog.group(group).map(|group| group.name.tenant())).or_default();
+                if *turn < TENANT_TURN {
+                    let started = *stepped.insert(Instant::now());
+                    match step(&node, group, &mut inspection, now).await {
+                        Ok(()) => is_searching |= inspection.is_searching(),
+                        Err(error) => tracing::debug!(group = group.0, %error, "failed to inspect a store"),
+                    }
+                    *turn += started.elapsed();
                 }
             }
             node.monitor.set_findings(group, findings(&inspection, node.authorizer.time_ms()));
-            inspections.insert(group, inspection);
+            replicas.insert(group, Inspected { inspection, visited: Some(Instant::now()), stepped });
         }
         if !is_searching {
             sleep(ROUND_PAUSE).await;

@@ -56,7 +56,10 @@ impl StoreReader {
         reverse: bool,
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, HostFault> {
-        let pairs = self.view.scan(&ScanRange { keys, limit, bytes_max: SCAN_BYTES_MAX, reverse })?;
+        let range = ScanRange { keys, limit, bytes_max: SCAN_BYTES_MAX, reverse };
+        // The node's own searches must not evict what the plugins read.
+        let pairs =
+            if self.admission.is_some() { self.view.scan(&range) } else { self.view.scan_uncached(&range) }?;
         let pairs_fuel: u64 =
             pairs.iter().map(|(key, value)| PAIR_FUEL + (key.len() + value.len()) as u64).sum();
         self.charge(READ_FUEL + pairs_fuel);

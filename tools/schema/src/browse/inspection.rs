@@ -13,6 +13,7 @@ use std::{
     collections::BTreeSet,
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
     ops::Range,
+    time::Duration,
 };
 
 const DUE_INDEX: [u8; 2] = [0xfe, 2];
@@ -30,6 +31,10 @@ const FAILING_ATTEMPTS_MIN: u32 = 2;
 const COUNTED_CALLS_MAX: usize = 100_000;
 /// The fuel of each of the two searches in one step.
 const STEP_FUEL_MAX: u64 = 1_000_000;
+/// The pause before a search is repeated, and what each unit of its fuel adds: about 5 ms for each read.
+const PAUSE_MIN: Duration = Duration::from_secs(2);
+const PAUSE_MICROS_PER_FUEL: u64 = 2;
+const PAUSE_MAX: Duration = Duration::from_mins(10);
 
 /// Returns the latest time at which a call can have had its first attempt, or `None` if it is not failing.
 #[must_use]
@@ -82,6 +87,7 @@ pub struct Inspection {
 #[derive(Debug, Default)]
 struct CallSearch {
     start: Revision,
+    pause: Duration,
     remaining: Range<Vec<u8>>,
     /// The hashes of the calls' keys. A call that is retried during the search can be found twice.
     found: BTreeSet<u64>,
@@ -91,9 +97,12 @@ struct CallSearch {
 #[derive(Debug, Default)]
 struct ViolationSearch {
     start: Option<Revision>,
+    pause: Duration,
     remaining: Range<Vec<u8>>,
     was_building: bool,
     found: u64,
+    /// The keys from the first violation to the last.
+    span: Range<Vec<u8>>,
 }
 
 impl Inspection {
@@ -103,7 +112,19 @@ impl Inspection {
         !self.call_search.remaining.is_empty() || !self.violation_search.remaining.is_empty()
     }
 
-    /// Whether a step could change the results.
+    /// Counts time toward the pauses of the searches that have ended.
+    pub fn advance(&mut self, elapsed: Duration) {
+        let (calls, violations) = (&mut self.call_search, &mut self.violation_search);
+        for (remaining, pause) in
+            [(&calls.remaining, &mut calls.pause), (&violations.remaining, &mut violations.pause)]
+        {
+            if remaining.is_empty() {
+                *pause = pause.saturating_sub(elapsed);
+            }
+        }
+    }
+
+    /// Whether a search that is not pausing could change the results.
     #[must_use]
     pub fn is_due(&self, now: Revision) -> bool {
         self.is_searching() || self.are_calls_outdated(now) || self.are_violations_outdated(now)
@@ -119,14 +140,22 @@ impl Inspection {
     }
 
     fn are_calls_outdated(&self, now: Revision) -> bool {
-        now != self.call_search.start && (now.may_have_calls || self.calls != FailingCalls::default())
+        self.call_search.pause.is_zero()
+            && now != self.call_search.start
+            && (now.may_have_calls || self.calls != FailingCalls::default())
+    }
+
+    fn are_violations_outdated(&self, now: Revision) -> bool {
+        let search = &self.violation_search;
+        let has_applied = search.start.is_none_or(|start| start.applied != now.applied);
+        search.pause.is_zero() && (self.may_have_new_violations(now) || has_applied && self.violations > 0)
     }
 
     /// Commands can only remove violations. New ones come from a build, or with a slice.
-    fn are_violations_outdated(&self, now: Revision) -> bool {
+    fn may_have_new_violations(&self, now: Revision) -> bool {
         self.violation_search.start.is_none_or(|start| {
             (start.upgraded, start.generation) != (now.upgraded, now.generation)
-                || start.applied != now.applied && (self.violation_search.was_building || self.violations > 0)
+                || start.applied != now.applied && self.violation_search.was_building
         })
     }
 
@@ -138,12 +167,13 @@ impl Inspection {
             // The margin covers the retries since `now`, and those that another range's clock has timed.
             let end_ms = now.time_ms.saturating_add(RETRY_DELAY_MS_MAX + RETRY_DELAY_MS_MAX / 10);
             let remaining = DUE_INDEX.to_vec()..[&DUE_INDEX[..], &end_ms.to_be_bytes()].concat();
-            self.call_search = CallSearch { start: now, remaining, ..CallSearch::default() };
+            self.call_search =
+                CallSearch { start: now, pause: PAUSE_MIN, remaining, ..CallSearch::default() };
         }
         // A call that fails leaves its slot behind.
         let has_slots = !store.scan(&(SLOTS.to_vec()..DISPATCH_TIME.to_vec()), false, 1)?.is_empty();
-        let CallSearch { remaining, found, since_ms, .. } = &mut self.call_search;
-        walk(store, remaining, |entry| {
+        let CallSearch { pause, remaining, found, since_ms, .. } = &mut self.call_search;
+        walk(store, remaining, pause, |entry| {
             if let Some(key) = call_key(entry)
                 && let Some(call_since_ms) = store.get(&key)?.as_deref().and_then(stored_since_ms)
             {
@@ -173,20 +203,29 @@ impl Inspection {
             let state = IndexState::read(store)?;
             self.violation_search = ViolationSearch {
                 start: Some(now),
-                remaining: state
-                    .as_ref()
-                    .map(|_| KeySpace::Nested.keys(&Positions::default()))
-                    .unwrap_or_default(),
+                pause: PAUSE_MIN,
+                remaining: match state {
+                    None => Range::default(),
+                    Some(_) if self.may_have_new_violations(now) => {
+                        KeySpace::Nested.keys(&Positions::default())
+                    }
+                    Some(_) => self.violation_search.span.clone(),
+                },
                 was_building: state.is_some_and(|state| state.is_building()),
                 found: 0,
+                span: Range::default(),
             };
         }
         let search = &mut self.violation_search;
         let mut found = search.found;
-        walk(store, &mut search.remaining, |key| {
+        walk(store, &mut search.remaining, &mut search.pause, |key| {
             let Some((_, suffix)) = split_route(key) else { return Ok(Step::Next) };
             let skipped = match after_index_name(suffix) {
                 Some([AFTER, ..]) => {
+                    if found == 0 {
+                        search.span.start = key.to_vec();
+                    }
+                    search.span.end = [key, &[0]].concat();
                     found += 1;
                     return Ok(Step::Next);
                 }
@@ -203,17 +242,21 @@ impl Inspection {
     }
 }
 
-/// Visits keys until the step's fuel is used, and removes them from `remaining`.
+/// Visits keys until the step's fuel is used, removes them from `remaining`, and adds their cost to `pause`.
 fn walk(
     store: &dyn Store,
     remaining: &mut Range<Vec<u8>>,
+    pause: &mut Duration,
     mut visit: impl FnMut(&[u8]) -> Result<Step, BrowseError>,
 ) -> Result<(), BrowseError> {
-    let walk = Walk { store, cursor: None, reverse: false, fuel_max: store.fuel_used() + STEP_FUEL_MAX };
+    let fuel_before = store.fuel_used();
+    let walk = Walk { store, cursor: None, reverse: false, fuel_max: fuel_before + STEP_FUEL_MAX };
     match walk.visit_keys(remaining.clone(), |key, _| visit(key))? {
         Some(next) => remaining.start = next,
         None => *remaining = Range::default(),
     }
+    let cost = Duration::from_micros((store.fuel_used() - fuel_before) * PAUSE_MICROS_PER_FUEL);
+    *pause = PAUSE_MAX.min(*pause + cost);
     Ok(())
 }
 

@@ -1,7 +1,8 @@
 //! Tests of the searches for failing calls and violations.
 
 use super::{Group, integer, put_order, status_index, text};
-use crate::browse::{FailingCalls, Inspection, Revision, failing_since_ms};
+use crate::browse::{FailingCalls, Inspection, Revision, Store, failing_since_ms};
+use std::time::Duration;
 
 const NOW_MS: u64 = 100_000_000;
 
@@ -23,6 +24,7 @@ fn put_call(group: &mut Group, id: &str, delay_ms: u64, attempts: u32) {
 
 fn finish(inspection: &mut Inspection, group: &Group, now: Revision) {
     for _ in 0..100 {
+        inspection.advance(Duration::MAX);
         if !inspection.is_due(now) {
             return;
         }
@@ -88,4 +90,35 @@ fn violations_are_searched_only_while_they_can_change() {
     assert_eq!(inspection.violations, 0);
     let later = [at(4), Revision { upgraded: 4, ..at(4) }, Revision { generation: 1, ..at(4) }];
     assert_eq!(later.map(|now| inspection.is_due(now)), [false, true, true]);
+}
+
+#[test]
+fn pause_after_a_search_grows_with_its_cost() {
+    for (calls, is_due) in [(1, true), (100, false)] {
+        let (mut group, mut inspection) = (group(), Inspection::default());
+        (0..calls).for_each(|id| put_call(&mut group, &format!("{id:03}"), 1_000, 0));
+        let [first, next] = [1, 2].map(|applied| Revision { may_have_calls: true, ..at(applied) });
+        while inspection.is_due(first) {
+            inspection.advance(Duration::MAX);
+            inspection.step(&group.range(b"", false), first).unwrap();
+        }
+        assert!(!inspection.is_due(next));
+        inspection.advance(Duration::from_secs(10));
+        assert_eq!(inspection.is_due(next), is_due, "{calls} calls");
+    }
+}
+
+#[test]
+fn recount_of_a_violation_skips_the_other_routing_keys() {
+    let (mut group, mut inspection) = (group(), Inspection::default());
+    for route in 0..20 {
+        (0..10).for_each(|id| put_order(&mut group, &route.to_string(), id, "open"));
+    }
+    group.pairs.insert(vec![0xfe, 5], text(b""));
+    group.put("7", &[status_index(), vec![0xff], integer(1)], integer(1));
+    finish(&mut inspection, &group, at(1));
+    let store = group.range(b"", false);
+    inspection.step(&store, at(2)).unwrap();
+    assert_eq!((inspection.is_searching(), inspection.violations), (false, 1));
+    assert!(store.fuel_used() < 4 * group.read_fuel);
 }
