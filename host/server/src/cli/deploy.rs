@@ -13,7 +13,7 @@ use super::{
     },
     arguments::ServerArguments,
     failure::Failure,
-    group::pending::{TenantOutboxes, wait_for_delivery},
+    group::pending::{Sender, TenantOutboxes, wait_for_delivery},
     lines::read_whole,
     local_plugin::{COMPONENT_BYTES_MAX, trial_engine},
     output::{Output, Report, note},
@@ -199,7 +199,7 @@ async fn deploy(arguments: &DeployArguments, output: Output) -> Result<(), Failu
             return Err(Failure::new(reason::INTERRUPTED, message).remedy("run it again to see the new plan"));
         }
     }
-    apply_all(&client, &built, &plan, output).await?;
+    apply_all(&client, &built, &links, &plan, output).await?;
     if output.is_json() { output.print(&DeployReport { applied: true, ..report }) } else { Ok(()) }
 }
 
@@ -300,7 +300,13 @@ async fn confirm(output: Output) -> Result<(), Failure> {
     }
 }
 
-async fn apply_all(client: &Client, built: &[Built], plan: &Plan, output: Output) -> Result<(), Failure> {
+async fn apply_all(
+    client: &Client,
+    built: &[Built],
+    links: &[Links],
+    plan: &Plan,
+    output: Output,
+) -> Result<(), Failure> {
     // All uploads come first, so that no group changes if the nodes refuse a plugin.
     for (plugin, plan) in built.iter().zip(&plan.plugins) {
         if let Some(version) = &plan.upload {
@@ -309,8 +315,16 @@ async fn apply_all(client: &Client, built: &[Built], plan: &Plan, output: Output
             uploaded.map_err(|failure| in_context(&format!("plugin {}", plan.name), failure))?;
         }
     }
-    let senders: Vec<GroupName> = plan.groups().map(|group| group.name.clone()).collect();
     for &plugin in &plan.order.plugins {
+        let senders: Vec<Sender<'_>> = plan
+            .plugins
+            .iter()
+            .zip(links)
+            .flat_map(|(sender, links)| {
+                let is_expected = links.may_send_to(plugin);
+                sender.groups.iter().map(move |group| Sender { name: &group.name, is_expected })
+            })
+            .collect();
         for group in plan.plugins[plugin].groups.iter().filter(|group| !group.steps.is_empty()) {
             let context =
                 format!("the deployment stopped at {}, and earlier steps stay in effect", group.name);

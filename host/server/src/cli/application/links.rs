@@ -25,6 +25,11 @@ pub(crate) struct Links {
 }
 
 impl Links {
+    /// Whether the file allows that it sends to the plugin with this index.
+    pub(crate) fn may_send_to(&self, receiver: usize) -> bool {
+        !self.is_complete || self.receivers.contains(&receiver)
+    }
+
     /// Names a missing stub in the failure of the plugin's build.
     pub(crate) fn explain(&self, failure: Failure) -> Failure {
         match self.missing_stubs.first().filter(|_| failure.reason == reason::PLUGIN_DOES_NOT_BUILD) {

@@ -81,6 +81,8 @@ enum Rule {
     LostCommands,
     /// Like `NewCommands`, but the file does not say whether the sender uses this receiver.
     PossibleSender,
+    /// Like `LostCommands`, with the same doubt.
+    PossibleOldSender,
     /// The receiver is first, so that its failure keeps the sender as it is.
     ReceiverFirst,
 }
@@ -89,7 +91,14 @@ impl Rule {
     /// Describes the risk of violating the rule.
     fn warning(self, sender: &str, receiver: &str) -> Option<String> {
         let (target, obstacle) = if sender == receiver {
-            ("itself", "its groups and ranges are upgraded one after another")
+            (
+                "itself",
+                if self == Self::LostCommands {
+                    "its new version receives the messages of the old one"
+                } else {
+                    "its groups and ranges are upgraded one after another"
+                },
+            )
         } else if self == Self::LostCommands {
             (receiver, "a cycle of dependencies puts the receiver first")
         } else {
@@ -107,6 +116,10 @@ impl Rule {
             Self::PossibleSender => Some(format!(
                 "if {sender} sends to {target}, messages with a new command can be rejected; set `sends_to` in \
                  [plugins.{sender}], to [] if it sends to no plugin"
+            )),
+            Self::PossibleOldSender => Some(format!(
+                "if {sender} sends to {target}, messages with a removed or changed command can be rejected; set \
+                 `sends_to` in [plugins.{sender}], to [] if it sends to no plugin"
             )),
             Self::ReceiverFirst => None,
         }
@@ -130,10 +143,9 @@ impl Order {
         let mut dependencies: Vec<Dependency> = Vec::new();
         for (from, sender) in rollouts.iter().enumerate() {
             let is_upgraded = !sender.upgrades.is_empty();
-            let changes = is_upgraded || sender.creates;
-            for (to, receiver) in
-                rollouts.iter().enumerate().filter(|(to, _)| *to != from || sender.is_gradual)
-            {
+            for (to, receiver) in rollouts.iter().enumerate() {
+                // A single range gains a command together with the code that sends it.
+                let changes = (is_upgraded || sender.creates) && (to != from || sender.is_gradual);
                 let sends = links[from].receivers.contains(&to);
                 // The reverse of a known link is not assumed, because that would make a cycle of every link.
                 let may_send = !sends && !links[from].is_complete && !links[to].receivers.contains(&from);
@@ -144,6 +156,7 @@ impl Order {
                         Rule::PossibleSender,
                         may_send && changes && receiver.extends_commands(links[to].has_stubs),
                     ),
+                    (Rule::PossibleOldSender, may_send && is_upgraded && receiver.breaks_commands()),
                     (Rule::ReceiverFirst, sends),
                 ];
                 dependencies.extend(
@@ -171,8 +184,11 @@ impl Order {
         dependencies.sort_by_key(|(rule, _, receiver)| (*rule, !links[*receiver].has_stubs));
         let (mut predecessors, mut warnings) = (vec![Vec::new(); links.len()], Vec::new());
         for (rule, sender, receiver) in dependencies {
-            let (first, second) =
-                if rule == Rule::LostCommands { (sender, receiver) } else { (receiver, sender) };
+            let (first, second) = if matches!(rule, Rule::LostCommands | Rule::PossibleOldSender) {
+                (sender, receiver)
+            } else {
+                (receiver, sender)
+            };
             let mut up_to_first = Vec::new();
             append(first, &predecessors, &mut up_to_first);
             if up_to_first.contains(&second) {

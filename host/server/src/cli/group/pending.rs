@@ -76,24 +76,32 @@ impl TenantOutboxes {
     }
 }
 
+/// A group of the application, whose outbox may have messages for a receiver.
+pub(crate) struct Sender<'a> {
+    pub(crate) name: &'a GroupName,
+    /// False if `sends_to` excludes the receiver. Visible messages still count, because an earlier version may have sent them.
+    pub(crate) is_expected: bool,
+}
+
 /// Waits until `receiver` has run the messages that `senders` have sent to it so far.
 ///
 /// # Errors
 /// Fails if such a message is held, or may still be pending at the client's deadline.
 pub(crate) async fn wait_for_delivery(
     client: &Client,
-    senders: &[GroupName],
+    senders: &[Sender<'_>],
     receiver: &GroupName,
 ) -> Result<(), Failure> {
     let started = Instant::now();
-    for sender in senders {
+    for &Sender { name: sender, is_expected } in senders {
         loop {
             let waited = started.elapsed();
             let outbox = outbox(client, &sender.to_string()).await?;
             // A busy outbox is never empty, so later messages must not count.
             let has_earlier = backlogs_to(&outbox, receiver)
                 .any(|backlog| Duration::from_millis(backlog.age_ms.saturating_add(1)) >= waited);
-            if !has_earlier && outbox.missing.is_empty() && !outbox.resharding {
+            let may_hide_messages = is_expected && (!outbox.missing.is_empty() || outbox.resharding);
+            if !has_earlier && !may_hide_messages {
                 break;
             }
             if (has_earlier && outbox.held_ranges > 0) || waited >= client.config().deadline {

@@ -87,7 +87,8 @@ async fn dev_deploys_receivers_first() {
 async fn receiver_loses_commands_only_after_its_pending_messages() {
     let cluster = deployed("", ["bank", "probe-rust"]).await;
     hold_transfer(&cluster, "shop/payouts", "wallets");
-    write(cluster.directory(), "", ["bank", "second-kv"]);
+    // The message counts even if the sender no longer sends any.
+    write(cluster.directory(), "plugins.payouts.sends_to = []", ["bank", "second-kv"]);
     let deploy = || run(&cluster, "deploy --yes --accept-differences");
     assert_refused(&deploy(), "shop/payouts has pending messages to shop/wallets");
     assert_eq!(json(&cluster, "group describe shop/wallets")["upgrades"], json!([]));

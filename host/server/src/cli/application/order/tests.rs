@@ -54,7 +54,8 @@ fn receivers_precede_new_and_upgraded_senders() {
 
 #[test]
 fn senders_precede_a_receiver_that_only_loses_commands() {
-    let pair = links(&[&[], &[0]]);
+    let mut pair = links(&[&[], &[0]]);
+    pair[0].is_complete = true;
     assert_order(&pair, &[upgrade("ab", "a"), same()], &[1, 0], &[]);
     assert_order(&pair, &[upgrade("aq", "a"), same()], &[0, 1], &[]);
     assert_order(&pair, &[upgrade("a", "b"), same()], &[0, 1], &["removed or changed command"]);
@@ -85,4 +86,22 @@ fn new_commands_come_first_without_known_links() {
     assert_order(&unknown, &[extended(), extended()], &[1, 0], &["`sends_to` in [plugins.p1]"]);
     unknown[0].is_complete = true;
     assert_order(&unknown, &[extended(), extended()], &[0, 1], &[]);
+}
+
+#[test]
+fn lost_commands_come_last_without_known_links() {
+    let mut unknown = links(&[&[], &[]]);
+    assert_order(&unknown, &[upgrade("ab", "a"), same()], &[1, 0], &["if p0 sends to itself"]);
+    unknown[0].is_complete = true;
+    assert_order(
+        &unknown,
+        &[upgrade("a", "b"), same()],
+        &[0, 1],
+        &["if p1 sends to p0, messages with a removed"],
+    );
+}
+
+#[test]
+fn single_range_can_lose_a_command_that_it_has_sent_to_itself() {
+    assert_order(&links(&[&[0]]), &[upgrade("ab", "a")], &[0], &["p0 sends to itself, and its new version"]);
 }
