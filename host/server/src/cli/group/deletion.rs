@@ -72,8 +72,11 @@ async fn delete(arguments: &DeleteArguments, output: Output) -> Result<(), Failu
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let (name, purge) = (arguments.name.to_string(), arguments.purge);
     // A deleted group's outbox cannot be read. A broken one must not prevent the deletion.
-    let is_listed = visible_groups(&client).await?.iter().any(|group| group.name == name);
-    let outbox = if is_listed { pending::outbox(&client, &name).await.ok() } else { None };
+    let outbox = if is_in_scope(&client, &arguments.name).await? {
+        pending::outbox(&client, &name).await.ok()
+    } else {
+        None
+    };
     let deleted = client.delete_group_with(DeleteGroupRequest { name: name.clone(), purge }).await?;
     let retained_until_ms = Some(deleted.retained_until_ms).filter(|until_ms| *until_ms > 0);
     let mut warnings = Vec::new();
@@ -102,12 +105,13 @@ async fn delete(arguments: &DeleteArguments, output: Output) -> Result<(), Failu
     output.print(&Deleted { name, id: deleted.id, retained_until_ms, warnings })
 }
 
-/// Lists the groups that the caller may see. Naming a tenant could add a denied request to the audit log.
-async fn visible_groups(client: &Client) -> Result<Vec<Group>, Failure> {
-    match client.list_all_groups(None).await {
+/// Whether the caller's token covers the group's tenant. Asking about another adds a denied request to the audit log.
+async fn is_in_scope(client: &Client, name: &GroupName) -> Result<bool, Failure> {
+    match client.caller().await {
+        Ok(token) => Ok(token.is_none_or(|token| token.tenant.is_empty() || token.tenant == name.tenant())),
         Err(error) if error.reason == reason::UNREACHABLE => Err(error.into()),
         // The change that follows reports the error more precisely, such as the role that it needs.
-        listed => Ok(listed.unwrap_or_default()),
+        Err(_) => Ok(false),
     }
 }
 
@@ -125,7 +129,10 @@ pub(super) async fn check_creation(
     name: &GroupName,
     recreates_deleted: bool,
 ) -> Result<(), Failure> {
-    let listed = visible_groups(client).await?;
+    if !is_in_scope(client, name).await? {
+        return Ok(());
+    }
+    let listed = client.list_all_groups(Some(name.tenant())).await.unwrap_or_default();
     let is_guarded = |group: &&Group| !recreates_deleted || group.phase() == GroupPhase::Importing;
     let Some(detached) = newest_detached(&listed, name).filter(is_guarded) else { return Ok(()) };
     let waiting = TenantOutboxes::read(client, name.tenant()).await.waiting_for(name);
