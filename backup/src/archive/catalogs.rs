@@ -14,6 +14,9 @@ use quorate_proto::{
 use quorate_types::{ClusterId, GroupName};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The most catalog snapshots that are read for the sake of a warning.
+const SEARCHED_SNAPSHOTS_MAX: usize = 100;
+
 impl Archive {
     /// Stores a snapshot of a cluster's or a tenant's catalog, whose plugins must already be archived. Each tenant gets
     /// its own part under its own key, unless that part is unchanged. For a group, only its own records are stored.
@@ -126,6 +129,25 @@ impl Archive {
             }
         }
         Ok(None)
+    }
+
+    /// If `catalog` was taken without issuers and grants, returns the last time before it at which the archive had some.
+    pub(crate) async fn last_time_with_trust(
+        &self,
+        inventory: &Inventory,
+        scope: &Scope,
+        catalog: &Catalog,
+    ) -> Option<u64> {
+        let cluster = cluster_of(catalog).ok().filter(|_| !catalog.has_issuers_and_grants)?;
+        let times = inventory.catalogs.get(&(cluster, scope.clone()))?;
+        let times: Vec<u64> = times.iter().copied().filter(|time| *time <= catalog.time_ms).collect();
+        for pair in times.windows(2).rev().take(SEARCHED_SNAPSHOTS_MAX) {
+            let older = self.get_catalog(cluster, scope, pair[0]).await.ok()?;
+            if older.has_issuers_and_grants {
+                return (!older.issuers.is_empty() || !older.message_grants.is_empty()).then(|| pair[1] - 1);
+            }
+        }
+        None
     }
 
     pub(crate) async fn get_catalog(

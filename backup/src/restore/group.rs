@@ -295,6 +295,9 @@ impl Restorer {
         let preferences = original.placement.clone().unwrap_or_default();
         let plugin = self.ensure_published(plugins, archive, plan, point, state, warnings).await?;
         let can_send = plugins.senders.contains(&summary.plugin);
+        if can_send && !is_copy {
+            self.announce_repeated_calls(plan);
+        }
         warnings.extend(messages::warnings(plan, point, &summary.tables.messages, can_send));
         let tenants = [plan.name.tenant(), plugin.split('/').next().unwrap_or_default()];
         let previous_plugins = rollback_targets(&record.previous, tenants, &plugins.published);

@@ -103,7 +103,7 @@ fn repeated_calls_warning(plan: &GroupPlan, point: &RestorePoint) -> String {
     let risk = if *name == source {
         format!(
             "those made after the restored point can be made again, with new idempotency keys unless the plugin sets \
-             its own; `quorate group outbox {name} --hold` stops them"
+             its own; an admin can stop further calls with `quorate group outbox {name} --hold`"
         )
     } else if name.tenant() == source.tenant() {
         "once released, the copy can repeat those of its source, with new idempotency keys unless the plugin sets its own".to_owned()
@@ -115,6 +115,19 @@ fn repeated_calls_warning(plan: &GroupPlan, point: &RestorePoint) -> String {
 }
 
 impl Restorer {
+    /// Warns before the first such group is imported, because the report comes only when the groups already run.
+    pub(super) fn announce_repeated_calls(&self, plan: &GroupPlan) {
+        if !self.options.paused {
+            self.calls_warning.call_once(|| {
+                self.progress.warn(format!(
+                    "{} can repeat HTTP calls as soon as it runs; to review them first, interrupt this command, and \
+                     repeat it with --paused",
+                    plan.name
+                ));
+            });
+        }
+    }
+
     /// Returns the tables to upload. Call it after the import has begun, when a new cluster has reached its level.
     pub(super) async fn inherit_messages(
         &self,

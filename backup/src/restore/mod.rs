@@ -31,7 +31,7 @@ use crate::{BackupError, Progress, replay::ReplayOptions};
 use quorate_client::{Client, Node, Token, TokenRole};
 use quorate_proto::errors;
 use quorate_types::{Level, SettingsEdit};
-use std::{fmt::Display, str::FromStr};
+use std::{fmt::Display, str::FromStr, sync::Once};
 use tokio::sync::{Mutex, OnceCell};
 use tokio_util::sync::CancellationToken;
 
@@ -67,6 +67,7 @@ pub struct Restorer {
     /// uses memory at a time.
     plugins: Mutex<plugins::Plugins>,
     snapshots: Mutex<settings::SnapshotCache>,
+    calls_warning: Once,
 }
 
 impl Restorer {
@@ -97,6 +98,7 @@ impl Restorer {
             level: OnceCell::new(),
             plugins,
             snapshots: Mutex::default(),
+            calls_warning: Once::new(),
         })
     }
 

@@ -121,6 +121,13 @@ impl Restorer {
             report.warnings.extend(earlier_ms.map(|_| format!("{empty}; {}", empty.remedy)));
         }
         report.warnings.extend(omitted_groups(&inventory, cluster, &catalog, request.target));
+        if let Some(time) = archive.last_time_with_trust(&inventory, &scope, &catalog).await.map(format_time)
+        {
+            self.progress.warn(format!(
+                "only an older backup has issuers or message grants; to get them, restore with --before {time} while \
+                 the tenant has no groups, and then restore this backup with --replace"
+            ));
+        }
         let access = self.plan_access(&catalog, request.tokens, report).await?;
         let plugins = self.plan_plugins(&catalog, report).await?;
         let (groups, starts) =

@@ -80,3 +80,25 @@ async fn issuers_and_grants_return_with_a_lost_tenant_or_cluster_but_stay_revoke
     .await;
     super::run::stop(service).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_names_the_older_backup_that_has_the_issuers() {
+    let fixture = Fixture::start(1).await;
+    write_keys(&fixture);
+    for line in [
+        "tenant create acme",
+        "token create ada --tenant acme --role publish --out ada.token",
+        &format!("issuer create acme/login {PROVIDER} --groups acme/*"),
+        "backup create ARCHIVE --tenant acme",
+        "backup create ARCHIVE --tenant acme --token-file ada.token",
+    ] {
+        fixture.ok(line);
+    }
+    let original = issuers_and_grants(&fixture);
+    fixture.ok("issuer delete acme/login");
+    fixture.ok("tenant delete acme --yes");
+    let warnings = fixture.run("backup restore ARCHIVE --tenant acme").stderr;
+    let time = warnings.split(' ').skip_while(|word| *word != "--before").nth(1).expect(&warnings);
+    fixture.ok(&format!("backup restore ARCHIVE --tenant acme --before {time}"));
+    assert_eq!(issuers_and_grants(&fixture), original);
+}

@@ -64,7 +64,12 @@ async fn restored_sender_delivers_its_pending_messages_and_names_its_partner() {
     submit(&cluster, "east", "transfer ada west bob 30").await;
     json(&cluster, &format!("backup create {archive} test/east"));
     let without_tables = "--limit event_retention_ms=0 --limit idempotency_keys_max=0";
-    let report = json(&cluster, &format!("backup restore {archive} test/east --replace {without_tables}"));
+    let output = run(
+        &cluster,
+        &format!("backup restore {archive} test/east --replace {without_tables} --output json"),
+    );
+    assert!(output.stderr.contains("test/east can repeat HTTP calls as soon as it runs"), "{output:?}");
+    let report = output.json();
     assert!(report.to_string().contains("test/west, which is not restored"), "{report}");
     json(&cluster, "group resume test/west");
     expect_account(&cluster, "east", "ada", "70 0 0").await;
