@@ -434,8 +434,11 @@ impl Instance for WasmInstance {
 
     fn set_limits(&mut self, limits: &GroupLimits) {
         // Instantiation might have had a different result under the new limits, so the instance must not be
-        // reset and reused in place of a new one.
-        self.sandbox.baseline = None;
+        // reset and reused in place of a new one. It cannot set timers, whose limit changes for every slice.
+        let current = &self.sandbox.store.data().limits;
+        if **current != (GroupLimits { timers_max: current.timers_max, ..limits.clone() }) {
+            self.sandbox.baseline = None;
+        }
         self.sandbox
             .store
             .set_hostcall_fuel(usize::try_from(limits.host_call_bytes_max).unwrap_or(usize::MAX));

@@ -214,6 +214,17 @@ fn instance_is_reused_after_a_query_but_not_after_trap_or_limit_change() {
 }
 
 #[test]
+fn instance_is_reused_after_a_temporary_limit_on_timers() {
+    let fixture = Fixture::new(&Guest::store().bytes(), &small_config());
+    let mut instance = fixture.start(&group());
+    instance.set_limits(&GroupLimits { timers_max: 1_000, ..GroupLimits::default() });
+    instance.set_limits(&GroupLimits::default());
+    drop(instance);
+    drop(fixture.start(&group()));
+    assert_eq!(fixture.reused(), 1);
+}
+
+#[test]
 fn instances_with_in_memory_state_or_execution_rules_v1_are_not_reused() {
     let fixture = Fixture::new(&Guest::memory().bytes(), &small_config());
     drop(fixture.start(&group()));
